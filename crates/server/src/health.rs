@@ -79,7 +79,7 @@ impl Health {
         self.is_restoring_shards.store(is_restoring, Ordering::Release);
     }
 
-    /// See [`Node::sheds_clients`](synod_database::Group::sheds_clients).
+    /// See [`Node::sheds_clients`](synod_database::node::Node::sheds_clients).
     pub(crate) fn is_shedding(&self) -> bool {
         self.shedding.0.load(Ordering::Relaxed)
     }

@@ -8,6 +8,7 @@ use crate::source::{Finding, Source};
 /// The code that writes a member's files, backups and certificates.
 const DURABLE: &[&str] = &[
     "crates/server/src/",
+    "crates/datadir/src/",
     "crates/storage/src/",
     "crates/transport/src/",
     "crates/process/src/log/",

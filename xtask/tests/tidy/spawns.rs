@@ -10,6 +10,7 @@ use crate::source::{Finding, Source};
 const SERVING: &[&str] = &[
     "crates/transport/src/",
     "crates/server/src/",
+    "crates/datadir/src/",
     "crates/storage/src/",
     "crates/web/src/",
     "crates/process/src/log/",

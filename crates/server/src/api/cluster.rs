@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use synod_database::{Level, PEER_URLS_MAX};
+use synod_datadir::peer_url;
 use synod_machine::NodeId;
 use tonic::Status;
 
@@ -11,7 +12,6 @@ use super::MaintenanceService;
 use super::edge::Edge;
 use super::{convert, errors};
 use crate::backend::{Backend, BackendError, Consistency, ListedMember, Member, MembershipAction};
-use crate::engine::peer_url;
 use crate::proto::etcdserverpb as pb;
 use crate::proto::observers::{ListRequest, ListResponse};
 use crate::proto::summary::SummaryResponse;

@@ -11,10 +11,10 @@ use bytes::Bytes;
 use synod_database::codec::Codec;
 use synod_database::guard::{Condition, Greeting, Standing, Verdict};
 use synod_database::lives::{Mismatch, Sighting};
+use synod_datadir::MemberConfig;
 use synod_machine::NodeId;
 use synod_transport::Greeter;
 
-use super::config::MemberConfig;
 use super::recovery;
 use super::requests::MemberBackend;
 use super::shared::Shared;

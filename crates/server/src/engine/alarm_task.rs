@@ -13,14 +13,15 @@ use synod_database::maintenance::{
 };
 use synod_database::node::Command;
 use synod_database::{Alarm, AlarmKind, ClusterState};
+use synod_datadir::founding;
 use synod_machine::{Mono, NodeId};
 use synod_storage::mvcc::Operation;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until};
 
+use super::background;
 use super::clients::ClientResponse;
 use super::requests::MemberBackend;
-use super::{background, votes};
 use crate::backend::{BackendError, Consistency};
 
 /// How often replicas are compared by default.
@@ -37,7 +38,7 @@ enum Ended {
 pub fn run(backend: MemberBackend) -> impl Future<Output = ()> {
     let mut config = MaintenanceConfig::default();
     config.is_upgraded = backend.shared.lives.record().is_upgraded;
-    config.founders = votes::founders_to_limit(&backend.config);
+    config.founders = founding::founders_to_limit(&backend.config);
     let maintenance =
         Maintenance::new(config, Mono::ZERO, &backend.shared.alarms.facts(), backend.shared.usage());
     drive(backend, maintenance)

@@ -11,6 +11,7 @@ use synod_database::change::{Envelope, command_of};
 use synod_database::node::{Done, Job, Node};
 use synod_database::replica::Replica;
 use synod_database::{Level, Query, raft};
+use synod_datadir::Engine;
 use synod_machine::{Mono, Output, Worker as _};
 use synod_storage::mvcc::Operation;
 
@@ -20,7 +21,6 @@ use super::combiner::QueueWorker;
 use super::inputs::CoreInput;
 use super::shards::Reporter;
 use super::shared::Shared;
-use super::timed_kv::Engine;
 use crate::metrics::signed;
 
 /// Entries of consecutive jobs that are applied as one batch.
@@ -282,7 +282,7 @@ mod tests {
 
     fn job(operation: Operation, count: usize) -> [Job; 1] {
         let change = Change::Store(operation);
-        let envelope = Envelope { origin: NodeId(1), boot: 1, sequence: 1, floor: 1, change };
+        let envelope = Envelope::new((NodeId(1), 1, 1), 1, change);
         let payload = raft::Payload::Command(envelope.encode());
         let entry = raft::Entry { term: raft::Term(1), index: raft::Index(1), payload };
         [Job::Apply { boot: 1, entries: vec![entry; count] }]

@@ -3,10 +3,10 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::thread;
 
+use synod_datadir::panic_text;
 use synod_storage::kv::lower_priority;
 use tokio::sync::oneshot;
 
-use super::shared::panic_text;
 use crate::backend::BackendError;
 
 /// # Errors

@@ -8,23 +8,20 @@ use std::time::{Duration, Instant, SystemTime};
 use bytes::{Bytes, BytesMut};
 use synod_database::node::{Command, Event, Job, Node, Timer, Write};
 use synod_database::raft::EntryId;
+use synod_datadir::{MemberConfig, panic_text};
 use synod_machine::{
     Action, Choices, Context, Credit, Effect, Input, Mono, NodeId, RequestId, Runner, Ticket, Wall,
 };
 use synod_transport::{Permit, Transport, random, random_fraction};
 
-use super::apply;
 use super::clients::ClientResponse;
 use super::combiner::{Combiner, QueueWorker};
-use super::config::MemberConfig;
-use super::detection;
-use super::disk;
 use super::inputs::{ClientCommand, CoreInput, DiskWork};
 use super::inspect::{LogView, Mark, OwnCommits};
 use super::outbox::{Network, Outbox};
 use super::recorder::Words;
-use super::recovery;
-use super::shared::{Shared, panic_text};
+use super::shared::Shared;
+use super::{apply, detection, disk, recovery};
 use crate::proto::inspect::{Item, Step, record};
 
 /// Commands in one step.

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use synod_database::detector::{Cause, Link, Notice};
 use synod_database::node::Node;
+use synod_datadir::MemberConfig;
 use synod_machine::{Mono, NodeId};
 use synod_transport::Transport;
 
-use super::config::MemberConfig;
 use super::shared::Shared;
 use crate::proto::summary;
 

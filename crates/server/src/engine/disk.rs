@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use synod_datadir::records_of;
 use synod_machine::Ticket;
 use synod_storage::wal::format::frame_bytes;
 use synod_storage::wal::{Log, LogError, RecordNumber};
 
 use super::combiner::QueueWorker;
-use super::data_dir::records_of;
 use super::inputs::{CoreInput, DiskWork};
 use super::shared::Shared;
 use crate::metrics::signed;

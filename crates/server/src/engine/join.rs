@@ -12,15 +12,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
+use synod_datadir::membership::{self, KnownMember, Membership};
+use synod_datadir::{MemberConfig, StartError, Survivors, peer_url, set_aside};
 use synod_machine::NodeId;
 use synod_transport::{Timeouts, TlsFiles, TlsOptions, ask_introduction};
 use tokio::time::Instant;
 
-use super::config::{MemberConfig, StartError};
-use super::force::Survivors;
-use super::membership::{self, KnownMember, Membership};
+use super::recovery;
 use super::requests::MemberBackend;
-use super::{peer_url, recovery, set_aside};
 
 /// How long the other members are queried while none answers.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -176,7 +175,9 @@ async fn find_cluster(
     answers.sort_by_key(|(answer, has_leader)| Reverse((*has_leader, answer.index)));
     answers.into_iter().find_map(|(answer, _)| {
         let own = answer.members.iter().find(|known| known.has_started && is_own(&answer, known))?;
-        Some(Membership { member_id: own.id, ..answer.clone() })
+        let mut membership = answer.clone();
+        membership.member_id = own.id;
+        Some(membership)
     })
 }
 

@@ -12,6 +12,8 @@ use synod_database::guard::Condition;
 use synod_database::node::{Command, Message, Node, NodeConfig, Reply, Write};
 use synod_database::replica::Replica;
 use synod_database::{Attributes, GroupConfig, raft};
+use synod_datadir::lives::LivesFile;
+use synod_datadir::{DataDir, Engine, MemberConfig, StartError, founding, panic_text, records_of};
 use synod_machine::{NodeId, Ticket};
 use synod_storage::Progress;
 use synod_storage::wal::Log;
@@ -21,20 +23,17 @@ use tokio::runtime::Handle;
 use super::admission::{self, Admission};
 use super::apply::Applier;
 use super::background::catch_panic;
-use super::config::{MemberConfig, MemberOptions, StartError};
 use super::core::Core;
-use super::data_dir::{self, DataDir};
 use super::disk::Disk;
 use super::freshness::{self, Freshness};
 use super::inputs::CoreInput;
-use super::lives::LivesFile;
 use super::members::Members;
+use super::options::MemberOptions;
 use super::requests::MemberBackend;
 use super::shards::{Reporter, Shards, answer_questions};
-use super::shared::{Shared, panic_text};
-use super::timed_kv::Engine;
+use super::shared::Shared;
 use super::watchdog::Watchdog;
-use super::{alarm_task, join, leader_log, member_task, recovery, votes};
+use super::{alarm_task, join, leader_log, member_task, recovery};
 use crate::backend::{BackendError, Consistency};
 use crate::metrics::Metrics;
 
@@ -153,15 +152,16 @@ impl Member {
     ) -> Result<Member, StartError> {
         let MemberOptions { peer_tls: tls, peer_sockets, votes, retained_entries_max, zone, .. } = options;
         let config = Arc::new(config);
-        let opened = data_dir::open(&config, &metrics)?;
+        let commit_seconds = metrics.backend_commit_seconds.clone();
+        let opened = synod_datadir::open(&config, move |took| commit_seconds.observe(took.as_secs_f64()))?;
         let DataDir { id: directory_id, log, saved, replica, views, commit_progress, .. } = opened;
         let is_recovering = opened.lives.guard.condition != Condition::Sound;
         let mut node_config = node_config(&config, retained_entries_max)?;
         (node_config.votes, node_config.recovers) = (votes, is_recovering);
         let node = Node::new(node_config, opened.boot);
-        votes::note_founding(&config, &opened.membership, &saved)?;
+        founding::note_founding(&config, &opened.membership, &saved)?;
         let members = Members::new(&config, opened.membership, &saved);
-        let records = data_dir::records_of(&log);
+        let records = records_of(&log);
         let lives = LivesFile::begin(config.data_dir.join("member"), opened.lives, records)?;
         let (shards, freshness) = (Shards::new(zone), Freshness::new(opened.may_be_behind || is_recovering));
         let shared = Arc::new(Shared::new(views, metrics, members, shards, lives, freshness));
@@ -502,7 +502,7 @@ mod tests {
                 other => panic!("expected a link, found {other:?}"),
             }
         }
-        let send = |message| {
+        let send = |message: Message| {
             let mut frame = bytes::BytesMut::new();
             message.encode(&mut frame);
             peer.send(1, frame.freeze()).unwrap();

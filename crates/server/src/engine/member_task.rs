@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use synod_database::Survivor;
 use synod_database::raft::Term;
+use synod_datadir::StartError;
+use synod_datadir::membership::{self, KnownMember, Membership};
 use synod_machine::NodeId;
 
-use super::config::StartError;
 use super::members::Members;
-use super::membership::{self, KnownMember, Membership};
 use super::requests::MemberBackend;
 use super::votes;
 use crate::backend::Member;
@@ -29,15 +29,13 @@ impl MemberBackend {
         let known = |Member { id, name, peer_urls, .. }| {
             let has_started = !name.is_empty() || has_directory(NodeId(id));
             let name = if name.is_empty() { self.config.name_of(id) } else { name };
-            KnownMember { id, name, peer_urls, has_started }
+            KnownMember::new(id, name, peer_urls, has_started)
         };
-        Membership {
-            index: state.list.as_ref().map_or(0, |list| list.version.0),
-            cluster_id: self.config.cluster_id,
-            member_id: self.config.member_id,
-            members: state.all(&self.config).into_iter().map(known).collect(),
-            founders: founders.clone(),
-        }
+        let mut membership = Membership::of(&self.config);
+        membership.index = state.list.as_ref().map_or(0, |list| list.version.0);
+        membership.members = state.all(&self.config).into_iter().map(known).collect();
+        membership.founders.clone_from(founders);
+        membership
     }
 
     /// The answer to a process that asks about the cluster on the peer port.

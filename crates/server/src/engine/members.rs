@@ -8,14 +8,13 @@ use synod_database::node::Write;
 use synod_database::peers::{Peers, Roster};
 use synod_database::replica::Replica;
 use synod_database::{Attributes, ListedMember, MemberList, raft};
+use synod_datadir::membership::Membership;
+use synod_datadir::{MemberConfig, peer_url};
 use synod_machine::NodeId;
 use synod_storage::kv::Kv;
 use synod_transport::{Address, PeerAddresses};
 use tokio::sync::watch;
 
-use super::config::MemberConfig;
-use super::membership::Membership;
-use super::peer_url;
 use crate::backend::Member;
 
 /// The published state of the members.

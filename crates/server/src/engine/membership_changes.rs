@@ -6,8 +6,8 @@ use std::time::Duration;
 use synod_database::change::Change;
 use synod_database::node::{Command, Reply};
 use synod_database::{MembershipAction, MembershipChange, Observed};
+use synod_datadir::peer_url;
 
-use super::peer_url;
 use super::requests::{MemberBackend, unexpected_reply};
 use crate::backend::{BackendError, Consistency, Member};
 

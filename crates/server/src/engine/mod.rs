@@ -39,67 +39,52 @@ mod background;
 mod backlogs;
 mod backup;
 mod batcher;
-mod checked_file;
 mod clients;
 mod combiner;
 mod compactor;
-mod condition;
-mod config;
 mod core;
-mod data_dir;
-mod defragment;
 mod detection;
 mod disk;
-mod etcd_files;
-mod force;
 mod freshness;
 mod hashes;
-mod identity;
 mod inputs;
 mod inspect;
 mod join;
 mod leader_log;
 mod leadership;
-mod lives;
-mod log_directory;
 mod member;
 mod member_task;
 mod members;
-mod membership;
 mod membership_changes;
+mod options;
 mod outbox;
-pub(crate) mod peer_url;
-mod placeholder;
-mod quota;
 mod recorder;
 mod recovery;
 mod requests;
-mod restore_error;
-mod set_aside;
 mod shards;
 mod shared;
-mod timed_kv;
 mod votes;
 mod watchdog;
 mod watches;
 
+pub use synod_database::Restored;
+pub use synod_datadir::etcd_files::{
+    ImportProgress, RestoreOptions, TakeOverError, TakeOverOptions, TakenOver, has_data_of_etcd,
+    members_of_etcd, snapshot_status, take_over_etcd, take_over_etcd_with,
+};
+pub use synod_datadir::membership::{KnownMember, Membership};
+pub use synod_datadir::set_aside::set_diverged_aside;
+pub use synod_datadir::snapshot_file::SnapshotStatus;
+pub use synod_datadir::{
+    MemberConfig, PeerMember, RestoreError, RestorePlan, StartError, Survivors, can_be_forced, cluster_id_of,
+    defragment_offline, force_new_cluster, force_new_cluster_with, forget_forced, mark_forced, restore,
+    restore_as, restore_with,
+};
+
 pub use alarm_task::COMPARE_EVERY;
 pub use auth::{AuthOptions, Jwt, JwtError, JwtFiles};
-pub use backup::{RestorePlan, Restored, restore, restore_as, restore_with};
 pub use compactor::{AutoCompaction, compact_history};
-pub use config::{MemberConfig, MemberOptions, PeerMember, StartError};
-pub use defragment::defragment_offline;
-pub use etcd_files::{
-    ImportProgress, RestoreOptions, SnapshotStatus, TakeOverError, TakeOverOptions, TakenOver,
-    has_data_of_etcd, members_of_etcd, snapshot_status, take_over_etcd, take_over_etcd_with,
-};
-pub use force::{
-    Survivors, can_be_forced, force_new_cluster, force_new_cluster_with, forget_forced, mark_forced,
-};
-pub use identity::cluster_id_of;
 pub use join::{JoinError, check_founder, join, rejoin, serving_member, survivors};
 pub use member::Member;
-pub use membership::{KnownMember, Membership};
+pub use options::MemberOptions;
 pub use requests::MemberBackend;
-pub use restore_error::RestoreError;
-pub use set_aside::set_diverged_aside;

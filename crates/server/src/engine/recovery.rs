@@ -12,12 +12,11 @@ use std::time::{Duration, Instant};
 
 use synod_database::guard::{Condition, Situation, Standing, advice};
 use synod_database::raft::Index;
+use synod_datadir::membership::Membership;
+use synod_datadir::{StartError, set_aside};
 use synod_machine::NodeId;
 
-use super::config::StartError;
-use super::membership::Membership;
 use super::requests::MemberBackend;
-use super::set_aside;
 use super::shared::Shared;
 
 /// How often the member checks whether its recovery has ended, and whether there is advice.

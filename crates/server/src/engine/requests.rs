@@ -17,6 +17,7 @@ use synod_database::node::{Command, Refusal, Reply};
 use synod_database::shard_map::Plan;
 use synod_database::{LeaseTime, MemberChange, MembershipAction, Query, Tally};
 use synod_database::{maintenance, query};
+use synod_datadir::{MemberConfig, StoreView};
 use synod_machine::{NodeId, RequestId};
 use synod_storage::kv::Span;
 use synod_storage::mvcc::{
@@ -27,16 +28,12 @@ use synod_transport::Transport;
 use tokio::sync::{mpsc, oneshot};
 
 use super::auth::AuthOptions;
-use super::background;
-use super::backup;
 use super::clients::{ClientResponse, Waiter};
-use super::config::MemberConfig;
 use super::inputs::{ClientCommand, CoreInput};
 use super::inspect::{Call, MeasuredRange};
 use super::shards::{GatheredRange, HeldView};
 use super::shared::Shared;
-use super::timed_kv::StoreView;
-use super::watches;
+use super::{background, backup, watches};
 use crate::backend::{
     Alarm, AlarmKind, Applied, Backend, BackendError, Consistency, Credentials, Frozen, HashKv, Identity,
     KEYS_AT_ONCE_MAX, LeaseTimeToLive, Member, Need, Position, Read, SnapshotFormat, Status, WatchStream,

@@ -1,6 +1,5 @@
 //! The state that the threads and tasks of a member share.
 
-use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
@@ -10,6 +9,8 @@ use synod_database::maintenance::Usage;
 use synod_database::node::Job;
 use synod_database::raft;
 use synod_database::shard_map::SpanSet;
+use synod_datadir::lives::LivesFile;
+use synod_datadir::{StoreView, panic_text};
 use synod_machine::{NodeId, RequestId};
 use synod_storage::kv::{CountCache, FjallViews, KvError};
 use synod_storage::mvcc::{Revision, StoreError, View};
@@ -27,12 +28,10 @@ use super::freshness::Freshness;
 use super::hashes::AnsweredHashes;
 use super::inputs::{CoreInput, DiskWork};
 use super::inspect::Inspection;
-use super::lives::LivesFile;
 use super::members::Members;
 use super::recorder::Recorder;
 use super::recovery::Recovery;
 use super::shards::{HeldView, Shards};
-use super::timed_kv::StoreView;
 use crate::metrics::Metrics;
 
 /// The load is light up to this many waiting clients: there is nothing to batch.
@@ -377,10 +376,4 @@ impl Shared {
         self.core.close();
         self.clients.close();
     }
-}
-
-/// The message of a panic.
-pub fn panic_text(panic: &(dyn Any + Send)) -> String {
-    let text = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref::<&str>().copied());
-    text.unwrap_or("a broken invariant").to_owned()
 }

@@ -4,13 +4,13 @@ use bytes::Bytes;
 use synod_database::auth::{AuthError, Caller, Login, Rights, UserChange};
 use synod_database::change::Change;
 use synod_database::node::Command;
+use synod_datadir::StoreView;
 use synod_storage::mvcc::KeyRange;
 
 use super::{BCRYPT_COST, tokens};
 use crate::backend::{BackendError, Consistency, Credentials, Need};
 use crate::engine::freshness::BEHIND;
 use crate::engine::requests::MemberBackend;
-use crate::engine::timed_kv::StoreView;
 
 const BCRYPT_COSTS: std::ops::RangeInclusive<u32> = 4..=31;
 

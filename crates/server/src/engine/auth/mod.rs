@@ -27,8 +27,8 @@ use std::time::{Duration, Instant};
 use synod_database::Applied;
 use synod_database::auth::{AuthState, auth_of, auth_version_of};
 use synod_database::raft::Index;
+use synod_datadir::StoreView;
 
-use super::timed_kv::StoreView;
 use crate::backend::BackendError;
 
 use passwords::Passwords;

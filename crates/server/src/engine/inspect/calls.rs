@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
 use bytes::Bytes;
+use synod_datadir::StoreView;
 use synod_machine::RequestId;
 use synod_storage::mvcc::{
     KeyRange, Operation, Outcome, RangeCursor, RangePage, RangeRequest, RangeTotal, RequestOp, Revision,
@@ -19,7 +20,6 @@ use super::timeline::Stage;
 use crate::backend::{Applied, BackendError, Consistency, Frozen};
 use crate::engine::recorder::{Words, counted, shorten};
 use crate::engine::shared::Shared;
-use crate::engine::timed_kv::StoreView;
 
 /// The characters of a key that the list of slow requests shows.
 const KEY_CHARACTERS_MAX: usize = 128;

@@ -10,15 +10,15 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use synod_database::auth::AuthError;
 use synod_database::node::{Command, Reply};
+use synod_datadir::StoreView;
 use synod_storage::kv::Span;
 use synod_storage::mvcc::{LeaseId, StoreError};
 use tokio::sync::oneshot;
 
-use super::super::clients::{ClientResponse, Waiter};
-use super::super::inputs::{ClientCommand, CoreInput};
-use super::super::timed_kv::StoreView;
 use super::{MemberBackend, read_view};
 use crate::backend::{BackendError, Consistency};
+use crate::engine::clients::{ClientResponse, Waiter};
+use crate::engine::inputs::{ClientCommand, CoreInput};
 
 /// The most leases that are ordered by their deadlines. The core answers this many in one step.
 const BY_DEADLINE_MAX: usize = 1_000;

@@ -7,13 +7,13 @@ use bytes::Bytes;
 use synod_database::backup::PageOrder;
 use synod_database::node::{Job, Reply};
 use synod_database::shard_map::ShardError;
+use synod_datadir::StoreView;
 use synod_storage::kv::Span;
 use synod_storage::mvcc::{CopyCursor, CopyPage, Revision, StoreError};
 use tokio::runtime::{Builder, Runtime};
 
 use crate::backend::BackendError;
 use crate::engine::requests::{MemberBackend, unexpected_reply};
-use crate::engine::timed_kv::StoreView;
 
 /// A snapshot fails when no replica of a shard has given a page for this long.
 const PATIENCE: Duration = Duration::from_secs(10);

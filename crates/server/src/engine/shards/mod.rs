@@ -21,6 +21,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use synod_database::held_keys_of;
 use synod_database::shard_map::{CopyProgress, ShardMap, SpanSet};
+use synod_datadir::StoreView;
 use synod_machine::NodeId;
 use synod_storage::kv::Span;
 use synod_storage::mvcc::{KeyRange, RangeRequest, StoreError};
@@ -31,7 +32,6 @@ pub use self::reporter::Reporter;
 use self::service::PastRevisions;
 use self::sums::Questions;
 pub use self::sums::answer_questions;
-use super::timed_kv::StoreView;
 
 /// The published state of the shards.
 #[derive(Default)]

@@ -7,12 +7,12 @@ use std::time::{Duration, Instant};
 
 use synod_database::replica::Replica;
 use synod_database::shard_map::{Shard, ShardMap, SpanSet};
+use synod_datadir::Engine;
 use synod_storage::kv::Span;
 
 use super::ShardsState;
 use crate::engine::recorder::shorten;
 use crate::engine::shared::Shared;
-use crate::engine::timed_kv::Engine;
 use crate::metrics::signed;
 
 /// How often the shards are examined while the map stays the same.

@@ -1,0 +1,39 @@
+//! The file that says that a member has lost data. A sound member has none.
+//!
+//! It is apart from the lives, because it exists before the directory has an identity, and because
+//! an older program that runs in between must not drop it.
+
+use std::fs;
+use std::io;
+use std::path::Path;
+
+use synod_database::guard::Condition;
+
+use crate::checked_file;
+use crate::config::{StartError, directory_error};
+
+const FILE: &str = "condition";
+const RECOVERING: &str = "recovering";
+
+/// The condition of the member in this directory. A damaged file counts as the worst one.
+pub fn read(directory: &Path) -> Result<Condition, StartError> {
+    let path = directory.join(FILE);
+    Ok(match checked_file::read(&path).map_err(directory_error(&path))? {
+        None => Condition::Sound,
+        Some(text) if checked_file::verify(&text) == Some(RECOVERING) => Condition::Recovering,
+        Some(_) => Condition::Diverged,
+    })
+}
+
+/// Saves a condition, durably.
+pub fn write(directory: &Path, condition: Condition) -> Result<(), StartError> {
+    match condition {
+        Condition::Sound => match fs::remove_file(directory.join(FILE)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            removed => removed.and_then(|()| fs::File::open(directory)?.sync_all()),
+        }
+        .map_err(directory_error(directory)),
+        Condition::Recovering => checked_file::write(directory, FILE, RECOVERING),
+        _ => checked_file::write(directory, FILE, "diverged"),
+    }
+}

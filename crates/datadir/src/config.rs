@@ -1,0 +1,207 @@
+//! The configuration of a member, and the errors of its start.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use synod_database::ListedMember;
+use synod_machine::NodeId;
+use synod_storage::kv::KvError;
+use synod_storage::mvcc::StoreError;
+use synod_storage::wal::LogError;
+use synod_transport::{Address, TlsFiles};
+
+use crate::peer_url;
+
+/// The configuration of a member.
+#[derive(Clone, Debug)]
+pub struct MemberConfig {
+    /// Never 0.
+    pub cluster_id: u64,
+    /// This member's id; never 0, and one of `members`.
+    pub member_id: u64,
+    /// The data directory, which is created if missing. No two members share one.
+    pub data_dir: PathBuf,
+    /// The URLs for clients, which are published to the cluster.
+    pub client_urls: Vec<String>,
+    /// The addresses on which it listens for its peers.
+    pub listen_peers: Vec<SocketAddr>,
+    /// TLS between peers.
+    pub peer_tls: Option<TlsFiles>,
+    /// All members, this one too, as the flags or the data directory know them. Once members were
+    /// added, removed or moved, the store's list counts instead.
+    pub members: Vec<PeerMember>,
+    /// The interval between a leader's heartbeats; one at rest sends fewer.
+    pub heartbeat: Duration,
+    /// The shortest election timeout; the longest is twice that.
+    pub election: Duration,
+    /// Entries after which the store is made durable and the log is truncated.
+    pub snapshot_entries: u64,
+    /// Bytes that the store may take; 0 for no limit.
+    pub quota_bytes: u64,
+    /// Bytes of memory for the store's caches.
+    pub cache_bytes: u64,
+}
+
+impl MemberConfig {
+    /// The configuration of a member whose data directory is made, and which does not run.
+    #[doc(hidden)]
+    pub fn of_directory(
+        data_dir: PathBuf,
+        cluster_id: u64,
+        member_id: u64,
+        members: Vec<PeerMember>,
+    ) -> MemberConfig {
+        MemberConfig {
+            cluster_id,
+            member_id,
+            data_dir,
+            client_urls: Vec::new(),
+            listen_peers: Vec::new(),
+            peer_tls: None,
+            members,
+            heartbeat: Duration::ZERO,
+            election: Duration::ZERO,
+            snapshot_entries: 0,
+            quota_bytes: 0,
+            cache_bytes: 0,
+        }
+    }
+
+    /// The name that the flags or the data directory have for a member; empty if they have none.
+    #[doc(hidden)]
+    pub fn name_of(&self, id: u64) -> String {
+        self.members
+            .iter()
+            .find(|member| member.id == id)
+            .map(|member| member.name.clone())
+            .unwrap_or_default()
+    }
+
+    /// The members as the node lists them.
+    #[doc(hidden)]
+    pub fn listed(&self) -> BTreeMap<NodeId, ListedMember> {
+        let listed = |urls: &[String]| ListedMember { peer_urls: urls.to_vec(), is_learner: false };
+        self.members.iter().map(|member| (NodeId(member.id), listed(&member.urls))).collect()
+    }
+
+    /// The peer URLs of the other members.
+    #[doc(hidden)]
+    pub fn other_urls(&self) -> impl Iterator<Item = &String> {
+        self.members.iter().filter(|member| member.id != self.member_id).flat_map(|member| &member.urls)
+    }
+}
+
+/// A member of the cluster.
+#[derive(Clone, Debug)]
+pub struct PeerMember {
+    /// Never 0.
+    pub id: u64,
+    /// Its name.
+    pub name: String,
+    /// Its advertised peer URLs.
+    pub urls: Vec<String>,
+    /// The addresses in these URLs.
+    pub addresses: Vec<Address>,
+}
+
+impl PeerMember {
+    #[doc(hidden)]
+    pub fn at(id: u64, name: String, urls: Vec<String>) -> PeerMember {
+        PeerMember { id, name, addresses: peer_url::addresses(&urls), urls }
+    }
+}
+
+/// Names the path in an error of the system.
+pub(crate) fn directory_error(path: &Path) -> impl Fn(io::Error) -> StartError + Copy {
+    move |source| StartError::Directory { path: path.to_owned(), source }
+}
+
+/// Why a member does not start.
+#[derive(Debug, thiserror::Error)]
+pub enum StartError {
+    /// The directory cannot be used.
+    #[error("data directory {}: {source}", path.display())]
+    Directory {
+        /// The path.
+        path: PathBuf,
+        /// The cause.
+        source: io::Error,
+    },
+    /// The directory belongs to another member.
+    #[error("data directory {} belongs to {found}, this member is {expected}; use another directory, or the flags it was created with", path.display())]
+    Foreign {
+        /// The path.
+        path: PathBuf,
+        /// The directory's owner.
+        found: String,
+        /// The member that tried to open it.
+        expected: String,
+    },
+    /// The directory belongs to a member that was removed.
+    #[error(
+        "this member was removed from the cluster. Keep {} until `synod status` shows that the cluster is healthy without it. To use the machine again, then delete it, add a member with `synod member add`, and start it with what that prints",
+        path.display()
+    )]
+    Removed {
+        /// The path.
+        path: PathBuf,
+    },
+    /// The directory's identity file is damaged.
+    #[error("{} is damaged, it says {found:?}; check the disk, then replace this member, or restore the whole cluster from a snapshot", path.display())]
+    IdentityDamaged {
+        /// The file.
+        path: PathBuf,
+        /// Its text.
+        found: String,
+    },
+    /// The directory has data but no log.
+    #[error("the log in {} is gone: its votes are lost, so it must not start: the other members go on without it. Replace it: `synod member remove`, `synod member add`, and a start on an empty directory", path.display())]
+    LogLost {
+        /// Where the log should be.
+        path: PathBuf,
+    },
+    /// The store has lost entries that were durable.
+    #[error(
+        "the store has entries up to {applied} but the log begins after {base}: the store is damaged, and this member must not start: the other members go on without it. Replace it: `synod member remove`, `synod member add`, and a start on an empty directory"
+    )]
+    StoreLost {
+        /// The last entry in the store.
+        applied: u64,
+        /// The last entry that was truncated from the log.
+        base: u64,
+    },
+    /// The log cannot be opened.
+    #[error(transparent)]
+    Log(#[from] LogError),
+    /// A record of the log was written by another version.
+    #[error(
+        "record {record} of the log is not of this version of the program; use the version that wrote it"
+    )]
+    Record {
+        /// Its number.
+        record: u64,
+    },
+    /// The store's engine cannot be opened.
+    #[error("the store in {} cannot be opened: {source}. Check the disk; the other members go on without this one", path.display())]
+    Engine {
+        /// Its directory.
+        path: PathBuf,
+        /// The cause.
+        source: KvError,
+    },
+    /// The store cannot be read.
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    /// The consensus settings are invalid.
+    #[error("{0}")]
+    Config(String),
+    /// The transport does not start.
+    #[error(transparent)]
+    Transport(#[from] synod_transport::StartError),
+    /// A thread cannot be started.
+    #[error("cannot start a thread: {0}")]
+    Thread(#[source] io::Error),
+}

@@ -1,0 +1,404 @@
+//! Makes a replica from a file of etcd.
+
+use std::fs::{File, TryLockError};
+use std::io::{self, Read as _};
+use std::ops::ControlFlow;
+use std::path::{Path, PathBuf};
+
+use bytes::Bytes;
+use prost::Message as _;
+use ring::digest;
+use synod_api::{etcdserverpb as pb, mvccpb};
+use synod_database::auth::UserChange;
+use synod_database::{Founding, Importing, raft};
+use synod_storage::bbolt::{BboltError, Reader};
+use synod_storage::kv::Kv;
+use synod_storage::mvcc::{KeyChange, KeyValue, StoreError};
+
+use super::{
+    FINISHED_COMPACTION, INDEX, Lease, RevisionKey, SCHEDULED_COMPACTION, STORAGE_VERSION, TERM, users,
+};
+use crate::placeholder;
+use crate::restore_error::{RestoreError, file_error};
+use crate::snapshot_file::DIGEST_BYTES;
+
+/// A snapshot's length without its hash is a multiple of this, and so is that of a page.
+const BLOCK_BYTES: u64 = 512;
+/// Members send each other an entry as a whole, in messages of at most 16 MiB.
+const ENTRY_BYTES_MAX: usize = 15 << 20;
+/// A higher index of the log is damage.
+const INDEX_MAX: u64 = 1 << 62;
+/// The newest storage version of etcd whose buckets are known to be those that are read here.
+const STORAGE_VERSION_MAX: (u32, u32) = (3, 7);
+/// Progress is reported after this many bytes of keys and values.
+const REPORT_BYTES: u64 = 256 << 10;
+
+/// How far etcd's data has been read.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ImportProgress {
+    /// The revision up to which keys were imported; 0 before the first key.
+    pub revision: i64,
+    /// The newest revision in etcd's file; 0 before the first key.
+    pub newest_revision: i64,
+    /// Bytes of keys and values that this process has imported.
+    pub bytes: u64,
+}
+
+/// Receives the progress many times a second, and may interrupt the work.
+pub type Observer<'a> = &'a mut dyn FnMut(ImportProgress) -> ControlFlow<()>;
+
+/// The error after an [`Observer`] has interrupted the work on this path.
+pub(super) fn interrupted(path: &Path) -> RestoreError {
+    file_error(path)(io::ErrorKind::Interrupted.into())
+}
+
+/// The checks that a file of etcd must pass.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct RestoreOptions {
+    /// Whether the SHA-256 of a snapshot is ignored, also of one in Synod's format.
+    pub skip_hash_check: bool,
+    /// Whether users and roles are left out.
+    pub without_auth: bool,
+}
+
+/// A file of etcd that is being read.
+pub struct EtcdFile {
+    path: PathBuf,
+    file: File,
+    without_auth: bool,
+}
+
+impl EtcdFile {
+    /// Opens a file and checks its hash; `None` if it is something else. Notes for the operator are
+    /// added to `notes`.
+    pub fn open(
+        path: &Path,
+        options: RestoreOptions,
+        notes: &mut Vec<String>,
+    ) -> Result<Option<Self>, RestoreError> {
+        let file = File::open(path).map_err(file_error(path))?;
+        if placeholder::is_placeholder(path) {
+            return Err(file_error(path)(io::Error::new(io::ErrorKind::InvalidData, placeholder::REFUSAL)));
+        }
+        // etcd holds this lock while it runs. A file system without locks is accepted too.
+        if matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock)) {
+            let text =
+                "a running etcd writes to it: stop that, or take a snapshot with `etcdctl snapshot save`";
+            return Err(file_error(path)(io::Error::other(text)));
+        }
+        let etcd_file = Self { path: path.to_owned(), file, without_auth: options.without_auth };
+        let pages_bytes = match Reader::open(&etcd_file.file) {
+            Err(BboltError::NotBbolt) => return Ok(None),
+            reader => reader.map_err(|error| etcd_file.damaged(error))?.pages_bytes(),
+        };
+        let file_bytes = etcd_file.file.metadata().map_err(file_error(path))?.len();
+        let has_hash = file_bytes % BLOCK_BYTES == DIGEST_BYTES;
+        if has_hash && pages_bytes > file_bytes - DIGEST_BYTES {
+            return Err(etcd_file.broken("it is cut off"));
+        }
+        match (options.skip_hash_check, has_hash) {
+            (true, _) => {}
+            (false, true) => etcd_file.check_hash(file_bytes - DIGEST_BYTES)?,
+            (false, false) => notes.push(format!(
+                "{} has no checksum, as the `member/snap/db` of a member. Its pages are checked, its values cannot be.",
+                path.display()
+            )),
+        }
+        Ok(Some(etcd_file))
+    }
+
+    fn check_hash(&self, bytes: u64) -> Result<(), RestoreError> {
+        let mut digest = digest::Context::new(&digest::SHA256);
+        let mut buffer = vec![0; 1 << 20];
+        let mut rest = (&self.file).take(bytes);
+        loop {
+            match rest.read(&mut buffer).map_err(file_error(&self.path))? {
+                0 => break,
+                read => digest.update(&buffer[..read]),
+            }
+        }
+        let mut found = [0; DIGEST_BYTES as usize];
+        (&self.file).read_exact(&mut found).map_err(file_error(&self.path))?;
+        if found == digest.finish().as_ref() {
+            return Ok(());
+        }
+        Err(self.broken("its SHA-256 does not fit its bytes (--skip-hash-check takes what can be read)"))
+    }
+
+    /// Keeps etcd and other importers away from the file while this value exists.
+    pub(super) fn lock(&self) -> Result<(), RestoreError> {
+        match self.file.try_lock() {
+            Err(TryLockError::WouldBlock) => {
+                Err(file_error(&self.path)(io::Error::other("another process uses it: stop that")))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// A text that differs after any change of the file.
+    pub(super) fn fingerprint(&self) -> Result<String, RestoreError> {
+        let metadata = self.file.metadata().map_err(file_error(&self.path))?;
+        let modified =
+            metadata.modified().ok().and_then(|time| time.duration_since(std::time::UNIX_EPOCH).ok());
+        Ok(format!(
+            "transaction {} index {} bytes {} modified {}",
+            self.reader()?.transaction(),
+            self.applied()?,
+            metadata.len(),
+            modified.unwrap_or_default().as_nanos()
+        ))
+    }
+
+    /// Imports users and leases into an empty engine, or into one with an interrupted import of
+    /// this file.
+    pub fn begin_import<K: Kv>(
+        &self,
+        engine: K,
+        notes: &mut Vec<String>,
+    ) -> Result<Importing<K>, RestoreError> {
+        self.check_storage_version()?;
+        let users = self.read_users(notes)?;
+        self.note_alarms(notes)?;
+        let compacted = self.read_meta()?.compacted;
+        let mut importing = Importing::begin(engine, compacted).map_err(|error| self.refused(error))?;
+        importing.make_users(self.users_revision()?, users).map_err(|error| {
+            self.broken(&format!(
+                "its users and roles cannot be taken over: {error} (--without-auth leaves them out)"
+            ))
+        })?;
+        if importing.last_change().is_some() {
+            return Ok(importing);
+        }
+        let reader = self.reader()?;
+        for entry in reader.bucket(b"lease").map_err(|error| self.damaged(error))? {
+            let (_, value) = entry.map_err(|error| self.damaged(error))?;
+            let lease = Lease::decode(value).map_err(|error| self.broken(&format!("a lease: {error}")))?;
+            importing.grant(lease.id, lease.ttl).map_err(|error| self.refused(error))?;
+        }
+        Ok(importing)
+    }
+
+    /// Imports the history that `importing` lacks. After an interruption all that was read is
+    /// durable. The new log begins after the file's last entry, or after `index_min`.
+    pub fn import_keys<K: Kv>(
+        &self,
+        mut importing: Importing<K>,
+        index_min: u64,
+        observer: Observer<'_>,
+    ) -> Result<Founding<K>, RestoreError> {
+        let reader = self.reader()?;
+        let (damaged, refused) = (|error| self.damaged(error), |error| self.refused(error));
+        let main_of = |key: &[u8]| RevisionKey::decode(key).map_or(0, |at| at.main);
+        let newest = reader.bucket_near(b"key", &[u8::MAX]).map_err(damaged)?.last();
+        let newest_revision = newest.transpose().map_err(damaged)?.map_or(0, |(key, _)| main_of(&key));
+        // With the mark of a deletion it is not before any key of that revision and index.
+        let done =
+            importing.last_change().map(|(main, sub)| RevisionKey { main, sub: sub.into(), deleted: true });
+        let done = done.map_or_else(Vec::new, RevisionKey::encode);
+        let meta = self.read_meta()?;
+        let (mut revision, mut bytes, mut report_at) = (meta.compacted, 0, REPORT_BYTES);
+        for entry in reader.bucket_near(b"key", &done).map_err(damaged)? {
+            let (key, value) = entry.map_err(damaged)?;
+            if key[..] <= done[..] {
+                continue;
+            }
+            bytes += (key.len() + value.len()) as u64;
+            if let Some(raised) = raised_revision(&key, &value) {
+                revision = revision.max(raised);
+                continue;
+            }
+            let change = decode_change(&key, value).map_err(|found| {
+                self.broken(&format!("the entry {} of its bucket `key` {found}", key.escape_ascii()))
+            })?;
+            if change.deleted && change.kv.key == super::REVISION_MARK {
+                revision = revision.max(change.kv.mod_revision);
+                continue;
+            }
+            importing.add(&change).map_err(refused)?;
+            if bytes >= report_at {
+                report_at = bytes + REPORT_BYTES;
+                if observer(ImportProgress { revision: main_of(&key), newest_revision, bytes }).is_break() {
+                    importing.persist().map_err(refused)?;
+                    return Err(interrupted(&self.path));
+                }
+            }
+        }
+        let last = (raft::Index(meta.index.max(index_min)), raft::Term(meta.term));
+        importing.into_founding(revision, last).map_err(refused)
+    }
+
+    /// etcd writes the version of its buckets since 3.6. It is empty in the middle of an upgrade.
+    pub(super) fn check_storage_version(&self) -> Result<(), RestoreError> {
+        let found = self.value("meta", STORAGE_VERSION)?.unwrap_or_default();
+        let found = String::from_utf8_lossy(&found);
+        let mut numbers = found.split('.').map(|number| number.parse::<u32>().ok());
+        let version = numbers.next().flatten().zip(numbers.next().flatten());
+        if found.is_empty() || version.is_some_and(|version| version <= STORAGE_VERSION_MAX) {
+            return Ok(());
+        }
+        let (major, minor) = STORAGE_VERSION_MAX;
+        let text = format!(
+            "it has etcd's storage version {found}, and this program reads up to {major}.{minor}: use a \
+             newer Synod, or downgrade etcd first"
+        );
+        Err(file_error(&self.path)(io::Error::new(io::ErrorKind::Unsupported, text)))
+    }
+
+    /// The revision of the users and roles; 0 if there were never any.
+    pub(super) fn users_revision(&self) -> Result<u64, RestoreError> {
+        let value = self.value("auth", users::REVISION)?;
+        Ok(value.and_then(|value| value[..].try_into().ok()).map_or(0, u64::from_be_bytes))
+    }
+
+    /// All entries of a small bucket.
+    pub(super) fn entries(&self, bucket: &str) -> Result<Vec<(Bytes, Bytes)>, RestoreError> {
+        let reader = self.reader()?;
+        let entries = reader.bucket(bucket.as_bytes()).and_then(Iterator::collect);
+        entries.map_err(|error| self.damaged(error))
+    }
+
+    /// Whether etcd has stored nothing in it yet.
+    pub(super) fn is_blank(&self) -> Result<bool, RestoreError> {
+        let reader = self.reader()?;
+        for bucket in ["key", "lease", "members", "authUsers", "authRoles"] {
+            if reader.bucket(bucket.as_bytes()).map_err(|error| self.damaged(error))?.next().is_some() {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    pub(super) fn alarms(&self) -> Result<Vec<pb::AlarmMember>, RestoreError> {
+        let decode = |(alarm, _): (Bytes, Bytes)| {
+            pb::AlarmMember::decode(alarm).map_err(|error| self.broken(&format!("an alarm: {error}")))
+        };
+        self.entries("alarm")?.into_iter().map(decode).collect()
+    }
+
+    /// The changes that make the file's users and roles.
+    fn read_users(&self, notes: &mut Vec<String>) -> Result<Vec<UserChange>, RestoreError> {
+        let mut changes = Vec::new();
+        let decoders = [
+            ("authRoles", users::decode_role as fn(Bytes) -> Result<Vec<UserChange>, prost::DecodeError>),
+            ("authUsers", users::decode_user),
+        ];
+        for (bucket, decode) in decoders {
+            for (_, value) in self.entries(bucket)? {
+                changes
+                    .extend(decode(value).map_err(|error| self.broken(&format!("its {bucket}: {error}")))?);
+            }
+        }
+        let is_enabled = self.value("auth", users::ENABLED)?.is_some_and(|value| value[..] == [1]);
+        if self.without_auth {
+            if !changes.is_empty() {
+                notes.push("etcd's users and roles are left out: every client has full access.".to_owned());
+            }
+            return Ok(Vec::new());
+        }
+        changes.extend(is_enabled.then_some(UserChange::Enable));
+        Ok(changes)
+    }
+
+    /// Alarms are not taken over: they name members of the old cluster.
+    fn note_alarms(&self, notes: &mut Vec<String>) -> Result<(), RestoreError> {
+        for alarm in self.alarms()? {
+            let member = alarm.member_id;
+            notes.push(match alarm.alarm() {
+                pb::AlarmType::Corrupt => format!(
+                    "etcd had raised the alarm CORRUPT: the keys of its member {member:x} were not those of the others. \
+                     Make sure that the file is another member's."
+                ),
+                _ => format!(
+                    "etcd had raised the alarm NOSPACE for its member {member:x}. It is not taken over: members raise it \
+                     themselves when they reach --quota-backend-bytes."
+                ),
+            });
+        }
+        Ok(())
+    }
+
+    fn read_meta(&self) -> Result<Meta, RestoreError> {
+        let number = |name: &str| {
+            let Some(value) = self.value("meta", name)? else { return Ok(1) };
+            let number = value[..].try_into().map(u64::from_be_bytes).ok();
+            let number = number.filter(|number| *number < INDEX_MAX);
+            number.map(|number| number.max(1)).ok_or_else(|| self.broken(&format!("its {name} is damaged")))
+        };
+        let revision = |name: &str| {
+            let Some(value) = self.value("meta", name)? else { return Ok(0) };
+            let revision =
+                RevisionKey::decode(&value).ok_or_else(|| self.broken(&format!("its {name} is damaged")));
+            revision.map(|revision| revision.main)
+        };
+        Ok(Meta {
+            index: number(INDEX)?,
+            term: number(TERM)?,
+            // A compaction that was begun counts: etcd completes it when it starts.
+            compacted: revision(FINISHED_COMPACTION)?.max(revision(SCHEDULED_COMPACTION)?),
+        })
+    }
+
+    /// A value in a small bucket.
+    fn value(&self, bucket: &str, key: &str) -> Result<Option<Bytes>, RestoreError> {
+        Ok(self.entries(bucket)?.into_iter().find(|(found, _)| found == key).map(|(_, value)| value))
+    }
+
+    pub(super) fn reader(&self) -> Result<Reader<'_, File>, RestoreError> {
+        Reader::open(&self.file).map_err(|error| self.damaged(error))
+    }
+
+    pub(super) fn damaged(&self, error: BboltError) -> RestoreError {
+        match error {
+            BboltError::Read { source, .. } => file_error(&self.path)(source),
+            error => self.broken(&error.to_string()),
+        }
+    }
+
+    pub(super) fn refused(&self, error: StoreError) -> RestoreError {
+        match error {
+            StoreError::Snapshot(found) => self.broken(&found),
+            error => RestoreError::refused(&self.path, error),
+        }
+    }
+
+    pub(super) fn broken(&self, found: &str) -> RestoreError {
+        RestoreError::broken(&self.path, found)
+    }
+
+    /// The last entry of etcd's log whose change it has.
+    pub(super) fn applied(&self) -> Result<u64, RestoreError> {
+        self.read_meta().map(|meta| meta.index)
+    }
+}
+
+struct Meta {
+    index: u64,
+    term: u64,
+    compacted: i64,
+}
+
+/// An entry without any value only raises the revision: `etcdutl snapshot restore --bump-revision`
+/// writes one.
+fn raised_revision(key: &[u8], value: &[u8]) -> Option<i64> {
+    RevisionKey::decode(key).filter(|at| value.is_empty() && !at.deleted).map(|at| at.main)
+}
+
+fn decode_change(key: &[u8], value: Bytes) -> Result<KeyChange, String> {
+    let at = RevisionKey::decode(key).ok_or("is no revision")?;
+    let sub_revision = u32::try_from(at.sub).map_err(|_| "has an impossible index within its revision")?;
+    if value.len() > ENTRY_BYTES_MAX {
+        return Err(format!("has {} bytes, and members take at most {ENTRY_BYTES_MAX}", value.len()));
+    }
+    let kv = mvccpb::KeyValue::decode(value).map_err(|error| format!("is damaged: {error}"))?;
+    if at.deleted {
+        let kv = KeyValue { key: kv.key, mod_revision: at.main, ..KeyValue::default() };
+        return Ok(KeyChange { kv, sub_revision, deleted: true });
+    }
+    if kv.mod_revision != at.main {
+        return Err(format!("says that it is of revision {}", kv.mod_revision));
+    }
+    let mvccpb::KeyValue { key, value, create_revision, mod_revision, version, lease } = kv;
+    let kv = KeyValue { key, value, create_revision, mod_revision, version, lease };
+    Ok(KeyChange { kv, sub_revision, deleted: false })
+}

@@ -1,0 +1,203 @@
+//! Reads the log of an etcd: its owner, its last entry, and the requests that etcd's database file
+//! may lack.
+//!
+//! The log is a directory of files `<number>-<index>.wal`. Each is a sequence of records: a length,
+//! a protocol buffer, and zeros up to a multiple of 8. A record has a CRC-32C of the data of all
+//! records so far. Files are allocated ahead of need, so their ends are zeros.
+
+use std::fs;
+use std::path::Path;
+
+use bytes::Bytes;
+use prost::Message;
+
+use super::import::{ImportProgress, Observer, interrupted};
+use super::request::{Entry, Request};
+use crate::log_directory::is_etcd_segment;
+use crate::restore_error::{RestoreError, file_error};
+
+/// The kinds of records.
+pub(super) const METADATA: i64 = 1;
+pub(super) const ENTRY: i64 = 2;
+pub(super) const STATE: i64 = 3;
+pub(super) const CHECKSUM: i64 = 4;
+pub(super) const SNAPSHOT: i64 = 5;
+/// The term of the entries that name the first members. Leaders have later terms.
+const FIRST_TERM: u64 = 1;
+/// A disk writes so many bytes atomically.
+const SECTOR_BYTES: usize = 512;
+/// The upper byte of a length has the number of zeros behind the record.
+const LENGTH_BITS: u32 = 56;
+
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct Record {
+    #[prost(int64, tag = "1")]
+    pub kind: i64,
+    #[prost(uint32, tag = "2")]
+    pub checksum: u32,
+    #[prost(bytes = "bytes", tag = "3")]
+    pub data: Bytes,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct Metadata {
+    #[prost(uint64, tag = "1")]
+    pub member: u64,
+    #[prost(uint64, tag = "2")]
+    pub cluster: u64,
+}
+
+/// Raft's durable state, without the vote.
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct HardState {
+    #[prost(uint64, tag = "1")]
+    pub term: u64,
+    #[prost(uint64, tag = "3")]
+    pub commit: u64,
+}
+
+/// Names a file `snap/<term>-<index>.snap`.
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(super) struct SnapshotMark {
+    #[prost(uint64, tag = "1")]
+    pub index: u64,
+    #[prost(uint64, tag = "2")]
+    pub term: u64,
+}
+
+/// The content of a log.
+#[derive(Debug, Default)]
+pub(super) struct EtcdLog {
+    /// The member that wrote the log.
+    pub member_id: u64,
+    /// The member's cluster.
+    pub cluster_id: u64,
+    /// Whether a leader was ever elected. A member that was only restored has none.
+    pub has_served: bool,
+    /// The highest term that the member has seen.
+    pub term: u64,
+    /// The last entry that is known to be committed.
+    pub committed: u64,
+    /// The last entry; 0 if there is none.
+    pub last: u64,
+    /// The log has all entries after this one.
+    complete_after: u64,
+    /// The snapshots, oldest first.
+    pub snapshots: Vec<SnapshotMark>,
+    /// The requests of entries, with their indexes in ascending order. Changes of keys, leases,
+    /// users and alarms are left out up to the index that the database file has applied.
+    pub requests: Vec<(u64, Request)>,
+}
+
+impl EtcdLog {
+    /// Whether a directory has a log of an etcd.
+    pub fn exists(directory: &Path) -> bool {
+        let mut entries = fs::read_dir(directory).into_iter().flatten().flatten();
+        entries.any(|entry| entry.file_name().to_str().is_some_and(is_etcd_segment))
+    }
+
+    /// Reads all files of a log. The database file has the entries up to `applied`.
+    pub fn read(directory: &Path, applied: u64, observer: Observer<'_>) -> Result<Self, RestoreError> {
+        let mut files = Vec::new();
+        for entry in fs::read_dir(directory).map_err(file_error(directory))? {
+            let entry = entry.map_err(file_error(directory))?;
+            if entry.file_name().to_str().is_some_and(is_etcd_segment) {
+                files.push(entry.path());
+            }
+        }
+        // Their names begin with ascending numbers of one length.
+        files.sort();
+        let mut log = Self::default();
+        for path in &files {
+            if observer(ImportProgress::default()).is_break() {
+                return Err(interrupted(path));
+            }
+            log.read_file(path, applied)?;
+        }
+        match log.member_id {
+            0 => Err(damaged(directory, "it does not name its member")),
+            _ => Ok(log),
+        }
+    }
+
+    /// Whether the log has every entry after `index` that it knows of.
+    pub fn continues(&self, index: u64) -> bool {
+        self.committed <= self.last.max(index) && (self.last <= index || self.complete_after <= index)
+    }
+
+    /// The requests of the entries after `index`.
+    pub fn requests_after(&self, index: u64) -> impl Iterator<Item = &Request> {
+        self.requests.iter().filter(move |(at, _)| *at > index).map(|(_, request)| request)
+    }
+
+    fn read_file(&mut self, path: &Path, applied: u64) -> Result<(), RestoreError> {
+        let file = Bytes::from(fs::read(path).map_err(file_error(path))?);
+        let mut checksum = 0;
+        let mut rest = file.clone();
+        while let Some(length) = rest.first_chunk().map(|length| u64::from_le_bytes(*length)) {
+            let padding = if length >> 63 == 1 { length >> LENGTH_BITS & 7 } else { 0 };
+            let length = length & ((1 << LENGTH_BITS) - 1);
+            if length == 0 || length + padding > rest.len() as u64 - 8 {
+                // The end, or a record that was being written when the machine failed.
+                break;
+            }
+            let at = file.len() - rest.len();
+            let broken = |found: &str| damaged(path, &format!("the record at byte {at} {found}"));
+            let _ = rest.split_to(8);
+            let record = Record::decode(rest.split_to(length as usize)).ok().filter(|record| {
+                record.kind == CHECKSUM || record.checksum == crc32c::crc32c_append(checksum, &record.data)
+            });
+            let _ = rest.split_to(padding as usize);
+            let Some(record) = record else {
+                // A write that was cut off leaves the zeros of the file from some sector on.
+                let last_sector = (at + 7 + length as usize) / SECTOR_BYTES * SECTOR_BYTES;
+                if file[last_sector.max(at + 8)..].iter().all(|byte| *byte == 0) {
+                    break;
+                }
+                return Err(broken("does not fit its checksum"));
+            };
+            checksum = record.checksum;
+            self.note(record, applied).map_err(|error| broken(&format!("has unknown data: {error}")))?;
+        }
+        Ok(())
+    }
+
+    fn note(&mut self, record: Record, applied: u64) -> Result<(), prost::DecodeError> {
+        match record.kind {
+            METADATA => {
+                let Metadata { member, cluster } = Metadata::decode(record.data)?;
+                (self.member_id, self.cluster_id) = (member, cluster);
+            }
+            STATE => {
+                let HardState { term, commit } = HardState::decode(record.data)?;
+                (self.term, self.committed) = (self.term.max(term), commit);
+            }
+            SNAPSHOT => {
+                let mark = SnapshotMark::decode(record.data)?;
+                self.has_served |= mark.term > FIRST_TERM;
+                self.snapshots.push(mark);
+            }
+            ENTRY => {
+                let entry = Entry::decode(record.data)?;
+                self.has_served |= entry.term > FIRST_TERM;
+                self.term = self.term.max(entry.term);
+                let before = entry.index.saturating_sub(1);
+                if before > self.last || before < self.complete_after {
+                    self.complete_after = before;
+                }
+                self.last = entry.index;
+                // An entry replaces all from its index on.
+                self.requests.truncate(self.requests.partition_point(|(index, _)| *index < entry.index));
+                let request = Request::decode(&entry, entry.index <= applied)?;
+                self.requests.extend(request.map(|request| (entry.index, request)));
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+}
+
+fn damaged(path: &Path, found: &str) -> RestoreError {
+    let text = format!("etcd's log is damaged: {found}");
+    file_error(path)(std::io::Error::new(std::io::ErrorKind::InvalidData, text))
+}

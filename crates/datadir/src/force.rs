@@ -1,0 +1,91 @@
+//! Makes a cluster of one member that is left after the majority was lost for good.
+//!
+//! The member keeps its keys, its id and the cluster's. Two entries are added to its log while it
+//! is down ([`Replica::force`](synod_database::replica::Replica::force)), and count as committed. So it has
+//! given up the other members before it listens to any of them.
+//!
+//! In a divided keyspace the other members have the other keys. Those that run stay, as observers.
+
+use std::collections::BTreeMap;
+
+use synod_database::node::Write;
+use synod_database::{ForceRefusal, Survivor};
+use synod_machine::NodeId;
+
+use crate::config::{MemberConfig, StartError};
+use crate::force_mark::{can_be_forced, mark};
+use crate::membership::{self, Membership};
+use crate::open::{DataDir, open};
+use crate::{condition, peer_url};
+
+/// The other members of a divided keyspace that run, by their ids.
+pub type Survivors = BTreeMap<NodeId, Survivor>;
+
+/// Makes the member of this directory the only one of its cluster. Returns `false`, and does
+/// nothing, unless [`can_be_forced`].
+///
+/// # Errors
+/// When the member could not start either, or holds only a part of a divided keyspace.
+pub fn force_new_cluster(config: &MemberConfig) -> Result<bool, StartError> {
+    force_new_cluster_with(config, &Survivors::new())
+}
+
+/// The same, but the `survivors` stay as observers.
+///
+/// # Errors
+/// When the member could not start either, or when keys or changes of the survivors would be lost.
+pub fn force_new_cluster_with(config: &MemberConfig, survivors: &Survivors) -> Result<bool, StartError> {
+    if !can_be_forced(&config.data_dir) {
+        return Ok(false);
+    }
+    let directory = config.data_dir.join("member");
+    let DataDir { mut log, saved, replica, mut lives, .. } = open(config, |_| ())?;
+    let mut members = config.listed();
+    for url in members.values_mut().flat_map(|member| &mut member.peer_urls) {
+        *url = peer_url::normalize(url).unwrap_or_else(|| url.clone());
+    }
+    let forced = replica.force(&saved, members, survivors);
+    drop(replica);
+    let (writes, last) = match forced {
+        Ok(forced) => forced,
+        Err(refusal) => {
+            log.close()?;
+            return Err(StartError::Config(format!("--force-new-cluster: {}", explain(&refusal, config))));
+        }
+    };
+    log.append(&writes.iter().map(Write::to_record).collect::<Vec<_>>())?;
+    log.sync()?;
+    lives.committed = last;
+    // The operator overrules every peer that knows of a loss.
+    lives.guard.reinstate(last.index);
+    lives.write(&directory)?;
+    condition::write(&directory, lives.guard.condition)?;
+    // After a power cut the directory may know of a later list than the log has.
+    if let Some(mut known) = Membership::read(&config.data_dir)?.filter(|known| known.index >= last.index.0) {
+        known.index = last.index.0;
+        membership::replace(&directory, &known)?;
+    }
+    mark(&directory)?;
+    log.close()?;
+    Ok(true)
+}
+
+fn explain(refusal: &ForceRefusal, config: &MemberConfig) -> String {
+    match refusal {
+        ForceRefusal::Behind(member) => format!(
+            "{} has changes that this member lacks. Start this member without the flag, and restart that one with it",
+            config.name_of(member.0)
+        ),
+        ForceRefusal::ShardMissing { shard, replicas } => {
+            let mut names: Vec<String> = replicas.iter().map(|id| config.name_of(id.0)).collect();
+            names.sort();
+            format!(
+                "the keys of shard {shard} would be lost, because no member that runs has all of them. Its \
+                 replicas are {}. Start all other members that are left, without the flag, and try again. \
+                 If no replica is left, restore a snapshot",
+                names.join(", ")
+            )
+        }
+        _ => "most voters run, so they will elect a leader. Remove the flag".to_owned(),
+    }
+}

@@ -1,0 +1,49 @@
+//! The file that makes `--force-new-cluster` act only once.
+//!
+//! An operator may forget to remove the flag. It must not throw out the members that were added
+//! since, or those of a cluster that was restored since. So a file in the directory says that there
+//! is nothing to do, as long as the flag is given.
+
+use std::fs;
+use std::io;
+use std::path::Path;
+
+use crate::checked_file;
+use crate::config::{StartError, directory_error};
+
+const MARK: &str = "forced";
+
+/// Whether a member has started in this directory without the flag since it was last forced, or
+/// since it was restored.
+pub fn can_be_forced(data_dir: &Path) -> bool {
+    !data_dir.join("member").join(MARK).exists()
+}
+
+/// Makes the flag do nothing in this directory, durably.
+pub(crate) fn mark(directory: &Path) -> Result<(), StartError> {
+    checked_file::create(&directory.join(MARK), io::empty()).map_err(directory_error(directory))
+}
+
+/// Makes [`force_new_cluster`](crate::force_new_cluster) do nothing, for a member that has started with the flag. Call it
+/// while the member runs, so that the directory is locked.
+///
+/// # Errors
+/// When the directory cannot be written.
+pub fn mark_forced(data_dir: &Path) -> Result<(), StartError> {
+    if can_be_forced(data_dir) { mark(&data_dir.join("member")) } else { Ok(()) }
+}
+
+/// Allows [`force_new_cluster`](crate::force_new_cluster) again. Call it while the member runs, so that the directory is
+/// locked: a process that is then refused must not arm the flag of the one that runs.
+///
+/// # Errors
+/// When the directory cannot be written.
+pub fn forget_forced(data_dir: &Path) -> Result<(), StartError> {
+    let directory = data_dir.join("member");
+    match fs::remove_file(directory.join(MARK)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        removed => {
+            removed.and_then(|()| fs::File::open(&directory)?.sync_all()).map_err(directory_error(&directory))
+        }
+    }
+}

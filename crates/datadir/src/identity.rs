@@ -1,0 +1,113 @@
+//! The owner of a data directory. Its identity file names the cluster, the member and the
+//! directory.
+//!
+//! The directory's id is drawn when the directory is created, published to the cluster with the
+//! member's name, and sent to every peer. A member that comes back on an empty disk has lost its
+//! votes, though its name is right. Its new directory id gives it away, and it must recover.
+
+use std::fs;
+
+use std::path::Path;
+
+use synod_transport::random;
+
+use crate::config::{MemberConfig, StartError, directory_error};
+use crate::lives::LivesRecord;
+use crate::{checked_file, membership};
+
+const FILE: &str = "identity";
+/// Stands between the member and the directory's id.
+const DIRECTORY: &str = " directory ";
+
+/// Whether a member has begun in this directory.
+pub fn exists(directory: &Path) -> bool {
+    directory.join(FILE).exists()
+}
+
+/// The id of a directory that belongs to this member; `None` for a new directory.
+///
+/// # Errors
+/// When it belongs to another member, or the file is damaged.
+pub fn read(directory: &Path, config: &MemberConfig) -> Result<Option<u64>, StartError> {
+    let path = directory.join(FILE);
+    let Some(found) = checked_file::read(&path).map_err(directory_error(directory))? else {
+        // Operators who expected data learn here that the disk is not mounted.
+        let path = config.data_dir.display();
+        tracing::info!(%path, "the data directory is empty: this member begins without data");
+        return Ok(None);
+    };
+    let fields = checked_file::verify(&found).and_then(|text| text.split_once(DIRECTORY));
+    let Some((owner, Ok(directory_id))) = fields.map(|(owner, id)| (owner, u64::from_str_radix(id, 16)))
+    else {
+        return Err(StartError::IdentityDamaged { path, found: found.trim_end().to_owned() });
+    };
+    let expected = member(config);
+    if owner != expected {
+        return Err(StartError::Foreign { path: config.data_dir.clone(), found: owner.to_owned(), expected });
+    }
+    membership::save(directory, config)?;
+    Ok(Some(directory_id))
+}
+
+/// The id of the cluster that a data directory belongs to, if it has one that can be read.
+pub fn cluster_id_of(data_dir: &Path) -> Option<u64> {
+    let content = fs::read_to_string(data_dir.join("member").join(FILE)).ok()?;
+    let (id, _) = checked_file::verify(&content)?.strip_prefix("cluster ")?.split_once(' ')?;
+    u64::from_str_radix(id, 16).ok()
+}
+
+/// Makes the directory this member's, durably. Returns its new id.
+pub fn create(directory: &Path, config: &MemberConfig) -> Result<u64, StartError> {
+    membership::save(directory, config)?;
+    let directory_id = random().max(1);
+    LivesRecord::new(directory_id).write(directory)?;
+    checked_file::write(directory, FILE, &format!("{}{DIRECTORY}{directory_id:x}", member(config)))?;
+    Ok(directory_id)
+}
+
+fn member(config: &MemberConfig) -> String {
+    format!("cluster {:x} member {:x}", config.cluster_id, config.member_id)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::PathBuf;
+
+    use super::*;
+    use crate::config::PeerMember;
+    use crate::membership::Membership;
+
+    fn config(data_dir: PathBuf) -> MemberConfig {
+        let member = |id| PeerMember::at(id, format!("n{id}"), vec![format!("http://10.0.0.{id}:2380")]);
+        MemberConfig::of_directory(data_dir, 0xc1, 2, vec![member(1), member(2)])
+    }
+
+    #[test]
+    fn a_directory_that_was_created_knows_its_cluster() {
+        let data = tempfile::tempdir().unwrap();
+        let config = config(data.path().to_owned());
+        let directory = data.path().join("member");
+        fs::create_dir(&directory).unwrap();
+        assert_eq!(read(&directory, &config).unwrap(), None);
+        assert_eq!(Membership::read(data.path()).unwrap(), None, "it is new");
+        let directory_id = create(&directory, &config).unwrap();
+        let known = Membership::read(data.path()).unwrap().unwrap();
+        assert_eq!((known.index, known.cluster_id, known.member_id), (0, 0xc1, 2));
+        let urls: Vec<_> =
+            known.members.iter().map(|member| (&*member.name, &*member.peer_urls[0])).collect();
+        assert_eq!(urls, [("n1", "http://10.0.0.1:2380"), ("n2", "http://10.0.0.2:2380")]);
+        // Older versions wrote no such file, and it may be damaged.
+        for lost in [None, Some("nonsense")] {
+            fs::remove_file(directory.join("membership")).unwrap();
+            if let Some(text) = lost {
+                fs::write(directory.join("membership"), text).unwrap();
+            }
+            assert_eq!(read(&directory, &config).unwrap(), Some(directory_id));
+            assert_eq!(Membership::read(data.path()).unwrap().as_ref(), Some(&known));
+        }
+        // The flags no longer matter.
+        let later = MemberConfig { members: config.members[1..].to_vec(), ..config };
+        assert_eq!(read(&directory, &later).unwrap(), Some(directory_id));
+        assert_eq!(Membership::read(data.path()).unwrap(), Some(known));
+    }
+}

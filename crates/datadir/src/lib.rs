@@ -1,0 +1,53 @@
+//! The data directory of a member. This crate only serves `synod_server`, and offers no API; that
+//! crate re-exports what its users need.
+//!
+//! All work here blocks the calling thread. Nothing starts a task or uses the network.
+//!
+//! - [`open()`] checks a directory, and opens its log and its store.
+//! - [`membership`], [`lives`] and [`founding`] keep the small files beside them.
+//! - [`snapshot_file`] is the format of backups, and [`restore()`] makes a member from one.
+//! - [`etcd_files`] reads and writes the files of etcd.
+//! - [`force_new_cluster`], [`set_aside`] and [`defragment_offline`] change the directory of a
+//!   member that is stopped.
+
+mod checked_file;
+mod condition;
+mod config;
+mod defragment;
+pub mod etcd_files;
+mod force;
+mod force_mark;
+pub mod founding;
+mod free_space;
+mod identity;
+pub mod lives;
+mod log_directory;
+pub mod membership;
+mod new_member;
+mod open;
+pub mod peer_url;
+mod placeholder;
+pub mod requests;
+mod restore;
+mod restore_error;
+pub mod set_aside;
+pub mod snapshot_file;
+mod timed_kv;
+
+use std::any::Any;
+
+pub use config::{MemberConfig, PeerMember, StartError};
+pub use defragment::defragment_offline;
+pub use force::{Survivors, force_new_cluster, force_new_cluster_with};
+pub use force_mark::{can_be_forced, forget_forced, mark_forced};
+pub use identity::cluster_id_of;
+pub use open::{DataDir, open, records_of};
+pub use restore::{RestorePlan, restore, restore_as, restore_with};
+pub use restore_error::RestoreError;
+pub use timed_kv::{Engine, StoreView};
+
+/// The message of a panic.
+pub fn panic_text(panic: &(dyn Any + Send)) -> String {
+    let text = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref::<&str>().copied());
+    text.unwrap_or("a broken invariant").to_owned()
+}

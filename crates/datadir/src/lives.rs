@@ -1,0 +1,273 @@
+//! The files in which a member keeps its [`Lives`] and the commit index for its next start.
+//!
+//! `lives` is replaced durably at each start, at an orderly stop, and before a new life of a peer
+//! is admitted. `lives.recent` has the numbers that change all the time, and is overwritten without
+//! a sync: a kill leaves it, and after a power cut an older state is merely less exact. Both are
+//! apart from the log, which programs without them must still be able to read.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::io;
+use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use synod_database::codec::Codec;
+use synod_database::guard::{Condition, Guard};
+use synod_database::lives::{Life, Lives, REPLACE, Sighting};
+use synod_database::raft::EntryId;
+use synod_machine::NodeId;
+
+use crate::config::{StartError, directory_error};
+use crate::{checked_file, condition};
+
+const FILE: &str = "lives";
+const RECENT_FILE: &str = "lives.recent";
+/// The first byte of both.
+const VERSION: u8 = 1;
+
+/// The content of the files.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct LivesRecord {
+    /// What decides whether this member or a peer has lost data.
+    pub guard: Guard,
+    /// An entry that is known to be committed.
+    pub committed: EntryId,
+    /// The records in the log when the last life ended in order, having shown nothing beyond
+    /// `committed`. If the log has more, a program that does not know this file has run since.
+    pub stopped_at: Option<u64>,
+    /// The directory was made from a snapshot.
+    pub is_restored: bool,
+    /// An older program has used the directory, and its operator may want to go back to that.
+    pub is_upgraded: bool,
+}
+
+/// The record of a running member.
+pub struct LivesFile {
+    directory: PathBuf,
+    record: Mutex<LivesRecord>,
+    /// Held while writing, so that readers of `record` never wait for the disk.
+    written: Mutex<Written>,
+}
+
+#[derive(Default)]
+struct Written {
+    /// The lives of peers that are durable.
+    peers: BTreeMap<NodeId, Life>,
+    condition: Option<Condition>,
+    recent: Vec<u8>,
+    /// The member has ended, and its directory may belong to the next one.
+    is_closed: bool,
+}
+
+impl LivesRecord {
+    /// The record of a directory that no member has run in.
+    pub fn new(directory_id: u64) -> LivesRecord {
+        LivesRecord { guard: Guard::new(Lives::new(directory_id)), ..LivesRecord::default() }
+    }
+
+    /// Reads the record of the directory with this id. A directory without one was written by an
+    /// older program.
+    pub fn read(directory: &Path, directory_id: u64) -> Result<LivesRecord, StartError> {
+        let mut record = LivesRecord::read_lives(directory, directory_id)?;
+        record.guard.condition = condition::read(directory)?;
+        Ok(record)
+    }
+
+    fn read_lives(directory: &Path, directory_id: u64) -> Result<LivesRecord, StartError> {
+        let path = directory.join(FILE);
+        let Some(text) = checked_file::read(&path).map_err(directory_error(&path))? else {
+            return Ok(LivesRecord { is_upgraded: true, ..LivesRecord::new(directory_id) });
+        };
+        let record = unpack(&text).and_then(LivesRecord::decode);
+        let Some(mut record) =
+            record.filter(|record| record.guard.lives.present(0).directory == directory_id)
+        else {
+            let text =
+                format!("it is damaged, or of another directory or version; check the disk, and {REPLACE}");
+            return Err(directory_error(&path)(io::Error::new(io::ErrorKind::InvalidData, text)));
+        };
+        // Without it the record is older, and still true.
+        let recent = fs::read_to_string(directory.join(RECENT_FILE)).ok().and_then(|text| unpack(&text));
+        recent.and_then(|recent| record.merge_recent(recent));
+        Ok(record)
+    }
+
+    /// Replaces the file, durably. The condition has a file of its own.
+    pub fn write(&self, directory: &Path) -> Result<(), StartError> {
+        let mut bytes = vec![VERSION];
+        bytes.extend([self.stopped_at.is_some(), self.is_restored, self.is_upgraded].map(u8::from));
+        self.committed.encode(&mut bytes);
+        self.guard.lives.encode(&mut bytes);
+        // Versions that cannot recover ignore the rest, and drop it.
+        self.guard.incarnations.encode(&mut bytes);
+        self.stopped_at.encode(&mut bytes);
+        checked_file::write(directory, FILE, &STANDARD.encode(bytes))
+    }
+
+    fn decode(mut bytes: Bytes) -> Option<LivesRecord> {
+        let mut flag = || bool::decode(&mut bytes);
+        let (_, is_restored, is_upgraded) = (flag()?, flag()?, flag()?);
+        let (committed, lives) = Codec::decode(&mut bytes)?;
+        let (mut guard, mut stopped_at) = (Guard::new(lives), None);
+        if !bytes.is_empty() {
+            (guard.incarnations, stopped_at) = Codec::decode(&mut bytes)?;
+        }
+        Some(LivesRecord { guard, committed, stopped_at, is_restored, is_upgraded })
+    }
+
+    fn encode_recent(&self) -> Vec<u8> {
+        let mut bytes = vec![VERSION];
+        self.guard.lives.life().tag.encode(&mut bytes);
+        self.committed.encode(&mut bytes);
+        self.guard.lives.sightings().iter().for_each(|(peer, seen)| (*peer, *seen).encode(&mut bytes));
+        bytes
+    }
+
+    /// Takes over the recent numbers, if they belong to the same life.
+    fn merge_recent(&mut self, mut bytes: Bytes) -> Option<()> {
+        u64::decode(&mut bytes).filter(|tag| *tag == self.guard.lives.life().tag)?;
+        self.committed = self.committed.max(EntryId::decode(&mut bytes)?);
+        while let Some(peer) = NodeId::decode(&mut bytes) {
+            self.guard.lives.advance(peer, Sighting::decode(&mut bytes)?);
+        }
+        Some(())
+    }
+}
+
+impl LivesFile {
+    /// Begins a life, durably, on a log that has been given this many `records`.
+    pub fn begin(directory: PathBuf, mut record: LivesRecord, records: u64) -> Result<LivesFile, StartError> {
+        record.guard.begin(synod_transport::random(), records);
+        record.stopped_at = None;
+        let written = Written { condition: Some(record.guard.condition), ..Written::default() };
+        let file = LivesFile { directory, record: Mutex::new(record), written: Mutex::new(written) };
+        file.save()?;
+        Ok(file)
+    }
+
+    /// Locks the record. A change of it is durable after [`LivesFile::save`].
+    pub fn record(&self) -> MutexGuard<'_, LivesRecord> {
+        self.record.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Makes the whole record durable.
+    pub fn save(&self) -> Result<(), StartError> {
+        self.save_if(|_, _| true)
+    }
+
+    /// Makes the record durable if it has a life of this peer that the file lacks.
+    pub fn save_life_of(&self, peer: NodeId) -> Result<(), StartError> {
+        self.save_if(|record, written| {
+            record.guard.lives.sightings().get(&peer).map(|sighting| &sighting.life)
+                != written.peers.get(&peer)
+        })
+    }
+
+    fn save_if(&self, is_due: impl FnOnce(&LivesRecord, &Written) -> bool) -> Result<(), StartError> {
+        let mut written = self.written();
+        if written.is_closed || !is_due(&self.record(), &written) {
+            return Ok(());
+        }
+        let record = self.record().clone();
+        // After a crash between the two files, a member must not be sound without its incarnation.
+        let is_sound = record.guard.condition == Condition::Sound;
+        if is_sound {
+            record.write(&self.directory)?;
+        }
+        if written.condition != Some(record.guard.condition) {
+            written.condition = None;
+            condition::write(&self.directory, record.guard.condition)?;
+            written.condition = Some(record.guard.condition);
+        }
+        if !is_sound {
+            record.write(&self.directory)?;
+        }
+        written.peers =
+            record.guard.lives.sightings().iter().map(|(peer, seen)| (*peer, seen.life)).collect();
+        Ok(())
+    }
+
+    /// Overwrites the recent numbers, if they have changed.
+    pub fn save_recent(&self) -> io::Result<()> {
+        let mut written = self.written();
+        let recent = self.record().encode_recent();
+        if written.is_closed || recent == written.recent {
+            return Ok(());
+        }
+        let text = checked_file::with_checksum(&STANDARD.encode(&recent));
+        let mut options = fs::OpenOptions::new();
+        let file = options.write(true).create(true).mode(0o600).open(self.directory.join(RECENT_FILE))?;
+        file.write_all_at(text.as_bytes(), 0)?;
+        if recent.len() != written.recent.len() {
+            file.set_len(text.len() as u64)?;
+        }
+        written.recent = recent;
+        Ok(())
+    }
+
+    /// Nothing is written after this.
+    pub fn close(&self) {
+        self.written().is_closed = true;
+    }
+
+    fn written(&self) -> MutexGuard<'_, Written> {
+        self.written.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The bytes of a file behind their version; `None` if it is damaged or of another version.
+fn unpack(text: &str) -> Option<Bytes> {
+    let text = checked_file::verify(text)?;
+    let mut bytes = Bytes::from(STANDARD.decode(text).ok()?);
+    (u8::decode(&mut bytes)? == VERSION).then_some(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use synod_database::raft::{Index, Term};
+
+    use super::*;
+
+    const COMMITTED: EntryId = EntryId { term: Term(2), index: Index(9) };
+
+    fn begin(directory: &Path, record: LivesRecord) -> LivesFile {
+        LivesFile::begin(directory.to_owned(), record, 0).unwrap()
+    }
+
+    #[test]
+    fn recent_numbers_count_if_they_are_whole_and_of_the_same_life() {
+        let directory = tempfile::tempdir().unwrap();
+        let read = || LivesRecord::read(directory.path(), 7).unwrap();
+        let file = begin(directory.path(), LivesRecord::new(7));
+        let durable = read();
+        file.record().committed = COMMITTED;
+        file.save_recent().unwrap();
+        assert_eq!(read(), *file.record());
+        let recent = fs::read(directory.path().join(RECENT_FILE)).unwrap();
+        fs::write(directory.path().join(RECENT_FILE), &recent[..recent.len() / 2]).unwrap();
+        assert_eq!(read(), durable);
+        fs::write(directory.path().join(RECENT_FILE), &recent).unwrap();
+        begin(directory.path(), durable);
+        assert_eq!(read().committed, EntryId::default());
+    }
+
+    #[test]
+    fn a_damaged_or_foreign_file_is_refused_and_a_missing_one_is_of_an_older_program() {
+        let directory = tempfile::tempdir().unwrap();
+        assert!(LivesRecord::read(directory.path(), 7).unwrap().is_upgraded);
+        begin(directory.path(), LivesRecord::new(7));
+        assert!(LivesRecord::read(directory.path(), 8).is_err());
+        let whole = fs::read(directory.path().join(FILE)).unwrap();
+        for at in 0..whole.len() - 1 {
+            let mut flipped = whole.clone();
+            flipped[at] ^= 1;
+            fs::write(directory.path().join(FILE), flipped).unwrap();
+            let error = LivesRecord::read(directory.path(), 7).unwrap_err().to_string();
+            assert!(error.contains("lives: it is damaged"), "byte {at}: {error}");
+        }
+    }
+}

@@ -1,0 +1,156 @@
+//! Restores a member of a new cluster from a [snapshot file](crate::snapshot_file).
+//!
+//! A member can also be restored from a file of etcd (`etcd_files`). The content of a file shows
+//! its kind.
+//!
+//! A member is restored into a directory of another name, which is renamed once all of it is
+//! durable. The next restore removes the remains of a crash.
+
+use std::fs::{self};
+use std::ops::ControlFlow;
+use std::path::{Path, PathBuf};
+
+use synod_database::Restored;
+use synod_database::raft;
+use synod_database::shard_map::Division;
+use synod_machine::NodeId;
+
+use crate::config::{MemberConfig, StartError};
+use crate::etcd_files::{EtcdFile, RestoreOptions, warn_of_log};
+use crate::log_directory::LogDirectory;
+use crate::new_member;
+use crate::restore_error::{RestoreError, file_error, sync_directory};
+use crate::snapshot_file::SnapshotFile;
+
+/// Restores the member that `config` describes from a snapshot file, or from a file of etcd. Its
+/// cluster should have another id than the file's had, as `synod snapshot restore` gives it.
+///
+/// # Errors
+/// [`RestoreError`]; then no member was created.
+pub fn restore(config: &MemberConfig, path: &Path) -> Result<Restored, RestoreError> {
+    restore_with(config, path, RestoreOptions::default()).map(|(restored, _)| restored)
+}
+
+/// Does the same with `options`. Also returns notes for the operator.
+///
+/// # Errors
+/// [`RestoreError`]; then no member was created.
+pub fn restore_with(
+    config: &MemberConfig,
+    path: &Path,
+    options: RestoreOptions,
+) -> Result<(Restored, Vec<String>), RestoreError> {
+    restore_as(config, path, &RestorePlan { options, ..RestorePlan::default() })
+}
+
+/// How a member is restored.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct RestorePlan {
+    /// The checks that the file must pass.
+    pub options: RestoreOptions,
+    /// An empty or missing directory for the log, which `member/wal` then links to.
+    pub wal_dir: Option<PathBuf>,
+    /// Unless it is 0, it is added to the revision, and all history before the new revision is
+    /// compacted. All members of a cluster need the same number.
+    pub bump_revision: u64,
+    /// Unless it is 0, the keyspace is divided so that this many members hold each key. All
+    /// members of a cluster need the same number.
+    pub copies: u32,
+}
+
+/// As [`restore_with`], with all that `etcdutl snapshot restore` can do.
+///
+/// # Errors
+/// [`RestoreError`]; then no member was created.
+pub fn restore_as(
+    config: &MemberConfig,
+    path: &Path,
+    plan: &RestorePlan,
+) -> Result<(Restored, Vec<String>), RestoreError> {
+    let member = config.data_dir.join("member");
+    // Scripts may have created the directory, or emptied it.
+    if member.exists() && !fs::read_dir(&member).is_ok_and(|mut entries| entries.next().is_none()) {
+        return Err(RestoreError::Exists(config.data_dir.clone()));
+    }
+    let log_directory = LogDirectory::of(&config.data_dir, plan.wal_dir.as_deref())?;
+    log_directory.as_ref().map_or(Ok(()), LogDirectory::check_empty)?;
+    let mut notes = Vec::new();
+    let mut source = match EtcdFile::open(path, plan.options, &mut notes)? {
+        Some(file) => {
+            notes.extend(warn_of_log(&file, path));
+            Source::Etcd(file)
+        }
+        None => Source::Synod(Box::new(SnapshotFile::open(path, !plan.options.skip_hash_check)?)),
+    };
+    let fresh = config.data_dir.join("member.restoring");
+    new_member::clear(&fresh)?;
+    let created = create(config, &fresh, &mut source, plan, &mut notes).and_then(|restored| {
+        log_directory.map_or(Ok(()), |directory| directory.receive_log(&fresh))?;
+        Ok(restored)
+    });
+    let restored = created.inspect_err(|_| {
+        // The next attempt removes the remains.
+        let _ = fs::remove_dir_all(&fresh);
+    })?;
+    fs::rename(&fresh, &member).map_err(file_error(&member))?;
+    sync_directory(&config.data_dir)?;
+    Ok((restored, notes))
+}
+
+const ALL_KEYS: &str = "the snapshot is of a divided keyspace, and this member gets all of its keys. To \
+    divide them among more than three members, restore each with --copies 3.";
+
+/// Creates a member in the empty directory `fresh`, durably.
+fn create(
+    config: &MemberConfig,
+    fresh: &Path,
+    source: &mut Source,
+    plan: &RestorePlan,
+    notes: &mut Vec<String>,
+) -> Result<Restored, RestoreError> {
+    let engine = new_member::open_engine(fresh)?;
+    let (me, members) = (NodeId(config.member_id), config.listed().into_keys().collect());
+    let divides = (1..config.members.len()).contains(&(plan.copies as usize));
+    let mut division = None;
+    let mut founding = match source {
+        Source::Etcd(file) => {
+            let importing = file.begin_import(engine, notes)?;
+            file.import_keys(importing, 0, &mut |_| ControlFlow::Continue(()))?
+        }
+        Source::Synod(snapshot) => {
+            if snapshot.is_divided && divides {
+                division = Division::new(&snapshot.sample()?, &members, plan.copies);
+            } else if snapshot.is_divided && plan.copies == 0 {
+                notes.push(ALL_KEYS.to_owned());
+            }
+            snapshot.restore(engine, fresh, division.as_ref().map(|division| (division, me)))?
+        }
+    };
+    let has_all_keys = division.is_none();
+    if divides && has_all_keys {
+        division = Division::new(&founding.sample().map_err(StartError::Store)?, &members, plan.copies);
+    }
+    if let Some(division) = division {
+        founding.divide(division, me).map_err(StartError::Store)?;
+    }
+    if plan.bump_revision > 0 && founding.bump_revision(plan.bump_revision).is_err() {
+        let text = format!("--bump-revision {} is too large: revisions stay below 2^62", plan.bump_revision);
+        return Err(StartError::Config(text).into());
+    }
+    let configuration = raft::Configuration::of(config.listed().into_keys());
+    let (restored, engine) = founding.finish_with_engine(configuration).map_err(StartError::Store)?;
+    if divides && has_all_keys {
+        // Most of the disk space belongs to the keys of the other members.
+        engine.views().defragment()?;
+    }
+    notes.extend(new_member::check_new_store(engine, config.quota_bytes).map_err(StartError::Store)?);
+    new_member::complete(config, fresh, &restored, restored.point.term)?;
+    Ok(restored)
+}
+
+/// The file from which a member is restored.
+enum Source {
+    Synod(Box<SnapshotFile>),
+    Etcd(EtcdFile),
+}
