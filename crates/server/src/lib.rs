@@ -19,6 +19,7 @@
 pub mod api;
 pub mod backend;
 pub mod engine;
+mod figures;
 pub mod health;
 pub mod http;
 pub mod metrics;
@@ -26,3 +27,4 @@ pub mod proto;
 pub mod serve;
 mod ticks;
 pub mod tls;
+mod version;

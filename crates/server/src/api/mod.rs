@@ -44,9 +44,4 @@ pub use maintenance::MaintenanceService;
 pub use queue::ClientGone;
 pub use shards::ShardsService;
 
-/// The etcd version that this behaves like. Kubernetes and others refuse versions below 3.5.8.
-pub const ETCD_VERSION: &str = "3.5.16";
-/// The cluster version in `/version`.
-pub const ETCD_CLUSTER_VERSION: &str = "3.5.0";
-/// This program's own version.
-pub const VERSION: &str = env!("CARGO_PKG_VERSION");
+pub use crate::version::{ETCD_CLUSTER_VERSION, ETCD_VERSION, VERSION};

@@ -18,8 +18,8 @@ use synod_machine::NodeId;
 use synod_transport::{Timeouts, TlsFiles, TlsOptions, ask_introduction};
 use tokio::time::Instant;
 
-use super::recovery;
-use super::requests::MemberBackend;
+use super::handle::MemberBackend;
+use super::state::recovery;
 
 /// How long the other members are queried while none answers.
 const PATIENCE: Duration = Duration::from_secs(10);

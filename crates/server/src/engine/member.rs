@@ -20,20 +20,21 @@ use synod_storage::wal::Log;
 use synod_transport::{Delivery, Homes, Introduction, ListenOptions, TlsOptions, Transport};
 use tokio::runtime::Handle;
 
-use super::admission::{self, Admission};
-use super::apply::Applier;
 use super::background::catch_panic;
-use super::core::Core;
-use super::disk::Disk;
-use super::freshness::{self, Freshness};
-use super::inputs::CoreInput;
-use super::members::Members;
+use super::handle::{MemberBackend, answer_questions};
+use super::join;
 use super::options::MemberOptions;
-use super::requests::MemberBackend;
-use super::shards::{Reporter, Shards, answer_questions};
-use super::shared::Shared;
+use super::state::Shared;
+use super::state::freshness::{self, Freshness};
+use super::state::inputs::CoreInput;
+use super::state::members::Members;
+use super::state::shards::Shards;
+use super::tasks::admission::{self, Admission};
+use super::tasks::{leader_log, maintenance, members, recovery};
+use super::threads::apply::{Applier, Reporter};
+use super::threads::core::Core;
+use super::threads::disk::Disk;
 use super::watchdog::Watchdog;
-use super::{alarm_task, join, leader_log, member_task, recovery};
 use crate::backend::{BackendError, Consistency};
 use crate::metrics::Metrics;
 
@@ -165,13 +166,13 @@ impl Member {
         let lives = LivesFile::begin(config.data_dir.join("member"), opened.lives, records)?;
         let (shards, freshness) = (Shards::new(zone), Freshness::new(opened.may_be_behind || is_recovering));
         let shared = Arc::new(Shared::new(views, metrics, members, shards, lives, freshness));
-        shared.set_size_bytes(replica.quota_bytes());
+        shared.store.set_size_bytes(replica.quota_bytes());
         let reporter = Reporter::new(&replica, &shared);
         shared.recovery.set_recovering(is_recovering);
         shared.update_raft_status(|raft| {
             (raft.durable_records, raft.committed_at_start) = (records, replica.point().index);
         });
-        shared.publish(replica.revision(), replica.compacted());
+        shared.store.publish(replica.revision(), replica.compacted());
         shared.alarms.publish(&replica);
         shared.auth.publish(replica.auth(), replica.point().index);
         shared.members.publish(&replica);
@@ -248,8 +249,8 @@ impl Member {
         self.spawn_task("watching the transport", failure.map(move |reason| shared.fail(reason)), runtime);
         self.spawn_task("checking the founder", join::watch_founder(self.backend(), tls), runtime);
         self.spawn_task("publishing the member", publish(self.backend(), directory_id), runtime);
-        self.spawn_task("doing maintenance", alarm_task::run(self.backend()), runtime);
-        self.spawn_task("following the members", member_task::run(self.backend()), runtime);
+        self.spawn_task("doing maintenance", maintenance::run(self.backend()), runtime);
+        self.spawn_task("following the members", members::run(self.backend()), runtime);
         self.spawn_task("hashing shards", answer_questions(self.backend()), runtime);
         self.spawn_task("noting progress", admission::note_progress(self.backend()), runtime);
         self.spawn_task("following recoveries", recovery::run(self.backend()), runtime);
@@ -416,7 +417,7 @@ async fn confirm_state(backend: MemberBackend) {
     let (freshness, mut leaders) = (&backend.shared.freshness, backend.shared.leader.subscribe());
     loop {
         freshness.tick(Instant::now(), freshness::TICK + backend.config.election);
-        backend.shared.shards.past_revisions.note(Instant::now(), backend.shared.revision());
+        backend.shared.shards.past_revisions.note(Instant::now(), backend.shared.store.revision());
         let has_leader = leaders.borrow_and_update().is_some();
         if has_leader && !freshness.is_current() {
             // It is tried again with the next tick.

@@ -1,5 +1,14 @@
 //! Runs a database node on a real disk, network and clock.
 //!
+//! # Parts
+//! Each uses only those after it.
+//! - [`member`] starts and stops the others, and [`join`](mod@join) asks the peers before that.
+//! - [`tasks`] run beside the node, and [`watchdog`] detects stalls.
+//! - [`handle`] answers requests.
+//! - [`threads`] run the node.
+//! - [`state`] is what all of these share.
+//! - [`auth`] knows users and tokens; [`inspect`] keeps timings and recordings.
+//!
 //! # Threads
 //! ```text
 //!  connections ──commands─▶ ┌────────┐ ──writes──▶ ┌──────┐
@@ -16,12 +25,11 @@
 //! - **apply** applies committed entries and responds to clients. After each batch it publishes a
 //!   view of the store.
 //! - Reads are done by the client's own task, on the published view. For a linearizable read core
-//!   first says that the view is fresh enough. Keys that the view lacks are gathered by the replica
-//!   ([`shards`]).
+//!   first says that the view is fresh enough. Keys that the view lacks are gathered by the replica.
 //!
 //! A thread takes all that is in its queue at once. So batches form under load, and nothing waits
 //! for a batch to fill. Unless the load is heavy, waking a thread costs as much as its work. Then
-//! the caller runs core or apply on its own thread ([`combiner`]): apply only for changes of single
+//! the caller runs core or apply on its own thread ([`state::combiner`]): apply only for changes of single
 //! keys. A member without peers also writes its log that way, under light load and if the disk has
 //! been quick. With peers the disk's thread does better, since it batches their writes.
 //!
@@ -30,42 +38,17 @@
 //! once, and is not restarted. [`Member::failure`] resolves with the reason. A thread that hangs
 //! reports nothing, so another one watches them all ([`watchdog`]).
 
-mod admission;
-mod alarm_task;
-mod alarms;
-mod apply;
 mod auth;
 mod background;
-mod backlogs;
-mod backup;
-mod batcher;
-mod clients;
-mod combiner;
-mod compactor;
-mod core;
-mod detection;
-mod disk;
-mod freshness;
-mod hashes;
-mod inputs;
+mod handle;
 mod inspect;
 mod join;
-mod leader_log;
-mod leadership;
 mod member;
-mod member_task;
-mod members;
-mod membership_changes;
 mod options;
-mod outbox;
-mod recorder;
-mod recovery;
-mod requests;
-mod shards;
-mod shared;
-mod votes;
+mod state;
+mod tasks;
+mod threads;
 mod watchdog;
-mod watches;
 
 pub use synod_database::Restored;
 pub use synod_datadir::etcd_files::{
@@ -81,10 +64,10 @@ pub use synod_datadir::{
     restore_as, restore_with,
 };
 
-pub use alarm_task::COMPARE_EVERY;
 pub use auth::{AuthOptions, Jwt, JwtError, JwtFiles};
-pub use compactor::{AutoCompaction, compact_history};
+pub use handle::MemberBackend;
 pub use join::{JoinError, check_founder, join, rejoin, serving_member, survivors};
 pub use member::Member;
 pub use options::MemberOptions;
-pub use requests::MemberBackend;
+pub use tasks::compactor::{AutoCompaction, compact_history};
+pub use tasks::maintenance::COMPARE_EVERY;

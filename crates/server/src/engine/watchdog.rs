@@ -25,8 +25,8 @@ use std::time::{Duration, Instant};
 use synod_storage::Progress;
 use tokio::runtime::Handle;
 
-use super::inputs::CoreInput;
-use super::requests::MemberBackend;
+use super::handle::MemberBackend;
+use super::state::inputs::CoreInput;
 use crate::health::Complaint;
 
 const CHECK_EVERY: Duration = Duration::from_millis(500);
@@ -155,7 +155,7 @@ impl Watchdog {
         let timeout = TIMEOUT_MIN.max(backend.config.election * TIMEOUT_ELECTIONS);
         let long = timeout * LONG_TIMEOUT_FACTOR;
         let [disk, apply, core] = [(); 3].map(|()| Arc::clone(&backend.shared));
-        let views = backend.shared.views.clone();
+        let views = backend.shared.store.views.clone();
         let (metrics, mut first) = (Arc::clone(&backend.shared.metrics), responses_of(runtime));
         let mut others = responses_of_all(move || metrics.health.io_threads().clone());
         let responses = now_and_then(move || first().or(others()));

@@ -1,9 +1,9 @@
 //! The metrics that are copied from the node's state at each scrape.
 
 use super::{Metrics, process, signed};
-use crate::api::{ETCD_CLUSTER_VERSION, ETCD_VERSION, VERSION};
-use crate::backend::{Identity, Position, Status};
+use crate::figures::{Identity, Position, Status};
 use crate::proto::summary::Link;
+use crate::version::{ETCD_CLUSTER_VERSION, ETCD_VERSION, VERSION};
 
 impl Metrics {
     /// Updates the metrics that mirror the node's state.

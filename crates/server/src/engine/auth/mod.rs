@@ -15,10 +15,9 @@
 //! does not know one may only be behind: it waits for a read index from the leader, and checks
 //! again. A signed token names its user ([`jwt`]).
 
-mod checks;
 mod jwt;
 mod passwords;
-mod tokens;
+pub mod tokens;
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
@@ -37,7 +36,7 @@ use tokens::Tokens;
 pub use jwt::{Jwt, JwtError, JwtFiles};
 
 /// etcd's default, which it also uses in place of an invalid cost.
-const BCRYPT_COST: u32 = 10;
+pub const BCRYPT_COST: u32 = 10;
 
 /// The authentication settings for clients.
 #[derive(Clone, Debug)]
@@ -70,8 +69,8 @@ pub struct Auth {
     /// The last entry that may change the users, among those that the replica was given.
     expected: AtomicU64,
     state: RwLock<Arc<AuthState>>,
-    tokens: Tokens,
-    passwords: Passwords,
+    pub tokens: Tokens,
+    pub passwords: Passwords,
 }
 
 impl Auth {

@@ -45,8 +45,8 @@ struct Follower {
 }
 
 impl LogView {
-    pub fn of(group: &Node, now: Mono) -> LogView {
-        let raft = group.raft();
+    pub fn of(node: &Node, now: Mono) -> LogView {
+        let raft = node.raft();
         let followers = raft.progress().into_iter().flatten().filter(|(id, _)| **id != raft.id());
         let followers = followers.map(|(id, progress)| Follower {
             id: id.0,
@@ -66,11 +66,11 @@ impl LogView {
             last: raft.last_index().0,
             durable: raft.durable_index().0,
             commit: raft.commit().0,
-            applied: group.applied().0,
+            applied: node.applied().0,
             bytes: raft.log().bytes(),
             terms: term_runs(raft),
             followers: followers.collect(),
-            leases: group.lease_count(),
+            leases: node.lease_count(),
         }
     }
 

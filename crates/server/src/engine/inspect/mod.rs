@@ -1,47 +1,40 @@
-//! Describes a member as a JSON document, for `Inspect/Member`.
-//!
-//! The description is most useful when the member is in trouble, so no part of it waits for long.
-//! The core and the store are asked, and after [`PATIENCE`] their last answers are used. Everything
-//! else comes from counters. The core publishes nothing for this while nobody asks.
+//! What a member notes about itself for the service Inspect: timings, slow requests, copies of its
+//! log, and [recordings](recorder) of its steps.
 
-mod calls;
 mod last_minute;
 mod log_view;
+pub mod recorder;
 mod slow_requests;
 mod syncs;
 mod timeline;
+mod words;
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use serde_json::{Value, json};
 use synod_database::raft::Role;
 use tokio::sync::watch;
 
-pub use self::calls::{Call, MeasuredRange};
-pub use self::log_view::{LogView, term_runs};
+pub use self::log_view::LogView;
+pub use self::slow_requests::SlowRequest;
 use self::slow_requests::SlowRequests;
 use self::syncs::Syncs;
 use self::timeline::Timeline;
-pub use self::timeline::{Mark, OwnCommits};
-use super::inputs::CoreInput;
-use super::requests::MemberBackend;
-use crate::api::VERSION;
-use crate::backend::Backend as _;
+pub use self::timeline::{Mark, OwnCommits, Stage};
+pub use self::words::{Words, counted, shorten};
 
 /// How long a description waits for the core and for the store.
 const PATIENCE: Duration = Duration::from_millis(100);
 
 /// The measurements that only `Inspect/Member` reads.
 pub struct Inspection {
-    began: Instant,
+    pub began: Instant,
     pub timeline: Timeline,
     pub syncs: Syncs,
     pub log: Question<LogView>,
-    slow: SlowRequests,
+    pub slow: SlowRequests,
     /// The number of keys, with the revision that it was counted at.
-    keys: Question<Option<(i64, i64)>>,
+    pub keys: Question<Option<(i64, i64)>>,
 }
 
 impl Default for Inspection {
@@ -73,7 +66,7 @@ impl<T> Default for Question<T> {
 impl<T: Clone> Question<T> {
     /// Calls `send` unless the question is open. Returns the new answer, or the last one if the new
     /// one takes too long.
-    async fn ask(&self, send: impl FnOnce()) -> Option<T> {
+    pub async fn ask(&self, send: impl FnOnce()) -> Option<T> {
         let mut answers = self.answer.subscribe();
         if !self.is_open.swap(true, Ordering::AcqRel) {
             send();
@@ -82,122 +75,13 @@ impl<T: Clone> Question<T> {
         self.last()
     }
 
-    fn last(&self) -> Option<T> {
+    pub fn last(&self) -> Option<T> {
         self.answer.borrow().clone()
     }
 
     pub fn answer(&self, answer: T) {
         self.is_open.store(false, Ordering::Release);
         self.answer.send_replace(Some(answer));
-    }
-}
-
-impl MemberBackend {
-    pub(super) async fn describe_member(&self) -> String {
-        let (shared, inspection) = (&self.shared, &self.shared.inspection);
-        // The input is only queued: this thread must not run a step, which may hang.
-        let log = inspection.log.ask(|| _ = shared.core.enqueue([CoreInput::Inspect]));
-        let (log, keys) = tokio::join!(log, self.keys_or_last_count());
-        let (raft, metrics, now) = (shared.raft_status(), &shared.metrics, Instant::now());
-        let names = self.names();
-        let name = |id: u64| {
-            let known = names.iter().find(|(known, _)| *known == id);
-            known.map_or_else(|| format!("{id:x}"), |(_, name)| name.clone())
-        };
-        let alarms = self.alarms().into_iter();
-        let alarms =
-            alarms.map(|alarm| json!({ "member": hex(alarm.member_id), "kind": alarm.kind.to_string() }));
-        let behind = metrics.slow_watchers.get();
-        let document = json!({
-            "id": hex(self.config.member_id),
-            "name": name(self.config.member_id),
-            "version": VERSION,
-            "uptime_ms": millis(now - inspection.began),
-            "role": role_name(raft.role, raft.lacks_vote, shared.members.is_learner()),
-            "term": raft.term,
-            "leader": raft.leader.map(|leader| hex(leader.0)),
-            "stalled": metrics.health.complaints().iter().map(ToString::to_string).collect::<Value>(),
-            "log": log.as_ref().map(|log| log.to_json(now, &name)),
-            "links": self.describe_links(&name),
-            "disk": inspection.syncs.to_json(now),
-            "store": {
-                "revision": shared.revision(),
-                "compacted": shared.compacted(),
-                "keys": keys,
-                "bytes": shared.size_bytes(),
-                "bytes_in_use": shared.size_bytes(),
-                "bytes_on_disk": shared.views.size_bytes(),
-                "quota_bytes": self.config.quota_bytes,
-                "alarms": alarms.collect::<Value>(),
-            },
-            "shards": self.count_shards(),
-            "leases": log.map(|log| log.leases),
-            "watches": {
-                "streams": metrics.watch_streams.get(),
-                "synced": (metrics.watchers.get() - behind).max(0),
-                "behind": behind,
-            },
-            "clients": { "connections": metrics.connections.get(), "waiting": shared.clients.waiting() },
-            "answered": metrics.rpc.answered(),
-            "slow": inspection.slow.to_json(now),
-        });
-        document.to_string()
-    }
-
-    /// The id and the name of each member.
-    pub(super) fn names(&self) -> Vec<(u64, String)> {
-        let members = self.shared.members.state().all(&self.config).into_iter();
-        let name = |id, name: String| if name.is_empty() { self.config.name_of(id) } else { name };
-        members.map(|member| (member.id, name(member.id, member.name))).collect()
-    }
-
-    /// `None` while the keyspace is whole.
-    fn count_shards(&self) -> Option<Value> {
-        let (map, metrics) = (&self.shared.shards.state().map, &self.shared.metrics);
-        let replicas = |state| metrics.shard_replicas.get_or_create(&[("state", state)]).get();
-        let (held, copying) = (replicas("held"), replicas("copying"));
-        map.is_divided().then(|| json!({ "all": map.shards.len(), "held": held, "copying": copying }))
-    }
-
-    fn describe_links(&self, name: &dyn Fn(u64) -> String) -> Value {
-        let links = self.transport.upgrade().map(|transport| transport.links()).unwrap_or_default();
-        let measured = self.links();
-        let links = links.into_iter().map(|(id, link)| {
-            let measured = measured.iter().find(|measured| measured.peer == id);
-            json!({
-                "id": hex(id),
-                "name": name(id),
-                "up": link.up,
-                "round_trip_ms": link.round_trip.filter(|_| link.up).map(millis),
-                "heard_ms": link.since_pong.map(millis),
-                "phi": measured.and_then(|it| it.phi),
-                "sync_ms": measured.and_then(|it| it.sync_seconds).map(|seconds| seconds * 1e3),
-                "clock_offset_ms": measured.and_then(|it| it.clock_offset_seconds).map(|seconds| seconds * 1e3),
-                "via": link.via.map(name),
-                "error": link.last_error.filter(|_| !link.up),
-            })
-        });
-        links.collect()
-    }
-
-    /// Counting may read the disk, so another thread does it, and only after a change. Shards
-    /// come and go without one.
-    async fn keys_or_last_count(&self) -> Option<i64> {
-        let question = &self.shared.inspection.keys;
-        if let Some((keys, revision)) = question.last().flatten()
-            && revision == self.shared.revision()
-            && !self.shared.shards.state().map.is_divided()
-        {
-            return Some(keys);
-        }
-        let shared = Arc::clone(&self.shared);
-        let count = move || {
-            let count = || shared.held_view().and_then(|held| Ok((held.count_keys()?, held.view.revision())));
-            // Without an answer the question would stay open for good.
-            shared.inspection.keys.answer(super::background::catch_panic(count).ok().and_then(Result::ok));
-        };
-        let counted = question.ask(|| drop(tokio::task::spawn_blocking(count))).await;
-        counted.flatten().map(|(keys, _)| keys)
     }
 }
 
@@ -213,11 +97,11 @@ pub fn role_name(role: Role, lacks_vote: bool, is_learner: bool) -> &'static str
 }
 
 /// Ids are text, because the numbers of JavaScript have only 53 bits.
-fn hex(id: u64) -> String {
+pub fn hex(id: u64) -> String {
     format!("{id:x}")
 }
 
-fn millis(time: Duration) -> f64 {
+pub fn millis(time: Duration) -> f64 {
     time.as_micros() as f64 / 1e3
 }
 

@@ -8,9 +8,8 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 
 use super::last_minute::LastMinute;
-use super::millis;
 use super::timeline::Stage;
-use crate::engine::recorder::counted;
+use super::{counted, millis};
 
 /// The requests that are shown, and that each bucket keeps.
 const REQUESTS_MAX: usize = 10;

@@ -1,0 +1,45 @@
+//! Refuses changes because of the quota or an alarm, and sets how often replicas are compared.
+
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use synod_database::maintenance::Verdict;
+use synod_storage::mvcc::Operation;
+use tokio::sync::oneshot;
+
+use super::MemberBackend;
+use crate::backend::{BackendError, Consistency};
+
+impl MemberBackend {
+    /// Sets how often replicas are compared while this member leads; zero for never.
+    pub fn compare_every(&self, every: Duration) {
+        self.shared.alarms.compare_every.send_replace(Some(every));
+    }
+
+    /// Decides about a change while an alarm is raised, or when it seems not to fit.
+    ///
+    /// # Errors
+    /// When it is refused. If this member is full, it raises its alarm first, as in etcd.
+    pub(crate) async fn judge(&self, operation: &Operation) -> Result<(), BackendError> {
+        let alarms = &self.shared.alarms;
+        if alarms.facts().judge(operation, self.shared.store.size_bytes()) == Verdict::Full {
+            // The alarm stops all members, so it must not rest on a store that is behind.
+            self.wait_for(Consistency::Linearizable).await?;
+        }
+        let usage = self.shared.store.usage();
+        match alarms.facts().judge(operation, usage.bytes) {
+            Verdict::Accept => return Ok(()),
+            Verdict::Corrupt => return Err(BackendError::Corrupt),
+            Verdict::Full => {
+                let (client, raised) = oneshot::channel();
+                alarms.refusals.send_modify(|refusals| refusals.push((usage, client)));
+                tokio::select! {
+                    _ = raised => {}
+                    () = self.stopped() => {}
+                }
+            }
+            _ => {}
+        }
+        Err(BackendError::NoSpace)
+    }
+}

@@ -1,0 +1,180 @@
+//! Identifies the clients of a member, logs them in, and checks their rights.
+
+use bytes::Bytes;
+use synod_database::auth::{AuthError, Caller, Login, Rights, UserChange};
+use synod_database::change::Change;
+use synod_database::node::Command;
+use synod_datadir::StoreView;
+use synod_storage::mvcc::KeyRange;
+
+use super::MemberBackend;
+use crate::backend::{BackendError, Consistency, Credentials, Need};
+use crate::engine::auth::{BCRYPT_COST, tokens};
+use crate::engine::state::freshness::BEHIND;
+
+const BCRYPT_COSTS: std::ops::RangeInclusive<u32> = 4..=31;
+
+impl MemberBackend {
+    /// Checks the caller's permissions, with the users and roles in a view.
+    pub(crate) fn permit(
+        &self,
+        view: &StoreView,
+        check: impl FnOnce(Rights<'_>) -> Result<(), AuthError>,
+    ) -> Result<(), BackendError> {
+        if self.caller == Caller::Member || !self.shared.auth.is_guarded() {
+            return Ok(());
+        }
+        let state = self.shared.auth.state_of(view)?;
+        Ok(check(state.rights(&self.caller)?)?)
+    }
+
+    /// Whether there is anything that the caller may not do, as far as this member knows.
+    pub(crate) fn is_restricted(&self) -> bool {
+        self.shared.auth.is_guarded()
+            && self.shared.auth.state().rights(&self.caller).and_then(|rights| rights.all()).is_err()
+    }
+
+    /// Whether the caller may watch keys, as far as this member knows.
+    pub(crate) fn permit_watch(&self, range: &KeyRange) -> Result<(), BackendError> {
+        if !self.shared.auth.is_guarded() {
+            return Ok(());
+        }
+        let state = self.shared.auth.state();
+        // A stream outlives its token. A simple token ends with its user's password, as in etcd.
+        if let Caller::User { name, revision } = &self.caller
+            && self.auth.jwt.is_none()
+            && self.caller != Caller::certified(name)
+            && state.version().enabled
+            && !state.accepts(name, *revision)
+        {
+            return Err(AuthError::InvalidToken.into());
+        }
+        Ok(state.rights(&self.caller)?.read(range)?)
+    }
+
+    /// Identifies a client, and checks that it has the rights that it needs.
+    pub(crate) async fn identify_client(
+        &self,
+        credentials: Credentials,
+        need: Need,
+    ) -> Result<Caller, BackendError> {
+        if need == Need::Nothing {
+            return Ok(Caller::Nobody);
+        }
+        if self.shared.members.is_new() {
+            // It has neither the keys yet nor the users.
+            self.wait_for(Consistency::Linearizable).await?;
+        } else if self.shared.freshness.may_be_behind() {
+            self.wait_for(Consistency::Linearizable).await.map_err(|error| match (error, need) {
+                // The caller is an operator, who may want to save this member's data.
+                (BackendError::TimeoutLeaderFailed, Need::Root) => BackendError::Refused(BEHIND.to_owned()),
+                (error, _) => error,
+            })?;
+        }
+        self.identify_by_known_users(credentials, need).await
+    }
+
+    /// As [`MemberBackend::identify_client`], with users that may be out of date.
+    pub(crate) async fn identify_by_known_users(
+        &self,
+        credentials: Credentials,
+        need: Need,
+    ) -> Result<Caller, BackendError> {
+        let state = self.shared.auth.state();
+        if !state.version().enabled {
+            return Ok(Caller::Nobody);
+        }
+        let caller = match credentials {
+            Credentials { token: Some(token), .. } => self.user_of(&token).await?,
+            Credentials { common_name: Some(name), .. } => Caller::certified(&name),
+            _ => Caller::Nobody,
+        };
+        // The token may have been waited for.
+        let state = self.shared.auth.state();
+        // A certificate may name a user that does not exist. etcd reports that where root is
+        // needed.
+        if let Caller::User { name, .. } = &caller
+            && need == Need::Root
+            && state.version().enabled
+            && state.user(name).is_none()
+        {
+            return Err(if name.is_empty() { AuthError::NoUser } else { AuthError::UserNotFound }.into());
+        }
+        let rights = state.rights(&caller)?;
+        if need == Need::Root {
+            rights.all()?;
+        }
+        Ok(caller)
+    }
+
+    async fn user_of(&self, token: &Bytes) -> Result<Caller, BackendError> {
+        if let Some(jwt) = &self.auth.jwt {
+            let (name, revision) = jwt.verify(token).ok_or(AuthError::InvalidToken)?;
+            let is_future = || revision > self.shared.auth.state().version().revision;
+            if is_future() {
+                self.wait_for(Consistency::Linearizable).await?;
+            }
+            // It comes from another cluster with the same key, and no change of a password would
+            // end it.
+            if is_future() {
+                return Err(AuthError::OldRevision.into());
+            }
+            return Ok(Caller::User { name, revision });
+        }
+        if let Some(caller) = self.known_user(token) {
+            return Ok(caller);
+        }
+        // This member may not have applied the login yet.
+        self.wait_for(Consistency::Linearizable).await?;
+        Ok(self.known_user(token).ok_or(AuthError::InvalidToken)?)
+    }
+
+    fn known_user(&self, token: &Bytes) -> Option<Caller> {
+        let Login { user, revision, .. } = self.shared.auth.tokens.find(token)?;
+        let counts = self.shared.auth.state().accepts(&user, revision);
+        counts.then_some(Caller::User { name: user, revision })
+    }
+
+    /// Checks a password, and returns a token.
+    pub(crate) async fn log_in_client(&self, name: String, password: String) -> Result<String, BackendError> {
+        self.wait_for(Consistency::Linearizable).await?;
+        let state = self.shared.auth.state();
+        if !state.version().enabled {
+            return Err(AuthError::NotEnabled.into());
+        }
+        let user = state.user(&name).ok_or(AuthError::WrongPassword)?;
+        if user.no_password {
+            return Err(AuthError::NoPassword.into());
+        }
+        let hash = user.password.clone();
+        let is_right = self.shared.auth.passwords.check(password, hash).await?;
+        if !is_right {
+            tracing::info!(user = name, "a wrong password was given");
+            return Err(AuthError::WrongPassword.into());
+        }
+        let checked = state.version().revision;
+        if let Some(jwt) = &self.auth.jwt {
+            return jwt.sign(&name, checked).map_err(|error| BackendError::Refused(error.to_string()));
+        }
+        let token = tokens::random()?;
+        let login = UserChange::Login { token: token.clone().into(), user: name, checked };
+        self.propose_users(Caller::Member, login).await?;
+        Ok(token)
+    }
+
+    /// Hashes a password for [`UserChange`].
+    pub(crate) async fn hash_new(&self, password: String) -> Result<Bytes, BackendError> {
+        let cost = self.auth.bcrypt_cost;
+        let cost = if BCRYPT_COSTS.contains(&cost) { cost } else { BCRYPT_COST };
+        self.shared.auth.passwords.hash(password, cost).await
+    }
+
+    pub(crate) async fn propose_users(&self, caller: Caller, change: UserChange) -> Result<(), BackendError> {
+        match self.command(Command::Propose(Change::Users(caller, change))).await {
+            Err(BackendError::Outdated(_)) => Err(BackendError::Unsupported(
+                "a change of users, while a member is down or of an older version,",
+            )),
+            result => result.map(drop),
+        }
+    }
+}

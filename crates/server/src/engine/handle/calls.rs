@@ -1,0 +1,229 @@
+//! Follows a client's request to its end, for the list of slow requests and for a recording.
+//!
+//! A request that is neither slow nor recorded costs two readings of the clock and a reference to
+//! its key. A serializable read of one key costs not even that, and is not measured.
+
+use std::ops::Deref;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Instant;
+
+use bytes::Bytes;
+use synod_datadir::StoreView;
+use synod_machine::RequestId;
+use synod_storage::mvcc::{
+    KeyRange, Operation, Outcome, RangeCursor, RangePage, RangeRequest, RangeTotal, RequestOp, Revision,
+    StoreError, TxnRequest,
+};
+
+use crate::backend::{Applied, BackendError, Consistency, Frozen};
+use crate::engine::inspect::{SlowRequest, Stage, Words, counted, shorten};
+use crate::engine::state::Shared;
+
+/// The characters of a key that the list of slow requests shows.
+const KEY_CHARACTERS_MAX: usize = 128;
+
+/// A request in progress. If it is dropped before its end, its client has abandoned it.
+pub struct Call<S: Deref<Target = Shared>> {
+    shared: S,
+    kind: &'static str,
+    key: Bytes,
+    /// `None` if the request is not measured, or has ended.
+    began: Option<Instant>,
+    progress: Progress,
+    /// Its id in the recording.
+    recorded: Option<u64>,
+}
+
+#[derive(Clone, Copy)]
+enum Progress {
+    /// The id is known once the core has answered.
+    Change(Option<RequestId>),
+    /// A linearizable read waits until it is allowed.
+    Confirming { is_single: bool },
+    /// The store is being read, since this time.
+    Reading { since: Instant, is_single: bool },
+}
+
+impl<S: Deref<Target = Shared>> Call<S> {
+    /// A request of the member itself, which is not followed.
+    pub fn ignored(shared: S) -> Self {
+        let progress = Progress::Change(None);
+        Call { shared, kind: "", key: Bytes::new(), began: None, progress, recorded: None }
+    }
+
+    pub fn change(shared: S, operation: &Operation) -> Self {
+        let (kind, key) = match operation {
+            Operation::Put(put) => ("put", put.key.clone()),
+            Operation::Delete(delete) => ("delete", delete.range.key.clone()),
+            Operation::Txn(txn) => ("txn", first_key(txn)),
+            Operation::Compact { .. } => ("compact", Bytes::new()),
+            Operation::LeaseGrant { .. } => ("lease grant", Bytes::new()),
+            Operation::LeaseRevoke { .. } => ("lease revoke", Bytes::new()),
+        };
+        let recorded = shared.recorder.request(kind, &|words| words.operation(operation));
+        Call { shared, kind, key, began: Some(Instant::now()), progress: Progress::Change(None), recorded }
+    }
+
+    pub fn range(shared: S, range: &KeyRange, consistency: Consistency) -> Self {
+        let mut call = Call::ignored(shared);
+        call.recorded = call.shared.recorder.request("range", &|_| Words::range(range));
+        if consistency == Consistency::Linearizable || !range.is_single() {
+            call.begin_read("range", range.key.clone(), consistency, range.is_single());
+        }
+        call
+    }
+
+    pub fn read_txn(shared: S, txn: &TxnRequest, consistency: Consistency) -> Self {
+        let mut call = Call::ignored(shared);
+        call.recorded = call.shared.recorder.request("txn", &|words| words.txn(txn));
+        call.begin_read("txn", first_key(txn), consistency, false);
+        call
+    }
+
+    fn begin_read(&mut self, kind: &'static str, key: Bytes, consistency: Consistency, is_single: bool) {
+        let began = Instant::now();
+        (self.kind, self.key, self.began) = (kind, key, Some(began));
+        self.progress = match consistency {
+            Consistency::Linearizable => Progress::Confirming { is_single },
+            Consistency::Serializable => Progress::Reading { since: began, is_single },
+        };
+    }
+
+    /// Notes the id under which the core has answered a change.
+    pub fn answered_as(&mut self, id: RequestId) {
+        self.progress = Progress::Change(Some(id));
+    }
+
+    /// Notes that a read has its view of the store.
+    pub fn has_view(&mut self) {
+        if let Progress::Confirming { is_single } = self.progress {
+            self.progress = Progress::Reading { since: Instant::now(), is_single };
+        }
+    }
+
+    pub fn end_change(&mut self, result: &Result<Applied, BackendError>) {
+        match result {
+            Ok(Applied { revision, outcome }) => {
+                let keys =
+                    if let Outcome::Delete(delete) = outcome { Some(delete.deleted as u64) } else { None };
+                self.end("answered", keys, &|| match outcome {
+                    Outcome::Txn(txn) if !txn.succeeded => {
+                        format!("a comparison failed, revision {revision}")
+                    }
+                    _ => format!("ok, revision {revision}"),
+                });
+            }
+            Err(error) => self.end("failed", None, &|| error.to_string()),
+        }
+    }
+
+    /// `result` has the revision, and the number of keys if it is known.
+    pub fn end_read(&mut self, result: Result<(Revision, Option<u64>), &BackendError>) {
+        match result {
+            Ok((revision, keys)) => self.end("answered", keys, &|| {
+                format!("{}, revision {revision}", keys.map_or("ok".to_owned(), |keys| counted(keys, "key")))
+            }),
+            Err(error) => self.end("failed", None, &|| error.to_string()),
+        }
+    }
+
+    /// Adds a page of a range to `keys`. The last page ends the request.
+    pub fn count_page(
+        &mut self,
+        keys: &mut u64,
+        revision: Revision,
+        request: &RangeRequest,
+        page: Result<&RangePage, &BackendError>,
+    ) {
+        *keys += page.map_or(0, |page| page.kvs.len() as u64);
+        if !page.is_ok_and(|page| page.next.is_some()) {
+            self.end_read(page.map(|_| (revision, Some(*keys).filter(|_| !request.count_only))));
+        }
+    }
+
+    fn end(&mut self, outcome: &'static str, keys: Option<u64>, text: &dyn Fn() -> String) {
+        if let Some(id) = self.recorded.take() {
+            self.shared.recorder.answer(id, outcome, text());
+        }
+        let Some(began) = self.began.take() else { return };
+        let ended = match self.progress {
+            // Looking up one key is not worth a third reading of the clock.
+            Progress::Reading { since, is_single: true } => since,
+            _ => Instant::now(),
+        };
+        if self.shared.inspection.slow.admits(ended - began, ended) {
+            self.keep_as_slow(began, ended, outcome, keys);
+        }
+    }
+
+    #[cold]
+    fn keep_as_slow(&self, began: Instant, ended: Instant, outcome: &'static str, keys: Option<u64>) {
+        let inspection = &self.shared.inspection;
+        let stages = match self.progress {
+            Progress::Change(id) => inspection.timeline.of_change(began, ended, id.map(|id| id.0)),
+            Progress::Confirming { .. } => inspection.timeline.of_read(began, ended),
+            Progress::Reading { since, .. } => {
+                let mut stages = inspection.timeline.of_read(began, since);
+                stages.extend((ended > since).then_some((Stage::Read, ended - since)));
+                stages
+            }
+        };
+        let (kind, key) = (self.kind, shorten(&self.key, KEY_CHARACTERS_MAX));
+        inspection.slow.add(SlowRequest { kind, key, ended, took: ended - began, outcome, keys, stages });
+    }
+}
+
+impl<S: Deref<Target = Shared>> Drop for Call<S> {
+    fn drop(&mut self) {
+        if self.began.is_some() || self.recorded.is_some() {
+            self.end("abandoned", None, &String::new);
+        }
+    }
+}
+
+fn first_key(txn: &TxnRequest) -> Bytes {
+    let of_operation = || match txn.success.iter().chain(&txn.failure).next()? {
+        RequestOp::Range(range) => Some(range.range.key.clone()),
+        RequestOp::Put(put) => Some(put.key.clone()),
+        RequestOp::Delete(delete) => Some(delete.range.key.clone()),
+        RequestOp::Txn(txn) => Some(first_key(txn)),
+    };
+    txn.compare.first().map(|compare| compare.range.key.clone()).or_else(of_operation).unwrap_or_default()
+}
+
+/// A view for a range that is read in pieces. The request ends when all keys were read once, so a
+/// client that is slow to receive them does not make it slow.
+pub struct MeasuredRange {
+    view: Arc<StoreView>,
+    /// The request, and the keys that were read so far.
+    call: Mutex<(Call<Arc<Shared>>, u64)>,
+}
+
+impl MeasuredRange {
+    pub fn new(view: Arc<StoreView>, call: Call<Arc<Shared>>) -> MeasuredRange {
+        MeasuredRange { view, call: Mutex::new((call, 0)) }
+    }
+}
+
+impl Frozen for MeasuredRange {
+    fn revision(&self) -> Revision {
+        Frozen::revision(&self.view)
+    }
+
+    fn range_total(&self, request: &RangeRequest) -> Result<RangeTotal, StoreError> {
+        Frozen::range_total(&self.view, request)
+    }
+
+    fn range_piece(
+        &self,
+        request: &RangeRequest,
+        cursor: &RangeCursor,
+        bytes_max: usize,
+    ) -> Result<RangePage, StoreError> {
+        let page = Frozen::range_piece(&self.view, request, cursor, bytes_max);
+        let (call, keys) = &mut *self.call.lock().unwrap_or_else(PoisonError::into_inner);
+        let error = |error: &StoreError| BackendError::from(error.clone());
+        call.count_page(keys, self.revision(), request, page.as_ref().map_err(error).as_ref().copied());
+        page
+    }
+}

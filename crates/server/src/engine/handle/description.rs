@@ -1,0 +1,126 @@
+//! Describes a member as a JSON document, for `Inspect/Member`.
+//!
+//! The description is most useful when the member is in trouble, so no part of it waits for long.
+//! The core and the store are asked, and if they do not answer soon, their last answers are used.
+//! Everything else comes from counters. The core publishes nothing for this while nobody asks.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use serde_json::{Value, json};
+
+use super::MemberBackend;
+use crate::backend::Backend as _;
+use crate::engine::background;
+use crate::engine::inspect::{hex, millis, role_name};
+use crate::engine::state::inputs::CoreInput;
+use crate::version::VERSION;
+
+impl MemberBackend {
+    pub(crate) async fn describe_member(&self) -> String {
+        let (shared, inspection) = (&self.shared, &self.shared.inspection);
+        // The input is only queued: this thread must not run a step, which may hang.
+        let log = inspection.log.ask(|| _ = shared.core.enqueue([CoreInput::Inspect]));
+        let (log, keys) = tokio::join!(log, self.keys_or_last_count());
+        let (raft, metrics, now) = (shared.raft_status(), &shared.metrics, Instant::now());
+        let names = self.names();
+        let name = |id: u64| {
+            let known = names.iter().find(|(known, _)| *known == id);
+            known.map_or_else(|| format!("{id:x}"), |(_, name)| name.clone())
+        };
+        let alarms = self.alarms().into_iter();
+        let alarms =
+            alarms.map(|alarm| json!({ "member": hex(alarm.member_id), "kind": alarm.kind.to_string() }));
+        let behind = metrics.slow_watchers.get();
+        let document = json!({
+            "id": hex(self.config.member_id),
+            "name": name(self.config.member_id),
+            "version": VERSION,
+            "uptime_ms": millis(now - inspection.began),
+            "role": role_name(raft.role, raft.lacks_vote, shared.members.is_learner()),
+            "term": raft.term,
+            "leader": raft.leader.map(|leader| hex(leader.0)),
+            "stalled": metrics.health.complaints().iter().map(ToString::to_string).collect::<Value>(),
+            "log": log.as_ref().map(|log| log.to_json(now, &name)),
+            "links": self.describe_links(&name),
+            "disk": inspection.syncs.to_json(now),
+            "store": {
+                "revision": shared.store.revision(),
+                "compacted": shared.store.compacted(),
+                "keys": keys,
+                "bytes": shared.store.size_bytes(),
+                "bytes_in_use": shared.store.size_bytes(),
+                "bytes_on_disk": shared.store.views.size_bytes(),
+                "quota_bytes": self.config.quota_bytes,
+                "alarms": alarms.collect::<Value>(),
+            },
+            "shards": self.count_shards(),
+            "leases": log.map(|log| log.leases),
+            "watches": {
+                "streams": metrics.watch_streams.get(),
+                "synced": (metrics.watchers.get() - behind).max(0),
+                "behind": behind,
+            },
+            "clients": { "connections": metrics.connections.get(), "waiting": shared.clients.waiting() },
+            "answered": metrics.rpc.answered(),
+            "slow": inspection.slow.to_json(now),
+        });
+        document.to_string()
+    }
+
+    /// The id and the name of each member.
+    pub(crate) fn names(&self) -> Vec<(u64, String)> {
+        let members = self.shared.members.state().all(&self.config).into_iter();
+        let name = |id, name: String| if name.is_empty() { self.config.name_of(id) } else { name };
+        members.map(|member| (member.id, name(member.id, member.name))).collect()
+    }
+
+    /// `None` while the keyspace is whole.
+    fn count_shards(&self) -> Option<Value> {
+        let (map, metrics) = (&self.shared.shards.state().map, &self.shared.metrics);
+        let replicas = |state| metrics.shard_replicas.get_or_create(&[("state", state)]).get();
+        let (held, copying) = (replicas("held"), replicas("copying"));
+        map.is_divided().then(|| json!({ "all": map.shards.len(), "held": held, "copying": copying }))
+    }
+
+    fn describe_links(&self, name: &dyn Fn(u64) -> String) -> Value {
+        let links = self.transport.upgrade().map(|transport| transport.links()).unwrap_or_default();
+        let measured = self.links();
+        let links = links.into_iter().map(|(id, link)| {
+            let measured = measured.iter().find(|measured| measured.peer == id);
+            json!({
+                "id": hex(id),
+                "name": name(id),
+                "up": link.up,
+                "round_trip_ms": link.round_trip.filter(|_| link.up).map(millis),
+                "heard_ms": link.since_pong.map(millis),
+                "phi": measured.and_then(|it| it.phi),
+                "sync_ms": measured.and_then(|it| it.sync_seconds).map(|seconds| seconds * 1e3),
+                "clock_offset_ms": measured.and_then(|it| it.clock_offset_seconds).map(|seconds| seconds * 1e3),
+                "via": link.via.map(name),
+                "error": link.last_error.filter(|_| !link.up),
+            })
+        });
+        links.collect()
+    }
+
+    /// Counting may read the disk, so another thread does it, and only after a change. Shards
+    /// come and go without one.
+    async fn keys_or_last_count(&self) -> Option<i64> {
+        let question = &self.shared.inspection.keys;
+        if let Some((keys, revision)) = question.last().flatten()
+            && revision == self.shared.store.revision()
+            && !self.shared.shards.state().map.is_divided()
+        {
+            return Some(keys);
+        }
+        let shared = Arc::clone(&self.shared);
+        let count = move || {
+            let count = || shared.held_view().and_then(|held| Ok((held.count_keys()?, held.view.revision())));
+            // Without an answer the question would stay open for good.
+            shared.inspection.keys.answer(background::catch_panic(count).ok().and_then(Result::ok));
+        };
+        let counted = question.ask(|| drop(tokio::task::spawn_blocking(count))).await;
+        counted.flatten().map(|(keys, _)| keys)
+    }
+}

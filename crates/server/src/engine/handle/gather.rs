@@ -1,0 +1,229 @@
+//! Reads of keys that this member's view lacks. The replica gathers them from other members.
+//!
+//! The caller has waited for the consistency that it needs, so the replica reads at the last entry
+//! that it has applied. Permissions are checked here, before the read and again after it: the
+//! answer is newer than the view that permitted it.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use synod_database::auth::{AuthError, Rights};
+use synod_database::node::{Job, Reply};
+use synod_database::shard_map::ShardError;
+use synod_database::{Answer, Query, Tally};
+use synod_machine::RequestId;
+use synod_storage::mvcc::{
+    LeaseId, RangeCursor, RangePage, RangeRequest, RangeResponse, RangeTotal, Revision, StoreError,
+    TxnRequest, TxnResponse,
+};
+use tokio::sync::oneshot;
+
+use super::calls::Call;
+use super::{MemberBackend, unexpected_reply};
+use crate::backend::{BackendError, Consistency, Frozen, Read};
+use crate::engine::state::Shared;
+use crate::engine::state::clients::Waiter;
+use crate::engine::state::inputs::CoreInput;
+use crate::engine::threads::apply;
+
+/// No read is passed to the replica while this many clients wait.
+const WAITING_CLIENTS_MAX: usize = 50_000;
+
+/// Counts a large read until it is dropped.
+struct LargeRead<'s>(&'s AtomicUsize);
+
+impl<'s> LargeRead<'s> {
+    fn new(count: &'s AtomicUsize) -> Self {
+        count.fetch_add(1, Ordering::Relaxed);
+        LargeRead(count)
+    }
+}
+
+impl Drop for LargeRead<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+impl MemberBackend {
+    pub(crate) async fn gather_range(
+        &self,
+        request: RangeRequest,
+        consistency: Consistency,
+    ) -> Result<Read<RangeResponse>, BackendError> {
+        let range = request.range.clone();
+        let Read { revision, response } = self.gather(Query::Range(request), consistency).await?;
+        let Answer::Range(response) = response else { return Err(unexpected_reply()) };
+        self.permit_now(|rights| rights.read(&range))?;
+        Ok(Read { revision, response })
+    }
+
+    pub(crate) async fn gather_txn(
+        &self,
+        request: TxnRequest,
+        consistency: Consistency,
+    ) -> Result<Read<(Tally, TxnResponse)>, BackendError> {
+        let Read { revision, response } = self.gather(Query::Txn(request.clone()), consistency).await?;
+        let Answer::Txn(response) = response else { return Err(unexpected_reply()) };
+        self.permit_now(|rights| rights.txn(&request, &|_| Vec::new()))?;
+        Ok(Read { revision, response: (Tally::of_read(&request, &response), response) })
+    }
+
+    /// The caller checks the permissions.
+    pub(crate) async fn gather_lease_keys(&self, id: LeaseId) -> Result<Vec<Bytes>, BackendError> {
+        let read = self.gather(Query::LeaseKeys(id), Consistency::Linearizable).await?;
+        let Answer::LeaseKeys(keys) = read.response else { return Err(unexpected_reply()) };
+        Ok(keys)
+    }
+
+    pub(crate) fn permit_now(
+        &self,
+        check: impl FnOnce(Rights<'_>) -> Result<(), AuthError>,
+    ) -> Result<(), BackendError> {
+        if self.shared.auth.is_guarded() { self.permit(&*self.shared.view()?, check) } else { Ok(()) }
+    }
+
+    async fn gather(&self, query: Query, consistency: Consistency) -> Result<Read<Answer>, BackendError> {
+        if consistency == Consistency::Serializable {
+            // The connection polls such a read once, and begins it anew if it has to wait.
+            tokio::task::yield_now().await;
+        }
+        self.read_at_replica(|id| Job::Read { id, query, consistency }).await
+    }
+
+    async fn read_at_replica(
+        &self,
+        job: impl FnOnce(RequestId) -> Job,
+    ) -> Result<Read<Answer>, BackendError> {
+        match self.ask_replica(job).await? {
+            Reply::Read { revision, answer } => Ok(Read { revision, response: answer? }),
+            _ => Err(unexpected_reply()),
+        }
+    }
+
+    pub(crate) async fn ask_replica(
+        &self,
+        job: impl FnOnce(RequestId) -> Job,
+    ) -> Result<Reply, BackendError> {
+        let shared = &self.shared;
+        if shared.clients.waiting() >= WAITING_CLIENTS_MAX {
+            return Err(BackendError::TooManyRequests);
+        }
+        let (id, (waiter, response)) = (shared.next_own_id(), oneshot::channel());
+        let job = job(id);
+        let is_large = !apply::is_quick(std::slice::from_ref(&job), false);
+        let _large = is_large.then(|| LargeRead::new(&shared.shards.large_reads));
+        shared.clients.register([(id, Waiter::Once(waiter))]);
+        // Only the core gives jobs to the replica, so that it never finds a slow one in the queue.
+        if let Some(input) = shared.batcher.add(CoreInput::Work(job))
+            && !shared.submit([input])
+        {
+            return Err(BackendError::Stopped);
+        }
+        self.reply_of(response.await.ok().map(|(_, response)| response))
+    }
+}
+
+/// A range that is read from other members in pages, all at one revision.
+///
+/// The replicas keep nothing for it. So unlike a view it fails if its revision is compacted.
+pub struct GatheredRange {
+    backend: MemberBackend,
+    revision: Revision,
+    consistency: Consistency,
+    /// The request, and the keys that were read so far.
+    call: Mutex<(Call<Arc<Shared>>, u64)>,
+}
+
+impl GatheredRange {
+    /// `revision` is that of the view which has permitted the read.
+    pub async fn new(
+        backend: MemberBackend,
+        mut revision: Revision,
+        consistency: Consistency,
+        call: Call<Arc<Shared>>,
+    ) -> Result<GatheredRange, BackendError> {
+        if consistency == Consistency::Serializable && backend.shared.raft_status().leader.is_none() {
+            // The others may never get as far as this member. The replica knows where they are.
+            let nothing = RangeRequest { count_only: true, ..RangeRequest::default() };
+            let read = backend.read_at_replica(|id| Job::read_page(id, &nothing, consistency)).await?;
+            revision = revision.min(read.revision);
+        }
+        Ok(GatheredRange { backend, revision, consistency, call: Mutex::new((call, 0)) })
+    }
+
+    /// Reads at this range's revision, unless the request names an older one.
+    async fn read(
+        &self,
+        request: RangeRequest,
+        job: impl FnOnce(RequestId, RangeRequest) -> Job,
+    ) -> Result<RangeResponse, BackendError> {
+        let (requested, current) = (request.revision, self.revision);
+        if requested > current {
+            return Err(StoreError::FutureRevision { requested, current }.into());
+        }
+        let request = RangeRequest { revision: if requested > 0 { requested } else { current }, ..request };
+        let shards = |error: ShardError| Err(BackendError::from(error));
+        match self.backend.read_at_replica(|id| job(id, request)).await {
+            Ok(Read { response: Answer::Range(response), .. }) => Ok(response),
+            Ok(_) => Err(unexpected_reply()),
+            Err(BackendError::Store(StoreError::Compacted { .. })) if requested <= 0 => {
+                shards(ShardError::Outrun)
+            }
+            // The leader is lost, and the replicas are behind this member.
+            Err(BackendError::Store(StoreError::FutureRevision { .. })) => shards(ShardError::Unreachable),
+            Err(error) => Err(error),
+        }
+    }
+}
+
+impl Frozen for GatheredRange {
+    fn revision(&self) -> Revision {
+        self.revision
+    }
+
+    fn range_total(&self, _: &RangeRequest) -> Result<RangeTotal, StoreError> {
+        Err(not_here())
+    }
+
+    fn range_piece(&self, _: &RangeRequest, _: &RangeCursor, _: usize) -> Result<RangePage, StoreError> {
+        Err(not_here())
+    }
+
+    fn fetch_total<'f>(
+        &'f self,
+        request: &'f RangeRequest,
+    ) -> BoxFuture<'f, Result<RangeTotal, BackendError>> {
+        Box::pin(async move {
+            let job =
+                |id, request| Job::Read { id, query: Query::Range(request), consistency: self.consistency };
+            let count = self.read(RangeRequest { count_only: true, ..request.clone() }, job).await?.count;
+            Ok(RangeTotal { count, more: !request.count_only && request.limit > 0 && count > request.limit })
+        })
+    }
+
+    /// The replicas choose the size of the piece.
+    fn fetch_piece<'f>(
+        &'f self,
+        request: &'f RangeRequest,
+        cursor: &'f RangeCursor,
+        _bytes_max: usize,
+    ) -> BoxFuture<'f, Result<RangePage, BackendError>> {
+        Box::pin(async move {
+            let job = |id, request| Job::read_page(id, &request, self.consistency);
+            let page = match cursor.rest_of(request) {
+                Some(rest) => self.read(rest, job).await.map(|found| cursor.page(request, found)),
+                None => Ok(RangePage { kvs: Vec::new(), next: None }),
+            };
+            let (call, keys) = &mut *self.call.lock().unwrap_or_else(PoisonError::into_inner);
+            call.count_page(keys, self.revision, request, page.as_ref());
+            page
+        })
+    }
+}
+
+fn not_here() -> StoreError {
+    StoreError::Engine("other members hold these keys, so they have to be fetched".to_owned())
+}

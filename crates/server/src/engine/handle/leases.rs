@@ -1,0 +1,131 @@
+//! Lists the leases and the keys of one, and checks who may see or renew them.
+//!
+//! In etcd's order the lease that expires first comes first. Only the leader knows the deadlines.
+//! Other members, where etcd has no order at all, list the leases by their time to live. So does
+//! the leader if there are very many.
+
+use std::sync::PoisonError;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use synod_database::auth::AuthError;
+use synod_database::node::{Command, Reply};
+use synod_datadir::StoreView;
+use synod_storage::kv::Span;
+use synod_storage::mvcc::{LeaseId, StoreError};
+use tokio::sync::oneshot;
+
+use super::{MemberBackend, read_view};
+use crate::backend::{BackendError, Consistency};
+use crate::engine::state::clients::{ClientResponse, Waiter};
+use crate::engine::state::inputs::{ClientCommand, CoreInput};
+
+/// The most leases that are ordered by their deadlines. The core answers this many in one step.
+const BY_DEADLINE_MAX: usize = 1_000;
+/// How long renewals are checked against this member's own keys only, in election timeouts.
+const OWN_KEYS_ELECTIONS: u32 = 10;
+
+impl MemberBackend {
+    /// The keys of a lease, if the caller may read all of them.
+    pub(crate) async fn lease_keys(&self, id: LeaseId) -> Result<Vec<Bytes>, BackendError> {
+        self.wait_for(Consistency::Linearizable).await?;
+        let keys = self.attached_keys(id).await?;
+        self.permit_now(|rights| rights.read_keys(&keys))?;
+        Ok(keys)
+    }
+
+    /// Fails unless the caller may write all keys of a lease.
+    ///
+    /// A lease must not expire because this member's disk hangs, or because a shard is down that
+    /// may have none of its keys. So if the check takes longer than an election timeout, only this
+    /// member's keys and users count. That stays so for a while, because the renewals of a stream
+    /// wait for each other.
+    pub(crate) async fn permit_renewal(&self, id: LeaseId) -> Result<(), BackendError> {
+        let own_until = || self.shared.own_lease_keys_until.lock().unwrap_or_else(PoisonError::into_inner);
+        let all_keys = async {
+            self.wait_for(Consistency::Linearizable).await?;
+            self.attached_keys(id).await
+        };
+        let is_degraded = own_until().is_some_and(|until| Instant::now() < until);
+        let keys = if is_degraded {
+            self.own_attached_keys(id).await
+        } else {
+            match tokio::time::timeout(self.config.election, all_keys).await {
+                Ok(Err(BackendError::Auth(AuthError::Shards(_)))) | Err(_) => {
+                    *own_until() = Some(Instant::now() + self.config.election * OWN_KEYS_ELECTIONS);
+                    self.own_attached_keys(id).await
+                }
+                Ok(keys) => keys,
+            }
+        };
+        let keys = none_if_ended(keys)?;
+        self.permit_now(|rights| rights.write_keys(&keys))
+    }
+
+    /// Fails unless the caller may read all keys of these leases.
+    async fn permit_listing(&self, ids: &[LeaseId]) -> Result<(), BackendError> {
+        for id in ids {
+            let keys = none_if_ended(self.attached_keys(*id).await)?;
+            self.permit_now(|rights| rights.read_keys(&keys))?;
+        }
+        Ok(())
+    }
+
+    /// The keys of a lease in all shards, whoever asks.
+    async fn attached_keys(&self, id: LeaseId) -> Result<Vec<Bytes>, BackendError> {
+        let held = self.shared.held_view()?;
+        if !held.holds_span(&Span::ALL) {
+            return self.gather_lease_keys(id).await;
+        }
+        Ok(read_view(held.view, true, move |view| view.lease_keys(id)).await?.response)
+    }
+
+    /// The keys of a lease in this member's store.
+    async fn own_attached_keys(&self, id: LeaseId) -> Result<Vec<Bytes>, BackendError> {
+        Ok(read_view(self.shared.view()?, true, move |view| view.lease_keys(id)).await?.response)
+    }
+
+    pub(crate) async fn list_leases(&self) -> Result<Vec<LeaseId>, BackendError> {
+        let mut leases = self.read(Consistency::Linearizable, false, StoreView::leases).await?.response;
+        leases.sort_by_key(|(_, ttl_seconds)| *ttl_seconds);
+        let ids: Vec<LeaseId> = leases.into_iter().map(|(id, _)| id).collect();
+        if self.is_restricted() {
+            self.permit_listing(&ids).await?;
+        }
+        if !self.leads() || !(2..=BY_DEADLINE_MAX).contains(&ids.len()) {
+            return Ok(ids);
+        }
+        let mut leases: Vec<_> = self.remaining_times(&ids).await.into_iter().zip(ids).collect();
+        leases.sort_by_key(|(remaining, _)| *remaining);
+        Ok(leases.into_iter().map(|(_, id)| id).collect())
+    }
+
+    /// Requests all times in one batch, so that they refer to one moment. A lease that has ended
+    /// meanwhile has none.
+    async fn remaining_times(&self, ids: &[LeaseId]) -> Vec<Option<Duration>> {
+        let ask = |id: &LeaseId| {
+            let (waiter, response) = oneshot::channel();
+            let command =
+                ClientCommand { command: Command::LeaseTime(*id), waiter: Some(Waiter::Once(waiter)) };
+            (CoreInput::Client(command), response)
+        };
+        let (inputs, responses): (Vec<_>, Vec<_>) = ids.iter().map(ask).unzip();
+        self.shared.core.enqueue(inputs);
+        let mut times = Vec::with_capacity(ids.len());
+        for response in responses {
+            times.push(match response.await {
+                Ok((_, ClientResponse::Reply(Reply::Lease(time)))) => time.map(|time| time.remaining),
+                _ => None,
+            });
+        }
+        times
+    }
+}
+
+/// A lease that does not exist has no keys.
+fn none_if_ended(keys: Result<Vec<Bytes>, BackendError>) -> Result<Vec<Bytes>, BackendError> {
+    match keys {
+        Err(BackendError::Store(StoreError::LeaseNotFound(_))) => Ok(Vec::new()),
+        keys => keys,
+    }
+}

@@ -1,0 +1,791 @@
+//! A member's side of the API: [`Backend`] on top of the core and the store.
+//!
+//! Changes go to the core. Reads wait for the core only if they must be linearizable, and are done
+//! by the caller, on the view of the store that was published last. If that view lacks some of
+//! their keys, the replica gathers the answer.
+
+mod alarms;
+mod auth;
+mod calls;
+mod description;
+mod gather;
+mod leadership;
+mod leases;
+mod members;
+mod pages;
+mod recovery;
+mod shards;
+mod snapshots;
+mod sums;
+mod watches;
+
+use std::ops::Deref;
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use synod_database::auth::{AuthError, AuthState, Caller, Rights, UserChange};
+use synod_database::change::Change;
+use synod_database::node::{Command, Refusal, Reply};
+use synod_database::shard_map::Plan;
+use synod_database::{LeaseTime, MemberChange, MembershipAction, Query, Tally};
+use synod_database::{maintenance, query};
+use synod_datadir::{MemberConfig, StoreView};
+use synod_machine::{NodeId, RequestId};
+use synod_storage::kv::Span;
+use synod_storage::mvcc::{
+    KeyRange, LeaseId, Operation, RangeRequest, RangeResponse, RequestOp, Revision, StoreError, TxnRequest,
+    TxnResponse,
+};
+use synod_transport::Transport;
+use tokio::sync::{mpsc, oneshot};
+
+use self::calls::{Call, MeasuredRange};
+use self::gather::GatheredRange;
+pub use self::sums::answer_questions;
+use super::auth::AuthOptions;
+use super::background;
+use super::inspect::Words;
+use super::state::Shared;
+use super::state::clients::{ClientResponse, Waiter};
+use super::state::inputs::{ClientCommand, CoreInput};
+use super::state::shards::HeldView;
+use crate::backend::{
+    Alarm, AlarmKind, Applied, Backend, BackendError, Consistency, Credentials, Frozen, HashKv, Identity,
+    KEYS_AT_ONCE_MAX, LeaseTimeToLive, Member, Need, Position, Read, SnapshotFormat, Status, WatchStream,
+};
+use crate::metrics::{Metrics, signed};
+use crate::proto::inspect::RecordRequest;
+use crate::proto::shards::{ListRequest, ListResponse};
+
+/// The least size that the status reports.
+const EMPTY_STORE_BYTES: u64 = 4_096;
+/// How long a defragmentation waits for the removal of compacted history.
+const SWEEP_TIME_MAX: Duration = Duration::from_secs(60);
+/// How often a member with a request to add another checks whether its links have come up.
+const CHECK_LINKS_EVERY: Duration = Duration::from_millis(20);
+
+/// A handle to a running member.
+#[derive(Clone)]
+pub struct MemberBackend {
+    /// The caller that this handle acts for.
+    pub(crate) caller: Caller,
+    pub(crate) auth: Arc<AuthOptions>,
+    pub(crate) config: Arc<MemberConfig>,
+    pub(crate) shared: Arc<Shared>,
+    /// Weak, so that connections that are still served do not keep the peer port after the member's
+    /// end.
+    pub(crate) transport: Weak<Transport>,
+}
+
+/// Counts a proposal as pending until it is dropped.
+struct PendingProposal<'m>(&'m Metrics);
+
+impl<'m> PendingProposal<'m> {
+    fn new(metrics: &'m Metrics) -> Self {
+        metrics.proposals_pending.inc();
+        PendingProposal(metrics)
+    }
+}
+
+impl Drop for PendingProposal<'_> {
+    fn drop(&mut self) {
+        self.0.proposals_pending.dec();
+    }
+}
+
+impl MemberBackend {
+    /// The handle for the member's own purposes, which may do everything.
+    pub(crate) fn for_member(
+        config: Arc<MemberConfig>,
+        shared: Arc<Shared>,
+        transport: Weak<Transport>,
+    ) -> MemberBackend {
+        MemberBackend { caller: Caller::Member, auth: Arc::default(), config, shared, transport }
+    }
+
+    /// The handle for anonymous clients.
+    pub fn for_clients(self, auth: AuthOptions) -> MemberBackend {
+        self.shared.auth.set_token_ttl(auth.token_ttl);
+        MemberBackend { caller: Caller::Nobody, auth: Arc::new(auth), ..self }
+    }
+
+    /// Sends a command to the core and waits for its reply.
+    pub(crate) async fn command(&self, command: Command) -> Result<Reply, BackendError> {
+        self.reply_of(self.ask(command).await)
+    }
+
+    pub(crate) fn reply_of(&self, response: Option<ClientResponse>) -> Result<Reply, BackendError> {
+        match response {
+            Some(ClientResponse::Reply(Reply::Refused(Refusal::Outdated(member)))) => {
+                Err(BackendError::Outdated(self.shared.members.state().describe(&self.config, member.0)))
+            }
+            Some(ClientResponse::Reply(Reply::Refused(refusal))) => Err(refused(refusal)),
+            Some(ClientResponse::Reply(Reply::Denied(error))) => Err(error.into()),
+            Some(ClientResponse::Reply(Reply::ShardError(error))) => Err(error.into()),
+            Some(ClientResponse::Reply(reply)) => Ok(reply),
+            Some(ClientResponse::ReadAllowed) => Err(unexpected_reply()),
+            None => Err(BackendError::Stopped),
+        }
+    }
+
+    /// `None` when the member stops first.
+    pub(crate) async fn ask(&self, command: Command) -> Option<ClientResponse> {
+        self.ask_with_id(command).await.map(|(_, response)| response)
+    }
+
+    /// The same, with the id that the core gave the request.
+    async fn ask_with_id(&self, command: Command) -> Option<(RequestId, ClientResponse)> {
+        let (waiter, response) = oneshot::channel();
+        let command = ClientCommand { command, waiter: Some(Waiter::Once(waiter)) };
+        if let Some(input) = self.shared.batcher.add(CoreInput::Client(command))
+            && !self.shared.submit([input])
+        {
+            return None;
+        }
+        response.await.ok()
+    }
+
+    /// Follows a request, unless the member itself has made it.
+    fn follow<S: Deref<Target = Shared>>(&self, shared: S, begin: impl FnOnce(S) -> Call<S>) -> Call<S> {
+        if self.caller == Caller::Member { Call::ignored(shared) } else { begin(shared) }
+    }
+
+    /// Resolves when the member answers linearizable reads, or has stopped.
+    pub async fn ready(&self) {
+        while let Some(ClientResponse::Reply(_)) = self.ask(read_index()).await {}
+    }
+
+    /// Whether authentication is enabled or about to be, as far as this member knows.
+    pub fn has_users(&self) -> bool {
+        self.shared.auth.is_guarded()
+    }
+
+    /// Resolves when the member has stopped, and takes no more steps.
+    pub async fn stopped(&self) {
+        self.shared.clients.closed().await;
+    }
+
+    /// Waits until the published view is as fresh as `consistency` demands.
+    pub(crate) async fn wait_for(&self, consistency: Consistency) -> Result<(), BackendError> {
+        if consistency == Consistency::Serializable {
+            return Ok(());
+        }
+        if self.shared.recovery.is_recovering() {
+            // Its clients should go to another member at once.
+            return Err(BackendError::NoLeader);
+        }
+        let epoch = self.shared.freshness.epoch();
+        match self.ask(read_index()).await {
+            Some(ClientResponse::ReadAllowed) => {
+                self.shared.freshness.confirm(epoch);
+                Ok(())
+            }
+            Some(ClientResponse::Reply(Reply::Refused(refusal))) => {
+                self.shared.metrics.read_indexes_failed.inc();
+                if matches!(refusal, Refusal::TimedOut { .. }) {
+                    self.shared.metrics.slow_read_indexes.inc();
+                }
+                Err(refused(refusal))
+            }
+            Some(ClientResponse::Reply(_)) => Err(unexpected_reply()),
+            None => Err(BackendError::Stopped),
+        }
+    }
+
+    /// A view of the store that is as fresh as `consistency` demands.
+    async fn view(&self, consistency: Consistency) -> Result<Arc<StoreView>, BackendError> {
+        self.wait_for(consistency).await?;
+        Ok(self.shared.view()?)
+    }
+
+    /// The view for a client's read, if `check` permits it. An error ends the call.
+    async fn view_for<S: Deref<Target = Shared>>(
+        &self,
+        call: &mut Call<S>,
+        consistency: Consistency,
+        check: impl FnOnce(Rights<'_>) -> Result<(), AuthError>,
+    ) -> Result<HeldView, BackendError> {
+        let view = self.wait_for(consistency).await.and_then(|()| {
+            call.has_view();
+            let held = self.shared.held_view()?;
+            self.permit(&held.view, check).map(|()| held)
+        });
+        view.inspect_err(|error| call.end_read(Err(error)))
+    }
+
+    /// Reads the store, where that needs no permission for keys.
+    async fn read<T: Send + 'static>(
+        &self,
+        consistency: Consistency,
+        is_slow: bool,
+        read: impl FnOnce(&StoreView) -> Result<T, StoreError> + Send + 'static,
+    ) -> Result<Read<T>, BackendError> {
+        read_view(self.view(consistency).await?, is_slow, read).await
+    }
+
+    /// The command for a change by this handle's caller.
+    fn proposal(&self, operation: Operation) -> Command {
+        // An anonymous proposal is checked all the same when it is applied.
+        if self.caller == Caller::Nobody || !self.shared.auth.is_guarded() {
+            Command::Propose(Change::Store(operation))
+        } else {
+            Command::Propose(Change::Guarded(self.caller.clone(), operation))
+        }
+    }
+
+    /// Fails unless this member has links to a majority of the voters. Links that are just being
+    /// made get one election timeout.
+    async fn check_majority(&self) -> Result<(), BackendError> {
+        let deadline = Instant::now() + self.config.election;
+        loop {
+            let links = self.transport.upgrade().ok_or(BackendError::Stopped)?.counts().peers;
+            let voters = self.shared.members.state().voters(&self.config);
+            let voters = voters.iter().map(|id| id.0);
+            let is_up = |id: &u64| *id == self.config.member_id || links.get(id).is_some_and(|link| link.up);
+            if voters.clone().filter(is_up).count() > voters.count() / 2 {
+                return Ok(());
+            }
+            if Instant::now() >= deadline {
+                return Err(BackendError::Unhealthy);
+            }
+            tokio::time::sleep(CHECK_LINKS_EVERY).await;
+        }
+    }
+
+    async fn lease(&self, command: Command) -> Result<Option<LeaseTime>, BackendError> {
+        match self.command(command).await? {
+            Reply::Lease(time) => Ok(time),
+            _ => Err(unexpected_reply()),
+        }
+    }
+}
+
+impl Backend for MemberBackend {
+    fn identity(&self) -> Identity {
+        Identity { cluster_id: self.config.cluster_id, member_id: self.config.member_id }
+    }
+
+    fn position(&self) -> Position {
+        let raft = self.shared.raft_status();
+        Position {
+            revision: self.shared.store.revision(),
+            term: raft.term,
+            leader: raft.leader.map(|leader| leader.0),
+            is_learner: raft.lacks_vote && self.shared.members.is_learner(),
+        }
+    }
+
+    fn hold(&self) {
+        self.shared.batcher.hold();
+    }
+
+    fn release(&self) {
+        let inputs = self.shared.batcher.release();
+        if !inputs.is_empty() {
+            self.shared.submit_batched(inputs);
+        }
+    }
+
+    async fn propose(&self, operation: Operation) -> Result<Applied, BackendError> {
+        let fits = maintenance::fits(&operation, self.shared.store.size_bytes(), self.config.quota_bytes);
+        if !fits || self.shared.alarms.is_any_raised() {
+            // Boxed, so that the rare case does not enlarge the future of every put.
+            Box::pin(self.judge(&operation)).await?;
+        }
+        let metrics = &self.shared.metrics;
+        let _pending = PendingProposal::new(metrics);
+        let mut call = self.follow(&*self.shared, |shared| Call::change(shared, &operation));
+        let response = self.ask_with_id(self.proposal(operation)).await.map(|(id, response)| {
+            call.answered_as(id);
+            response
+        });
+        let result = match self.reply_of(response) {
+            Ok(Reply::Applied { revision, outcome }) => {
+                outcome.map(|outcome| Applied { revision, outcome }).map_err(BackendError::from)
+            }
+            Ok(_) => Err(unexpected_reply()),
+            Err(error) => {
+                metrics.proposals_failed.inc();
+                Err(error)
+            }
+        };
+        call.end_change(&result);
+        result
+    }
+
+    async fn range(
+        &self,
+        request: RangeRequest,
+        consistency: Consistency,
+    ) -> Result<Read<RangeResponse>, BackendError> {
+        self.shared.alarms.check_read()?;
+        let mut call = self.follow(&*self.shared, |shared| Call::range(shared, &request.range, consistency));
+        let held = self.view_for(&mut call, consistency, |rights| rights.read(&request.range)).await?;
+        self.shared.metrics.ranges.inc();
+        let visits_all = !request.is_pageable();
+        let read = if held.holds(&request.range) {
+            read_view(held.view, is_slow_range(&request), move |view| view.range(&request)).await
+        } else {
+            drop(held);
+            // Boxed, so that it does not enlarge the future of every read.
+            Box::pin(self.gather_range(request, consistency)).await
+        };
+        call.end_read(read.as_ref().map(|Read { revision, response }| {
+            (*revision, Some(if visits_all { response.count as u64 } else { response.kvs.len() as u64 }))
+        }));
+        read
+    }
+
+    async fn frozen(&self, consistency: Consistency) -> Result<Box<dyn Frozen>, BackendError> {
+        self.frozen_range(&KeyRange::all(), consistency).await
+    }
+
+    async fn frozen_range(
+        &self,
+        range: &KeyRange,
+        consistency: Consistency,
+    ) -> Result<Box<dyn Frozen>, BackendError> {
+        self.shared.alarms.check_read()?;
+        let mut call =
+            self.follow(Arc::clone(&self.shared), |shared| Call::range(shared, range, consistency));
+        let held = self.view_for(&mut call, consistency, |rights| rights.read(range)).await?;
+        self.shared.metrics.ranges.inc();
+        if held.holds(range) {
+            return Ok(Box::new(MeasuredRange::new(held.view, call)));
+        }
+        self.shared.metrics.passed_on.inc();
+        Ok(Box::new(GatheredRange::new(self.clone(), held.view.revision(), consistency, call).await?))
+    }
+
+    async fn read_txn(
+        &self,
+        request: TxnRequest,
+        consistency: Consistency,
+    ) -> Result<Read<TxnResponse>, BackendError> {
+        self.shared.alarms.check_read()?;
+        let mut call = self.follow(&*self.shared, |shared| Call::read_txn(shared, &request, consistency));
+        // It attaches nothing to leases.
+        let HeldView { view, held } =
+            self.view_for(&mut call, consistency, |rights| rights.txn(&request, &|_| Vec::new())).await?;
+        let read = if held.is_none_or(|held| query::is_within(&request, &held)) {
+            let is_slow = is_slow_txn(&request);
+            let read = move |view: &StoreView| {
+                view.txn(&request).map(|response| (Tally::of_read(&request, &response), response))
+            };
+            read_view(view, is_slow, read).await
+        } else {
+            drop(view);
+            Box::pin(self.gather_txn(request, consistency)).await
+        };
+        call.end_read(read.as_ref().map(|read| (read.revision, None)));
+        let Read { revision, response: (tally, response) } = read?;
+        self.shared.metrics.count_accesses(&tally);
+        Ok(Read { revision, response })
+    }
+
+    async fn compaction_finished(&self, revision: Revision) -> Result<(), BackendError> {
+        self.command(Command::AwaitCompaction(revision)).await.map(drop)
+    }
+
+    fn watch_stream(&self) -> WatchStream {
+        let stream = watches::open(&self.shared);
+        if self.shared.alarms.facts().refuses_watches() {
+            self.shared.clients.end_watches();
+        }
+        stream
+    }
+
+    async fn lease_keep_alive(&self, id: LeaseId) -> Result<Option<i64>, BackendError> {
+        if self.is_restricted() {
+            // Boxed, so that it does not enlarge the future of every renewal.
+            Box::pin(self.permit_renewal(id)).await?;
+        }
+        let time = self.lease(Command::LeaseRenew(id)).await?;
+        Ok(time.map(|time| time.granted.as_secs() as i64))
+    }
+
+    async fn lease_time_to_live(
+        &self,
+        id: LeaseId,
+        keys: bool,
+    ) -> Result<Option<LeaseTimeToLive>, BackendError> {
+        let Some(time) = self.lease(Command::LeaseTime(id)).await? else { return Ok(None) };
+        let keys = if keys {
+            self.shared.alarms.check_read()?;
+            match self.lease_keys(id).await {
+                Ok(keys) => keys,
+                Err(BackendError::Store(StoreError::LeaseNotFound(_))) => return Ok(None),
+                Err(error) => return Err(error),
+            }
+        } else {
+            Vec::new()
+        };
+        let (remaining, granted) = (time.remaining.as_secs() as i64, time.granted.as_secs() as i64);
+        Ok(Some(LeaseTimeToLive { remaining_seconds: remaining, granted_seconds: granted, keys }))
+    }
+
+    async fn leases(&self) -> Result<Vec<LeaseId>, BackendError> {
+        self.shared.alarms.check_read()?;
+        self.list_leases().await
+    }
+
+    async fn members(&self, consistency: Consistency) -> Result<Vec<Member>, BackendError> {
+        self.wait_for(consistency).await?;
+        Ok(self.shared.members.state().all(&self.config))
+    }
+
+    async fn change_members(&self, action: MembershipAction) -> Result<Vec<Member>, BackendError> {
+        if matches!(action, MembershipAction::Add(..)) {
+            self.check_majority().await?;
+        }
+        self.change_list(action).await
+    }
+
+    async fn status(&self) -> Result<Status, BackendError> {
+        let raft = self.shared.raft_status();
+        // Tools divide by the size, and an empty etcd has a few pages too.
+        let store_bytes = self.shared.store.size_bytes().max(EMPTY_STORE_BYTES);
+        Ok(Status {
+            committed_index: raft.committed,
+            applied_index: raft.applied,
+            store_bytes,
+            store_bytes_in_use: store_bytes,
+            quota_bytes: self.config.quota_bytes,
+        })
+    }
+
+    async fn hash(&self) -> Result<Read<u32>, BackendError> {
+        let began = Instant::now();
+        let hash = self.read(Consistency::Serializable, true, |view| view.hash_content().map(fold)).await?;
+        self.shared.metrics.hash_seconds.observe(began.elapsed().as_secs_f64());
+        Ok(hash)
+    }
+
+    async fn hash_kv(&self, revision: Revision) -> Result<HashKv, BackendError> {
+        if revision == self.shared.store.compacted()
+            && let Some(hash) = self.shared.hashes.before_compaction(revision)
+        {
+            return Ok(HashKv { revision: self.shared.store.revision(), ..hash });
+        }
+        let began = Instant::now();
+        let read = match self.shared.held_view()? {
+            HeldView { view, held: None } => {
+                read_view(view, true, move |view| view.hash_kv(revision)).await?
+            }
+            _ => self.hash_all_shards(revision).await?,
+        };
+        self.shared.metrics.hash_kv_seconds.observe(began.elapsed().as_secs_f64());
+        let found = read.response;
+        let hash = HashKv {
+            hash: fold(found.hash),
+            revision: read.revision,
+            hash_revision: found.revision,
+            compacted: found.compacted,
+        };
+        if revision > 0 {
+            self.shared.hashes.add(hash);
+        }
+        Ok(hash)
+    }
+
+    fn copy(&self) -> Result<mpsc::Receiver<Result<Bytes, BackendError>>, BackendError> {
+        self.snapshot(SnapshotFormat::Synod)
+    }
+
+    fn snapshot(
+        &self,
+        format: SnapshotFormat,
+    ) -> Result<mpsc::Receiver<Result<Bytes, BackendError>>, BackendError> {
+        self.shared.alarms.check_read()?;
+        let busy = |_| BackendError::TooManyRequests;
+        let permit = Arc::clone(&self.shared.store.snapshots).try_acquire_owned().map_err(busy)?;
+        let view = self.shared.view()?;
+        let (pieces, receiver) = mpsc::channel(1);
+        let backend = self.clone();
+        let (metrics, began) = (Arc::clone(&self.shared.metrics), Instant::now());
+        background::spawn("synod-copy", move || {
+            let write = |piece| {
+                let is_taken = pieces.blocking_send(Ok(piece)).is_ok();
+                metrics.rpc.streams().snapshot_responses.add(u64::from(is_taken));
+                is_taken
+            };
+            // Without an error, the client would take the pieces so far for the whole snapshot.
+            let copied = background::catch_panic(|| snapshots::save(backend, &view, format, write))
+                .unwrap_or_else(|panic| Err(BackendError::Internal(format!("the copy failed: {panic}"))));
+            metrics.backup_seconds.observe(began.elapsed().as_secs_f64());
+            if let Err(error) = copied {
+                // The receiver may be gone.
+                let _ = pieces.blocking_send(Err(error));
+            }
+            drop(permit);
+        })?;
+        Ok(receiver)
+    }
+
+    async fn defragment(&self) -> Result<(), BackendError> {
+        // Scripts compact, defragment and disarm the alarm, and then expect room. If the sweep
+        // takes too long, the defragmentation only frees less.
+        let _ = tokio::time::timeout(SWEEP_TIME_MAX, self.compaction_finished(self.shared.store.compacted()))
+            .await;
+        // One after another: the second one finds little to do.
+        let permit = Arc::clone(&self.shared.store.defragmentation).acquire_owned().await;
+        let permit = permit.map_err(|_| BackendError::Stopped)?;
+        let work = self.shared.store.defragmentation_with(permit, Arc::clone(&self.shared.metrics));
+        let result = background::run("synod-defrag", work);
+        let result =
+            result.await?.ok_or_else(|| BackendError::Internal("defragmentation failed".to_owned()))?;
+        result.map_err(|error| BackendError::Internal(error.to_string()))
+    }
+
+    fn measure(&self, metrics: &Metrics) {
+        let compacted = self.shared.store.compacted();
+        metrics.compact_revision.set(if compacted == 0 { -1 } else { compacted });
+        metrics.engine_bytes.set(signed(self.shared.store.views.size_bytes()));
+        metrics.engine_live_bytes.set(signed(self.shared.store.views.live_bytes()));
+        metrics.auth_revision.set(signed(self.shared.auth.state().version().revision));
+        metrics.log_kept.set(signed(self.shared.raft_status().kept_entries));
+        metrics.pending_events.set(signed(self.shared.watch_backlogs.total()));
+        if let Some(transport) = self.transport.upgrade() {
+            metrics.observe_peers(self.config.member_id, &transport.counts());
+        }
+        metrics.observe_links(&self.links());
+    }
+
+    fn links(&self) -> Vec<crate::proto::summary::Link> {
+        let measurements = self.shared.measurements().clone();
+        self.transport.upgrade().map(|transport| measurements.describe(&transport)).unwrap_or_default()
+    }
+
+    async fn inspect(&self) -> Result<String, BackendError> {
+        Ok(self.describe_member().await)
+    }
+
+    fn record(
+        &self,
+        request: &RecordRequest,
+    ) -> Result<mpsc::Receiver<Result<Bytes, BackendError>>, BackendError> {
+        let words = Words::new(self.names(), request.values);
+        let record_state = || _ = self.shared.core.enqueue([CoreInput::RecordState]);
+        let recording = self.shared.recorder.start(request, words, self.config.member_id, record_state);
+        recording.ok_or(BackendError::TooManyRequests)
+    }
+
+    fn alarms(&self) -> Vec<Alarm> {
+        let facts = self.shared.alarms.facts();
+        let known = facts.cluster().alarms.iter().filter_map(|alarm| {
+            let kind = match alarm.kind {
+                synod_database::AlarmKind::NoSpace => AlarmKind::NoSpace,
+                synod_database::AlarmKind::Corrupt => AlarmKind::Corrupt,
+                _ => return None,
+            };
+            Some(Alarm { member_id: alarm.member.0, kind })
+        });
+        known.collect()
+    }
+
+    async fn set_alarm(&self, alarm: Alarm, raised: bool) -> Result<(), BackendError> {
+        let kind = match alarm.kind {
+            AlarmKind::NoSpace => synod_database::AlarmKind::NoSpace,
+            AlarmKind::Corrupt => synod_database::AlarmKind::Corrupt,
+        };
+        let alarm = synod_database::Alarm { member: NodeId(alarm.member_id), kind };
+        let change = if raised { MemberChange::Raise(alarm) } else { MemberChange::Lower(alarm) };
+        let command = match &self.caller {
+            Caller::Member => Command::Propose(Change::Cluster(None, change)),
+            caller => Command::Propose(Change::Cluster(Some(caller.clone()), change)),
+        };
+        match self.command(command).await {
+            Err(BackendError::Outdated(_)) => {
+                Err(BackendError::Unsupported("an alarm, while a member is down or of an older version,"))
+            }
+            result => result.map(drop),
+        }
+    }
+
+    fn observers(&self) -> Vec<u64> {
+        self.shared.members.state().observers().into_iter().map(|id| id.0).collect()
+    }
+
+    fn losses(&self) -> Vec<String> {
+        self.describe_recovery()
+    }
+
+    async fn move_leader(&self, target: u64) -> Result<(), BackendError> {
+        self.command(Command::Transfer(NodeId(target))).await.map(drop)
+    }
+
+    fn is_guarded(&self) -> bool {
+        // The order matters: the users are published before the member counts as caught up.
+        self.shared.members.is_new() || self.shared.freshness.may_be_behind() || self.shared.auth.is_guarded()
+    }
+
+    async fn identify(&self, credentials: Credentials, need: Need) -> Result<Caller, BackendError> {
+        self.identify_client(credentials, need).await
+    }
+
+    async fn identify_now(&self, credentials: Credentials) -> Result<Caller, BackendError> {
+        self.identify_by_known_users(credentials, Need::User).await
+    }
+
+    fn for_caller(&self, caller: Caller) -> Option<Self> {
+        Some(MemberBackend { caller, ..self.clone() })
+    }
+
+    fn caller(&self) -> Caller {
+        self.caller.clone()
+    }
+
+    fn check_watch(&self, range: &KeyRange) -> Result<(), BackendError> {
+        self.permit_watch(range)
+    }
+
+    async fn users(&self) -> Result<Read<Arc<AuthState>>, BackendError> {
+        let view = self.view(Consistency::Linearizable).await?;
+        Ok(Read { revision: view.revision(), response: self.shared.auth.state_of(&view)? })
+    }
+
+    async fn change_users(&self, change: UserChange) -> Result<(), BackendError> {
+        self.propose_users(self.caller.clone(), change).await
+    }
+
+    async fn hash_password(&self, password: String) -> Result<Bytes, BackendError> {
+        self.hash_new(password).await
+    }
+
+    async fn log_in(&self, name: String, password: String) -> Result<String, BackendError> {
+        self.log_in_client(name, password).await
+    }
+
+    async fn probe(&self, consistency: Consistency) -> Result<(), BackendError> {
+        self.shared.metrics.ranges.inc();
+        self.wait_for(consistency).await?;
+        // The health of a member does not depend on the shards of others.
+        let held = self.shared.held_view()?;
+        if let Some(range) = held.ranges().into_iter().next() {
+            held.view.range(&RangeRequest { range, limit: 1, keys_only: true, ..Default::default() })?;
+        }
+        Ok(())
+    }
+
+    async fn count_keys(&self) -> Result<i64, BackendError> {
+        Ok(self.shared.held_view()?.count_keys()?)
+    }
+
+    async fn list_shards(&self, request: ListRequest) -> Result<ListResponse, BackendError> {
+        self.describe_shards(request).await
+    }
+
+    async fn cut_keys(&self, span: Span, pieces: usize) -> Result<Vec<Bytes>, BackendError> {
+        self.find_cuts(span, pieces).await
+    }
+
+    async fn plan_shards(&self, plan: Plan) -> Result<(), BackendError> {
+        self.propose_plan(plan).await
+    }
+}
+
+/// Reads a view. With `is_slow` another thread does it: this one serves connections.
+pub(crate) async fn read_view<T: Send + 'static>(
+    view: Arc<StoreView>,
+    is_slow: bool,
+    read: impl FnOnce(&StoreView) -> Result<T, StoreError> + Send + 'static,
+) -> Result<Read<T>, BackendError> {
+    let revision = view.revision();
+    let response = if is_slow {
+        let reading = tokio::task::spawn_blocking(move || read(&view));
+        reading.await.map_err(|error| BackendError::Internal(format!("the read failed: {error}")))?
+    } else {
+        read(&view)
+    };
+    Ok(Read { revision, response: response? })
+}
+
+/// The core answers it once the published view shows all that was acknowledged before.
+fn read_index() -> Command {
+    Command::Read { query: Query::Revision, consistency: Consistency::Linearizable }
+}
+
+/// The API's hashes have 32 bits.
+fn fold(hash: u64) -> u32 {
+    (hash ^ (hash >> 32)) as u32
+}
+
+/// Whether it may visit many keys, however few it returns.
+fn is_slow_range(request: &RangeRequest) -> bool {
+    // Sorting and filtering visit every key in the range, and a count at an old revision may.
+    let visits_all = !request.is_pageable() || request.revision > 0;
+    let is_short = request.count_only || (1..=KEYS_AT_ONCE_MAX).contains(&request.limit);
+    !request.range.is_single() && (visits_all || !is_short)
+}
+
+fn is_slow_txn(txn: &TxnRequest) -> bool {
+    txn.success.iter().chain(&txn.failure).any(|op| match op {
+        RequestOp::Range(range) => is_slow_range(range),
+        RequestOp::Txn(txn) => is_slow_txn(txn),
+        RequestOp::Put(_) | RequestOp::Delete(_) => false,
+    })
+}
+
+pub(crate) fn refused(refusal: Refusal) -> BackendError {
+    match refusal {
+        Refusal::TimedOut { leader_known: true } => BackendError::Timeout,
+        Refusal::TimedOut { leader_known: false } => BackendError::TimeoutLeaderFailed,
+        Refusal::Overloaded => BackendError::TooManyRequests,
+        Refusal::BadTarget => BackendError::BadLeaderTransferee,
+        Refusal::NotLeader => BackendError::NotLeader,
+        Refusal::Outdated(member) => BackendError::Outdated(format!("{:x}", member.0)),
+        Refusal::TooLarge => BackendError::RequestTooLarge,
+        _ => unexpected_reply(),
+    }
+}
+
+/// The error for a bug. The client gets it, and the member does not panic.
+pub(crate) fn unexpected_reply() -> BackendError {
+    BackendError::Internal("the member's reply is of another kind than its command".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use synod_storage::mvcc::{KeyRange, SortOrder, SortTarget};
+
+    use super::*;
+
+    fn range(change: impl FnOnce(&mut RangeRequest)) -> RangeRequest {
+        let range = KeyRange { key: "a".into(), end: "z".into() };
+        let mut request = RangeRequest { range, limit: 10, ..RangeRequest::default() };
+        change(&mut request);
+        request
+    }
+
+    #[test]
+    fn slow_reads_are_distinguished_from_quick_ones() {
+        let quick = [
+            range(|_| {}),
+            range(|range| (range.limit, range.count_only) = (0, true)),
+            range(|range| (range.limit, range.range.end) = (0, Bytes::new())),
+            range(|range| (range.revision, range.range.end) = (7, Bytes::new())),
+        ];
+        let slow = [
+            range(|range| range.limit = 0),
+            range(|range| range.limit = KEYS_AT_ONCE_MAX + 1),
+            range(|range| range.revision = 7),
+            range(|range| range.min_mod_revision = 7),
+            range(|range| (range.sort_order, range.sort_target) = (SortOrder::Ascend, SortTarget::Value)),
+            range(|range| (range.sort_order, range.sort_target) = (SortOrder::Descend, SortTarget::Key)),
+        ];
+        let nested = |range: &RangeRequest| {
+            let inner =
+                TxnRequest { failure: vec![RequestOp::Range(range.clone())], ..TxnRequest::default() };
+            TxnRequest { success: vec![RequestOp::Txn(inner)], ..TxnRequest::default() }
+        };
+        for request in &quick {
+            assert!(!is_slow_range(request), "{request:?}");
+            assert!(!is_slow_txn(&nested(request)), "{request:?}");
+        }
+        for request in &slow {
+            assert!(is_slow_range(request), "{request:?}");
+            assert!(is_slow_txn(&nested(request)), "{request:?}");
+        }
+    }
+}

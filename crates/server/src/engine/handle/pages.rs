@@ -1,0 +1,91 @@
+//! Fetches all keys of a divided keyspace for a snapshot, as of one view's revision.
+
+use std::thread;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use synod_database::backup::PageOrder;
+use synod_database::node::{Job, Reply};
+use synod_database::shard_map::ShardError;
+use synod_datadir::StoreView;
+use synod_storage::kv::Span;
+use synod_storage::mvcc::{CopyCursor, CopyPage, Revision, StoreError};
+use tokio::runtime::{Builder, Runtime};
+
+use super::{MemberBackend, unexpected_reply};
+use crate::backend::BackendError;
+
+/// A snapshot fails when no replica of a shard has given a page for this long.
+const PATIENCE: Duration = Duration::from_secs(10);
+/// The same while a replica answers, but has yet to write out a large deletion.
+const DELETION_PATIENCE: Duration = Duration::from_secs(300);
+const RETRY_AFTER: Duration = Duration::from_millis(50);
+
+/// The pages of all shards, encoded and decoded. It blocks, so it needs a thread of its own.
+pub(crate) struct Pages {
+    backend: MemberBackend,
+    runtime: Runtime,
+    order: PageOrder,
+    compacted: Revision,
+    revision: Revision,
+}
+
+impl Pages {
+    pub fn new(backend: MemberBackend, view: &StoreView) -> Result<Pages, BackendError> {
+        let runtime = Builder::new_current_thread().build();
+        let runtime =
+            runtime.map_err(|error| BackendError::Internal(format!("cannot start a runtime: {error}")))?;
+        let (compacted, revision) = (view.compacted(), view.revision());
+        Ok(Pages { backend, runtime, order: PageOrder::new(compacted, revision), compacted, revision })
+    }
+
+    /// The next page; `None` after the last one.
+    pub fn fetch(&mut self) -> Result<Option<(Bytes, CopyPage)>, BackendError> {
+        let Some(wanted) = self.order.wanted().cloned() else { return Ok(None) };
+        let began = Instant::now();
+        loop {
+            match self.ask(&wanted) {
+                Ok((bytes, page)) if page.next != page.cursor => {
+                    self.order.advance(&page)?;
+                    return Ok(Some((bytes, page)));
+                }
+                Ok(_) if began.elapsed() < DELETION_PATIENCE => {}
+                Err(error) if is_passing(&error) && began.elapsed() < PATIENCE => {}
+                Err(BackendError::Store(StoreError::Compacted { .. })) => {
+                    let text = "the replicas have compacted the history that the snapshot needs. Try again at a \
+                                member that is not behind, and read the snapshot without long pauses";
+                    return Err(BackendError::Refused(text.to_owned()));
+                }
+                Err(error) if !is_passing(&error) => return Err(error),
+                _ => return Err(self.unreachable(&wanted.0)),
+            }
+            thread::sleep(RETRY_AFTER);
+        }
+    }
+
+    fn ask(&self, wanted: &(Span, CopyCursor)) -> Result<(Bytes, CopyPage), BackendError> {
+        let ((span, cursor), compacted, until) = (wanted.clone(), self.compacted, self.revision);
+        let job = |id| Job::BackupPage { id, span, cursor, compacted, until };
+        let Reply::BackupPage { page, .. } = self.runtime.block_on(self.backend.ask_replica(job))? else {
+            return Err(unexpected_reply());
+        };
+        let bytes = page?;
+        let page = CopyPage::of(&bytes)?;
+        Ok((bytes, page))
+    }
+
+    fn unreachable(&self, span: &Span) -> BackendError {
+        BackendError::Refused(format!(
+            "no replica gives the keys from \"{}\" on as of revision {}. Start a member that holds them. If \
+             there is no leader, take the snapshot from a member with a lower revision",
+            span.start.escape_ascii(),
+            self.revision
+        ))
+    }
+}
+
+/// Whether another attempt may succeed, at the same replica or at another one.
+fn is_passing(error: &BackendError) -> bool {
+    matches!(error, BackendError::TooManyRequests | BackendError::Store(StoreError::Compacted { .. }))
+        || *error == ShardError::Unreachable.into()
+}

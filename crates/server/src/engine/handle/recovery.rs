@@ -1,0 +1,57 @@
+//! What the owner and the operator of a member are told about lost data.
+
+use std::time::{Duration, Instant};
+
+use synod_database::guard::{Condition, advice};
+use synod_machine::NodeId;
+
+use super::MemberBackend;
+use crate::engine::state::recovery::RECOVERING;
+
+/// A peer without a link counts as heard for this long after its greeting. A diverged member has no
+/// links, and greets at each attempt to connect.
+const HEARD_FOR: Duration = Duration::from_secs(10);
+/// What a diverged member says besides. It may wait for ever if no peer knows of its loss any more.
+const DIVERGED: &str = "this member has committed entries since its loss, and waits for a peer that has a leader. If \
+    the others have one and this does not end, start it on an empty directory";
+
+impl MemberBackend {
+    /// Whether the member has failed only because it has learned that it has lost data. Start it
+    /// again, and it repairs itself as soon as a majority of the others runs. This waits until the
+    /// data directory is ready for that start.
+    pub fn must_restart(&self) -> bool {
+        self.shared.recovery.must_restart()
+    }
+
+    /// The sentences about lost data for the member's status.
+    pub(crate) fn describe_recovery(&self) -> Vec<String> {
+        let own = self.shared.recovery.is_recovering().then(|| RECOVERING.to_owned());
+        let is_diverged = self.shared.lives.record().guard.condition == Condition::Diverged;
+        let own = own.map(|own| if is_diverged { format!("{own}; {DIVERGED}") } else { own });
+        own.into_iter().chain(self.advice()).collect()
+    }
+
+    /// What the operator has to do, if the cluster cannot repair itself.
+    pub(crate) fn advice(&self) -> Option<String> {
+        let (shared, transport) = (&self.shared, self.transport.upgrade()?);
+        if shared.raft_status().leader.is_some() {
+            return None;
+        }
+        let links = transport.counts().peers;
+        let is_heard = |peer: &NodeId, at: &Instant| {
+            links.get(&peer.0).is_some_and(|link| link.up || at.elapsed() < HEARD_FOR)
+        };
+        let mut standings = shared.recovery.standings().clone();
+        standings.retain(|peer, (_, at)| is_heard(peer, at));
+        let situation = shared.situation();
+        let own = (NodeId(self.config.member_id), Some(shared.lives.record().guard.standing(&situation)));
+        let standings = standings.into_iter().map(|(peer, (standing, _))| (peer, standing)).chain([own]);
+        Some(advice(&standings.collect())?.sentences(|id| self.name_of(id)))
+    }
+
+    /// A name that all members give a member, also those whose store is empty.
+    fn name_of(&self, id: NodeId) -> String {
+        let published = self.shared.members.state().attributes.get(&id).map(|known| known.name.clone());
+        published.unwrap_or_else(|| self.config.name_of(id.0))
+    }
+}

@@ -1,0 +1,167 @@
+//! The hash of all keys of a divided keyspace.
+//!
+//! The hash of all keys comes from the sum of the hashes of their versions. So a member adds up its
+//! own shards, and asks a replica of each other shard for its sum at the same revisions. That takes
+//! as long as reading the shard, so threads of their own do it, not the replica. The questions are
+//! frames beside those of the node. A member that works on one says so once a second.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::join_all;
+use synod_database::codec::Codec;
+use synod_database::shard_map::{ShardError, ShardMap, SpanSet};
+use synod_machine::NodeId;
+use synod_storage::mvcc::{Revision, RevisionHash, StoreError};
+use tokio::sync::{Semaphore, mpsc};
+use tokio::time::{Instant, interval, sleep, timeout};
+
+use super::MemberBackend;
+use crate::backend::{BackendError, Read};
+use crate::engine::background;
+use crate::engine::state::questions::{ANSWER_FRAME, Answer, Point, QUESTION_FRAME, QUESTIONS_MAX};
+use crate::engine::state::shards::HeldView;
+
+/// How often a member says that it still works on a question.
+const WORKING_EVERY: Duration = Duration::from_secs(1);
+/// After this time without a word, or without the caller's entry, the next replica is asked.
+const PATIENCE: Duration = Duration::from_secs(3);
+/// How often a member checks whether it has applied the caller's entry.
+const CHECK_APPLIED_EVERY: Duration = Duration::from_millis(5);
+/// The attempts at a hash. A compaction or a move during one may make it fail.
+const ATTEMPTS_MAX: usize = 3;
+
+/// Answers the questions of other members, until this one stops.
+pub async fn answer_questions(backend: MemberBackend) {
+    let waiting = backend.shared.shards.questions.take_arrivals();
+    let (Some(mut waiting), permits) = (waiting, Arc::new(Semaphore::new(QUESTIONS_MAX))) else { return };
+    while let Some((peer, (id, (point, keys)))) = waiting.recv().await {
+        let (backend, permit) = (backend.clone(), Arc::clone(&permits).try_acquire_owned());
+        tokio::spawn(async move {
+            let send = |answer: Answer| backend.send_frame(peer, (ANSWER_FRAME, (id, answer)).to_bytes());
+            let Ok(_permit) = permit else { return send(Some(None)) };
+            let mut sum = std::pin::pin!(backend.sum_for_peer(point, keys));
+            let mut ticks = interval(WORKING_EVERY);
+            loop {
+                tokio::select! {
+                    sum = &mut sum => return send(Some(sum)),
+                    _ = ticks.tick() => send(None),
+                }
+            }
+        });
+    }
+}
+
+impl MemberBackend {
+    /// The hash that a store of all keys would have at a revision; 0 or less for the newest.
+    pub(crate) async fn hash_all_shards(
+        &self,
+        requested: Revision,
+    ) -> Result<Read<RevisionHash>, BackendError> {
+        for _ in 0..ATTEMPTS_MAX {
+            let held = self.shared.held_view()?;
+            let (current, compacted) = (held.view.revision(), held.view.compacted());
+            let revision = if requested > 0 { requested } else { current };
+            if revision > current {
+                return Err(StoreError::FutureRevision { requested, current }.into());
+            } else if revision < compacted {
+                return Err(StoreError::Compacted { requested, compacted }.into());
+            }
+            let point = (held.view.applied_index(), (compacted, revision));
+            let (map, own) = (ShardMap::of(&*held.view)?, held.held.as_deref().cloned().unwrap_or_default());
+            let lacked = SpanSet::all().without(&own);
+            let (own, others) = tokio::join!(sum(held, point, own), self.sum_of_others(&map, point, lacked));
+            let own = own?;
+            if let Some(others) = others {
+                let response = RevisionHash::of_sum(own.wrapping_add(others), compacted, revision);
+                return Ok(Read { revision: current, response });
+            }
+            let has_changed =
+                self.shared.store.compacted() != compacted || *self.shared.shards.state().map != map;
+            if !has_changed {
+                break;
+            }
+        }
+        Err(ShardError::Unreachable.into())
+    }
+
+    /// `None` if no replica of some shard gives its sum.
+    async fn sum_of_others(&self, map: &ShardMap, point: Point, mut lacked: SpanSet) -> Option<u64> {
+        let (mut total, mut failed) = (0_u64, BTreeSet::from([NodeId(self.config.member_id)]));
+        while !lacked.spans().is_empty() {
+            let in_touch = &self.shared.shards.state().in_touch;
+            let mut spans: BTreeMap<NodeId, Vec<_>> = BTreeMap::new();
+            for (span, shard) in map.iter().filter(|(span, _)| lacked.covers(span)) {
+                let candidates = shard.replicas.iter().chain(&shard.target).filter(|id| !failed.contains(id));
+                let load = |id: &&NodeId| {
+                    (!in_touch.contains(id), !shard.replicas.contains(id), spans.get(id).map(Vec::len))
+                };
+                let member = *candidates.min_by_key(load)?;
+                spans.entry(member).or_default().push(span);
+            }
+            if spans.is_empty() {
+                return None;
+            }
+            let ask = |(member, spans): (NodeId, Vec<_>)| async move {
+                let keys = SpanSet::from_iter(spans);
+                (member, self.ask_for_sum(member, point, keys.clone()).await, keys)
+            };
+            for (member, sum, keys) in join_all(spans.into_iter().map(ask)).await {
+                match sum {
+                    Some(sum) => (total, lacked) = (total.wrapping_add(sum), lacked.without(&keys)),
+                    None => _ = failed.insert(member),
+                }
+            }
+        }
+        Some(total)
+    }
+
+    async fn ask_for_sum(&self, member: NodeId, point: Point, keys: SpanSet) -> Option<u64> {
+        let (id, (caller, mut answers)) = (synod_transport::random(), mpsc::channel(QUESTIONS_MAX));
+        {
+            let mut open = self.shared.shards.questions.open();
+            open.retain(|_, caller| !caller.is_closed());
+            open.insert(id, caller);
+        }
+        let question = (QUESTION_FRAME, (id, (point, keys))).to_bytes();
+        self.transport.upgrade()?.send(member.0, question).ok()?;
+        loop {
+            if let Some(sum) = timeout(PATIENCE, answers.recv()).await.ok()?? {
+                return sum;
+            }
+        }
+    }
+
+    async fn sum_for_peer(&self, point: Point, keys: SpanSet) -> Option<u64> {
+        self.shared.alarms.check_read().ok()?;
+        let deadline = Instant::now() + PATIENCE;
+        while self.shared.view().ok()?.applied_index() < point.0 {
+            if Instant::now() > deadline {
+                return None;
+            }
+            sleep(CHECK_APPLIED_EVERY).await;
+        }
+        let held = self.shared.held_view().ok()?;
+        if !keys.spans().iter().all(|span| held.holds_span(span)) {
+            return None;
+        }
+        sum(held, point, keys).await.ok()
+    }
+
+    fn send_frame(&self, peer: u64, frame: Bytes) {
+        if let Some(transport) = self.transport.upgrade() {
+            // The peer notices a lost frame by its timeout.
+            let _ = transport.send(peer, frame);
+        }
+    }
+}
+
+async fn sum(held: HeldView, (_, (compacted, revision)): Point, keys: SpanSet) -> Result<u64, BackendError> {
+    let add = move |total: u64, span: &_| {
+        held.view.span_sum(span, compacted, revision).map(|sum| total.wrapping_add(sum))
+    };
+    let sum = background::run("synod-hash", move || keys.spans().iter().try_fold(0, add)).await?;
+    Ok(sum.ok_or_else(|| BackendError::Internal("hashing failed".to_owned()))??)
+}

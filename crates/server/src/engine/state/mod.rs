@@ -1,0 +1,279 @@
+//! The state that the threads and tasks of a member share.
+
+mod alarms;
+pub mod backlogs;
+mod batcher;
+pub mod clients;
+pub mod combiner;
+pub mod freshness;
+mod hashes;
+pub mod inputs;
+mod links;
+pub mod members;
+pub mod questions;
+pub mod recovery;
+pub mod shards;
+mod store;
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::time::Instant;
+
+use synod_database::node::Job;
+use synod_database::raft;
+use synod_datadir::lives::LivesFile;
+use synod_datadir::{StoreView, panic_text};
+use synod_machine::{NodeId, RequestId};
+use synod_storage::kv::FjallViews;
+use synod_storage::mvcc::StoreError;
+use tokio::runtime::Handle;
+use tokio::sync::watch;
+
+use self::alarms::Alarms;
+use self::backlogs::Backlogs;
+use self::batcher::Batcher;
+use self::clients::Clients;
+use self::combiner::Combiner;
+use self::freshness::Freshness;
+use self::hashes::AnsweredHashes;
+use self::inputs::{CoreInput, DiskWork};
+pub use self::links::Measurements;
+use self::members::Members;
+use self::recovery::Recovery;
+use self::shards::{HeldView, Shards};
+use self::store::PublishedStore;
+use super::auth::Auth;
+use super::inspect::Inspection;
+use super::inspect::recorder::Recorder;
+use crate::metrics::Metrics;
+
+/// The load is light up to this many waiting clients: there is nothing to batch.
+const LIGHT_LOAD_CLIENTS_MAX: usize = 4;
+/// Up to this many waiting clients, waking the threads of core and apply costs about as much as a
+/// batch's work. With more, batches are large, and further cores raise the rate.
+const INLINE_CLIENTS_MAX: usize = 128;
+
+/// The queues of the threads, the waiting clients, and the state that is published for readers.
+pub struct Shared {
+    pub core: Combiner<CoreInput>,
+    /// Inputs for the core that arrive together.
+    pub batcher: Batcher<CoreInput>,
+    pub disk: Combiner<DiskWork>,
+    /// The last sync of the log took hardly longer than waking a thread.
+    syncs_quickly: AtomicBool,
+    pub apply: Combiner<Job>,
+    /// Applying may take long: the engine is behind with its writes, or a recent batch was slow.
+    engine_lags: AtomicBool,
+    pub clients: Clients,
+    pub metrics: Arc<Metrics>,
+    pub store: PublishedStore,
+    pub alarms: Alarms,
+    pub auth: Auth,
+    pub members: Members,
+    pub shards: Shards,
+    pub lives: LivesFile,
+    pub recovery: Recovery,
+    pub freshness: Freshness,
+    pub watch_backlogs: Backlogs,
+    pub hashes: AnsweredHashes,
+    pub inspection: Inspection,
+    pub recorder: Arc<Recorder>,
+    /// Until when renewals of leases are checked against this member's own keys only.
+    pub own_lease_keys_until: Mutex<Option<Instant>>,
+    raft_status: RwLock<RaftStatus>,
+    measurements: Mutex<Measurements>,
+    /// The leader, for tasks that wait for changes.
+    pub leader: watch::Sender<Option<u64>>,
+    own_ids: AtomicU64,
+    failure: watch::Sender<Option<String>>,
+}
+
+/// Submits the deferred inputs when it is dropped, so also if its task's runtime ends first.
+struct SubmitDeferred(Arc<Shared>);
+
+impl Drop for SubmitDeferred {
+    fn drop(&mut self) {
+        self.0.submit([]);
+    }
+}
+
+/// The member's part in consensus.
+#[derive(Clone, Debug, Default)]
+pub struct RaftStatus {
+    pub role: raft::Role,
+    pub term: u64,
+    pub leader: Option<NodeId>,
+    /// Index of the last entry known to be committed.
+    pub committed: u64,
+    /// Index of the last entry applied here.
+    pub applied: u64,
+    /// Whether consensus has this member without a vote: as a learner or as an observer.
+    pub lacks_vote: bool,
+    /// The last committed entry.
+    pub last_committed: raft::EntryId,
+    /// The last entry of the log.
+    pub last: raft::EntryId,
+    /// The last entry that was applied at the start.
+    pub committed_at_start: raft::Index,
+    /// The barrier of this start's recovery, once it has ended.
+    pub recovered_at: Option<raft::Index>,
+    /// The number of the log's last durable record.
+    pub durable_records: u64,
+    /// The number of its last record, once it is closed.
+    pub records_at_close: u64,
+    /// The entries in the log, and their size.
+    pub kept_entries: u64,
+    pub kept_bytes: u64,
+}
+
+impl Shared {
+    pub fn new(
+        views: FjallViews,
+        metrics: Arc<Metrics>,
+        members: Members,
+        shards: Shards,
+        lives: LivesFile,
+        freshness: Freshness,
+    ) -> Shared {
+        Shared {
+            core: Combiner::default(),
+            batcher: Batcher::default(),
+            disk: Combiner::default(),
+            syncs_quickly: AtomicBool::new(false),
+            apply: Combiner::default(),
+            engine_lags: AtomicBool::new(false),
+            clients: Clients::default(),
+            metrics,
+            store: PublishedStore::new(views),
+            alarms: Alarms::default(),
+            auth: Auth::default(),
+            members,
+            shards,
+            lives,
+            recovery: Recovery::default(),
+            freshness,
+            watch_backlogs: Backlogs::default(),
+            hashes: AnsweredHashes::default(),
+            inspection: Inspection::default(),
+            recorder: Arc::default(),
+            raft_status: RwLock::default(),
+            measurements: Mutex::default(),
+            leader: watch::Sender::default(),
+            own_ids: AtomicU64::new(0),
+            own_lease_keys_until: Mutex::new(None),
+            failure: watch::Sender::new(None),
+        }
+    }
+
+    /// Gives the core inputs. Unless the load is heavy, the caller runs the core's step on its own
+    /// thread, which saves a wake-up. Returns `false` when the member has stopped.
+    pub fn submit(&self, inputs: impl IntoIterator<Item = CoreInput>) -> bool {
+        if self.is_heavily_loaded() {
+            return self.core.enqueue(inputs);
+        }
+        let submitted = catch_unwind(AssertUnwindSafe(|| self.core.run_or_enqueue(inputs)));
+        submitted.unwrap_or_else(|panic| {
+            self.fail(panic_text(&*panic));
+            false
+        })
+    }
+
+    /// Gives the core inputs that were read from a connection. Under load they wait until this
+    /// thread has served its other connections that are ready. Otherwise, with a connection for
+    /// each client, each request would become a message to the leader.
+    pub fn submit_batched(self: &Arc<Self>, inputs: impl IntoIterator<Item = CoreInput>) {
+        if self.is_lightly_loaded() {
+            self.submit(inputs);
+        } else if self.core.defer(inputs) {
+            let deferred = SubmitDeferred(Arc::clone(self));
+            if let Ok(runtime) = Handle::try_current() {
+                runtime.spawn(async move {
+                    tokio::task::yield_now().await;
+                    drop(deferred);
+                });
+            }
+        }
+    }
+
+    /// What the failure detector has measured.
+    pub fn measurements(&self) -> MutexGuard<'_, Measurements> {
+        self.measurements.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Whether batches are large enough for a thread each.
+    pub fn is_heavily_loaded(&self) -> bool {
+        self.clients.waiting() > INLINE_CLIENTS_MAX
+    }
+
+    /// Whether so few clients wait that nothing is gained by batches.
+    pub fn is_lightly_loaded(&self) -> bool {
+        self.clients.waiting() <= LIGHT_LOAD_CLIENTS_MAX
+    }
+
+    pub fn set_syncs_quickly(&self, quickly: bool) {
+        self.syncs_quickly.store(quickly, Ordering::Relaxed);
+    }
+
+    /// Whether syncing the log is likely to be quicker than waking a thread.
+    pub fn syncs_quickly(&self) -> bool {
+        self.syncs_quickly.load(Ordering::Relaxed)
+    }
+
+    pub fn set_engine_lags(&self, lags: bool) {
+        self.engine_lags.store(lags, Ordering::Relaxed);
+    }
+
+    /// Whether applying is likely not to wait for the engine.
+    pub fn applies_quickly(&self) -> bool {
+        !self.engine_lags.load(Ordering::Relaxed)
+    }
+
+    /// The view of [`Shared::held_view`], for the state that all members have.
+    pub fn view(&self) -> Result<Arc<StoreView>, StoreError> {
+        Ok(self.held_view()?.view)
+    }
+
+    /// See [`PublishedStore::held_view`].
+    pub fn held_view(&self) -> Result<HeldView, StoreError> {
+        self.store.held_view(&self.shards)
+    }
+
+    pub fn raft_status(&self) -> RaftStatus {
+        self.raft_status.read().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    pub fn update_raft_status(&self, update: impl FnOnce(&mut RaftStatus)) {
+        update(&mut self.raft_status.write().unwrap_or_else(PoisonError::into_inner));
+    }
+
+    /// An id for a watch stream, or for a job that no command causes. These count down from the top
+    /// and those of commands up from 1, so they never meet.
+    pub fn next_own_id(&self) -> RequestId {
+        RequestId(u64::MAX - self.own_ids.fetch_add(1, Ordering::Relaxed))
+    }
+
+    /// Stops the member because of a failure. The first reason counts.
+    pub fn fail(&self, reason: String) {
+        self.failure.send_if_modified(|failure| {
+            let first = failure.is_none();
+            if first {
+                *failure = Some(reason);
+            }
+            first
+        });
+        self.stop();
+    }
+
+    /// Why the member failed, once it has.
+    pub fn failure(&self) -> watch::Receiver<Option<String>> {
+        self.failure.subscribe()
+    }
+
+    /// Ends the threads once their queues are empty.
+    pub fn stop(&self) {
+        self.store.views.begin_close();
+        self.core.close();
+        self.clients.close();
+    }
+}

@@ -1,0 +1,70 @@
+//! The questions about sums of shards that members exchange, to hash all keys of a divided keyspace.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use bytes::Bytes;
+use synod_database::codec::Codec;
+use synod_database::shard_map::SpanSet;
+use synod_storage::mvcc::Revision;
+use tokio::sync::mpsc;
+
+/// The first bytes of the frames. Those of the database begin with their version.
+pub const QUESTION_FRAME: u8 = 0xfe;
+pub const ANSWER_FRAME: u8 = 0xfd;
+/// The most questions that a member works on, and that wait for it. It refuses further ones.
+pub const QUESTIONS_MAX: usize = 16;
+
+/// The caller's last applied entry, its compacted revision, and the revision of the hash.
+pub type Point = (u64, (Revision, Revision));
+/// An id, the point, and the keys.
+pub type Question = (u64, (Point, SpanSet));
+/// `None` while the member works; then the sum, unless the member lacks the keys or revisions.
+pub type Answer = Option<Option<u64>>;
+
+/// The questions of this member and of the others.
+pub struct Questions {
+    open: Mutex<BTreeMap<u64, mpsc::Sender<Answer>>>,
+    arrived: mpsc::Sender<(u64, Question)>,
+    waiting: Mutex<Option<mpsc::Receiver<(u64, Question)>>>,
+}
+
+impl Default for Questions {
+    fn default() -> Self {
+        let (arrived, waiting) = mpsc::channel(QUESTIONS_MAX);
+        Questions { open: Mutex::default(), arrived, waiting: Mutex::new(Some(waiting)) }
+    }
+}
+
+impl Questions {
+    /// Handles a frame if it is a question or an answer. Returns whether it is.
+    pub fn receive(&self, peer: u64, frame: &Bytes) -> bool {
+        match frame.first() {
+            Some(&QUESTION_FRAME) => {
+                if let Some(question) = Question::from_bytes(frame.slice(1..)) {
+                    // Its sender goes to the next replica if there is no answer.
+                    let _ = self.arrived.try_send((peer, question));
+                }
+            }
+            Some(&ANSWER_FRAME) => {
+                if let Some((id, answer)) = <(u64, Answer)>::from_bytes(frame.slice(1..))
+                    && let Some(caller) = self.open().get(&id)
+                {
+                    let _ = caller.try_send(answer);
+                }
+            }
+            _ => return false,
+        }
+        true
+    }
+
+    /// The questions of other members, each with its sender. Only the first call gets them.
+    pub fn take_arrivals(&self) -> Option<mpsc::Receiver<(u64, Question)>> {
+        self.waiting.lock().unwrap_or_else(PoisonError::into_inner).take()
+    }
+
+    /// The callers that wait for answers, by the ids of their questions.
+    pub fn open(&self) -> MutexGuard<'_, BTreeMap<u64, mpsc::Sender<Answer>>> {
+        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

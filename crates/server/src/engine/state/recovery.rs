@@ -1,0 +1,101 @@
+//! The state of recoveries from lost data, and the beginning of this member's. The
+//! [guard](synod_database::guard) has the rules.
+//!
+//! A recovery always begins with a start. A member that learns of its loss saves its condition and
+//! fails, and [`Recovery::must_restart`] tells its owner to start it again.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
+
+use synod_database::guard::{Condition, Situation, Standing};
+use synod_database::raft::Index;
+use synod_datadir::membership::Membership;
+use synod_datadir::{StartError, set_aside};
+use synod_machine::NodeId;
+
+use super::Shared;
+
+/// The state of a recovering member, for the log and for its status.
+pub const RECOVERING: &str = "recovering: this member has lost data. It has no vote and serves no clients until it has caught up \
+    with a majority of the others";
+
+/// The state of recoveries, as this member knows it.
+#[derive(Default)]
+pub struct Recovery {
+    is_recovering: AtomicBool,
+    /// Locked while the next start is being prepared.
+    must_restart: Mutex<bool>,
+    /// The peers' last standings, with the time when each was heard.
+    standings: Mutex<BTreeMap<NodeId, (Option<Standing>, Instant)>>,
+}
+
+impl Recovery {
+    /// Whether this member serves no clients because it has lost data.
+    pub fn is_recovering(&self) -> bool {
+        self.is_recovering.load(Ordering::Acquire)
+    }
+
+    pub fn set_recovering(&self, is_recovering: bool) {
+        self.is_recovering.store(is_recovering, Ordering::Release);
+    }
+
+    /// Whether the member has failed only because of a loss. It waits until its directory is ready.
+    pub fn must_restart(&self) -> bool {
+        *self.must_restart.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Records a peer's standing. A version without one is sound, or it would have ended.
+    pub fn hear(&self, peer: NodeId, standing: Option<Standing>) {
+        self.standings().insert(peer, (standing, Instant::now()));
+    }
+
+    pub fn standings(&self) -> MutexGuard<'_, BTreeMap<NodeId, (Option<Standing>, Instant)>> {
+        self.standings.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Shared {
+    /// The member's present state, for the guard.
+    pub fn situation(&self) -> Situation {
+        let (raft, mut situation) = (self.raft_status(), Situation::default());
+        situation.records = raft.durable_records;
+        situation.last = raft.last;
+        situation.committed = Index(raft.committed).max(raft.committed_at_start);
+        situation.committed_at_start = raft.committed_at_start;
+        situation.has_leader = raft.leader.is_some();
+        situation.voters.clone_from(&self.members.state().configuration.voters);
+        situation.is_restored = self.lives.record().is_restored;
+        situation
+    }
+}
+
+/// Ends a member that has learned of its loss, and whose guard has its new condition. `sets_aside`
+/// says that its next start must be in a new directory.
+pub fn begin(shared: &Shared, data_dir: &Path, reason: &str, sets_aside: bool) {
+    end_for_restart(shared, reason, || {
+        shared.lives.save()?;
+        match Membership::read(data_dir)? {
+            Some(membership) if sets_aside => set_aside::prepare(data_dir, &membership),
+            _ => Ok(()),
+        }
+    });
+}
+
+/// Ends a member whose own log has shown the loss.
+pub fn begin_in_place(shared: &Shared, reason: &str) {
+    shared.lives.record().guard.condition = Condition::Recovering;
+    end_for_restart(shared, reason, || shared.lives.save());
+}
+
+/// Stops the member at once, and then prepares its next start.
+pub fn end_for_restart(shared: &Shared, reason: &str, prepare: impl FnOnce() -> Result<(), StartError>) {
+    let mut must_restart = shared.recovery.must_restart.lock().unwrap_or_else(PoisonError::into_inner);
+    shared.fail(format!("{reason}. The member must start again, and has no vote until it has caught up"));
+    match prepare() {
+        Ok(()) => *must_restart = true,
+        Err(error) => tracing::error!(%error, "cannot note the loss of data for the next start"),
+    }
+}

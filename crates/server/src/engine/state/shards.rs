@@ -1,0 +1,125 @@
+//! The state of a member's part in a divided keyspace.
+//!
+//! The replica decides everything about shards ([`synod_database::shard_map`]). The apply thread
+//! publishes its state here, as it does with alarms.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use synod_database::held_keys_of;
+use synod_database::shard_map::{CopyProgress, ShardMap, SpanSet};
+use synod_datadir::StoreView;
+use synod_machine::NodeId;
+use synod_storage::kv::Span;
+use synod_storage::mvcc::{KeyRange, RangeRequest, Revision, StoreError};
+use tokio::sync::watch;
+
+use super::questions::Questions;
+
+/// The time over which changes are averaged.
+const RATE_PERIOD: Duration = Duration::from_secs(10);
+
+/// Why copies are suspended.
+pub(crate) const LACKS_ROOM: &str = "the store is too close to its quota; move the shard to another member, \
+    or make room: raise --quota-backend-bytes, or compact history";
+
+/// The published state of the shards.
+#[derive(Default)]
+pub struct Shards {
+    pub zone: String,
+    /// Set before a division of the keyspace can reach a view.
+    may_be_divided: AtomicBool,
+    pub state: watch::Sender<Arc<ShardsState>>,
+    /// The reads of more than single keys that the replica gathers now.
+    pub large_reads: AtomicUsize,
+    pub past_revisions: PastRevisions,
+    pub questions: Questions,
+}
+
+/// A replica's state of the shards. Only the map is always up to date.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ShardsState {
+    pub map: Arc<ShardMap>,
+    /// The members from which this one has heard lately; empty while the keyspace is whole.
+    pub in_touch: BTreeSet<NodeId>,
+    /// The copies that this member has begun.
+    pub copies: Vec<CopyProgress>,
+    /// Whether they wait, because the store is nearly full.
+    pub lacks_room: bool,
+}
+
+impl Shards {
+    pub fn new(zone: String) -> Shards {
+        Shards { zone, ..Shards::default() }
+    }
+
+    pub fn state(&self) -> Arc<ShardsState> {
+        Arc::clone(&self.state.borrow())
+    }
+
+    /// Call this with `true` before a job that may divide the keyspace.
+    pub fn set_may_be_divided(&self, may_be_divided: bool) {
+        self.may_be_divided.store(may_be_divided, Ordering::Release);
+    }
+
+    /// Adds the held keys to a view that was just taken.
+    pub fn with_held_keys(&self, view: StoreView) -> Result<HeldView, StoreError> {
+        let held = if self.may_be_divided.load(Ordering::Acquire) { held_keys_of(&view)? } else { None };
+        Ok(HeldView { view: Arc::new(view), held: held.map(Arc::new) })
+    }
+
+    /// Whether a small job of the replica may go on with a large read.
+    pub fn has_large_reads(&self) -> bool {
+        self.large_reads.load(Ordering::Relaxed) > 0
+    }
+}
+
+/// A view of the store, and the keys about which it may be asked.
+#[derive(Clone)]
+pub struct HeldView {
+    pub view: Arc<StoreView>,
+    /// `None` while the keyspace is whole.
+    pub held: Option<Arc<SpanSet>>,
+}
+
+impl HeldView {
+    pub fn holds(&self, range: &KeyRange) -> bool {
+        self.held.as_ref().is_none_or(|held| held.covers(&range.span()))
+    }
+
+    pub fn holds_span(&self, span: &Span) -> bool {
+        self.held.as_ref().is_none_or(|held| held.covers(span))
+    }
+
+    /// The held keys, in order.
+    pub fn ranges(&self) -> Vec<KeyRange> {
+        match &self.held {
+            None => vec![KeyRange::all()],
+            Some(held) => held.spans().iter().cloned().map(KeyRange::from).collect(),
+        }
+    }
+
+    /// The number of held keys. Keys that are being copied or cleared away do not count.
+    pub fn count_keys(&self) -> Result<i64, StoreError> {
+        let count = |range| self.view.range(&RangeRequest { range, count_only: true, ..Default::default() });
+        self.ranges().into_iter().map(|range| Ok(count(range)?.count)).sum()
+    }
+}
+/// The store's revisions during the last [`RATE_PERIOD`], the oldest first.
+#[derive(Default)]
+pub struct PastRevisions(Mutex<VecDeque<(Instant, Revision)>>);
+
+impl PastRevisions {
+    /// Call this a few times a second.
+    pub fn note(&self, now: Instant, revision: Revision) {
+        let mut past = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        past.retain(|(at, _)| now - *at < RATE_PERIOD);
+        past.push_back((now, revision));
+    }
+
+    pub fn oldest(&self) -> Option<(Instant, Revision)> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).front().copied()
+    }
+}

@@ -1,0 +1,208 @@
+//! Admits peers by the verdicts of the [guard](synod_database::guard).
+//!
+//! After the greetings a member sends its peers its progress and its standing four times a second,
+//! if they have changed, and records theirs: this shows a copy that was taken while a member ran,
+//! and the end of a recovery.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use synod_database::codec::Codec;
+use synod_database::guard::{Condition, Greeting, Standing, Verdict};
+use synod_database::lives::{Mismatch, Sighting};
+use synod_datadir::MemberConfig;
+use synod_machine::NodeId;
+use synod_transport::Greeter;
+
+use crate::engine::handle::MemberBackend;
+use crate::engine::state::{Shared, recovery};
+
+/// The first byte of a frame with a [`Sighting`]. Those of the database begin with their version.
+const PROGRESS_FRAME: u8 = 0xff;
+/// How often progress is sent to the peers and noted for the next start.
+const NOTE_PROGRESS_EVERY: Duration = Duration::from_millis(250);
+
+/// The member's part in handshakes.
+pub struct Admission {
+    config: Arc<MemberConfig>,
+    shared: Arc<Shared>,
+}
+
+impl Admission {
+    pub fn new(config: Arc<MemberConfig>, shared: Arc<Shared>) -> Admission {
+        Admission { config, shared }
+    }
+
+    /// Handles a frame if it reports a peer's progress. Returns whether it does.
+    pub fn receive_progress(&self, peer: u64, frame: &Bytes) -> bool {
+        if frame.first() != Some(&PROGRESS_FRAME) {
+            return false;
+        }
+        let (peer, mut bytes) = (NodeId(peer), frame.slice(1..));
+        if let Some(sighting) = Sighting::decode(&mut bytes) {
+            // Versions that cannot recover send none.
+            let standing = Standing::decode(&mut bytes);
+            self.shared.lives.record().guard.advance(peer, sighting, standing.as_ref());
+            self.shared.recovery.hear(peer, standing);
+        }
+        true
+    }
+
+    /// Handles the report of a peer without greetings that it knows another directory.
+    pub fn disowned_by(&self, peer: u64) {
+        let situation = self.shared.situation();
+        let verdict = {
+            let guard = &mut self.shared.lives.record().guard;
+            let pair = (NodeId(self.config.member_id), NodeId(peer));
+            // Such a peer knows no incarnations, and admits the member when it has been upgraded.
+            let standing = guard.standing(&situation);
+            let is_news = standing.condition == Condition::Sound && standing.incarnation.0 == 0;
+            is_news.then(|| guard.accused(pair, Mismatch::OtherDirectory, &situation))
+        };
+        if let Some(verdict) = verdict {
+            let _ = self.follow(NodeId(peer), verdict);
+        }
+    }
+
+    /// Does what a verdict demands. The error is the reason for refusing the peer.
+    fn follow(&self, peer: NodeId, verdict: Verdict) -> Result<(), String> {
+        let name = || self.shared.members.state().describe(&self.config, peer.0);
+        match verdict {
+            Verdict::Admit => {
+                save_life_of(&self.shared, peer);
+                Ok(())
+            }
+            Verdict::Recover(loss) | Verdict::SetAside(loss) => {
+                let reason = describe_loss(&name(), loss);
+                let sets_aside = matches!(verdict, Verdict::SetAside(_));
+                recovery::begin(&self.shared, &self.config.data_dir, &reason, sets_aside);
+                Err(reason)
+            }
+            Verdict::PeerHasLost(loss) => {
+                let found = match loss {
+                    Mismatch::OtherDirectory => "another data directory",
+                    _ => "an older copy of its directory",
+                };
+                Err(format!(
+                    "{} runs on {found}, and lacks votes and entries that it once had. It is admitted when it has started \
+                     again without a vote",
+                    name()
+                ))
+            }
+            Verdict::Foreign => Err(format!(
+                "{} knows this member with another data directory, so one of the two is left over from an earlier \
+                 cluster with the same id: stop that one, and delete its data directory",
+                name()
+            )),
+            _ => Err(format!(
+                "{} or this member has lost data, and cannot follow before it has restarted and the others have a leader",
+                name()
+            )),
+        }
+    }
+}
+
+fn describe_loss(peer: &str, loss: Mismatch) -> String {
+    match loss {
+        Mismatch::OlderCopy(seen) => format!(
+            "member {peer} has seen this member go on (start number {}, {} records in its log) beyond what its data \
+             directory has: that is an older copy, without the votes and entries since",
+            seen.life.number, seen.records
+        ),
+        _ => format!(
+            "member {peer} knows this member with another data directory (is its disk mounted?): this one lacks its votes \
+             and entries"
+        ),
+    }
+}
+
+fn save_life_of(shared: &Shared, peer: NodeId) {
+    if let Err(error) = shared.lives.save_life_of(peer) {
+        tracing::warn!(%error, "cannot save the lives of the members: after a crash an older copy of one may be admitted");
+    }
+}
+
+impl Greeter for Admission {
+    fn greet(&self, peer: u64) -> Bytes {
+        let (peer, situation) = (NodeId(peer), self.shared.situation());
+        let (published, roster) =
+            self.shared.members.with_peers(|peers| (peers.directory(peer), peers.roster()));
+        self.shared.lives.record().guard.greet(peer, published, roster, &situation).to_bytes()
+    }
+
+    fn judge(&self, id: u64, mut greeting: Bytes) -> Result<(), String> {
+        let (peer, Shared { members, lives, recovery, .. }) = (NodeId(id), &*self.shared);
+        let greeting = Greeting::decode(&mut greeting).ok_or("its greeting is of an unknown version")?;
+        let is_member = members.with_peers(|peers| peers.members().contains_key(&peer));
+        if !is_member && !members.learn(greeting.roster.clone()) {
+            // The transport refuses it as unknown.
+            return Ok(());
+        }
+        let (published, situation) =
+            (members.with_peers(|peers| peers.directory(peer)), self.shared.situation());
+        let pair = (NodeId(self.config.member_id), peer);
+        let verdict = lives.record().guard.meet(pair, published, &greeting, &situation);
+        if verdict != Verdict::Foreign {
+            recovery.hear(peer, greeting.standing);
+        }
+        self.follow(peer, verdict)?;
+        members.learn(greeting.roster);
+        if is_member {
+            Ok(())
+        } else {
+            Err("its roster makes it a member, so it must connect again".to_owned())
+        }
+    }
+}
+
+/// Sends this member's progress to the peers, and saves theirs with the commit index, until the
+/// member stops.
+pub async fn note_progress(backend: MemberBackend) {
+    let shared = &backend.shared;
+    let (mut sent, mut noted, mut has_failed) = (Bytes::new(), None, false);
+    let mut saving: Option<tokio::task::JoinHandle<std::io::Result<()>>> = None;
+    loop {
+        crate::ticks::next(NOTE_PROGRESS_EVERY).await;
+        let (status, situation) = (shared.raft_status(), shared.situation());
+        let (present, standing, sightings) = {
+            let mut record = shared.lives.record();
+            record.committed = record.committed.max(status.last_committed);
+            let guard = &record.guard;
+            (
+                guard.lives.present(situation.records),
+                guard.standing(&situation),
+                guard.lives.sightings().clone(),
+            )
+        };
+        let frame = (PROGRESS_FRAME, (present, standing)).to_bytes();
+        if std::mem::replace(&mut sent, frame.clone()) != frame
+            && let Some(transport) = backend.transport.upgrade()
+        {
+            let peers = shared.members.with_peers(|peers| peers.members());
+            for peer in peers.keys().filter(|peer| transport.is_greeted(peer.0)) {
+                // The next greeting makes up for a frame that is lost.
+                let _ = transport.send(peer.0, frame.clone());
+            }
+        }
+        if let Some(saved) = saving.take_if(|saving| saving.is_finished())
+            && let Ok(Err(error)) = saved.await
+        {
+            noted = None;
+            if !std::mem::replace(&mut has_failed, true) {
+                tracing::warn!(%error, "cannot note the commit index: after a crash clients may have to wait for a leader");
+            }
+        }
+        let peers: Vec<NodeId> = sightings.keys().copied().collect();
+        let progress = Some((status.last_committed, sightings));
+        if saving.is_none() && noted != progress {
+            noted = progress;
+            let shared = Arc::clone(shared);
+            saving = Some(tokio::task::spawn_blocking(move || {
+                // A peer that has recovered is in a life that no greeting has recorded.
+                peers.into_iter().for_each(|peer| save_life_of(&shared, peer));
+                shared.lives.save_recent()
+            }));
+        }
+    }
+}

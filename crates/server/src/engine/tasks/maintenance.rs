@@ -1,0 +1,127 @@
+//! Drives the member's [maintenance](synod_database::maintenance), which decides about alarms,
+//! comparisons and the votes of founders. This task gives it the published state and the time,
+//! passes its commands to the core, hashes on a thread of its own, and logs the alarms.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt as _, StreamExt as _};
+use synod_database::maintenance::{Action, Facts, HashJob, Hashes, Maintenance, MaintenanceConfig, Purpose};
+use synod_database::node::Command;
+use synod_database::{Alarm, AlarmKind, ClusterState};
+use synod_datadir::founding;
+use synod_machine::{Mono, NodeId};
+use tokio::time::{Instant, sleep_until};
+
+use crate::engine::background;
+use crate::engine::handle::MemberBackend;
+use crate::engine::state::clients::ClientResponse;
+
+/// How often replicas are compared by default.
+pub const COMPARE_EVERY: Duration = synod_database::maintenance::COMPARE_EVERY;
+
+/// The end of an action.
+enum Ended {
+    Request(Purpose, bool),
+    Hash(Option<Hashes>),
+}
+
+/// The member's task, which runs until it stops. Call this before the member serves clients: the
+/// maintenance begins with the store as the start has found it.
+pub fn run(backend: MemberBackend) -> impl Future<Output = ()> {
+    let mut config = MaintenanceConfig::default();
+    config.is_upgraded = backend.shared.lives.record().is_upgraded;
+    config.founders = founding::founders_to_limit(&backend.config);
+    let maintenance =
+        Maintenance::new(config, Mono::ZERO, &backend.shared.alarms.facts(), backend.shared.store.usage());
+    drive(backend, maintenance)
+}
+
+async fn drive(backend: MemberBackend, mut maintenance: Maintenance) {
+    let (shared, alarms, began) = (&*backend.shared, &backend.shared.alarms, Instant::now());
+    let (mut changes, mut interval) = (alarms.facts.subscribe(), alarms.compare_every.subscribe());
+    let (mut refusals, mut leaders) = (alarms.refusals.subscribe(), shared.leader.subscribe());
+    let now = || Mono::from_start(began.elapsed());
+    let (mut logged, mut refused) = (Arc::<Facts>::default(), Vec::new());
+    let mut under_way: FuturesUnordered<BoxFuture<'_, Ended>> = FuturesUnordered::new();
+    loop {
+        for (usage, client) in alarms.take_refusals() {
+            maintenance.refused(usage);
+            refused.push(client);
+        }
+        let facts = Arc::clone(&changes.borrow_and_update());
+        log_changes(&backend, std::mem::replace(&mut logged, Arc::clone(&facts)).cluster(), facts.cluster());
+        maintenance.set_compare_every(*interval.borrow_and_update());
+        let leader = leaders.borrow_and_update().map(NodeId);
+        for action in maintenance.step(now(), &facts, shared.store.usage(), leader) {
+            match action {
+                Action::Request(purpose, command) => {
+                    under_way.push(request(&backend, purpose, command).boxed())
+                }
+                Action::Hash(job) => under_way.push(hash(&backend, job).map(Ended::Hash).boxed()),
+                Action::EndWatches => shared.clients.end_watches(),
+                other => panic!("expected an action that this server knows, found {other:?}"),
+            }
+        }
+        if !maintenance.is_raising() {
+            refused.clear();
+        }
+        let deadline = maintenance.deadline().map(|at| began + at.since_start());
+        tokio::select! {
+            Some(ended) = under_way.next() => match ended {
+                Ended::Request(purpose, has_succeeded) => maintenance.answered(now(), purpose, has_succeeded),
+                Ended::Hash(hashes) => maintenance.hashed(now(), hashes),
+            },
+            _ = changes.changed() => {}
+            _ = interval.changed() => {}
+            _ = refusals.changed() => {}
+            _ = leaders.changed() => {}
+            () = sleep_until(deadline.unwrap_or(began)), if deadline.is_some() => {}
+        }
+    }
+}
+
+async fn request(backend: &MemberBackend, purpose: Purpose, command: Command) -> Ended {
+    let result = match backend.ask(command).await {
+        Some(ClientResponse::ReadAllowed) => Ok(()),
+        response => backend.reply_of(response).map(drop),
+    };
+    if let Err(error) = &result {
+        tracing::debug!(?purpose, %error, "a command of the member's maintenance has failed");
+    }
+    Ended::Request(purpose, result.is_ok())
+}
+
+async fn hash(backend: &MemberBackend, job: HashJob) -> Option<Hashes> {
+    let view = backend.shared.view().ok()?;
+    background::run("synod-compare", move || job.run(&*view)).await.ok()??
+}
+
+fn log_changes(backend: &MemberBackend, before: &ClusterState, now: &ClusterState) {
+    let describe = |member: NodeId| backend.shared.members.state().describe(&backend.config, member.0);
+    for Alarm { member, kind } in now.alarms.difference(&before.alarms) {
+        match kind {
+            AlarmKind::NoSpace if backend.shared.shards.state().map.is_divided() => tracing::warn!(
+                "alarm NOSPACE: the store of {} has reached its quota, and its shards accept no puts. Move shards to other members, or delete keys and compact history",
+                describe(*member)
+            ),
+            AlarmKind::NoSpace => tracing::warn!(
+                "alarm NOSPACE: the store of {} has reached its quota, and no member accepts puts. Delete keys and compact history",
+                describe(*member)
+            ),
+            AlarmKind::Corrupt if member.0 == 0 => tracing::error!(
+                "alarm CORRUPT: the members' keys differ, and there is no majority to decide which are right: no member accepts changes"
+            ),
+            AlarmKind::Corrupt => tracing::error!(
+                "alarm CORRUPT: the keys of {} differ from those of the others, and it answers no clients",
+                describe(*member)
+            ),
+            _ => tracing::warn!("alarm {kind:?} of {}", describe(*member)),
+        }
+    }
+    for Alarm { member, kind } in before.alarms.difference(&now.alarms) {
+        tracing::info!("alarm {kind:?} of {} is lowered", describe(*member));
+    }
+}

@@ -1,0 +1,9 @@
+//! The tasks that run beside the node for as long as its member does.
+
+pub mod admission;
+pub mod compactor;
+pub mod leader_log;
+pub mod maintenance;
+pub mod members;
+pub mod recovery;
+pub mod votes;

@@ -1,0 +1,55 @@
+//! Ends the recovery of a member that has lost data, and logs advice for the operator meanwhile.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use synod_database::raft::Index;
+
+use crate::engine::handle::MemberBackend;
+use crate::engine::state::Shared;
+use crate::engine::state::recovery::RECOVERING;
+
+/// How often the member checks whether its recovery has ended, and whether there is advice.
+const CHECK_EVERY: Duration = Duration::from_millis(250);
+/// Advice is logged when it has stayed the same for this long: members start one after the other.
+const ADVICE_SETTLES_IN: Duration = Duration::from_secs(3);
+
+/// Ends this member's recovery when it has caught up, and logs advice, until the member stops.
+pub async fn run(backend: MemberBackend) {
+    let (shared, mut leaders) = (&backend.shared, backend.shared.leader.subscribe());
+    let (mut advised, mut since, mut is_logged) = (None, Instant::now(), false);
+    if shared.recovery.is_recovering() {
+        tracing::warn!("{RECOVERING}");
+    }
+    loop {
+        shared.metrics.is_recovering.set(shared.recovery.is_recovering().into());
+        if advised.is_none() && !shared.recovery.is_recovering() {
+            drop(leaders.wait_for(Option::is_none).await);
+        }
+        tokio::time::sleep(CHECK_EVERY).await;
+        if shared.recovery.is_recovering()
+            && let Some(barrier) = shared.raft_status().recovered_at
+        {
+            finish(Arc::clone(shared), barrier).await;
+        }
+        let advice = backend.advice();
+        if advice != advised {
+            (advised, since, is_logged) = (advice, Instant::now(), false);
+        }
+        if let Some(advice) = advised.as_ref().filter(|_| !is_logged && since.elapsed() >= ADVICE_SETTLES_IN)
+        {
+            tracing::error!("{advice}");
+            is_logged = true;
+        }
+    }
+}
+
+async fn finish(shared: Arc<Shared>, barrier: Index) {
+    shared.lives.record().guard.reinstate(barrier);
+    let saving = Arc::clone(&shared);
+    if let Ok(Err(error)) = tokio::task::spawn_blocking(move || saving.lives.save()).await {
+        tracing::warn!(%error, "cannot note the end of the recovery: the next start repeats it");
+    }
+    shared.recovery.set_recovering(false);
+    tracing::info!(entry = barrier.0, "this member has caught up, and votes and serves clients again");
+}

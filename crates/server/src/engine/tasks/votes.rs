@@ -1,0 +1,31 @@
+//! Reports the [votes](synod_database::votes) in the log and in the metrics.
+
+use std::collections::BTreeSet;
+
+use synod_machine::NodeId;
+
+use crate::engine::handle::MemberBackend;
+use crate::engine::state::members::MembersState;
+
+/// Shows the votes in the metrics, and logs those that have moved between two states.
+pub(crate) fn report(backend: &MemberBackend, before: &MembersState, now: &MembersState) {
+    let (config, metrics) = (&*backend.config, &backend.shared.metrics);
+    let (voters, observers) = (now.voters(config), now.observers());
+    metrics.is_observer.set(observers.contains(&NodeId(config.member_id)).into());
+    metrics.voters.set(voters.len() as i64);
+    metrics.observers.set(observers.len() as i64);
+    metrics.votes_moved.inc_by(before.observers().intersection(&voters).count() as u64);
+    let describe = |ids: &BTreeSet<NodeId>, voters: BTreeSet<NodeId>| {
+        let members: Vec<String> = ids.intersection(&voters).map(|id| now.describe(config, id.0)).collect();
+        Some(members.join(", ")).filter(|members| !members.is_empty())
+    };
+    let from = describe(&observers, before.voters(config));
+    match (from, describe(&before.observers(), voters)) {
+        (Some(from), Some(to)) => {
+            tracing::warn!("the vote of {from} moves to {to}, because the leader has not heard the voter")
+        }
+        (None, Some(to)) => tracing::info!("a free vote goes to {to}"),
+        (Some(from), None) => tracing::info!("these members are observers now, without a vote: {from}"),
+        (None, None) => {}
+    }
+}

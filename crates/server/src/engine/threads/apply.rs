@@ -1,0 +1,331 @@
+//! Applies committed entries to the node's replica, in order.
+
+mod meter;
+mod shards;
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use synod_database::change::{Envelope, command_of};
+use synod_database::node::{Done, Job, Node};
+use synod_database::replica::Replica;
+use synod_database::{Level, Query, raft};
+use synod_datadir::Engine;
+use synod_machine::{Mono, Output, Worker as _};
+use synod_storage::mvcc::Operation;
+
+use self::meter::Meter;
+pub use self::shards::Reporter;
+use crate::engine::state::Shared;
+use crate::engine::state::clients::ClientResponse;
+use crate::engine::state::combiner::QueueWorker;
+use crate::engine::state::inputs::CoreInput;
+use crate::metrics::signed;
+
+/// Entries of consecutive jobs that are applied as one batch.
+const BATCH_ENTRIES_MAX: usize = 4_096;
+/// Bytes of these entries. The engine gets a copy of the whole batch, and no client is answered
+/// before its end.
+const BATCH_BYTES_MAX: usize = 8 << 20;
+/// This many changes of single keys take about half a millisecond, for which the core can wait.
+const QUICK_ENTRIES_MAX: usize = 128;
+const QUICK_BYTES_MAX: usize = 64 << 10;
+/// A batch may still be slow, because of reads from the disk or many watches.
+const SLOW_BATCH: Duration = Duration::from_millis(20);
+/// After a slow batch, only the apply thread applies entries for this long.
+const SLOW_FOR: Duration = Duration::from_secs(1);
+/// When the engine takes longer to make something durable, applying may soon have to wait for it.
+const ENGINE_LAGS_AFTER: Duration = Duration::from_millis(200);
+/// How often to check whether the engine has made something durable, when nothing else happens.
+const CHECK_PERSISTED_EVERY: Duration = Duration::from_millis(20);
+
+pub struct Applier {
+    replica: Replica<Engine>,
+    shared: Arc<Shared>,
+    out: Output<Node>,
+    meter: Meter,
+    reporter: Reporter,
+    /// The last entry whose effects are published.
+    published: raft::Index,
+    began: Instant,
+    /// The replica has work for when no jobs wait.
+    has_idle_work: bool,
+    /// Since when the engine has been making something durable.
+    persisting_since: Option<Instant>,
+    /// When the last slow batch began.
+    slow_at: Option<Instant>,
+    /// When to drop an outdated view; `None` if nothing has changed since the last time.
+    drop_view_at: Option<Instant>,
+}
+
+/// Whether the core's thread may do these jobs itself: they are few, and each touches few keys.
+/// With `has_large_reads` a small answer of another member may let such a read go on.
+pub fn is_quick(jobs: &[Job], has_large_reads: bool) -> bool {
+    let (mut count, mut bytes) = (0, 0);
+    jobs.iter().all(|job| {
+        let Job::Apply { entries, .. } = job else {
+            count += 1;
+            return count <= QUICK_ENTRIES_MAX && is_quick_routing(job, has_large_reads);
+        };
+        count += entries.len();
+        bytes += entries.iter().filter_map(command_of).map(Bytes::len).sum::<usize>();
+        count <= QUICK_ENTRIES_MAX && bytes <= QUICK_BYTES_MAX && entries.iter().all(is_quick_entry)
+    })
+}
+
+fn is_quick_routing(job: &Job, has_large_reads: bool) -> bool {
+    match job {
+        Job::Read { query: Query::Range(request), .. } => request.range.is_single(),
+        Job::Read { query: Query::Txn(txn), .. } => txn.all_keys(&mut |_| true),
+        Job::ShardMessages { messages, .. } => !has_large_reads && messages.are_quick(),
+        _ => false,
+    }
+}
+
+fn is_quick_entry(entry: &raft::Entry) -> bool {
+    let Some(command) = command_of(entry) else { return true };
+    let envelope = Envelope::decode(command.clone());
+    match envelope.as_ref().and_then(|envelope| envelope.change.operation()) {
+        Some(Operation::Put(_) | Operation::LeaseGrant { .. }) => true,
+        Some(Operation::Delete(delete)) => delete.range.is_single(),
+        Some(Operation::Txn(txn)) => txn.all_keys(&mut |_| true),
+        _ => false,
+    }
+}
+
+impl Applier {
+    pub fn new(replica: Replica<Engine>, reporter: Reporter, shared: Arc<Shared>) -> Applier {
+        Applier {
+            replica,
+            reporter,
+            published: raft::Index(0),
+            meter: Meter::new(Arc::clone(&shared.metrics)),
+            shared,
+            out: Output::default(),
+            began: Instant::now(),
+            has_idle_work: true,
+            persisting_since: None,
+            slow_at: None,
+            drop_view_at: None,
+        }
+    }
+
+    fn now(&self) -> Mono {
+        Mono::from_start(self.began.elapsed())
+    }
+
+    fn work(&mut self, job: Job) {
+        let changes = matches!(job, Job::Apply { .. } | Job::Snapshot(_));
+        let began = Instant::now();
+        self.meter.begin(&job, began);
+        self.expect(&job);
+        self.replica.work(self.now(), job, &mut self.out);
+        self.publish(changes, began);
+    }
+
+    /// Prepares readers for a job: a view can show its effects before they are published.
+    fn expect(&self, job: &Job) {
+        let Shared { auth, shards, .. } = &*self.shared;
+        match job {
+            Job::Apply { entries, .. } => {
+                for entry in entries {
+                    match command_of(entry).map_or(Level::FIRST, |bytes| Envelope::peek_level(bytes)) {
+                        level if level < Level::AUTH => {}
+                        Level::SHARDS => shards.set_may_be_divided(true),
+                        _ => auth.expect(entry.index),
+                    }
+                }
+            }
+            Job::Snapshot(raft::Job::Install { .. }) => {
+                auth.expect(raft::Index(0));
+                shards.set_may_be_divided(true);
+            }
+            _ => {}
+        }
+    }
+
+    /// Publishes and counts the effects of the work since `began`. `changes` says that the work was
+    /// to change the store; in a divided keyspace other work may apply entries as well.
+    fn publish(&mut self, changes: bool, began: Instant) {
+        let replica = &mut self.replica;
+        self.shared.store.set_size_bytes(replica.quota_bytes());
+        if !changes && !replica.is_divided() {
+            return;
+        }
+        let (shared, applied) = (&self.shared, replica.point().index);
+        let changes = std::mem::replace(&mut self.published, applied) != applied || changes;
+        if changes {
+            shared.store.publish(replica.revision(), replica.compacted());
+            shared.alarms.publish(replica);
+            let has_changed = shared.auth.is_guarded() && shared.auth.publish(replica.auth(), applied);
+            if has_changed && shared.auth.is_guarded() && !shared.freshness.is_current() {
+                // They may have been permitted by users that were out of date at that time.
+                shared.clients.end_watches();
+            }
+            shared.members.publish(replica);
+        }
+        self.reporter.follow(replica, shared, began);
+        let (tally, took) = (replica.take_tally(), began.elapsed());
+        if changes {
+            self.meter.applied(&tally, took);
+        }
+        self.meter.routed(&tally);
+        if took > SLOW_BATCH {
+            self.slow_at = Some(began);
+        }
+        self.out.done.iter().for_each(|done| self.meter.done(done, took));
+        if tally.promotions > 0 && shared.raft_status().role == raft::Role::Leader {
+            shared.metrics.promotions.inc_by(signed(tally.promotions));
+        }
+    }
+
+    fn set_persisting(&mut self, is_persisting: bool) {
+        self.persisting_since = is_persisting.then(|| self.persisting_since.unwrap_or_else(Instant::now));
+        let lags = self.persisting_since.is_some_and(|since| since.elapsed() > ENGINE_LAGS_AFTER);
+        self.slow_at.take_if(|at| at.elapsed() > SLOW_FOR);
+        self.shared
+            .set_engine_lags(lags || self.slow_at.is_some() || self.shared.store.views.is_backlogged());
+    }
+
+    fn drop_outdated_view(&mut self) {
+        self.drop_view_at = self.shared.store.drop_outdated_view().err();
+    }
+}
+
+impl QueueWorker for Applier {
+    type Item = Job;
+
+    fn process(&mut self, jobs: &mut VecDeque<Job>) {
+        let worked = !jobs.is_empty();
+        while let Some(job) = jobs.pop_front() {
+            self.work(merge(job, jobs));
+            deliver(&mut self.out, &self.shared);
+            self.shared.apply.progress().step();
+        }
+        self.has_idle_work |= self.replica.has_idle_work();
+        self.set_persisting(self.replica.is_persisting());
+        if worked {
+            self.drop_outdated_view();
+        }
+    }
+
+    fn run_timers(&mut self) {
+        let began = Instant::now();
+        let step_began = (self.meter.is_compacting() && self.has_idle_work).then_some(began);
+        self.has_idle_work = self.replica.idle(self.now(), &mut self.out);
+        self.publish(false, began);
+        let replica = &mut self.replica;
+        self.shared.metrics.compacted_versions.inc_by(replica.take_swept_versions());
+        if self.meter.is_compacting() {
+            self.meter.compacted(step_began.map(|began| began.elapsed()), !replica.is_compacting());
+        }
+        deliver(&mut self.out, &self.shared);
+        self.shared.metrics.slow_watchers.set(signed(replica.watches_behind() as u64));
+        let is_persisting = replica.is_persisting();
+        self.set_persisting(is_persisting);
+        if self.has_idle_work || self.drop_view_at.is_some() {
+            self.drop_outdated_view();
+        }
+    }
+
+    fn deadline(&self) -> Option<Instant> {
+        if self.has_idle_work {
+            return Some(Instant::now());
+        }
+        let persisted = self.persisting_since.map(|_| Instant::now() + CHECK_PERSISTED_EVERY);
+        [self.drop_view_at, persisted].into_iter().flatten().min()
+    }
+}
+
+/// Merges the applies that follow into this one: one batch and one flush of the engine.
+fn merge(job: Job, jobs: &mut VecDeque<Job>) -> Job {
+    let Job::Apply { boot, mut entries } = job else { return job };
+    let bytes_of = |entries: &[raft::Entry]| entries.iter().map(raft::Entry::bytes).sum::<usize>();
+    let mut bytes = bytes_of(&entries);
+    while entries.len() < BATCH_ENTRIES_MAX
+        && bytes < BATCH_BYTES_MAX
+        && let Some(Job::Apply { .. }) = jobs.front()
+        && let Some(Job::Apply { entries: more, .. }) = jobs.pop_front()
+    {
+        bytes += bytes_of(&more);
+        entries.extend(more);
+    }
+    Job::Apply { boot, entries }
+}
+
+fn deliver(out: &mut Output<Node>, shared: &Shared) {
+    let events = shared.watch_backlogs.add(&out.replies);
+    if events > 0 {
+        shared.metrics.events.inc_by(events);
+    }
+    for done in &mut out.done {
+        let Done::Applied(applied) = done else { continue };
+        if !applied.logins.is_empty() {
+            shared.auth.learn(applied, shared.freshness.entries_since());
+        }
+    }
+    if !out.replies.is_empty() {
+        shared.clients.respond(out.replies.drain(..).map(|(id, reply)| (id, ClientResponse::Reply(reply))));
+    }
+    if !out.done.is_empty() {
+        shared.submit(out.done.drain(..).map(CoreInput::Done));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use synod_database::change::Change;
+    use synod_machine::NodeId;
+    use synod_storage::mvcc::{DeleteRequest, KeyRange, PutRequest, RangeRequest, RequestOp, TxnRequest};
+
+    use super::*;
+
+    fn job(operation: Operation, count: usize) -> [Job; 1] {
+        let change = Change::Store(operation);
+        let envelope = Envelope::new((NodeId(1), 1, 1), 1, change);
+        let payload = raft::Payload::Command(envelope.encode());
+        let entry = raft::Entry { term: raft::Term(1), index: raft::Index(1), payload };
+        [Job::Apply { boot: 1, entries: vec![entry; count] }]
+    }
+
+    // Guarantee (api): A change of unbounded cost is never applied on the thread that sends
+    // heartbeats.
+    /// The core sends no heartbeats while it applies.
+    #[test]
+    fn changes_of_unbounded_cost_are_left_to_the_thread_of_apply() {
+        let put = || Operation::Put(PutRequest { key: "k".into(), ..PutRequest::default() });
+        let delete = |range| Operation::Delete(DeleteRequest { range, prev_kv: false });
+        let read = |range| {
+            let read = RequestOp::Range(RangeRequest { range, ..RangeRequest::default() });
+            Operation::Txn(TxnRequest { failure: vec![read], ..TxnRequest::default() })
+        };
+        for quick in [put(), delete(KeyRange::key("k")), read(KeyRange::key("k"))] {
+            assert!(is_quick(&job(quick, QUICK_ENTRIES_MAX), false));
+        }
+        assert!(!is_quick(&job(put(), QUICK_ENTRIES_MAX + 1), false));
+        for slow in [delete(KeyRange::all()), read(KeyRange::all()), Operation::LeaseRevoke { id: 1 }] {
+            assert!(!is_quick(&job(slow, 1), false));
+        }
+    }
+
+    #[test]
+    fn applies_are_merged_up_to_a_bound_of_bytes() {
+        let put = Operation::Put(PutRequest { value: vec![0; 1 << 20].into(), ..PutRequest::default() });
+        let [first] = job(put, 1);
+        let mut jobs = VecDeque::from(vec![first.clone(); 19]);
+        let Job::Apply { entries, .. } = merge(first, &mut jobs) else { panic!("expected an apply") };
+        assert_eq!((entries.len(), jobs.len()), (8, 12));
+    }
+
+    #[test]
+    fn only_reads_of_single_keys_are_gathered_on_the_thread_of_the_core() {
+        let (id, consistency) = (synod_machine::RequestId(1), synod_database::Consistency::Linearizable);
+        let request = |range| RangeRequest { range, ..RangeRequest::default() };
+        let read = |range| [Job::Read { id, query: Query::Range(request(range)), consistency }];
+        assert!(is_quick(&read(KeyRange::key("k")), false));
+        assert!(!is_quick(&read(KeyRange::prefix("k")), false));
+        assert!(!is_quick(&[Job::read_page(id, &request(KeyRange::all()), consistency)], false));
+    }
+}

@@ -1,0 +1,150 @@
+//! Follows the replica's shards on the apply thread: publishes them, logs their changes, and
+//! updates their metrics.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use synod_database::replica::Replica;
+use synod_database::shard_map::{Shard, ShardMap, SpanSet};
+use synod_datadir::Engine;
+use synod_storage::kv::Span;
+
+use crate::engine::inspect::shorten;
+use crate::engine::state::Shared;
+use crate::engine::state::shards::{LACKS_ROOM, ShardsState};
+use crate::metrics::signed;
+
+/// How often the shards are examined while the map stays the same.
+const EXAMINE_EVERY: Duration = Duration::from_millis(90);
+/// The characters of a key that a log line shows.
+const KEY_CHARACTERS_MAX: usize = 64;
+
+/// The state that was reported last.
+pub struct Reporter {
+    lacks_room: bool,
+    map: Arc<ShardMap>,
+    examined_at: Instant,
+    held: SpanSet,
+    /// The keys that this member shall hold, and lacks.
+    lacked: SpanSet,
+    /// The keys whose shards take no changes.
+    unavailable: SpanSet,
+    /// Those of them whose absent replicas are being replaced.
+    repaired: SpanSet,
+}
+
+impl Reporter {
+    /// Publishes the state of a replica that was just opened.
+    pub fn new(replica: &Replica<Engine>, shared: &Shared) -> Reporter {
+        let mut reporter = Reporter {
+            lacks_room: false,
+            map: Arc::new(replica.shard_map().clone()),
+            examined_at: Instant::now(),
+            held: replica.held_keys().clone(),
+            lacked: SpanSet::default(),
+            unavailable: SpanSet::default(),
+            repaired: SpanSet::default(),
+        };
+        shared.shards.set_may_be_divided(replica.is_divided());
+        reporter.examine(replica, shared);
+        reporter
+    }
+
+    /// Call this after each job, which began at `now`.
+    pub fn follow(&mut self, replica: &Replica<Engine>, shared: &Shared, now: Instant) {
+        let map = replica.shard_map();
+        shared.shards.set_may_be_divided(map.is_divided());
+        let has_changed = map.version != self.map.version;
+        if has_changed {
+            let was_moving = is_moving(&self.map);
+            self.map = Arc::new(map.clone());
+            if was_moving && !is_moving(map) && shared.raft_status().leader == Some(replica.node()) {
+                tracing::info!("all shards are where the plan wants them");
+            }
+        }
+        if has_changed || (map.is_divided() && now >= self.examined_at + EXAMINE_EVERY) {
+            self.examined_at = now;
+            self.examine(replica, shared);
+        }
+        self.report_room(replica);
+    }
+
+    fn report_room(&mut self, replica: &Replica<Engine>) {
+        let is_copying = !self.lacked.spans().is_empty();
+        let is_new = |shard: &Shard| shard.names(replica.node()) && !shard.replicas.contains(&replica.node());
+        let lacks_room = is_copying && replica.lacks_room_for_copies() && self.map.shards.iter().any(is_new);
+        if std::mem::replace(&mut self.lacks_room, lacks_room) != lacks_room {
+            if lacks_room {
+                tracing::warn!("this member stops copying shards: {LACKS_ROOM}");
+            } else if is_copying {
+                tracing::info!("this member has room again, and goes on copying shards");
+            }
+        }
+    }
+
+    fn examine(&mut self, replica: &Replica<Engine>, shared: &Shared) {
+        let (map, held, me) = (Arc::clone(&self.map), replica.held_keys(), replica.node());
+        let members = map.shards.iter().flat_map(|shard| shard.replicas.union(&shard.target));
+        let mut in_touch: BTreeSet<_> = members.copied().collect();
+        in_touch.retain(|member| replica.is_in_touch(*member));
+        let (mut lacked, mut unavailable, mut repaired, mut holds) = (Vec::new(), Vec::new(), Vec::new(), 0);
+        for (span, shard) in map.iter() {
+            let (keys, answering) = (|| describe(&span), shard.replicas.intersection(&in_touch).count());
+            let lacks = shard.names(me) && !held.covers(&span);
+            match (self.lacked.covers(&span), lacks) {
+                (false, true) => tracing::info!("this member begins to copy the shard {}", keys()),
+                (true, false) if shard.names(me) => {
+                    tracing::info!("this member has copied the shard {}", keys())
+                }
+                (true, false) => tracing::info!("this member gives up its copy of the shard {}", keys()),
+                _ if self.held.covers(&span) && !held.covers(&span) => {
+                    tracing::info!("this member drops the shard {}, which others hold now", keys());
+                }
+                _ => {}
+            }
+            let replicas = shard.replicas.len();
+            let is_unavailable = map.is_divided() && answering <= replicas / 2;
+            match (self.unavailable.covers(&span), is_unavailable) {
+                (false, true) => tracing::warn!(
+                    "{answering} of {replicas} replicas of the shard {} are in touch, so it takes no changes; start the others",
+                    keys()
+                ),
+                (true, false) => tracing::info!("the shard {} takes changes again", keys()),
+                _ => {}
+            }
+            let is_repaired = is_unavailable && answering > 0 && shard.target.is_subset(&in_touch);
+            if is_repaired && !self.repaired.covers(&span) {
+                tracing::info!("other members replace the absent replicas of the shard {}", keys());
+            }
+            repaired.extend(is_repaired.then(|| span.clone()));
+            holds += u64::from(held.covers(&span));
+            lacked.extend(lacks.then(|| span.clone()));
+            unavailable.extend(is_unavailable.then_some(span));
+        }
+        let replicas = |state| shared.metrics.shard_replicas.get_or_create(&[("state", state)]).clone();
+        replicas("held").set(signed(holds));
+        replicas("copying").set(signed(lacked.len() as u64));
+        shared.metrics.health.set_restoring_shards(map.is_divided() && replica.is_restoring_shards());
+        shared.metrics.shards_unavailable.set(signed(unavailable.len() as u64));
+        (self.lacked, self.unavailable) = (lacked.into_iter().collect(), unavailable.into_iter().collect());
+        self.repaired = repaired.into_iter().collect();
+        if self.held != *held {
+            self.held.clone_from(held);
+            shared.store.publish(replica.revision(), replica.compacted());
+        }
+        let (copies, lacks_room) = (replica.copy_progress(), self.lacks_room);
+        shared.shards.state.send_replace(Arc::new(ShardsState { map, in_touch, copies, lacks_room }));
+    }
+}
+
+fn is_moving(map: &ShardMap) -> bool {
+    map.shards.iter().any(|Shard { replicas, target, .. }| replicas != target)
+}
+
+/// Such as `from "/a/" to "/b/"`.
+fn describe(span: &Span) -> String {
+    let quoted = |key: &[u8]| format!("\"{}\"", shorten(key, KEY_CHARACTERS_MAX));
+    let start = if span.start.is_empty() { "the first key".to_owned() } else { quoted(&span.start) };
+    format!("from {start} to {}", span.end.as_deref().map_or("the last key".to_owned(), quoted))
+}

@@ -1,0 +1,410 @@
+//! Runs the node's state machine: feeds it inputs and carries out its effects.
+
+use std::collections::VecDeque;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::sync::Arc;
+use std::time::{Duration, Instant, SystemTime};
+
+use bytes::{Bytes, BytesMut};
+use synod_database::node::{Command, Event, Job, Node, Timer, Write};
+use synod_database::raft::EntryId;
+use synod_datadir::{MemberConfig, panic_text};
+use synod_machine::{
+    Action, Choices, Context, Credit, Effect, Input, Mono, NodeId, RequestId, Runner, Ticket, Wall,
+};
+use synod_transport::{Permit, Transport, random, random_fraction};
+
+use super::outbox::{Network, Outbox};
+use super::{apply, detection, disk};
+use crate::engine::inspect::{LogView, Mark, OwnCommits, Words};
+use crate::engine::state::clients::ClientResponse;
+use crate::engine::state::combiner::{Combiner, QueueWorker};
+use crate::engine::state::inputs::{ClientCommand, CoreInput, DiskWork};
+use crate::engine::state::{Shared, recovery};
+use crate::proto::inspect::{Item, Step, record};
+
+/// Commands in one step.
+const BATCH_COMMANDS_MAX: usize = 1_024;
+
+pub struct Core {
+    node: Node,
+    me: NodeId,
+    config: Arc<MemberConfig>,
+    shared: Arc<Shared>,
+    network: Network,
+    runner: Runner<Node, Mono>,
+
+    began: Instant,
+    /// When the last step began.
+    stepped: Mono,
+    next_request: u64,
+    /// Writes that the disk does not have yet, and the ticket of the first.
+    writes: Vec<Bytes>,
+    first_write: Option<Ticket>,
+    outbox: Outbox,
+    is_only_voter: bool,
+    leads: bool,
+    /// When the round's first step began, if this member leads.
+    leading_since: Option<Instant>,
+    /// Empty between calls; kept for its allocation.
+    batch: Vec<ClientCommand>,
+    effects: Vec<Effect<Node>>,
+    jobs: Vec<Job>,
+    responses: Vec<(RequestId, ClientResponse)>,
+    scratch: BytesMut,
+}
+
+impl Core {
+    /// `next` is the ticket of the first write.
+    pub fn new(
+        node: Node,
+        config: Arc<MemberConfig>,
+        shared: Arc<Shared>,
+        transport: Arc<Transport>,
+        next: Ticket,
+    ) -> Core {
+        Core {
+            me: node.id(),
+            node,
+            network: Network { transport, recorder: Arc::clone(&shared.recorder) },
+            config,
+            shared,
+            runner: Runner::new(Ticket(next.0.saturating_sub(1))),
+
+            began: Instant::now(),
+            stepped: Mono::ZERO,
+            // A life on an older copy of the directory must not repeat the names of proposals.
+            next_request: (random() >> 3) + 1,
+            writes: Vec::new(),
+            first_write: None,
+            outbox: Outbox::default(),
+            is_only_voter: false,
+            leads: false,
+            leading_since: None,
+            batch: Vec::new(),
+            effects: Vec::new(),
+            jobs: Vec::new(),
+            responses: Vec::new(),
+            scratch: BytesMut::new(),
+        }
+    }
+
+    /// Starts the node with what the log holds.
+    pub fn start(&mut self, saved: Vec<Write>) {
+        self.step(Input::Start { saved });
+        self.flush();
+    }
+
+    fn handle(&mut self, input: CoreInput, batch: &mut Vec<ClientCommand>) {
+        match input {
+            CoreInput::Client(command) => batch.push(command),
+            CoreInput::Frame { from, message, permit } => {
+                self.outbox.received(from, &message);
+                self.step_with(Input::Receive { from, message }, Some(&permit));
+                drop(permit);
+            }
+            CoreInput::Link { peer, up } => self.step(Input::Link { peer, up }),
+            CoreInput::Durable(ticket) => {
+                for action in self.runner.synced(ticket) {
+                    self.execute(action);
+                }
+                self.step(Input::Durable(ticket));
+            }
+            CoreInput::Done(done) => self.step(Input::Done(done)),
+            CoreInput::Work(job) => self.jobs.push(job),
+            CoreInput::Inspect => self.shared.inspection.log.answer(LogView::of(&self.node, self.now())),
+            CoreInput::Successor(answer) => _ = answer.send(self.node.successor(self.now())),
+            CoreInput::Unfit(is_unfit) => self.node.set_unfit(is_unfit),
+            CoreInput::RecordState => self.record(None, Vec::new()),
+        }
+    }
+
+    /// Runs one step for all commands of a batch.
+    fn run_commands(&mut self, batch: &mut Vec<ClientCommand>) {
+        if batch.is_empty() {
+            return;
+        }
+        let first = self.next_request;
+        self.next_request += batch.len() as u64;
+        let mut waiters = Vec::with_capacity(batch.len());
+        let mut commands = Vec::with_capacity(batch.len());
+        for (ClientCommand { command, waiter }, id) in batch.drain(..).zip(first..) {
+            waiters.extend(waiter.map(|waiter| (RequestId(id), waiter)));
+            commands.push(command);
+        }
+        // They are registered before the step, since another thread may respond at once.
+        self.shared.clients.register(waiters);
+        self.step(Input::Command { id: RequestId(first), command: Command::Batch(commands) });
+    }
+
+    fn step(&mut self, input: Input<Node>) {
+        self.step_with(input, None);
+    }
+
+    /// `permit` is that of a received frame.
+    fn step_with(&mut self, input: Input<Node>, permit: Option<&Permit>) {
+        let mut effects = std::mem::take(&mut self.effects);
+        if let Some(words) = self.network.recorder.words() {
+            self.step_recorded(&words, input, permit, &mut effects);
+        } else {
+            self.step_node(input, &mut effects);
+        }
+        for effect in effects.drain(..) {
+            if let Some(action) = self.runner.admit(effect) {
+                self.execute(action);
+            }
+        }
+        self.effects = effects;
+    }
+
+    fn step_node(&mut self, input: Input<Node>, effects: &mut Vec<Effect<Node>>) {
+        self.stepped = self.now();
+        if self.leading_since.is_none() && self.leads {
+            self.leading_since = Some(self.began + self.stepped.since_start());
+        }
+        let credit = TransportCredit(&self.network.transport);
+        let context = Context { me: self.me, now: self.stepped, wall: wall(), credit: &credit };
+        let step = || self.runner.step(&mut self.node, &context, input, &mut RandomChoices, effects);
+        if let Err(panic) = catch_unwind(AssertUnwindSafe(step)) {
+            if self.node.has_lost_data() {
+                recovery::begin_in_place(&self.shared, &panic_text(&*panic));
+            }
+            resume_unwind(panic);
+        }
+    }
+
+    #[cold]
+    fn step_recorded(
+        &mut self,
+        words: &Words,
+        input: Input<Node>,
+        permit: Option<&Permit>,
+        effects: &mut Vec<Effect<Node>>,
+    ) {
+        // The step consumes its input.
+        let described = words.input(&input, permit.map(Permit::frame));
+        self.step_node(input, effects);
+        self.record(Some(described), words.effects(effects, self.runner.next_send(), self.runner.durable()));
+    }
+
+    fn record(&self, input: Option<Item>, effects: Vec<Item>) {
+        let step = Step { input, effects, state: Some(Words::state(&self.node)) };
+        self.network.recorder.add(record::Event::Step(step));
+    }
+
+    /// Notes the progress of this round, before any client of it is answered.
+    fn mark(&self) {
+        if self.shared.clients.waiting() == 0 {
+            return;
+        }
+        let node = &self.node;
+        self.shared.inspection.timeline.add(Mark {
+            at: self.began + self.stepped.since_start(),
+            term: node.raft().term().0,
+            has_leader: node.leader().is_some(),
+            next_request: self.next_request,
+            last: node.raft().last_index().0,
+            durable: node.raft().durable_index().0,
+            commits: OwnCommits::among(&self.jobs, self.me),
+        });
+    }
+
+    fn execute(&mut self, action: Action<Node>) {
+        match action {
+            Action::Send { id, to, message } => {
+                self.outbox.send(&self.network, Instant::now(), id, to, &message);
+            }
+            Action::Reply(id, reply) => self.responses.push((id, ClientResponse::Reply(reply))),
+            Action::Emit(event) => self.handle_event(event),
+            Action::Arm(timer, least, most) => {
+                let drawn = most.saturating_sub(least).mul_f64(random_fraction());
+                self.runner.arm(timer, self.now() + least + drawn);
+            }
+            Action::Disarmed(_) => {}
+            Action::Write(ticket, write) => {
+                self.first_write.get_or_insert(ticket);
+                self.scratch.clear();
+                write.encode(&mut self.scratch);
+                self.writes.push(self.scratch.split().freeze());
+            }
+            Action::Forget(before) => {
+                self.shared.disk.enqueue([DiskWork::Forget { before }]);
+            }
+            // The client reads the published view itself, which is fresh enough by now.
+            Action::Work(Job::Read { id, .. }) => self.responses.push((id, ClientResponse::ReadAllowed)),
+            Action::Work(job) => self.jobs.push(job),
+            Action::Note("raft.quorum_lost", _) => {
+                tracing::warn!("stepping down, because no majority has answered for an election timeout")
+            }
+            Action::Note(name, value) => {
+                if name == "raft.resend" {
+                    self.network.transport.ping_soon();
+                }
+                self.shared.metrics.note(name, value)
+            }
+        }
+    }
+
+    fn handle_event(&mut self, event: Event) {
+        match event {
+            Event::Role { role, term, leader, .. } => {
+                self.leads = leader == Some(self.me);
+                let previous = self.shared.raft_status().leader;
+                self.shared.update_raft_status(|raft| {
+                    (raft.role, raft.term, raft.leader) = (role, term.0, leader);
+                });
+                if leader.is_some() && leader != previous {
+                    self.shared.metrics.leader_changes.inc();
+                }
+                if previous.is_some() && leader != previous {
+                    self.shared.freshness.lose_leader();
+                }
+                self.shared.leader.send_replace(leader.map(|leader| leader.0));
+                tracing::debug!(member = format!("{:x}", self.me.0), ?role, term = term.0, "role");
+            }
+            Event::Configured(configuration) => {
+                self.is_only_voter =
+                    configuration.voters.len() == 1 && configuration.voters.contains(&self.me);
+                let lacks_vote = configuration.learners.contains(&self.me);
+                self.shared.update_raft_status(|raft| raft.lacks_vote = lacks_vote);
+            }
+            _ => {}
+        }
+    }
+
+    /// Hands out what the steps produced. The disk takes longest, so its work goes first.
+    fn flush(&mut self) {
+        self.mark();
+        // A single voter has nothing else to do while its disk writes. Under light load this thread
+        // writes itself, after all else.
+        let writes_here = self.is_only_voter
+            && self.shared.is_lightly_loaded()
+            && self.shared.syncs_quickly()
+            && disk::is_quick(&self.writes);
+        if !writes_here {
+            self.flush_writes(Combiner::enqueue);
+        }
+        self.outbox.flush(&self.network);
+        if let Some(since) = self.leading_since.take() {
+            self.shared.metrics.leader_log_seconds.inc_by(since.elapsed().as_secs_f64());
+        }
+        if !self.responses.is_empty() {
+            self.shared.clients.respond(self.responses.drain(..));
+        }
+        if !self.jobs.is_empty() {
+            let applies_here = !self.shared.is_heavily_loaded() && self.shared.applies_quickly();
+            if applies_here && apply::is_quick(&self.jobs, self.shared.shards.has_large_reads()) {
+                self.shared.apply.run_or_enqueue(self.jobs.drain(..));
+            } else {
+                self.shared.apply.enqueue(self.jobs.drain(..));
+            }
+        }
+        if writes_here {
+            self.flush_writes(Combiner::run_or_enqueue);
+        }
+    }
+
+    fn flush_writes(&mut self, submit: impl FnOnce(&Combiner<DiskWork>, [DiskWork; 1]) -> bool) {
+        if let Some(first) = self.first_write.take() {
+            let writes = std::mem::take(&mut self.writes);
+            // The disk refuses work only after a failure, which stops the member.
+            submit(&self.shared.disk, [DiskWork::Append { first, writes }]);
+        }
+    }
+
+    fn publish(&mut self) {
+        detection::follow(&mut self.node, self.stepped, &self.config, &self.shared, &self.network.transport);
+        let node = &self.node;
+        let index = node.raft().commit();
+        let last_committed = EntryId { term: node.raft().log().term(index).unwrap_or_default(), index };
+        self.shared.update_raft_status(|raft| {
+            assert!(
+                index.0 >= raft.committed,
+                "expected a commit index of at least {}, found {index}",
+                raft.committed
+            );
+            (raft.committed, raft.applied) = (index.0, node.applied().0);
+            (raft.last_committed, raft.durable_records) = (last_committed, self.runner.durable().0);
+            (raft.last, raft.recovered_at) = (node.raft().log().last(), self.node.recovered_at());
+            (raft.kept_entries, raft.kept_bytes) = (node.kept_entries(), node.raft().log().bytes() as u64);
+        });
+    }
+
+    fn now(&self) -> Mono {
+        Mono::from_start(self.began.elapsed())
+    }
+}
+
+impl QueueWorker for Core {
+    type Item = CoreInput;
+
+    fn process(&mut self, inputs: &mut VecDeque<CoreInput>) {
+        let mut batch = std::mem::take(&mut self.batch);
+        for input in inputs.drain(..) {
+            self.handle(input, &mut batch);
+            if batch.len() >= BATCH_COMMANDS_MAX {
+                self.run_commands(&mut batch);
+            }
+        }
+        self.run_commands(&mut batch);
+        self.batch = batch;
+        self.flush();
+        self.publish();
+    }
+
+    fn run_timers(&mut self) {
+        self.outbox.flush_delayed(&self.network, Instant::now());
+        let now = self.now();
+        if self.runner.next_timer().is_none_or(|(_, due)| *due > now) {
+            return;
+        }
+        while let Some((timer, due)) = self.runner.next_timer().filter(|(_, due)| *due <= now).cloned() {
+            self.runner.disarm(&timer);
+            if let Timer::Raft(synod_database::raft::Timer::Heartbeat) = timer {
+                self.shared.metrics.late_heartbeats.inc_by(self.node.late_heartbeats(now.since(due)));
+            }
+            self.step(Input::Fire(timer));
+        }
+        self.flush();
+        self.publish();
+    }
+
+    fn deadline(&self) -> Option<Instant> {
+        let timer = self.runner.next_timer().map(|(_, at)| self.began + at.since_start());
+        [timer, self.outbox.deadline()].into_iter().flatten().min()
+    }
+}
+
+fn wall() -> Wall {
+    let since_epoch = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    Wall { since_epoch, error: Duration::MAX }
+}
+
+struct TransportCredit<'t>(&'t Transport);
+
+impl Credit for TransportCredit<'_> {
+    fn bytes(&self, peer: NodeId) -> usize {
+        self.0.credit(peer.0).bytes
+    }
+
+    fn transit(&self, peer: NodeId) -> Duration {
+        self.0.transit(peer.0)
+    }
+
+    fn is_connected_from(&self, peer: NodeId) -> bool {
+        self.0.is_connected_from(peer.0)
+    }
+}
+
+/// Draws the node's choices from the process's random source.
+struct RandomChoices;
+
+impl Choices for RandomChoices {
+    fn choose(&mut self, _: &'static str, options: u32) -> u32 {
+        (random() % u64::from(options)) as u32
+    }
+
+    fn entropy(&mut self) -> u64 {
+        random()
+    }
+}

@@ -1,0 +1,133 @@
+//! Writes the log: appends all that waits, syncs once, and reports what is durable.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use synod_datadir::records_of;
+use synod_machine::Ticket;
+use synod_storage::wal::format::frame_bytes;
+use synod_storage::wal::{Log, LogError, RecordNumber};
+
+use crate::engine::state::Shared;
+use crate::engine::state::combiner::QueueWorker;
+use crate::engine::state::inputs::{CoreInput, DiskWork};
+use crate::metrics::signed;
+
+/// After this time without writes the log is settled: it marks what was acknowledged.
+const SETTLE_AFTER: Duration = Duration::from_millis(500);
+/// A quicker sync is not worth waking a thread, which takes a third of this.
+const QUICK_SYNC: Duration = Duration::from_micros(500);
+/// This many bytes take no longer to write than one byte.
+const QUICK_BYTES_MAX: usize = 4 << 10;
+
+pub struct Disk {
+    log: Log,
+    shared: Arc<Shared>,
+    settle_at: Option<Instant>,
+    /// Once set, nothing more is written.
+    failure: Option<LogError>,
+}
+
+/// Whether these writes take no longer than the shortest sync.
+pub fn is_quick(writes: &[Bytes]) -> bool {
+    writes.iter().map(Bytes::len).sum::<usize>() <= QUICK_BYTES_MAX
+}
+
+impl Disk {
+    pub fn new(log: Log, shared: Arc<Shared>) -> Disk {
+        Disk { log, shared, settle_at: None, failure: None }
+    }
+
+    fn write(&mut self, works: &mut VecDeque<DiskWork>) -> Result<(), LogError> {
+        let mut forget = None;
+        let mut last = None;
+        let woke = Instant::now();
+        for work in works.drain(..) {
+            match work {
+                DiskWork::Append { first, writes } => {
+                    assert_eq!(self.log.next_number().0, first.0, "a ticket is its record's number");
+                    append(&mut self.log, &writes)?;
+                    self.shared.disk.progress().step();
+                    let bytes: usize = writes.iter().map(|write| frame_bytes(write.len())).sum();
+                    self.shared.metrics.wal_write_bytes.inc_by(signed(bytes as u64));
+                    last = Some(Ticket(self.log.next_number().0 - 1));
+                }
+                DiskWork::Forget { before } => forget = Some(before),
+            }
+        }
+        if let Some(last) = last {
+            let began = Instant::now();
+            self.log.sync()?;
+            let took = began.elapsed();
+            self.shared.metrics.wal_fsync_seconds.observe(took.as_secs_f64());
+            self.shared.metrics.wal_write_seconds.observe((began - woke).as_secs_f64());
+            self.shared.set_syncs_quickly(took <= QUICK_SYNC);
+            let now = Instant::now();
+            self.settle_at = Some(now + SETTLE_AFTER);
+            self.shared.inspection.syncs.add(now, took);
+            self.shared.submit([CoreInput::Durable(last)]);
+        }
+        if let Some(before) = forget {
+            let next = self.log.next_number().0;
+            assert!(before.0 <= next, "expected to forget records before {next} at most, found {before:?}");
+            self.log.forget(RecordNumber(before.0))?;
+        }
+        Ok(())
+    }
+
+    /// Does nothing after a failure: what is not acknowledged must not be written.
+    fn unless_failed(&mut self, act: impl FnOnce(&mut Disk) -> Result<(), LogError>) {
+        if self.failure.is_none()
+            && let Err(failure) = act(self)
+        {
+            self.shared.fail(failure.to_string());
+            self.failure = Some(failure);
+        }
+    }
+}
+
+impl QueueWorker for Disk {
+    type Item = DiskWork;
+
+    fn process(&mut self, works: &mut VecDeque<DiskWork>) {
+        if !works.is_empty() {
+            self.unless_failed(|disk| disk.write(works));
+        }
+    }
+
+    fn run_timers(&mut self) {
+        if self.settle_at.take_if(|at| *at <= Instant::now()).is_some() {
+            self.unless_failed(|disk| disk.log.settle());
+        }
+    }
+
+    fn deadline(&self) -> Option<Instant> {
+        self.settle_at
+    }
+
+    fn close(self: Box<Self>) -> Result<(), String> {
+        let Disk { log, failure, shared, .. } = *self;
+        shared.update_raft_status(|raft| raft.records_at_close = records_of(&log));
+        failure.map_or_else(|| log.close(), Err).map_err(|error| error.to_string())
+    }
+}
+
+/// Appends in batches that fit into a segment.
+fn append(log: &mut Log, writes: &[Bytes]) -> Result<(), LogError> {
+    let bytes_max = log.options().batch_bytes_max();
+    let mut rest = writes;
+    while !rest.is_empty() {
+        let mut bytes = 0;
+        let fits = rest.iter().take_while(|write| {
+            bytes += frame_bytes(write.len());
+            bytes <= bytes_max
+        });
+        // The log refuses a write that fits into no segment, and says why.
+        let (batch, later) = rest.split_at(fits.count().max(1));
+        log.append(batch)?;
+        rest = later;
+    }
+    Ok(())
+}
