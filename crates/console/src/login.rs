@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use serde_json::json;
 use synod_server::api::errors::AUTH_FAILED;
-use synod_server::backend::{Backend as _, BackendError, Caller, Credentials, Need};
+use synod_server::member_api::{Caller, Credentials, MemberApi as _, Need, RequestError};
 use synod_web::{Admission, Answer, Error, Reply, Request, Routes};
 use tokio::time::timeout;
 use tonic::Status;
@@ -50,7 +50,7 @@ impl Visitor {
             Ok(Ok(Caller::User { name, .. })) => name,
             // A call that needs a user passes without one only while authentication is disabled.
             Ok(Ok(_)) => return Ok(anybody),
-            Ok(Err(BackendError::Auth(_))) => return Err(login_required()),
+            Ok(Err(RequestError::Auth(_))) => return Err(login_required()),
             // The member knows no users, but its state may be old. Until it has caught up, the
             // visitor sees only the status, which a member tells everybody.
             _ if !backend.has_users() => return Ok(Visitor::default()),

@@ -4,8 +4,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use synod_api::etcdserverpb::Member;
 use synod_member::serving::local::LocalMembers;
-use synod_server::backend::{Backend as _, Consistency};
-use synod_server::engine::MemberBackend;
+use synod_server::engine::MemberHandle;
+use synod_server::member_api::{Consistency, MemberApi as _};
 use synod_web::Error;
 
 use super::connections::Connections;
@@ -23,8 +23,8 @@ impl Members {
     }
 
     /// The member of this process that can best serve a request.
-    pub fn best_local(&self) -> Result<MemberBackend, Error> {
-        let flaws = |backend: &MemberBackend| (backend.position().leader.is_none(), backend.is_guarded());
+    pub fn best_local(&self) -> Result<MemberHandle, Error> {
+        let flaws = |backend: &MemberHandle| (backend.position().leader.is_none(), backend.is_guarded());
         let best = self.local.backends().into_iter().min_by_key(flaws);
         best.ok_or_else(|| Error::new(503, "no member runs at the moment"))
     }

@@ -1,8 +1,8 @@
 //! Makes a cluster of one member that is left after the majority was lost for good.
 //!
 //! The member keeps its keys, its id and the cluster's. Two entries are added to its log while it
-//! is down ([`Replica::force`](synod_database::replica::Replica::force)), and count as committed. So it has
-//! given up the other members before it listens to any of them.
+//! is down ([`Replica::force`](synod_database::replica::Replica::force)), and count as committed.
+//! So it has given up the other members before it listens to any of them.
 //!
 //! In a divided keyspace the other members have the other keys. Those that run stay, as observers.
 

@@ -24,8 +24,8 @@ pub(crate) fn mark(directory: &Path) -> Result<(), StartError> {
     checked_file::create(&directory.join(MARK), io::empty()).map_err(directory_error(directory))
 }
 
-/// Makes [`force_new_cluster`](crate::force_new_cluster) do nothing, for a member that has started with the flag. Call it
-/// while the member runs, so that the directory is locked.
+/// Makes [`force_new_cluster`](crate::force_new_cluster) do nothing, for a member that has started
+/// with the flag. Call it while the member runs, so that the directory is locked.
 ///
 /// # Errors
 /// When the directory cannot be written.
@@ -33,8 +33,9 @@ pub fn mark_forced(data_dir: &Path) -> Result<(), StartError> {
     if can_be_forced(data_dir) { mark(&data_dir.join("member")) } else { Ok(()) }
 }
 
-/// Allows [`force_new_cluster`](crate::force_new_cluster) again. Call it while the member runs, so that the directory is
-/// locked: a process that is then refused must not arm the flag of the one that runs.
+/// Allows [`force_new_cluster`](crate::force_new_cluster) again. Call it while the member runs, so
+/// that the directory is locked: a process that is then refused must not arm the flag of the one
+/// that runs.
 ///
 /// # Errors
 /// When the directory cannot be written.

@@ -1,6 +1,6 @@
 //! Restores a member of a new cluster from a [snapshot file](crate::snapshot_file).
 //!
-//! A member can also be restored from a file of etcd (`etcd_files`). The content of a file shows
+//! The file may also be one of etcd (`etcd_files`). The content of a file shows
 //! its kind.
 //!
 //! A member is restored into a directory of another name, which is renamed once all of it is
@@ -10,9 +10,8 @@ use std::fs::{self};
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
-use synod_database::Restored;
-use synod_database::raft;
 use synod_database::shard_map::Division;
+use synod_database::{Restored, raft};
 use synod_machine::NodeId;
 
 use crate::config::{MemberConfig, StartError};

@@ -25,6 +25,7 @@ use synod_storage::mvcc::{ChunkSummary, CopyPage, SnapshotCursor, StoreError, Vi
 
 use crate::free_space::free_bytes;
 use crate::restore_error::{RestoreError, file_error};
+
 /// The number is the version of the format.
 const HEADER: &[u8] = b"synod snapshot 1\n";
 /// The header of a snapshot of a divided keyspace. It has the same length.

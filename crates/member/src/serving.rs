@@ -174,7 +174,7 @@ pub async fn start_all(configs: &[ServeConfig], threads: Threads) -> Result<Vec<
 /// Waits until all members answer linearizable reads; forever if one fails first.
 pub async fn until_ready(members: &[(String, Running)]) {
     for (_, running) in members {
-        running.backend().ready().await;
+        running.handle().ready().await;
         if running.failure().now_or_never().is_some() {
             std::future::pending::<()>().await;
         }
@@ -185,7 +185,7 @@ pub async fn until_ready(members: &[(String, Running)]) {
 pub async fn until_stopped(members: &[(String, Running)], shutdown: &Shutdown) -> Stop {
     let failures = members.iter().map(|(name, running)| {
         shutdown.add_member(name, running);
-        Box::pin(async move { (name.clone(), running.failure().await, running.backend()) })
+        Box::pin(async move { (name.clone(), running.failure().await, running.handle()) })
     });
     // They are polled here, and not by tasks, because the runtime may be the part that has failed.
     let failed = async {

@@ -15,8 +15,8 @@ use bytes::Bytes;
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use futures_util::future::join_all;
 use support::Cluster;
-use synod_server::backend::{Backend, Consistency};
-use synod_server::engine::MemberBackend;
+use synod_server::engine::MemberHandle;
+use synod_server::member_api::{Consistency, MemberApi};
 use synod_storage::mvcc::{KeyRange, Operation, PutRequest, RangeRequest};
 use tokio::runtime::Runtime;
 
@@ -29,13 +29,13 @@ fn key(number: u64) -> Bytes {
     format!("key{:06}", number % KEYS).into()
 }
 
-async fn put(node: &MemberBackend, number: u64) {
+async fn put(node: &MemberHandle, number: u64) {
     let value = Bytes::from(vec![7; VALUE_BYTES]);
     let put = PutRequest { key: key(number), value, ..PutRequest::default() };
     node.propose(Operation::Put(put)).await.expect("it is applied");
 }
 
-async fn get(node: &MemberBackend, number: u64, consistency: Consistency) {
+async fn get(node: &MemberHandle, number: u64, consistency: Consistency) {
     let range = KeyRange { key: key(number), end: Bytes::new() };
     let request = RangeRequest { range, ..RangeRequest::default() };
     let read = node.range(request, consistency).await.expect("it is read");
@@ -43,7 +43,7 @@ async fn get(node: &MemberBackend, number: u64, consistency: Consistency) {
 }
 
 /// The size of a batch.
-async fn together<F: Future<Output = ()>>(node: &MemberBackend, requests: impl Iterator<Item = F>) {
+async fn together<F: Future<Output = ()>>(node: &MemberHandle, requests: impl Iterator<Item = F>) {
     let mut all = Box::pin(join_all(requests));
     node.hold();
     let done = poll_fn(|cx| Poll::Ready(all.as_mut().poll(cx).is_ready())).await;
@@ -58,7 +58,7 @@ fn requests(criterion: &mut Criterion) {
     for members in MEMBERS {
         let cluster = runtime.block_on(Cluster::start(members));
         let leader = runtime.block_on(cluster.leader());
-        let node = cluster.running(leader).backend();
+        let node = cluster.running(leader).handle();
         runtime.block_on(async {
             for number in 0..KEYS {
                 put(&node, number).await;

@@ -70,7 +70,7 @@ impl Health {
         *self.lock() = Report { at: Instant::now(), complaints };
     }
 
-    /// See [`Replica::is_restoring_shards`](synod_database::Replica::is_restoring_shards).
+    /// See [`Replica::is_restoring_shards`](synod_database::replica::Replica::is_restoring_shards).
     pub(crate) fn is_restoring_shards(&self) -> bool {
         self.is_restoring_shards.load(Ordering::Acquire)
     }

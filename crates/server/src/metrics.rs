@@ -30,12 +30,12 @@ use synod_transport::Counts;
 
 use applies::ApplyDurations;
 pub use exposition::CONTENT_TYPE;
-#[allow(deprecated, reason = "kept for users of the former name")]
-pub use rpc::Call;
 pub use rpc::{Rpc, RpcCounters, RpcMetrics};
 pub(crate) use snapshots::SnapshotMetrics;
 
 use crate::health::Health;
+#[allow(deprecated)]
+pub use crate::released::renamed::Call;
 
 /// A gauge with fractions.
 pub type FloatGauge = Gauge<f64, AtomicU64>;

@@ -13,7 +13,7 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
 use crate::engine::{
-    AutoCompaction, Member, MemberBackend, MemberConfig, MemberOptions, StartError, compact_history,
+    AutoCompaction, Member, MemberConfig, MemberHandle, MemberOptions, StartError, auto_compact,
 };
 use crate::http::{self, Listener};
 use crate::metrics::Metrics;
@@ -109,8 +109,8 @@ impl Running {
         let member = started.unwrap_or_else(|panic| std::panic::resume_unwind(panic.into_panic()))?;
 
         let (stop, stopping) = oneshot::channel();
-        let backend = Arc::new(member.backend().for_clients(edge.auth.clone()));
-        let compacting = compact_history(member.backend(), auto_compaction);
+        let backend = Arc::new(member.handle().for_clients(edge.auth.clone()));
+        let compacting = auto_compact(member.handle(), auto_compaction);
         let compactor = Compactor(tokio::spawn(member.essential("compacting history", compacting)));
         let serving = serve_member(listeners, backend, Arc::clone(&metrics), edge, stopping);
         let edge = tokio::spawn(member.essential("serving clients", serving));
@@ -128,8 +128,8 @@ impl Running {
     }
 
     /// The API's handle to the member.
-    pub fn backend(&self) -> MemberBackend {
-        self.member.backend()
+    pub fn handle(&self) -> MemberHandle {
+        self.member.handle()
     }
 
     /// Resolves with the reason when the member has failed; never if it is stopped cleanly.
@@ -156,7 +156,7 @@ impl Running {
 #[inline(never)]
 fn serve_member(
     listeners: Vec<Listener>,
-    backend: Arc<MemberBackend>,
+    backend: Arc<MemberHandle>,
     metrics: Arc<Metrics>,
     options: http::Options,
     stopping: oneshot::Receiver<()>,

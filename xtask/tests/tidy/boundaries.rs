@@ -26,7 +26,10 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("load", &["api", "check"]),
     ("database", &["machine", "raft", "estimators", "storage"]),
     ("datadir", &["machine", "storage", "transport", "api", "database"]),
-    ("server", &["machine", "raft", "estimators", "storage", "transport", "grpc", "api", "database", "datadir"]),
+    (
+        "server",
+        &["machine", "raft", "estimators", "storage", "transport", "grpc", "api", "database", "datadir"],
+    ),
     ("lab", &["machine", "raft", "estimators", "protocols", "sim", "check", "storage", "database"]),
     ("process", &[]),
     ("client", &["process", "api", "grpc", "transport"]),

@@ -2,7 +2,8 @@
 //!
 //! A module uses whatever its code or that of its descendants names. A name that comes through a
 //! re-export also counts for the module that defines it. A parent and its own children make no
-//! circle, and test code does not count.
+//! circle, and test code does not count. Nor do paths into the module `released`: its adapters lie
+//! above all others, which only re-export them at their former paths.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,7 +25,9 @@ pub fn circles(sources: &[Source]) -> Vec<Finding> {
 
 fn arrows<'a>(modules: &Crate<'a>) -> Arrows<'a> {
     let mut arrows = Arrows::new();
-    for place in modules.uses() {
+    let is_reexport =
+        |place: &Use| place.used.first() == Some(&"released") && place.user.first() != Some(&"released");
+    for place in modules.uses().into_iter().filter(|place| !is_reexport(place)) {
         // If the paths never part, one module contains the other.
         if let Some(depth) = place.user.iter().zip(&place.used).position(|(user, used)| user != used) {
             arrows.entry((place.user[..=depth].to_vec(), place.used[..=depth].to_vec())).or_insert(place);
@@ -109,6 +112,12 @@ fn a_name_counts_for_the_module_that_defines_it() {
         let found = of(&[("lib.rs", "mod p;"), ("p.rs", &parent), ("p/a.rs", a), ("p/b.rs", b)]);
         assert_eq!(found.len(), expected, "{parent} {a}");
     }
+}
+
+#[test]
+fn a_released_adapter_may_keep_its_former_path() {
+    let a = "mod a { pub use crate::released::Old; pub struct New; }";
+    assert_eq!(of(&[("lib.rs", &format!("{a} mod released {{ pub struct Old(crate::a::New); }}"))]), []);
 }
 
 #[test]

@@ -30,7 +30,7 @@ const PRINTS: &[&str] = &["print!", "println!", "eprint!", "eprintln!"];
 const KNOWN: &[(&str, usize, &str)] = &[
     ("transport/src/greeting.rs", 1, "the peer is refused, and dials again"),
     ("transport/src/shared.rs", 1, "the transport fails, and with it the member"),
-    ("server/src/api/large_range.rs", 1, "the client's stream is reset"),
+    ("server/src/api/range_pieces.rs", 1, "the client's stream is reset"),
     ("server/src/engine/auth/passwords.rs", 1, "the request fails"),
     ("server/src/engine/background.rs", 2, "the request fails"),
     ("server/src/engine/handle/description.rs", 1, "the keys are counted again for the next request"),
@@ -47,6 +47,7 @@ const KNOWN: &[(&str, usize, &str)] = &[
     ("server/src/http/gateway/call.rs", 1, "the call fails"),
     ("server/src/http/io_threads.rs", 3, "the connections are closed, and other threads get new ones"),
     ("server/src/http/mod.rs", 3, "a connection is closed; without a listener the member fails"),
+    ("server/src/released/conversions.rs", 2, "the stream of pieces ends"),
     ("server/src/serve.rs", 3, "the start or the member fails"),
     ("storage/src/kv/fjall/jobs.rs", 1, "the engine fails, and the member at its next write"),
     ("storage/src/kv/fjall/panics.rs", 1, "the sentence about the damage is not printed"),

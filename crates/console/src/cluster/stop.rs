@@ -9,7 +9,7 @@ use synod_api::etcdserverpb::{Member, PutRequest};
 use synod_client as client;
 use synod_client::words::name;
 use synod_member::serving::local::DOWNTIME;
-use synod_server::backend::Backend as _;
+use synod_server::member_api::MemberApi as _;
 use synod_web::Error;
 use tokio::time::{sleep, timeout};
 

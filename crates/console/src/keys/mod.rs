@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use synod_client::Channel;
 use synod_client::words::name;
-use synod_server::backend::Backend as _;
+use synod_server::member_api::MemberApi as _;
 use synod_web::{Answer, Error, Reply, Request, Routes};
 
 use super::login::Visitor;

@@ -9,8 +9,8 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use futures_util::future::{LocalBoxFuture, pending};
 use synod_process::{Failure, note};
-use synod_server::backend::Backend as _;
-use synod_server::engine::MemberBackend;
+use synod_server::engine::MemberHandle;
+use synod_server::member_api::MemberApi as _;
 use synod_server::serve::Running;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::Instant;
@@ -28,7 +28,7 @@ const QUIET_RESTARTS: u32 = 4;
 /// Handles to the running members. They act for an anonymous client, never for the member.
 #[derive(Default)]
 pub struct LocalMembers {
-    backends: Mutex<BTreeMap<u64, MemberBackend>>,
+    backends: Mutex<BTreeMap<u64, MemberHandle>>,
     /// Whether the member that crashed last had no users.
     was_open: AtomicBool,
 }
@@ -37,7 +37,7 @@ impl LocalMembers {
     /// Keeps a handle to a member that has started. Fails if the keys of `--auth-token` are
     /// invalid.
     pub fn add(&self, config: &ServeConfig, member: &Running) -> Result<(), Failure> {
-        let backend = member.backend().for_clients(super::auth_options(config)?);
+        let backend = member.handle().for_clients(super::auth_options(config)?);
         self.lock().insert(config.member_id, backend);
         Ok(())
     }
@@ -56,7 +56,7 @@ impl LocalMembers {
     }
 
     /// The running members. A handle keeps its member's files open, so it must not be kept long.
-    pub fn backends(&self) -> Vec<MemberBackend> {
+    pub fn backends(&self) -> Vec<MemberHandle> {
         self.lock().values().cloned().collect()
     }
 
@@ -70,7 +70,7 @@ impl LocalMembers {
             && backends.values().any(|backend| !backend.is_guarded())
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, MemberBackend>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, MemberHandle>> {
         self.backends.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -13,7 +13,7 @@ use tonic::Status;
 
 use super::edge::Edge;
 use super::errors::{self, auth_status};
-use crate::backend::Backend;
+use crate::member_api::MemberApi;
 use crate::proto::authpb::{Permission, permission};
 use crate::proto::etcdserverpb as pb;
 
@@ -30,7 +30,7 @@ macro_rules! changes {
     )*};
 }
 
-impl<B: Backend> AuthService<B> {
+impl<B: MemberApi> AuthService<B> {
     changes! {
         /// Enables authentication.
         auth_enable(_: AuthEnableRequest) -> AuthEnableResponse = UserChange::Enable;

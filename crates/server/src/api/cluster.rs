@@ -11,7 +11,7 @@ use tonic::Status;
 use super::MaintenanceService;
 use super::edge::Edge;
 use super::{convert, errors};
-use crate::backend::{Backend, BackendError, Consistency, ListedMember, Member, MembershipAction};
+use crate::member_api::{Consistency, ListedMember, Member, MemberApi, MembershipAction, RequestError};
 use crate::proto::etcdserverpb as pb;
 use crate::proto::observers::{ListRequest, ListResponse};
 use crate::proto::summary::SummaryResponse;
@@ -19,7 +19,7 @@ use crate::proto::summary::SummaryResponse;
 /// The Cluster service.
 pub struct ClusterService<B>(pub Arc<Edge<B>>);
 
-impl<B: Backend> ClusterService<B> {
+impl<B: MemberApi> ClusterService<B> {
     /// Lists the members.
     ///
     /// # Errors
@@ -100,7 +100,7 @@ impl<B: Backend> ClusterService<B> {
         request: pb::MemberPromoteRequest,
     ) -> Result<pb::MemberPromoteResponse, Status> {
         let changed = self.0.backend.change_members(MembershipAction::Promote(NodeId(request.id))).await;
-        if let Err(BackendError::Membership(refusal)) = &changed {
+        if let Err(RequestError::Membership(refusal)) = &changed {
             let reason = errors::membership_error(*refusal).text;
             self.0.metrics.promotion_failures.get_or_create(&[("Reason", reason)]).inc();
         }

@@ -6,7 +6,7 @@
 
 use synod_storage::mvcc;
 
-use crate::backend::Consistency;
+use crate::member_api::Consistency;
 use crate::proto::etcdserverpb as pb;
 use crate::proto::mvccpb;
 use pb::request_op::Request;

@@ -9,7 +9,7 @@ use tonic::Status;
 
 use super::errors::auth_status;
 use super::limits::Limits;
-use crate::backend::{Backend, BackendError, Read};
+use crate::member_api::{MemberApi, Read, RequestError};
 use crate::metrics::Metrics;
 use crate::proto::etcdserverpb::ResponseHeader;
 
@@ -48,7 +48,7 @@ impl Signals {
     }
 }
 
-impl<B: Backend> Edge<B> {
+impl<B: MemberApi> Edge<B> {
     /// The same state, with a backend that acts for a caller.
     pub fn for_caller(self: Arc<Self>, caller: Caller) -> Arc<Self> {
         let Some(backend) = self.backend.for_caller(caller) else { return self };
@@ -102,5 +102,5 @@ pub fn requires_leader(request: &synod_grpc::Request) -> bool {
 
 /// A bug: the outcome of an operation has another kind.
 pub fn mismatch() -> Status {
-    Status::from(BackendError::Internal("the outcome is of another kind than its operation".to_owned()))
+    Status::from(RequestError::Internal("the outcome is of another kind than its operation".to_owned()))
 }

@@ -12,7 +12,7 @@ use tonic::Status;
 use super::edge::Edge;
 use super::queue::{self, Changes, ClientGone, QueueEntry, Turn, final_errors_are_unknown};
 use super::{KvService, convert};
-use crate::backend::{Backend, BackendError};
+use crate::member_api::MemberApi;
 use crate::proto::etcdserverpb::{PutRequest, RangeRequest, ResponseHeader};
 use crate::proto::mvccpb::KeyValue;
 use crate::proto::v3electionpb as pb;
@@ -21,9 +21,9 @@ use crate::proto::v3electionpb as pb;
 pub struct ElectionService<B>(pub Arc<Edge<B>>);
 
 /// Leaders that an observer has not taken yet. No more are read until it takes one.
-const LEADERS_MAX: usize = 1;
+pub const LEADERS_MAX: usize = 1;
 
-impl<B: Backend> ElectionService<B> {
+impl<B: MemberApi> ElectionService<B> {
     /// Waits until the candidate leads. If the client goes away before, it stops being a candidate.
     ///
     /// # Errors
@@ -98,20 +98,27 @@ impl<B: Backend> ElectionService<B> {
 
     /// Sends the present leader, and then each change of its value and of the leader, as encoded
     /// messages. Ends when the observer goes away, or a read fails.
-    pub async fn observe(self, request: pb::LeaderRequest, observer: Observer) {
+    pub async fn stream_leaders<E>(
+        self,
+        request: pb::LeaderRequest,
+        observer: mpsc::Sender<Result<Bytes, E>>,
+    ) {
         // The observer's stream ends with an error of its own.
         if let Err(status) = self.send_leaders(&request, &observer).await {
             tracing::debug!(%status, "the observation of an election has ended");
         }
     }
 
-    async fn send_leaders(&self, request: &pb::LeaderRequest, observer: &Observer) -> Result<(), Status> {
+    async fn send_leaders<E>(
+        &self,
+        request: &pb::LeaderRequest,
+        observer: &mpsc::Sender<Result<Bytes, E>>,
+    ) -> Result<(), Status> {
         let prefix = queue::prefix(&request.name);
         let send = async |header, kv| {
             let message = pb::LeaderResponse { header, kv: Some(kv) }.encode_to_vec();
             self.0.metrics.rpc.streams().observe_responses.add(1);
             observer
-                .0
                 .send(Ok(message.into()))
                 .await
                 .map_err(|_| Status::cancelled("the observer has gone away"))
@@ -146,17 +153,6 @@ impl<B: Backend> ElectionService<B> {
                 send(self.0.header(revision), convert::key_value(event.kv)).await?;
             }
         }
-    }
-}
-
-/// Takes the messages of [`ElectionService::observe`].
-pub struct Observer(mpsc::Sender<Result<Bytes, BackendError>>);
-
-impl Observer {
-    /// An observer, and its messages.
-    pub fn new() -> (Observer, mpsc::Receiver<Result<Bytes, BackendError>>) {
-        let (sender, messages) = mpsc::channel(LEADERS_MAX);
-        (Observer(sender), messages)
     }
 }
 

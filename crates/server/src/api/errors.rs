@@ -9,7 +9,7 @@ use synod_database::shard_map::ShardError;
 use synod_storage::mvcc::StoreError;
 use tonic::{Code, Status};
 
-use crate::backend::{BackendError, MembershipRefusal};
+use crate::member_api::{MembershipRefusal, RequestError};
 
 /// An error that clients may match on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -137,34 +137,35 @@ pub mod watch {
     pub const TOO_MANY: &str = "synod: too many watches on one stream";
 }
 
-impl From<BackendError> for Status {
-    fn from(error: BackendError) -> Status {
+impl From<RequestError> for Status {
+    fn from(error: RequestError) -> Status {
         let known = match error {
-            BackendError::NoLeader => NO_LEADER,
-            BackendError::NotLeader => NOT_LEADER,
-            BackendError::LeaderChanged => LEADER_CHANGED,
-            BackendError::Timeout => TIMEOUT,
-            BackendError::TimeoutLeaderFailed => TIMEOUT_LEADER_FAILED,
-            BackendError::TimeoutConnectionLost => TIMEOUT_CONNECTION_LOST,
-            BackendError::TooManyRequests => TOO_MANY_REQUESTS,
-            BackendError::Stopped => STOPPED,
-            BackendError::RequestTooLarge => REQUEST_TOO_LARGE,
-            BackendError::NoSpace => NO_SPACE,
-            BackendError::Corrupt => CORRUPT,
-            BackendError::Unhealthy => UNHEALTHY,
-            BackendError::Learner => LEARNER,
-            BackendError::BadLeaderTransferee => BAD_LEADER_TRANSFEREE,
+            RequestError::NoLeader => NO_LEADER,
+            RequestError::NotLeader => NOT_LEADER,
+            RequestError::LeaderChanged => LEADER_CHANGED,
+            RequestError::Timeout => TIMEOUT,
+            RequestError::TimeoutLeaderFailed => TIMEOUT_LEADER_FAILED,
+            RequestError::TimeoutConnectionLost => TIMEOUT_CONNECTION_LOST,
+            RequestError::TooManyRequests => TOO_MANY_REQUESTS,
+            RequestError::Stopped => STOPPED,
+            RequestError::RequestTooLarge => REQUEST_TOO_LARGE,
+            RequestError::NoSpace => NO_SPACE,
+            RequestError::Corrupt => CORRUPT,
+            RequestError::Unhealthy => UNHEALTHY,
+            RequestError::Learner => LEARNER,
+            RequestError::BadLeaderTransferee => BAD_LEADER_TRANSFEREE,
             // etcd gives it no code.
-            BackendError::Membership(MembershipRefusal::TooFewStarted) => {
+            RequestError::Membership(MembershipRefusal::TooFewStarted) => {
                 return Status::unknown(TOO_FEW_STARTED_MEMBERS.text);
             }
-            BackendError::Membership(refusal) => membership_error(refusal),
-            BackendError::Outdated(_) => return Status::failed_precondition(format!("synod: {error}")),
-            BackendError::Store(error) => return store_status(error),
-            BackendError::Auth(error) => return auth_status(error),
-            BackendError::Refused(text) => return Status::unknown(text),
-            BackendError::Unsupported(what) => return unsupported(what),
-            BackendError::Internal(text) => return Status::unknown(format!("synod: {text}")),
+            RequestError::Membership(refusal) => membership_error(refusal),
+            RequestError::Outdated(_) => return Status::failed_precondition(format!("synod: {error}")),
+            RequestError::Store(error) => return store_status(error),
+            RequestError::Auth(error) => return auth_status(error),
+            RequestError::Shards(error) => return shard_status(error),
+            RequestError::Refused(text) => return Status::unknown(text),
+            RequestError::Unsupported(what) => return unsupported(what),
+            RequestError::Internal(text) => return Status::unknown(format!("synod: {text}")),
         };
         known.status()
     }
@@ -248,18 +249,20 @@ pub fn auth_status(error: AuthError) -> Status {
             return Status::unknown("auth: authentication failed, password was given for no password user");
         }
         AuthError::TooLarge => return Status::resource_exhausted(format!("synod: {error}")),
-        AuthError::Shards(error) => return Status::new(shard_code(error), format!("synod: {error}")),
+        #[allow(deprecated, reason = "a user of the released types may pass it")]
+        AuthError::Shards(error) => return shard_status(error),
         _ => return Status::unknown(format!("synod: {error}")),
     };
     known.status()
 }
 
-fn shard_code(error: ShardError) -> Code {
-    match error {
+fn shard_status(error: ShardError) -> Status {
+    let code = match error {
         ShardError::TooFewReplicas { .. } | ShardError::Unreachable | ShardError::Outrun => Code::Unavailable,
         ShardError::BadBoundaries | ShardError::UnknownMember(_) => Code::InvalidArgument,
         _ => Code::FailedPrecondition,
-    }
+    };
+    Status::new(code, format!("synod: {error}"))
 }
 
 #[cfg(test)]
@@ -281,7 +284,7 @@ mod tests {
     #[test]
     fn retryable_refusals_are_unavailable() {
         // Clients retry on this code, so a final refusal must not have it.
-        for error in [BackendError::NoLeader, BackendError::Stopped, BackendError::Timeout] {
+        for error in [RequestError::NoLeader, RequestError::Stopped, RequestError::Timeout] {
             assert_eq!(Status::from(error).code(), Code::Unavailable);
         }
         for error in [StoreError::KeyNotFound, StoreError::DuplicateKey, StoreError::LeaseExists(7)] {

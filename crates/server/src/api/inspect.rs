@@ -6,14 +6,13 @@ use tonic::Status;
 
 use super::edge::Edge;
 use super::errors;
-use super::large_range::Pieces;
-use crate::backend::{Backend, BackendError};
+use crate::member_api::{MemberApi, Pieces, RequestError};
 use crate::proto::inspect as pb;
 
 /// The Inspect service.
 pub struct InspectService<B>(pub Arc<Edge<B>>);
 
-impl<B: Backend> InspectService<B> {
+impl<B: MemberApi> InspectService<B> {
     /// The member's state.
     ///
     /// # Errors
@@ -26,13 +25,13 @@ impl<B: Backend> InspectService<B> {
     ///
     /// # Errors
     /// Already exists, during another recording; unavailable, while the server stops.
-    pub fn record(&self, request: &pb::RecordRequest) -> Result<Pieces, Status> {
+    pub fn begin_recording(&self, request: &pb::RecordRequest) -> Result<Pieces, Status> {
         // A shutdown ends only the calls that it finds.
         if *self.0.signals.stopping.borrow() {
             return Err(errors::STOPPED.status());
         }
         self.0.backend.record(request).map_err(|error| match error {
-            BackendError::TooManyRequests => {
+            RequestError::TooManyRequests => {
                 Status::already_exists("synod: this member is being recorded; wait until that recording ends")
             }
             error => error.into(),

@@ -9,15 +9,15 @@ use tonic::Status;
 
 use super::edge::{Edge, mismatch};
 use super::encode::RangeAnswer;
-use super::large_range::{self, RangeMessage};
+use super::range_pieces::{self, RangeMessage};
 use super::{check, convert, errors};
-use crate::backend::{Applied, Backend, BackendError};
+use crate::member_api::{Applied, MemberApi, RequestError};
 use crate::proto::etcdserverpb as pb;
 
 /// The KV service.
 pub struct KvService<B>(pub Arc<Edge<B>>);
 
-impl<B: Backend> KvService<B> {
+impl<B: MemberApi> KvService<B> {
     /// Reads keys.
     ///
     /// # Errors
@@ -31,16 +31,16 @@ impl<B: Backend> KvService<B> {
     }
 
     /// Reads a range that may have many keys.
-    pub async fn range_at_large(&self, request: pb::RangeRequest) -> Result<RangeMessage, Status> {
+    pub async fn range_in_pieces(&self, request: pb::RangeRequest) -> Result<RangeMessage, Status> {
         let consistency = convert::consistency(request.serializable);
         let range = convert::range_request(request.clone());
         if !range.is_pageable() {
             return Ok(RangeMessage::Whole(self.range(request).await?.to_bytes()));
         }
         self.check_range(&request)?;
-        let view = self.0.backend.frozen_range(&range.range, consistency).await?;
+        let view = self.0.backend.range_view(&range.range, consistency).await?;
         let header = self.0.header(view.revision());
-        large_range::range(view, header, range).await
+        range_pieces::range(view, header, range).await
     }
 
     /// Writes a key.
@@ -100,7 +100,7 @@ impl<B: Backend> KvService<B> {
         let pb::CompactionRequest { revision, physical } = request;
         let applied = match self.0.backend.propose(Operation::Compact { revision }).await {
             // etcd accepts it before the first compaction.
-            Err(BackendError::Store(StoreError::Compacted { requested: 0, compacted: 0 })) => {
+            Err(RequestError::Store(StoreError::Compacted { requested: 0, compacted: 0 })) => {
                 return Ok(pb::CompactionResponse { header: self.0.header_now() });
             }
             applied => applied?,

@@ -10,7 +10,7 @@ use tonic::Status;
 use super::edge::{Edge, mismatch};
 use super::errors;
 use super::limits::LEASE_TTL_SECONDS_MAX;
-use crate::backend::{Applied, Backend, BackendError};
+use crate::member_api::{Applied, MemberApi, RequestError};
 use crate::proto::etcdserverpb as pb;
 
 /// How many ids to try before reporting that the lease exists.
@@ -19,7 +19,7 @@ const ATTEMPTS_MAX: usize = 4;
 /// The Lease service.
 pub struct LeaseService<B>(pub Arc<Edge<B>>);
 
-impl<B: Backend> LeaseService<B> {
+impl<B: MemberApi> LeaseService<B> {
     /// Grants a lease.
     ///
     /// # Errors
@@ -97,16 +97,16 @@ impl<B: Backend> LeaseService<B> {
     }
 }
 
-impl<B: Backend> LeaseService<B> {
-    async fn grant(&self, id: LeaseId, ttl_seconds: i64) -> Result<Applied, BackendError> {
+impl<B: MemberApi> LeaseService<B> {
+    async fn grant(&self, id: LeaseId, ttl_seconds: i64) -> Result<Applied, RequestError> {
         self.0.backend.propose(Operation::LeaseGrant { id, ttl_seconds }).await
     }
 
     /// Chooses an id, and another one if that is taken.
-    async fn grant_any(&self, ttl_seconds: i64) -> Result<Applied, BackendError> {
+    async fn grant_any(&self, ttl_seconds: i64) -> Result<Applied, RequestError> {
         for _ in 1..ATTEMPTS_MAX {
             match self.grant(choose_id(), ttl_seconds).await {
-                Err(BackendError::Store(StoreError::LeaseExists(_))) => {}
+                Err(RequestError::Store(StoreError::LeaseExists(_))) => {}
                 answer => return answer,
             }
         }

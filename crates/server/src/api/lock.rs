@@ -8,14 +8,14 @@ use tonic::Status;
 use super::KvService;
 use super::edge::Edge;
 use super::queue::{ClientGone, QueueEntry, Turn, final_errors_are_unknown};
-use crate::backend::Backend;
+use crate::member_api::MemberApi;
 use crate::proto::etcdserverpb::DeleteRangeRequest;
 use crate::proto::v3lockpb as pb;
 
 /// The service Lock.
 pub struct LockService<B>(pub Arc<Edge<B>>);
 
-impl<B: Backend> LockService<B> {
+impl<B: MemberApi> LockService<B> {
     /// Waits until the client holds the lock. If the client goes away before, it leaves the queue.
     ///
     /// # Errors

@@ -8,7 +8,7 @@ use tonic::Status;
 use super::edge::Edge;
 use super::errors;
 use super::{ETCD_CLUSTER_VERSION, ETCD_VERSION};
-use crate::backend::{Alarm, AlarmKind, Backend, Consistency};
+use crate::member_api::{Alarm, AlarmKind, Consistency, MemberApi};
 use crate::metrics::signed;
 use crate::proto::etcdserverpb as pb;
 
@@ -20,7 +20,7 @@ const ALARM_SPREADS_IN: Duration = Duration::from_millis(100);
 /// The Maintenance service.
 pub struct MaintenanceService<B>(pub Arc<Edge<B>>);
 
-impl<B: Backend> MaintenanceService<B> {
+impl<B: MemberApi> MaintenanceService<B> {
     /// The member's status.
     ///
     /// # Errors

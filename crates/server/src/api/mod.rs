@@ -1,7 +1,7 @@
-//! The etcd v3 services over any [`Backend`](crate::backend::Backend).
+//! The etcd v3 services over any [`MemberApi`](crate::member_api::MemberApi).
 //!
 //! Each service validates a request ([`check`], [`limits`]), converts it into the store's terms
-//! ([`convert`]), passes it to the backend, and adds a header to the response. All error codes and
+//! ([`convert`]), passes it to the member, and adds a header to the response. All error codes and
 //! texts are in one table ([`errors`]). Nothing here keeps state beyond a client's own stream.
 
 mod auth;
@@ -15,25 +15,20 @@ pub mod errors;
 mod health;
 mod inspect;
 mod kv;
-pub mod large_range;
 mod lease;
 pub mod limits;
 mod lock;
 mod maintenance;
 mod queue;
+pub mod range_pieces;
 mod shards;
 pub mod watch;
-
-/// The former name of [`large_range`].
-#[deprecated(note = "renamed to large_range")]
-pub mod pieces {
-    pub use super::large_range::{RangeMessage as Large, *};
-}
 
 pub use auth::AuthService;
 pub use cluster::ClusterService;
 pub use edge::{Edge, Signals, requires_leader};
-pub use election::{ElectionService, Observer, closed_early};
+pub(crate) use election::LEADERS_MAX;
+pub use election::{ElectionService, closed_early};
 pub use health::HealthService;
 pub use inspect::InspectService;
 pub use kv::KvService;
@@ -44,4 +39,6 @@ pub use maintenance::MaintenanceService;
 pub use queue::ClientGone;
 pub use shards::ShardsService;
 
+#[allow(deprecated)]
+pub use crate::released::api::{Observer, large_range, pieces};
 pub use crate::version::{ETCD_CLUSTER_VERSION, ETCD_VERSION, VERSION};

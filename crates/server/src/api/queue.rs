@@ -23,7 +23,9 @@ use tonic::{Code, Status};
 
 use super::edge::{Edge, mismatch};
 use super::{KvService, LeaseService, convert, errors};
-use crate::backend::{Backend, BackendError, WatchControl, WatchCreate, WatchEnd, WatchOutput, WatchStream};
+use crate::member_api::{
+    MemberApi, RequestError, WatchControl, WatchCreate, WatchEnd, WatchOutput, WatchStream,
+};
 use crate::proto::etcdserverpb as pb;
 use crate::proto::mvccpb::KeyValue;
 use pb::compare::{CompareResult, CompareTarget, TargetUnion};
@@ -42,7 +44,7 @@ const LEAVE_PAUSE: Duration = Duration::from_secs(1);
 pub type ClientGone = oneshot::Receiver<()>;
 
 /// A client's entry in a queue for a lock or an election.
-pub struct QueueEntry<B: Backend> {
+pub struct QueueEntry<B: MemberApi> {
     edge: Arc<Edge<B>>,
     /// The prefix of all keys of the queue.
     prefix: Bytes,
@@ -70,7 +72,7 @@ pub enum Turn {
     Lost,
 }
 
-impl<B: Backend> QueueEntry<B> {
+impl<B: MemberApi> QueueEntry<B> {
     /// Creates the entry of a lease in a queue, or finds it if the lease has one. Lease 0 stands
     /// for a lease of its own.
     ///
@@ -182,10 +184,10 @@ impl<B: Backend> QueueEntry<B> {
 }
 
 /// Proposes an operation until it has certainly taken effect, or cannot.
-async fn leave<B: Backend>(edge: &Edge<B>, operation: &Operation) {
+async fn leave<B: MemberApi>(edge: &Edge<B>, operation: &Operation) {
     for _ in 0..LEAVE_ATTEMPTS_MAX {
         match edge.backend.propose(operation.clone()).await {
-            Ok(_) | Err(BackendError::Store(_) | BackendError::Stopped) => return,
+            Ok(_) | Err(RequestError::Store(_) | RequestError::Stopped) => return,
             Err(error) => tracing::debug!(%error, "an entry of a queue could not be deleted yet"),
         }
         tokio::time::sleep(LEAVE_PAUSE).await;
@@ -206,7 +208,7 @@ pub type Change = (Revision, Event);
 
 impl Changes {
     /// Watches ranges from a revision on, or only their deletions.
-    pub fn new<B: Backend>(
+    pub fn new<B: MemberApi>(
         edge: &Edge<B>,
         ranges: impl IntoIterator<Item = KeyRange>,
         start_revision: Revision,

@@ -8,14 +8,14 @@ use synod_storage::kv::Span;
 use tonic::Status;
 
 use super::edge::Edge;
-use crate::backend::Backend;
-use crate::backend::shard_map::{Plan, SHARDS_MAX};
+use crate::member_api::MemberApi;
+use crate::member_api::shard_map::{Plan, SHARDS_MAX};
 use crate::proto::shards as pb;
 
 /// The Shards service.
 pub struct ShardsService<B>(pub Arc<Edge<B>>);
 
-impl<B: Backend> ShardsService<B> {
+impl<B: MemberApi> ShardsService<B> {
     /// The shard map, with this member's figures.
     ///
     /// # Errors

@@ -1,10 +1,10 @@
 //! The Watch service: a stream with many watches.
 //!
 //! A [`Session`] connects a client's stream with the backend's
-//! [`WatchStream`](crate::backend::WatchStream). It does no I/O: the connection passes in requests
-//! and outputs, and takes the responses. While the client does not read these, the connection
-//! passes in nothing more. So a slow client costs what is in its stream and in the backend's
-//! bounded queue.
+//! [`WatchStream`](crate::member_api::WatchStream). It does no I/O: the connection passes in
+//! requests and outputs, and takes the responses. While the client does not read these, the
+//! connection passes in nothing more. So a slow client costs what is in its stream and in the
+//! backend's bounded queue.
 //!
 //! The session gives each watch an id for the backend that is never used again. So a client can
 //! reuse its own id as soon as it has canceled a watch.
@@ -27,8 +27,8 @@ use tonic::Status;
 
 use super::edge::Edge;
 use super::{convert, encode, errors};
-use crate::backend::{
-    Backend, WATCH_CREATIONS_MAX, WatchControl, WatchControls, WatchCreate, WatchEnd, WatchId, WatchOutput,
+use crate::member_api::{
+    MemberApi, WATCH_CREATIONS_MAX, WatchControl, WatchControls, WatchCreate, WatchEnd, WatchId, WatchOutput,
 };
 use crate::proto::etcdserverpb as pb;
 use crate::proto::mvccpb;
@@ -42,7 +42,7 @@ const NO_WATCH: WatchId = -1;
 const ENCODED_MAX: usize = 4;
 
 /// The watches of one client's stream.
-pub struct Session<B: Backend> {
+pub struct Session<B: MemberApi> {
     edge: Arc<Edge<B>>,
     controls: Box<dyn WatchControls>,
     /// The watches by backend id.
@@ -114,7 +114,7 @@ impl Encoded {
     }
 }
 
-impl<B: Backend> Session<B> {
+impl<B: MemberApi> Session<B> {
     /// A session without watches.
     pub fn new(edge: Arc<Edge<B>>, controls: Box<dyn WatchControls>) -> Self {
         edge.metrics.watch_streams.inc();
@@ -243,12 +243,6 @@ impl<B: Backend> Session<B> {
         }
     }
 
-    /// The former name of [`Session::notify_progress`].
-    #[deprecated(note = "renamed to notify_progress")]
-    pub fn look_for_quiet(&mut self) {
-        self.notify_progress();
-    }
-
     /// Requests the progress of watches that were sent nothing since the last call, if their client
     /// requested that.
     pub fn notify_progress(&mut self) {
@@ -353,7 +347,7 @@ impl<B: Backend> Session<B> {
     }
 }
 
-impl<B: Backend> Drop for Session<B> {
+impl<B: MemberApi> Drop for Session<B> {
     fn drop(&mut self) {
         self.edge.metrics.watch_streams.dec();
         self.edge.metrics.watchers.dec_by(i64::try_from(self.watches.len()).unwrap_or(i64::MAX));

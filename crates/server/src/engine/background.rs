@@ -7,17 +7,17 @@ use synod_datadir::panic_text;
 use synod_storage::kv::lower_priority;
 use tokio::sync::oneshot;
 
-use crate::backend::BackendError;
+use crate::member_api::RequestError;
 
 /// # Errors
 /// When the system starts no thread.
-pub fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> Result<(), BackendError> {
+pub fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> Result<(), RequestError> {
     let run = move || {
         lower_priority();
         work();
     };
     let spawned = thread::Builder::new().name(name.to_owned()).spawn(run);
-    spawned.map(drop).map_err(|error| BackendError::Internal(format!("cannot start a thread: {error}")))
+    spawned.map(drop).map_err(|error| RequestError::Internal(format!("cannot start a thread: {error}")))
 }
 
 /// Waits for the result; `None` if the work panics.
@@ -27,7 +27,7 @@ pub fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> Result<(), Bac
 pub async fn run<T: Send + 'static>(
     name: &str,
     work: impl FnOnce() -> T + Send + 'static,
-) -> Result<Option<T>, BackendError> {
+) -> Result<Option<T>, RequestError> {
     let (sender, result) = oneshot::channel();
     spawn(name, move || drop(sender.send(work())))?;
     Ok(result.await.ok())

@@ -4,7 +4,7 @@
 //! new process knows only these addresses. So it queries the other members, finds itself by its
 //! peer URLs, and saves the answer in its data directory. From then on it starts like any member
 //! that has been there before. A member that has lost its directory gets the list in the same way,
-//! and then [recovers](super::recovery).
+//! and then [recovers](super::state::recovery).
 
 use std::cmp::Reverse;
 use std::path::Path;
@@ -18,7 +18,7 @@ use synod_machine::NodeId;
 use synod_transport::{Timeouts, TlsFiles, TlsOptions, ask_introduction};
 use tokio::time::Instant;
 
-use super::handle::MemberBackend;
+use super::handle::MemberHandle;
 use super::state::recovery;
 
 /// How long the other members are queried while none answers.
@@ -139,8 +139,8 @@ pub async fn rejoin(
 
 /// Restarts a founder that turns out to be the empty disk of a member of a restored cluster, whose
 /// other members were down at its start. Their cluster has another id, so they never greet it.
-pub(super) async fn watch_founder(backend: MemberBackend, tls: TlsOptions) {
-    let (config, shared) = (&backend.config, &backend.shared);
+pub(super) async fn watch_founder(handle: MemberHandle, tls: TlsOptions) {
+    let (config, shared) = (&handle.config, &handle.shared);
     // Members of the cluster from before a restore may still run.
     if shared.lives.record().is_restored || shared.recovery.is_recovering() {
         return;

@@ -21,7 +21,7 @@ use synod_transport::{Delivery, Homes, Introduction, ListenOptions, TlsOptions, 
 use tokio::runtime::Handle;
 
 use super::background::catch_panic;
-use super::handle::{MemberBackend, answer_questions};
+use super::handle::{MemberHandle, answer_questions};
 use super::join;
 use super::options::MemberOptions;
 use super::state::Shared;
@@ -35,7 +35,7 @@ use super::threads::apply::{Applier, Reporter};
 use super::threads::core::Core;
 use super::threads::disk::Disk;
 use super::watchdog::Watchdog;
-use crate::backend::{BackendError, Consistency};
+use crate::member_api::{Consistency, RequestError};
 use crate::metrics::Metrics;
 
 /// How long a stopping member waits for its store to be durable. If that takes longer, the next
@@ -49,7 +49,7 @@ const OBSERVER_DELAY: Duration = Duration::from_millis(10);
 /// The wait before a member's name and URLs are published again.
 const PUBLISH_RETRY: Duration = Duration::from_millis(500);
 
-/// A running member. The API uses its [`Member::backend`].
+/// A running member. The API uses its [`Member::handle`].
 ///
 /// [`Member::stop`] ends it in good order. Dropping it ends it at once, as a crash would, and waits
 /// for its threads.
@@ -234,7 +234,7 @@ impl Member {
 
     /// `storage` is the progress of the log's and the engine's own threads.
     fn start_watchdog(&mut self, storage: [Arc<Progress>; 2], runtime: &Handle) -> Result<(), StartError> {
-        let watchdog = Watchdog::new(self.backend(), storage, runtime.clone());
+        let watchdog = Watchdog::new(self.handle(), storage, runtime.clone());
         let (sender, ended) = mpsc::channel();
         let thread = essential_thread("synod-watch", &self.shared, move |_| {
             watchdog.run(&ended);
@@ -247,15 +247,15 @@ impl Member {
     fn start_tasks(&self, directory_id: u64, tls: TlsOptions, runtime: &Handle) {
         let (failure, shared) = (self.transport.failure(), Arc::clone(&self.shared));
         self.spawn_task("watching the transport", failure.map(move |reason| shared.fail(reason)), runtime);
-        self.spawn_task("checking the founder", join::watch_founder(self.backend(), tls), runtime);
-        self.spawn_task("publishing the member", publish(self.backend(), directory_id), runtime);
-        self.spawn_task("doing maintenance", maintenance::run(self.backend()), runtime);
-        self.spawn_task("following the members", members::run(self.backend()), runtime);
-        self.spawn_task("hashing shards", answer_questions(self.backend()), runtime);
-        self.spawn_task("noting progress", admission::note_progress(self.backend()), runtime);
-        self.spawn_task("following recoveries", recovery::run(self.backend()), runtime);
-        self.spawn_task("confirming the state", confirm_state(self.backend()), runtime);
-        self.spawn_task("following the leader", leader_log::run(self.backend()), runtime);
+        self.spawn_task("checking the founder", join::watch_founder(self.handle(), tls), runtime);
+        self.spawn_task("publishing the member", publish(self.handle(), directory_id), runtime);
+        self.spawn_task("doing maintenance", maintenance::run(self.handle()), runtime);
+        self.spawn_task("following the members", members::run(self.handle()), runtime);
+        self.spawn_task("hashing shards", answer_questions(self.handle()), runtime);
+        self.spawn_task("noting progress", admission::note_progress(self.handle()), runtime);
+        self.spawn_task("following recoveries", recovery::run(self.handle()), runtime);
+        self.spawn_task("confirming the state", confirm_state(self.handle()), runtime);
+        self.spawn_task("following the leader", leader_log::run(self.handle()), runtime);
     }
 
     /// Runs an essential task until it ends or the member stops.
@@ -270,9 +270,9 @@ impl Member {
     }
 
     /// A handle to this member for its own purposes, which may do everything.
-    pub fn backend(&self) -> MemberBackend {
+    pub fn handle(&self) -> MemberHandle {
         let transport = Arc::downgrade(&self.transport);
-        MemberBackend::for_member(Arc::clone(&self.config), Arc::clone(&self.shared), transport)
+        MemberHandle::for_member(Arc::clone(&self.config), Arc::clone(&self.shared), transport)
     }
 
     /// Resolves with the reason when the member has failed; never if it is stopped in good order.
@@ -289,12 +289,12 @@ impl Member {
 
     /// Hands leadership to another member, if this one leads and can reach one.
     pub async fn hand_over(&self) {
-        self.backend().hand_over().await;
+        self.handle().hand_over().await;
     }
 
     /// Makes the store durable, and ends the member.
     pub async fn stop(self) {
-        let _ = tokio::time::timeout(PERSIST_TIMEOUT, self.backend().command(Command::Persist)).await;
+        let _ = tokio::time::timeout(PERSIST_TIMEOUT, self.handle().command(Command::Persist)).await;
         let Member { transport, threads, .. } = self;
         let _ = tokio::task::spawn_blocking(move || threads.end_in_order()).await;
         if let Some(transport) = Arc::into_inner(transport) {
@@ -376,7 +376,7 @@ fn start_transport(
     transport.home = directory_id;
     transport.homes = published_directories(Arc::clone(shared));
     transport.peers = shared.members.peers(config);
-    let asked = MemberBackend::for_member(Arc::clone(config), Arc::clone(shared), Weak::new());
+    let asked = MemberHandle::for_member(Arc::clone(config), Arc::clone(shared), Weak::new());
     transport.introduction = Introduction::new(move || asked.introduction().into());
     let greeter = Arc::new(Admission::new(Arc::clone(config), Arc::clone(shared)));
     let (shared, known, admission) = (Arc::clone(shared), Arc::clone(config), Arc::clone(&greeter));
@@ -413,15 +413,15 @@ fn published_directories(shared: Arc<Shared>) -> Homes {
 
 /// Confirms the member's state after its start, with each new leader and after a pause, until it
 /// stops.
-async fn confirm_state(backend: MemberBackend) {
-    let (freshness, mut leaders) = (&backend.shared.freshness, backend.shared.leader.subscribe());
+async fn confirm_state(handle: MemberHandle) {
+    let (freshness, mut leaders) = (&handle.shared.freshness, handle.shared.leader.subscribe());
     loop {
-        freshness.tick(Instant::now(), freshness::TICK + backend.config.election);
-        backend.shared.shards.past_revisions.note(Instant::now(), backend.shared.store.revision());
+        freshness.tick(Instant::now(), freshness::TICK + handle.config.election);
+        handle.shared.shards.past_revisions.note(Instant::now(), handle.shared.store.revision());
         let has_leader = leaders.borrow_and_update().is_some();
         if has_leader && !freshness.is_current() {
             // It is tried again with the next tick.
-            let _ = backend.wait_for(Consistency::Linearizable).await;
+            let _ = handle.wait_for(Consistency::Linearizable).await;
         }
         tokio::select! {
             () = crate::ticks::next(freshness::TICK) => {}
@@ -431,8 +431,8 @@ async fn confirm_state(backend: MemberBackend) {
 }
 
 /// Publishes this member's name and client URLs to the cluster. Retries until that is committed.
-async fn publish(backend: MemberBackend, directory_id: u64) {
-    let config = Arc::clone(&backend.config);
+async fn publish(handle: MemberHandle, directory_id: u64) {
+    let config = Arc::clone(&handle.config);
 
     let attributes = Attributes {
         member: NodeId(config.member_id),
@@ -441,14 +441,14 @@ async fn publish(backend: MemberBackend, directory_id: u64) {
         client_urls: config.client_urls.clone(),
     };
     loop {
-        match backend.command(Command::Propose(Change::Publish(attributes.clone()))).await {
+        match handle.command(Command::Propose(Change::Publish(attributes.clone()))).await {
             Ok(Reply::Completed) => break,
-            Err(BackendError::Stopped) => return,
+            Err(RequestError::Stopped) => return,
             _ => tokio::time::sleep(PUBLISH_RETRY).await,
         }
     }
     // This node has applied the entry, and all that was committed before it.
-    backend.shared.members.set_new(false);
+    handle.shared.members.set_new(false);
     tracing::info!(
         name = attributes.name,
         urls = attributes.client_urls.join(","),

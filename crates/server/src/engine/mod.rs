@@ -2,12 +2,12 @@
 //!
 //! # Parts
 //! Each uses only those after it.
-//! - [`member`] starts and stops the others, and [`join`](mod@join) asks the peers before that.
-//! - [`tasks`] run beside the node, and [`watchdog`] detects stalls.
-//! - [`handle`] answers requests.
-//! - [`threads`] run the node.
-//! - [`state`] is what all of these share.
-//! - [`auth`] knows users and tokens; [`inspect`] keeps timings and recordings.
+//! - `member` starts and stops the others, and `join` asks the peers before that.
+//! - `tasks` run beside the node, and `watchdog` detects stalls.
+//! - `handle` answers requests.
+//! - `threads` run the node.
+//! - `state` is what all of these share.
+//! - `auth` knows users and tokens; `inspect` keeps timings and recordings.
 //!
 //! # Threads
 //! ```text
@@ -25,13 +25,14 @@
 //! - **apply** applies committed entries and responds to clients. After each batch it publishes a
 //!   view of the store.
 //! - Reads are done by the client's own task, on the published view. For a linearizable read core
-//!   first says that the view is fresh enough. Keys that the view lacks are gathered by the replica.
+//!   first says that the view is fresh enough. Keys that the view lacks are gathered by the
+//!   replica.
 //!
 //! A thread takes all that is in its queue at once. So batches form under load, and nothing waits
 //! for a batch to fill. Unless the load is heavy, waking a thread costs as much as its work. Then
-//! the caller runs core or apply on its own thread ([`state::combiner`]): apply only for changes of single
-//! keys. A member without peers also writes its log that way, under light load and if the disk has
-//! been quick. With peers the disk's thread does better, since it batches their writes.
+//! the caller runs core or apply on its own thread ([`state::combiner`]): apply only for changes of
+//! single keys. A member without peers also writes its log that way, under light load and if the
+//! disk has been quick. With peers the disk's thread does better, since it batches their writes.
 //!
 //! # Failures
 //! When the log or the store fails, or an invariant is broken, the member stops, gives the reason
@@ -65,9 +66,12 @@ pub use synod_datadir::{
 };
 
 pub use auth::{AuthOptions, Jwt, JwtError, JwtFiles};
-pub use handle::MemberBackend;
+pub use handle::MemberHandle;
 pub use join::{JoinError, check_founder, join, rejoin, serving_member, survivors};
 pub use member::Member;
 pub use options::MemberOptions;
-pub use tasks::compactor::{AutoCompaction, compact_history};
+pub use tasks::compactor::{AutoCompaction, auto_compact};
 pub use tasks::maintenance::COMPARE_EVERY;
+
+#[allow(deprecated)]
+pub use crate::released::member::{MemberBackend, compact_history};

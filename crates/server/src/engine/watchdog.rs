@@ -25,7 +25,7 @@ use std::time::{Duration, Instant};
 use synod_storage::Progress;
 use tokio::runtime::Handle;
 
-use super::handle::MemberBackend;
+use super::handle::MemberHandle;
 use super::state::inputs::CoreInput;
 use crate::health::Complaint;
 
@@ -141,7 +141,7 @@ impl Parts {
 }
 
 pub struct Watchdog {
-    backend: MemberBackend,
+    handle: MemberHandle,
     parts: Parts,
     /// What the node was told last.
     is_unfit: bool,
@@ -150,13 +150,13 @@ pub struct Watchdog {
 impl Watchdog {
     /// `storage` is the progress of preparing the log's next segment, and of the engine's commits.
     /// `runtime` serves the member's sockets.
-    pub fn new(backend: MemberBackend, storage: [Arc<Progress>; 2], runtime: Handle) -> Watchdog {
+    pub fn new(handle: MemberHandle, storage: [Arc<Progress>; 2], runtime: Handle) -> Watchdog {
         let [segments, store] = storage;
-        let timeout = TIMEOUT_MIN.max(backend.config.election * TIMEOUT_ELECTIONS);
+        let timeout = TIMEOUT_MIN.max(handle.config.election * TIMEOUT_ELECTIONS);
         let long = timeout * LONG_TIMEOUT_FACTOR;
-        let [disk, apply, core] = [(); 3].map(|()| Arc::clone(&backend.shared));
-        let views = backend.shared.store.views.clone();
-        let (metrics, mut first) = (Arc::clone(&backend.shared.metrics), responses_of(runtime));
+        let [disk, apply, core] = [(); 3].map(|()| Arc::clone(&handle.shared));
+        let views = handle.shared.store.views.clone();
+        let (metrics, mut first) = (Arc::clone(&handle.shared.metrics), responses_of(runtime));
         let mut others = responses_of_all(move || metrics.health.io_threads().clone());
         let responses = now_and_then(move || first().or(others()));
         let parts = Parts(vec![
@@ -180,7 +180,7 @@ impl Watchdog {
             Part::new("io", "a thread that serves sockets has not answered", long, responses)
                 .fatal_after(FATAL_AFTER),
         ]);
-        Watchdog { backend, parts, is_unfit: false }
+        Watchdog { handle, parts, is_unfit: false }
     }
 
     /// Runs until the sender is dropped.
@@ -194,7 +194,7 @@ impl Watchdog {
     }
 
     pub(super) fn check(&mut self, elapsed: Duration) {
-        let shared = Arc::clone(&self.backend.shared);
+        let shared = Arc::clone(&self.handle.shared);
         let metrics = &shared.metrics;
         let complaints = self.parts.check(elapsed);
         for part in &self.parts.0 {

@@ -31,16 +31,16 @@ use super::counters::ActiveRpc;
 use super::dispatch::{AbortOnDrop, Dispatch};
 use super::methods;
 use super::plain::Responder;
-use crate::api::large_range::RangeMessage;
+use crate::api::range_pieces::RangeMessage;
 use crate::api::watch::{Encoded, Session};
 use crate::api::{Edge, HealthService, errors, requires_leader};
-use crate::backend::{Backend, Credentials, SnapshotFormat};
+use crate::member_api::{Credentials, MemberApi, SnapshotFormat};
 
 /// The time for the calls that are under way when the member begins to send its clients away.
 const SHED_GRACE: Duration = Duration::from_millis(500);
 
 /// The calls of a connection, without its socket.
-pub(super) struct Calls<B: Backend> {
+pub(super) struct Calls<B: MemberApi> {
     pub dispatch: Arc<Dispatch<B>>,
     pub serves_grpc: bool,
     /// Answers requests without gRPC.
@@ -66,12 +66,12 @@ pub(super) struct Calls<B: Backend> {
     pub is_sent_away: bool,
 }
 
-pub(super) struct Call<B: Backend> {
+pub(super) struct Call<B: MemberApi> {
     pub rpc: ActiveRpc,
     pub state: CallState<B>,
 }
 
-pub(super) enum CallState<B: Backend> {
+pub(super) enum CallState<B: MemberApi> {
     /// The only request message is arriving.
     Receiving(PartialRequest),
     /// The response is being made.
@@ -124,7 +124,7 @@ pub(super) enum StreamingCall {
     Record(Bytes),
 }
 
-impl<B: Backend> Call<B> {
+impl<B: MemberApi> Call<B> {
     /// Whether a shutdown ends it. All others still get their response.
     fn ends_at_shutdown(&self) -> bool {
         matches!(
@@ -151,7 +151,7 @@ impl<B: Backend> Call<B> {
     }
 }
 
-impl<B: Backend> Calls<B> {
+impl<B: MemberApi> Calls<B> {
     pub fn new(dispatch: Arc<Dispatch<B>>, credentials: Credentials) -> Self {
         let signals = &dispatch.edge.signals;
         let pending = FuturesUnordered::new();

@@ -21,7 +21,7 @@ use super::http2::Http2Connection;
 use super::listener::Accepted;
 use super::sniff::{Protocol, Replay, Stream, TLS_HANDSHAKE, sniff};
 use super::{http1, routes};
-use crate::backend::{Backend, Credentials};
+use crate::member_api::{Credentials, MemberApi};
 
 /// Finds clients whose machine has vanished, within 90 s. HTTP/1.1 has no pings for that.
 const TCP_KEEP_ALIVE: TcpKeepalive = TcpKeepalive::new()
@@ -29,7 +29,7 @@ const TCP_KEEP_ALIVE: TcpKeepalive = TcpKeepalive::new()
     .with_interval(Duration::from_secs(10))
     .with_retries(6);
 
-pub struct ClientConnection<B: Backend> {
+pub struct ClientConnection<B: MemberApi> {
     pub dispatch: Arc<Dispatch<B>>,
     pub tls: Option<Arc<Reloadable<ServerConfig>>>,
     pub door: Door,
@@ -38,7 +38,7 @@ pub struct ClientConnection<B: Backend> {
     pub certificate_users: bool,
 }
 
-impl<B: Backend> ClientConnection<B> {
+impl<B: MemberApi> ClientConnection<B> {
     pub async fn run(mut self, socket: Accepted) {
         self.dispatch.edge.metrics.connections.inc();
         let served = self.serve(socket).await;
@@ -112,7 +112,7 @@ impl<B: Backend> ClientConnection<B> {
     }
 }
 
-async fn serve_http2<B: Backend>(
+async fn serve_http2<B: MemberApi>(
     gateway: Gateway<B>,
     stream: Replay<Stream>,
     credentials: Credentials,

@@ -10,7 +10,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use synod_api::{Kind, Method};
 use synod_database::auth::Caller;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::task::{AbortHandle, JoinHandle};
 use tonic::Status;
 
@@ -18,11 +18,11 @@ use super::counters::MethodCounters;
 use super::methods::{self, ResponseFuture, decode, encode};
 use super::refusals::Refusals;
 use crate::api::encode::RangeAnswer;
-use crate::api::large_range::{Pieces, RangeMessage};
+use crate::api::range_pieces::RangeMessage;
 use crate::api::{
-    ClientGone, Edge, ElectionService, KvService, LeaseService, Observer, errors, requires_leader,
+    ClientGone, Edge, ElectionService, KvService, LEADERS_MAX, LeaseService, errors, requires_leader,
 };
-use crate::backend::{Backend, Credentials, KEYS_AT_ONCE_MAX};
+use crate::member_api::{Credentials, KEYS_AT_ONCE_MAX, MemberApi, Pieces};
 use crate::proto::etcdserverpb as pb;
 
 /// Calls that wait in line for a lock or for leadership, or observe an election. Each takes a task
@@ -57,7 +57,7 @@ impl Drop for AbortOnDrop {
 }
 
 /// The state that all connections share.
-pub struct Dispatch<B: Backend> {
+pub struct Dispatch<B: MemberApi> {
     pub edge: Arc<Edge<B>>,
     pub counters: Arc<MethodCounters>,
     pub refusals: Refusals,
@@ -67,7 +67,7 @@ pub struct Dispatch<B: Backend> {
     pub(super) byte_permits: Arc<Semaphore>,
 }
 
-impl<B: Backend> Dispatch<B> {
+impl<B: MemberApi> Dispatch<B> {
     pub fn new(edge: Arc<Edge<B>>) -> Self {
         Dispatch {
             counters: Arc::new(MethodCounters::new(&edge.metrics)),
@@ -165,7 +165,7 @@ impl<B: Backend> Dispatch<B> {
             let edge = self.edge_for(caller);
             let task = tokio::spawn(async move {
                 let _permit = permit;
-                KvService(edge.await?).range_at_large(request).await
+                KvService(edge.await?).range_in_pieces(request).await
             });
             let abort = AbortOnDrop(task.abort_handle());
             return Ok(Dispatched::LargeRange(join(task), abort));
@@ -189,14 +189,14 @@ impl<B: Backend> Dispatch<B> {
     pub fn observe(&self, message: Bytes, caller: Option<Caller>) -> Result<(Pieces, AbortOnDrop), Status> {
         let permit = (self.line_permit()?, self.byte_permit(&message)?);
         let request = decode(message)?;
-        let (observer, messages) = Observer::new();
+        let (observer, messages) = mpsc::channel(LEADERS_MAX);
         let edge = Arc::clone(&self.edge);
         let service = ElectionService(match caller {
             None => edge,
             Some(caller) => edge.for_caller(caller),
         });
         let task = tokio::spawn(async move {
-            service.observe(request, observer).await;
+            service.stream_leaders(request, observer).await;
             drop(permit);
         });
         Ok((messages, AbortOnDrop(task.abort_handle())))

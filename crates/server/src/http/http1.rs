@@ -28,7 +28,7 @@ use super::gateway::{self, Gateway, websocket};
 use super::plain::{self, Body, PlainCall};
 use super::routes;
 use super::sniff::{Replay, Stream};
-use crate::backend::Backend;
+use crate::member_api::MemberApi;
 
 /// Bytes that may be buffered for the head of a request.
 const BUFFER_BYTES_MAX: usize = 64 * 1024;
@@ -37,7 +37,7 @@ const BUFFER_BYTES_MAX: usize = 64 * 1024;
 const IDLE_HEAD_TIMEOUTS: u32 = 12;
 
 /// The state that a connection shares with its requests.
-struct Session<B: Backend> {
+struct Session<B: MemberApi> {
     gateway: Gateway<B>,
     /// Whether the latest request may wait forever.
     is_open_ended: AtomicBool,
@@ -49,7 +49,7 @@ struct Session<B: Backend> {
 ///
 /// # Errors
 /// The reason why the connection did not end cleanly.
-pub async fn serve<B: Backend>(gateway: Gateway<B>, stream: Replay<Stream>) -> hyper::Result<()> {
+pub async fn serve<B: MemberApi>(gateway: Gateway<B>, stream: Replay<Stream>) -> hyper::Result<()> {
     let edge = &gateway.dispatch.edge;
     let mut stopped = pin!(edge.signals.stopped());
     let mut http = http1::Builder::new();
@@ -98,7 +98,7 @@ pub async fn serve<B: Backend>(gateway: Gateway<B>, stream: Replay<Stream>) -> h
     Ok(())
 }
 
-async fn respond<B: Backend>(session: Arc<Session<B>>, request: Request<Incoming>) -> Response<Body> {
+async fn respond<B: MemberApi>(session: Arc<Session<B>>, request: Request<Incoming>) -> Response<Body> {
     let (mut head, body) = request.into_parts();
     // RFC 9112, section 3.2.
     if head.version == Version::HTTP_11 && head.headers.get_all(HOST).iter().count() != 1 {

@@ -3,7 +3,7 @@
 //! # How it works
 //! Each round writes what it can, reads once, handles everything that was read, and takes the
 //! responses that are ready. A call that needs no waiting is answered right away. All others go to
-//! the member together, at the end of the round ([`Backend::hold`]), and wait in one set
+//! the member together, at the end of the round ([`MemberApi::hold`]), and wait in one set
 //! ([`Calls::pending`]), which wakes this task once for all that become ready together. So the
 //! batches grow with the load, while the system calls and wake-ups per call become fewer.
 //!
@@ -45,7 +45,7 @@ use tokio::time::{Instant, Sleep, sleep, timeout};
 
 use super::calls::{Calls, Completed};
 use super::dispatch::Dispatch;
-use crate::backend::{Backend, Credentials};
+use crate::member_api::{Credentials, MemberApi};
 
 /// Rounds in a row before other tasks get their turn.
 const ROUNDS_MAX: u32 = 16;
@@ -53,7 +53,7 @@ const ROUNDS_MAX: u32 = 16;
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// An HTTP/2 connection with its calls.
-pub struct Http2Connection<B: Backend, S> {
+pub struct Http2Connection<B: MemberApi, S> {
     pub(super) wire: Wire<S>,
     pub(super) calls: Calls<B>,
     events: VecDeque<Event>,
@@ -65,7 +65,7 @@ pub struct Http2Connection<B: Backend, S> {
     is_pinged: bool,
 }
 
-impl<B: Backend, S: AsyncRead + AsyncWrite + Unpin> Http2Connection<B, S> {
+impl<B: MemberApi, S: AsyncRead + AsyncWrite + Unpin> Http2Connection<B, S> {
     /// `read` was read from the stream before. `credentials` are those of all calls that bring none
     /// of their own.
     pub fn new(dispatch: Arc<Dispatch<B>>, stream: S, read: BytesMut, credentials: Credentials) -> Self {
@@ -199,17 +199,17 @@ impl<B: Backend, S: AsyncRead + AsyncWrite + Unpin> Http2Connection<B, S> {
     }
 }
 
-/// Calls [`Backend::release`] when dropped.
-struct Hold<'b, B: Backend>(&'b B);
+/// Calls [`MemberApi::release`] when dropped.
+struct Hold<'b, B: MemberApi>(&'b B);
 
-impl<'b, B: Backend> Hold<'b, B> {
+impl<'b, B: MemberApi> Hold<'b, B> {
     fn new(backend: &'b B) -> Self {
         backend.hold();
         Hold(backend)
     }
 }
 
-impl<B: Backend> Drop for Hold<'_, B> {
+impl<B: MemberApi> Drop for Hold<'_, B> {
     fn drop(&mut self) {
         self.0.release();
     }

@@ -19,7 +19,7 @@ use crate::api::{
     AuthService, ClientGone, ClusterService, Edge, ElectionService, HealthService, InspectService, KvService,
     LeaseService, LockService, MaintenanceService, ShardsService,
 };
-use crate::backend::{Backend, BackendError, Caller, Credentials, Need};
+use crate::member_api::{Caller, Credentials, MemberApi, Need, RequestError};
 
 /// More than a request for the status, the members or the alarms has.
 const STATUS_REQUEST_BYTES_MAX: usize = 64;
@@ -80,7 +80,7 @@ macro_rules! table {
             }
         }
 
-        pub fn handler<B: Backend>(method: Method) -> Handler<B> {
+        pub fn handler<B: MemberApi>(method: Method) -> Handler<B> {
             match method {
                 $(Method::$method => $handler,)*
             }
@@ -174,11 +174,11 @@ table! {
 }
 
 /// Finds the user of a call, and fails if that user may not call the method.
-pub async fn identify<B: Backend>(
+pub async fn identify<B: MemberApi>(
     backend: &B,
     method: Method,
     credentials: Credentials,
-) -> Result<Caller, BackendError> {
+) -> Result<Caller, RequestError> {
     let need = match callers(method) {
         Callers::KnownUsers => return backend.identify_now(credentials).await,
         Callers::Anybody => Need::Nothing,
@@ -207,7 +207,7 @@ pub fn is_for_status(method: Method, message: &[u8]) -> bool {
 }
 
 /// Answers a call that [`is_for_status`]. Only a user learns the peer URLs.
-pub async fn answer_for_status<B: Backend>(
+pub async fn answer_for_status<B: MemberApi>(
     edge: Arc<Edge<B>>,
     method: Method,
     message: Bytes,
@@ -283,7 +283,7 @@ pub fn encode(response: Result<impl Message, Status>) -> Result<Bytes, Status> {
     Ok(response?.encode_to_vec().into())
 }
 
-fn status<B: Backend>(edge: Arc<Edge<B>>, message: Bytes) -> ResponseFuture {
+fn status<B: MemberApi>(edge: Arc<Edge<B>>, message: Bytes) -> ResponseFuture {
     Box::pin(async move {
         if decode::<SummaryRequest>(message)?.summary {
             encode(ClusterService(edge).summary().await)
@@ -293,7 +293,7 @@ fn status<B: Backend>(edge: Arc<Edge<B>>, message: Bytes) -> ResponseFuture {
     })
 }
 
-fn check_health<B: Backend>(edge: Arc<Edge<B>>, message: Bytes) -> ResponseFuture {
+fn check_health<B: MemberApi>(edge: Arc<Edge<B>>, message: Bytes) -> ResponseFuture {
     Box::pin(async move {
         let response = HealthService(edge.signals.clone()).check(decode(message)?).await;
         encode(response.map(|response| HealthService::unless_shedding(response, &edge.metrics.health)))

@@ -42,8 +42,8 @@ use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 
 use crate::api::{Edge, Limits, Signals};
-use crate::backend::Backend;
 use crate::engine::AuthOptions;
+use crate::member_api::MemberApi;
 use crate::metrics::Metrics;
 use connection::ClientConnection;
 use dispatch::Dispatch;
@@ -91,7 +91,7 @@ impl Default for Options {
 ///
 /// # Panics
 /// When the task of a listener panics. A panic in a connection ends only that connection.
-pub async fn serve<B: Backend>(
+pub async fn serve<B: MemberApi>(
     listeners: Vec<Listener>,
     backend: Arc<B>,
     metrics: Arc<Metrics>,
@@ -142,7 +142,7 @@ pub async fn serve<B: Backend>(
 }
 
 /// Accepts the connections of one listener.
-struct Acceptor<B: Backend> {
+struct Acceptor<B: MemberApi> {
     listener: Listener,
     dispatch: Arc<Dispatch<B>>,
     /// One for each connection.
@@ -152,7 +152,7 @@ struct Acceptor<B: Backend> {
     certificate_users: bool,
 }
 
-impl<B: Backend> Acceptor<B> {
+impl<B: MemberApi> Acceptor<B> {
     /// Accepts until the server stops, then waits for the connections to end.
     async fn run(self) {
         let Acceptor { listener, dispatch, permits, threads, certificate_users } = self;
@@ -203,7 +203,11 @@ impl<B: Backend> Acceptor<B> {
 }
 
 /// Sets `leaderless` while there has been no leader for [`LEADERLESS_TIMEOUTS_MAX`]. Never ends.
-async fn watch_leader<B: Backend>(backend: &B, election_timeout: Duration, leaderless: &watch::Sender<bool>) {
+async fn watch_leader<B: MemberApi>(
+    backend: &B,
+    election_timeout: Duration,
+    leaderless: &watch::Sender<bool>,
+) {
     let mut leaderless_timeouts = 0;
     loop {
         crate::ticks::next(election_timeout).await;

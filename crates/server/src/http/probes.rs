@@ -14,7 +14,7 @@ use tonic::Status;
 
 use super::plain::{self, Body, text};
 use crate::api::{ETCD_CLUSTER_VERSION, ETCD_VERSION, Edge, VERSION, errors};
-use crate::backend::{Alarm, AlarmKind, Backend, Consistency};
+use crate::member_api::{Alarm, AlarmKind, Consistency, MemberApi};
 use crate::metrics::{CONTENT_TYPE, Metrics};
 
 /// A check of `/livez` or `/readyz`.
@@ -53,7 +53,7 @@ impl Check {
         }
     }
 
-    async fn run<B: Backend>(self, edge: &Edge<B>) -> Result<(), String> {
+    async fn run<B: MemberApi>(self, edge: &Edge<B>) -> Result<(), String> {
         match self {
             Check::Progress => check_progress(edge),
             Check::Shards if edge.metrics.health.is_restoring_shards() => {
@@ -78,7 +78,7 @@ impl Check {
     }
 }
 
-pub async fn respond<B: Backend>(edge: &Edge<B>, method: &Method, uri: &Uri) -> Response<Body> {
+pub async fn respond<B: MemberApi>(edge: &Edge<B>, method: &Method, uri: &Uri) -> Response<Body> {
     let path = uri.path();
     let probe = path.split('/').nth(1).unwrap_or("");
     if !matches!(probe, "health" | "livez" | "readyz" | "version" | "metrics") {
@@ -100,7 +100,7 @@ pub async fn respond<B: Backend>(edge: &Edge<B>, method: &Method, uri: &Uri) -> 
     }
 }
 
-async fn health<B: Backend>(edge: &Edge<B>, uri: &Uri) -> Response<Body> {
+async fn health<B: MemberApi>(edge: &Edge<B>, uri: &Uri) -> Response<Body> {
     let serializable = values(uri, "serializable").next() == Some("true");
     let result = check_health(edge, uri, serializable).await;
     let body = |health: &str, reason: &str| json!({ "health": health, "reason": reason }).to_string();
@@ -116,7 +116,7 @@ async fn health<B: Backend>(edge: &Edge<B>, uri: &Uri) -> Response<Body> {
     }
 }
 
-async fn check_health<B: Backend>(edge: &Edge<B>, uri: &Uri, serializable: bool) -> Result<(), String> {
+async fn check_health<B: MemberApi>(edge: &Edge<B>, uri: &Uri, serializable: bool) -> Result<(), String> {
     check_progress(edge).map_err(|complaint| format!("STALLED {complaint}"))?;
     let counts = |kind: AlarmKind| values(uri, "exclude").all(|excluded| excluded != kind.to_string());
     if let Some(alarm) = edge.backend.alarms().iter().find(|alarm| counts(alarm.kind)) {
@@ -130,7 +130,7 @@ async fn check_health<B: Backend>(edge: &Edge<B>, uri: &Uri, serializable: bool)
 }
 
 /// `rest` is what follows the probe's name: nothing for all checks, or `/` and a check's name.
-async fn checks<B: Backend>(
+async fn checks<B: MemberApi>(
     edge: &Edge<B>,
     probe: &'static str,
     all: &[Check],
@@ -180,7 +180,7 @@ fn count_check(metrics: &Metrics, probe: &'static str, check: Check, has_passed:
     }
 }
 
-async fn metrics<B: Backend>(edge: &Edge<B>) -> Response<Body> {
+async fn metrics<B: MemberApi>(edge: &Edge<B>) -> Response<Body> {
     let status = timeout(edge.limits.probe_timeout, edge.backend.status()).await.ok().and_then(Result::ok);
     edge.backend.measure(&edge.metrics);
     // While a part is stalled the last count stays: the disk may hang.
@@ -198,12 +198,12 @@ fn version() -> String {
 }
 
 /// Fails while a part of the member is stalled.
-fn check_progress<B: Backend>(edge: &Edge<B>) -> Result<(), String> {
+fn check_progress<B: MemberApi>(edge: &Edge<B>) -> Result<(), String> {
     let complaints: Vec<String> = edge.metrics.health.complaints().iter().map(ToString::to_string).collect();
     if complaints.is_empty() { Ok(()) } else { Err(complaints.join("; ")) }
 }
 
-async fn read<B: Backend>(edge: &Edge<B>, consistency: Consistency) -> Result<(), String> {
+async fn read<B: MemberApi>(edge: &Edge<B>, consistency: Consistency) -> Result<(), String> {
     match timeout(edge.limits.probe_timeout, edge.backend.probe(consistency)).await {
         Ok(Ok(())) => Ok(()),
         Ok(Err(error)) => Err(Status::from(error).message().to_owned()),

@@ -8,12 +8,12 @@ use super::door::Scope;
 use super::gateway::Gateway;
 use super::plain::{self, Body, Input, PlainCall, text};
 use super::probes;
-use crate::backend::Backend;
+use crate::member_api::MemberApi;
 
 const NO_API_2: &str = "404 page not found: Synod does not have the API of etcd 2. Use the API of etcd 3, over gRPC or at /v3/.\n";
 
 /// Answers a request.
-pub async fn respond<B: Backend>(gateway: &Gateway<B>, call: &PlainCall, input: Input) -> Response<Body> {
+pub async fn respond<B: MemberApi>(gateway: &Gateway<B>, call: &PlainCall, input: Input) -> Response<Body> {
     let door = &gateway.door;
     let host = call.headers.get(header::HOST).and_then(|host| host.to_str().ok());
     if let Some(refusal) = door.refuse_host(host).or_else(|| door.refuse_origin(&call.headers)) {
@@ -35,7 +35,7 @@ pub async fn respond<B: Backend>(gateway: &Gateway<B>, call: &PlainCall, input: 
     response
 }
 
-async fn route<B: Backend>(gateway: &Gateway<B>, call: &PlainCall, input: Input) -> Response<Body> {
+async fn route<B: MemberApi>(gateway: &Gateway<B>, call: &PlainCall, input: Input) -> Response<Body> {
     let edge = &gateway.dispatch.edge;
     match call.uri.path() {
         path if !gateway.door.serves(path) => plain::not_found(),
@@ -49,7 +49,7 @@ async fn route<B: Backend>(gateway: &Gateway<B>, call: &PlainCall, input: Input)
 
 /// `/debug/vars`: those of etcd's variables that have a meaning here, under etcd's names. Go's
 /// memory statistics do not apply. The command line is left out, because the path needs no user.
-fn debug_vars(backend: &impl Backend) -> Response<Body> {
+fn debug_vars(backend: &impl MemberApi) -> Response<Body> {
     let (id, position) = (backend.identity().member_id, backend.position());
     let variables = json!({
         "file_descriptor_limit": getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX),

@@ -194,10 +194,6 @@ impl Collector for Methods {
     }
 }
 
-/// The former name of [`RpcCounters`].
-#[deprecated(note = "renamed to RpcCounters")]
-pub type Call = RpcCounters;
-
 /// The counters of one RPC.
 pub struct RpcCounters {
     calls: Arc<Calls>,

@@ -20,6 +20,7 @@
 //! The data of later versions is in [`archives`].
 
 mod archives;
+mod backend;
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};

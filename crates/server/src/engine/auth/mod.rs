@@ -4,8 +4,8 @@
 //! here, as it does with alarms. While authentication is disabled, a request checks one flag.
 //!
 //! # Every path is checked
-//! A client's calls go through a handle that is bound to its [`Caller`]
-//! ([`Backend::for_caller`](crate::backend::Backend::for_caller)), and the handle checks whatever
+//! A client's calls go through a handle that is bound to its caller
+//! ([`for_caller`](crate::member_api::MemberApi::for_caller)), and the handle checks whatever
 //! reaches keys. Reads are checked with the users and roles that are in the view they read, so that
 //! no value is shown that was written after its reader had lost the permission. The flag is set
 //! before a change of users can reach a view, and cleared only when authentication is disabled.
@@ -28,7 +28,7 @@ use synod_database::auth::{AuthState, auth_of, auth_version_of};
 use synod_database::raft::Index;
 use synod_datadir::StoreView;
 
-use crate::backend::BackendError;
+use crate::member_api::RequestError;
 
 use passwords::Passwords;
 use tokens::Tokens;
@@ -116,7 +116,7 @@ impl Auth {
     }
 
     /// The users and roles that are in a view.
-    pub fn state_of(&self, view: &StoreView) -> Result<Arc<AuthState>, BackendError> {
+    pub fn state_of(&self, view: &StoreView) -> Result<Arc<AuthState>, RequestError> {
         let state = self.state();
         let is_same = state.version() == auth_version_of(view)?;
         Ok(if is_same { state } else { Arc::new(auth_of(view)?) })

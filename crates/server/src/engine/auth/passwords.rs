@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tokio::sync::Semaphore;
 
-use crate::backend::BackendError;
+use crate::member_api::RequestError;
 
 /// Longer passwords cannot be hashed.
 const PASSWORD_BYTES_MAX: usize = 72;
@@ -31,18 +31,18 @@ impl Default for Passwords {
 }
 
 impl Passwords {
-    pub async fn hash(&self, password: String, cost: u32) -> Result<Bytes, BackendError> {
+    pub async fn hash(&self, password: String, cost: u32) -> Result<Bytes, RequestError> {
         if password.len() > PASSWORD_BYTES_MAX {
             let text = format!("bcrypt: password length exceeds {PASSWORD_BYTES_MAX} bytes");
-            return Err(BackendError::Refused(text));
+            return Err(RequestError::Refused(text));
         }
         let hash = self.run(move || bcrypt::hash_with_result(password, cost)).await?;
-        let hash = hash.map_err(|error| BackendError::Internal(error.to_string()))?;
+        let hash = hash.map_err(|error| RequestError::Internal(error.to_string()))?;
         // The version that etcd writes.
         Ok(hash.format_for_version(bcrypt::Version::TwoA).into())
     }
 
-    pub async fn check(&self, password: String, hash: Bytes) -> Result<bool, BackendError> {
+    pub async fn check(&self, password: String, hash: Bytes) -> Result<bool, RequestError> {
         // An invalid hash matches no password.
         let fits = |hash: &str| bcrypt::verify(password, hash).unwrap_or(false);
         self.run(move || std::str::from_utf8(&hash).is_ok_and(fits)).await
@@ -51,15 +51,15 @@ impl Passwords {
     async fn run<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
-    ) -> Result<T, BackendError> {
-        let _waiting = self.waiting.try_acquire().map_err(|_| BackendError::TooManyRequests)?;
-        let turn = Arc::clone(&self.running).acquire_owned().await.map_err(|_| BackendError::Stopped)?;
+    ) -> Result<T, RequestError> {
+        let _waiting = self.waiting.try_acquire().map_err(|_| RequestError::TooManyRequests)?;
+        let turn = Arc::clone(&self.running).acquire_owned().await.map_err(|_| RequestError::Stopped)?;
         let working = tokio::task::spawn_blocking(move || {
             let result = work();
             drop(turn);
             result
         });
-        working.await.map_err(|error| BackendError::Internal(format!("hashing failed: {error}")))
+        working.await.map_err(|error| RequestError::Internal(format!("hashing failed: {error}")))
     }
 }
 

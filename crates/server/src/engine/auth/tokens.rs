@@ -8,7 +8,7 @@ use bytes::Bytes;
 use ring::rand::{SecureRandom as _, SystemRandom};
 use synod_database::auth::Login;
 
-use crate::backend::BackendError;
+use crate::member_api::RequestError;
 
 /// Letters of a token. Each has some 5.7 bits.
 const TOKEN_LETTERS: usize = 32;
@@ -77,12 +77,12 @@ impl Table {
 }
 
 /// A token that cannot be guessed.
-pub fn random() -> Result<String, BackendError> {
+pub fn random() -> Result<String, RequestError> {
     let random = SystemRandom::new();
     let mut token = String::with_capacity(TOKEN_LETTERS);
     let mut bytes = [0; TOKEN_LETTERS];
     while token.len() < TOKEN_LETTERS {
-        let failed = |_| BackendError::Internal("the system gives no random numbers".to_owned());
+        let failed = |_| RequestError::Internal("the system gives no random numbers".to_owned());
         random.fill(&mut bytes).map_err(failed)?;
         // Without the last numbers each letter is equally likely.
         let even = bytes.iter().map(|byte| usize::from(*byte)).filter(|byte| *byte < 4 * LETTERS.len());

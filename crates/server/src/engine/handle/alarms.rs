@@ -2,15 +2,14 @@
 
 use std::time::Duration;
 
-use futures_util::FutureExt as _;
 use synod_database::maintenance::Verdict;
 use synod_storage::mvcc::Operation;
 use tokio::sync::oneshot;
 
-use super::MemberBackend;
-use crate::backend::{BackendError, Consistency};
+use super::MemberHandle;
+use crate::member_api::{Consistency, RequestError};
 
-impl MemberBackend {
+impl MemberHandle {
     /// Sets how often replicas are compared while this member leads; zero for never.
     pub fn compare_every(&self, every: Duration) {
         self.shared.alarms.compare_every.send_replace(Some(every));
@@ -20,7 +19,7 @@ impl MemberBackend {
     ///
     /// # Errors
     /// When it is refused. If this member is full, it raises its alarm first, as in etcd.
-    pub(crate) async fn judge(&self, operation: &Operation) -> Result<(), BackendError> {
+    pub(crate) async fn judge(&self, operation: &Operation) -> Result<(), RequestError> {
         let alarms = &self.shared.alarms;
         if alarms.facts().judge(operation, self.shared.store.size_bytes()) == Verdict::Full {
             // The alarm stops all members, so it must not rest on a store that is behind.
@@ -29,7 +28,7 @@ impl MemberBackend {
         let usage = self.shared.store.usage();
         match alarms.facts().judge(operation, usage.bytes) {
             Verdict::Accept => return Ok(()),
-            Verdict::Corrupt => return Err(BackendError::Corrupt),
+            Verdict::Corrupt => return Err(RequestError::Corrupt),
             Verdict::Full => {
                 let (client, raised) = oneshot::channel();
                 alarms.refusals.send_modify(|refusals| refusals.push((usage, client)));
@@ -40,6 +39,6 @@ impl MemberBackend {
             }
             _ => {}
         }
-        Err(BackendError::NoSpace)
+        Err(RequestError::NoSpace)
     }
 }

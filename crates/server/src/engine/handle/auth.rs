@@ -7,20 +7,20 @@ use synod_database::node::Command;
 use synod_datadir::StoreView;
 use synod_storage::mvcc::KeyRange;
 
-use super::MemberBackend;
-use crate::backend::{BackendError, Consistency, Credentials, Need};
+use super::MemberHandle;
 use crate::engine::auth::{BCRYPT_COST, tokens};
 use crate::engine::state::freshness::BEHIND;
+use crate::member_api::{Consistency, Credentials, Need, RequestError};
 
 const BCRYPT_COSTS: std::ops::RangeInclusive<u32> = 4..=31;
 
-impl MemberBackend {
+impl MemberHandle {
     /// Checks the caller's permissions, with the users and roles in a view.
     pub(crate) fn permit(
         &self,
         view: &StoreView,
         check: impl FnOnce(Rights<'_>) -> Result<(), AuthError>,
-    ) -> Result<(), BackendError> {
+    ) -> Result<(), RequestError> {
         if self.caller == Caller::Member || !self.shared.auth.is_guarded() {
             return Ok(());
         }
@@ -35,7 +35,7 @@ impl MemberBackend {
     }
 
     /// Whether the caller may watch keys, as far as this member knows.
-    pub(crate) fn permit_watch(&self, range: &KeyRange) -> Result<(), BackendError> {
+    pub(crate) fn permit_watch(&self, range: &KeyRange) -> Result<(), RequestError> {
         if !self.shared.auth.is_guarded() {
             return Ok(());
         }
@@ -57,7 +57,7 @@ impl MemberBackend {
         &self,
         credentials: Credentials,
         need: Need,
-    ) -> Result<Caller, BackendError> {
+    ) -> Result<Caller, RequestError> {
         if need == Need::Nothing {
             return Ok(Caller::Nobody);
         }
@@ -67,19 +67,19 @@ impl MemberBackend {
         } else if self.shared.freshness.may_be_behind() {
             self.wait_for(Consistency::Linearizable).await.map_err(|error| match (error, need) {
                 // The caller is an operator, who may want to save this member's data.
-                (BackendError::TimeoutLeaderFailed, Need::Root) => BackendError::Refused(BEHIND.to_owned()),
+                (RequestError::TimeoutLeaderFailed, Need::Root) => RequestError::Refused(BEHIND.to_owned()),
                 (error, _) => error,
             })?;
         }
         self.identify_by_known_users(credentials, need).await
     }
 
-    /// As [`MemberBackend::identify_client`], with users that may be out of date.
+    /// As [`MemberHandle::identify_client`], with users that may be out of date.
     pub(crate) async fn identify_by_known_users(
         &self,
         credentials: Credentials,
         need: Need,
-    ) -> Result<Caller, BackendError> {
+    ) -> Result<Caller, RequestError> {
         let state = self.shared.auth.state();
         if !state.version().enabled {
             return Ok(Caller::Nobody);
@@ -107,7 +107,7 @@ impl MemberBackend {
         Ok(caller)
     }
 
-    async fn user_of(&self, token: &Bytes) -> Result<Caller, BackendError> {
+    async fn user_of(&self, token: &Bytes) -> Result<Caller, RequestError> {
         if let Some(jwt) = &self.auth.jwt {
             let (name, revision) = jwt.verify(token).ok_or(AuthError::InvalidToken)?;
             let is_future = || revision > self.shared.auth.state().version().revision;
@@ -136,7 +136,7 @@ impl MemberBackend {
     }
 
     /// Checks a password, and returns a token.
-    pub(crate) async fn log_in_client(&self, name: String, password: String) -> Result<String, BackendError> {
+    pub(crate) async fn log_in_client(&self, name: String, password: String) -> Result<String, RequestError> {
         self.wait_for(Consistency::Linearizable).await?;
         let state = self.shared.auth.state();
         if !state.version().enabled {
@@ -154,24 +154,24 @@ impl MemberBackend {
         }
         let checked = state.version().revision;
         if let Some(jwt) = &self.auth.jwt {
-            return jwt.sign(&name, checked).map_err(|error| BackendError::Refused(error.to_string()));
+            return jwt.sign(&name, checked).map_err(|error| RequestError::Refused(error.to_string()));
         }
         let token = tokens::random()?;
         let login = UserChange::Login { token: token.clone().into(), user: name, checked };
-        self.propose_users(Caller::Member, login).await?;
+        self.propose_users(Change::Users(Caller::Member, login)).await?;
         Ok(token)
     }
 
     /// Hashes a password for [`UserChange`].
-    pub(crate) async fn hash_new(&self, password: String) -> Result<Bytes, BackendError> {
+    pub(crate) async fn hash_new(&self, password: String) -> Result<Bytes, RequestError> {
         let cost = self.auth.bcrypt_cost;
         let cost = if BCRYPT_COSTS.contains(&cost) { cost } else { BCRYPT_COST };
         self.shared.auth.passwords.hash(password, cost).await
     }
 
-    pub(crate) async fn propose_users(&self, caller: Caller, change: UserChange) -> Result<(), BackendError> {
-        match self.command(Command::Propose(Change::Users(caller, change))).await {
-            Err(BackendError::Outdated(_)) => Err(BackendError::Unsupported(
+    pub(crate) async fn propose_users(&self, change: Change) -> Result<(), RequestError> {
+        match self.command(Command::Propose(change)).await {
+            Err(RequestError::Outdated(_)) => Err(RequestError::Unsupported(
                 "a change of users, while a member is down or of an older version,",
             )),
             result => result.map(drop),

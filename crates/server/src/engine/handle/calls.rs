@@ -15,9 +15,9 @@ use synod_storage::mvcc::{
     StoreError, TxnRequest,
 };
 
-use crate::backend::{Applied, BackendError, Consistency, Frozen};
 use crate::engine::inspect::{SlowRequest, Stage, Words, counted, shorten};
 use crate::engine::state::Shared;
+use crate::member_api::{Applied, Consistency, RangeView, RequestError};
 
 /// The characters of a key that the list of slow requests shows.
 const KEY_CHARACTERS_MAX: usize = 128;
@@ -101,7 +101,7 @@ impl<S: Deref<Target = Shared>> Call<S> {
         }
     }
 
-    pub fn end_change(&mut self, result: &Result<Applied, BackendError>) {
+    pub fn end_change(&mut self, result: &Result<Applied, RequestError>) {
         match result {
             Ok(Applied { revision, outcome }) => {
                 let keys =
@@ -118,7 +118,7 @@ impl<S: Deref<Target = Shared>> Call<S> {
     }
 
     /// `result` has the revision, and the number of keys if it is known.
-    pub fn end_read(&mut self, result: Result<(Revision, Option<u64>), &BackendError>) {
+    pub fn end_read(&mut self, result: Result<(Revision, Option<u64>), &RequestError>) {
         match result {
             Ok((revision, keys)) => self.end("answered", keys, &|| {
                 format!("{}, revision {revision}", keys.map_or("ok".to_owned(), |keys| counted(keys, "key")))
@@ -133,7 +133,7 @@ impl<S: Deref<Target = Shared>> Call<S> {
         keys: &mut u64,
         revision: Revision,
         request: &RangeRequest,
-        page: Result<&RangePage, &BackendError>,
+        page: Result<&RangePage, &RequestError>,
     ) {
         *keys += page.map_or(0, |page| page.kvs.len() as u64);
         if !page.is_ok_and(|page| page.next.is_some()) {
@@ -205,13 +205,13 @@ impl MeasuredRange {
     }
 }
 
-impl Frozen for MeasuredRange {
+impl RangeView for MeasuredRange {
     fn revision(&self) -> Revision {
-        Frozen::revision(&self.view)
+        RangeView::revision(&self.view)
     }
 
     fn range_total(&self, request: &RangeRequest) -> Result<RangeTotal, StoreError> {
-        Frozen::range_total(&self.view, request)
+        RangeView::range_total(&self.view, request)
     }
 
     fn range_piece(
@@ -220,9 +220,9 @@ impl Frozen for MeasuredRange {
         cursor: &RangeCursor,
         bytes_max: usize,
     ) -> Result<RangePage, StoreError> {
-        let page = Frozen::range_piece(&self.view, request, cursor, bytes_max);
+        let page = RangeView::range_piece(&self.view, request, cursor, bytes_max);
         let (call, keys) = &mut *self.call.lock().unwrap_or_else(PoisonError::into_inner);
-        let error = |error: &StoreError| BackendError::from(error.clone());
+        let error = |error: &StoreError| RequestError::from(error.clone());
         call.count_page(keys, self.revision(), request, page.as_ref().map_err(error).as_ref().copied());
         page
     }

@@ -9,14 +9,14 @@ use std::time::Instant;
 
 use serde_json::{Value, json};
 
-use super::MemberBackend;
-use crate::backend::Backend as _;
+use super::MemberHandle;
 use crate::engine::background;
 use crate::engine::inspect::{hex, millis, role_name};
 use crate::engine::state::inputs::CoreInput;
+use crate::member_api::MemberApi as _;
 use crate::version::VERSION;
 
-impl MemberBackend {
+impl MemberHandle {
     pub(crate) async fn describe_member(&self) -> String {
         let (shared, inspection) = (&self.shared, &self.shared.inspection);
         // The input is only queued: this thread must not run a step, which may hang.

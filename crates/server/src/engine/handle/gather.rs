@@ -21,12 +21,12 @@ use synod_storage::mvcc::{
 use tokio::sync::oneshot;
 
 use super::calls::Call;
-use super::{MemberBackend, unexpected_reply};
-use crate::backend::{BackendError, Consistency, Frozen, Read};
+use super::{MemberHandle, unexpected_reply};
 use crate::engine::state::Shared;
 use crate::engine::state::clients::Waiter;
 use crate::engine::state::inputs::CoreInput;
 use crate::engine::threads::apply;
+use crate::member_api::{Consistency, RangeView, Read, RequestError};
 
 /// No read is passed to the replica while this many clients wait.
 const WAITING_CLIENTS_MAX: usize = 50_000;
@@ -47,12 +47,12 @@ impl Drop for LargeRead<'_> {
     }
 }
 
-impl MemberBackend {
+impl MemberHandle {
     pub(crate) async fn gather_range(
         &self,
         request: RangeRequest,
         consistency: Consistency,
-    ) -> Result<Read<RangeResponse>, BackendError> {
+    ) -> Result<Read<RangeResponse>, RequestError> {
         let range = request.range.clone();
         let Read { revision, response } = self.gather(Query::Range(request), consistency).await?;
         let Answer::Range(response) = response else { return Err(unexpected_reply()) };
@@ -64,7 +64,7 @@ impl MemberBackend {
         &self,
         request: TxnRequest,
         consistency: Consistency,
-    ) -> Result<Read<(Tally, TxnResponse)>, BackendError> {
+    ) -> Result<Read<(Tally, TxnResponse)>, RequestError> {
         let Read { revision, response } = self.gather(Query::Txn(request.clone()), consistency).await?;
         let Answer::Txn(response) = response else { return Err(unexpected_reply()) };
         self.permit_now(|rights| rights.txn(&request, &|_| Vec::new()))?;
@@ -72,7 +72,7 @@ impl MemberBackend {
     }
 
     /// The caller checks the permissions.
-    pub(crate) async fn gather_lease_keys(&self, id: LeaseId) -> Result<Vec<Bytes>, BackendError> {
+    pub(crate) async fn gather_lease_keys(&self, id: LeaseId) -> Result<Vec<Bytes>, RequestError> {
         let read = self.gather(Query::LeaseKeys(id), Consistency::Linearizable).await?;
         let Answer::LeaseKeys(keys) = read.response else { return Err(unexpected_reply()) };
         Ok(keys)
@@ -81,11 +81,11 @@ impl MemberBackend {
     pub(crate) fn permit_now(
         &self,
         check: impl FnOnce(Rights<'_>) -> Result<(), AuthError>,
-    ) -> Result<(), BackendError> {
+    ) -> Result<(), RequestError> {
         if self.shared.auth.is_guarded() { self.permit(&*self.shared.view()?, check) } else { Ok(()) }
     }
 
-    async fn gather(&self, query: Query, consistency: Consistency) -> Result<Read<Answer>, BackendError> {
+    async fn gather(&self, query: Query, consistency: Consistency) -> Result<Read<Answer>, RequestError> {
         if consistency == Consistency::Serializable {
             // The connection polls such a read once, and begins it anew if it has to wait.
             tokio::task::yield_now().await;
@@ -96,7 +96,7 @@ impl MemberBackend {
     async fn read_at_replica(
         &self,
         job: impl FnOnce(RequestId) -> Job,
-    ) -> Result<Read<Answer>, BackendError> {
+    ) -> Result<Read<Answer>, RequestError> {
         match self.ask_replica(job).await? {
             Reply::Read { revision, answer } => Ok(Read { revision, response: answer? }),
             _ => Err(unexpected_reply()),
@@ -106,10 +106,10 @@ impl MemberBackend {
     pub(crate) async fn ask_replica(
         &self,
         job: impl FnOnce(RequestId) -> Job,
-    ) -> Result<Reply, BackendError> {
+    ) -> Result<Reply, RequestError> {
         let shared = &self.shared;
         if shared.clients.waiting() >= WAITING_CLIENTS_MAX {
-            return Err(BackendError::TooManyRequests);
+            return Err(RequestError::TooManyRequests);
         }
         let (id, (waiter, response)) = (shared.next_own_id(), oneshot::channel());
         let job = job(id);
@@ -120,7 +120,7 @@ impl MemberBackend {
         if let Some(input) = shared.batcher.add(CoreInput::Work(job))
             && !shared.submit([input])
         {
-            return Err(BackendError::Stopped);
+            return Err(RequestError::Stopped);
         }
         self.reply_of(response.await.ok().map(|(_, response)| response))
     }
@@ -130,7 +130,7 @@ impl MemberBackend {
 ///
 /// The replicas keep nothing for it. So unlike a view it fails if its revision is compacted.
 pub struct GatheredRange {
-    backend: MemberBackend,
+    handle: MemberHandle,
     revision: Revision,
     consistency: Consistency,
     /// The request, and the keys that were read so far.
@@ -140,18 +140,18 @@ pub struct GatheredRange {
 impl GatheredRange {
     /// `revision` is that of the view which has permitted the read.
     pub async fn new(
-        backend: MemberBackend,
+        handle: MemberHandle,
         mut revision: Revision,
         consistency: Consistency,
         call: Call<Arc<Shared>>,
-    ) -> Result<GatheredRange, BackendError> {
-        if consistency == Consistency::Serializable && backend.shared.raft_status().leader.is_none() {
+    ) -> Result<GatheredRange, RequestError> {
+        if consistency == Consistency::Serializable && handle.shared.raft_status().leader.is_none() {
             // The others may never get as far as this member. The replica knows where they are.
             let nothing = RangeRequest { count_only: true, ..RangeRequest::default() };
-            let read = backend.read_at_replica(|id| Job::read_page(id, &nothing, consistency)).await?;
+            let read = handle.read_at_replica(|id| Job::read_page(id, &nothing, consistency)).await?;
             revision = revision.min(read.revision);
         }
-        Ok(GatheredRange { backend, revision, consistency, call: Mutex::new((call, 0)) })
+        Ok(GatheredRange { handle, revision, consistency, call: Mutex::new((call, 0)) })
     }
 
     /// Reads at this range's revision, unless the request names an older one.
@@ -159,27 +159,27 @@ impl GatheredRange {
         &self,
         request: RangeRequest,
         job: impl FnOnce(RequestId, RangeRequest) -> Job,
-    ) -> Result<RangeResponse, BackendError> {
+    ) -> Result<RangeResponse, RequestError> {
         let (requested, current) = (request.revision, self.revision);
         if requested > current {
             return Err(StoreError::FutureRevision { requested, current }.into());
         }
         let request = RangeRequest { revision: if requested > 0 { requested } else { current }, ..request };
-        let shards = |error: ShardError| Err(BackendError::from(error));
-        match self.backend.read_at_replica(|id| job(id, request)).await {
+        let shards = |error: ShardError| Err(RequestError::from(error));
+        match self.handle.read_at_replica(|id| job(id, request)).await {
             Ok(Read { response: Answer::Range(response), .. }) => Ok(response),
             Ok(_) => Err(unexpected_reply()),
-            Err(BackendError::Store(StoreError::Compacted { .. })) if requested <= 0 => {
+            Err(RequestError::Store(StoreError::Compacted { .. })) if requested <= 0 => {
                 shards(ShardError::Outrun)
             }
             // The leader is lost, and the replicas are behind this member.
-            Err(BackendError::Store(StoreError::FutureRevision { .. })) => shards(ShardError::Unreachable),
+            Err(RequestError::Store(StoreError::FutureRevision { .. })) => shards(ShardError::Unreachable),
             Err(error) => Err(error),
         }
     }
 }
 
-impl Frozen for GatheredRange {
+impl RangeView for GatheredRange {
     fn revision(&self) -> Revision {
         self.revision
     }
@@ -195,7 +195,7 @@ impl Frozen for GatheredRange {
     fn fetch_total<'f>(
         &'f self,
         request: &'f RangeRequest,
-    ) -> BoxFuture<'f, Result<RangeTotal, BackendError>> {
+    ) -> BoxFuture<'f, Result<RangeTotal, RequestError>> {
         Box::pin(async move {
             let job =
                 |id, request| Job::Read { id, query: Query::Range(request), consistency: self.consistency };
@@ -210,7 +210,7 @@ impl Frozen for GatheredRange {
         request: &'f RangeRequest,
         cursor: &'f RangeCursor,
         _bytes_max: usize,
-    ) -> BoxFuture<'f, Result<RangePage, BackendError>> {
+    ) -> BoxFuture<'f, Result<RangePage, RequestError>> {
         Box::pin(async move {
             let job = |id, request| Job::read_page(id, &request, self.consistency);
             let page = match cursor.rest_of(request) {

@@ -7,14 +7,14 @@ use synod_database::node::Command;
 use synod_database::raft;
 use tokio::sync::oneshot;
 
-use super::MemberBackend;
+use super::MemberHandle;
 use crate::engine::state::inputs::CoreInput;
 
 /// How long a stopping leader waits for its successor: two slow syncs, and still a small part of
 /// the time that a stop may take.
 const HANDOVER_TIMEOUT: Duration = Duration::from_millis(2_500);
 
-impl MemberBackend {
+impl MemberHandle {
     pub(crate) fn leads(&self) -> bool {
         self.shared.raft_status().role == raft::Role::Leader
     }

@@ -8,26 +8,25 @@ use std::sync::PoisonError;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use synod_database::auth::AuthError;
 use synod_database::node::{Command, Reply};
 use synod_datadir::StoreView;
 use synod_storage::kv::Span;
 use synod_storage::mvcc::{LeaseId, StoreError};
 use tokio::sync::oneshot;
 
-use super::{MemberBackend, read_view};
-use crate::backend::{BackendError, Consistency};
+use super::{MemberHandle, read_view};
 use crate::engine::state::clients::{ClientResponse, Waiter};
 use crate::engine::state::inputs::{ClientCommand, CoreInput};
+use crate::member_api::{Consistency, RequestError};
 
 /// The most leases that are ordered by their deadlines. The core answers this many in one step.
 const BY_DEADLINE_MAX: usize = 1_000;
 /// How long renewals are checked against this member's own keys only, in election timeouts.
 const OWN_KEYS_ELECTIONS: u32 = 10;
 
-impl MemberBackend {
+impl MemberHandle {
     /// The keys of a lease, if the caller may read all of them.
-    pub(crate) async fn lease_keys(&self, id: LeaseId) -> Result<Vec<Bytes>, BackendError> {
+    pub(crate) async fn lease_keys(&self, id: LeaseId) -> Result<Vec<Bytes>, RequestError> {
         self.wait_for(Consistency::Linearizable).await?;
         let keys = self.attached_keys(id).await?;
         self.permit_now(|rights| rights.read_keys(&keys))?;
@@ -40,7 +39,7 @@ impl MemberBackend {
     /// may have none of its keys. So if the check takes longer than an election timeout, only this
     /// member's keys and users count. That stays so for a while, because the renewals of a stream
     /// wait for each other.
-    pub(crate) async fn permit_renewal(&self, id: LeaseId) -> Result<(), BackendError> {
+    pub(crate) async fn permit_renewal(&self, id: LeaseId) -> Result<(), RequestError> {
         let own_until = || self.shared.own_lease_keys_until.lock().unwrap_or_else(PoisonError::into_inner);
         let all_keys = async {
             self.wait_for(Consistency::Linearizable).await?;
@@ -51,7 +50,7 @@ impl MemberBackend {
             self.own_attached_keys(id).await
         } else {
             match tokio::time::timeout(self.config.election, all_keys).await {
-                Ok(Err(BackendError::Auth(AuthError::Shards(_)))) | Err(_) => {
+                Ok(Err(RequestError::Shards(_))) | Err(_) => {
                     *own_until() = Some(Instant::now() + self.config.election * OWN_KEYS_ELECTIONS);
                     self.own_attached_keys(id).await
                 }
@@ -63,7 +62,7 @@ impl MemberBackend {
     }
 
     /// Fails unless the caller may read all keys of these leases.
-    async fn permit_listing(&self, ids: &[LeaseId]) -> Result<(), BackendError> {
+    async fn permit_listing(&self, ids: &[LeaseId]) -> Result<(), RequestError> {
         for id in ids {
             let keys = none_if_ended(self.attached_keys(*id).await)?;
             self.permit_now(|rights| rights.read_keys(&keys))?;
@@ -72,7 +71,7 @@ impl MemberBackend {
     }
 
     /// The keys of a lease in all shards, whoever asks.
-    async fn attached_keys(&self, id: LeaseId) -> Result<Vec<Bytes>, BackendError> {
+    async fn attached_keys(&self, id: LeaseId) -> Result<Vec<Bytes>, RequestError> {
         let held = self.shared.held_view()?;
         if !held.holds_span(&Span::ALL) {
             return self.gather_lease_keys(id).await;
@@ -81,11 +80,11 @@ impl MemberBackend {
     }
 
     /// The keys of a lease in this member's store.
-    async fn own_attached_keys(&self, id: LeaseId) -> Result<Vec<Bytes>, BackendError> {
+    async fn own_attached_keys(&self, id: LeaseId) -> Result<Vec<Bytes>, RequestError> {
         Ok(read_view(self.shared.view()?, true, move |view| view.lease_keys(id)).await?.response)
     }
 
-    pub(crate) async fn list_leases(&self) -> Result<Vec<LeaseId>, BackendError> {
+    pub(crate) async fn list_leases(&self) -> Result<Vec<LeaseId>, RequestError> {
         let mut leases = self.read(Consistency::Linearizable, false, StoreView::leases).await?.response;
         leases.sort_by_key(|(_, ttl_seconds)| *ttl_seconds);
         let ids: Vec<LeaseId> = leases.into_iter().map(|(id, _)| id).collect();
@@ -123,9 +122,9 @@ impl MemberBackend {
 }
 
 /// A lease that does not exist has no keys.
-fn none_if_ended(keys: Result<Vec<Bytes>, BackendError>) -> Result<Vec<Bytes>, BackendError> {
+fn none_if_ended(keys: Result<Vec<Bytes>, RequestError>) -> Result<Vec<Bytes>, RequestError> {
     match keys {
-        Err(BackendError::Store(StoreError::LeaseNotFound(_))) => Ok(Vec::new()),
+        Err(RequestError::Store(StoreError::LeaseNotFound(_))) => Ok(Vec::new()),
         keys => keys,
     }
 }

@@ -11,16 +11,16 @@ use synod_datadir::membership::{KnownMember, Membership};
 use synod_datadir::peer_url;
 use synod_machine::NodeId;
 
-use super::{MemberBackend, unexpected_reply};
-use crate::backend::{BackendError, Consistency, Member};
+use super::{MemberHandle, unexpected_reply};
 use crate::engine::state::members::Members;
+use crate::member_api::{Consistency, Member, RequestError};
 
 /// How long a change of the members waits for consensus to have them, too.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(3);
 
-impl MemberBackend {
-    /// See [`Backend::change_members`](crate::backend::Backend::change_members).
-    pub(crate) async fn change_list(&self, action: MembershipAction) -> Result<Vec<Member>, BackendError> {
+impl MemberHandle {
+    /// See [`MemberApi::change_members`](crate::member_api::MemberApi::change_members).
+    pub(crate) async fn change_list(&self, action: MembershipAction) -> Result<Vec<Member>, RequestError> {
         self.check_urls(&action)?;
         // While a member of an older version is left, the change is applied without its caller. So
         // the caller is checked here as well, with the present users.
@@ -46,7 +46,7 @@ impl MemberBackend {
 
     /// Members without certificates can reach another one only at a URL without TLS. A member that
     /// is alone may announce any URL for its next start.
-    fn check_urls(&self, action: &MembershipAction) -> Result<(), BackendError> {
+    fn check_urls(&self, action: &MembershipAction) -> Result<(), RequestError> {
         let urls = match action {
             MembershipAction::Add(_, member) => &member.peer_urls,
             MembershipAction::Update(_, urls) if self.shared.members.state().all(&self.config).len() > 1 => {
@@ -57,7 +57,7 @@ impl MemberBackend {
         if self.config.peer_tls.is_some() || urls.iter().any(|url| peer_url::is_plain(url)) {
             return Ok(());
         }
-        Err(BackendError::Unsupported(
+        Err(RequestError::Unsupported(
             "a peer URL with https and none with http, while members have no --peer-cert-file and --peer-trusted-ca-file,",
         ))
     }

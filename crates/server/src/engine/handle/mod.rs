@@ -1,4 +1,4 @@
-//! A member's side of the API: [`Backend`] on top of the core and the store.
+//! A member's side of the API: [`MemberApi`] on top of the core and the store.
 //!
 //! Changes go to the core. Reads wait for the core only if they must be linearizable, and are done
 //! by the caller, on the view of the store that was published last. If that view lacks some of
@@ -50,9 +50,10 @@ use super::state::Shared;
 use super::state::clients::{ClientResponse, Waiter};
 use super::state::inputs::{ClientCommand, CoreInput};
 use super::state::shards::HeldView;
-use crate::backend::{
-    Alarm, AlarmKind, Applied, Backend, BackendError, Consistency, Credentials, Frozen, HashKv, Identity,
-    KEYS_AT_ONCE_MAX, LeaseTimeToLive, Member, Need, Position, Read, SnapshotFormat, Status, WatchStream,
+use crate::member_api::{
+    Alarm, AlarmKind, Applied, Consistency, Credentials, HashKv, Identity, KEYS_AT_ONCE_MAX, LeaseTimeToLive,
+    Member, MemberApi, Need, Pieces, Position, RangeView, Read, RequestError, SnapshotFormat, Status,
+    WatchStream,
 };
 use crate::metrics::{Metrics, signed};
 use crate::proto::inspect::RecordRequest;
@@ -67,7 +68,7 @@ const CHECK_LINKS_EVERY: Duration = Duration::from_millis(20);
 
 /// A handle to a running member.
 #[derive(Clone)]
-pub struct MemberBackend {
+pub struct MemberHandle {
     /// The caller that this handle acts for.
     pub(crate) caller: Caller,
     pub(crate) auth: Arc<AuthOptions>,
@@ -94,38 +95,38 @@ impl Drop for PendingProposal<'_> {
     }
 }
 
-impl MemberBackend {
+impl MemberHandle {
     /// The handle for the member's own purposes, which may do everything.
     pub(crate) fn for_member(
         config: Arc<MemberConfig>,
         shared: Arc<Shared>,
         transport: Weak<Transport>,
-    ) -> MemberBackend {
-        MemberBackend { caller: Caller::Member, auth: Arc::default(), config, shared, transport }
+    ) -> MemberHandle {
+        MemberHandle { caller: Caller::Member, auth: Arc::default(), config, shared, transport }
     }
 
     /// The handle for anonymous clients.
-    pub fn for_clients(self, auth: AuthOptions) -> MemberBackend {
+    pub fn for_clients(self, auth: AuthOptions) -> MemberHandle {
         self.shared.auth.set_token_ttl(auth.token_ttl);
-        MemberBackend { caller: Caller::Nobody, auth: Arc::new(auth), ..self }
+        MemberHandle { caller: Caller::Nobody, auth: Arc::new(auth), ..self }
     }
 
     /// Sends a command to the core and waits for its reply.
-    pub(crate) async fn command(&self, command: Command) -> Result<Reply, BackendError> {
+    pub(crate) async fn command(&self, command: Command) -> Result<Reply, RequestError> {
         self.reply_of(self.ask(command).await)
     }
 
-    pub(crate) fn reply_of(&self, response: Option<ClientResponse>) -> Result<Reply, BackendError> {
+    pub(crate) fn reply_of(&self, response: Option<ClientResponse>) -> Result<Reply, RequestError> {
         match response {
             Some(ClientResponse::Reply(Reply::Refused(Refusal::Outdated(member)))) => {
-                Err(BackendError::Outdated(self.shared.members.state().describe(&self.config, member.0)))
+                Err(RequestError::Outdated(self.shared.members.state().describe(&self.config, member.0)))
             }
             Some(ClientResponse::Reply(Reply::Refused(refusal))) => Err(refused(refusal)),
             Some(ClientResponse::Reply(Reply::Denied(error))) => Err(error.into()),
             Some(ClientResponse::Reply(Reply::ShardError(error))) => Err(error.into()),
             Some(ClientResponse::Reply(reply)) => Ok(reply),
             Some(ClientResponse::ReadAllowed) => Err(unexpected_reply()),
-            None => Err(BackendError::Stopped),
+            None => Err(RequestError::Stopped),
         }
     }
 
@@ -167,13 +168,13 @@ impl MemberBackend {
     }
 
     /// Waits until the published view is as fresh as `consistency` demands.
-    pub(crate) async fn wait_for(&self, consistency: Consistency) -> Result<(), BackendError> {
+    pub(crate) async fn wait_for(&self, consistency: Consistency) -> Result<(), RequestError> {
         if consistency == Consistency::Serializable {
             return Ok(());
         }
         if self.shared.recovery.is_recovering() {
             // Its clients should go to another member at once.
-            return Err(BackendError::NoLeader);
+            return Err(RequestError::NoLeader);
         }
         let epoch = self.shared.freshness.epoch();
         match self.ask(read_index()).await {
@@ -189,12 +190,12 @@ impl MemberBackend {
                 Err(refused(refusal))
             }
             Some(ClientResponse::Reply(_)) => Err(unexpected_reply()),
-            None => Err(BackendError::Stopped),
+            None => Err(RequestError::Stopped),
         }
     }
 
     /// A view of the store that is as fresh as `consistency` demands.
-    async fn view(&self, consistency: Consistency) -> Result<Arc<StoreView>, BackendError> {
+    async fn view(&self, consistency: Consistency) -> Result<Arc<StoreView>, RequestError> {
         self.wait_for(consistency).await?;
         Ok(self.shared.view()?)
     }
@@ -205,7 +206,7 @@ impl MemberBackend {
         call: &mut Call<S>,
         consistency: Consistency,
         check: impl FnOnce(Rights<'_>) -> Result<(), AuthError>,
-    ) -> Result<HeldView, BackendError> {
+    ) -> Result<HeldView, RequestError> {
         let view = self.wait_for(consistency).await.and_then(|()| {
             call.has_view();
             let held = self.shared.held_view()?;
@@ -220,7 +221,7 @@ impl MemberBackend {
         consistency: Consistency,
         is_slow: bool,
         read: impl FnOnce(&StoreView) -> Result<T, StoreError> + Send + 'static,
-    ) -> Result<Read<T>, BackendError> {
+    ) -> Result<Read<T>, RequestError> {
         read_view(self.view(consistency).await?, is_slow, read).await
     }
 
@@ -236,10 +237,10 @@ impl MemberBackend {
 
     /// Fails unless this member has links to a majority of the voters. Links that are just being
     /// made get one election timeout.
-    async fn check_majority(&self) -> Result<(), BackendError> {
+    async fn check_majority(&self) -> Result<(), RequestError> {
         let deadline = Instant::now() + self.config.election;
         loop {
-            let links = self.transport.upgrade().ok_or(BackendError::Stopped)?.counts().peers;
+            let links = self.transport.upgrade().ok_or(RequestError::Stopped)?.counts().peers;
             let voters = self.shared.members.state().voters(&self.config);
             let voters = voters.iter().map(|id| id.0);
             let is_up = |id: &u64| *id == self.config.member_id || links.get(id).is_some_and(|link| link.up);
@@ -247,13 +248,13 @@ impl MemberBackend {
                 return Ok(());
             }
             if Instant::now() >= deadline {
-                return Err(BackendError::Unhealthy);
+                return Err(RequestError::Unhealthy);
             }
             tokio::time::sleep(CHECK_LINKS_EVERY).await;
         }
     }
 
-    async fn lease(&self, command: Command) -> Result<Option<LeaseTime>, BackendError> {
+    async fn lease(&self, command: Command) -> Result<Option<LeaseTime>, RequestError> {
         match self.command(command).await? {
             Reply::Lease(time) => Ok(time),
             _ => Err(unexpected_reply()),
@@ -261,7 +262,7 @@ impl MemberBackend {
     }
 }
 
-impl Backend for MemberBackend {
+impl MemberApi for MemberHandle {
     fn identity(&self) -> Identity {
         Identity { cluster_id: self.config.cluster_id, member_id: self.config.member_id }
     }
@@ -287,7 +288,7 @@ impl Backend for MemberBackend {
         }
     }
 
-    async fn propose(&self, operation: Operation) -> Result<Applied, BackendError> {
+    async fn propose(&self, operation: Operation) -> Result<Applied, RequestError> {
         let fits = maintenance::fits(&operation, self.shared.store.size_bytes(), self.config.quota_bytes);
         if !fits || self.shared.alarms.is_any_raised() {
             // Boxed, so that the rare case does not enlarge the future of every put.
@@ -302,7 +303,7 @@ impl Backend for MemberBackend {
         });
         let result = match self.reply_of(response) {
             Ok(Reply::Applied { revision, outcome }) => {
-                outcome.map(|outcome| Applied { revision, outcome }).map_err(BackendError::from)
+                outcome.map(|outcome| Applied { revision, outcome }).map_err(RequestError::from)
             }
             Ok(_) => Err(unexpected_reply()),
             Err(error) => {
@@ -318,7 +319,7 @@ impl Backend for MemberBackend {
         &self,
         request: RangeRequest,
         consistency: Consistency,
-    ) -> Result<Read<RangeResponse>, BackendError> {
+    ) -> Result<Read<RangeResponse>, RequestError> {
         self.shared.alarms.check_read()?;
         let mut call = self.follow(&*self.shared, |shared| Call::range(shared, &request.range, consistency));
         let held = self.view_for(&mut call, consistency, |rights| rights.read(&request.range)).await?;
@@ -337,15 +338,11 @@ impl Backend for MemberBackend {
         read
     }
 
-    async fn frozen(&self, consistency: Consistency) -> Result<Box<dyn Frozen>, BackendError> {
-        self.frozen_range(&KeyRange::all(), consistency).await
-    }
-
-    async fn frozen_range(
+    async fn range_view(
         &self,
         range: &KeyRange,
         consistency: Consistency,
-    ) -> Result<Box<dyn Frozen>, BackendError> {
+    ) -> Result<Box<dyn RangeView>, RequestError> {
         self.shared.alarms.check_read()?;
         let mut call =
             self.follow(Arc::clone(&self.shared), |shared| Call::range(shared, range, consistency));
@@ -362,7 +359,7 @@ impl Backend for MemberBackend {
         &self,
         request: TxnRequest,
         consistency: Consistency,
-    ) -> Result<Read<TxnResponse>, BackendError> {
+    ) -> Result<Read<TxnResponse>, RequestError> {
         self.shared.alarms.check_read()?;
         let mut call = self.follow(&*self.shared, |shared| Call::read_txn(shared, &request, consistency));
         // It attaches nothing to leases.
@@ -384,7 +381,7 @@ impl Backend for MemberBackend {
         Ok(Read { revision, response })
     }
 
-    async fn compaction_finished(&self, revision: Revision) -> Result<(), BackendError> {
+    async fn compaction_finished(&self, revision: Revision) -> Result<(), RequestError> {
         self.command(Command::AwaitCompaction(revision)).await.map(drop)
     }
 
@@ -396,7 +393,7 @@ impl Backend for MemberBackend {
         stream
     }
 
-    async fn lease_keep_alive(&self, id: LeaseId) -> Result<Option<i64>, BackendError> {
+    async fn lease_keep_alive(&self, id: LeaseId) -> Result<Option<i64>, RequestError> {
         if self.is_restricted() {
             // Boxed, so that it does not enlarge the future of every renewal.
             Box::pin(self.permit_renewal(id)).await?;
@@ -409,13 +406,13 @@ impl Backend for MemberBackend {
         &self,
         id: LeaseId,
         keys: bool,
-    ) -> Result<Option<LeaseTimeToLive>, BackendError> {
+    ) -> Result<Option<LeaseTimeToLive>, RequestError> {
         let Some(time) = self.lease(Command::LeaseTime(id)).await? else { return Ok(None) };
         let keys = if keys {
             self.shared.alarms.check_read()?;
             match self.lease_keys(id).await {
                 Ok(keys) => keys,
-                Err(BackendError::Store(StoreError::LeaseNotFound(_))) => return Ok(None),
+                Err(RequestError::Store(StoreError::LeaseNotFound(_))) => return Ok(None),
                 Err(error) => return Err(error),
             }
         } else {
@@ -425,24 +422,24 @@ impl Backend for MemberBackend {
         Ok(Some(LeaseTimeToLive { remaining_seconds: remaining, granted_seconds: granted, keys }))
     }
 
-    async fn leases(&self) -> Result<Vec<LeaseId>, BackendError> {
+    async fn leases(&self) -> Result<Vec<LeaseId>, RequestError> {
         self.shared.alarms.check_read()?;
         self.list_leases().await
     }
 
-    async fn members(&self, consistency: Consistency) -> Result<Vec<Member>, BackendError> {
+    async fn members(&self, consistency: Consistency) -> Result<Vec<Member>, RequestError> {
         self.wait_for(consistency).await?;
         Ok(self.shared.members.state().all(&self.config))
     }
 
-    async fn change_members(&self, action: MembershipAction) -> Result<Vec<Member>, BackendError> {
+    async fn change_members(&self, action: MembershipAction) -> Result<Vec<Member>, RequestError> {
         if matches!(action, MembershipAction::Add(..)) {
             self.check_majority().await?;
         }
         self.change_list(action).await
     }
 
-    async fn status(&self) -> Result<Status, BackendError> {
+    async fn status(&self) -> Result<Status, RequestError> {
         let raft = self.shared.raft_status();
         // Tools divide by the size, and an empty etcd has a few pages too.
         let store_bytes = self.shared.store.size_bytes().max(EMPTY_STORE_BYTES);
@@ -455,14 +452,14 @@ impl Backend for MemberBackend {
         })
     }
 
-    async fn hash(&self) -> Result<Read<u32>, BackendError> {
+    async fn hash(&self) -> Result<Read<u32>, RequestError> {
         let began = Instant::now();
         let hash = self.read(Consistency::Serializable, true, |view| view.hash_content().map(fold)).await?;
         self.shared.metrics.hash_seconds.observe(began.elapsed().as_secs_f64());
         Ok(hash)
     }
 
-    async fn hash_kv(&self, revision: Revision) -> Result<HashKv, BackendError> {
+    async fn hash_kv(&self, revision: Revision) -> Result<HashKv, RequestError> {
         if revision == self.shared.store.compacted()
             && let Some(hash) = self.shared.hashes.before_compaction(revision)
         {
@@ -489,20 +486,13 @@ impl Backend for MemberBackend {
         Ok(hash)
     }
 
-    fn copy(&self) -> Result<mpsc::Receiver<Result<Bytes, BackendError>>, BackendError> {
-        self.snapshot(SnapshotFormat::Synod)
-    }
-
-    fn snapshot(
-        &self,
-        format: SnapshotFormat,
-    ) -> Result<mpsc::Receiver<Result<Bytes, BackendError>>, BackendError> {
+    fn snapshot(&self, format: SnapshotFormat) -> Result<Pieces, RequestError> {
         self.shared.alarms.check_read()?;
-        let busy = |_| BackendError::TooManyRequests;
+        let busy = |_| RequestError::TooManyRequests;
         let permit = Arc::clone(&self.shared.store.snapshots).try_acquire_owned().map_err(busy)?;
         let view = self.shared.view()?;
         let (pieces, receiver) = mpsc::channel(1);
-        let backend = self.clone();
+        let handle = self.clone();
         let (metrics, began) = (Arc::clone(&self.shared.metrics), Instant::now());
         background::spawn("synod-copy", move || {
             let write = |piece| {
@@ -511,8 +501,8 @@ impl Backend for MemberBackend {
                 is_taken
             };
             // Without an error, the client would take the pieces so far for the whole snapshot.
-            let copied = background::catch_panic(|| snapshots::save(backend, &view, format, write))
-                .unwrap_or_else(|panic| Err(BackendError::Internal(format!("the copy failed: {panic}"))));
+            let copied = background::catch_panic(|| snapshots::save(handle, &view, format, write))
+                .unwrap_or_else(|panic| Err(RequestError::Internal(format!("the copy failed: {panic}"))));
             metrics.backup_seconds.observe(began.elapsed().as_secs_f64());
             if let Err(error) = copied {
                 // The receiver may be gone.
@@ -523,19 +513,19 @@ impl Backend for MemberBackend {
         Ok(receiver)
     }
 
-    async fn defragment(&self) -> Result<(), BackendError> {
+    async fn defragment(&self) -> Result<(), RequestError> {
         // Scripts compact, defragment and disarm the alarm, and then expect room. If the sweep
         // takes too long, the defragmentation only frees less.
         let _ = tokio::time::timeout(SWEEP_TIME_MAX, self.compaction_finished(self.shared.store.compacted()))
             .await;
         // One after another: the second one finds little to do.
         let permit = Arc::clone(&self.shared.store.defragmentation).acquire_owned().await;
-        let permit = permit.map_err(|_| BackendError::Stopped)?;
+        let permit = permit.map_err(|_| RequestError::Stopped)?;
         let work = self.shared.store.defragmentation_with(permit, Arc::clone(&self.shared.metrics));
         let result = background::run("synod-defrag", work);
         let result =
-            result.await?.ok_or_else(|| BackendError::Internal("defragmentation failed".to_owned()))?;
-        result.map_err(|error| BackendError::Internal(error.to_string()))
+            result.await?.ok_or_else(|| RequestError::Internal("defragmentation failed".to_owned()))?;
+        result.map_err(|error| RequestError::Internal(error.to_string()))
     }
 
     fn measure(&self, metrics: &Metrics) {
@@ -557,18 +547,15 @@ impl Backend for MemberBackend {
         self.transport.upgrade().map(|transport| measurements.describe(&transport)).unwrap_or_default()
     }
 
-    async fn inspect(&self) -> Result<String, BackendError> {
+    async fn inspect(&self) -> Result<String, RequestError> {
         Ok(self.describe_member().await)
     }
 
-    fn record(
-        &self,
-        request: &RecordRequest,
-    ) -> Result<mpsc::Receiver<Result<Bytes, BackendError>>, BackendError> {
+    fn record(&self, request: &RecordRequest) -> Result<Pieces, RequestError> {
         let words = Words::new(self.names(), request.values);
         let record_state = || _ = self.shared.core.enqueue([CoreInput::RecordState]);
         let recording = self.shared.recorder.start(request, words, self.config.member_id, record_state);
-        recording.ok_or(BackendError::TooManyRequests)
+        recording.ok_or(RequestError::TooManyRequests)
     }
 
     fn alarms(&self) -> Vec<Alarm> {
@@ -584,7 +571,7 @@ impl Backend for MemberBackend {
         known.collect()
     }
 
-    async fn set_alarm(&self, alarm: Alarm, raised: bool) -> Result<(), BackendError> {
+    async fn set_alarm(&self, alarm: Alarm, raised: bool) -> Result<(), RequestError> {
         let kind = match alarm.kind {
             AlarmKind::NoSpace => synod_database::AlarmKind::NoSpace,
             AlarmKind::Corrupt => synod_database::AlarmKind::Corrupt,
@@ -596,8 +583,8 @@ impl Backend for MemberBackend {
             caller => Command::Propose(Change::Cluster(Some(caller.clone()), change)),
         };
         match self.command(command).await {
-            Err(BackendError::Outdated(_)) => {
-                Err(BackendError::Unsupported("an alarm, while a member is down or of an older version,"))
+            Err(RequestError::Outdated(_)) => {
+                Err(RequestError::Unsupported("an alarm, while a member is down or of an older version,"))
             }
             result => result.map(drop),
         }
@@ -611,7 +598,7 @@ impl Backend for MemberBackend {
         self.describe_recovery()
     }
 
-    async fn move_leader(&self, target: u64) -> Result<(), BackendError> {
+    async fn move_leader(&self, target: u64) -> Result<(), RequestError> {
         self.command(Command::Transfer(NodeId(target))).await.map(drop)
     }
 
@@ -620,44 +607,44 @@ impl Backend for MemberBackend {
         self.shared.members.is_new() || self.shared.freshness.may_be_behind() || self.shared.auth.is_guarded()
     }
 
-    async fn identify(&self, credentials: Credentials, need: Need) -> Result<Caller, BackendError> {
+    async fn identify(&self, credentials: Credentials, need: Need) -> Result<Caller, RequestError> {
         self.identify_client(credentials, need).await
     }
 
-    async fn identify_now(&self, credentials: Credentials) -> Result<Caller, BackendError> {
+    async fn identify_now(&self, credentials: Credentials) -> Result<Caller, RequestError> {
         self.identify_by_known_users(credentials, Need::User).await
     }
 
     fn for_caller(&self, caller: Caller) -> Option<Self> {
-        Some(MemberBackend { caller, ..self.clone() })
+        Some(MemberHandle { caller, ..self.clone() })
     }
 
     fn caller(&self) -> Caller {
         self.caller.clone()
     }
 
-    fn check_watch(&self, range: &KeyRange) -> Result<(), BackendError> {
+    fn check_watch(&self, range: &KeyRange) -> Result<(), RequestError> {
         self.permit_watch(range)
     }
 
-    async fn users(&self) -> Result<Read<Arc<AuthState>>, BackendError> {
+    async fn users(&self) -> Result<Read<Arc<AuthState>>, RequestError> {
         let view = self.view(Consistency::Linearizable).await?;
         Ok(Read { revision: view.revision(), response: self.shared.auth.state_of(&view)? })
     }
 
-    async fn change_users(&self, change: UserChange) -> Result<(), BackendError> {
-        self.propose_users(self.caller.clone(), change).await
+    async fn change_users(&self, change: UserChange) -> Result<(), RequestError> {
+        self.propose_users(Change::Users(self.caller.clone(), change)).await
     }
 
-    async fn hash_password(&self, password: String) -> Result<Bytes, BackendError> {
+    async fn hash_password(&self, password: String) -> Result<Bytes, RequestError> {
         self.hash_new(password).await
     }
 
-    async fn log_in(&self, name: String, password: String) -> Result<String, BackendError> {
+    async fn log_in(&self, name: String, password: String) -> Result<String, RequestError> {
         self.log_in_client(name, password).await
     }
 
-    async fn probe(&self, consistency: Consistency) -> Result<(), BackendError> {
+    async fn probe(&self, consistency: Consistency) -> Result<(), RequestError> {
         self.shared.metrics.ranges.inc();
         self.wait_for(consistency).await?;
         // The health of a member does not depend on the shards of others.
@@ -668,19 +655,19 @@ impl Backend for MemberBackend {
         Ok(())
     }
 
-    async fn count_keys(&self) -> Result<i64, BackendError> {
+    async fn count_keys(&self) -> Result<i64, RequestError> {
         Ok(self.shared.held_view()?.count_keys()?)
     }
 
-    async fn list_shards(&self, request: ListRequest) -> Result<ListResponse, BackendError> {
+    async fn list_shards(&self, request: ListRequest) -> Result<ListResponse, RequestError> {
         self.describe_shards(request).await
     }
 
-    async fn cut_keys(&self, span: Span, pieces: usize) -> Result<Vec<Bytes>, BackendError> {
+    async fn cut_keys(&self, span: Span, pieces: usize) -> Result<Vec<Bytes>, RequestError> {
         self.find_cuts(span, pieces).await
     }
 
-    async fn plan_shards(&self, plan: Plan) -> Result<(), BackendError> {
+    async fn plan_shards(&self, plan: Plan) -> Result<(), RequestError> {
         self.propose_plan(plan).await
     }
 }
@@ -690,11 +677,11 @@ pub(crate) async fn read_view<T: Send + 'static>(
     view: Arc<StoreView>,
     is_slow: bool,
     read: impl FnOnce(&StoreView) -> Result<T, StoreError> + Send + 'static,
-) -> Result<Read<T>, BackendError> {
+) -> Result<Read<T>, RequestError> {
     let revision = view.revision();
     let response = if is_slow {
         let reading = tokio::task::spawn_blocking(move || read(&view));
-        reading.await.map_err(|error| BackendError::Internal(format!("the read failed: {error}")))?
+        reading.await.map_err(|error| RequestError::Internal(format!("the read failed: {error}")))?
     } else {
         read(&view)
     };
@@ -727,22 +714,22 @@ fn is_slow_txn(txn: &TxnRequest) -> bool {
     })
 }
 
-pub(crate) fn refused(refusal: Refusal) -> BackendError {
+pub(crate) fn refused(refusal: Refusal) -> RequestError {
     match refusal {
-        Refusal::TimedOut { leader_known: true } => BackendError::Timeout,
-        Refusal::TimedOut { leader_known: false } => BackendError::TimeoutLeaderFailed,
-        Refusal::Overloaded => BackendError::TooManyRequests,
-        Refusal::BadTarget => BackendError::BadLeaderTransferee,
-        Refusal::NotLeader => BackendError::NotLeader,
-        Refusal::Outdated(member) => BackendError::Outdated(format!("{:x}", member.0)),
-        Refusal::TooLarge => BackendError::RequestTooLarge,
+        Refusal::TimedOut { leader_known: true } => RequestError::Timeout,
+        Refusal::TimedOut { leader_known: false } => RequestError::TimeoutLeaderFailed,
+        Refusal::Overloaded => RequestError::TooManyRequests,
+        Refusal::BadTarget => RequestError::BadLeaderTransferee,
+        Refusal::NotLeader => RequestError::NotLeader,
+        Refusal::Outdated(member) => RequestError::Outdated(format!("{:x}", member.0)),
+        Refusal::TooLarge => RequestError::RequestTooLarge,
         _ => unexpected_reply(),
     }
 }
 
 /// The error for a bug. The client gets it, and the member does not panic.
-pub(crate) fn unexpected_reply() -> BackendError {
-    BackendError::Internal("the member's reply is of another kind than its command".to_owned())
+pub(crate) fn unexpected_reply() -> RequestError {
+    RequestError::Internal("the member's reply is of another kind than its command".to_owned())
 }
 
 #[cfg(test)]

@@ -12,8 +12,8 @@ use synod_storage::kv::Span;
 use synod_storage::mvcc::{CopyCursor, CopyPage, Revision, StoreError};
 use tokio::runtime::{Builder, Runtime};
 
-use super::{MemberBackend, unexpected_reply};
-use crate::backend::BackendError;
+use super::{MemberHandle, unexpected_reply};
+use crate::member_api::RequestError;
 
 /// A snapshot fails when no replica of a shard has given a page for this long.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -23,7 +23,7 @@ const RETRY_AFTER: Duration = Duration::from_millis(50);
 
 /// The pages of all shards, encoded and decoded. It blocks, so it needs a thread of its own.
 pub(crate) struct Pages {
-    backend: MemberBackend,
+    handle: MemberHandle,
     runtime: Runtime,
     order: PageOrder,
     compacted: Revision,
@@ -31,16 +31,16 @@ pub(crate) struct Pages {
 }
 
 impl Pages {
-    pub fn new(backend: MemberBackend, view: &StoreView) -> Result<Pages, BackendError> {
+    pub fn new(handle: MemberHandle, view: &StoreView) -> Result<Pages, RequestError> {
         let runtime = Builder::new_current_thread().build();
         let runtime =
-            runtime.map_err(|error| BackendError::Internal(format!("cannot start a runtime: {error}")))?;
+            runtime.map_err(|error| RequestError::Internal(format!("cannot start a runtime: {error}")))?;
         let (compacted, revision) = (view.compacted(), view.revision());
-        Ok(Pages { backend, runtime, order: PageOrder::new(compacted, revision), compacted, revision })
+        Ok(Pages { handle, runtime, order: PageOrder::new(compacted, revision), compacted, revision })
     }
 
     /// The next page; `None` after the last one.
-    pub fn fetch(&mut self) -> Result<Option<(Bytes, CopyPage)>, BackendError> {
+    pub fn fetch(&mut self) -> Result<Option<(Bytes, CopyPage)>, RequestError> {
         let Some(wanted) = self.order.wanted().cloned() else { return Ok(None) };
         let began = Instant::now();
         loop {
@@ -51,10 +51,10 @@ impl Pages {
                 }
                 Ok(_) if began.elapsed() < DELETION_PATIENCE => {}
                 Err(error) if is_passing(&error) && began.elapsed() < PATIENCE => {}
-                Err(BackendError::Store(StoreError::Compacted { .. })) => {
+                Err(RequestError::Store(StoreError::Compacted { .. })) => {
                     let text = "the replicas have compacted the history that the snapshot needs. Try again at a \
                                 member that is not behind, and read the snapshot without long pauses";
-                    return Err(BackendError::Refused(text.to_owned()));
+                    return Err(RequestError::Refused(text.to_owned()));
                 }
                 Err(error) if !is_passing(&error) => return Err(error),
                 _ => return Err(self.unreachable(&wanted.0)),
@@ -63,10 +63,10 @@ impl Pages {
         }
     }
 
-    fn ask(&self, wanted: &(Span, CopyCursor)) -> Result<(Bytes, CopyPage), BackendError> {
+    fn ask(&self, wanted: &(Span, CopyCursor)) -> Result<(Bytes, CopyPage), RequestError> {
         let ((span, cursor), compacted, until) = (wanted.clone(), self.compacted, self.revision);
         let job = |id| Job::BackupPage { id, span, cursor, compacted, until };
-        let Reply::BackupPage { page, .. } = self.runtime.block_on(self.backend.ask_replica(job))? else {
+        let Reply::BackupPage { page, .. } = self.runtime.block_on(self.handle.ask_replica(job))? else {
             return Err(unexpected_reply());
         };
         let bytes = page?;
@@ -74,8 +74,8 @@ impl Pages {
         Ok((bytes, page))
     }
 
-    fn unreachable(&self, span: &Span) -> BackendError {
-        BackendError::Refused(format!(
+    fn unreachable(&self, span: &Span) -> RequestError {
+        RequestError::Refused(format!(
             "no replica gives the keys from \"{}\" on as of revision {}. Start a member that holds them. If \
              there is no leader, take the snapshot from a member with a lower revision",
             span.start.escape_ascii(),
@@ -85,7 +85,7 @@ impl Pages {
 }
 
 /// Whether another attempt may succeed, at the same replica or at another one.
-fn is_passing(error: &BackendError) -> bool {
-    matches!(error, BackendError::TooManyRequests | BackendError::Store(StoreError::Compacted { .. }))
+fn is_passing(error: &RequestError) -> bool {
+    matches!(error, RequestError::TooManyRequests | RequestError::Store(StoreError::Compacted { .. }))
         || *error == ShardError::Unreachable.into()
 }

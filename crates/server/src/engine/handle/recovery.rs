@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use synod_database::guard::{Condition, advice};
 use synod_machine::NodeId;
 
-use super::MemberBackend;
+use super::MemberHandle;
 use crate::engine::state::recovery::RECOVERING;
 
 /// A peer without a link counts as heard for this long after its greeting. A diverged member has no
@@ -15,7 +15,7 @@ const HEARD_FOR: Duration = Duration::from_secs(10);
 const DIVERGED: &str = "this member has committed entries since its loss, and waits for a peer that has a leader. If \
     the others have one and this does not end, start it on an empty directory";
 
-impl MemberBackend {
+impl MemberHandle {
     /// Whether the member has failed only because it has learned that it has lost data. Start it
     /// again, and it repairs itself as soon as a majority of the others runs. This waits until the
     /// data directory is ready for that start.

@@ -11,10 +11,10 @@ use synod_machine::NodeId;
 use synod_storage::kv::Span;
 use synod_storage::mvcc::{HistoryLimits, KeyRange, Revision, StoreError};
 
-use super::{MemberBackend, read_view};
-use crate::backend::{BackendError, Consistency};
+use super::{MemberHandle, read_view};
 use crate::engine::state::clients::ClientResponse;
 use crate::engine::state::shards::{HeldView, LACKS_ROOM, ShardsState};
+use crate::member_api::{Consistency, RequestError};
 use crate::proto::shards as pb;
 
 /// The rates come from a sample of the newest revisions.
@@ -22,11 +22,11 @@ const SAMPLE_REVISIONS_MAX: Revision = 5_000;
 const SAMPLE_LIMITS: HistoryLimits =
     HistoryLimits { events_max: 10_000, bytes_max: 16 << 20, changes_max: 10_000 };
 
-impl MemberBackend {
+impl MemberHandle {
     pub(crate) async fn describe_shards(
         &self,
         request: pb::ListRequest,
-    ) -> Result<pb::ListResponse, BackendError> {
+    ) -> Result<pb::ListResponse, RequestError> {
         let consistency =
             if request.serializable { Consistency::Serializable } else { Consistency::Linearizable };
         self.wait_for(consistency).await?;
@@ -79,7 +79,7 @@ impl MemberBackend {
         Ok(measured.await?.response)
     }
 
-    pub(crate) async fn find_cuts(&self, span: Span, pieces: usize) -> Result<Vec<Bytes>, BackendError> {
+    pub(crate) async fn find_cuts(&self, span: Span, pieces: usize) -> Result<Vec<Bytes>, RequestError> {
         self.shared.alarms.check_read()?;
         let held = self.shared.held_view()?;
         if !held.holds_span(&span) {
@@ -88,7 +88,7 @@ impl MemberBackend {
         Ok(read_view(held.view, true, move |view| view.cut_keys(&span, pieces)).await?.response)
     }
 
-    pub(crate) async fn propose_plan(&self, plan: Plan) -> Result<(), BackendError> {
+    pub(crate) async fn propose_plan(&self, plan: Plan) -> Result<(), RequestError> {
         let change = Change::Shards(self.caller.clone(), ShardChange::Plan(plan));
         match self.ask(Command::Propose(change)).await {
             Some(ClientResponse::Reply(Reply::Refused(Refusal::Outdated(member)))) => {

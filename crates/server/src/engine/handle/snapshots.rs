@@ -5,9 +5,9 @@ use synod_database::held_keys_of;
 use synod_datadir::etcd_files::{ExportError, export, export_changes};
 use synod_datadir::{StoreView, snapshot_file};
 
-use super::MemberBackend;
+use super::MemberHandle;
 use super::pages::Pages;
-use crate::backend::{BackendError, SnapshotFormat};
+use crate::member_api::{RequestError, SnapshotFormat};
 
 /// Passes a snapshot of all keys as of a view to `write`, piece by piece, until that returns
 /// `false`. It blocks.
@@ -15,13 +15,13 @@ use crate::backend::{BackendError, SnapshotFormat};
 /// # Errors
 /// When the store cannot be read, or the keys of other members cannot be fetched.
 pub(crate) fn save(
-    backend: MemberBackend,
+    handle: MemberHandle,
     view: &StoreView,
     format: SnapshotFormat,
     write: impl FnMut(Bytes) -> bool,
-) -> Result<(), BackendError> {
-    let directory = backend.config.data_dir.join("member");
-    let pages = held_keys_of(view)?.map(|_| Pages::new(backend, view)).transpose()?;
+) -> Result<(), RequestError> {
+    let directory = handle.config.data_dir.join("member");
+    let pages = held_keys_of(view)?.map(|_| Pages::new(handle, view)).transpose()?;
     match (format, pages) {
         (SnapshotFormat::Synod, pages) => {
             let pages = pages.map(|mut pages| move || Ok(pages.fetch()?.map(|(bytes, _)| bytes)));
@@ -42,11 +42,11 @@ pub(crate) fn save(
     }
 }
 
-impl From<ExportError> for BackendError {
+impl From<ExportError> for RequestError {
     fn from(error: ExportError) -> Self {
         match error {
-            ExportError::Store(error) => BackendError::Store(error),
-            error => BackendError::Internal(error.to_string()),
+            ExportError::Store(error) => RequestError::Store(error),
+            error => RequestError::Internal(error.to_string()),
         }
     }
 }

@@ -18,11 +18,11 @@ use synod_storage::mvcc::{Revision, RevisionHash, StoreError};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::{Instant, interval, sleep, timeout};
 
-use super::MemberBackend;
-use crate::backend::{BackendError, Read};
+use super::MemberHandle;
 use crate::engine::background;
 use crate::engine::state::questions::{ANSWER_FRAME, Answer, Point, QUESTION_FRAME, QUESTIONS_MAX};
 use crate::engine::state::shards::HeldView;
+use crate::member_api::{Read, RequestError};
 
 /// How often a member says that it still works on a question.
 const WORKING_EVERY: Duration = Duration::from_secs(1);
@@ -34,15 +34,15 @@ const CHECK_APPLIED_EVERY: Duration = Duration::from_millis(5);
 const ATTEMPTS_MAX: usize = 3;
 
 /// Answers the questions of other members, until this one stops.
-pub async fn answer_questions(backend: MemberBackend) {
-    let waiting = backend.shared.shards.questions.take_arrivals();
+pub async fn answer_questions(handle: MemberHandle) {
+    let waiting = handle.shared.shards.questions.take_arrivals();
     let (Some(mut waiting), permits) = (waiting, Arc::new(Semaphore::new(QUESTIONS_MAX))) else { return };
     while let Some((peer, (id, (point, keys)))) = waiting.recv().await {
-        let (backend, permit) = (backend.clone(), Arc::clone(&permits).try_acquire_owned());
+        let (handle, permit) = (handle.clone(), Arc::clone(&permits).try_acquire_owned());
         tokio::spawn(async move {
-            let send = |answer: Answer| backend.send_frame(peer, (ANSWER_FRAME, (id, answer)).to_bytes());
+            let send = |answer: Answer| handle.send_frame(peer, (ANSWER_FRAME, (id, answer)).to_bytes());
             let Ok(_permit) = permit else { return send(Some(None)) };
-            let mut sum = std::pin::pin!(backend.sum_for_peer(point, keys));
+            let mut sum = std::pin::pin!(handle.sum_for_peer(point, keys));
             let mut ticks = interval(WORKING_EVERY);
             loop {
                 tokio::select! {
@@ -54,12 +54,12 @@ pub async fn answer_questions(backend: MemberBackend) {
     }
 }
 
-impl MemberBackend {
+impl MemberHandle {
     /// The hash that a store of all keys would have at a revision; 0 or less for the newest.
     pub(crate) async fn hash_all_shards(
         &self,
         requested: Revision,
-    ) -> Result<Read<RevisionHash>, BackendError> {
+    ) -> Result<Read<RevisionHash>, RequestError> {
         for _ in 0..ATTEMPTS_MAX {
             let held = self.shared.held_view()?;
             let (current, compacted) = (held.view.revision(), held.view.compacted());
@@ -158,10 +158,10 @@ impl MemberBackend {
     }
 }
 
-async fn sum(held: HeldView, (_, (compacted, revision)): Point, keys: SpanSet) -> Result<u64, BackendError> {
+async fn sum(held: HeldView, (_, (compacted, revision)): Point, keys: SpanSet) -> Result<u64, RequestError> {
     let add = move |total: u64, span: &_| {
         held.view.span_sum(span, compacted, revision).map(|sum| total.wrapping_add(sum))
     };
     let sum = background::run("synod-hash", move || keys.spans().iter().try_fold(0, add)).await?;
-    Ok(sum.ok_or_else(|| BackendError::Internal("hashing failed".to_owned()))??)
+    Ok(sum.ok_or_else(|| RequestError::Internal("hashing failed".to_owned()))??)
 }

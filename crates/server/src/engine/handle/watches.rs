@@ -12,11 +12,11 @@ use synod_database::watch::{STREAM_OUTPUTS_MAX, WatchControl};
 use synod_machine::RequestId;
 use tokio::sync::mpsc;
 
-use crate::backend::{WatchControls, WatchStream};
 use crate::engine::state::Shared;
 use crate::engine::state::backlogs::Backlog;
 use crate::engine::state::clients::Waiter;
 use crate::engine::state::inputs::{ClientCommand, CoreInput};
+use crate::member_api::{WatchControls, WatchStream};
 
 /// Outputs that are taken before they are reported to the replica.
 const TAKEN_STEP: u32 = STREAM_OUTPUTS_MAX / 4;

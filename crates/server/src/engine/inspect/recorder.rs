@@ -22,7 +22,7 @@ use synod_transport::{FrameId, NotSent};
 use tokio::sync::mpsc;
 
 use super::words::{Words, frame};
-use crate::backend::BackendError;
+use crate::member_api::{Pieces, RequestError};
 use crate::proto::inspect::departure::Outcome;
 use crate::proto::inspect::record::Event;
 use crate::proto::inspect::record_response::End;
@@ -41,7 +41,7 @@ const SILENCE_MAX: Duration = Duration::from_millis(250);
 /// The time that a reader gets for the rest of a recording. Then another recording may begin.
 const READER_PATIENCE: Duration = Duration::from_secs(10);
 
-type Responses = mpsc::Sender<Result<Bytes, BackendError>>;
+type Responses = mpsc::Sender<Result<Bytes, RequestError>>;
 
 #[derive(Default)]
 pub struct Recorder {
@@ -155,14 +155,15 @@ impl Recorder {
         recording.end.is_some()
     }
 
-    /// Begins a recording and a task that sends it, unless there is one. `on_begin` runs between.
+    /// Begins a recording and a task that sends it, unless there is one. `on_begin` runs before
+    /// that task starts.
     pub fn start(
         self: &Arc<Self>,
         request: &RecordRequest,
         words: Words,
         member_id: u64,
         on_begin: impl FnOnce(),
-    ) -> Option<mpsc::Receiver<Result<Bytes, BackendError>>> {
+    ) -> Option<Pieces> {
         let reader = self.begin(request, words)?;
         on_begin();
         let (responses, receiver) = mpsc::channel(1);

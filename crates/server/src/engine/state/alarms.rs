@@ -10,7 +10,7 @@ use synod_database::replica::Replica;
 use synod_storage::kv::Kv;
 use tokio::sync::{oneshot, watch};
 
-use crate::backend::BackendError;
+use crate::member_api::RequestError;
 
 /// A request that has found the store full. Its client is answered when the sender is dropped.
 type Refusal = (Usage, oneshot::Sender<()>);
@@ -53,8 +53,8 @@ impl Alarms {
 
     /// # Errors
     /// When this member's keys are corrupt.
-    pub fn check_read(&self) -> Result<(), BackendError> {
-        if self.refuses_reads.load(Ordering::Acquire) { Err(BackendError::Corrupt) } else { Ok(()) }
+    pub fn check_read(&self) -> Result<(), RequestError> {
+        if self.refuses_reads.load(Ordering::Acquire) { Err(RequestError::Corrupt) } else { Ok(()) }
     }
 
     pub fn take_refusals(&self) -> Vec<Refusal> {

@@ -9,7 +9,7 @@ use std::sync::{Mutex, PoisonError};
 
 use synod_storage::mvcc::Revision;
 
-use crate::backend::HashKv;
+use crate::member_api::HashKv;
 
 /// The number of hashes that etcd keeps.
 const HASHES_MAX: usize = 10;

@@ -33,7 +33,7 @@ pub enum CoreInput {
     Inspect,
     /// A question for the member that should lead next, which causes no step.
     Successor(oneshot::Sender<Option<NodeId>>),
-    /// See [`Node::set_unfit`](synod_database::Node::set_unfit).
+    /// See [`Node::set_unfit`](synod_database::node::Node::set_unfit).
     Unfit(bool),
     /// A recording has begun, and needs the present state.
     RecordState,

@@ -15,7 +15,7 @@ use synod_storage::kv::Kv;
 use synod_transport::{Address, PeerAddresses};
 use tokio::sync::watch;
 
-use crate::backend::Member;
+use crate::member_api::Member;
 
 /// The published state of the members.
 pub struct Members {

@@ -1,4 +1,4 @@
-//! The questions about sums of shards that members exchange, to hash all keys of a divided keyspace.
+//! The questions that members ask each other to hash all keys of a divided keyspace.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -15,7 +15,7 @@ use synod_datadir::MemberConfig;
 use synod_machine::NodeId;
 use synod_transport::Greeter;
 
-use crate::engine::handle::MemberBackend;
+use crate::engine::handle::MemberHandle;
 use crate::engine::state::{Shared, recovery};
 
 /// The first byte of a frame with a [`Sighting`]. Those of the database begin with their version.
@@ -158,8 +158,8 @@ impl Greeter for Admission {
 
 /// Sends this member's progress to the peers, and saves theirs with the commit index, until the
 /// member stops.
-pub async fn note_progress(backend: MemberBackend) {
-    let shared = &backend.shared;
+pub async fn note_progress(handle: MemberHandle) {
+    let shared = &handle.shared;
     let (mut sent, mut noted, mut has_failed) = (Bytes::new(), None, false);
     let mut saving: Option<tokio::task::JoinHandle<std::io::Result<()>>> = None;
     loop {
@@ -177,7 +177,7 @@ pub async fn note_progress(backend: MemberBackend) {
         };
         let frame = (PROGRESS_FRAME, (present, standing)).to_bytes();
         if std::mem::replace(&mut sent, frame.clone()) != frame
-            && let Some(transport) = backend.transport.upgrade()
+            && let Some(transport) = handle.transport.upgrade()
         {
             let peers = shared.members.with_peers(|peers| peers.members());
             for peer in peers.keys().filter(|peer| transport.is_greeted(peer.0)) {

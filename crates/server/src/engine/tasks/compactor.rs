@@ -6,8 +6,8 @@ use std::time::Duration;
 use synod_storage::mvcc::{Operation, Revision};
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
-use crate::backend::Backend;
-use crate::engine::handle::MemberBackend;
+use crate::engine::handle::MemberHandle;
+use crate::member_api::MemberApi;
 
 /// Which revisions are compacted automatically.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -29,7 +29,7 @@ const PERIODIC_EVERY_MAX: Duration = Duration::from_secs(3600);
 const REVISIONS_EVERY: Duration = Duration::from_secs(300);
 
 /// Runs until the member stops.
-pub async fn compact_history(backend: MemberBackend, mode: AutoCompaction) {
+pub async fn auto_compact(handle: MemberHandle, mode: AutoCompaction) {
     let every = match mode {
         AutoCompaction::Off => return,
         AutoCompaction::Periodic(period) => {
@@ -42,7 +42,7 @@ pub async fn compact_history(backend: MemberBackend, mode: AutoCompaction) {
     let mut schedule = Schedule::default();
     loop {
         let now = ticks.tick().await;
-        let revision = backend.position().revision;
+        let revision = handle.position().revision;
         let target = match mode {
             AutoCompaction::Off => return,
             AutoCompaction::Revisions(kept) => {
@@ -50,9 +50,9 @@ pub async fn compact_history(backend: MemberBackend, mode: AutoCompaction) {
             }
             AutoCompaction::Periodic(period) => schedule.target(period, now, revision),
         };
-        let leads = backend.leads();
-        if leads && target > backend.shared.store.compacted() {
-            match backend.propose(Operation::Compact { revision: target }).await {
+        let leads = handle.leads();
+        if leads && target > handle.shared.store.compacted() {
+            match handle.propose(Operation::Compact { revision: target }).await {
                 Ok(_) => {
                     schedule.compacted_at = Some(now);
                     tracing::info!(revision = target, "compacted history");

@@ -7,15 +7,15 @@ use std::time::Duration;
 
 use tokio::time::{Instant, timeout};
 
-use crate::engine::handle::MemberBackend;
+use crate::engine::handle::MemberHandle;
 
 /// How long there is no leader before that is logged.
 const LEADERLESS_MIN: Duration = Duration::from_secs(1);
 
 /// The member's task; runs until it stops.
-pub async fn run(backend: MemberBackend) {
-    let mut leaders = backend.shared.leader.subscribe();
-    let describe = |id| backend.shared.members.state().describe(&backend.config, id);
+pub async fn run(handle: MemberHandle) {
+    let mut leaders = handle.shared.leader.subscribe();
+    let describe = |id| handle.shared.members.state().describe(&handle.config, id);
     let mut last = None;
     loop {
         let began = Instant::now();
@@ -34,9 +34,9 @@ pub async fn run(backend: MemberBackend) {
         } else if last != leader {
             tracing::info!("{} leads", describe(id));
         }
-        if id == backend.config.member_id {
+        if id == handle.config.member_id {
             // Scripts look for these words of etcd.
-            tracing::info!("{id:x} became leader at term {}", backend.shared.raft_status().term);
+            tracing::info!("{id:x} became leader at term {}", handle.shared.raft_status().term);
         }
         last = leader;
         drop(leaders.wait_for(|now| *now != leader).await);

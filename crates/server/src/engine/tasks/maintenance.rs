@@ -16,7 +16,7 @@ use synod_machine::{Mono, NodeId};
 use tokio::time::{Instant, sleep_until};
 
 use crate::engine::background;
-use crate::engine::handle::MemberBackend;
+use crate::engine::handle::MemberHandle;
 use crate::engine::state::clients::ClientResponse;
 
 /// How often replicas are compared by default.
@@ -30,17 +30,17 @@ enum Ended {
 
 /// The member's task, which runs until it stops. Call this before the member serves clients: the
 /// maintenance begins with the store as the start has found it.
-pub fn run(backend: MemberBackend) -> impl Future<Output = ()> {
+pub fn run(handle: MemberHandle) -> impl Future<Output = ()> {
     let mut config = MaintenanceConfig::default();
-    config.is_upgraded = backend.shared.lives.record().is_upgraded;
-    config.founders = founding::founders_to_limit(&backend.config);
+    config.is_upgraded = handle.shared.lives.record().is_upgraded;
+    config.founders = founding::founders_to_limit(&handle.config);
     let maintenance =
-        Maintenance::new(config, Mono::ZERO, &backend.shared.alarms.facts(), backend.shared.store.usage());
-    drive(backend, maintenance)
+        Maintenance::new(config, Mono::ZERO, &handle.shared.alarms.facts(), handle.shared.store.usage());
+    drive(handle, maintenance)
 }
 
-async fn drive(backend: MemberBackend, mut maintenance: Maintenance) {
-    let (shared, alarms, began) = (&*backend.shared, &backend.shared.alarms, Instant::now());
+async fn drive(handle: MemberHandle, mut maintenance: Maintenance) {
+    let (shared, alarms, began) = (&*handle.shared, &handle.shared.alarms, Instant::now());
     let (mut changes, mut interval) = (alarms.facts.subscribe(), alarms.compare_every.subscribe());
     let (mut refusals, mut leaders) = (alarms.refusals.subscribe(), shared.leader.subscribe());
     let now = || Mono::from_start(began.elapsed());
@@ -52,15 +52,15 @@ async fn drive(backend: MemberBackend, mut maintenance: Maintenance) {
             refused.push(client);
         }
         let facts = Arc::clone(&changes.borrow_and_update());
-        log_changes(&backend, std::mem::replace(&mut logged, Arc::clone(&facts)).cluster(), facts.cluster());
+        log_changes(&handle, std::mem::replace(&mut logged, Arc::clone(&facts)).cluster(), facts.cluster());
         maintenance.set_compare_every(*interval.borrow_and_update());
         let leader = leaders.borrow_and_update().map(NodeId);
         for action in maintenance.step(now(), &facts, shared.store.usage(), leader) {
             match action {
                 Action::Request(purpose, command) => {
-                    under_way.push(request(&backend, purpose, command).boxed())
+                    under_way.push(request(&handle, purpose, command).boxed())
                 }
-                Action::Hash(job) => under_way.push(hash(&backend, job).map(Ended::Hash).boxed()),
+                Action::Hash(job) => under_way.push(hash(&handle, job).map(Ended::Hash).boxed()),
                 Action::EndWatches => shared.clients.end_watches(),
                 other => panic!("expected an action that this server knows, found {other:?}"),
             }
@@ -83,10 +83,10 @@ async fn drive(backend: MemberBackend, mut maintenance: Maintenance) {
     }
 }
 
-async fn request(backend: &MemberBackend, purpose: Purpose, command: Command) -> Ended {
-    let result = match backend.ask(command).await {
+async fn request(handle: &MemberHandle, purpose: Purpose, command: Command) -> Ended {
+    let result = match handle.ask(command).await {
         Some(ClientResponse::ReadAllowed) => Ok(()),
-        response => backend.reply_of(response).map(drop),
+        response => handle.reply_of(response).map(drop),
     };
     if let Err(error) = &result {
         tracing::debug!(?purpose, %error, "a command of the member's maintenance has failed");
@@ -94,16 +94,16 @@ async fn request(backend: &MemberBackend, purpose: Purpose, command: Command) ->
     Ended::Request(purpose, result.is_ok())
 }
 
-async fn hash(backend: &MemberBackend, job: HashJob) -> Option<Hashes> {
-    let view = backend.shared.view().ok()?;
+async fn hash(handle: &MemberHandle, job: HashJob) -> Option<Hashes> {
+    let view = handle.shared.view().ok()?;
     background::run("synod-compare", move || job.run(&*view)).await.ok()??
 }
 
-fn log_changes(backend: &MemberBackend, before: &ClusterState, now: &ClusterState) {
-    let describe = |member: NodeId| backend.shared.members.state().describe(&backend.config, member.0);
+fn log_changes(handle: &MemberHandle, before: &ClusterState, now: &ClusterState) {
+    let describe = |member: NodeId| handle.shared.members.state().describe(&handle.config, member.0);
     for Alarm { member, kind } in now.alarms.difference(&before.alarms) {
         match kind {
-            AlarmKind::NoSpace if backend.shared.shards.state().map.is_divided() => tracing::warn!(
+            AlarmKind::NoSpace if handle.shared.shards.state().map.is_divided() => tracing::warn!(
                 "alarm NOSPACE: the store of {} has reached its quota, and its shards accept no puts. Move shards to other members, or delete keys and compact history",
                 describe(*member)
             ),

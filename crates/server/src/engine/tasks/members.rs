@@ -11,35 +11,35 @@ use synod_datadir::membership::{self, Membership};
 use synod_machine::NodeId;
 
 use super::votes;
-use crate::engine::handle::MemberBackend;
+use crate::engine::handle::MemberHandle;
 
 /// A removed member serves this much longer, so that the client that removed it gets an answer.
 const FAREWELL: Duration = Duration::from_secs(1);
 
 /// Follows the members until the member stops.
-pub async fn run(backend: MemberBackend) {
-    let (members, me) = (&backend.shared.members, NodeId(backend.config.member_id));
+pub async fn run(handle: MemberHandle) {
+    let (members, me) = (&handle.shared.members, NodeId(handle.config.member_id));
     let (mut changes, mut reported) = (members.state.subscribe(), members.removal_reported.subscribe());
 
     let mut saved = None;
     // After a crash the store may be behind the directory.
-    let known = Membership::read(&backend.config.data_dir).ok().flatten().map_or(0, |known| known.index);
+    let known = Membership::read(&handle.config.data_dir).ok().flatten().map_or(0, |known| known.index);
     let mut last_state = members.state();
     loop {
         let state = Arc::clone(&changes.borrow_and_update());
-        votes::report(&backend, &last_state, &state);
+        votes::report(&handle, &last_state, &state);
         last_state = Arc::clone(&state);
         let is_removed = state.has_left(me) || *reported.borrow_and_update();
-        if let Some(transport) = backend.transport.upgrade() {
+        if let Some(transport) = handle.transport.upgrade() {
             let removed: Vec<u64> = members.with_peers(|peers| peers.removed().map(|id| id.0).collect());
             transport.set_removed(removed);
             transport.set_plain_peers(members.plain_peers());
-            transport.set_peers(members.peers(&backend.config));
+            transport.set_peers(members.peers(&handle.config));
         }
         if let Some(list) = &state.list {
-            backend.shared.lives.record().guard.forget(|id| list.is_former(id));
+            handle.shared.lives.record().guard.forget(|id| list.is_former(id));
         }
-        let mut membership = backend.describe_members();
+        let mut membership = handle.describe_members();
         if is_removed {
             membership.members.retain(|member| member.id != me.0);
             membership.index = membership.index.max(1);
@@ -47,15 +47,15 @@ pub async fn run(backend: MemberBackend) {
         // A restart must not forget a removed member, or this one, while a majority may need it.
         let is_newer = is_removed || (membership.index >= known && !state.has_leaving());
         if membership.index > 0 && is_newer && saved.as_ref() != Some(&membership) {
-            save(&backend, membership.clone()).await;
+            save(&handle, membership.clone()).await;
             saved = Some(membership);
         }
         if is_removed {
             // Start scripts wait for these words of etcd.
             tracing::warn!("the member has been permanently removed from the cluster");
             tokio::time::sleep(FAREWELL).await;
-            let path = backend.config.data_dir.clone();
-            return backend.shared.fail(StartError::Removed { path }.to_string());
+            let path = handle.config.data_dir.clone();
+            return handle.shared.fail(StartError::Removed { path }.to_string());
         }
         tokio::select! {
             _ = changes.changed() => {}
@@ -64,8 +64,8 @@ pub async fn run(backend: MemberBackend) {
     }
 }
 
-async fn save(backend: &MemberBackend, membership: Membership) {
-    let directory: PathBuf = backend.config.data_dir.join("member");
+async fn save(handle: &MemberHandle, membership: Membership) {
+    let directory: PathBuf = handle.config.data_dir.join("member");
     let saving = tokio::task::spawn_blocking(move || membership::replace(&directory, &membership));
     if let Ok(Err(error)) = saving.await {
         tracing::error!(%error, "cannot save the members for the next start");

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use synod_database::raft::Index;
 
-use crate::engine::handle::MemberBackend;
+use crate::engine::handle::MemberHandle;
 use crate::engine::state::Shared;
 use crate::engine::state::recovery::RECOVERING;
 
@@ -15,8 +15,8 @@ const CHECK_EVERY: Duration = Duration::from_millis(250);
 const ADVICE_SETTLES_IN: Duration = Duration::from_secs(3);
 
 /// Ends this member's recovery when it has caught up, and logs advice, until the member stops.
-pub async fn run(backend: MemberBackend) {
-    let (shared, mut leaders) = (&backend.shared, backend.shared.leader.subscribe());
+pub async fn run(handle: MemberHandle) {
+    let (shared, mut leaders) = (&handle.shared, handle.shared.leader.subscribe());
     let (mut advised, mut since, mut is_logged) = (None, Instant::now(), false);
     if shared.recovery.is_recovering() {
         tracing::warn!("{RECOVERING}");
@@ -32,7 +32,7 @@ pub async fn run(backend: MemberBackend) {
         {
             finish(Arc::clone(shared), barrier).await;
         }
-        let advice = backend.advice();
+        let advice = handle.advice();
         if advice != advised {
             (advised, since, is_logged) = (advice, Instant::now(), false);
         }

@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 
 use synod_machine::NodeId;
 
-use crate::engine::handle::MemberBackend;
+use crate::engine::handle::MemberHandle;
 use crate::engine::state::members::MembersState;
 
 /// Shows the votes in the metrics, and logs those that have moved between two states.
-pub(crate) fn report(backend: &MemberBackend, before: &MembersState, now: &MembersState) {
-    let (config, metrics) = (&*backend.config, &backend.shared.metrics);
+pub(crate) fn report(handle: &MemberHandle, before: &MembersState, now: &MembersState) {
+    let (config, metrics) = (&*handle.config, &handle.shared.metrics);
     let (voters, observers) = (now.voters(config), now.observers());
     metrics.is_observer.set(observers.contains(&NodeId(config.member_id)).into());
     metrics.voters.set(voters.len() as i64);

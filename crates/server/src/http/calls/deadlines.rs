@@ -15,7 +15,7 @@ use tonic::Status;
 
 use super::Calls;
 use crate::api::errors::deadline_exceeded;
-use crate::backend::Backend;
+use crate::member_api::MemberApi;
 
 /// The timer fires at most this often, since each time all open calls are visited.
 const SCAN_INTERVAL: Duration = Duration::from_millis(20);
@@ -50,7 +50,7 @@ impl DeadlineTimer {
     }
 }
 
-impl<B: Backend> Calls<B> {
+impl<B: MemberApi> Calls<B> {
     /// Ends the calls whose deadlines have passed. Returns whether the timer has fired.
     pub fn poll_deadlines(&mut self, http: &mut Connection, cx: &mut Context<'_>) -> bool {
         if self.deadline_timer.0.take_if(|timer| timer.as_mut().poll(cx).is_ready()).is_none() {

@@ -12,10 +12,10 @@ use synod_grpc::StreamId;
 use tokio::sync::{mpsc, oneshot, watch};
 use tonic::Status;
 
-use crate::api::large_range::{Pieces, RangeMessage};
-use crate::backend::{BackendError, WatchOutput};
+use crate::api::range_pieces::RangeMessage;
 use crate::http::methods::ResponseFuture;
 use crate::http::plain::Body;
+use crate::member_api::{Pieces, RequestError, WatchOutput};
 
 /// A future that a connection waits for. The frequent kinds have variants, which save an
 /// allocation.
@@ -40,7 +40,7 @@ pub enum Completed {
     /// `None` when the member stops.
     WatchOutput(StreamId, Option<WatchOutput>, mpsc::UnboundedReceiver<WatchOutput>),
     /// `None` after the last piece.
-    Piece(StreamId, Option<Result<Bytes, BackendError>>, Pieces),
+    Piece(StreamId, Option<Result<Bytes, RequestError>>, Pieces),
     Shutdown,
     /// [`Signals::leaderless`](crate::api::Signals::leaderless) has changed.
     Leaderless(watch::Receiver<bool>),

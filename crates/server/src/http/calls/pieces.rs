@@ -9,12 +9,11 @@ use tonic::{Code, Status};
 use super::pending::Pending;
 use super::{CallState, Calls, send_message};
 use crate::api::closed_early;
-use crate::api::large_range::Pieces;
-use crate::backend::{Backend, BackendError};
 use crate::http::counters::ActiveRpc;
+use crate::member_api::{MemberApi, Pieces, RequestError};
 use crate::proto::etcdserverpb as pb;
 
-impl<B: Backend> Calls<B> {
+impl<B: MemberApi> Calls<B> {
     pub(super) fn start_pieces(
         &mut self,
         http: &mut Connection,
@@ -32,7 +31,7 @@ impl<B: Backend> Calls<B> {
         &mut self,
         http: &mut Connection,
         stream: StreamId,
-        piece: Option<Result<Bytes, BackendError>>,
+        piece: Option<Result<Bytes, RequestError>>,
         pieces: Pieces,
     ) {
         match (self.open.get_mut(&stream).map(|call| &mut call.state), piece) {

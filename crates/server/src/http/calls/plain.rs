@@ -11,8 +11,8 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::Calls;
 use super::pending::{Completed, Pending};
-use crate::backend::Backend;
 use crate::http::plain::{Body, PlainCall};
+use crate::member_api::MemberApi;
 
 /// An open request. Dropping it ends its response.
 pub struct PlainRequest {
@@ -23,7 +23,7 @@ pub struct PlainRequest {
     _open: oneshot::Sender<()>,
 }
 
-impl<B: Backend> Calls<B> {
+impl<B: MemberApi> Calls<B> {
     pub(super) fn start_plain(&mut self, http: &mut Connection, stream: StreamId, request: Request) {
         let field = |(name, value): (Bytes, Bytes)| {
             Some((HeaderName::from_bytes(&name).ok()?, HeaderValue::from_maybe_shared(value).ok()?))

@@ -20,9 +20,9 @@ use super::unary::message_status;
 use super::{Call, CallState, Calls, StreamingCall, end, send_message};
 use crate::api::watch::{Answer, Session};
 use crate::api::{HealthService, InspectService, errors};
-use crate::backend::{Backend, Credentials, WatchOutput, WatchStream};
 use crate::http::counters::ActiveRpc;
 use crate::http::methods::decode;
+use crate::member_api::{Credentials, MemberApi, WatchOutput, WatchStream};
 
 /// The request messages of one call.
 #[derive(Default)]
@@ -59,7 +59,7 @@ impl Inbound {
     }
 }
 
-impl<B: Backend> Calls<B> {
+impl<B: MemberApi> Calls<B> {
     /// Takes request messages of a stream, as far as its call has use for them now.
     pub(super) fn handle_requests(&mut self, http: &mut Connection, stream: StreamId) {
         match self.open.get(&stream).map(|call| &call.state) {
@@ -119,7 +119,7 @@ impl<B: Backend> Calls<B> {
             }),
             StreamingCall::Record(request) => caller.transpose().and_then(|_| {
                 let service = InspectService(Arc::clone(&self.dispatch.edge));
-                Ok((service.record(&decode(request)?)?, CallState::Recording))
+                Ok((service.begin_recording(&decode(request)?)?, CallState::Recording))
             }),
         };
         match started {

@@ -7,10 +7,10 @@ use tonic::{Code, Status};
 
 use super::pending::{Completed, Pending};
 use super::{Call, CallState, Calls, StreamingCall, end};
-use crate::api::large_range::RangeMessage;
-use crate::backend::{Backend, Credentials, SnapshotFormat};
+use crate::api::range_pieces::RangeMessage;
 use crate::http::dispatch::Dispatched;
 use crate::http::methods::{self, Handler};
+use crate::member_api::{Credentials, MemberApi, SnapshotFormat};
 
 /// A request message that is arriving.
 #[derive(Default)]
@@ -63,7 +63,7 @@ impl PartialRequest {
     }
 }
 
-impl<B: Backend> Calls<B> {
+impl<B: MemberApi> Calls<B> {
     /// Hands a request that has arrived in full to its handler.
     pub(super) fn respond(&mut self, http: &mut Connection, stream: StreamId) {
         let Some(Call { rpc, state: CallState::Receiving(mut request) }) = self.remove(stream) else {

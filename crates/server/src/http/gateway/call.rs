@@ -11,10 +11,10 @@ use tokio::task::JoinHandle;
 use tonic::{Code, Status};
 
 use super::metadata::Metadata;
-use crate::backend::{Backend, Credentials};
 use crate::http::dispatch::Dispatch;
 use crate::http::http2::Http2Connection;
 use crate::http::sniff::Stream;
+use crate::member_api::{Credentials, MemberApi};
 
 /// Bytes in the pipe.
 const PIPE_BYTES: usize = 64 * 1024;
@@ -32,7 +32,7 @@ pub struct Call {
 
 impl Call {
     /// Calls a method with its first request message.
-    pub fn start<B: Backend>(
+    pub fn start<B: MemberApi>(
         dispatch: &Arc<Dispatch<B>>,
         path: &'static str,
         metadata: Metadata,

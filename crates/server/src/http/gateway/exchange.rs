@@ -20,10 +20,10 @@ use super::json;
 use super::metadata::Metadata;
 use super::requests::Requests;
 use crate::api::errors::deadline_exceeded;
-use crate::backend::Backend;
 use crate::http::dispatch::Dispatch;
 use crate::http::door::Door;
 use crate::http::plain::Input;
+use crate::member_api::MemberApi;
 
 /// A call with its JSON requests. Dropping it cancels the call.
 pub struct Exchange {
@@ -41,7 +41,7 @@ impl Exchange {
     ///
     /// # Errors
     /// When the request is invalid, or the deadline has passed.
-    pub async fn start<B: Backend>(
+    pub async fn start<B: MemberApi>(
         dispatch: &Arc<Dispatch<B>>,
         door: &Door,
         method: Method,

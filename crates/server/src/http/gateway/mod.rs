@@ -31,7 +31,7 @@ use super::dispatch::Dispatch;
 use super::door::Door;
 use super::methods;
 use super::plain::{self, Body, Input, PlainCall};
-use crate::backend::Backend;
+use crate::member_api::MemberApi;
 use exchange::Exchange;
 use metadata::Metadata;
 
@@ -46,12 +46,12 @@ pub fn is_open_ended(path: &str) -> bool {
 }
 
 /// The services, as one listener offers them without gRPC.
-pub struct Gateway<B: Backend> {
+pub struct Gateway<B: MemberApi> {
     pub dispatch: Arc<Dispatch<B>>,
     pub door: Door,
 }
 
-impl<B: Backend> Gateway<B> {
+impl<B: MemberApi> Gateway<B> {
     /// Answers a request. For a streaming call the body continues until the call ends.
     pub async fn respond(&self, request: &PlainCall, input: Input) -> Response<Body> {
         let PlainCall { method, uri, headers } = request;

@@ -24,9 +24,9 @@ use tokio_tungstenite::tungstenite::{Error, Message};
 use super::metadata::Metadata;
 use super::{Gateway, find, json};
 use crate::api::errors;
-use crate::backend::Backend;
 use crate::http::door::Door;
 use crate::http::plain::{Body, text, with_header};
+use crate::member_api::MemberApi;
 
 /// Appended to the client's key for the answer (RFC 6455, section 1.3).
 const KEY_SUFFIX: &[u8] = b"258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
@@ -68,7 +68,7 @@ pub fn handshake(method: &Method, headers: &HeaderMap) -> Response<Body> {
 }
 
 /// Serves the call of a socket. `path` and `headers` are those of its handshake.
-pub async fn serve<B: Backend>(
+pub async fn serve<B: MemberApi>(
     gateway: &Gateway<B>,
     path: &str,
     headers: &HeaderMap,
@@ -92,7 +92,7 @@ pub async fn serve<B: Backend>(
 }
 
 /// Passes messages on until the call ends, with the code to close with, or the client closes.
-async fn relay<B: Backend>(
+async fn relay<B: MemberApi>(
     gateway: &Gateway<B>,
     socket: &mut WebSocketStream<impl AsyncRead + AsyncWrite + Unpin>,
     requests: mpsc::Sender<Bytes>,

@@ -7,14 +7,15 @@ use std::sync::{Arc, Mutex, OnceLock};
 use bytes::Bytes;
 use synod_storage::kv::{MemoryKv, MemorySnapshot};
 use synod_storage::mvcc::{
-    Event, EventKind, Events, KeyValue, LeaseId, Operation, Outcome, PutRequest, PutResponse, RangeRequest,
-    RangeResponse, Revision, Store, TxnRequest, TxnResponse, View,
+    Event, EventKind, Events, KeyRange, KeyValue, LeaseId, Operation, Outcome, PutRequest, PutResponse,
+    RangeRequest, RangeResponse, Revision, Store, TxnRequest, TxnResponse, View,
 };
 use tokio::sync::{mpsc, oneshot};
 
-use crate::backend::{
-    Applied, Backend, BackendError, Consistency, Frozen, HashKv, Identity, LeaseTimeToLive, Member, Position,
-    Read, STREAM_OUTPUTS_MAX, Status, WatchControl, WatchControls, WatchId, WatchOutput, WatchStream,
+use crate::member_api::{
+    Applied, Consistency, HashKv, Identity, LeaseTimeToLive, Member, MemberApi, Pieces, Position, RangeView,
+    Read, RequestError, STREAM_OUTPUTS_MAX, SnapshotFormat, Status, WatchControl, WatchControls, WatchId,
+    WatchOutput, WatchStream,
 };
 
 #[derive(Default)]
@@ -26,7 +27,7 @@ pub struct Scripted {
     /// Watch streams in the order in which they were opened.
     pub watches: Mutex<Vec<Watches>>,
     /// Snapshots in the order of their requests.
-    pub copies: Mutex<Vec<mpsc::Sender<Result<Bytes, BackendError>>>>,
+    pub copies: Mutex<Vec<mpsc::Sender<Result<Bytes, RequestError>>>>,
     holders: AtomicI32,
 }
 
@@ -97,13 +98,13 @@ impl Scripted {
         self.holders.load(Ordering::Relaxed) != 0
     }
 
-    async fn answer(&self) -> Result<(), BackendError> {
+    async fn answer(&self) -> Result<(), RequestError> {
         if self.is_prompt.load(Ordering::Relaxed) {
             return Ok(());
         }
         let (answer, answered) = oneshot::channel();
         self.asked.lock().unwrap().push_back(answer);
-        answered.await.map_err(|_| BackendError::Stopped)
+        answered.await.map_err(|_| RequestError::Stopped)
     }
 }
 
@@ -123,7 +124,7 @@ fn store() -> Arc<View<MemorySnapshot>> {
     Arc::clone(STORE.get_or_init(filled))
 }
 
-impl Backend for Scripted {
+impl MemberApi for Scripted {
     fn identity(&self) -> Identity {
         Identity { cluster_id: 1, member_id: 1 }
     }
@@ -140,7 +141,7 @@ impl Backend for Scripted {
         self.holders.fetch_sub(1, Ordering::Relaxed);
     }
 
-    async fn propose(&self, _operation: Operation) -> Result<Applied, BackendError> {
+    async fn propose(&self, _operation: Operation) -> Result<Applied, RequestError> {
         self.answer().await?;
         Ok(Applied { revision: 1, outcome: Outcome::Put(PutResponse::default()) })
     }
@@ -149,11 +150,15 @@ impl Backend for Scripted {
         &self,
         request: RangeRequest,
         _consistency: Consistency,
-    ) -> Result<Read<RangeResponse>, BackendError> {
+    ) -> Result<Read<RangeResponse>, RequestError> {
         Ok(Read { revision: 1, response: store().range(&request)? })
     }
 
-    async fn frozen(&self, _consistency: Consistency) -> Result<Box<dyn Frozen>, BackendError> {
+    async fn range_view(
+        &self,
+        _range: &KeyRange,
+        _consistency: Consistency,
+    ) -> Result<Box<dyn RangeView>, RequestError> {
         Ok(Box::new(store()))
     }
 
@@ -161,11 +166,11 @@ impl Backend for Scripted {
         &self,
         _request: TxnRequest,
         _consistency: Consistency,
-    ) -> Result<Read<TxnResponse>, BackendError> {
-        Err(BackendError::Unsupported("a transaction"))
+    ) -> Result<Read<TxnResponse>, RequestError> {
+        Err(RequestError::Unsupported("a transaction"))
     }
 
-    async fn compaction_finished(&self, _revision: Revision) -> Result<(), BackendError> {
+    async fn compaction_finished(&self, _revision: Revision) -> Result<(), RequestError> {
         Ok(())
     }
 
@@ -178,7 +183,7 @@ impl Backend for Scripted {
         WatchStream { controls, outputs }
     }
 
-    async fn lease_keep_alive(&self, _id: LeaseId) -> Result<Option<i64>, BackendError> {
+    async fn lease_keep_alive(&self, _id: LeaseId) -> Result<Option<i64>, RequestError> {
         self.answer().await?;
         Ok(Some(5))
     }
@@ -187,31 +192,31 @@ impl Backend for Scripted {
         &self,
         _id: LeaseId,
         _keys: bool,
-    ) -> Result<Option<LeaseTimeToLive>, BackendError> {
+    ) -> Result<Option<LeaseTimeToLive>, RequestError> {
         Ok(None)
     }
 
-    async fn leases(&self) -> Result<Vec<LeaseId>, BackendError> {
+    async fn leases(&self) -> Result<Vec<LeaseId>, RequestError> {
         Ok(Vec::new())
     }
 
-    async fn members(&self, _consistency: Consistency) -> Result<Vec<Member>, BackendError> {
+    async fn members(&self, _consistency: Consistency) -> Result<Vec<Member>, RequestError> {
         Ok(Vec::new())
     }
 
-    async fn status(&self) -> Result<Status, BackendError> {
+    async fn status(&self) -> Result<Status, RequestError> {
         Ok(Status::default())
     }
 
-    async fn hash(&self) -> Result<Read<u32>, BackendError> {
+    async fn hash(&self) -> Result<Read<u32>, RequestError> {
         Ok(Read { revision: 1, response: 0 })
     }
 
-    async fn hash_kv(&self, _revision: Revision) -> Result<HashKv, BackendError> {
+    async fn hash_kv(&self, _revision: Revision) -> Result<HashKv, RequestError> {
         Ok(HashKv::default())
     }
 
-    fn copy(&self) -> Result<mpsc::Receiver<Result<Bytes, BackendError>>, BackendError> {
+    fn snapshot(&self, _format: SnapshotFormat) -> Result<Pieces, RequestError> {
         let (sender, pieces) = mpsc::channel(1);
         self.copies.lock().unwrap().push(sender);
         Ok(pieces)

@@ -28,7 +28,7 @@ use super::calls::{Call, CallState};
 use super::dispatch::Dispatch;
 use super::http2::Http2Connection;
 use crate::api::{Edge, Limits, Signals};
-use crate::backend::Credentials;
+use crate::member_api::Credentials;
 use crate::metrics::Metrics;
 use crate::proto::etcdserverpb as pb;
 use client::{Client, Windows};

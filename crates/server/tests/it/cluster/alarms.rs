@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use pb::alarm_request::AlarmAction;
 use synod_server::api::errors;
-use synod_server::backend::{Backend as _, WatchOutput};
+use synod_server::member_api::{MemberApi as _, WatchOutput};
 use synod_server::proto::etcdserverpb as pb;
 use synod_storage::kv::{Batch, FjallKv, FjallOptions, Kv, Reader, Space};
 use tonic::Status;
@@ -145,7 +145,7 @@ async fn a_put_that_would_exceed_the_quota_raises_the_alarm_before_it_is_refused
     let large = "v".repeat(120_000);
     soon(kv.put(put("a", &large))).await.unwrap();
     assert_refused(soon(kv.put(put("b", &large))).await, errors::NO_SPACE);
-    assert_eq!(cluster.running(0).backend().alarms().len(), 1);
+    assert_eq!(cluster.running(0).handle().alarms().len(), 1);
     // The store is far below its quota, but no room was made.
     for _ in 0..20 {
         ok(kv.delete_range(pb::DeleteRangeRequest { key: "x".into(), ..Default::default() })).await;

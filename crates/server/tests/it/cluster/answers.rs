@@ -1,7 +1,7 @@
 //! Answers at the edges of the API that depend on a real member, and are as etcd's.
 
 use synod_server::api::errors;
-use synod_server::backend::{Backend as _, ListedMember, MembershipAction, WatchEnd, WatchOutput};
+use synod_server::member_api::{ListedMember, MemberApi as _, MembershipAction, WatchEnd, WatchOutput};
 use synod_server::proto::etcdserverpb as pb;
 use tonic::Code;
 
@@ -48,7 +48,7 @@ async fn leases_are_listed_in_the_order_in_which_they_expire() {
     for (id, ttl) in [(1, 900), (4, 600), (3, 600), (2, 600)] {
         soon(leases.lease_grant(pb::LeaseGrantRequest { ttl, id })).await.unwrap();
     }
-    cluster.running(0).backend().lease_keep_alive(4).await.unwrap();
+    cluster.running(0).handle().lease_keep_alive(4).await.unwrap();
     let listed = ok(leases.lease_leases(pb::LeaseLeasesRequest {})).await.leases;
     assert_eq!(listed.iter().map(|lease| lease.id).collect::<Vec<_>>(), [3, 2, 4, 1]);
 }
@@ -83,6 +83,6 @@ async fn changes_of_members_that_cannot_work_are_refused_as_by_etcd() {
     cluster.restart(0).await;
     let added = ListedMember { peer_urls: cluster.peer_urls(1), is_learner: false };
     let action = MembershipAction::Add(synod_machine::NodeId(9), added);
-    let refused = soon(cluster.running(0).backend().change_members(action)).await.unwrap_err();
+    let refused = soon(cluster.running(0).handle().change_members(action)).await.unwrap_err();
     assert_eq!(tonic::Status::from(refused).message(), errors::UNHEALTHY.text);
 }

@@ -14,8 +14,8 @@ use hyper_util::rt::TokioIo;
 use prost_reflect::DescriptorPool;
 use serde_json::{Value, json};
 use synod_server::api::errors;
-use synod_server::backend::{Backend as _, Credentials, Need};
 use synod_server::engine::{AuthOptions, Jwt, JwtFiles, restore};
+use synod_server::member_api::{Credentials, MemberApi as _, Need};
 use synod_server::proto::etcdserverpb as pb;
 use synod_storage::mvcc::KeyRange;
 use tokio::net::TcpStream;
@@ -344,7 +344,7 @@ async fn probes_and_clients_with_passwords_work_whether_or_not_users_count() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unknown_names_and_outdated_streams_get_etcds_refusals() {
     let cluster = Cluster::start(1).await;
-    let (address, backend) = (cluster.address(0), cluster.running(0).backend());
+    let (address, backend) = (cluster.address(0), cluster.running(0).handle());
     add_users(address).await;
     for path in ["lock/lock", "election/leader"] {
         let response = post(address, None, path, &json!({ "name": "eA==" })).await;

@@ -5,11 +5,11 @@ use std::fs;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use synod_server::backend::Backend as _;
 use synod_server::engine::{
     JoinError, KnownMember, Member, MemberConfig, Membership, force_new_cluster, rejoin, restore,
     serving_member, set_diverged_aside,
 };
+use synod_server::member_api::MemberApi as _;
 use synod_server::metrics::Metrics;
 use synod_server::proto::etcdserverpb as pb;
 use synod_transport::TlsOptions;
@@ -26,9 +26,9 @@ async fn acquainted() -> Cluster {
 }
 
 pub async fn wait_for_all_names(cluster: &Cluster, member: usize) {
-    let backend = cluster.running(member).backend();
+    let backend = cluster.running(member).handle();
     wait_for("all names", async || {
-        let members = backend.members(synod_server::backend::Consistency::Linearizable).await.ok()?;
+        let members = backend.members(synod_server::member_api::Consistency::Linearizable).await.ok()?;
         members.iter().all(|member| !member.name.is_empty()).then_some(())
     })
     .await;
@@ -39,7 +39,7 @@ async fn wait_for_all_links(cluster: &Cluster) {
     for member in cluster.members() {
         let running = cluster.running(member);
         wait_until("links to both peers", async || {
-            running.backend().measure(running.metrics());
+            running.handle().measure(running.metrics());
             let metrics = running.metrics().expose();
             let peers = metrics.lines().filter(|line| line.starts_with("etcd_network_active_peers{"));
             peers.filter(|line| line.ends_with(" 1")).count() == 2
@@ -58,14 +58,14 @@ async fn wait_for_advice(cluster: &Cluster, member: usize, words: &str) {
 }
 
 async fn value_once_recovered(cluster: &Cluster, member: usize, key: &str) -> Bytes {
-    let backend = cluster.running(member).backend();
+    let backend = cluster.running(member).handle();
     wait_until("the end of the recovery", async || backend.losses().is_empty()).await;
     cluster.value(member, key).await.expect("the key exists")
 }
 
 /// Waits until a member has noted its present commit index for its next start.
 pub async fn wait_until_noted(cluster: &Cluster, member: usize) {
-    let committed = cluster.running(member).backend().status().await.unwrap().committed_index;
+    let committed = cluster.running(member).handle().status().await.unwrap().committed_index;
     let file = cluster.directory(member).join("member/lives.recent");
     wait_for("a noted commit index", async || {
         let bytes = STANDARD.decode(fs::read_to_string(&file).ok()?.split(' ').next()?).ok()?;
@@ -246,7 +246,7 @@ async fn an_orderly_stop_does_not_count_when_the_log_has_grown_since() {
     fs::write(&file, after_stop).unwrap();
     cluster.restart(0).await;
     // Its clients may wait for a leader. If they need not, they must see the key.
-    if !cluster.running(0).backend().is_guarded() {
+    if !cluster.running(0).handle().is_guarded() {
         let read = pb::RangeRequest { serializable: true, ..get("paid") };
         assert_eq!(ok(cluster.kv(0).await.range(read)).await.count, 1);
     }
@@ -312,7 +312,7 @@ async fn an_empty_disk_recovers_though_its_flags_give_another_cluster_id_than_th
     cluster.put(0, "paid", "yes").await;
     cluster.wipe(2);
     cluster.restart(2).await;
-    let backend = cluster.running(2).backend();
+    let backend = cluster.running(2).handle();
     soon(cluster.running(2).failure()).await;
     assert!(backend.must_restart());
     drop(backend);

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use synod_server::api::errors;
-use synod_server::backend::Backend as _;
 use synod_server::engine::{JoinError, PeerMember, StartError, check_founder, force_new_cluster, join};
+use synod_server::member_api::MemberApi as _;
 use synod_server::proto::etcdserverpb as pb;
 use synod_transport::TlsOptions;
 
@@ -39,7 +39,7 @@ pub async fn members(cluster: &Cluster, through: usize) -> Vec<pb::Member> {
 }
 
 pub fn id_of(cluster: &Cluster, member: usize) -> u64 {
-    cluster.running(member).backend().identity().member_id
+    cluster.running(member).handle().identity().member_id
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

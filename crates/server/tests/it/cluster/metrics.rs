@@ -1,7 +1,7 @@
 //! The counters of members, as `/metrics` shows them.
 
 use pb::request_op::Request;
-use synod_server::backend::{Backend as _, WatchOutput};
+use synod_server::member_api::{MemberApi as _, WatchOutput};
 use synod_server::proto::etcdserverpb as pb;
 
 use super::support::*;
@@ -122,7 +122,7 @@ async fn the_leader_counts_the_promotion_of_a_learner_that_was_ready_before() {
     assert_eq!(cluster.figure(0, refused).await, 1.0);
     cluster.join(learner).await;
     wait_for("a learner that knows it, and is ready", async || {
-        let is_learner = cluster.running(learner).backend().position().is_learner;
+        let is_learner = cluster.running(learner).handle().position().is_learner;
         (is_learner && cluster.fetch(learner, "/readyz").await.starts_with("HTTP/1.1 200")).then_some(())
     })
     .await;

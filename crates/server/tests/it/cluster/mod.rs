@@ -12,7 +12,7 @@ mod metrics;
 mod observers;
 mod quota;
 mod shard_backups;
-mod shards;
+pub mod shards;
 mod stalls;
 pub mod support;
 

@@ -4,7 +4,7 @@ use std::fs;
 use std::time::Duration;
 
 use synod_server::api::errors;
-use synod_server::backend::Backend as _;
+use synod_server::member_api::MemberApi as _;
 use synod_server::proto::etcdserverpb as pb;
 use synod_server::proto::observers::{ListRequest, ObserversClient};
 use synod_server::proto::v3lockpb::{LockRequest, lock_client::LockClient};
@@ -37,7 +37,7 @@ async fn put_surely(cluster: &Cluster, member: usize, key: &str) {
 
 /// The role of a member by its own consensus.
 async fn role(cluster: &Cluster, member: usize) -> String {
-    let details = cluster.running(member).backend().inspect().await.unwrap();
+    let details = cluster.running(member).handle().inspect().await.unwrap();
     serde_json::from_str::<serde_json::Value>(&details).unwrap()["role"].as_str().unwrap().to_owned()
 }
 
@@ -115,13 +115,13 @@ async fn a_sixth_member_observes_until_a_voter_is_removed() {
     let mut cluster = Cluster::start(5).await;
     put_surely(&cluster, 0, "k").await;
     let (sixth, id) = add(&mut cluster, 0, false).await;
-    assert_eq!(cluster.running(0).backend().observers(), [id]);
+    assert_eq!(cluster.running(0).handle().observers(), [id]);
     cluster.join(sixth).await;
     assert_eq!(cluster.value(sixth, "k").await.unwrap(), "v");
 
     let removed = cluster.follower().await;
     remove(&cluster, sixth, id_of(&cluster, removed)).await;
-    let backend = cluster.running(sixth).backend();
+    let backend = cluster.running(sixth).handle();
     wait_until("the free vote", async || backend.observers().is_empty()).await;
     wait_until("the new role", async || role(&cluster, sixth).await != "observer").await;
 }
@@ -133,7 +133,7 @@ async fn an_observer_notices_that_the_voters_are_gone() {
     let observer = found(&mut cluster).await[0];
     wait_until("the role", async || role(&cluster, observer).await == "observer").await;
     cluster.members().filter(|member| *member != observer).for_each(|member| cluster.kill(member));
-    let backend = cluster.running(observer).backend();
+    let backend = cluster.running(observer).handle();
     wait_until("no leader", async || backend.position().leader.is_none()).await;
 }
 
@@ -151,6 +151,6 @@ async fn only_a_cluster_that_this_program_has_founded_gives_up_votes() {
     let (seventh, id) = add(&mut cluster, 0, false).await;
     cluster.join(seventh).await;
     put_surely(&cluster, seventh, "k").await;
-    assert_eq!(cluster.running(seventh).backend().observers(), [id]);
+    assert_eq!(cluster.running(seventh).handle().observers(), [id]);
     assert_eq!(cluster.figure(0, "synod_cluster_voters").await, 6.0);
 }

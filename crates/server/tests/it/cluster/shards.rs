@@ -5,8 +5,8 @@ use pb::request_op::Request;
 use pb::response_op::Response;
 use serde_json::json;
 use synod_server::api::errors;
-use synod_server::backend::{Alarm, AlarmKind, Backend as _};
 use synod_server::engine::rejoin;
+use synod_server::member_api::{Alarm, AlarmKind, MemberApi as _};
 use synod_server::proto::etcdserverpb as pb;
 use synod_server::proto::shards::shards_client::ShardsClient;
 use synod_server::proto::shards::{self, ListResponse, PlanRequest, PlannedShard};
@@ -127,7 +127,7 @@ async fn a_member_answers_for_keys_that_it_lacks() {
         assert_eq!(cluster.figure(member, r#"synod_shard_replicas{state="held"}"#).await, 1.0);
     }
     assert!(cluster.list(1).await.shards[1].changes_per_second > 0.0);
-    let description = cluster.running(0).backend().inspect().await.unwrap();
+    let description = cluster.running(0).handle().inspect().await.unwrap();
     let description: serde_json::Value = serde_json::from_str(&description).unwrap();
     assert_eq!(description["shards"], json!({ "all": 3, "held": 1, "copying": 0 }));
     assert!(
@@ -439,7 +439,7 @@ async fn a_replica_that_differs_is_found_and_not_asked_any_more() {
     engine.persist().unwrap();
     drop(engine);
     cluster.restart(WRONG).await;
-    let alarms = |member| cluster.running(member).backend().alarms();
+    let alarms = |member| cluster.running(member).handle().alarms();
     wait_until("the difference to be found", async || !alarms(WRONG).is_empty()).await;
     // The member that lacks these shards begins with another replica for each.
     for key in ["a", "b", "c"] {

@@ -4,7 +4,7 @@
 use std::path::PathBuf;
 
 use rustix::fs::{CWD, FileType, Mode, OFlags, mknodat, open};
-use synod_server::backend::Backend as _;
+use synod_server::member_api::MemberApi as _;
 use synod_server::proto::etcdserverpb::WatchCreateRequest;
 use synod_server::proto::health::health_check_response::ServingStatus;
 use synod_server::proto::health::{HealthCheckRequest, health_client::HealthClient};
@@ -52,7 +52,7 @@ async fn a_leader_whose_disk_hangs_says_so_and_another_leads() {
     wait_for("another leader", async || {
         // Some puts fail while the leader changes.
         let _ = soon(kv.put(put("large", &large))).await;
-        let leader = cluster.running(other).backend().position().leader?;
+        let leader = cluster.running(other).handle().position().leader?;
         // A busy machine may have brought about another leader earlier.
         let is_reported =
             cluster.fetch(hung, "/livez").await.contains("a write to the log has not completed");

@@ -14,12 +14,12 @@ use pb::watch_client::WatchClient;
 use pb::watch_request::RequestUnion;
 use synod_database::VoteConfig;
 use synod_server::api::errors::ApiError;
-use synod_server::backend::{Backend, WatchControl, WatchCreate, WatchOutput, WatchStream};
 use synod_server::engine::{
     AuthOptions, AutoCompaction, Member, MemberConfig, MemberOptions, Membership, PeerMember, StartError,
     join,
 };
 use synod_server::http::Options;
+use synod_server::member_api::{MemberApi, WatchControl, WatchCreate, WatchOutput, WatchStream};
 use synod_server::metrics::Metrics;
 use synod_server::proto::etcdserverpb as pb;
 use synod_server::serve::{Running, ServeError, ServeOptions};
@@ -271,7 +271,7 @@ impl Cluster {
 
     /// Creates a watch of all keys inside a member.
     pub async fn watch_all(&self, member: usize, start_revision: i64) -> WatchStream {
-        let mut stream = self.running(member).backend().watch_stream();
+        let mut stream = self.running(member).handle().watch_stream();
         let create = WatchCreate { range: KeyRange::all(), start_revision, ..Default::default() };
         stream.controls.ask(WatchControl::Create(create));
         assert!(matches!(soon(stream.outputs.recv()).await, Some(WatchOutput::Created { .. })));
@@ -329,7 +329,7 @@ impl Cluster {
 
     /// Waits until a member has learned that it has lost data, and starts it again.
     pub async fn restart_after_loss(&mut self, member: usize, reason: &str) {
-        let backend = self.running(member).backend();
+        let backend = self.running(member).handle();
         soon(self.running(member).failure()).await;
         assert!(backend.must_restart());
         drop(backend);
@@ -340,9 +340,9 @@ impl Cluster {
     /// The leader, once all running members agree.
     pub async fn leader(&self) -> usize {
         wait_for("a leader that all know", async || {
-            let mut leaders = self.running.iter().flatten().map(|up| up.backend().position().leader);
+            let mut leaders = self.running.iter().flatten().map(|up| up.handle().position().leader);
             let first = leaders.next().flatten()?;
-            let leads = |up: &Running| up.backend().identity().member_id == first;
+            let leads = |up: &Running| up.handle().identity().member_id == first;
             let leader = self.running.iter().position(|up| up.as_ref().is_some_and(leads))?;
             leaders.all(|leader| leader == Some(first)).then_some(leader)
         })

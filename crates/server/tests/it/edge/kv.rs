@@ -2,7 +2,7 @@
 
 use pb::request_op::Request;
 use pb::response_op::Response;
-use synod_server::backend::BackendError;
+use synod_server::member_api::RequestError;
 
 use tonic::codec::CompressionEncoding;
 
@@ -239,14 +239,14 @@ async fn only_serializable_reads_do_without_the_other_members() {
 #[test]
 fn what_the_node_refuses_has_etcds_code_and_text() {
     for (refusal, error) in [
-        (BackendError::NoLeader, errors::NO_LEADER),
-        (BackendError::LeaderChanged, errors::LEADER_CHANGED),
-        (BackendError::Timeout, errors::TIMEOUT),
-        (BackendError::TooManyRequests, errors::TOO_MANY_REQUESTS),
-        (BackendError::NoSpace, errors::NO_SPACE),
-        (BackendError::Stopped, errors::STOPPED),
-        (BackendError::Corrupt, errors::CORRUPT),
-        (BackendError::RequestTooLarge, errors::REQUEST_TOO_LARGE),
+        (RequestError::NoLeader, errors::NO_LEADER),
+        (RequestError::LeaderChanged, errors::LEADER_CHANGED),
+        (RequestError::Timeout, errors::TIMEOUT),
+        (RequestError::TooManyRequests, errors::TOO_MANY_REQUESTS),
+        (RequestError::NoSpace, errors::NO_SPACE),
+        (RequestError::Stopped, errors::STOPPED),
+        (RequestError::Corrupt, errors::CORRUPT),
+        (RequestError::RequestTooLarge, errors::REQUEST_TOO_LARGE),
     ] {
         assert_refused(Err::<(), _>(refusal.into()), error);
     }

@@ -7,9 +7,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use bytes::BytesMut;
 use prost::Message as _;
 use synod_grpc::{CallHead, Connection, Event, Messages, StreamId};
-use synod_server::api::large_range::{self, KEPT_BYTES_MAX, PIECE_BYTES, RangeMessage};
-use synod_server::backend::{Consistency, Frozen};
-use synod_storage::mvcc::{RangeCursor, RangePage, RangeRequest, RangeTotal, StoreError};
+use synod_server::api::range_pieces::{self, KEPT_BYTES_MAX, PIECE_BYTES, RangeMessage};
+use synod_server::member_api::{Consistency, RangeView};
+use synod_storage::mvcc::{KeyRange, RangeCursor, RangePage, RangeRequest, RangeTotal, StoreError};
 
 use super::*;
 
@@ -32,9 +32,9 @@ async fn filled(server: &Server) -> Kv {
 }
 
 /// A view that counts the pieces that are read.
-struct Counted(Box<dyn Frozen>, Arc<AtomicUsize>);
+struct Counted(Box<dyn RangeView>, Arc<AtomicUsize>);
 
-impl Frozen for Counted {
+impl RangeView for Counted {
     fn revision(&self) -> i64 {
         self.0.revision()
     }
@@ -163,9 +163,10 @@ async fn pages_old_revisions_and_who_goes_away() {
     assert!(bare.kvs.len() == KEYS && bare.kvs.iter().all(|kv| kv.value.is_empty()));
 
     let reads = Arc::new(AtomicUsize::new(0));
-    let view = Counted(server.backend().frozen(Consistency::Serializable).await.unwrap(), Arc::clone(&reads));
+    let view = server.handle().range_view(&KeyRange::all(), Consistency::Serializable).await.unwrap();
+    let view = Counted(view, Arc::clone(&reads));
     let request = synod_server::api::convert::range_request(prefix("k/"));
-    let response = large_range::range(Box::new(view), None, request).await.unwrap();
+    let response = range_pieces::range(Box::new(view), None, request).await.unwrap();
     let RangeMessage::InPieces { mut pieces, .. } = response else { panic!("expected pieces") };
     soon(pieces.recv()).await.unwrap().unwrap();
     drop(pieces);

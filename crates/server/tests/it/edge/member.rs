@@ -26,10 +26,10 @@ async fn members_and_status_are_reported() {
     assert!(status.errors.is_empty() && status.db_size > 0, "{status:?}");
     assert_eq!(
         ok(maintenance.hash(pb::HashRequest {})).await.hash,
-        server.backend().hash().await.unwrap().response
+        server.handle().hash().await.unwrap().response
     );
     let hash = ok(maintenance.hash_kv(pb::HashKvRequest { revision: 0 })).await;
-    let expected = server.backend().hash_kv(0).await.unwrap().hash;
+    let expected = server.handle().hash_kv(0).await.unwrap().hash;
     assert_eq!((hash.hash, hash.hash_revision, hash.header.unwrap().revision), (expected, 1, 1));
     assert_eq!(hash.compact_revision, -1, "there was no compaction");
     maintenance.move_leader(pb::MoveLeaderRequest { target_id: leader }).await.expect("it leads already");
@@ -109,7 +109,7 @@ async fn a_learner_answers_local_reads_and_status_alone() {
     let add = pb::MemberAddRequest { peer_ur_ls: members.peer_urls(learner), is_learner: true };
     wait_for("a learner", async || leader.member_add(add.clone()).await.ok()).await;
     members.join(learner).await;
-    until(|| members.running(learner).backend().position().is_learner).await;
+    until(|| members.running(learner).handle().position().is_learner).await;
     let (channel, mut kv) = (members.channel(learner).await, members.kv(learner).await);
     assert_refused(kv.range(get("a")).await, errors::LEARNER);
     assert_refused(kv.put(put("a", "v")).await, errors::LEARNER);

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use synod_server::backend::{Alarm, AlarmKind};
+use synod_server::member_api::{Alarm, AlarmKind};
 
 use super::*;
 use crate::cluster::support::figure_in;
@@ -31,7 +31,7 @@ async fn health_says_why_it_is_bad() {
     assert_eq!(ask("GET /readyz").await.2, "ok\n");
     let (_, _, verbose) = ask("GET /readyz?verbose").await;
     assert!(verbose.contains("[+]linearizable_read ok\n") && verbose.ends_with("ok\n"), "{verbose}");
-    server.backend().set_alarm(Alarm { member_id: 3, kind: AlarmKind::NoSpace }, true).await.unwrap();
+    server.handle().set_alarm(Alarm { member_id: 3, kind: AlarmKind::NoSpace }, true).await.unwrap();
     let (code, _, body) = ask("GET /health").await;
     assert_eq!((code, body.trim()), (503, r#"{"health":"false","reason":"ALARM NOSPACE"}"#));
     server.lose_leader().await;

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use rustls::ServerConfig;
 use synod_database::auth::UserChange;
 use synod_machine::NodeId;
-use synod_server::backend::{ListedMember, MembershipAction};
-use synod_server::engine::{AutoCompaction, MemberBackend, MemberConfig, MemberOptions};
+use synod_server::engine::{AutoCompaction, MemberConfig, MemberHandle, MemberOptions};
+use synod_server::member_api::{ListedMember, MembershipAction};
 use synod_server::serve::{Running, ServeOptions};
 use synod_transport::Reloadable;
 use tokio::task::JoinHandle;
@@ -56,12 +56,12 @@ impl Server {
             ServeOptions { member, clients: Vec::new(), edge, auto_compaction: AutoCompaction::Off };
         let running = Running::start_with_options(options, MemberOptions::default(), listeners, metrics);
         let running = running.await.expect("the member starts");
-        soon(running.backend().ready()).await;
+        soon(running.handle().ready()).await;
         Server { metrics: Arc::clone(running.metrics()), running: Some(running), address, cluster }
     }
 
-    pub fn backend(&self) -> MemberBackend {
-        self.running.as_ref().expect("it runs").backend()
+    pub fn handle(&self) -> MemberHandle {
+        self.running.as_ref().expect("it runs").handle()
     }
 
     pub async fn channel(&self) -> Channel {
@@ -75,7 +75,7 @@ impl Server {
     /// The header that a response at this revision must have.
     pub fn header(&self, revision: i64) -> pb::ResponseHeader {
         let MemberConfig { cluster_id, member_id, .. } = self.cluster.founding_config(0);
-        pb::ResponseHeader { cluster_id, member_id, revision, raft_term: self.backend().position().term }
+        pb::ResponseHeader { cluster_id, member_id, revision, raft_term: self.handle().position().term }
     }
 
     /// Grants leases of 60 s.
@@ -89,7 +89,7 @@ impl Server {
     /// Adds a voter that never starts, and waits until the member has stepped down for lack of a
     /// majority.
     pub async fn lose_leader(&mut self) {
-        let (backend, slot) = (self.backend(), self.cluster.add_slot());
+        let (backend, slot) = (self.handle(), self.cluster.add_slot());
         let absent = ListedMember { peer_urls: self.cluster.peer_urls(slot), is_learner: false };
         let add =
             async || backend.change_members(MembershipAction::Add(NodeId(2), absent.clone())).await.ok();
@@ -99,7 +99,7 @@ impl Server {
 
     /// Enables authentication, and returns a token of the user `root`.
     pub async fn enable_auth(&self) -> String {
-        let (backend, root) = (self.backend().for_clients(self.cluster.auth.clone()), || "root".to_owned());
+        let (backend, root) = (self.handle().for_clients(self.cluster.auth.clone()), || "root".to_owned());
         let password = Some(backend.hash_password(root()).await.unwrap());
         for change in [
             UserChange::AddUser { name: root(), password },

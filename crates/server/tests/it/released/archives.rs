@@ -169,7 +169,7 @@ async fn answer<T>(mut call: impl AsyncFnMut() -> Result<Response<T>, Status>) -
 async fn start_all(configs: &[MemberConfig]) -> Vec<(Running, Channel)> {
     let members = futures_util::future::join_all(configs.iter().map(start)).await;
     for (running, _) in &members {
-        soon(running.backend().ready()).await;
+        soon(running.handle().ready()).await;
     }
     members
 }

@@ -110,7 +110,7 @@ async fn the_watchdog_reports_a_stall_before_it_logs_it() {
     own.join().unwrap();
     let segments = Arc::new(Progress::default());
     segments.set_work(true);
-    let mut watchdog = Watchdog::new(member.backend(), [segments, Arc::default()], Handle::current());
+    let mut watchdog = Watchdog::new(member.handle(), [segments, Arc::default()], Handle::current());
     watchdog.check(Duration::ZERO);
     assert_eq!(catch_panic(|| watchdog.check(1_000 * PATIENCE)), Err("a bug".to_owned()));
     assert_eq!(member.shared.metrics.health.complaints()[0].part, "segments");

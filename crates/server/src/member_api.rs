@@ -1,5 +1,5 @@
-//! The interface between the API's services and a database node, in the store's terms and free of
-//! wire formats.
+//! The interface between the API's services and a member. Keys, leases, watches and users are in
+//! the store's terms. Recordings, links and the list of shards are in those of the wire.
 //!
 //! Services call it from many tasks at once. A call resolves when the operation has taken effect,
 //! or with the reason why it has not. An operation whose call was dropped, as when a client goes
@@ -11,8 +11,8 @@
 //! divided keyspace both need a member that holds the keys.
 //!
 //! # Watches
-//! [`Backend::watch_stream`] opens the stream of one client: controls go in, outputs come out. The
-//! service chooses the watch ids, unique within the stream, and refuses what is wrong with the
+//! [`MemberApi::watch_stream`] opens the stream of one client: controls go in, outputs come out.
+//! The service chooses the watch ids, unique within the stream, and refuses what is wrong with the
 //! request itself. The backend guarantees the order:
 //! - [`WatchOutput::Created`] is a watch's first output, and watches are created in the order of
 //!   their requests;
@@ -30,8 +30,8 @@
 //!
 //! # Users
 //! A backend acts for one [`Caller`], and checks that caller's permissions for keys and leases.
-//! While [`Backend::is_guarded`], each call of a client gets a backend of its own:
-//! [`Backend::identify`] finds the caller, and [`Backend::for_caller`] binds it.
+//! While [`MemberApi::is_guarded`], each call of a client gets a backend of its own:
+//! [`MemberApi::identify`] finds the caller, and [`MemberApi::for_caller`] binds it.
 
 use std::fmt;
 use std::future::Future;
@@ -65,9 +65,12 @@ pub const KEYS_AT_ONCE_MAX: i64 = 1_000;
 /// Watch creations of one stream that may be in progress.
 pub const WATCH_CREATIONS_MAX: usize = 128;
 
-/// A database node.
+/// A snapshot, a recording or a large response, piece by piece. An error ends it.
+pub type Pieces = mpsc::Receiver<Result<Bytes, RequestError>>;
+
+/// What the services ask of a member. The services call such a value their backend.
 #[allow(unused_variables, reason = "the defaults ignore their arguments")]
-pub trait Backend: Send + Sync + 'static {
+pub trait MemberApi: Send + Sync + 'static {
     /// Never changes while the process runs.
     fn identity(&self) -> Identity;
 
@@ -75,56 +78,48 @@ pub trait Backend: Send + Sync + 'static {
     /// block.
     fn position(&self) -> Position;
 
-    /// Allows the backend to batch the calls that follow, until [`Backend::release`]. The caller
+    /// Allows the backend to batch the calls that follow, until [`MemberApi::release`]. The caller
     /// releases soon, and waits for nothing in between.
     fn hold(&self) {}
 
-    /// Ends [`Backend::hold`].
+    /// Ends [`MemberApi::hold`].
     fn release(&self) {}
 
     /// Proposes an operation, and resolves once this member has applied it.
     ///
     /// # Errors
-    /// [`BackendError::Store`] when the store refused the operation. [`BackendError::NoLeader`],
-    /// [`BackendError::TooManyRequests`] and [`BackendError::NoSpace`] when it was not proposed.
+    /// [`RequestError::Store`] when the store refused the operation. [`RequestError::NoLeader`],
+    /// [`RequestError::TooManyRequests`] and [`RequestError::NoSpace`] when it was not proposed.
     /// After any other error it may still take effect.
-    fn propose(&self, operation: Operation) -> impl Future<Output = Result<Applied, BackendError>> + Send;
+    fn propose(&self, operation: Operation) -> impl Future<Output = Result<Applied, RequestError>> + Send;
 
     /// Reads keys.
     fn range(
         &self,
         request: RangeRequest,
         consistency: Consistency,
-    ) -> impl Future<Output = Result<Read<RangeResponse>, BackendError>> + Send;
+    ) -> impl Future<Output = Result<Read<RangeResponse>, RequestError>> + Send;
 
     /// A view of the store, for a range that is read piece by piece.
-    fn frozen(
-        &self,
-        consistency: Consistency,
-    ) -> impl Future<Output = Result<Box<dyn Frozen>, BackendError>> + Send;
-
-    /// The same for `range` alone, which a backend with users checks.
-    fn frozen_range(
+    fn range_view(
         &self,
         range: &KeyRange,
         consistency: Consistency,
-    ) -> impl Future<Output = Result<Box<dyn Frozen>, BackendError>> + Send {
-        self.frozen(consistency)
-    }
+    ) -> impl Future<Output = Result<Box<dyn RangeView>, RequestError>> + Send;
 
     /// Evaluates a transaction that only reads; it needs no entry in the log.
     fn read_txn(
         &self,
         request: TxnRequest,
         consistency: Consistency,
-    ) -> impl Future<Output = Result<Read<TxnResponse>, BackendError>> + Send;
+    ) -> impl Future<Output = Result<Read<TxnResponse>, RequestError>> + Send;
 
     /// Resolves once this member has removed the history below `revision`, whose compaction it has
     /// applied.
     fn compaction_finished(
         &self,
         revision: Revision,
-    ) -> impl Future<Output = Result<(), BackendError>> + Send;
+    ) -> impl Future<Output = Result<(), RequestError>> + Send;
 
     /// Opens a watch stream.
     fn watch_stream(&self) -> WatchStream;
@@ -132,7 +127,7 @@ pub trait Backend: Send + Sync + 'static {
     /// Renews a lease for its full time to live, and returns that in seconds; `None` if there is no
     /// such lease. Only the leader can do this, so a follower forwards the request.
     fn lease_keep_alive(&self, id: LeaseId)
-    -> impl Future<Output = Result<Option<i64>, BackendError>> + Send;
+    -> impl Future<Output = Result<Option<i64>, RequestError>> + Send;
 
     /// A lease's times, and its keys if `keys` is set; `None` if there is no such lease, or it has
     /// expired.
@@ -140,38 +135,38 @@ pub trait Backend: Send + Sync + 'static {
         &self,
         id: LeaseId,
         keys: bool,
-    ) -> impl Future<Output = Result<Option<LeaseTimeToLive>, BackendError>> + Send;
+    ) -> impl Future<Output = Result<Option<LeaseTimeToLive>, RequestError>> + Send;
 
     /// Every lease; those that expire first come first, as far as this member knows.
-    fn leases(&self) -> impl Future<Output = Result<Vec<LeaseId>, BackendError>> + Send;
+    fn leases(&self) -> impl Future<Output = Result<Vec<LeaseId>, RequestError>> + Send;
 
     /// The members, by ascending id.
     fn members(
         &self,
         consistency: Consistency,
-    ) -> impl Future<Output = Result<Vec<Member>, BackendError>> + Send;
+    ) -> impl Future<Output = Result<Vec<Member>, RequestError>> + Send;
 
     /// Changes the membership, and resolves with all members once this one has applied that.
     ///
     /// # Errors
-    /// [`BackendError::Membership`] when the change would be unwise or makes no sense.
-    /// [`BackendError::Outdated`] while a member runs a program that does not know such changes.
+    /// [`RequestError::Membership`] when the change would be unwise or makes no sense.
+    /// [`RequestError::Outdated`] while a member runs a program that does not know such changes.
     fn change_members(
         &self,
         action: MembershipAction,
-    ) -> impl Future<Output = Result<Vec<Member>, BackendError>> + Send {
-        async { Err(BackendError::Unsupported("a change of the members")) }
+    ) -> impl Future<Output = Result<Vec<Member>, RequestError>> + Send {
+        async { Err(RequestError::Unsupported("a change of the members")) }
     }
 
     /// This member's sizes and log positions.
-    fn status(&self) -> impl Future<Output = Result<Status, BackendError>> + Send;
+    fn status(&self) -> impl Future<Output = Result<Status, RequestError>> + Send;
 
     /// A hash of this member's keys and leases.
-    fn hash(&self) -> impl Future<Output = Result<Read<u32>, BackendError>> + Send;
+    fn hash(&self) -> impl Future<Output = Result<Read<u32>, RequestError>> + Send;
 
     /// A hash of all keys up to `revision`; 0 or less for the newest. Members with the same
     /// compacted revision have the same hash.
-    fn hash_kv(&self, revision: Revision) -> impl Future<Output = Result<HashKv, BackendError>> + Send;
+    fn hash_kv(&self, revision: Revision) -> impl Future<Output = Result<HashKv, RequestError>> + Send;
 
     /// The ids of the members that answer all requests and have no vote, ascending.
     fn observers(&self) -> Vec<u64> {
@@ -185,32 +180,21 @@ pub trait Backend: Send + Sync + 'static {
     }
 
     /// Hands leadership to `target`, and resolves once it leads.
-    fn move_leader(&self, target: u64) -> impl Future<Output = Result<(), BackendError>> + Send {
-        async { Err(BackendError::Unsupported("moving the leader")) }
+    fn move_leader(&self, target: u64) -> impl Future<Output = Result<(), RequestError>> + Send {
+        async { Err(RequestError::Unsupported("moving the leader")) }
     }
 
     /// A snapshot of this member's store, piece by piece, made as the pieces are received.
     ///
     /// # Errors
     /// When too many snapshots are in progress, or the store cannot be read.
-    fn copy(&self) -> Result<mpsc::Receiver<Result<bytes::Bytes, BackendError>>, BackendError> {
-        Err(BackendError::Unsupported("a copy of the store"))
-    }
-
-    /// The same as [`Backend::copy`] in a format of the client's choice.
-    ///
-    /// # Errors
-    /// When too many snapshots are in progress, or the store cannot be read.
-    fn snapshot(
-        &self,
-        format: SnapshotFormat,
-    ) -> Result<mpsc::Receiver<Result<bytes::Bytes, BackendError>>, BackendError> {
-        self.copy()
+    fn snapshot(&self, format: SnapshotFormat) -> Result<Pieces, RequestError> {
+        Err(RequestError::Unsupported("a copy of the store"))
     }
 
     /// Returns the space of removed data to the file system, and resolves when that is done.
-    fn defragment(&self) -> impl Future<Output = Result<(), BackendError>> + Send {
-        async { Err(BackendError::Unsupported("defragmentation")) }
+    fn defragment(&self) -> impl Future<Output = Result<(), RequestError>> + Send {
+        async { Err(RequestError::Unsupported("defragmentation")) }
     }
 
     /// Updates the metrics that are only measured on demand.
@@ -222,27 +206,24 @@ pub trait Backend: Send + Sync + 'static {
     }
 
     /// The member's state as a JSON object, for the pages. It does not wait for a stalled part.
-    fn inspect(&self) -> impl Future<Output = Result<String, BackendError>> + Send {
-        async { Err(BackendError::Unsupported("a description of the member")) }
+    fn inspect(&self) -> impl Future<Output = Result<String, RequestError>> + Send {
+        async { Err(RequestError::Unsupported("a description of the member")) }
     }
 
     /// Records the member's steps, as encoded responses. Dropping the receiver ends the recording.
     ///
     /// # Errors
-    /// [`BackendError::TooManyRequests`] during another recording.
-    fn record(
-        &self,
-        request: &RecordRequest,
-    ) -> Result<mpsc::Receiver<Result<Bytes, BackendError>>, BackendError> {
-        Err(BackendError::Unsupported("a recording"))
+    /// [`RequestError::TooManyRequests`] during another recording.
+    fn record(&self, request: &RecordRequest) -> Result<Pieces, RequestError> {
+        Err(RequestError::Unsupported("a recording"))
     }
 
     /// The shard map, with this member's figures for each shard.
     fn list_shards(
         &self,
         request: ListRequest,
-    ) -> impl Future<Output = Result<ListResponse, BackendError>> + Send {
-        async { Err(BackendError::Unsupported("a list of shards")) }
+    ) -> impl Future<Output = Result<ListResponse, RequestError>> + Send {
+        async { Err(RequestError::Unsupported("a list of shards")) }
     }
 
     /// The keys that cut a span into at most `pieces` pieces of about equal size.
@@ -253,13 +234,13 @@ pub trait Backend: Send + Sync + 'static {
         &self,
         span: Span,
         pieces: usize,
-    ) -> impl Future<Output = Result<Vec<Bytes>, BackendError>> + Send {
-        async { Err(BackendError::Unsupported("cutting a range")) }
+    ) -> impl Future<Output = Result<Vec<Bytes>, RequestError>> + Send {
+        async { Err(RequestError::Unsupported("cutting a range")) }
     }
 
     /// Proposes a plan for the shards, and resolves once this member has applied it.
-    fn plan_shards(&self, plan: shard_map::Plan) -> impl Future<Output = Result<(), BackendError>> + Send {
-        async { Err(BackendError::Unsupported("a plan for shards")) }
+    fn plan_shards(&self, plan: shard_map::Plan) -> impl Future<Output = Result<(), RequestError>> + Send {
+        async { Err(RequestError::Unsupported("a plan for shards")) }
     }
 
     /// Whether calls have to be identified, because authentication is enabled or about to be, or
@@ -271,24 +252,24 @@ pub trait Backend: Send + Sync + 'static {
     /// Finds the user of a client.
     ///
     /// # Errors
-    /// [`BackendError::Auth`] if the user is unknown, or does not meet `need`.
+    /// [`RequestError::Auth`] if the user is unknown, or does not meet `need`.
     fn identify(
         &self,
         credentials: Credentials,
         need: Need,
-    ) -> impl Future<Output = Result<Caller, BackendError>> + Send {
+    ) -> impl Future<Output = Result<Caller, RequestError>> + Send {
         async { Ok(Caller::Nobody) }
     }
 
-    /// As [`Backend::identify`] for any user, but by the users that the node knows now: it does not
-    /// wait to catch up. This is for calls that describe a node that may have no leader.
+    /// As [`MemberApi::identify`] for any user, but by the users that the node knows now: it does
+    /// not wait to catch up. This is for calls that describe a node that may have no leader.
     ///
     /// # Errors
-    /// As [`Backend::identify`].
+    /// As [`MemberApi::identify`].
     fn identify_now(
         &self,
         credentials: Credentials,
-    ) -> impl Future<Output = Result<Caller, BackendError>> + Send {
+    ) -> impl Future<Output = Result<Caller, RequestError>> + Send {
         self.identify(credentials, Need::User)
     }
 
@@ -308,24 +289,24 @@ pub trait Backend: Send + Sync + 'static {
     /// Whether the caller may watch keys.
     ///
     /// # Errors
-    /// [`BackendError::Auth`] if it may not.
-    fn check_watch(&self, range: &KeyRange) -> Result<(), BackendError> {
+    /// [`RequestError::Auth`] if it may not.
+    fn check_watch(&self, range: &KeyRange) -> Result<(), RequestError> {
         Ok(())
     }
 
     /// The users and roles, after all changes that were acknowledged before.
-    fn users(&self) -> impl Future<Output = Result<Read<Arc<AuthState>>, BackendError>> + Send {
-        async { Err(BackendError::Unsupported("a list of users")) }
+    fn users(&self) -> impl Future<Output = Result<Read<Arc<AuthState>>, RequestError>> + Send {
+        async { Err(RequestError::Unsupported("a list of users")) }
     }
 
     /// Changes users or roles, if the caller may.
-    fn change_users(&self, change: UserChange) -> impl Future<Output = Result<(), BackendError>> + Send {
-        async { Err(BackendError::Unsupported("a change of users")) }
+    fn change_users(&self, change: UserChange) -> impl Future<Output = Result<(), RequestError>> + Send {
+        async { Err(RequestError::Unsupported("a change of users")) }
     }
 
-    /// The hash of a password, for [`Backend::change_users`].
-    fn hash_password(&self, password: String) -> impl Future<Output = Result<Bytes, BackendError>> + Send {
-        async { Err(BackendError::Unsupported("a password")) }
+    /// The hash of a password, for [`MemberApi::change_users`].
+    fn hash_password(&self, password: String) -> impl Future<Output = Result<Bytes, RequestError>> + Send {
+        async { Err(RequestError::Unsupported("a password")) }
     }
 
     /// Exchanges a password for a token.
@@ -333,12 +314,12 @@ pub trait Backend: Send + Sync + 'static {
         &self,
         name: String,
         password: String,
-    ) -> impl Future<Output = Result<String, BackendError>> + Send {
+    ) -> impl Future<Output = Result<String, RequestError>> + Send {
         async { Err(AuthError::NotEnabled.into()) }
     }
 
     /// Checks that reads work. It needs no permission, and ignores alarms.
-    fn probe(&self, consistency: Consistency) -> impl Future<Output = Result<(), BackendError>> + Send {
+    fn probe(&self, consistency: Consistency) -> impl Future<Output = Result<(), RequestError>> + Send {
         async move {
             let range = KeyRange::all();
             let request = RangeRequest { range, limit: 1, keys_only: true, ..RangeRequest::default() };
@@ -347,7 +328,7 @@ pub trait Backend: Send + Sync + 'static {
     }
 
     /// The number of keys in this member's store, for its metrics. It needs no permission.
-    fn count_keys(&self) -> impl Future<Output = Result<i64, BackendError>> + Send {
+    fn count_keys(&self) -> impl Future<Output = Result<i64, RequestError>> + Send {
         async move {
             let request =
                 RangeRequest { range: KeyRange::all(), count_only: true, ..RangeRequest::default() };
@@ -361,8 +342,8 @@ pub trait Backend: Send + Sync + 'static {
     }
 
     /// Raises or lowers an alarm, and resolves once this member has applied that.
-    fn set_alarm(&self, alarm: Alarm, raised: bool) -> impl Future<Output = Result<(), BackendError>> + Send {
-        async { Err(BackendError::Unsupported("an alarm")) }
+    fn set_alarm(&self, alarm: Alarm, raised: bool) -> impl Future<Output = Result<(), RequestError>> + Send {
+        async { Err(RequestError::Unsupported("an alarm")) }
     }
 }
 
@@ -370,7 +351,7 @@ pub trait Backend: Send + Sync + 'static {
 ///
 /// In a divided keyspace it may stand for keys of other members. Then only the methods that fetch
 /// succeed.
-pub trait Frozen: Send + Sync {
+pub trait RangeView: Send + Sync {
     /// The newest revision.
     fn revision(&self) -> Revision;
 
@@ -391,26 +372,26 @@ pub trait Frozen: Send + Sync {
         bytes_max: usize,
     ) -> Result<RangePage, StoreError>;
 
-    /// As [`Frozen::range_total`], also for keys that other members hold.
+    /// As [`RangeView::range_total`], also for keys that other members hold.
     fn fetch_total<'f>(
         &'f self,
         request: &'f RangeRequest,
-    ) -> BoxFuture<'f, Result<RangeTotal, BackendError>> {
+    ) -> BoxFuture<'f, Result<RangeTotal, RequestError>> {
         Box::pin(async move { Ok(self.range_total(request)?) })
     }
 
-    /// As [`Frozen::range_piece`], also for keys that other members hold.
+    /// As [`RangeView::range_piece`], also for keys that other members hold.
     fn fetch_piece<'f>(
         &'f self,
         request: &'f RangeRequest,
         cursor: &'f RangeCursor,
         bytes_max: usize,
-    ) -> BoxFuture<'f, Result<RangePage, BackendError>> {
+    ) -> BoxFuture<'f, Result<RangePage, RequestError>> {
         Box::pin(async move { Ok(self.range_piece(request, cursor, bytes_max)?) })
     }
 }
 
-impl<S: Reader + Send + Sync> Frozen for Arc<View<S>> {
+impl<S: Reader + Send + Sync> RangeView for Arc<View<S>> {
     fn revision(&self) -> Revision {
         View::revision(self)
     }
@@ -432,7 +413,7 @@ impl<S: Reader + Send + Sync> Frozen for Arc<View<S>> {
 /// A client's proof of its user. A token takes precedence over a certificate.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Credentials {
-    /// A token from [`Backend::log_in`].
+    /// A token from [`MemberApi::log_in`].
     pub token: Option<Bytes>,
     /// The name in its certificate, if that is to be a user's.
     pub common_name: Option<Arc<str>>,
@@ -559,7 +540,8 @@ pub enum SnapshotFormat {
 /// Why a call failed. [`errors`](crate::api::errors) has etcd's code and text for each.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[allow(missing_docs, reason = "each variant's text says it")]
-pub enum BackendError {
+#[non_exhaustive]
+pub enum RequestError {
     #[error("the member knows of no leader")]
     NoLeader,
     #[error("the member is not the leader")]
@@ -600,6 +582,8 @@ pub enum BackendError {
     Store(#[from] StoreError),
     #[error(transparent)]
     Auth(#[from] AuthError),
+    #[error(transparent)]
+    Shards(#[from] shard_map::ShardError),
     /// A refusal with etcd's own text, which has no code of its own.
     #[error("{0}")]
     Refused(String),
@@ -607,9 +591,9 @@ pub enum BackendError {
     Internal(String),
 }
 
-impl From<MembershipRefusal> for BackendError {
-    fn from(refusal: MembershipRefusal) -> BackendError {
-        BackendError::Membership(refusal)
+impl From<MembershipRefusal> for RequestError {
+    fn from(refusal: MembershipRefusal) -> RequestError {
+        RequestError::Membership(refusal)
     }
 }
 
@@ -619,12 +603,5 @@ impl fmt::Display for AlarmKind {
             AlarmKind::NoSpace => "NOSPACE",
             AlarmKind::Corrupt => "CORRUPT",
         })
-    }
-}
-
-#[allow(deprecated)]
-impl From<shard_map::ShardError> for BackendError {
-    fn from(error: shard_map::ShardError) -> BackendError {
-        BackendError::Auth(AuthError::Shards(error))
     }
 }

@@ -31,7 +31,7 @@ use tokio::sync::mpsc;
 use tonic::Status;
 
 use super::encode;
-use crate::backend::{BackendError, Frozen};
+use crate::member_api::{Pieces, RangeView, RequestError};
 use crate::proto::etcdserverpb as pb;
 
 /// The approximate size of a piece.
@@ -41,10 +41,8 @@ pub const KEPT_BYTES_MAX: usize = 8 << 20;
 /// The same for all responses of this process together. Further bytes are read twice.
 pub const ALL_KEPT_BYTES_MAX: usize = 256 << 20;
 
-/// The pieces of a response, in order.
-pub type Pieces = mpsc::Receiver<Result<Bytes, BackendError>>;
-
 /// The message that answers a range request.
+#[non_exhaustive]
 pub enum RangeMessage {
     /// The response is small.
     Whole(Bytes),
@@ -98,7 +96,7 @@ impl Drop for Kept {
 /// # Panics
 /// If the request does not come in pieces.
 pub async fn range(
-    view: Box<dyn Frozen>,
+    view: Box<dyn RangeView>,
     header: Option<pb::ResponseHeader>,
     request: RangeRequest,
 ) -> Result<RangeMessage, Status> {
@@ -144,17 +142,17 @@ fn encoded(piece: &RangePage, bytes: usize) -> Bytes {
 }
 
 struct RangeReader {
-    view: Box<dyn Frozen>,
+    view: Box<dyn RangeView>,
     request: RangeRequest,
 }
 
 impl RangeReader {
-    async fn piece(&self, cursor: &RangeCursor) -> Result<RangePage, BackendError> {
+    async fn piece(&self, cursor: &RangeCursor) -> Result<RangePage, RequestError> {
         self.view.fetch_piece(&self.request, cursor, PIECE_BYTES).await
     }
 
     /// The fields after the keys, of which there are `keys`.
-    async fn end(&self, keys: usize) -> Result<Bytes, BackendError> {
+    async fn end(&self, keys: usize) -> Result<Bytes, RequestError> {
         let is_all = self.request.limit <= 0 && !self.request.count_only;
         let RangeTotal { count, more } = if is_all {
             RangeTotal { count: keys as i64, more: false }
@@ -172,7 +170,7 @@ impl RangeReader {
         mut kept: Kept,
         mut from: Option<RangeCursor>,
         end: Bytes,
-        pieces: mpsc::Sender<Result<Bytes, BackendError>>,
+        pieces: mpsc::Sender<Result<Bytes, RequestError>>,
     ) {
         while let Some(piece) = kept.pieces.pop_front() {
             if pieces.send(Ok(piece)).await.is_err() {

@@ -1,0 +1,17 @@
+//! The former names of items that were renamed after a release.
+
+use crate::api::watch::Session;
+use crate::member_api::MemberApi;
+use crate::metrics::RpcCounters;
+
+/// The former name of [`RpcCounters`].
+#[deprecated(note = "renamed to RpcCounters")]
+pub type Call = RpcCounters;
+
+impl<B: MemberApi> Session<B> {
+    /// The former name of [`Session::notify_progress`].
+    #[deprecated(note = "renamed to notify_progress")]
+    pub fn look_for_quiet(&mut self) {
+        self.notify_progress();
+    }
+}
