@@ -2,8 +2,7 @@
 //!
 //! A module uses whatever its code or that of its descendants names. A name that comes through a
 //! re-export also counts for the module that defines it. A parent and its own children make no
-//! circle, and test code does not count. Nor do paths into the module `released`: its adapters lie
-//! above all others, which only re-export them at their former paths.
+//! circle. Test code does not count, and neither does a `pub use` from the module `released`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,9 +24,7 @@ pub fn circles(sources: &[Source]) -> Vec<Finding> {
 
 fn arrows<'a>(modules: &Crate<'a>) -> Arrows<'a> {
     let mut arrows = Arrows::new();
-    let is_reexport =
-        |place: &Use| place.used.first() == Some(&"released") && place.user.first() != Some(&"released");
-    for place in modules.uses().into_iter().filter(|place| !is_reexport(place)) {
+    for place in modules.uses() {
         // If the paths never part, one module contains the other.
         if let Some(depth) = place.user.iter().zip(&place.used).position(|(user, used)| user != used) {
             arrows.entry((place.user[..=depth].to_vec(), place.used[..=depth].to_vec())).or_insert(place);
@@ -115,9 +112,15 @@ fn a_name_counts_for_the_module_that_defines_it() {
 }
 
 #[test]
-fn a_released_adapter_may_keep_its_former_path() {
-    let a = "mod a { pub use crate::released::Old; pub struct New; }";
-    assert_eq!(of(&[("lib.rs", &format!("{a} mod released {{ pub struct Old(crate::a::New); }}"))]), []);
+fn a_released_item_at_its_old_path_makes_no_circle_unless_it_is_used() {
+    for (a, expected) in [
+        ("pub use crate::released::Old;", 0),
+        ("pub use crate::released::Old; fn f(_: Old) {}", 1),
+        ("use crate::released::Old;", 1),
+    ] {
+        let released = ("released.rs", "use crate::a::New; pub struct Old;");
+        assert_eq!(of(&[("lib.rs", "mod a; mod released;"), ("a.rs", a), released]).len(), expected, "{a}");
+    }
 }
 
 #[test]

@@ -12,7 +12,7 @@ use synod_storage::mvcc::KeyRange;
 use tonic::Status;
 
 use super::edge::Edge;
-use super::errors::{self, auth_status};
+use super::errors::{self, auth_error_status};
 use crate::member_api::MemberApi;
 use crate::proto::authpb::{Permission, permission};
 use crate::proto::etcdserverpb as pb;
@@ -86,7 +86,7 @@ impl<B: MemberApi> AuthService<B> {
     pub async fn user_get(&self, request: pb::AuthUserGetRequest) -> Result<pb::AuthUserGetResponse, Status> {
         let is_own = |_: &AuthState, user: &str| user == request.name;
         let (header, state) = self.users_for(is_own).await?;
-        let user = state.user(&request.name).ok_or_else(|| auth_status(AuthError::UserNotFound))?;
+        let user = state.user(&request.name).ok_or_else(|| auth_error_status(AuthError::UserNotFound))?;
         Ok(pb::AuthUserGetResponse { header, roles: user.roles.iter().cloned().collect() })
     }
 
@@ -103,7 +103,8 @@ impl<B: MemberApi> AuthService<B> {
     ) -> Result<pb::AuthUserChangePasswordResponse, Status> {
         let pb::AuthUserChangePasswordRequest { name, password, hashed_password } = request;
         let password = if password.is_empty() {
-            let hash = STANDARD.decode(hashed_password).map_err(|_| auth_status(AuthError::NoPassword))?;
+            let hash =
+                STANDARD.decode(hashed_password).map_err(|_| auth_error_status(AuthError::NoPassword))?;
             Bytes::from(hash)
         } else {
             self.0.backend.hash_password(password).await?
@@ -118,7 +119,7 @@ impl<B: MemberApi> AuthService<B> {
             state.user(user).is_some_and(|user| user.roles.contains(&request.role))
         };
         let (header, state) = self.users_for(has_role).await?;
-        let role = state.role(&request.role).ok_or_else(|| auth_status(AuthError::RoleNotFound))?;
+        let role = state.role(&request.role).ok_or_else(|| auth_error_status(AuthError::RoleNotFound))?;
         let permissions = role.permissions.iter().map(|((key, end), access)| Permission {
             perm_type: permission_type(*access).into(),
             key: key.clone(),
@@ -172,10 +173,10 @@ impl<B: MemberApi> AuthService<B> {
     ) -> Result<(Option<pb::ResponseHeader>, Arc<AuthState>), Status> {
         let (header, state) = self.0.read(self.0.backend.users().await?);
         let caller = self.0.backend.caller();
-        let rights = state.rights(&caller).map_err(auth_status)?;
+        let rights = state.rights(&caller).map_err(auth_error_status)?;
         let is_concerned = matches!(&caller, Caller::User { name, .. } if concerns(&state, name));
         if !is_concerned {
-            rights.all().map_err(auth_status)?;
+            rights.all().map_err(auth_error_status)?;
         }
         Ok((header, state))
     }

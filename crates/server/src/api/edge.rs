@@ -7,7 +7,7 @@ use synod_database::auth::Caller;
 use tokio::sync::watch;
 use tonic::Status;
 
-use super::errors::auth_status;
+use super::errors::auth_error_status;
 use super::limits::Limits;
 use crate::member_api::{MemberApi, Read, RequestError};
 use crate::metrics::Metrics;
@@ -70,7 +70,7 @@ impl<B: MemberApi> Edge<B> {
             return Ok(());
         }
         let state = self.backend.users().await?.response;
-        state.rights(&self.backend.caller()).and_then(|rights| rights.all()).map_err(auth_status)
+        state.rights(&self.backend.caller()).and_then(|rights| rights.all()).map_err(auth_error_status)
     }
 
     /// The header of a response at `revision`.

@@ -11,6 +11,9 @@ use tonic::{Code, Status};
 
 use crate::member_api::{MembershipRefusal, RequestError};
 
+#[allow(deprecated)]
+pub use crate::released::api::auth_status;
+
 /// An error that clients may match on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ApiError {
@@ -161,7 +164,7 @@ impl From<RequestError> for Status {
             RequestError::Membership(refusal) => membership_error(refusal),
             RequestError::Outdated(_) => return Status::failed_precondition(format!("synod: {error}")),
             RequestError::Store(error) => return store_status(error),
-            RequestError::Auth(error) => return auth_status(error),
+            RequestError::Auth(error) => return auth_error_status(error),
             RequestError::Shards(error) => return shard_status(error),
             RequestError::Refused(text) => return Status::unknown(text),
             RequestError::Unsupported(what) => return unsupported(what),
@@ -226,7 +229,7 @@ pub fn store_status(error: StoreError) -> Status {
 }
 
 /// The status of a refusal by authentication.
-pub fn auth_status(error: AuthError) -> Status {
+pub(crate) fn auth_error_status(error: AuthError) -> Status {
     let known = match error {
         AuthError::NotEnabled => AUTH_NOT_ENABLED,
         AuthError::WrongPassword => AUTH_FAILED,
@@ -249,8 +252,6 @@ pub fn auth_status(error: AuthError) -> Status {
             return Status::unknown("auth: authentication failed, password was given for no password user");
         }
         AuthError::TooLarge => return Status::resource_exhausted(format!("synod: {error}")),
-        #[allow(deprecated, reason = "a user of the released types may pass it")]
-        AuthError::Shards(error) => return shard_status(error),
         _ => return Status::unknown(format!("synod: {error}")),
     };
     known.status()

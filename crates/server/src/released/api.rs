@@ -1,6 +1,7 @@
 //! The parts of the services whose signatures name the former error type.
 
 use bytes::Bytes;
+use synod_database::auth::AuthError;
 use tokio::sync::mpsc;
 use tonic::Status;
 
@@ -93,6 +94,12 @@ impl<B: MemberApi> KvService<B> {
     pub async fn range_at_large(&self, request: RangeRequest) -> Result<RangeMessage, Status> {
         adapt(self.range_in_pieces(request).await?)
     }
+}
+
+/// The status of a refusal by authentication, or of an error of shards in that form.
+#[deprecated(note = "convert a `RequestError` into a `Status`")]
+pub fn auth_status(error: AuthError) -> Status {
+    BackendError::Auth(error).into()
 }
 
 fn adapt(message: range_pieces::RangeMessage) -> Result<RangeMessage, Status> {
