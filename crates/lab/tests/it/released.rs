@@ -12,7 +12,7 @@ fn plan(seed: u64) -> Plan {
     DATABASE.plan(seed, &DATABASE.settings())
 }
 
-// Guarantee (upgrades): A node and a replica of the released Rust types do the same as their
+// Guarantee (node): A node and a replica of the released Rust types do the same as their
 // successors, under faults and with shards.
 #[test]
 fn the_released_types_make_the_same_runs() {
