@@ -11,7 +11,6 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use libfuzzer_sys::fuzz_target;
-use synod_database::change::Change;
 use synod_database::raft::wire::{decode_message, encode_message};
 use synod_database::raft::{
     Command, Config, Configuration, Done, EntryId, Index, Job, Message, Raft, SnapshotMeta, Term, Timer,
@@ -89,7 +88,7 @@ impl Group {
 }
 
 fn exercise(input: &[u8]) {
-    let mut group = Node::new();
+    let mut group = Group::new();
     for piece in synod_fuzz::pieces(input).take(PIECES_MAX) {
         let Some((how, message)) = piece.split_first() else { continue };
         let Ok(message) = decode_message(Bytes::copy_from_slice(message)) else { continue };
@@ -100,7 +99,7 @@ fn exercise(input: &[u8]) {
             group.elect();
         }
         if how & 0x80 != 0 {
-            let command = Command::Propose(Change::Store("x".into()));
+            let command = Command::Propose("x".into());
             group.drive(MEMBERS[to], Input::Command { id: RequestId(1), command });
         }
         group.drive(MEMBERS[to], Input::Receive { from: MEMBERS[from], message });

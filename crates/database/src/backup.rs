@@ -3,7 +3,7 @@
 //! No member has all keys, so such a snapshot is not a copy of one store. It has the shared state
 //! of one member ([`View::shared_chunk`](synod_storage::mvcc::View::shared_chunk)), and then a copy
 //! of each shard up to that member's revision, in the pages that new replicas get. The driver
-//! fetches them with [`copy_job`](crate::routing::copy_job).
+//! fetches them with [`Job::BackupPage`](crate::node::Job::BackupPage).
 //!
 //! A page may be about less than the span that was asked for, because it never crosses the end of a
 //! shard. The rest of the span then continues from the same cursor. So shards may be split and

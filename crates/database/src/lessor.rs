@@ -1,4 +1,4 @@
-//! The leases of a group. Which leases exist is replicated; how long they last is decided by the
+//! The leases of a cluster. Which leases exist is replicated; how long they last is decided by the
 //! leader.
 //!
 //! The rules are those of etcd's lessor:
@@ -8,7 +8,7 @@
 //!   moment at which it has applied everything that earlier leaders committed. So a lease may last
 //!   longer than requested, but never shorter.
 //! - A *checkpoint* is an entry of the log with the remaining time of leases that were not renewed
-//!   for a while. Without it a long lease would never end in a group whose leaders change more
+//!   for a while. Without it a long lease would never end in a cluster whose leaders change more
 //!   often. A renewal after a checkpoint is recorded in the log before it is answered. A lease that
 //!   is renewed in time needs neither.
 //! - A renewal takes effect only after a read index has confirmed that the node still leads. So a
@@ -45,7 +45,7 @@ pub struct LeaseTime {
 /// change of the leader, and clients' changes must not wait for a million of them.
 const CHECKPOINT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Leases of one group, with deadlines while this node leads.
+/// Leases of one cluster, with deadlines while this node leads.
 #[derive(Clone, Debug, Default)]
 pub struct Lessor {
     granted: BTreeMap<LeaseId, Duration>,

@@ -15,11 +15,11 @@
 //! 2. When a connection is established, a member requests the level that its peer reads
 //!    ([`MemberMessage::Reads`](crate::MemberMessage::Reads)). A peer that does not answer reads
 //!    the first. The answer may be lost, so the request is repeated at growing intervals.
-//! 3. A leader accepts a change into its log only if the group has reached its level, or if every
+//! 3. A leader accepts a change into its log only if the cluster has reached its level, or if every
 //!    member has reported that it reads it. Until then, the proposer behaves like a program of the
 //!    level before. A change of the members waits only for those that are connected: a lost member
 //!    never answers, and must be removable.
-//! 4. The first such entry raises the group's level. The level is in every replica's store and in
+//! 4. The first such entry raises the cluster's level. The level is in every replica's store and in
 //!    its snapshots. Before that, any member can return to an older program. After it, an older
 //!    program refuses the store at its start.
 //! 5. A program that finds an entry, a snapshot or a store of a higher level than its own stops

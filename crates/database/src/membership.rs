@@ -8,12 +8,12 @@
 //! - The list changes by entries of the log, like keys do, so all replicas have the same list at
 //!   the same entry. It is in the store and in its snapshots.
 //! - It names the *desired* members. The leader compares it with the configuration of consensus,
-//!   and has consensus change that until both are equal (`group/members.rs`). If the leader dies in
+//!   and has consensus change that until both are equal (`node/group/members.rs`). If the leader dies in
 //!   between, the next one continues.
 //! - Whether a change is allowed depends on facts that only the leader has: which members are
 //!   reachable, and a learner's progress. So the leader writes that into the change when it takes
 //!   it into its log ([`Observed`]), and all replicas decide alike.
-//! - Until the first change there is no list, and the members are those that founded the group.
+//! - Until the first change there is no list, and the members are those that founded the cluster.
 //!   Each change names them, and the first one begins with them.
 //! - The id of a removed member never returns: its votes and its data are void.
 //! - Members beyond five are observers ([`votes`](crate::votes)). They count for no majority, so
@@ -69,7 +69,7 @@ pub struct MemberList {
 /// A change of the list.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct MembershipChange {
-    /// The members that founded the group, for the case that there is no list yet.
+    /// The members that founded the cluster, for the case that there is no list yet.
     pub founders: BTreeMap<NodeId, ListedMember>,
     /// The leader's observations. The proposer leaves them empty.
     pub observed: Observed,
@@ -182,7 +182,7 @@ impl MemberList {
         MemberList { members: founders, ..MemberList::default() }
     }
 
-    /// The list after a change by the entry at `version`, in a group of this `level`. `has_started`
+    /// The list after a change by the entry at `version`, in a cluster of this `level`. `has_started`
     /// is true for members that have published themselves.
     pub(crate) fn changed(
         list: Option<&MemberList>,

@@ -203,7 +203,7 @@ impl Peers {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{GroupId, ListedMember};
+    use crate::ListedMember;
 
     fn urls(id: u64) -> Vec<String> {
         vec![format!("http://n{id}:2380")]

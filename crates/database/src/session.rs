@@ -13,7 +13,7 @@ use synod_machine::NodeId;
 use crate::change::Envelope;
 use crate::codec::{Codec, decode, record};
 
-/// The origin of changes that a group itself proposes, once and in its own term, such as revoking a
+/// The origin of changes that a cluster itself proposes, once and in its own term, such as revoking a
 /// lease. They need no session.
 pub const INTERNAL: NodeId = NodeId(0);
 

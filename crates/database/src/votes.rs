@@ -9,13 +9,13 @@
 //!   learner. The [list of members](crate::MemberList) names the observers.
 //! - A member that is added or promoted while [`VOTERS_MAX`] members vote becomes an observer.
 //! - The leader gives an observer a vote that is free, or the vote of a member that it has not
-//!   heard for [`VoteConfig::replace_after`] (`group/votes.rs`). That member becomes an observer.
+//!   heard for [`VoteConfig::replace_after`] (`node/group/votes.rs`). That member becomes an observer.
 //!   Only the list changes at first. Consensus follows it by a joint configuration, as always.
 //! - All this needs [`Level::OBSERVERS`](crate::Level::OBSERVERS). The leader raises the level when
 //!   the cluster grows beyond five members and all of them read it. Before that, each member votes.
-//! - All founders of a group vote at first, because older programs may be among them. In a larger
-//!   group their [maintenance](crate::maintenance) then proposes [`VoteChange::Limit`]. Without
-//!   that, the voters of a larger group keep their votes.
+//! - All founders of a cluster vote at first, because older programs may be among them. In a larger
+//!   cluster their [maintenance](crate::maintenance) then proposes [`VoteChange::Limit`]. Without
+//!   that, the voters of a larger cluster keep their votes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -54,7 +54,7 @@ pub enum VoteChange {
     Begin,
     /// Makes all voters but these observers, if more than [`VOTERS_MAX`] vote.
     Limit {
-        /// The members that founded the group, for the case that there is no list yet.
+        /// The members that founded the cluster, for the case that there is no list yet.
         founders: BTreeMap<NodeId, ListedMember>,
         /// [`VOTERS_MAX`] of the voters.
         voters: BTreeSet<NodeId>,

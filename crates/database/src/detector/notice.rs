@@ -39,7 +39,7 @@ pub enum Notice {
         /// How far its clock is ahead.
         offset: Offset,
     },
-    /// [`Group::sheds_clients`](crate::Group::sheds_clients) has become true.
+    /// [`Node::sheds_clients`](crate::node::Node::sheds_clients) has become true.
     ShedsClients,
     /// It has become false again.
     TakesClients,

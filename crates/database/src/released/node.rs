@@ -12,7 +12,7 @@ use synod_storage::mvcc::LeaseId;
 use super::types::*;
 use crate::node::{self, StartState};
 use crate::peers::{Peers, Roster};
-use crate::{Consistency, GroupConfig, Level, VoteConfig};
+use crate::{Consistency, GroupConfig, Level, MemberMessage, VoteConfig};
 
 #[derive(Clone, Debug)]
 #[deprecated(note = "use `node::NodeConfig`")]
@@ -140,6 +140,13 @@ impl Machine for Node {
                 let boot = boots.fold(self.boot, u64::max) + 1;
                 for (id, group) in &mut self.groups {
                     group.start(cx, boot, writes_of(*id, &saved).cloned().collect(), fx);
+                }
+            }
+            Input::Receive { from, message: Message::Member(MemberMessage::Reads { level, asks }) } => {
+                // Each group keeps the levels of the peers, and the first answers for all.
+                for (place, group) in self.groups.values_mut().enumerate() {
+                    let reads = MemberMessage::Reads { level, asks: asks && place == 0 };
+                    group.receive(cx, from, Message::Member(reads), fx);
                 }
             }
             Input::Receive { from, message } => {

@@ -119,7 +119,7 @@ impl<K: Kv> Replica<K> {
     }
 
     /// The same without any check, and without survivors. A divided keyspace may lose keys.
-    pub fn force_unchecked(
+    pub(crate) fn force_unchecked(
         &self,
         saved: &[Write],
         members: BTreeMap<NodeId, ListedMember>,

@@ -1,13 +1,13 @@
-//! Makes the replica of a new group from a copy of another group's store.
+//! Makes the replica of a new cluster from a copy of another cluster's store.
 //!
-//! The copy has the position and the members of its group. Keys, leases and revisions stay. The new
-//! group continues from the same index and term, with its own members. The attributes and sessions
-//! of the former members are removed, and all logins end. Every member of the new group must be
+//! The copy has the position and the members of its cluster. Keys, leases and revisions stay. The new
+//! cluster continues from the same index and term, with its own members. The attributes and sessions
+//! of the former members are removed, and all logins end. Every member of the new cluster must be
 //! made from the same copy, or their logs would begin at different entries. The former members must
 //! not run at the same time under the same cluster identity.
 //!
 //! The copy of a divided keyspace is its shared state and the pages of its shards
-//! ([`backup`](crate::backup)). The new group has none of the old shards. Its keyspace is whole,
+//! ([`backup`](crate::backup)). The new cluster has none of the old shards. Its keyspace is whole,
 //! unless each of its members is given the same [`Division`].
 //!
 //! [`Importing`] does the same with the history of another database. Both end in a [`Founding`],
@@ -54,7 +54,7 @@ pub struct Restoring<K: Kv> {
 /// The result of [`Restoring::finish`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Restored {
-    /// The position where the new group's log begins, with its members.
+    /// The position where the new cluster's log begins, with its members.
     pub point: SnapshotMeta,
     /// The newest revision.
     pub revision: Revision,
@@ -77,7 +77,7 @@ impl<K: Kv> Restoring<K> {
         self.kept = division.keys_of(member);
     }
 
-    /// A known bug, switched on by tests: logins of the original count in the new group.
+    /// A known bug, switched on by tests: logins of the original count in the new cluster.
     #[doc(hidden)]
     pub fn keep_logins(&mut self) {
         self.ends_logins = false;
@@ -109,7 +109,7 @@ impl<K: Kv> Restoring<K> {
         Ok(false)
     }
 
-    /// Makes the copy a replica of the group with this `configuration`, durably.
+    /// Makes the copy a replica of the cluster with this `configuration`, durably.
     ///
     /// # Errors
     /// When a chunk is missing, the copy is not from a replica, or the engine fails.
@@ -212,7 +212,7 @@ impl<K: Kv> Founding<K> {
         self.store.bump_revision(amount)
     }
 
-    /// Gives the group a list of members from its beginning. A group with learners needs one.
+    /// Gives the cluster a list of members from its beginning. A cluster with learners needs one.
     pub fn list_members(&mut self, members: BTreeMap<NodeId, ListedMember>) {
         self.members = Some(members);
     }
@@ -230,7 +230,7 @@ impl<K: Kv> Founding<K> {
         Ok(sample)
     }
 
-    /// Divides the group's keyspace, and removes the keys that `member` does not hold.
+    /// Divides the cluster's keyspace, and removes the keys that `member` does not hold.
     ///
     /// # Errors
     /// When the engine fails.
@@ -255,7 +255,7 @@ impl<K: Kv> Founding<K> {
         self.complete(configuration).map(|(restored, store)| (restored, store.into_engine()))
     }
 
-    /// Makes the store a replica of the group with this `configuration`, durably.
+    /// Makes the store a replica of the cluster with this `configuration`, durably.
     ///
     /// # Errors
     /// When the engine fails.
@@ -268,7 +268,7 @@ impl<K: Kv> Founding<K> {
         assert!(division.is_some() || held.covers(&Span::ALL), "expected all keys, found only {held:?}");
         let point = SnapshotMeta { index, term, configuration };
         let list = members.map(|members| MemberList { version: index, members, ..MemberList::default() });
-        // The entries that needed a higher level are not part of the new group. Users, roles and
+        // The entries that needed a higher level are not part of the new cluster. Users, roles and
         // checkpoints of leases stay, and a program that does not know them must not open the
         // store.
         let has_users = auth.users().chain(auth.roles()).next().is_some();
@@ -348,7 +348,7 @@ impl<K: Kv> Importing<K> {
     }
 
     /// Makes users and roles by these changes, for a database whose users had reached this
-    /// `revision`. Tokens that it has signed are not valid in the new group.
+    /// `revision`. Tokens that it has signed are not valid in the new cluster.
     ///
     /// # Errors
     /// Returns the error of the first change that does not fit the earlier ones.
@@ -369,7 +369,7 @@ impl<K: Kv> Importing<K> {
         self.importer.add(change)
     }
 
-    /// Makes the history a replica of the group with this `configuration`, durably. The group's log
+    /// Makes the history a replica of the cluster with this `configuration`, durably. The cluster's log
     /// begins at `index` and `term`: those of the other database's log, so that members that are
     /// made from different copies can be distinguished.
     ///

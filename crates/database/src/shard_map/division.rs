@@ -91,7 +91,7 @@ impl Division {
         self.map(Index(0)).iter().filter(|(_, shard)| shard.names(member)).map(|(span, _)| span).collect()
     }
 
-    /// The map of a group whose log begins after `index`.
+    /// The map of a cluster whose log begins after `index`.
     pub(crate) fn map(&self, index: Index) -> ShardMap {
         let shard = |(start, members): &(Bytes, BTreeSet<NodeId>)| Shard {
             start: start.clone(),

@@ -43,6 +43,8 @@ impl ShardMap {
         }
         let serving = list.members.iter().filter(|(_, member)| !member.is_learner).map(|(id, _)| *id);
         self.fill_targets(0..self.shards.len(), serving);
+        let former = self.shards.iter().flat_map(|shard| &shard.target).find(|id| !is_member(id));
+        assert!(former.is_none(), "expected only members in the targets, found {former:?}");
         let has_changed = self.shards != before;
         if has_changed {
             (self.version, self.planned) = (index, index);

@@ -10,6 +10,7 @@
 
 mod comparison;
 mod division;
+mod invariants;
 mod members;
 pub mod placement;
 mod plan;
@@ -30,6 +31,7 @@ use crate::codec::{decode_stored, record, variants};
 pub(crate) use comparison::META_COMPARISON;
 pub use comparison::ShardComparison;
 pub use division::{Division, KeySample};
+pub(crate) use invariants::Positions;
 pub use plan::Plan;
 pub(crate) use settlement::Holders;
 pub use settlement::{CopyProgress, Report, Settlement};

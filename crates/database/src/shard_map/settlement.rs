@@ -131,6 +131,8 @@ impl ShardMap {
                 .then_some((rank, Holders { replicas, complete }))
         });
         let shards: BTreeMap<u32, Holders> = changed.collect();
+        let wrong = shards.values().find(|holders| !holders.complete.is_subset(&holders.replicas));
+        assert!(wrong.is_none(), "expected only replicas to be complete, found {wrong:?}");
         (advances || !shards.is_empty()).then_some(Settlement { after: self.version, shards, truncation })
     }
 

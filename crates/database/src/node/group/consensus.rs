@@ -135,7 +135,7 @@ impl Consensus {
         }
     }
 
-    /// Wakes a quiescent Raft, because something waits for the leader. A quiescent group would not
+    /// Wakes a quiescent Raft, because something waits for the leader. Otherwise it would not
     /// notice that the leader is gone.
     pub fn wake(&mut self) {
         if self.raft.is_quiescent() {

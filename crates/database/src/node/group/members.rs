@@ -146,7 +146,7 @@ impl Members {
         self.inquiries.clear();
     }
 
-    /// Whether this node leads a group whose configuration differs from the list.
+    /// Whether this node leads a cluster whose configuration differs from the list.
     fn must_configure(&self, consensus: &Consensus) -> bool {
         consensus.leads_with_state()
             && self.listed.as_ref().is_some_and(|listed| listed != consensus.raft.configuration())

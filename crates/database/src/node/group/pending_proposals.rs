@@ -9,7 +9,7 @@ use bytes::Bytes;
 use synod_machine::{Mono, NodeId};
 use synod_raft::Term;
 
-/// The pending proposals of one node in one group, by sequence number.
+/// The pending proposals of one node, by sequence number.
 #[derive(Clone, Debug, Default)]
 pub struct PendingProposals {
     pending: BTreeMap<u64, Pending>,

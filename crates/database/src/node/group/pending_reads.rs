@@ -44,7 +44,7 @@ pub struct LeaseRequest {
 
 type Since = (Mono, PendingRead);
 
-/// The unanswered reads of one group at one node.
+/// The unanswered reads at one node.
 #[derive(Clone, Debug, Default)]
 pub struct PendingReads {
     gathered: Vec<Since>,

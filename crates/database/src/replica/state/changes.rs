@@ -16,7 +16,7 @@ use crate::decided::leases_of;
 use crate::node::{Applied, Reply};
 use crate::replica::batch::Batch;
 use crate::session::INTERNAL;
-use crate::shard_map::{META_SHARDS, ShardChange};
+use crate::shard_map::{META_SHARDS, Positions, ShardChange};
 use crate::{MembershipAction, MembershipChange};
 
 impl<K: Kv> State<K> {
@@ -143,12 +143,13 @@ impl<K: Kv> State<K> {
             return Reply::ShardError(error);
         }
         let is_promotion = matches!(change.action, MembershipAction::Promote(_));
+        let before = self.map.positions();
         let changed = self.cluster.change_list(&mut self.store, index, change);
         self.tally.promotions += u64::from(is_promotion && changed.is_ok());
         if let Some(list) = self.cluster.list().filter(|_| changed.is_ok() && self.map.is_divided())
             && self.map.follow_members(index, list)
         {
-            self.store_map();
+            self.store_map(before);
         }
         Reply::Membership(changed)
     }
@@ -158,14 +159,18 @@ impl<K: Kv> State<K> {
             Some(list) => list.members.keys().copied().collect(),
             None => self.point.configuration.members().collect(),
         };
+        let before = self.map.positions();
         if let Err(error) = self.map.change(index, change, &members) {
             return Reply::ShardError(error);
         }
-        self.store_map();
+        self.store_map(before);
         Reply::Completed
     }
 
-    fn store_map(&mut self) {
+    fn store_map(&mut self, before: Positions) {
+        if !self.config.flaws.apply_again_after_restart {
+            self.map.assert_follows(before);
+        }
         self.store.set_meta(META_SHARDS, Some(self.map.to_bytes()));
         self.follow_map();
     }
