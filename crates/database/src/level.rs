@@ -26,7 +26,7 @@
 //!    with a message that explains this. Nothing is lost: the newer program can continue.
 //!
 //! # Adding a new kind of change
-//! Add the level here, return it in [`Change::level`](crate::proposal::Change::level), and define
+//! Add the level here, return it in [`Change::level`](crate::change::Change::level), and define
 //! what happens until the cluster reaches that level. Nothing else has to be queried or configured.
 
 use std::collections::{BTreeMap, BTreeSet};

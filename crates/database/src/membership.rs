@@ -8,8 +8,8 @@
 //! - The list changes by entries of the log, like keys do, so all replicas have the same list at
 //!   the same entry. It is in the store and in its snapshots.
 //! - It names the *desired* members. The leader compares it with the configuration of consensus,
-//!   and has consensus change that until both are equal (`node/group/members.rs`). If the leader dies in
-//!   between, the next one continues.
+//!   and has consensus change that until both are equal (`node/group/members.rs`). If the leader
+//!   dies in between, the next one continues.
 //! - Whether a change is allowed depends on facts that only the leader has: which members are
 //!   reachable, and a learner's progress. So the leader writes that into the change when it takes
 //!   it into its log ([`Observed`]), and all replicas decide alike.
@@ -182,8 +182,8 @@ impl MemberList {
         MemberList { members: founders, ..MemberList::default() }
     }
 
-    /// The list after a change by the entry at `version`, in a cluster of this `level`. `has_started`
-    /// is true for members that have published themselves.
+    /// The list after a change by the entry at `version`, in a cluster of this `level`.
+    /// `has_started` is true for members that have published themselves.
     pub(crate) fn changed(
         list: Option<&MemberList>,
         version: Index,

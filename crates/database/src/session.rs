@@ -13,8 +13,8 @@ use synod_machine::NodeId;
 use crate::change::Envelope;
 use crate::codec::{Codec, decode, record};
 
-/// The origin of changes that a cluster itself proposes, once and in its own term, such as revoking a
-/// lease. They need no session.
+/// The origin of changes that a cluster itself proposes, once and in its own term, such as revoking
+/// a lease. They need no session.
 pub const INTERNAL: NodeId = NodeId(0);
 
 /// The session table.

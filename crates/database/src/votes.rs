@@ -9,8 +9,9 @@
 //!   learner. The [list of members](crate::MemberList) names the observers.
 //! - A member that is added or promoted while [`VOTERS_MAX`] members vote becomes an observer.
 //! - The leader gives an observer a vote that is free, or the vote of a member that it has not
-//!   heard for [`VoteConfig::replace_after`] (`node/group/votes.rs`). That member becomes an observer.
-//!   Only the list changes at first. Consensus follows it by a joint configuration, as always.
+//!   heard for [`VoteConfig::replace_after`] (`node/group/votes.rs`). That member becomes an
+//!   observer. Only the list changes at first. Consensus follows it by a joint configuration, as
+//!   always.
 //! - All this needs [`Level::OBSERVERS`](crate::Level::OBSERVERS). The leader raises the level when
 //!   the cluster grows beyond five members and all of them read it. Before that, each member votes.
 //! - All founders of a cluster vote at first, because older programs may be among them. In a larger

@@ -7,7 +7,8 @@ use synod_estimators::phi_accrual::Phi;
 use synod_machine::NodeId;
 use synod_raft::Term;
 
-/// A decision or a finding of the detector. See [`Node::take_notice`](crate::Node::take_notice).
+/// A decision or a finding of the detector. See
+/// [`Node::take_notice`](crate::node::Node::take_notice).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Notice {
@@ -80,7 +81,7 @@ pub enum Cause {
 pub enum Motive {
     /// A sync of its log has taken this long.
     SlowDisk(Duration),
-    /// Its driver has [reported](crate::Node::set_unfit) a fault.
+    /// Its driver has [reported](crate::node::Node::set_unfit) a fault.
     Unfit,
     /// The successor would answer writes sooner.
     Slower {

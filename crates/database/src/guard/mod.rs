@@ -4,7 +4,8 @@
 //! # Rules
 //! 1. When a peer has seen more of a member than its directory has, the member saves the
 //!    [`Condition`] *recovering*, and starts again. It then follows without a vote until it has
-//!    caught up ([`Node::recover`](crate::Node::recover)). That needs a majority without it.
+//!    caught up ([`NodeConfig::recovers`](crate::node::NodeConfig::recovers)). That needs a
+//!    majority without it.
 //! 2. Peers admit a recovering member, and keep their sightings of it. So its own directory is
 //!    still welcome if it was only not mounted.
 //! 3. A member that has recovered is a new *incarnation*, numbered by the index of its barrier.

@@ -51,7 +51,7 @@ pub enum Write {
 
 impl Write {
     /// The write of Raft, if it is one.
-    pub fn of_raft(&self) -> Option<&raft::Write> {
+    pub(crate) fn of_raft(&self) -> Option<&raft::Write> {
         if let Write::Raft(write) = self { Some(write) } else { None }
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! The released [`Job`] and [`Done`] have no variants for shards. They carry that traffic as bytes
 //! in the cursor of a snapshot for the group [`ROUTER`]. A successor converts to the first group.
+//! A command that proposes a checkpoint of leases has no released form, and its conversion panics.
 
 use std::fmt::{self, Debug, Formatter};
 

@@ -83,7 +83,8 @@ pub enum ForceRefusal {
     },
 }
 
-/// Checks that no keys and no committed changes would be lost, and that no second cluster can arise.
+/// Checks that no keys and no committed changes would be lost, and that no second cluster can
+/// arise.
 pub(super) fn check<K: Kv>(
     state: &State<K>,
     saved: &[Write],

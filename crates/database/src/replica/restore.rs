@@ -1,10 +1,10 @@
 //! Makes the replica of a new cluster from a copy of another cluster's store.
 //!
-//! The copy has the position and the members of its cluster. Keys, leases and revisions stay. The new
-//! cluster continues from the same index and term, with its own members. The attributes and sessions
-//! of the former members are removed, and all logins end. Every member of the new cluster must be
-//! made from the same copy, or their logs would begin at different entries. The former members must
-//! not run at the same time under the same cluster identity.
+//! The copy has the position and the members of its cluster. Keys, leases and revisions stay. The
+//! new cluster continues from the same index and term, with its own members. The attributes and
+//! sessions of the former members are removed, and all logins end. Every member of the new cluster
+//! must be made from the same copy, or their logs would begin at different entries. The former
+//! members must not run at the same time under the same cluster identity.
 //!
 //! The copy of a divided keyspace is its shared state and the pages of its shards
 //! ([`backup`](crate::backup)). The new cluster has none of the old shards. Its keyspace is whole,
@@ -369,9 +369,9 @@ impl<K: Kv> Importing<K> {
         self.importer.add(change)
     }
 
-    /// Makes the history a replica of the cluster with this `configuration`, durably. The cluster's log
-    /// begins at `index` and `term`: those of the other database's log, so that members that are
-    /// made from different copies can be distinguished.
+    /// Makes the history a replica of the cluster with this `configuration`, durably. The cluster's
+    /// log begins at `index` and `term`: those of the other database's log, so that members that
+    /// are made from different copies can be distinguished.
     ///
     /// # Errors
     /// When the engine fails, or there is no such revision.

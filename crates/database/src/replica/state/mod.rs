@@ -1,6 +1,6 @@
 //! The state of a replica that is in its store, and its configuration.
 //!
-//! The fields beside the store are decoded copies of its [metadata](crate::metadata). [`changes`]
+//! The fields beside the store are decoded copies of its [`metadata`]. [`changes`]
 //! has what each entry does to them.
 
 mod changes;
