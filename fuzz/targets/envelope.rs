@@ -4,7 +4,7 @@
 
 use bytes::Bytes;
 use libfuzzer_sys::fuzz_target;
-use synod_database::{Attributes};
+use synod_database::Attributes;
 use synod_database::change::{Change, Envelope};
 use synod_machine::NodeId;
 use synod_storage::mvcc::{Operation, PutRequest};
@@ -25,6 +25,6 @@ fn seeds() -> Vec<Bytes> {
         name: "n1".to_owned(),
         client_urls: vec!["http://127.0.0.1:2379".to_owned()],
     };
-    let envelope = |change| Envelope { origin: NodeId(1), boot: 2, sequence: 3, floor: 1, change }.encode();
+    let envelope = |change| Envelope::new((NodeId(1), 2, 3), 1, change).encode();
     vec![envelope(Change::Store(Operation::Put(put))), envelope(Change::Publish(published))]
 }

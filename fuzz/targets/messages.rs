@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use libfuzzer_sys::fuzz_target;
-use synod_database::raft::{self, Chunk, Configuration, Entry, EntryId, Index, Payload, SnapshotMeta, Term};
+use synod_database::LeaseTime;
 use synod_database::node::{Message, Write};
-use synod_database::{LeaseTime};
+use synod_database::raft::{self, Chunk, Configuration, Entry, EntryId, Index, Payload, SnapshotMeta, Term};
 use synod_machine::{NodeId, RequestId};
 
 const MESSAGE: u8 = 0;
@@ -49,7 +49,7 @@ fn seeds() -> Vec<Vec<u8>> {
 }
 
 fn messages() -> Vec<Message> {
-    let (group, term, index) = (GroupId(0), Term(3), Index(9));
+    let (term, index) = (Term(3), Index(9));
     let id = EntryId { term, index };
     let of_raft = [
         raft::Message::Vote { term, last: id, pre: true, transfer: false },
@@ -65,16 +65,16 @@ fn messages() -> Vec<Message> {
     let time = Some(LeaseTime { granted: Duration::from_secs(60), remaining: Duration::from_secs(1) });
     let mut messages = vec![
         Message::Forward(vec!["one".into(), "two".into()]),
+        Message::Expedite,
         Message::Lease { boot: 3, id: RequestId(1), lease: 7, renew: true },
         Message::LeaseAnswer { boot: 3, id: RequestId(1), lease: 7, time },
         Message::LeaseRefused { boot: 3, id: RequestId(1) },
     ];
-    messages.extend(of_raft.into_iter().map(|message| Message::Raft(message)));
+    messages.extend(of_raft.into_iter().map(Message::Raft));
     messages
 }
 
 fn writes() -> Vec<Write> {
-    let group = GroupId(0);
     let of_raft = [
         raft::Write::Vote { term: Term(3), vote: Some(NodeId(1)) },
         raft::Write::Append(entries()),
@@ -82,7 +82,7 @@ fn writes() -> Vec<Write> {
         raft::Write::Reset(point()),
     ];
     let mut writes = vec![Write::Boot { number: 2 }];
-    writes.extend(of_raft.into_iter().map(|write| Write::Raft(write)));
+    writes.extend(of_raft.into_iter().map(Write::Raft));
     writes
 }
 

@@ -1,9 +1,7 @@
 //! Users and roles in a replica: a change is checked when it is applied.
 
 use synod_database::auth::{Access, AuthError, Caller, UserChange};
-use synod_database::change::Change;
 
-use synod_database::*;
 use synod_machine::{NodeId, Output};
 use synod_storage::kv::MemoryKv;
 use synod_storage::mvcc::{KeyRange, Operation};
@@ -95,7 +93,7 @@ fn a_change_is_permitted_or_not_when_it_is_applied() {
 }
 
 #[test]
-fn the_group_itself_ends_leases_while_users_count() {
+fn the_cluster_itself_ends_leases_while_users_count() {
     let mut log = Log::new();
     log.apply(users());
     log.apply([by("root", Operation::LeaseGrant { id: 7, ttl_seconds: 60 }), by("root", put("x", 7))]);

@@ -6,27 +6,33 @@ use bytes::{Bytes, BytesMut};
 use proptest::prelude::*;
 use synod_database::auth::{Access, Caller, UserChange};
 use synod_database::change::{CLIENT_URLS_MAX, Change, Envelope};
-use synod_database::node::{Message, Write};
+use synod_database::node::{Message, WIRE_VERSION, Write};
+use synod_database::shard_map::{ShardChange, ShardMap};
 use synod_database::{
     Alarm, AlarmKind, Attributes, LeaseTime, Level, ListedMember, MemberChange, MemberMessage,
-    MembershipAction, MembershipChange, Observed, raft,
+    MembershipAction, MembershipChange, Observed, VoteChange, raft,
 };
 use synod_machine::{NodeId, RequestId};
 use synod_storage::mvcc::{KeyRange, Operation, PutRequest};
 
-fn payload() -> impl Strategy<Value = Bytes> {
+pub fn payload() -> impl Strategy<Value = Bytes> {
     prop::collection::vec(any::<u8>(), 0..40).prop_map(Bytes::from)
 }
 
-fn messages() -> impl Strategy<Value = Message> {
+/// A message with these bytes of a replica. Only replicas and the decoder make one.
+pub fn shard_messages(bytes: &[u8]) -> Message {
+    let header = [WIRE_VERSION, 1, 255, 255, 255, 255, 1, 0, 0, 0, bytes.len() as u8, 0, 0, 0];
+    Message::decode([&header[..], bytes].concat().into()).unwrap()
+}
+
+pub fn messages() -> impl Strategy<Value = Message> {
     let time = (any::<u64>(), any::<u64>()).prop_map(|(granted, remaining)| LeaseTime {
         granted: Duration::from_nanos(granted),
         remaining: Duration::from_nanos(remaining),
     });
-    let forward = prop::collection::vec(payload(), 0..5);
+    let forward = prop::collection::vec(payload(), 1..5);
     let lease = (any::<u64>(), any::<u64>(), any::<i64>(), any::<bool>(), prop::option::of(time));
-    (any::<u32>(), forward, lease, 0..5u8).prop_map(|(group, envelopes, lease, kind)| {
-        let group = GroupId(group);
+    (forward, lease, 0..7u8).prop_map(|(envelopes, lease, kind)| {
         let (boot, id, lease, renew, time) = lease;
         let id = RequestId(id);
         match kind {
@@ -34,12 +40,14 @@ fn messages() -> impl Strategy<Value = Message> {
             1 => Message::Lease { boot, id, lease, renew },
             2 => Message::LeaseAnswer { boot, id, lease, time },
             3 => Message::LeaseRefused { boot, id },
+            4 => Message::Expedite,
+            5 => shard_messages(&envelopes[0]),
             _ => Message::Member(MemberMessage::Reads { level: Level(boot as u8), asks: renew }),
         }
     })
 }
 
-fn changes() -> impl Strategy<Value = Change> {
+pub fn changes() -> impl Strategy<Value = Change> {
     let put = (payload(), payload(), any::<i64>(), any::<bool>()).prop_map(|(key, value, lease, prev_kv)| {
         let key = if key.is_empty() { Bytes::from_static(b"k") } else { key };
         Change::Store(Operation::Put(PutRequest { key, value, lease, prev_kv, ..PutRequest::default() }))
@@ -82,15 +90,23 @@ fn changes() -> impl Strategy<Value = Change> {
         }),
         (".{0,9}", range()).prop_map(|(role, range)| UserChange::RevokePermission { role, range }),
     ];
-    let auth = (callers, auth).prop_map(|(caller, change)| Change::Users(caller, change));
+    let auth = (callers.clone(), auth).prop_map(|(caller, change)| Change::Users(caller, change));
     prop_oneof![
         put,
         revoke,
         publish,
-        member.prop_map(Change::Member),
+        (prop::option::of(callers.clone()), member)
+            .prop_map(|(caller, change)| Change::Cluster(caller, change)),
         guarded,
         auth,
-        membership().prop_map(Change::Membership),
+        (prop::option::of(callers.clone()), membership())
+            .prop_map(|(caller, change)| Change::Membership(caller, change)),
+        callers.clone().prop_map(|caller| Change::Votes(caller, VoteChange::Begin)),
+        callers
+            .clone()
+            .prop_map(|caller| Change::Shards(caller, ShardChange::Plan(ShardMap::default().unchanged()))),
+        (callers, any::<u64>(), prop::collection::vec(any::<(u32, u64)>(), 0..3))
+            .prop_map(|(caller, at, sums)| Change::Compared { caller, at: raft::Index(at), sums }),
         prop::collection::vec(any::<(i64, u64)>(), 0..4).prop_map(Change::LeaseCheckpoint),
     ]
 }
@@ -117,17 +133,13 @@ fn membership() -> impl Strategy<Value = MembershipChange> {
     })
 }
 
-fn envelopes() -> impl Strategy<Value = Envelope> {
-    (any::<[u64; 4]>(), changes()).prop_map(|([origin, boot, sequence, floor], change)| Envelope {
-        origin: NodeId(origin),
-        boot,
-        sequence,
-        floor,
-        change,
+pub fn envelopes() -> impl Strategy<Value = Envelope> {
+    (any::<[u64; 4]>(), changes()).prop_map(|([origin, boot, sequence, floor], change)| {
+        Envelope::new((NodeId(origin), boot, sequence), floor, change)
     })
 }
 
-fn message_bytes(message: &Message) -> Bytes {
+pub fn message_bytes(message: &Message) -> Bytes {
     let mut out = BytesMut::new();
     message.encode(&mut out);
     out.freeze()
@@ -166,7 +178,7 @@ proptest! {
     #[test]
     fn arbitrary_bytes_do_no_harm(mut bytes: Vec<u8>, begins: bool, kind in 0..6u8) {
         if begins {
-            bytes.splice(0..0, [wire::WIRE_VERSION, kind]);
+            bytes.splice(0..0, [WIRE_VERSION, kind]);
         }
         if let Some(message) = Message::decode(bytes.clone().into()) {
             prop_assert_eq!(Message::decode(message_bytes(&message)), Some(message));
@@ -181,7 +193,7 @@ proptest! {
 }
 
 #[test]
-fn raft_goes_through_with_its_group() {
+fn a_write_of_raft_comes_back() {
     let point = raft::SnapshotMeta::default();
     let write = Write::Raft(raft::Write::Base(point));
     assert_eq!(Write::decode(write.to_record()), Some(write));
@@ -207,7 +219,7 @@ fn what_is_too_long_for_a_member_is_cut_between_characters() {
         client_urls: vec!["u".to_owned(); CLIENT_URLS_MAX + 1],
     };
     let change = Change::Publish(attributes);
-    let envelope = Envelope { origin: NodeId(1), boot: 1, sequence: 1, floor: 1, change };
+    let envelope = Envelope::new((NodeId(1), 1, 1), 1, change);
     let Some(Envelope { change: Change::Publish(read), .. }) = Envelope::decode(envelope.encode()) else {
         panic!("an entry that cannot be read back stops every replica")
     };

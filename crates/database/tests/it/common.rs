@@ -3,21 +3,40 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use bytes::Bytes;
-use synod_database::change::{Change, Envelope};
-use synod_database::raft::{self, Chunk, Entry, Index, Payload, SnapshotMeta, Term};
-use synod_database::*;
+use synod_database::raft::{Chunk, Entry, Index, Payload, SnapshotMeta, Term};
 use synod_machine::{NodeId, Output};
 use synod_storage::kv::{Kv, MemoryKv};
 use synod_storage::mvcc::{KeyRange, Operation, PutRequest, RangeRequest};
 
-pub const GROUP: GroupId = GroupId(0);
+// A glob of the crate's root would bring in the deprecated types of the same names.
+pub use synod_database::change::{Change, Envelope};
+pub use synod_database::node::*;
+pub use synod_database::replica::*;
+pub use synod_database::{
+    Alarm, AlarmKind, Answer, Attributes, Consistency, Flaws, LeaseTime, Level, ListedMember, MEMBERS_MAX,
+    MemberChange, MemberList, MembershipAction, MembershipChange, MembershipRefusal, Observed, Query,
+    ShardFlaw, VOTERS_MAX, VoteChange, VoteConfig, raft,
+};
+pub use synod_machine::{Mono, Worker};
+
 pub const ME: NodeId = NodeId(1);
 pub const PEER: NodeId = NodeId(2);
-/// The origin of a group's own changes.
+/// The origin of the cluster's own changes.
 pub const INTERNAL: NodeId = NodeId(0);
 
 pub fn config(me: NodeId, voters: &[NodeId]) -> ReplicaConfig {
     ReplicaConfig::new(me, raft::Configuration::of(voters.iter().copied()))
+}
+
+/// A value with some fields changed, for types that cannot be built from their fields.
+pub fn changed<T>(mut value: T, change: impl FnOnce(&mut T)) -> T {
+    change(&mut value);
+    value
+}
+
+/// A node that starts from the state of its replica.
+pub fn node_of(replica: &Replica<MemoryKv>, raft: raft::Config) -> Node {
+    Node::new(NodeConfig::new(replica.node(), GroupConfig::new(raft)), replica.start_state().unwrap())
 }
 
 /// An empty replica in memory.
@@ -27,7 +46,7 @@ pub fn open(config: ReplicaConfig) -> Replica<MemoryKv> {
 
 pub fn work<K: Kv>(replica: &mut Replica<K>, job: Job) -> Output<Node> {
     let mut out = Output::default();
-    replica.work(job, &mut out);
+    replica.work(Mono::ZERO, job, &mut out);
     out
 }
 
@@ -72,7 +91,7 @@ pub fn entry_with(index: u64, payload: Payload) -> Entry {
 
 /// An entry with a change of a node's first boot. Its sequence number is its index.
 pub fn entry(index: u64, origin: NodeId, change: Change) -> Entry {
-    let envelope = Envelope { origin, boot: 1, sequence: index, floor: 0, change };
+    let envelope = Envelope::new((origin, 1, index), 0, change);
     entry_with(index, Payload::Command(envelope.encode()))
 }
 

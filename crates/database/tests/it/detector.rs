@@ -3,10 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use synod_database::change::Change;
 use synod_database::detector::{Cause, Motive, Notice};
 use synod_database::raft::Term;
-use synod_database::*;
 use synod_machine::{Input, NodeId};
 use synod_sim::Delay;
 use synod_sim::manual::{Cluster, Workers};
@@ -32,9 +30,9 @@ impl Members {
         for node in nodes {
             let replica = open(config(*node, nodes));
             let raft = raft::Config { heartbeat_at_rest: Some(ms(250)), ..raft::Config::default() };
-            let groups = vec![(GROUP, GroupConfig::new(raft), replica.boot().unwrap())];
-            members.0.environment.0.insert(*node, Replicas::new([(GROUP, replica)]));
-            members.0.start(*node, Node::new(NodeConfig { me: *node, groups }));
+            let machine = node_of(&replica, raft);
+            members.0.environment.0.insert(*node, replica);
+            members.0.start(*node, machine);
         }
         members.set_links(|_, _| true, true);
         members.pass(ms(10_000 + 27 * seed));
@@ -64,7 +62,7 @@ impl Members {
 
     /// The established leader of the highest term.
     fn leader(&self) -> (Term, NodeId) {
-        let rafts = self.0.machines().map(|(_, node)| node.group(GROUP).unwrap().raft());
+        let rafts = self.0.machines().map(|(_, node)| node.raft());
         rafts
             .filter(|raft| raft.is_established())
             .map(|raft| (raft.term(), raft.id()))
@@ -179,7 +177,7 @@ fn a_clock_that_steps_is_measured_and_reported_once() {
     members.0.node(NODES[2]).wall_offset_nanos = 3_000_000_000;
     members.pass(ms(20_000));
     let (now, node) = (members.0.now, members.node(NODES[0]));
-    let links: BTreeMap<_, _> = node.group(GROUP).unwrap().links(now).collect();
+    let links: BTreeMap<_, _> = node.links(now).collect();
     let errors = [(NODES[1], 0.0), (NODES[2], 3.0)]
         .map(|(id, ahead)| links[&id].clock_offset.unwrap().seconds() - ahead);
     assert!(errors.iter().all(|error| error.abs() < 0.000_2), "{errors:?}");

@@ -5,10 +5,7 @@ use std::cell::Cell;
 use std::rc::Rc;
 
 use bytes::Bytes;
-use synod_database::change::Change;
-use synod_database::node::Job;
 use synod_database::raft::{self, Payload};
-use synod_database::replica::{Replica, ReplicaConfig};
 use synod_machine::Output;
 
 use synod_storage::kv::{
@@ -94,13 +91,13 @@ impl Kv for SmallDisk {
 /// Under load, one commit follows the other.
 #[test]
 fn compacted_history_leaves_the_quota_while_a_commit_is_pending() {
-    let config = ReplicaConfig { persist_entries: 1, ..config(ME, &[ME]) };
+    let config = changed(config(ME, &[ME]), |it| it.persist_entries = 1);
     let mut replica = Replica::open(config, SmallDisk(MemoryKv::new(), Rc::new(Cell::new(true)))).unwrap();
     let operations = [put("k", 0), put("k", 0), Operation::Compact { revision: 3 }];
     let entries = (1..).zip(operations).map(|(index, it)| entry(index, ME, Change::Store(it))).collect();
     work(&mut replica, Job::Apply { boot: 1, entries });
     let before = replica.quota_bytes();
-    while replica.idle(&mut Output::default()) {}
+    while replica.idle(Mono::ZERO, &mut Output::default()) {}
     assert!(replica.is_persisting());
     assert_eq!((before, replica.quota_bytes()), (68, 34));
 }

@@ -9,6 +9,8 @@ mod lessor;
 mod maintenance;
 mod members;
 mod node;
+mod pinned;
+mod released;
 mod replica;
 mod shards;
 mod watch;

@@ -2,10 +2,7 @@
 
 use std::time::Duration;
 
-use synod_database::auth::UserChange;
-use synod_database::change::Change;
 use synod_database::maintenance::{Action, Facts, Maintenance, MaintenanceConfig, Purpose, Verdict};
-use synod_database::*;
 use synod_machine::{Mono, NodeId, Output};
 use synod_storage::kv::MemoryKv;
 use synod_storage::mvcc::{
@@ -34,8 +31,8 @@ struct Member {
 impl Member {
     /// The leader of so many members.
     fn new(members: u64, settings: MaintenanceConfig) -> Member {
-        let mut replica = open(config(ME, &Vec::from_iter((1..=members).map(NodeId))));
-        replica.set_quota(QUOTA_BYTES);
+        let voters = Vec::from_iter((1..=members).map(NodeId));
+        let replica = open(changed(config(ME, &voters), |it| it.quota_bytes_max = QUOTA_BYTES));
         let maintenance = Maintenance::new(settings, Mono::ZERO, &Facts::of(&replica), replica.usage());
         let mut member = Member { replica, maintenance, now: Mono::ZERO, leader: ME };
         member.maintenance.answered(Mono::ZERO, Purpose::CatchUp, true);
@@ -50,7 +47,7 @@ impl Member {
     fn apply(&mut self, change: Change) {
         let index = self.replica.point().index.0 + 1;
         apply(&mut self.replica, &[entry(index, ME, change)]);
-        while self.replica.idle(&mut Output::default()) {}
+        while self.replica.idle(Mono::ZERO, &mut Output::default()) {}
     }
 
     fn clear(&mut self) {

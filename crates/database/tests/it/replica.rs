@@ -6,10 +6,8 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use proptest::prelude::*;
 use synod_database::auth::{Access, Caller, UserChange};
-use synod_database::change::{Change, Envelope};
 use synod_database::raft::{self, Chunk, Entry, Index, Payload, SnapshotMeta, Term};
 use synod_database::watch::{WatchControl, WatchCreate, WatchOutput};
-use synod_database::*;
 use synod_machine::{NodeId, Output, RequestId};
 use synod_storage::kv::MemoryKv;
 use synod_storage::mvcc::{self, DeleteRequest, KeyRange, Operation, PutRequest, Revision};
@@ -19,7 +17,7 @@ use crate::common::*;
 const STREAM: RequestId = RequestId(u64::MAX);
 
 fn replica(me: NodeId, engine: MemoryKv) -> Replica<MemoryKv> {
-    let config = ReplicaConfig { chunk_bytes: 64, marked_keys_min: 2, ..config(me, &[ME, PEER]) };
+    let config = changed(config(me, &[ME, PEER]), |it| (it.chunk_bytes, it.marked_keys_min) = (64, 2));
     Replica::open(config, engine).unwrap()
 }
 
@@ -106,7 +104,7 @@ fn users() -> impl Strategy<Value = UserChange> {
 }
 
 fn logs(entries: usize) -> impl Strategy<Value = Vec<Entry>> {
-    // Origin 0 is the group itself, whose changes have no session: each copy would take effect.
+    // Origin 0 is the cluster itself, whose changes have no session: each copy would take effect.
     let entry = (changes(), 0..3u64, any::<bool>(), 0..12u8);
     prop::collection::vec(entry, entries).prop_map(|changes| {
         let mut next = BTreeMap::from([(0, 0u64), (1, 0), (2, 0)]);
@@ -116,7 +114,7 @@ fn logs(entries: usize) -> impl Strategy<Value = Vec<Entry>> {
                 *sequence += 1;
             }
             let (sequence, floor) = (*sequence, sequence.saturating_sub(3));
-            let envelope = Envelope { origin: NodeId(origin), boot: 1, sequence, floor, change };
+            let envelope = Envelope::new((NodeId(origin), 1, sequence), floor, change);
             let payload = if kind == 0 { Payload::Noop } else { Payload::Command(envelope.encode()) };
             Entry { term: Term(1 + index / 10), index: Index(index), payload }
         });
@@ -148,7 +146,7 @@ fn told(outs: impl IntoIterator<Item = Output<Node>>) -> (Vec<(Revision, Bytes)>
 
 fn idle(replica: &mut Replica<MemoryKv>) -> Output<Node> {
     let mut out = Output::default();
-    while replica.idle(&mut out) {}
+    while replica.idle(Mono::ZERO, &mut out) {}
     out
 }
 
@@ -197,7 +195,7 @@ proptest! {
             Done::Restored { leases, .. } => Some(leases.clone()),
             _ => None,
         });
-        prop_assert_eq!(restored, Some(a.boot().unwrap().leases));
+        prop_assert_eq!(restored, Some(a.start_state().unwrap().leases));
         outs_b.push(idle(&mut b));
         for (replica, outs) in [(&mut a, &mut outs_a), (&mut b, &mut outs_b)] {
             outs.push(apply(replica, &log[at..]));
@@ -226,7 +224,7 @@ proptest! {
 fn only_the_clients_of_this_life_of_this_node_are_answered() {
     let mut a = replica(ME, MemoryKv::new());
     let entry = |index, origin, boot, sequence| {
-        let envelope = Envelope { origin, boot, sequence, floor: 0, change: Change::Store(put("k", 0)) };
+        let envelope = Envelope::new((origin, boot, sequence), 0, Change::Store(put("k", 0)));
         entry_with(index, Payload::Command(envelope.encode()))
     };
     let entries = [entry(1, ME, 0, 5), entry(2, ME, 1, 6), entry(3, PEER, 1, 7), entry(4, ME, 1, 6)];
@@ -310,7 +308,7 @@ fn a_damaged_piece_replaces_nothing() {
     assert_eq!(state(&b), before);
 }
 
-/// An entry with an operation of the group itself.
+/// An entry with an operation of the cluster itself.
 fn own(index: u64, operation: Operation) -> Entry {
     entry(index, INTERNAL, Change::Store(operation))
 }
@@ -318,7 +316,7 @@ fn own(index: u64, operation: Operation) -> Entry {
 #[test]
 fn a_sweep_does_not_run_ahead_of_what_is_durable() {
     const CHANGES: u64 = 1_000;
-    let mut replica = open(ReplicaConfig { compact_step_changes: 1, ..config(ME, &[ME]) });
+    let mut replica = open(changed(config(ME, &[ME]), |it| it.compact_step_changes = 1));
     let compact = Operation::Compact { revision: CHANGES as Revision };
     let operations = std::iter::repeat_n(put("k", 0), CHANGES as usize).chain([compact]);
     let entries: Vec<Entry> = (1..).zip(operations).map(|(index, operation)| own(index, operation)).collect();
@@ -336,7 +334,7 @@ fn a_sweep_does_not_run_ahead_of_what_is_durable() {
 fn a_watch_is_told_of_many_deletions_when_they_are_carried_out() {
     const KEYS: u8 = 50;
     let mut replica =
-        open(ReplicaConfig { compact_step_changes: 7, marked_keys_min: 3, ..config(ME, &[ME]) });
+        open(changed(config(ME, &[ME]), |it| (it.compact_step_changes, it.marked_keys_min) = (7, 3)));
     let watch = |replica: &mut Replica<MemoryKv>, stream, control| {
         work(replica, Job::Watch { stream: RequestId(stream), control })
     };

@@ -1,7 +1,6 @@
 //! A change of the members is judged by fresh answers, and by its caller's present rights.
 
 use synod_database::auth::{AuthError, Caller, ROOT, UserChange};
-use synod_database::change::Change;
 
 use super::*;
 
@@ -90,8 +89,10 @@ fn members_and_alarms_are_changed_only_by_a_caller_that_is_root_when_it_is_appli
             Some(Reply::Completed)
         );
     }
-    let alarm = UserChange::Alarm(MemberChange::Raise(Alarm { member: other, kind: AlarmKind::Corrupt }));
-    for command in [removal(Caller::Nobody, other), Command::Propose(Change::Users(Caller::Nobody, alarm))] {
+    let alarm = MemberChange::Raise(Alarm { member: other, kind: AlarmKind::Corrupt });
+    for command in
+        [removal(Caller::Nobody, other), Command::Propose(Change::Cluster(Some(Caller::Nobody), alarm))]
+    {
         assert_eq!(world.ask(through, command), Some(Reply::Denied(AuthError::NoUser)));
     }
     assert!(

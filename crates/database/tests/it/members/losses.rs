@@ -1,7 +1,5 @@
 //! Members that have lost data are noticed, and a store is brought up to its log.
 
-use synod_database::change::Change;
-
 use super::*;
 
 /// Checks that a node stops soon, with this in its message.
@@ -72,7 +70,7 @@ fn a_recovering_member_catches_up_and_continues_after_its_forgotten_boots() {
         }
         (0..puts).for_each(|number| world.put(wiped, format!("k{number}")));
         world.wipe(wiped);
-        world.start_with(wiped, Node::recover);
+        world.start_with(wiped, |config| config.recovers = true);
         let refused = world.ask(wiped, Command::Propose(Change::Store(put("early", 0))));
         assert_eq!(refused, Some(Reply::Refused(Refusal::Overloaded)));
         world.run(2_000);
@@ -95,7 +93,7 @@ fn a_recovering_member_and_one_other_do_nothing() {
         let (away, left) = if leader_stays { (other, leader) } else { (leader, other) };
         world.crash(away);
         world.wipe(wiped);
-        world.start_with(wiped, Node::recover);
+        world.start_with(wiped, |config| config.recovers = true);
         let read = Command::Read { query: Query::Revision, consistency: Consistency::Linearizable };
         let timed_out = Some(Reply::Refused(Refusal::TimedOut { leader_known: false }));
         world.cluster.command(left, Command::Propose(Change::Store(put("lonely", 0))));
@@ -151,7 +149,7 @@ fn a_forced_member_is_the_only_one_though_its_log_has_its_own_removal() {
         Change::Membership(None, MembershipChange { observed, ..of_founders(MembershipAction::Remove(ME)) });
     let mut log = vec![append(FOUNDERS.map(publish).into()), append(vec![entry(4, PEER, removal)])];
     let mut replica = open(config(ME, &FOUNDERS));
-    let (writes, last) = replica.force(&log, founders());
+    let (writes, last) = replica.force(&log, founders(), &BTreeMap::new()).unwrap();
     log.extend(writes);
     assert!(!replica.replay(&log, last).may_be_behind);
     let list = replica.member_list().unwrap();

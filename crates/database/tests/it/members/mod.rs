@@ -7,8 +7,6 @@ mod observers;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use synod_database::change::Change;
-use synod_database::*;
 use synod_machine::{Input, NodeId};
 use synod_sim::manual::{Cluster, Workers};
 use synod_storage::kv::MemoryKv;
@@ -46,26 +44,25 @@ impl World {
         self.start_with(me, |_| {});
     }
 
-    fn start_with(&mut self, me: NodeId, prepare: fn(&mut Node)) {
+    fn start_with(&mut self, me: NodeId, prepare: fn(&mut NodeConfig)) {
         let engine = self.engines.remove(&me).unwrap_or_default();
-        let config = ReplicaConfig { persist_entries: 5, flaws: self.flaws, ..config(me, &self.founders) };
+        let config =
+            changed(config(me, &self.founders), |it| (it.persist_entries, it.flaws) = (5, self.flaws));
         let replica = Replica::open(config, engine).unwrap();
         let raft = raft::Config { retained_entries_max: 5, ..raft::Config::default() };
         let group = GroupConfig { flaws: self.flaws, ..GroupConfig::new(raft) };
-        let groups = vec![(GROUP, group, replica.boot().unwrap())];
-        let mut node = Node::new(NodeConfig { me, groups });
-        node.set_vote_config(self.votes);
-        node.remember(GROUP, replica.remembered());
-        prepare(&mut node);
-        self.cluster.environment.0.insert(me, Replicas::new([(GROUP, replica)]));
+        let mut config = changed(NodeConfig::new(me, group), |it| it.votes = self.votes);
+        prepare(&mut config);
+        let node = Node::new(config, replica.start_state().unwrap());
+        self.cluster.environment.0.insert(me, replica);
         self.cluster.start(me, node);
     }
 
     /// A power cut.
     fn crash(&mut self, id: NodeId) {
         self.cluster.crash(id, 0);
-        let replicas = self.cluster.environment.0.remove(&id).unwrap();
-        let mut engine = replicas.into_inner().remove(&GROUP).unwrap().into_engine();
+        let replica = self.cluster.environment.0.remove(&id).unwrap();
+        let mut engine = replica.into_engine();
         engine.crash(0);
         self.engines.insert(id, engine);
     }
@@ -87,11 +84,11 @@ impl World {
     }
 
     fn group(&self, id: NodeId) -> &Node {
-        self.cluster.machine(id).unwrap().group(GROUP).unwrap()
+        self.cluster.machine(id).unwrap()
     }
 
     fn replica(&self, id: NodeId) -> &Replica<MemoryKv> {
-        self.cluster.environment.0[&id].get(GROUP).unwrap()
+        &self.cluster.environment.0[&id]
     }
 
     fn leader(&mut self) -> NodeId {
@@ -241,7 +238,7 @@ fn a_learner_joins_and_is_promoted_and_the_leader_is_removed() {
 /// that were removed, and perhaps lost.
 #[test]
 fn the_list_is_known_before_its_entry_counts_as_applied() {
-    let change = proposal::Change::Membership(of_founders(MembershipAction::Retain(ME)));
+    let change = Change::Membership(None, of_founders(MembershipAction::Retain(ME)));
     let out = apply(&mut open(config(ME, &[ME])), &[entry(1, ME, change)]);
     let [Done::Listed(configuration), Done::Applied(_), ..] = &out.done[..] else {
         panic!("expected the list first, found {:?}", out.done)

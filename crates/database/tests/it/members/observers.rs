@@ -1,7 +1,6 @@
 //! Members beyond five are observers, and get the votes of members that are lost or removed.
 
-use synod_database::auth::{Caller, UserChange};
-use synod_database::change::Change;
+use synod_database::auth::Caller;
 use synod_database::codec::Codec;
 
 use super::MembershipAction::{Add, Promote, Remove};

@@ -4,8 +4,6 @@ use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
 use std::time::Duration;
 
-use synod_database::node::Node;
-use synod_database::*;
 use synod_machine::*;
 use synod_sim::manual::{Cluster, Workers};
 use synod_storage::kv::MemoryKv;
@@ -29,7 +27,7 @@ impl DerefMut for Driver {
 }
 
 impl Driver {
-    /// A node that starts for the first time, in a group with these voters.
+    /// A node that starts for the first time, in a cluster with these voters.
     pub fn new(voters: &[NodeId]) -> Driver {
         Driver::configured(voters, raft::Config::default())
     }
@@ -45,12 +43,12 @@ impl Driver {
 
     fn start(&mut self, voters: &[NodeId], raft: raft::Config, engine: MemoryKv) {
         let replica = Replica::open(config(ME, voters), engine).unwrap();
-        let groups = vec![(GROUP, GroupConfig::new(raft), replica.boot().unwrap())];
-        self.environment.0.insert(ME, Replicas::new([(GROUP, replica)]));
-        self.0.start(ME, Node::new(NodeConfig { me: ME, groups }));
+        let node = node_of(&replica, raft);
+        self.environment.0.insert(ME, replica);
+        self.0.start(ME, node);
     }
 
-    /// A started node that leads its group of one.
+    /// A started node that leads its cluster of one.
     pub fn leading() -> Driver {
         let mut driver = Driver::new(&[ME]);
         driver.run();
@@ -63,18 +61,18 @@ impl Driver {
     /// A power cut, and another start. Only the log and the persisted state of the engine survive.
     pub fn crash(&mut self, voters: &[NodeId]) {
         self.0.crash(ME, 0);
-        let replicas = self.environment.0.remove(&ME).unwrap();
-        let mut engine = replicas.into_inner().remove(&GROUP).unwrap().into_engine();
+        let replica = self.environment.0.remove(&ME).unwrap();
+        let mut engine = replica.into_engine();
         engine.crash(0);
         self.start(voters, raft::Config::default(), engine);
     }
 
     pub fn group(&self) -> &Node {
-        self.machine(ME).unwrap().group(GROUP).unwrap()
+        self.machine(ME).unwrap()
     }
 
     pub fn replica(&self) -> &Replica<MemoryKv> {
-        self.environment.0[&ME].get(GROUP).unwrap()
+        &self.environment.0[&ME]
     }
 
     /// The jobs that are not done yet.

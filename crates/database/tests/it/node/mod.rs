@@ -5,8 +5,6 @@ mod sizes;
 
 use std::time::Duration;
 
-use synod_database::change::{Change, Envelope};
-use synod_database::*;
 use synod_machine::*;
 
 use bytes::Bytes;
@@ -47,7 +45,7 @@ fn following() -> Driver {
 
 /// A valid envelope of the peer.
 fn of_peer() -> Envelope {
-    Envelope { origin: PEER, boot: 1, sequence: 1, floor: 1, change: Change::Store(put("k", 0)) }
+    Envelope::new((PEER, 1, 1), 1, Change::Store(put("k", 0)))
 }
 
 fn forward(envelopes: impl Into<Vec<Bytes>>) -> Message {
@@ -181,12 +179,12 @@ fn numbers_that_no_peer_can_have_reached_do_no_lasting_harm() {
     let mut driver = Driver::leading();
     let lease = Change::Store(Operation::LeaseGrant { id: 7, ttl_seconds: i64::MAX });
     let nonsense = [
-        Envelope { boot: u64::MAX, ..of_peer() },
-        Envelope { sequence: u64::MAX, ..of_peer() },
-        Envelope { floor: 2, ..of_peer() },
-        Envelope { origin: ME, boot: 9, ..of_peer() },
-        Envelope { origin: INTERNAL, boot: 0, sequence: 0, floor: 0, ..of_peer() },
-        Envelope { change: lease, ..of_peer() },
+        changed(of_peer(), |it| it.boot = u64::MAX),
+        changed(of_peer(), |it| it.sequence = u64::MAX),
+        changed(of_peer(), |it| it.floor = 2),
+        changed(of_peer(), |it| (it.origin, it.boot) = (ME, 9)),
+        changed(of_peer(), |it| (it.origin, it.boot, it.sequence, it.floor) = (INTERNAL, 0, 0, 0)),
+        changed(of_peer(), |it| it.change = lease),
     ];
     for envelope in nonsense {
         driver.receive(forward([envelope.encode()]));

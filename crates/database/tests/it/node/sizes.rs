@@ -3,7 +3,6 @@
 use std::sync::LazyLock;
 
 use bytes::BytesMut;
-use synod_database::auth::AuthError;
 use synod_database::limits::{CHANGE_BYTES_MAX, MESSAGE_BYTES_MAX, WRITE_BYTES_MAX};
 use synod_storage::mvcc::PutRequest;
 
@@ -22,7 +21,7 @@ fn puts(count: usize, bytes: usize) -> Command {
 }
 
 fn envelope_of_peer(sequence: u64, bytes: usize) -> Bytes {
-    Envelope { sequence, change: Change::Store(put_of(bytes)), ..of_peer() }.encode()
+    changed(of_peer(), |it| (it.sequence, it.change) = (sequence, Change::Store(put_of(bytes)))).encode()
 }
 
 /// A configuration with a window of 50 kB at a leader, of 20 kB at a follower, and room for 400 kB.
@@ -111,7 +110,7 @@ fn a_change_that_is_too_large_is_refused_alone() {
     let mut driver = Driver::leading();
     let largest = CHANGE_BYTES_MAX - (envelope_of_peer(1, 4 * MIB).len() - 4 * MIB);
     let batch = [largest + 1, largest].map(|bytes| Command::Propose(Change::Store(put_of(bytes))));
-    assert_eq!(driver.ask(Command::Batch(batch.into())), [Reply::Denied(AuthError::ChangeTooLarge)]);
+    assert_eq!(driver.ask(Command::Batch(batch.into())), [Reply::Refused(Refusal::TooLarge)]);
     assert_eq!(outcomes(&driver), (1, 0));
     driver.receive(forward([envelope_of_peer(1, largest + 1), envelope_of_peer(2, 10)]));
     assert_eq!(logged(&driver).count(), 2);

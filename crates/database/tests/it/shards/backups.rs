@@ -14,15 +14,20 @@ impl World {
         let (me, view) = (NodeId(id), self.replica(id).view());
         let mut chunks = vec![view.shared_chunk(&SnapshotCursor::default(), 1 << 20).unwrap().bytes];
         let mut order = PageOrder::new(view.compacted(), view.revision());
-        while let Some(wanted) = order.wanted() {
+        while let Some((span, cursor)) = order.wanted().cloned() {
             let request = RequestId(u64::MAX - chunks.len() as u64);
-            let job = routing::copy_job(request, wanted, view.compacted(), view.revision());
-            let replicas = self.cluster.environment.0.get_mut(&me).unwrap();
-            let out = work(replicas.get_mut(GROUP).unwrap(), job);
+            let job = Job::BackupPage {
+                id: request,
+                span,
+                cursor,
+                compacted: view.compacted(),
+                until: view.revision(),
+            };
+            let replica = self.cluster.environment.0.get_mut(&me).unwrap();
+            let out = work(replica, job);
             out.done.into_iter().for_each(|done| self.cluster.step(me, Input::Done(done)));
             let reply = out.replies.into_iter().next().map_or_else(|| self.wait(request), |(_, reply)| reply);
-            let Reply::Read { answer: Ok(Answer::Range(mut page)), .. } = reply else { panic!("{reply:?}") };
-            let page = page.kvs.remove(0).value;
+            let Reply::BackupPage { page: Ok(page), .. } = reply else { panic!("{reply:?}") };
             order.advance(&CopyPage::of(&page).unwrap()).unwrap();
             chunks.push(page);
             meanwhile(self, chunks.len());
@@ -74,7 +79,7 @@ fn a_snapshot_outlasts_compactions_and_new_boundaries() {
         world.run(700);
     });
     let whole = finish(founding(&chunks, None).unwrap(), ME, &[ME]);
-    assert!(!whole.is_divided() && whole.remembered().level < Level::SHARDS);
+    assert!(!whole.is_divided() && whole.cluster().level < Level::SHARDS);
     assert_eq!(sum(&whole, &Span::ALL), expected);
 }
 
@@ -95,10 +100,7 @@ fn restored_members_agree_and_keep_their_parts() {
     };
     let replicas: Vec<_> = members.iter().map(restore).collect();
     for replica in &replicas {
-        assert_eq!(
-            (replica.shard_map(), replica.remembered().level),
-            (replicas[0].shard_map(), Level::SHARDS)
-        );
+        assert_eq!((replica.shard_map(), replica.cluster().level), (replicas[0].shard_map(), Level::SHARDS));
         assert!(replica.held_keys().spans().iter().all(|span| sum(replica, span) == sum(&whole, span)));
         assert_ne!(*replica.held_keys(), SpanSet::all());
     }

@@ -1,6 +1,5 @@
 //! Shards that move: copies, and the keys that their former replicas clear away.
 
-use synod_database::change::Change;
 use synod_database::shard_map::SpanSet;
 use synod_storage::kv::Span;
 use synod_storage::mvcc::{DeleteRequest, Revision};
@@ -55,10 +54,10 @@ impl World {
         self.change(leader, Operation::Compact { revision: self.replica(leader).revision() });
     }
 
-    /// Every store is too full for a quota of one byte, and none for 0.
-    fn set_quota(&mut self, id: u64, limit_bytes: u64) {
-        let replicas = self.cluster.environment.0.get_mut(&NodeId(id)).unwrap();
-        replicas.get_mut(GROUP).unwrap().set_quota(limit_bytes);
+    /// Starts a member again with a quota. Every store is too full for one byte, and none for 0.
+    fn start_with_quota(&mut self, id: u64, limit_bytes: u64) {
+        self.quotas.insert(NodeId(id), limit_bytes);
+        self.start(id);
     }
 
     fn copied_bytes(&self, id: u64) -> u64 {
@@ -152,11 +151,13 @@ fn a_pause_ends_when_the_source_fails() {
 fn a_full_member_takes_no_new_shard_until_it_has_room() {
     let mut world = World::divided(12, SPREAD, |_| ());
     world.fill("a", 20);
-    world.set_quota(5, 1);
+    world.crash(5);
+    world.start_with_quota(5, 1);
     assert_eq!(world.plan(MOVED), Reply::Completed);
     world.run(5_000);
     assert_eq!((world.stored_keys(5), world.stored_keys(1)), (0, 20));
-    world.set_quota(5, 0);
+    world.crash(5);
+    world.start_with_quota(5, 0);
     world.assert_replicas_agree();
     assert_eq!((world.stored_keys(5), world.stored_keys(1)), (20, 0));
 }
@@ -172,8 +173,7 @@ fn a_full_replica_copies_the_changes_that_it_lacks() {
     world.change(4, Operation::Delete(DeleteRequest { range: KeyRange::key("a1"), prev_kv: false }));
     world.fill("b", 3);
     world.outrun();
-    world.start(1);
-    world.set_quota(1, 1);
+    world.start_with_quota(1, 1);
     world.assert_replicas_agree();
     assert_eq!(world.stored_keys(1), 7);
 }
@@ -319,10 +319,7 @@ impl World {
             assert!(self.cluster.now < deadline, "expected within a minute: {expected}");
             for sent in self.cluster.network.iter_mut().filter(|sent| sent.to == NodeId(5)) {
                 if newest < Some(sent.id) {
-                    let bytes = match &sent.message {
-                        Message::Forward(envelopes) => envelopes.iter().map(|it| it.len()).sum(),
-                        _ => 0,
-                    };
+                    let bytes = shard_bytes(&sent.message);
                     busy_until = busy_until.max(sent.arrives) + Duration::from_micros(5 * bytes as u64);
                     (newest, sent.arrives) = (Some(sent.id), busy_until);
                 }

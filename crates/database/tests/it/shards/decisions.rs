@@ -1,7 +1,6 @@
 //! Operations that depend on the keys of other shards.
 
-use synod_database::auth::{Access, ROOT};
-use synod_database::change::Change;
+use synod_database::auth::{Access, AuthError, ROOT, UserChange};
 use synod_storage::mvcc::{Compare, CompareResult, CompareTarget, PutRequest, RequestOp, TxnRequest};
 
 use super::*;

@@ -12,10 +12,8 @@ mod watches;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use synod_database::auth::{AuthError, Caller, UserChange};
-use synod_database::change::Change;
+use synod_database::auth::Caller;
 use synod_database::shard_map::{ShardChange, ShardError};
-use synod_database::*;
 use synod_machine::{Input, NodeId, Output, RequestId};
 use synod_sim::manual::{Cluster, Workers};
 use synod_storage::kv::MemoryKv;
@@ -35,6 +33,8 @@ struct World {
     /// The engines of nodes that are down.
     engines: BTreeMap<NodeId, MemoryKv>,
     sharding: ShardingConfig,
+    /// The quota with which a member starts, if it has one.
+    quotas: BTreeMap<NodeId, u64>,
 }
 
 impl World {
@@ -44,7 +44,13 @@ impl World {
         configure(&mut sharding);
         let cluster = Cluster::with(Workers(BTreeMap::new())).seeded(seed);
         let members: Vec<NodeId> = (1..=5).map(NodeId).collect();
-        let mut world = World { cluster, members: members.clone(), engines: BTreeMap::new(), sharding };
+        let mut world = World {
+            cluster,
+            members: members.clone(),
+            engines: BTreeMap::new(),
+            sharding,
+            quotas: BTreeMap::new(),
+        };
         members.iter().for_each(|id| world.start(id.0));
         world.leader();
         world
@@ -62,18 +68,17 @@ impl World {
         self.start_with(id, |_| ());
     }
 
-    fn start_with(&mut self, id: u64, prepare: fn(&mut Node)) {
+    fn start_with(&mut self, id: u64, prepare: fn(&mut NodeConfig)) {
         let me = NodeId(id);
         let engine = self.engines.remove(&me).unwrap_or_default();
-        let config = ReplicaConfig { persist_entries: 5, ..config(me, &self.members) };
-        let mut replica = Replica::open(config, engine).unwrap();
-        replica.set_sharding(self.sharding.clone());
+        let mut config = config(me, &self.members);
+        (config.persist_entries, config.sharding) = (5, self.sharding.clone());
+        config.quota_bytes_max = self.quotas.get(&me).copied().unwrap_or_default();
+        let replica = Replica::open(config, engine).unwrap();
         let raft = raft::Config { retained_entries_max: 5, ..raft::Config::default() };
-        let groups = vec![(GROUP, GroupConfig::new(raft), replica.boot().unwrap())];
-        let mut node = Node::new(NodeConfig { me, groups });
-        node.remember(GROUP, replica.remembered());
-        prepare(&mut node);
-        self.cluster.environment.0.insert(me, Replicas::new([(GROUP, replica)]));
+        let config = changed(NodeConfig::new(me, GroupConfig::new(raft)), prepare);
+        let node = Node::new(config, replica.start_state().unwrap());
+        self.cluster.environment.0.insert(me, replica);
         self.cluster.start(me, node);
         for peer in self.up().into_iter().filter(|peer| *peer != me) {
             self.cluster.step(me, Input::Link { peer, up: true });
@@ -85,8 +90,8 @@ impl World {
     fn crash(&mut self, id: u64) {
         let id = NodeId(id);
         self.cluster.crash(id, 0);
-        let replicas = self.cluster.environment.0.remove(&id).unwrap();
-        let mut engine = replicas.into_inner().remove(&GROUP).unwrap().into_engine();
+        let replica = self.cluster.environment.0.remove(&id).unwrap();
+        let mut engine = replica.into_engine();
         engine.crash(0);
         self.engines.insert(id, engine);
     }
@@ -99,8 +104,8 @@ impl World {
 
     /// Lets a replica do all the work that can wait.
     fn idle(&mut self, id: NodeId) {
-        let (replicas, mut out) = (self.cluster.environment.0.get_mut(&id).unwrap(), Output::default());
-        while replicas.get_mut(GROUP).unwrap().idle(&mut out) {}
+        let (replica, mut out) = (self.cluster.environment.0.get_mut(&id).unwrap(), Output::default());
+        while replica.idle(Mono::ZERO, &mut out) {}
         let now = self.cluster.now;
         self.cluster
             .replies
@@ -123,11 +128,11 @@ impl World {
     }
 
     fn group(&self, id: u64) -> &Node {
-        self.cluster.machine(NodeId(id)).unwrap().group(GROUP).unwrap()
+        self.cluster.machine(NodeId(id)).unwrap()
     }
 
     fn replica(&self, id: u64) -> &Replica<MemoryKv> {
-        self.cluster.environment.0[&NodeId(id)].get(GROUP).unwrap()
+        &self.cluster.environment.0[&NodeId(id)]
     }
 
     fn leader(&mut self) -> u64 {
@@ -191,6 +196,11 @@ impl World {
             })
         });
     }
+}
+
+/// The size of a message between replicas; 0 for any other.
+fn shard_bytes(message: &Message) -> usize {
+    if matches!(message, Message::Shards(_)) { crate::bytes::message_bytes(message).len() } else { 0 }
 }
 
 fn refused(error: ShardError) -> Reply {

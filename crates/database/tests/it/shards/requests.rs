@@ -1,7 +1,6 @@
 //! Plans, reads and changes through members that lack the keys.
 
 use bytes::Bytes;
-use synod_database::change::Change;
 use synod_sim::Stream;
 use synod_storage::kv::Span;
 use synod_storage::mvcc::*;
@@ -109,7 +108,7 @@ fn every_member_answers_as_a_store_of_all_keys() {
                 1 => Query::Txn(txn(&mut draw, whole.revision(), false, 1)),
                 _ => Query::Range(range_request(&mut draw, whole.revision())),
             };
-            let (revision, answer) = query::answer(&whole.view(), &query);
+            let (revision, answer) = synod_database::query::answer(&whole.view(), &query);
             let read = Command::Read { query: query.clone(), consistency: Consistency::Linearizable };
             let Reply::Read { revision: at, answer: found } = world.ask(draw.between(1, 5), read) else {
                 panic!()
@@ -226,10 +225,7 @@ fn the_bounds_of_a_range_are_cut_for_a_call() {
     let range = KeyRange { key: "a".into(), end: [&b"a"[..], &vec![0; 17 << 20]].concat().into() };
     let query = Query::Range(RangeRequest { range, ..RangeRequest::default() });
     let id = world.send(5, Command::Read { query, consistency: Consistency::Serializable });
-    let calls = world.cluster.network.iter().filter_map(|sent| match &sent.message {
-        Message::Forward(envelopes) => envelopes.iter().map(|bytes| bytes.len()).max(),
-        _ => None,
-    });
+    let calls = world.cluster.network.iter().map(|sent| shard_bytes(&sent.message));
     assert!((32_000..64_000).contains(&calls.max().expect("a call")));
     let Reply::Read { answer: Ok(Answer::Range(found)), .. } = world.wait(id) else {
         panic!("expected keys")

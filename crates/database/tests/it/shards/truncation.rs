@@ -1,6 +1,5 @@
 //! The log that is kept for replicas, and members that come back after it has gone on.
 
-use synod_database::change::Change;
 use synod_database::raft::Index;
 use synod_storage::mvcc::DeleteRequest;
 

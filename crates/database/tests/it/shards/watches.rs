@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use synod_database::change::Change;
 use synod_database::watch::*;
 use synod_sim::Stream;
 use synod_storage::kv::Span;
@@ -106,11 +105,10 @@ fn traffic(world: &mut World, operation: Operation) -> (Vec<usize>, Vec<usize>) 
     let (mut known, mut requests, mut responses) = (BTreeSet::new(), Vec::new(), Vec::new());
     world.cluster.run(Duration::from_secs(1), |cluster| {
         for sent in cluster.network.iter().filter(|sent| known.insert(sent.id)) {
-            let Message::Forward(envelopes) = &sent.message else { continue };
             let text = format!("{:?}", sent.message);
             if text.contains("events") {
                 let sizes = if text.contains('?') { &mut requests } else { &mut responses };
-                sizes.push(envelopes.concat().len());
+                sizes.push(shard_bytes(&sent.message));
             }
         }
     });
@@ -431,9 +429,7 @@ fn an_event_that_is_larger_than_a_frame_travels_in_pieces() {
     let mut largest = 0;
     world.cluster.run(Duration::from_millis(100), |cluster| {
         for sent in &cluster.network {
-            if let Message::Forward(envelopes) = &sent.message {
-                largest = largest.max(envelopes[0].len());
-            }
+            largest = largest.max(shard_bytes(&sent.message));
         }
     });
     assert!((1 << 20..8 << 20).contains(&largest), "found a message of {largest} bytes");
