@@ -7,6 +7,7 @@
 mod boundaries;
 mod circles;
 mod crate_diagram;
+mod deprecations;
 mod drivers;
 mod durability;
 mod generated;
@@ -88,6 +89,11 @@ fn crates_keep_to_their_boundaries() {
 #[test]
 fn sibling_modules_do_not_use_each_other_in_a_circle() {
     judge(circles::circles(source::repository()));
+}
+
+#[test]
+fn only_released_items_are_exempt_from_deprecation() {
+    apply(&[deprecations::silenced_warnings]);
 }
 
 #[test]
