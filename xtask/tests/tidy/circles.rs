@@ -112,10 +112,10 @@ fn a_name_counts_for_the_module_that_defines_it() {
 }
 
 #[test]
-fn a_released_item_at_its_old_path_makes_no_circle_unless_it_is_used() {
+fn a_released_item_at_its_old_path_makes_no_circle() {
     for (a, expected) in [
         ("pub use crate::released::Old;", 0),
-        ("pub use crate::released::Old; fn f(_: Old) {}", 1),
+        ("pub use crate::released::Old; enum E { Old(u8) }", 0),
         ("use crate::released::Old;", 1),
     ] {
         let released = ("released.rs", "use crate::a::New; pub struct Old;");

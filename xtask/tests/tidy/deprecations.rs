@@ -1,6 +1,7 @@
 //! Deprecated items are kept for the users of released versions, and the project itself uses none.
 //! So the compiler's warning is silenced only where a crate keeps them: in its module `released`,
-//! on a `pub use` from that module, and in that module's test.
+//! on a `pub use` from that module, and in that module's test. A field or a trait's method cannot
+//! move there, so the code that keeps one working has an `#[expect]` with the reason.
 
 use crate::source::{Finding, Source};
 
@@ -11,7 +12,7 @@ pub fn silenced_warnings(source: &Source) -> Vec<Finding> {
     let silences = |at: &usize| {
         let before = &code[..*at];
         let list = before.rfind(['(', ')']).filter(|open| before[*open..].starts_with('('));
-        list.is_some_and(|open| before[..open].ends_with("allow") || before[..open].ends_with("expect"))
+        list.is_some_and(|open| before[..open].ends_with("allow") || before[..open].ends_with("![expect"))
     };
     let advice = "use the successor, or move this to the crate's module `released`";
     let silenced = source.words("deprecated").filter(silences);
@@ -34,7 +35,8 @@ fn a_silenced_warning_is_found_outside_the_released_items() {
     for (path, text, expected) in [
         ("src/a.rs", function, 1),
         ("tests/it/a.rs", "#![allow(unused, deprecated)]", 1),
-        ("src/a.rs", "#[expect(deprecated, reason = \"old\")]\nlet a = b;", 1),
+        ("src/a.rs", "#[expect(deprecated, reason = \"old\")]\nlet a = b;", 0),
+        ("src/a.rs", "#![expect(deprecated)]", 1),
         ("src/lib.rs", "#[allow(deprecated)]\npub use other::Old;", 1),
         ("src/lib.rs", "#[allow(deprecated)]\nuse crate::released::Old;", 1),
         ("src/lib.rs", "#[allow(deprecated)]\n#[doc(hidden)]\npub use crate::released::{Old, Older};", 0),

@@ -234,10 +234,11 @@ impl<'a> Reader<'_, 'a> {
             return self.import(path, is_public, module);
         }
         let name = if self.skip("as") { self.next() } else { name };
-        // This only keeps an old path. Whoever uses the name still depends on `released`.
-        if !(is_public && path.contains(&"released")) {
-            module.paths.push((path.clone(), self.source, offset));
+        // This only keeps an old path. The name is deprecated, so the compiler reports any use.
+        if is_public && path.contains(&"released") {
+            return;
         }
+        module.paths.push((path.clone(), self.source, offset));
         module.imports.push(Import { name, path, is_public });
     }
 
