@@ -82,6 +82,8 @@ impl Lane {
 
     /// Opens the lane for a new connection. `socket` is the one for direct writes.
     pub(crate) fn open(&self, socket: Option<Arc<TcpStream>>, first_frame: FrameId) {
+        // A ping that was asked for while the last connection closed gets no pong.
+        self.pings().open.clear();
         self.direct.open(socket);
         self.queue.open(first_frame);
     }

@@ -66,7 +66,9 @@ impl Sender<'_> {
             let now = Instant::now();
             let is_due = ping.deadline() <= now;
             let is_wanted = self.lane.wants_ping.swap(false, Ordering::Relaxed);
-            if let Some(since) = large_since.or((is_due || is_wanted).then_some(now)) {
+            // Only the pong of a ping with the present time answers one that was asked for.
+            let is_now = is_wanted || (is_due && large_since.is_none());
+            for since in large_since.into_iter().chain(is_now.then_some(now)) {
                 let since = since.max(self.begun);
                 batch.push(Kind::Ping, &[Bytes::copy_from_slice(&encode_age(since - self.begun))]);
                 self.lane.pinged(since);

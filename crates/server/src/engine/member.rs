@@ -17,7 +17,7 @@ use synod_datadir::{DataDir, Engine, MemberConfig, StartError, founding, panic_t
 use synod_machine::{NodeId, Ticket};
 use synod_storage::Progress;
 use synod_storage::wal::Log;
-use synod_transport::{Delivery, Homes, Introduction, ListenOptions, TlsOptions, Transport};
+use synod_transport::{Delivery, Homes, Introduction, ListenOptions, Timeouts, TlsOptions, Transport};
 use tokio::runtime::Handle;
 
 use super::background::catch_panic;
@@ -370,6 +370,7 @@ fn start_transport(
 ) -> Result<Transport, StartError> {
     let mut transport =
         synod_transport::Config::new(config.cluster_id, config.member_id, config.listen_peers.clone());
+    transport.timeouts = link_timeouts(config.election);
     transport.tls = config.peer_tls.clone();
     transport.tls_options = tls;
     transport.plain_peers = shared.members.plain_peers();
@@ -404,6 +405,13 @@ fn start_transport(
         shared.submit_batched([input]);
     };
     Ok(Transport::start_listening(transport, sockets, Some(greeter), deliver, runtime)?)
+}
+
+/// A follower stands for election as soon as its link to the leader closes. So a link outlasts a
+/// silence that the longest election timeout permits.
+fn link_timeouts(election: Duration) -> Timeouts {
+    let (usual, least) = (Timeouts::default(), election.saturating_mul(2));
+    Timeouts { silence: usual.silence.max(least), frame_stall: usual.frame_stall.max(least), ..usual }
 }
 
 /// The ids of the members' data directories, as the members published them.
@@ -467,6 +475,13 @@ mod tests {
 
     use super::*;
     use crate::engine::PeerMember;
+
+    #[test]
+    fn a_silent_link_outlasts_the_election_timeout() {
+        assert_eq!(link_timeouts(Duration::from_secs(1)), Timeouts::default());
+        let Timeouts { silence, frame_stall, .. } = link_timeouts(Duration::from_secs(10));
+        assert_eq!([silence, frame_stall], [Duration::from_secs(20); 2]);
+    }
 
     // Guarantee (node): A real member sends a vote only after the vote is on its disk.
     /// The test plays member 2, and asks member 1 for its vote while that member's disk hangs.
