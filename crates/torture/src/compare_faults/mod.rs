@@ -57,17 +57,19 @@ pub struct CompareFaults {
     /// Clusters that run at the same time
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u16).range(1..=64))]
     jobs: u16,
-    /// Only scenarios whose name contains this; may be given several times
+    /// Only the scenario of this name, or else those whose name contains it; may be given several times
     #[arg(long)]
     only: Vec<String>,
 }
 
 impl CompareFaults {
     pub fn run(self) -> anyhow::Result<()> {
-        let is_wanted =
-            |it: &&Scenario| self.only.is_empty() || self.only.iter().any(|part| it.name.contains(part));
-        let scenarios: Vec<&Scenario> = SCENARIOS.iter().filter(is_wanted).collect();
         let names: Vec<&str> = SCENARIOS.iter().map(|scenario| scenario.name).collect();
+        let selects =
+            |part: &str, name: &str| if names.contains(&part) { name == part } else { name.contains(part) };
+        let is_wanted =
+            |it: &&Scenario| self.only.is_empty() || self.only.iter().any(|part| selects(part, it.name));
+        let scenarios: Vec<&Scenario> = SCENARIOS.iter().filter(is_wanted).collect();
         ensure!(!scenarios.is_empty(), "--only matches no scenario; they are:\n  {}", names.join("\n  "));
         slow_syncs::check_installed()?;
         let programs = self.programs()?;
