@@ -16,9 +16,11 @@ pub const COMMITS: &[&str] = &[
     "059ca76817572d14089c0a9f48d7df2b9c86c905",
 ];
 
-/// Unpacks the source of the newest released version into the build folder, and returns its path.
-pub fn source() -> anyhow::Result<PathBuf> {
-    let commit = COMMITS.last().expect("something was released");
+/// The commit of the newest released version.
+pub const NEWEST: &str = COMMITS[COMMITS.len() - 1];
+
+/// Unpacks the source of a released version into the build folder, and returns its path.
+pub fn source(commit: &str) -> anyhow::Result<PathBuf> {
     let folder = repository::target().join("released").join(commit);
     if folder.join("Cargo.toml").exists() {
         return Ok(folder);
@@ -34,14 +36,16 @@ pub fn source() -> anyhow::Result<PathBuf> {
     Ok(folder)
 }
 
-/// Builds the program of the newest released version, unless it exists, and returns its path.
-pub fn program() -> anyhow::Result<PathBuf> {
-    let source = source()?;
+/// Builds the program of a released version, unless it exists, and returns its path. The program is
+/// only lightly optimized, so it is not for benchmarks.
+pub fn program(commit: &str) -> anyhow::Result<PathBuf> {
+    let source = source(commit)?;
     let target = source.with_extension("target");
     let program = target.join("release/synod");
     if !program.exists() {
         println!("building the released program in {}", source.display());
         let mut build = cargo("build --release --locked --no-default-features --package synod");
+        build.envs([("CARGO_PROFILE_RELEASE_OPT_LEVEL", "1"), ("CARGO_PROFILE_RELEASE_LTO", "off")]);
         run(build.current_dir(&source).env("CARGO_TARGET_DIR", &target))?;
     }
     Ok(program)

@@ -1,4 +1,4 @@
-//! `cargo xtask upgrade`: upgrades a cluster from the released program to the new one, while
+//! `cargo xtask upgrade`: upgrades a cluster from each released program to the new one, while
 //! clients use it.
 //!
 //! The members are upgraded one by one, as operators do it: each is stopped, and started on its
@@ -30,7 +30,7 @@ const CALM: Duration = Duration::from_secs(8);
 /// member again; then add members and shards
 #[derive(clap::Args, Clone, Debug)]
 pub struct Upgrade {
-    /// The released program; built from git if it is not named
+    /// Upgrade only from this program, instead of building every release from git
     #[arg(long, value_name = "PROGRAM")]
     released: Option<PathBuf>,
     /// The new program; built from this tree if it is not named
@@ -48,12 +48,22 @@ pub struct Upgrade {
 impl Upgrade {
     /// Runs the command.
     pub async fn run(self) -> anyhow::Result<()> {
-        let old = Program::find(ServerKind::Synod, Some(self.released.map_or_else(released::program, Ok)?))?;
+        let releases = match self.released {
+            Some(program) => vec![program],
+            None => {
+                released::COMMITS.iter().copied().map(released::program).collect::<anyhow::Result<_>>()?
+            }
+        };
         let new = Program::find_checked(ServerKind::Synod, self.program)?;
-        in_directory(async |directory, stop| {
-            upgrade(directory, [&old, &new], self.slowdown, self.seed, stop).await
-        })
-        .await
+        for release in releases {
+            println!("Upgrading from {}", release.display());
+            let old = Program::find(ServerKind::Synod, Some(release))?;
+            in_directory(async |directory, stop| {
+                upgrade(directory, [&old, &new], self.slowdown, self.seed, stop).await
+            })
+            .await?;
+        }
+        Ok(())
     }
 }
 

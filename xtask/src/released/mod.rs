@@ -67,7 +67,7 @@ impl Released {
         let crates::Comparison { broken, exhaustive } = if self.commands_only {
             Default::default()
         } else {
-            crates::compare(&released::source()?, &self.crates)?
+            crates::compare(&released::source(released::NEWEST)?, &self.crates)?
         };
         found.extend(broken);
         let accepted = accepted(ACCEPTED)?;
