@@ -10,8 +10,7 @@
 //!
 //! # What it costs
 //! Busy connections on one thread share its core until one of them closes. Work that may take long
-//! runs on other threads (`engine/requests.rs`), so that it does not delay the connections beside
-//! it.
+//! runs on other threads (`engine/handle/`), so that it does not delay the connections beside it.
 
 use std::io;
 use std::num::NonZeroUsize;

@@ -17,6 +17,7 @@ use tokio::sync::mpsc;
 use crate::metrics::Metrics;
 use crate::proto::inspect::RecordRequest;
 use crate::proto::shards::{ListRequest, ListResponse};
+use crate::proto::summary::Link;
 
 pub use crate::member_api::{
     Alarm, AlarmKind, Applied, Caller, Consistency, Credentials, HashKv, Identity, KEYS_AT_ONCE_MAX,
@@ -138,6 +139,20 @@ pub trait Backend: Send + Sync + 'static {
     }
     fn set_alarm(&self, alarm: Alarm, raised: bool) -> future!(()) {
         async { Err(BackendError::Unsupported("an alarm")) }
+    }
+
+    // No release had these. They let a `MemberBackend` serve exactly as its `MemberHandle` does.
+    #[doc(hidden)]
+    fn identify_now(&self, credentials: Credentials) -> future!(Caller) {
+        self.identify(credentials, Need::User)
+    }
+    #[doc(hidden)]
+    fn links(&self) -> Vec<Link> {
+        Vec::new()
+    }
+    #[doc(hidden)]
+    fn losses(&self) -> Vec<String> {
+        Vec::new()
     }
 }
 

@@ -12,7 +12,7 @@ use synod_storage::mvcc::{
     KeyRange, LeaseId, Operation, RangeCursor, RangePage, RangeRequest, RangeResponse, RangeTotal, Revision,
     StoreError, TxnRequest, TxnResponse,
 };
-use tokio::runtime::{Builder, Handle};
+use tokio::runtime::Builder;
 use tokio::sync::mpsc;
 
 use super::backend::*;
@@ -21,6 +21,7 @@ use crate::member_api::{self, MemberApi, RangeView, RequestError};
 use crate::metrics::Metrics;
 use crate::proto::inspect::RecordRequest;
 use crate::proto::shards::{ListRequest, ListResponse};
+use crate::proto::summary::Link;
 
 /// Defines the methods that differ only in their errors. They call those of `$other` on `$inner`.
 macro_rules! common_methods {
@@ -38,6 +39,8 @@ macro_rules! common_methods {
                 is_guarded() -> bool;
                 caller() -> Caller;
                 alarms() -> Vec<Alarm>;
+                links() -> Vec<Link>;
+                losses() -> Vec<String>;
             }
             async {
                 propose(operation: Operation) -> Applied;
@@ -59,6 +62,7 @@ macro_rules! common_methods {
                 cut_keys(span: Span, pieces: usize) -> Vec<Bytes>;
                 plan_shards(plan: shard_map::Plan) -> ();
                 identify(credentials: Credentials, need: Need) -> Caller;
+                identify_now(credentials: Credentials) -> Caller;
                 users() -> Read<Arc<AuthState>>;
                 hash_password(password: String) -> Bytes;
                 log_in(name: String, password: String) -> String;
@@ -231,7 +235,7 @@ impl From<BackendError> for tonic::Status {
 }
 
 /// Passes pieces on with the other type of errors, one at a time, until either end is dropped.
-/// Outside a runtime that takes a thread.
+/// That takes a thread: the caller may have no runtime, or may block it while it waits for pieces.
 pub fn relay<E: Send + 'static, F: From<E> + Send + 'static>(
     mut source: mpsc::Receiver<Result<Bytes, E>>,
 ) -> Result<mpsc::Receiver<Result<Bytes, F>>, RequestError> {
@@ -246,12 +250,11 @@ pub fn relay<E: Send + 'static, F: From<E> + Send + 'static>(
             room.send(piece.map_err(F::from));
         }
     };
-    if let Ok(runtime) = Handle::try_current() {
-        runtime.spawn(pass_on);
-    } else {
-        let failed = |error| RequestError::Internal(format!("cannot start a thread: {error}"));
-        let runtime = Builder::new_current_thread().build().map_err(failed)?;
-        thread::Builder::new().spawn(move || runtime.block_on(pass_on)).map_err(failed)?;
-    }
+    let failed = |error| RequestError::Internal(format!("cannot start a thread: {error}"));
+    let run = move || {
+        let runtime = Builder::new_current_thread().build().expect("it has no driver that could fail");
+        runtime.block_on(pass_on);
+    };
+    thread::Builder::new().spawn(run).map_err(failed)?;
     Ok(pieces)
 }
