@@ -24,7 +24,7 @@ fn the_released_types_make_the_same_runs() {
         let (released, successor) = (released.expect("it is drawn"), successor.expect("it is drawn"));
         assert!(released.found.is_none(), "seed {seed}: {:?}", released.found);
         assert_eq!(course(&released), course(&successor), "seed {seed}");
-        with_shards += u32::from(course(&released).2.contains("shard-call"));
+        with_shards += u32::from(course(&released).2.contains("keyspaces divided"));
     }
-    assert!(with_shards > 0, "no run had calls between shards");
+    assert!(with_shards > 0, "no run divided its keyspace");
 }

@@ -1,7 +1,7 @@
 //! Reads on behalf of users: [`GuardedReplica`] makes them, and [`judge`] checks them.
 //!
 //! The database itself answers every query. Its driver checks whether the caller may read that,
-//! with the users and roles in the view that it reads (`MemberBackend::permit` in the server). The
+//! with the users and roles in the view that it reads (`MemberHandle::permit` in the server). The
 //! worker here does the same. So a run checks the users and roles in views, also after restarts and
 //! installed snapshots, and the product's rule for reads.
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use synod_database::detector::DetectorFlaw;
-use synod_database::node::{Job, Message, Node, NodeConfig, Reply, Write};
+use synod_database::node::{Job, Message, Node, NodeConfig, Refusal, Reply, Write};
 use synod_database::raft::{self, invariants};
 use synod_database::replica::{Replica, ReplicaConfig};
 use synod_database::{MemberMessage, ShardingConfig};
@@ -441,6 +441,10 @@ impl Subject for DatabaseSubject {
         if let Reply::Watch(output) = &reply {
             return self.watchers.output(from, id, output, &self.oracle);
         }
+        if reply == Reply::Refused(Refusal::TooLarge) {
+            let sentence = format!("{from} refused request {id} as too large, but its size is permitted");
+            return Err(Violation::new(super::properties::LIMITS, [from], sentence));
+        }
         if self.maintainers.takes_reply(id, &reply, clients.now()) || self.driver.takes_reply(from, id) {
             return Ok(());
         }
@@ -453,7 +457,7 @@ impl Subject for DatabaseSubject {
             return Ok(());
         }
         if self.administrator.awaits(id) {
-            if matches!(reply, Reply::Completed | Reply::Denied(_)) {
+            if matches!(reply, Reply::Completed | Reply::Denied(_) | Reply::ShardError(_)) {
                 self.oracle.check_answer(from, id, &reply)?;
             }
             self.administrator.answered(&reply);
