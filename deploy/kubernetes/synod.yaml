@@ -118,7 +118,8 @@ spec:
               value: http://0.0.0.0:2381
             # For TLS, use https in all URLs above except the last, and mount a certificate. It must
             # be valid for *.synod-peers.NAMESPACE.svc, synod and 127.0.0.1, as server and as client.
-            # If its CA also signs clients' certificates, put its name in ETCD_PEER_CERT_ALLOWED_CN.
+            # If the same CA signs clients' certificates, set ETCD_PEER_CERT_ALLOWED_CN to this
+            # certificate's common name.
             # - name: ETCD_CERT_FILE
             #   value: /tls/tls.crt
             # - name: ETCD_KEY_FILE

@@ -25,6 +25,8 @@ const WORKSTATION: &str = "10.0.0.254";
 const OWN_VALUES: &str = "name=n1 address=10.0.0.1";
 /// Holds the program, and a folder for each address.
 const MACHINES: &str = "/run/machines";
+const REQUIREMENTS: &str = "this check needs root, network namespaces and OpenSSL 3; without them, \
+                            leave it out with `.ci/run --skip manual`";
 
 /// Run the commands of docs/new-cluster.md in network namespaces; needs root
 #[derive(clap::Args)]
@@ -40,15 +42,12 @@ pub struct NewCluster {
 impl NewCluster {
     /// Runs the command.
     pub fn run(self) -> anyhow::Result<()> {
-        if !rustix::process::geteuid().is_root() {
-            println!("Left out: only root can run the members as the user synod.");
-            return Ok(());
-        }
+        ensure!(rustix::process::geteuid().is_root(), "{REQUIREMENTS}");
         let program = Program::find_or_build(ServerKind::Synod, self.program, "--no-default-features")?.path;
         if !self.inside {
             let mut again = words("unshare --net --mount --pid --fork --mount-proc --kill-child");
             again.arg(std::env::current_exe()?).args(["new-cluster", "--inside", "--program"]);
-            return run(again.arg(program));
+            return run(again.arg(program)).context(REQUIREMENTS);
         }
         ensure!(std::process::id() == 1, "--inside would change the real machine's network and mounts");
         set_up(&program)?;

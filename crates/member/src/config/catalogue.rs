@@ -193,7 +193,7 @@ const MEMBER: &[Flag] = &[
     value(
         "zone",
         "",
-        "The rack, room or data centre of this member. The copies of a shard go to different zones.",
+        "The rack, room or data centre of this member. The replicas of a shard go to different zones.",
     ),
     value("data-dir", "<name>.etcd", "The directory for this member's data."),
     value("wal-dir", "", "A separate directory for the write-ahead log, such as one on its own disk."),
@@ -260,7 +260,7 @@ const CLUSTER: &[Flag] = &[
     value(
         "replace-voter-after",
         "5m",
-        "The time after which a voter that the leader has not heard gives its vote to an observer.",
+        "If the leader does not hear from a voter for this long, an observer takes its place.",
     ),
     value("snapshot-count", "100000", "The number of committed log entries between two snapshots."),
     value(

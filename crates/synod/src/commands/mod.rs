@@ -121,7 +121,7 @@ pub enum Command {
     Snapshot(snapshot::Command),
     /// List, add, update, promote or remove members
     Member(member::Arguments),
-    /// Divide the keys among the members, for more room and more writes
+    /// Divide the keys among the members, so that the cluster holds more data
     Shard(shard::Arguments),
     /// Transfer leadership to another member
     MoveLeader(move_leader::Arguments),

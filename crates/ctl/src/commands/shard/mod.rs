@@ -91,13 +91,13 @@ enum Action {
     /// List the shards, with their sizes and the members that hold them
     #[command(before_help = LIST_EXAMPLES)]
     List,
-    /// Cut large shards, and spread all shards evenly over the members
+    /// Split large shards, and spread all shards evenly over the members
     #[command(before_help = REBALANCE_EXAMPLES)]
     Rebalance {
         /// Give no shards to these members, by name or ID
         #[arg(long, value_name = "MEMBER", value_delimiter = ',')]
         without: Vec<String>,
-        /// Cut no shards
+        /// Do not split any shard
         #[arg(long)]
         keep_boundaries: bool,
         #[command(flatten)]
@@ -121,7 +121,7 @@ enum Action {
         #[command(flatten)]
         manner: Manner,
     },
-    /// Move one copy of a shard to another member
+    /// Move one replica of a shard to another member
     #[command(before_help = MOVE_EXAMPLES)]
     Move {
         /// The number of the shard in `synod shard list`
@@ -136,7 +136,7 @@ enum Action {
         #[command(flatten)]
         manner: Manner,
     },
-    /// Set the number of copies of each key, and spread the shards accordingly
+    /// Set the number of replicas of each shard, and spread the shards accordingly
     #[command(before_help = COPIES_EXAMPLES)]
     Copies {
         /// The number of members that hold each shard; 3 until it is set
