@@ -6,7 +6,8 @@
 //! - **A follower suspects its leader** after [`Timing::silence`], or soon after both connections
 //!   to it have closed. If the node has lost a majority of its links, the network is the likelier
 //!   cause, and it waits for `election_least`. A timer that fires late is armed once more, because
-//!   this node itself has stood still.
+//!   this node itself has stood still. The time in which parts of a large message arrive is no
+//!   silence, up to `election_least`.
 //! - **Rivals do not split the votes.** Followers suspect their leader at the same moment, without
 //!   a random wait. So a node that grants a pre-vote stands back, unless it is a pre-candidate with
 //!   a better log or id. It does so once in a term, in case the rival cannot win.
@@ -164,7 +165,11 @@ impl Raft {
     fn suspects_at(&self, cx: &Context<'_>) -> Option<Mono> {
         let (adaptive, leader) = self.detection().zip(self.leader)?;
         let limit = self.silence_max(adaptive);
-        let by_silence = self.contact.silent_since + limit;
+        // A large message fills its link, and the link then drops heartbeats.
+        let silence = cx.now.since(self.contact.silent_since);
+        let busy = cx.credit.since_last_part(leader).map(|age| silence.saturating_sub(age));
+        let by_silence =
+            self.contact.silent_since + (limit + busy.unwrap_or_default()).min(self.config.election_least);
         let Some(lost) = adaptive.link_lost.filter(|_| !adaptive.doubts_network) else {
             return Some(by_silence);
         };

@@ -458,4 +458,10 @@ impl Credit for LinkCredit<'_> {
         let network = self.network;
         self.index(peer).is_some_and(|peer| network.is_up[peer] && network.open(peer, self.from, self.now))
     }
+
+    fn since_last_part(&self, peer: NodeId) -> Option<Duration> {
+        let LinkCredit { network, from, now } = *self;
+        let link = &network.links[self.index(peer)? * network.nodes + from];
+        (link.busy_until > now && self.is_connected_from(peer)).then_some(Duration::ZERO)
+    }
 }

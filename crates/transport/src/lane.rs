@@ -49,6 +49,8 @@ pub(crate) struct Lane {
     /// Whether the next write should carry a ping.
     pub(crate) wants_ping: AtomicBool,
     pings: Mutex<Pings>,
+    /// When a read has last ended inside a frame.
+    last_part: Mutex<Option<Instant>>,
 }
 
 #[derive(Default)]
@@ -77,6 +79,7 @@ impl Lane {
             window: Window::new(limits.peer_inbound_bytes_max.div_ceil(divisor)),
             wants_ping: AtomicBool::new(false),
             pings: Mutex::default(),
+            last_part: Mutex::default(),
         }
     }
 
@@ -152,6 +155,15 @@ impl Lane {
         let pings = self.pings();
         let under_way = pings.open.front().map(Instant::elapsed);
         under_way.max(pings.last.map(|(took, _)| took)).unwrap_or_default()
+    }
+
+    /// Notes that a part of a frame has arrived.
+    pub(crate) fn part_arrived(&self) {
+        *self.last_part.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+    }
+
+    pub(crate) fn since_last_part(&self) -> Option<Duration> {
+        self.last_part.lock().unwrap_or_else(PoisonError::into_inner).map(|at| at.elapsed())
     }
 
     fn pings(&self) -> MutexGuard<'_, Pings> {

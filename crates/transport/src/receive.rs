@@ -111,6 +111,9 @@ async fn read_frames(shared: &Shared, stream: &mut Stream, inbound: Inbound<'_>)
         {
             return ReceiveEnd::Replaced;
         }
+        if decoder.inside_frame() {
+            lane.part_arrived();
+        }
         let is_busy = decoder.inside_frame() || unreported_bytes >= PROGRESS_BYTES;
         let pong_after = timeouts.silence / if is_busy { PROGRESS_DIVISOR } else { 2 };
         match decoded {

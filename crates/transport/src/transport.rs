@@ -187,6 +187,11 @@ impl Transport {
         self.shared.peer(peer).is_some_and(|peer| peer.incoming.load(Ordering::Relaxed) > 0)
     }
 
+    /// The time since bytes have last arrived from a peer that did not complete their frame.
+    pub fn since_last_part(&self, peer: u64) -> Option<Duration> {
+        self.shared.peer(peer)?.main.since_last_part()
+    }
+
     /// Dials a peer through the member `via`, in place of the present link. All three need a
     /// greeter. The detour ends when it fails, or when the peer can be reached directly again,
     /// which is tried every [`Timeouts::backoff_max`](crate::Timeouts::backoff_max). Until then a

@@ -182,6 +182,12 @@ pub trait Credit {
     fn is_connected_from(&self, _peer: NodeId) -> bool {
         false
     }
+
+    /// The time since a part of a large message has last arrived from `peer`, if that is known.
+    /// Such a message shows that its sender runs long before it is delivered.
+    fn since_last_part(&self, _peer: NodeId) -> Option<Duration> {
+        None
+    }
 }
 
 /// No back-pressure.

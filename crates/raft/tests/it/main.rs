@@ -1,6 +1,8 @@
 //! Properties of the small pure parts: bytes, logs, majorities. The tests of whole groups are in
 //! `crates/protocols/tests/it/raft/`, with the harness that all mechanisms share.
 
+mod suspicion;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

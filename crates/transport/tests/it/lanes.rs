@@ -145,6 +145,7 @@ fn pongs_come_while_a_frame_arrives_slowly() {
         stream.read_exact(&mut header).ok()
     });
     assert_eq!(header[4], Kind::Pong as u8);
+    assert!(node.transport.since_last_part(2).is_some(), "the parts show that the peer runs");
 }
 
 // Guarantee (node): Heartbeats do not hide a link on which entries stand still for good.

@@ -394,6 +394,10 @@ impl Credit for TransportCredit<'_> {
     fn is_connected_from(&self, peer: NodeId) -> bool {
         self.0.is_connected_from(peer.0)
     }
+
+    fn since_last_part(&self, peer: NodeId) -> Option<Duration> {
+        self.0.since_last_part(peer.0)
+    }
 }
 
 /// Draws the node's choices from the process's random source.
