@@ -87,21 +87,20 @@ impl<A: Rename, B: Rename> Rename for (A, B) {
 
 impl<T: Rename + Ord> Rename for BTreeSet<T> {
     fn rename(&mut self, names: &dyn Fn(NodeId) -> NodeId) {
-        let renamed = core::mem::take(self).into_iter().map(|mut value| {
+        for mut value in core::mem::take(self) {
             value.rename(names);
-            value
-        });
-        *self = renamed.collect();
+            self.insert(value);
+        }
     }
 }
 
 impl<K: Rename + Ord, V: Rename> Rename for BTreeMap<K, V> {
     fn rename(&mut self, names: &dyn Fn(NodeId) -> NodeId) {
-        let renamed = core::mem::take(self).into_iter().map(|mut entry| {
+        // Collecting would compile a sorting algorithm for each type of map.
+        for mut entry in core::mem::take(self) {
             entry.rename(names);
-            entry
-        });
-        *self = renamed.collect();
+            self.insert(entry.0, entry.1);
+        }
     }
 }
 

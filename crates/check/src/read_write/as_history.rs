@@ -68,7 +68,7 @@ pub(super) fn history<'t, 'h>(
             (RegisterInput::Read, RegisterOutput::Value(value))
         };
         let outcome = access.returned.map_or(Outcome::Open, |at| Outcome::Returned { at, output });
-        debug_assert!(access.is_write || access.returned.is_some() == (access.value != NO_VALUE));
+        assert!(access.is_write || access.returned.is_some() == (access.value != NO_VALUE));
         let key = Named { number: access.key, is_key: true, trace };
         let client = trace.sessions[access.session as usize];
         let operation = Operation { client, input: At { key, input }, invoked: access.invoked, outcome };

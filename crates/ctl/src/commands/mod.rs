@@ -26,6 +26,7 @@ pub mod user;
 pub mod watch;
 
 use std::cell::OnceCell;
+use std::pin::{Pin, pin};
 
 use synod_client::{self as client, Client, dns};
 use synod_process::Failure;
@@ -89,10 +90,17 @@ impl Context {
 /// Runs the requests of a command on this thread. Background tasks, such as an unfinished read of
 /// standard input, do not delay the exit.
 pub fn block_on<T>(conversation: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+    let mut result = None;
+    run_to_end(pin!(async { result = Some(conversation.await) }))?;
+    result.expect("the future has ended")
+}
+
+/// This is not generic, so that the scheduler is compiled once instead of once for each command.
+fn run_to_end(future: Pin<&mut dyn Future<Output = ()>>) -> Result<(), Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime =
         runtime.map_err(|error| Failure::internal(format!("the runtime cannot be started: {error}")))?;
-    let result = runtime.block_on(conversation);
+    runtime.block_on(future);
     runtime.shutdown_background();
-    result
+    Ok(())
 }

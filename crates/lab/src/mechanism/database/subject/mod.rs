@@ -442,7 +442,7 @@ impl Subject for DatabaseSubject {
             return self.watchers.output(from, id, output, &self.oracle);
         }
         if reply == Reply::Refused(Refusal::TooLarge) {
-            let sentence = format!("{from} refused request {id} as too large, but its size is permitted");
+            let sentence = format!("{from} refused a request of a permitted size as too large");
             return Err(Violation::new(super::properties::LIMITS, [from], sentence));
         }
         if self.maintainers.takes_reply(id, &reply, clients.now()) || self.driver.takes_reply(from, id) {
