@@ -119,7 +119,7 @@ impl Lane {
     pub(crate) fn ping_soon(&self) {
         if self.queue.is_open() {
             self.pinged(Instant::now());
-            self.wants_ping.store(true, Ordering::Relaxed);
+            self.wants_ping.store(true, Ordering::Release);
             self.queue.wake();
         }
     }

@@ -63,9 +63,10 @@ impl Sender<'_> {
                 rest => rest,
             };
             taken.drain(..).for_each(|payload| batch.push(Kind::Data, payload.parts()));
+            // The clock is read second: a ping must not be older than the request for it.
+            let is_wanted = self.lane.wants_ping.swap(false, Ordering::Acquire);
             let now = Instant::now();
             let is_due = ping.deadline() <= now;
-            let is_wanted = self.lane.wants_ping.swap(false, Ordering::Relaxed);
             // Only the pong of a ping with the present time answers one that was asked for.
             let is_now = is_wanted || (is_due && large_since.is_none());
             for since in large_since.into_iter().chain(is_now.then_some(now)) {
