@@ -4,7 +4,9 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use synod_database::MemberMessage;
 use synod_database::auth::{Caller, UserChange};
+use synod_database::detector::Probe;
 use synod_database::shard_map::{Settlement, ShardChange};
 use synod_machine::RequestId;
 use synod_storage::mvcc::Operation;
@@ -84,4 +86,21 @@ fn each_kind_has_its_bytes() {
     for (envelope, bytes) in envelopes() {
         assert_eq!((envelope.encode(), Envelope::decode(bytes.clone())), (bytes, Some(envelope)));
     }
+}
+
+/// Only the database can make these values, so they are decoded and encoded again.
+#[test]
+fn decisions_and_probes_have_their_bytes() {
+    let bytes = hex("8 1f 1:8 2:8 4:8 3:8 1 10 5:8 0:4 1:4 7:8 0 1 1:4 1 0:4 1 5 e");
+    let envelope = Envelope::decode(bytes.clone()).unwrap();
+    let Change::Decided(Caller::Nobody, decided) = &envelope.change else { panic!("found {envelope:?}") };
+    assert_eq!((decided.read_at, &decided.leases), (raft::Index(5), &[7].into()));
+    assert_eq!((decided.is_outdated, &decided.decision.path[..]), (true, &[true][..]));
+    assert_eq!(decided.operation, Operation::LeaseRevoke { id: 7 });
+    assert_eq!(envelope.encode(), bytes);
+
+    let bytes = hex("1 5 2:4 5 2:8");
+    let message = Message::decode(bytes.clone()).unwrap();
+    assert_eq!(message, Message::Member(MemberMessage::Probe(Probe::Reached(PEER))));
+    assert_eq!(message_bytes(&message), bytes);
 }

@@ -149,15 +149,19 @@ fn a_pause_ends_when_the_source_fails() {
 
 #[test]
 fn a_full_member_takes_no_new_shard_until_it_has_room() {
-    let mut world = World::divided(12, SPREAD, |_| ());
+    let mut world = World::divided(12, &[("", &[1, 2, 3]), ("f", &[2, 4, 5])], |_| ());
     world.fill("a", 20);
+    world.fill("f", 100);
+    world.assert_replicas_agree();
+    let half = world.replica(5).quota_bytes() / 2;
     world.crash(5);
-    world.start_with_quota(5, 1);
-    assert_eq!(world.plan(MOVED), Reply::Completed);
+    world.start_with_quota(5, half);
+    assert_eq!(world.plan(&[("", &[2, 3, 5]), ("f", &[2, 4, 5])]), Reply::Completed);
     world.run(5_000);
-    assert_eq!((world.stored_keys(5), world.stored_keys(1)), (0, 20));
-    world.crash(5);
-    world.start_with_quota(5, 0);
+    assert_eq!((world.stored_keys(5), world.stored_keys(1)), (100, 20));
+    world.change(2, Operation::Delete(DeleteRequest { range: KeyRange::prefix("f"), prev_kv: false }));
+    world.fill("a", 1);
+    world.compact();
     world.assert_replicas_agree();
     assert_eq!((world.stored_keys(5), world.stored_keys(1)), (20, 0));
 }
