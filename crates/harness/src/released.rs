@@ -16,9 +16,6 @@ pub const COMMITS: &[&str] = &[
     "059ca76817572d14089c0a9f48d7df2b9c86c905",
 ];
 
-/// The commit of the newest released version.
-pub const NEWEST: &str = COMMITS[COMMITS.len() - 1];
-
 /// Unpacks the source of a released version into the build folder, and returns its path.
 pub fn source(commit: &str) -> anyhow::Result<PathBuf> {
     let folder = repository::target().join("released").join(commit);

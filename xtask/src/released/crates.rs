@@ -24,7 +24,6 @@ const TOOL: &str = "cargo-semver-checks@0.51.0";
 const LEFT_OUT: [&str; 2] = ["synod", "synod-load"];
 
 /// The result of a comparison.
-#[derive(Default)]
 pub struct Comparison {
     /// The breaking changes, as `rule: item`.
     pub broken: Vec<String>,

@@ -1,9 +1,9 @@
 //! `cargo xtask released`: checks that everything that was released still works.
 //!
-//! The program's commands, flags and named values are compared with those of every released
-//! version, and the public items of the library crates with those of the newest. Whatever is
-//! missing is listed, unless `accepted.txt` beside this file accepts it: a line there is a finding,
-//! ` # ` and the reason. Public types that are not released yet must be able to grow.
+//! The program's commands, flags and named values, and the public items of the library crates, are
+//! compared with those of every released version. Whatever is missing is listed, unless
+//! `accepted.txt` beside this file accepts it: a line there is a finding, ` # ` and the reason.
+//! Public types that are not released yet must be able to grow.
 //!
 //! `crates/server/tests/it/released.rs` tests that released data opens, and `cargo xtask upgrade`
 //! that a released cluster can be upgraded.
@@ -64,12 +64,16 @@ impl Released {
                 }
             }
         }
-        let crates::Comparison { broken, exhaustive } = if self.commands_only {
-            Default::default()
-        } else {
-            crates::compare(&released::source(released::NEWEST)?, &self.crates)?
-        };
-        found.extend(broken);
+        let mut exhaustive = Vec::new();
+        for commit in released::COMMITS.iter().filter(|_| !self.commands_only) {
+            println!("comparing the crates with those of {commit}");
+            let comparison = crates::compare(&released::source(commit)?, &self.crates)?;
+            found.extend(comparison.broken);
+            // Only what the newest release lacks is new.
+            exhaustive = comparison.exhaustive;
+        }
+        found.sort();
+        found.dedup();
         let accepted = accepted(ACCEPTED)?;
         for (what, reason) in accepted.iter().filter(|(what, _)| found.contains(what)) {
             println!("accepted: {what} ({reason})");

@@ -40,6 +40,11 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("check-ui", &["process", "check", "web"]),
     ("lab-ui", &["process", "check-ui", "lab", "sim", "web"]),
     ("fake", &["api", "grpc", "server"]),
+    (
+        "synod",
+        &["process", "ctl", "member", "proxy", "console", "check-ui", "lab-ui", "database", "server", "web"],
+    ),
+    ("torture", &["api", "check", "harness", "load", "testing"]),
 ];
 /// Crates that also build without the standard library. The compiler then proves that they reach no
 /// clock, disk or network.
@@ -115,7 +120,7 @@ fn forbidden_dependencies_are_found() {
         assert_eq!(depending(name, "target.'cfg(unix)'.dependencies"), 1, "{name}");
         assert_eq!(depending(name, "dev-dependencies"), 0, "{name}");
     }
-    assert_eq!(depending("synod", "dependencies"), 0);
+    assert_eq!(depending("unlisted", "dependencies"), 0);
 }
 
 #[test]

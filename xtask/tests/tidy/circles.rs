@@ -98,6 +98,7 @@ fn a_name_counts_for_the_module_that_defines_it() {
         ("pub use b::B;", "use super::B;", 1),
         ("use self::b::B as C;", "fn f(_: crate::p::C) {}", 1),
         ("pub use b::*;", "use super::B;", 1),
+        ("pub use b::*;", "use super::*; fn f(_: &'static B) {}", 1),
         ("pub use b::make;", "use super::*; fn f() { make() }", 1),
         ("pub use b::make;", "use super::*; fn f(make: A) { make.make() }", 0),
         ("pub use b::*; pub struct B;", "use super::B;", 0),

@@ -191,6 +191,7 @@ impl<'a> Reader<'_, 'a> {
                     exported.push(self.peek());
                     module.items.insert(self.next());
                 }
+                "static" if previous == "'" => {}
                 // The functions and types in a block belong to a type or a function.
                 _ if ITEMS.contains(&token) && (depth == 0 || ITEMS[..3].contains(&token)) => {
                     module.items.insert(self.peek());

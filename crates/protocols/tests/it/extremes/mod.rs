@@ -59,7 +59,8 @@ fn sources(top: &str) -> Vec<(String, String)> {
 fn every_machine_is_tried() {
     let tests = sources("tests/it");
     let has_trial = |folder: &str| tests.iter().any(|(_, text)| text.contains(&format!("\"{folder}\" =>")));
-    let machines = sources("src").into_iter().filter(|(_, text)| text.contains(" Machine for "));
+    let raft = sources("../raft/src").into_iter().map(|(_, text)| ("consensus/raft".to_owned(), text));
+    let machines = sources("src").into_iter().chain(raft).filter(|(_, text)| text.contains(" Machine for "));
     let untried: BTreeSet<String> = machines
         .map(|(folder, _)| folder)
         .filter(|folder| !PARTS.contains(&&**folder) && !has_trial(folder))
