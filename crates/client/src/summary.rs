@@ -23,7 +23,7 @@ pub struct Summary {
 }
 
 impl Summary {
-    /// Asks in one request, or in two if the server has no summaries.
+    /// Asks in one request, and in two more if the server has no summaries.
     pub async fn ask(channel: Channel) -> Result<Response<Summary>, Status> {
         let response = SummaryClient::new(channel.clone()).summary(SummaryRequest::WANTED).await?;
         if let SummaryResponse { status: Some(status), list: Some(list), links, release, .. } =
