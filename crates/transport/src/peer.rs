@@ -218,12 +218,14 @@ impl Peer {
 
     /// Does without the lock of the status, which a delivery that hangs would hold.
     pub(crate) fn link_state(&self) -> LinkState {
+        // In this order, because a detour's link goes down before the detour is cleared.
+        let via = *self.detour.borrow();
         let up = self.main.queue.is_open();
         LinkState {
             up,
             round_trip: self.last_pong().map(|(took, _)| took),
             since_pong: [&self.main, &self.express].iter().filter_map(|lane| Some(lane.last_pong()?.1)).min(),
-            via: self.detour.borrow().filter(|_| up),
+            via: via.filter(|_| up),
             last_error: self.last_error().clone(),
         }
     }

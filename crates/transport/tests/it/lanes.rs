@@ -93,7 +93,7 @@ fn a_detour_lasts_until_the_peer_can_be_reached_directly() {
     assert_eq!(nodes[1].seen().frames, [], "the helper only copies bytes");
 
     introduce(&nodes[0], &nodes);
-    until("a direct link", || (link().up && link().via.is_none()).then_some(()));
+    until("a direct link", || Some(link()).filter(|link| link.up && link.via.is_none()));
     send_urgent(&nodes[0], (3, &nodes[2]), "directly");
 }
 
