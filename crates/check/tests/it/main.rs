@@ -19,3 +19,7 @@ mod support;
 mod third_party_histories;
 mod transactions;
 mod views;
+
+/// The program's allocator. These tests spend much of their time in it.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

@@ -20,3 +20,7 @@ mod traces;
 mod units;
 mod variants;
 mod verdicts;
+
+/// The program's allocator. These tests spend much of their time in it.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
