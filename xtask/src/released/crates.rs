@@ -6,16 +6,17 @@
 //! notice that a type in a signature has changed. An item is compared at every path that users
 //! have for it, whichever crate defines it (`rustdoc.rs`).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
 use anyhow::{Context as _, ensure};
 use serde_json::Value;
 use synod_harness::command::{cargo, output, run};
-use synod_harness::repository;
+use synod_harness::{released, repository};
 
 use super::new_types;
+use super::rustdoc::Documents;
 use super::workspace::{self, Library};
 
 /// The version must support the rustdoc format of the toolchain.
@@ -26,39 +27,77 @@ const LEFT_OUT: [&str; 2] = ["synod", "synod-load"];
 /// The result of a comparison.
 pub struct Comparison {
     /// The breaking changes, as `rule: item`.
-    pub broken: Vec<String>,
+    pub broken: BTreeSet<String>,
     /// The new types that lack `#[non_exhaustive]`.
     pub exhaustive: Vec<String>,
 }
 
-/// Compares these packages, or all if there are none, with those of a released checkout.
-pub fn compare(released: &Path, packages: &[String]) -> anyhow::Result<Comparison> {
+/// The libraries of one checkout.
+struct Version {
+    libraries: BTreeMap<String, Library>,
+    documents: Documents,
+}
+
+/// Compares these packages, or all if there are none, with those of every release.
+///
+/// Where the newest release already differs from an older one, as with a new field of a struct that
+/// programs build, no version can match both. The newest one counts then.
+pub fn compare(packages: &[String]) -> anyhow::Result<Comparison> {
     if output(&mut cargo("semver-checks --version")).is_err() {
         println!("installing {TOOL}, which takes some minutes");
         run(cargo("install --locked --no-default-features").arg(TOOL))?;
     }
-    let (old, new) = (workspace::libraries(released)?, workspace::libraries(repository::root())?);
-    let packages = chosen(&old, &new, packages)?;
+    let (last, older) = released::COMMITS.split_last().context("there is no release")?;
+    let source = released::source(last)?;
+    let packages =
+        chosen(&workspace::libraries(&source)?, &workspace::libraries(repository::root())?, packages)?;
     // Each checkout needs a build folder of its own: cargo would take one's crates for the other's.
-    let target = released.with_file_name("today.rustdoc");
-    let before = workspace::document(released, &released.with_extension("rustdoc"), &old, &packages)?;
-    let today = workspace::document(repository::root(), &target, &new, &packages)?;
-    let mut broken = Vec::new();
-    for package in &packages {
-        match (before.completed(package), today.completed(package)) {
-            (None, _) => {}
-            (Some(_), None) => broken.push(format!("crate_missing: {package}")),
-            (Some(before), Some(today)) => {
-                println!("comparing {package}");
-                broken.extend(lost_features(package, &old[package].features, &new[package].features));
-                broken.extend(changes(&before, &today, &target)?);
+    let target = source.with_file_name("today.rustdoc");
+    let load = |checkout: &Path, target: &Path| -> anyhow::Result<Version> {
+        let libraries = workspace::libraries(checkout)?;
+        Ok(Version { documents: workspace::document(checkout, target, &libraries, &packages)?, libraries })
+    };
+    let (newest, today) =
+        (load(&source, &source.with_extension("rustdoc"))?, load(repository::root(), &target)?);
+    println!("comparing the crates with those of {last}");
+    let mut broken = breaks(&newest, &today, &packages, &target)?;
+    for commit in older {
+        println!("comparing the crates with those of {commit}");
+        let source = released::source(commit)?;
+        let old = load(&source, &source.with_extension("rustdoc"))?;
+        let shipped = breaks(&old, &newest, &packages, &target)?;
+        for finding in breaks(&old, &today, &packages, &target)? {
+            if shipped.contains(&finding) {
+                println!("  already so in {last:.7}: {finding}");
+            } else {
+                broken.insert(finding);
             }
         }
     }
-    // An item is found once for each crate that exports it.
-    broken.sort();
-    broken.dedup();
-    Ok(Comparison { broken, exhaustive: new_types::exhaustive(&before, &today, &packages) })
+    let exhaustive = new_types::exhaustive(&newest.documents, &today.documents, &packages);
+    Ok(Comparison { broken, exhaustive })
+}
+
+/// The breaking changes between two versions. `folder` takes the tool's input.
+fn breaks(
+    old: &Version,
+    new: &Version,
+    packages: &[String],
+    folder: &Path,
+) -> anyhow::Result<BTreeSet<String>> {
+    let mut broken = BTreeSet::new();
+    for package in packages {
+        match (old.documents.completed(package), new.documents.completed(package)) {
+            (None, _) => {}
+            (Some(_), None) => broken.extend([format!("crate_missing: {package}")]),
+            (Some(before), Some(after)) => {
+                let [was, is] = [old, new].map(|version| &version.libraries[package].features);
+                broken.extend(lost_features(package, was, is));
+                broken.extend(changes(&before, &after, folder)?);
+            }
+        }
+    }
+    Ok(broken)
 }
 
 /// The packages to compare. What a release has said about a crate counts.

@@ -65,11 +65,9 @@ impl Released {
             }
         }
         let mut exhaustive = Vec::new();
-        for commit in released::COMMITS.iter().filter(|_| !self.commands_only) {
-            println!("comparing the crates with those of {commit}");
-            let comparison = crates::compare(&released::source(commit)?, &self.crates)?;
+        if !self.commands_only {
+            let comparison = crates::compare(&self.crates)?;
             found.extend(comparison.broken);
-            // Only what the newest release lacks is new.
             exhaustive = comparison.exhaustive;
         }
         found.sort();
