@@ -78,6 +78,7 @@ impl Node {
     }
 
     #[doc(hidden)]
+    #[deprecated(note = "renamed to group")]
     pub fn shard(&self, group: GroupId) -> Option<&Group> {
         self.group(group)
     }

@@ -86,6 +86,7 @@ impl Database {
     }
 
     #[doc(hidden)]
+    #[deprecated(note = "renamed to client_history")]
     pub fn chronicle(&mut self) -> &mut ClientHistory {
         self.client_history()
     }
