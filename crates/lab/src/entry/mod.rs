@@ -36,4 +36,6 @@ pub(crate) use tables::{explained, figure, micros, ms, parameters, properties, s
 pub use trial::Trial;
 pub use weakness::{Origin, Weakness, nothing_more};
 
+#[allow(deprecated)]
+pub use synod_sim::Staged;
 pub use synod_sim::{Ensemble, EnsembleSubject, Invariant, Nodes};
