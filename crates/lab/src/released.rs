@@ -6,6 +6,9 @@ use crate::catalogue::{Row, TOPICS};
 use crate::client_history::{ClientHistory, PROCESSES_APART};
 use crate::mechanism::consensus::{paxos, raft};
 
+#[allow(deprecated)]
+pub use synod_sim::Staged;
+
 #[deprecated(note = "renamed to TOPICS")]
 pub const SURVEY: &[Row] = TOPICS;
 #[doc(hidden)]

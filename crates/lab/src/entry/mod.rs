@@ -37,5 +37,5 @@ pub use trial::Trial;
 pub use weakness::{Origin, Weakness, nothing_more};
 
 #[allow(deprecated)]
-pub use synod_sim::Staged;
+pub use crate::released::Staged;
 pub use synod_sim::{Ensemble, EnsembleSubject, Invariant, Nodes};
