@@ -7,6 +7,7 @@ use core::time::Duration;
 /// Monotonic time of one node since its driver started. It never goes back, and cannot be compared
 /// with that of other nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Mono(Duration);
 
 impl Mono {
@@ -51,6 +52,7 @@ impl fmt::Display for Mono {
 
 /// Wall-clock time with a bound on its error. It can jump forward and back.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Wall {
     /// Since 1970-01-01T00:00:00Z.
     pub since_epoch: Duration,

@@ -35,6 +35,7 @@ use alloc::vec::Vec;
 use core::fmt;
 use core::hash::{Hash, Hasher};
 
+use serde::{Deserialize, Serialize};
 use synod_machine::Fingerprint;
 
 /// Bits of a position that one level uses.
@@ -55,7 +56,7 @@ pub fn digest_of(value: &(impl Hash + ?Sized)) -> Digest {
 }
 
 /// The positions that begin with `prefix`, at a level of the tree.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Range {
     level: u8,
     prefix: u64,

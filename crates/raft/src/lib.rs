@@ -161,6 +161,8 @@ mod released;
 pub mod replicated_log;
 mod replication;
 mod restore;
+#[cfg(feature = "serde")]
+mod serde_impls;
 mod snapshot;
 mod timing;
 mod transfer;

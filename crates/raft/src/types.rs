@@ -11,10 +11,12 @@ pub use crate::released::{Place, SnapshotPoint};
 
 /// Number of a term, in which at most one node leads.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Term(pub u64);
 
 /// Position of an entry in the log. The first entry has 1; 0 is the position before it.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Index(pub u64);
 
 /// One entry of the replicated log.
@@ -54,6 +56,7 @@ pub struct EntryId {
 /// The members of the group. While `outgoing` is not empty, decisions need a majority of both sets
 /// of voters (joint consensus).
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Configuration {
     /// The voters; during a joint phase the new ones.
     pub voters: BTreeSet<NodeId>,
@@ -65,6 +68,7 @@ pub struct Configuration {
 
 /// The metadata of a snapshot: the last entry that it includes, and the configuration.
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct SnapshotMeta {
     /// The last entry it includes.
     pub index: Index,
@@ -77,6 +81,7 @@ pub struct SnapshotMeta {
 /// A part of a snapshot. A cursor is a position in the snapshot, in a format of the worker that
 /// reads it. It is empty at the beginning.
 #[derive(Clone, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Chunk {
     /// The cursor of this chunk.
     pub cursor: Bytes,
@@ -88,6 +93,7 @@ pub struct Chunk {
 
 /// A request to this node.
 #[derive(Clone, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Command {
     /// Append a command to the log. Only a leader accepts it.
     Propose(Bytes),
@@ -253,6 +259,7 @@ pub enum Job {
 
 /// The result of a [`Job`].
 #[derive(Clone, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Done {
     /// A chunk of a snapshot.
     Read {

@@ -8,6 +8,7 @@ const NANOSECONDS_A_SECOND: f64 = 1e9;
 
 /// A signed duration: how far one clock is ahead of another.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Offset {
     nanoseconds: i64,
 }
@@ -77,6 +78,7 @@ impl fmt::Display for Offset {
 
 /// The time of a clock since 1970-01-01T00:00:00Z.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Timestamp {
     nanoseconds: i64,
 }

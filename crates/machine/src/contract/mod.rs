@@ -19,6 +19,7 @@ impl<T: Clone + Debug + Hash> Data for T {}
 
 /// A type without values, for kinds of inputs and effects that a machine does not use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Never {}
 
 /// A distributed mechanism at one node, as a pure state machine.

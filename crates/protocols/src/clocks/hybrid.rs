@@ -61,6 +61,7 @@
 use core::fmt;
 use core::time::Duration;
 
+use serde::{Deserialize, Serialize};
 use synod_machine::{NodeId, Wall};
 
 use super::stamped::LogicalClock;
@@ -74,7 +75,7 @@ const COUNTER_BITS: u32 = 16;
 const LOGICAL_UNITS_MAX: u64 = u64::MAX >> COUNTER_BITS;
 
 /// A timestamp: the pair `(l, c)` in 64 bits, which compare like the pair.
-#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct HybridTimestamp(u64);
 
 impl HybridTimestamp {

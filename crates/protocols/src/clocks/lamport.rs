@@ -48,6 +48,7 @@
 //! assert_eq!(p1.receive(p2.tick()), 5, "max(1, 4) + 1");
 //! ```
 
+use serde::{Deserialize, Serialize};
 use synod_machine::{NodeId, Wall};
 
 use super::stamped::LogicalClock;
@@ -89,7 +90,7 @@ impl LamportClock {
 }
 
 /// The position of an event in the total order: by clock, then by process.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Timestamp {
     /// The clock.
     pub clock: u64,

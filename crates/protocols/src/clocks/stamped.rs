@@ -40,6 +40,7 @@
 use alloc::vec::Vec;
 use core::hash::Hash;
 
+use serde::{Deserialize, Serialize};
 use synod_machine::{
     Context, Data, Effects, Input, Machine, Needs, NodeId, RequestId, Scope, Ticket, View, Wall,
 };
@@ -67,7 +68,7 @@ pub trait LogicalClock {
 }
 
 /// A message and the clock of its send.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct StampedMessage<S, T> {
     /// The clock's stamp.
     pub stamp: S,

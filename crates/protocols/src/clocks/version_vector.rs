@@ -62,6 +62,7 @@ use alloc::collections::btree_map::Entry;
 use core::cmp::Ordering;
 use core::fmt;
 
+use serde::{Deserialize, Serialize};
 use synod_machine::NodeId;
 
 use crate::credible::credible_max;
@@ -70,7 +71,7 @@ use crate::credible::credible_max;
 pub const SOURCE: &str = include_str!("version_vector.rs");
 
 /// Identifies an update: number `counter` of that replica.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Dot<R = NodeId> {
     /// The replica that made it.
     pub replica: R,
@@ -91,7 +92,7 @@ impl<R: fmt::Debug> fmt::Debug for Dot<R> {
 }
 
 /// A counter for each replica; a missing one is zero.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct VersionVector<R: Ord = NodeId>(BTreeMap<R, u64>);
 
 impl<R: Ord> Default for VersionVector<R> {

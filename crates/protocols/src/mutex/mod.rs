@@ -4,6 +4,8 @@
 //! Each process is a machine with a client, which sends a command to enter and one to leave. All
 //! algorithms here have the same [`Command`] and [`Reply`], so one workload can drive them all.
 
+use serde::{Deserialize, Serialize};
+
 pub mod central;
 mod describe;
 pub mod lamport;
@@ -14,7 +16,7 @@ pub mod token_ring;
 pub use describe::{is_inside, waits};
 
 /// A request of a client to its process.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Command {
     /// Enter the critical section.
     Enter,

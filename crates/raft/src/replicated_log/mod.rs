@@ -56,6 +56,7 @@ use crate::words::text;
 
 /// A position in the log. The first has 1; 0 stands before it.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Slot(pub u64);
 
 impl Slot {
@@ -73,6 +74,7 @@ impl fmt::Display for Slot {
 
 /// A value that can be chosen in a slot.
 #[derive(Clone, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Value {
     /// Nothing to be done: it only fills the slot.
     Noop,

@@ -79,6 +79,7 @@ pub mod invariants;
 use alloc::collections::BTreeMap;
 use core::cmp::Ordering;
 
+use serde::{Deserialize, Serialize};
 use synod_machine::NodeId;
 
 use super::version_vector::{Dot, VersionVector};
@@ -127,7 +128,7 @@ impl<R: Ord + Clone> PartialOrd for Version<R> {
 }
 
 /// The versions of a key that were not replaced, and all writes that are known of it.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Siblings<V, R: Ord = NodeId> {
     context: VersionVector<R>,
     values: BTreeMap<Dot<R>, V>,

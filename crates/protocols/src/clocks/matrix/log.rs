@@ -3,6 +3,7 @@
 use alloc::vec::Vec;
 use core::fmt;
 
+use serde::{Deserialize, Serialize};
 use synod_machine::{NodeId, Wall};
 
 use super::{Matrix, MatrixClock};
@@ -11,7 +12,7 @@ use crate::clocks::version_vector::{Dot, VersionVector};
 use crate::words::few;
 
 /// The stamp that a message carries.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Update<T> {
     /// The sender's matrix.
     pub matrix: Matrix,

@@ -2,12 +2,17 @@
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
+use serde::{Deserialize, Serialize};
 use synod_machine::NodeId;
 
 use super::{Outcome, Resource, TransactionId};
 
 /// The result of applying all records. In memory it includes records that are not durable yet.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(bound(
+    serialize = "R: Serialize, R::Work: Serialize",
+    deserialize = "R: Deserialize<'de>, R::Work: Deserialize<'de>"
+))]
 pub struct LogState<R: Resource> {
     /// The resource with the changes of all committed transactions.
     pub resource: R,
@@ -22,7 +27,7 @@ pub struct LogState<R: Resource> {
 }
 
 /// A coordinator's record of a transaction.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Coordinated {
     /// The decision; `None` if none was recorded.
     pub outcome: Option<Outcome>,
@@ -31,7 +36,7 @@ pub struct Coordinated {
 }
 
 /// The record of a participant that voted Yes.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Prepared<W> {
     /// Its part, which is also what it locks.
     pub work: W,

@@ -4,6 +4,7 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
+use serde::{Deserialize, Serialize};
 use synod_machine::Data;
 
 /// The data of a participant. The work of a prepared transaction also stands for its locks, so
@@ -27,14 +28,14 @@ pub trait Resource: Data + Eq + Default {
 }
 
 /// Accounts that must not be overdrawn. Each has its own lock.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Accounts {
     /// The balances; an account that is missing has 0.
     pub balances: BTreeMap<char, i64>,
 }
 
 /// One operation on one account.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Operation {
     /// Reads the balance.
     Read(char),

@@ -4,10 +4,11 @@
 use alloc::collections::BTreeMap;
 use core::fmt;
 
+use serde::{Deserialize, Serialize};
 use synod_machine::NodeId;
 
 /// Identifies a transaction. An id is never used twice.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct TransactionId {
     /// The coordinator: the node that got the client's command.
     pub coordinator: NodeId,
@@ -23,7 +24,7 @@ impl fmt::Display for TransactionId {
 }
 
 /// The outcome of a transaction, the same at all participants.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Outcome {
     /// All of its work takes effect.
     Commit,
@@ -42,7 +43,7 @@ impl Outcome {
 }
 
 /// A participant's vote.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Vote {
     /// It can do its part, even after a crash, and will not abort by itself. From now on it is in
     /// doubt.
@@ -66,7 +67,7 @@ impl Vote {
 
 /// A message between two nodes that take part in a transaction. `B` is the content, which depends
 /// on the protocol.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Message<B> {
     /// The transaction.
     pub transaction: TransactionId,
@@ -75,7 +76,7 @@ pub struct Message<B> {
 }
 
 /// A request to a node.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Command<W> {
     /// Do all of this work or none. The node that gets the command coordinates.
     Commit {

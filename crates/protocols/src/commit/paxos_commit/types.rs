@@ -3,6 +3,7 @@
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 
+use serde::{Deserialize, Serialize};
 use synod_machine::NodeId;
 
 use super::{Ballot, Outcome, Prepared, Proposal, Resource, TransactionId, Vote};
@@ -16,7 +17,7 @@ pub type Accepted = BTreeMap<NodeId, Proposal<Vote>>;
 
 /// The content of a message. The phases are those of Paxos. Each participant's vote is decided by
 /// an instance of Paxos, and one message serves all instances of a transaction.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Body<W> {
     /// Leader to participant: asks whether it can do its part.
     Prepare {
@@ -59,7 +60,7 @@ pub enum Body<W> {
 
 /// An acceptor's promise and accepted votes for a transaction. A leader that is no acceptor records
 /// its ballots here, so that it never uses one twice.
-#[derive(Clone, Default, PartialEq, Eq, Hash)]
+#[derive(Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Pledge {
     /// The acceptor accepts nothing below this ballot any more.
     pub promised: Ballot,
@@ -69,7 +70,11 @@ pub struct Pledge {
 
 /// A record of the log, which survives crashes. A record is *forced* if something waits until it is
 /// durable.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(bound(
+    serialize = "R: Serialize, R::Work: Serialize",
+    deserialize = "R: Deserialize<'de>, R::Work: Deserialize<'de>"
+))]
 pub enum Record<R: Resource> {
     /// Participant: it has voted Yes and is bound by the decision.
     Prepared {
@@ -99,7 +104,11 @@ pub enum Record<R: Resource> {
 }
 
 /// The result of applying all records. In memory it includes records that are not durable yet.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(bound(
+    serialize = "R: Serialize, R::Work: Serialize",
+    deserialize = "R: Deserialize<'de>, R::Work: Deserialize<'de>"
+))]
 pub struct LogState<R: Resource> {
     /// Participant: its data, promises and outcomes.
     pub participant: ParticipantState<R>,

@@ -3,12 +3,13 @@
 use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
 
+use serde::{Deserialize, Serialize};
 use synod_machine::NodeId;
 
 use super::{Coordinated, LogState, Outcome, Prepared, Resource, TransactionId, Vote};
 
 /// The content of a message.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Body<W> {
     /// Coordinator to participant, first phase: asks whether it can do its part.
     Prepare {
@@ -33,7 +34,7 @@ pub enum Body<W> {
 }
 
 /// The state of a node that knows no outcome.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum State {
     /// It voted Yes, or collects votes.
     Wait,
@@ -45,7 +46,11 @@ pub enum State {
 
 /// A record of the log, which survives crashes. A record is *forced* if something waits until it is
 /// durable.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(bound(
+    serialize = "R: Serialize, R::Work: Serialize",
+    deserialize = "R: Deserialize<'de>, R::Work: Deserialize<'de>"
+))]
 pub enum Record<R: Resource> {
     /// Participant: it has voted Yes and is bound by the decision.
     Prepared {

@@ -3,12 +3,13 @@
 use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
 
+use serde::{Deserialize, Serialize};
 use synod_machine::NodeId;
 
 use super::{Coordinated, LogState, Outcome, Prepared, Presumption, Resource, TransactionId, Vote};
 
 /// A message between a coordinator and a participant, or between participants.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Message<W> {
     /// Coordinator to participant, first phase: asks whether it can do its part.
     Prepare {
@@ -47,7 +48,11 @@ pub enum Message<W> {
 
 /// A record of the log, which survives crashes. A record is *forced* if something waits until it is
 /// durable. Others become durable with the next forced one.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(bound(
+    serialize = "R: Serialize, R::Work: Serialize",
+    deserialize = "R: Deserialize<'de>, R::Work: Deserialize<'de>"
+))]
 pub enum Record<R: Resource> {
     /// Coordinator, presumed commit only: written before the first message, with the participants
     /// that may later be in doubt.

@@ -1,9 +1,11 @@
 //! The messages between processes, and the events for the code that embeds them.
 
+use serde::{Deserialize, Serialize};
+
 use crate::consensus::binary::Bit;
 
 /// A step of a round.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Step {
     /// Each process sends its value.
     Report,
@@ -22,7 +24,7 @@ impl Step {
 }
 
 /// A message of one process to all others.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Message {
     /// The round, from 1.
     pub round: u64,

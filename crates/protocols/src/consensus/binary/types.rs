@@ -2,12 +2,13 @@
 
 use core::fmt;
 
+use serde::{Deserialize, Serialize};
 use synod_machine::NodeId;
 
 use crate::consensus::paxos::Paxos;
 
 /// A value of binary consensus.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Bit {
     /// 0.
     Zero,
@@ -32,7 +33,7 @@ impl fmt::Display for Bit {
 }
 
 /// A request to a process.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Command {
     /// Begin with this value. If the process has begun, the client only waits for the decision.
     Propose(Bit),

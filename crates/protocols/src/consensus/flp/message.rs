@@ -2,12 +2,13 @@
 
 use alloc::collections::BTreeSet;
 
+use serde::{Deserialize, Serialize};
 use synod_machine::NodeId;
 
 use crate::consensus::binary::Bit;
 
 /// A message of one process to all others.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Message {
     /// First stage: the sender is alive.
     Hello,

@@ -9,12 +9,13 @@ use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 use synod_machine::NodeId;
 
 use super::{Ballot, Memberships, Slot, Snapshot, Value, Vote};
 
 /// A change of the state that must survive a crash. [`Log::apply`] applies it.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Write {
     /// A promise.
     Promise(Ballot),
@@ -41,7 +42,7 @@ pub enum Write {
 }
 
 /// The log of a node: a snapshot, the chosen values after it, and its own votes after these.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Log {
     promised: Ballot,
     snapshot: Snapshot,

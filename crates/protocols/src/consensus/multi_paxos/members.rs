@@ -11,13 +11,14 @@
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
+use serde::{Deserialize, Serialize};
 use synod_machine::NodeId;
 
 use super::Slot;
 use crate::quorum::Voters;
 
 /// The sets of members, each with the first slot that it chooses.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Memberships {
     /// After how many slots a change applies: α.
     pub window: u64,

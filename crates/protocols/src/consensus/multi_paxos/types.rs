@@ -4,12 +4,13 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 use synod_machine::{Kinds, NodeId};
 
 use super::{Ballot, Memberships, Slot, Value};
 
 /// An acceptor's vote in a slot: the value, and the ballot that proposed it.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Vote {
     /// The ballot.
     pub ballot: Ballot,
@@ -18,7 +19,7 @@ pub struct Vote {
 }
 
 /// A message between two nodes.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Message {
     /// Phase 1a, for all slots at once: requests a promise of this ballot.
     Prepare {
@@ -98,7 +99,7 @@ pub enum Message {
 }
 
 /// The state machine after a slot, in place of the log up to there.
-#[derive(Clone, Default, PartialEq, Eq, Hash)]
+#[derive(Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Snapshot {
     /// The last slot that it includes.
     pub slot: Slot,
@@ -109,7 +110,7 @@ pub struct Snapshot {
 }
 
 /// A request to a node.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Command {
     /// Have this command chosen.
     Propose(Bytes),

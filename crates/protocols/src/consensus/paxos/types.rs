@@ -2,6 +2,7 @@
 
 use core::fmt;
 
+use serde::{Deserialize, Serialize};
 use synod_machine::{Data, NodeId};
 
 /// A value that can be chosen: anything that can be copied, compared, printed and hashed.
@@ -11,7 +12,7 @@ impl<T: Data + Eq> Value for T {}
 /// The number of a proposal: `n` in "Paxos Made Simple", ballot in "The Part-Time Parliament". The
 /// proposer's id makes it unique, so that no two proposers use the same (section 2.2: "different
 /// proposals have different numbers"). The default is below all and means no ballot.
-#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Ballot {
     /// Rises with every attempt.
     pub round: u64,
@@ -40,7 +41,7 @@ impl fmt::Display for Ballot {
 }
 
 /// A value and the ballot under which it is proposed.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Proposal<V> {
     /// The number of the proposal.
     pub ballot: Ballot,
@@ -49,7 +50,7 @@ pub struct Proposal<V> {
 }
 
 /// A message between two nodes, whatever their roles.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Message<V> {
     /// Phase 1a, proposer to acceptor: requests a promise of this ballot.
     Prepare {
@@ -83,7 +84,7 @@ pub enum Message<V> {
 }
 
 /// A request to a node.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Command<V> {
     /// Propose this value. The reply has the chosen value, which may be another one.
     Propose(V),
@@ -117,7 +118,7 @@ pub enum Event<V> {
 }
 
 /// The state of an acceptor. It must survive every crash, or the guarantees do not hold.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Pledge<V> {
     /// The acceptor accepts nothing below this ballot any more.
     pub promised: Ballot,
@@ -132,7 +133,7 @@ impl<V> Default for Pledge<V> {
 }
 
 /// The state that must survive a crash. The newest write replaces all older ones.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Write<V> {
     /// Written by a proposer that is not an acceptor: the highest ballot it has used (section 2.5:
     /// it "remembers in stable storage the highest-numbered proposal it has tried to issue").

@@ -54,6 +54,7 @@
 
 use core::time::Duration;
 
+use serde::{Deserialize, Serialize};
 use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, View};
 
 pub mod cost;
@@ -111,7 +112,7 @@ impl Protocol {
 }
 
 /// A message.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Message {
     /// Its number, from 1.
     pub number: u32,
@@ -125,7 +126,7 @@ impl Message {
 }
 
 /// A request to the first general.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Command {
     /// Attack at dawn, together with the other.
     Attack,

@@ -2,6 +2,7 @@
 
 use alloc::collections::BTreeSet;
 
+use serde::{Deserialize, Serialize};
 use synod_machine::NodeId;
 
 /// The state of another process, as a detector sees it.
@@ -17,7 +18,7 @@ pub enum State {
 }
 
 /// A heartbeat.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Message {
     /// Its number, which says when it was sent.
     pub number: u64,

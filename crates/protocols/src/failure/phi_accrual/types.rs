@@ -1,11 +1,12 @@
 //! The types of a detector's interface.
 
+use serde::{Deserialize, Serialize};
 use synod_machine::NodeId;
 
 use super::Phi;
 
 /// A message between processes.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Message {
     /// The first heartbeat after a start.
     Start,

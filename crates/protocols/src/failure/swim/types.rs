@@ -5,11 +5,12 @@ use core::fmt;
 use core::time::Duration;
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 use synod_machine::{NodeId, RequestId};
 
 /// Numbers the announcements of a member about itself. Only the member raises it, and uses each
 /// number once (SWIM, section 4.2).
-#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Incarnation(pub u64);
 
 impl Incarnation {
@@ -28,7 +29,7 @@ impl fmt::Display for Incarnation {
 
 /// The state of a member. Of two claims about one incarnation, the later state in this list
 /// overrides the other.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum State {
     /// The member is up, as far as is known.
     Alive,
@@ -48,7 +49,7 @@ impl State {
 }
 
 /// A member, as another knows it.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Member {
     /// Its id.
     pub node: NodeId,
@@ -68,7 +69,7 @@ impl Member {
 }
 
 /// A claim about a member, which spreads with the messages of the detector.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Rumour {
     /// The member.
     pub node: NodeId,
@@ -79,7 +80,7 @@ pub struct Rumour {
 }
 
 /// A claim about a member.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Claim {
     /// The member announces itself.
     Alive {
@@ -114,7 +115,7 @@ impl Claim {
 }
 
 /// A message between members. It may be lost, delayed, duplicated or reordered.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Message {
     /// A probe, answered with `Ack`.
     Ping {
@@ -183,7 +184,7 @@ pub enum Timer {
 }
 
 /// A request to a member.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Command {
     /// List all known members.
     Members,
@@ -236,7 +237,7 @@ pub enum Event {
 }
 
 /// The state that must survive a crash.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Write {
     /// Incarnations up to this one may be used until the next restart, which begins above it.
     Reserve(Incarnation),

@@ -54,6 +54,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use serde::{Deserialize, Serialize};
 use synod_machine::Data;
 
 use super::replica::{Entry, EntryVersion, Replica};
@@ -80,7 +81,7 @@ pub enum Comparison {
 }
 
 /// The directions in which updates flow in an exchange, as seen by the sender of a message.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Terms {
     /// The sender sends what the receiver lacks.
     pub gives: bool,
@@ -101,7 +102,7 @@ impl Terms {
 }
 
 /// A message of an exchange.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Message<K, V> {
     /// All entries in a range. If the sender wants updates, the receiver answers with its newer
     /// ones.

@@ -3,6 +3,7 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use serde::{Deserialize, Serialize};
 use synod_machine::NodeId;
 
 use crate::gossip::anti_entropy::{Comparison, Message as ExchangeMessage};
@@ -42,7 +43,7 @@ pub struct AntiEntropy {
 }
 
 /// A message between sites.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Message<K, V> {
     /// Hot rumors.
     Rumors {
@@ -76,7 +77,7 @@ pub enum Timer {
 }
 
 /// A request to a site.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Command<K, V> {
     /// Write a value.
     Write(K, V),

@@ -3,13 +3,14 @@
 use alloc::collections::BTreeSet;
 use core::time::Duration;
 
+use serde::{Deserialize, Serialize};
 use synod_machine::NodeId;
 
 use crate::clocks::HybridTimestamp;
 
 /// When and where an update was made. Stamps are unique and totally ordered, and the last writer
 /// wins.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Stamp {
     /// The time of the update by the hybrid clock.
     pub time: HybridTimestamp,
@@ -18,7 +19,7 @@ pub struct Stamp {
 }
 
 /// The content of a version.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Content<V> {
     /// A value.
     Value(V),
@@ -27,7 +28,7 @@ pub enum Content<V> {
 }
 
 /// A death certificate. It spreads like a value and prevents old copies from restoring the key.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Certificate {
     /// When it was issued or last reactivated, by the wall clock since 1970. It is active for some
     /// time from then on.
@@ -37,7 +38,7 @@ pub struct Certificate {
 }
 
 /// A key's version.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Entry<V> {
     /// When and where the update was made.
     pub stamp: Stamp,
@@ -46,7 +47,7 @@ pub struct Entry<V> {
 }
 
 /// The order of versions of a key: by stamp, then by the activation time of a certificate.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct EntryVersion {
     /// When and where the update was made.
     pub stamp: Stamp,

@@ -7,17 +7,18 @@
 
 use core::fmt;
 
+use serde::{Deserialize, Serialize};
 use synod_machine::NodeId;
 
 /// A user, a service, or the ticket-granting service.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Principal(pub u16);
 
 /// The ticket-granting service (`krbtgt`).
 pub const TICKET_GRANTING: Principal = Principal(0);
 
 /// A key. A party that has this value knows the key.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Key {
     /// Shared with the key distribution centre. A user's key is derived from the password, a
     /// service has it in its key table.
@@ -33,7 +34,7 @@ pub enum Key {
 
 /// The usage of a key (RFC 4120, section 7.5.1). Data encrypted for one usage cannot be decrypted
 /// for another.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[repr(u8)]
 pub enum Usage {
     /// The client's encrypted time in the request for the first ticket.
@@ -53,7 +54,7 @@ pub enum Usage {
 }
 
 /// Encrypted data.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Sealed<T> {
     key: Key,
     usage: Usage,

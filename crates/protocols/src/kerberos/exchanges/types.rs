@@ -3,12 +3,13 @@
 use core::fmt;
 use core::time::Duration;
 
+use serde::{Deserialize, Serialize};
 use synod_machine::{Context, RequestId};
 
 use super::{Address, Key, Principal, Sealed};
 
 /// Wall-clock time since the epoch in microseconds, like the standard's time with its microseconds.
-#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Stamp(pub u64);
 
 impl Stamp {
@@ -36,7 +37,7 @@ impl fmt::Display for Stamp {
 }
 
 /// A ticket (section 5.3), encrypted for the server and opaque to the client.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Ticket {
     /// The client that may use it.
     pub client: Principal,
@@ -51,7 +52,7 @@ pub struct Ticket {
 }
 
 /// Proof that the sender of a ticket currently has its session key (section 5.5.1).
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Authenticator {
     /// The client.
     pub client: Principal,
@@ -63,7 +64,7 @@ pub struct Authenticator {
 
 /// The request to the ticket-granting service (KDC-REQ-BODY, section 5.4.1). It is not encrypted,
 /// but covered by the authenticator's checksum.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct TgsBody {
     /// The server that a ticket is requested for.
     pub server: Principal,
@@ -74,7 +75,7 @@ pub struct TgsBody {
 }
 
 /// The client's part of a reply of the key distribution centre (EncKDCRepPart, section 5.4.2).
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct KdcPart {
     /// The session key.
     pub session: Key,
@@ -87,7 +88,7 @@ pub struct KdcPart {
 }
 
 /// The content of a packet.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Body {
     /// KRB_AS_REQ: requests the first ticket.
     AsRequest {
@@ -148,7 +149,7 @@ pub enum Body {
 }
 
 /// A packet. Anyone can write any addresses into it.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Packet {
     /// The address for answers.
     pub source: Address,
@@ -166,7 +167,7 @@ impl Packet {
 }
 
 /// An error with the standard's number (section 7.5.9).
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[repr(u8)]
 pub enum ErrorCode {
     /// KDC_ERR_C_PRINCIPAL_UNKNOWN.
@@ -209,7 +210,7 @@ impl ErrorCode {
 }
 
 /// A request to a client.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Command {
     /// Authenticate to a service, and get the tickets for it.
     Access {
@@ -285,7 +286,7 @@ pub enum Timer {
 }
 
 /// The state that must survive a crash.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Write {
     /// A server has started.
     Started,
@@ -296,7 +297,7 @@ pub enum Write {
 }
 
 /// An authenticator in a replay cache.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Seen {
     /// Its time.
     pub time: Stamp,

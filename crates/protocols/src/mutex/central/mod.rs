@@ -54,6 +54,7 @@
 
 use alloc::collections::VecDeque;
 
+use serde::{Deserialize, Serialize};
 use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, RequestId, View};
 
 use super::{Command, Reply};
@@ -67,7 +68,7 @@ pub use cost::{messages_per_entry, synchronization_delay};
 pub const SOURCE: &str = include_str!("mod.rs");
 
 /// A message between a process and the coordinator.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Message {
     /// A process asks to enter (rule 1).
     Request,

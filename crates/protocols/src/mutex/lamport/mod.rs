@@ -63,6 +63,7 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
+use serde::{Deserialize, Serialize};
 use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, RequestId, View};
 
 use super::{Command, Reply};
@@ -80,7 +81,7 @@ pub use super::describe::in_order as same_order;
 pub const SOURCE: &str = include_str!("mod.rs");
 
 /// A message between processes, with the sender's clock.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Message {
     /// A request to enter (rule 1).
     Request(u64),

@@ -2,11 +2,12 @@
 
 use core::fmt;
 
+use serde::{Deserialize, Serialize};
 use synod_machine::NodeId;
 
 /// A request to enter. Requests are ordered by precedence: lower stamps first, equal ones by
 /// process.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Request {
     /// The Lamport clock of the process when it made the request.
     pub stamp: u64,
@@ -22,7 +23,7 @@ impl fmt::Display for Request {
 
 /// A message with its sender's Lamport clock. So a later request has a higher stamp than any
 /// request that its process may know of.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Message {
     /// The sender's clock.
     pub clock: u64,
@@ -31,7 +32,7 @@ pub struct Message {
 }
 
 /// The content of a message, with the request that it refers to.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Body {
     /// Asks an arbiter for its permission.
     Request(Request),

@@ -87,6 +87,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use serde::{Deserialize, Serialize};
 use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, RequestId, View};
 
 use super::{Command, Reply};
@@ -104,7 +105,7 @@ pub use invariants::{exclusion, one_permission_a_pair};
 pub const SOURCE: &str = include_str!("mod.rs");
 
 /// A message between processes.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Message {
     /// Asks for permission, with the stamp of the request (rule 1).
     Request(u64),

@@ -3,10 +3,11 @@
 use alloc::collections::BTreeSet;
 use core::fmt;
 
+use serde::{Deserialize, Serialize};
 use synod_machine::NodeId;
 
 /// The number of a token. It is unique, because it names the process that made the token.
-#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Number {
     /// A count above all those that the token's maker knew.
     pub count: u64,
@@ -21,7 +22,7 @@ impl fmt::Display for Number {
 }
 
 /// The token.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Token {
     /// Its number.
     pub number: Number,
@@ -32,7 +33,7 @@ pub struct Token {
 }
 
 /// A message between processes.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Message {
     /// The right to enter (rule 1).
     Token(Token),

@@ -3,23 +3,24 @@
 use alloc::vec::Vec;
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 use synod_machine::NodeId;
 
 use super::VersionedValue;
 use crate::clocks::{Dot, VersionVector};
 
 /// The key of a value.
-#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Key(pub u64);
 
 /// Identifies one phase of a request at its coordinator, so that late answers to an earlier phase
 /// are recognised. It begins at a random number after each restart, so that answers to earlier
 /// requests are recognised, too.
-#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Serial(pub u64);
 
 /// A request to a node.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Command {
     /// Read the value or the siblings of a key.
     Read {
@@ -63,7 +64,7 @@ pub enum Reply {
 }
 
 /// A message between nodes.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Message {
     /// Asks for the receiver's copy.
     Fetch {
@@ -123,7 +124,7 @@ pub enum Timer {
 }
 
 /// A record in the log.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Record {
     /// The node's copy of a key changed.
     Copy {

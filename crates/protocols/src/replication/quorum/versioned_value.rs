@@ -4,13 +4,14 @@
 use alloc::vec::Vec;
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 use synod_machine::NodeId;
 
 use crate::clocks::{Siblings, VersionVector};
 use crate::credible::credible_max;
 
 /// Orders the writes of a register (Lynch and Shvartsman 1997: counter, then writer).
-#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Tag {
     /// One more than the highest that the writer saw.
     pub counter: u64,
@@ -21,7 +22,7 @@ pub struct Tag {
 }
 
 /// A node's copy of a key.
-#[derive(Clone, Default, PartialEq, Eq, Hash)]
+#[derive(Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum VersionedValue {
     /// The key was never written here.
     #[default]

@@ -3,12 +3,13 @@
 use alloc::collections::BTreeMap;
 use core::fmt;
 
+use serde::{Deserialize, Serialize};
 use synod_machine::NodeId;
 
 use crate::clocks::VersionVector;
 
 /// The key of a register. The first three are called x, y and z.
-#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Key(pub u64);
 
 /// The value of a register.
@@ -18,7 +19,7 @@ pub type Value = u64;
 pub const INITIAL: Value = 0;
 
 /// Orders the writes of a key at the eventual level: by counter, then by writer.
-#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Stamp {
     /// Higher than every counter that the writer had seen, as Lamport's clock.
     pub counter: u64,
@@ -27,7 +28,7 @@ pub struct Stamp {
 }
 
 /// A value with the stamp of its write. Only the eventual level needs stamps.
-#[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Version {
     /// The stamp.
     pub stamp: Stamp,
@@ -36,7 +37,7 @@ pub struct Version {
 }
 
 /// An operation of a client.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Command {
     /// Read a register.
     Read(Key),
@@ -56,7 +57,7 @@ pub enum Reply {
 }
 
 /// The content of a packet.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Body {
     /// Asks the sequencer to order an operation.
     Request(Command),
@@ -79,7 +80,7 @@ pub enum Body {
 }
 
 /// A message between nodes.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Message {
     /// A packet on a channel that keeps its order.
     Packet {

@@ -3,10 +3,12 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
+use serde::{Deserialize, Serialize};
+
 use super::{Key, Lsn, Update, View};
 
 /// A record in the log on disk.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Record {
     /// The view that the node has learned of or, at the view service, begun.
     View(View),
@@ -25,7 +27,7 @@ pub enum Record {
 
 /// A server's log. The committed updates have been applied to the registers; the rest may still be
 /// replaced when a new view begins.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Log {
     /// All registers after the last committed update.
     registers: BTreeMap<Key, u64>,

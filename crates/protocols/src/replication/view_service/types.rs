@@ -3,10 +3,11 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
+use serde::{Deserialize, Serialize};
 use synod_machine::{Mono, NodeId, RequestId};
 
 /// The position of an update in the log, from 1.
-#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Lsn(pub u64);
 
 impl Lsn {
@@ -17,11 +18,11 @@ impl Lsn {
 }
 
 /// The name of a register, a letter as in the papers' examples.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Key(pub char);
 
 /// An update in the log.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Update {
     /// Its position.
     pub lsn: Lsn,
@@ -34,7 +35,7 @@ pub struct Update {
 }
 
 /// The servers that keep the data.
-#[derive(Clone, Default, PartialEq, Eq, Hash)]
+#[derive(Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct View {
     /// Counts the views, from 1.
     pub number: u64,
@@ -52,7 +53,7 @@ impl View {
 }
 
 /// A request to a node.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Command {
     /// Read a register.
     Read(Key),
@@ -79,7 +80,7 @@ pub enum Event {
 }
 
 /// A message between nodes.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Message {
     /// The heartbeat of a server to the view service.
     Alive {

@@ -2,12 +2,13 @@
 
 use core::fmt;
 
+use serde::{Deserialize, Serialize};
 use synod_machine::NodeId;
 
 use crate::position;
 
 /// The position of a key or a node on the ring.
-#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Identifier(pub u64);
 
 impl fmt::Display for Identifier {
@@ -17,7 +18,7 @@ impl fmt::Display for Identifier {
 }
 
 /// A node and its identifier.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Peer {
     /// Its identifier.
     pub id: Identifier,

@@ -8,6 +8,7 @@
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
+use serde::{Deserialize, Serialize};
 use synod_machine::NodeId;
 
 use super::{Identifier, Peer, Ring};
@@ -31,7 +32,7 @@ pub trait Routes {
 }
 
 /// A node's knowledge of the path to a key.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Advice {
     /// The node that gives the advice.
     pub from: Peer,

@@ -3,6 +3,7 @@
 use alloc::vec::Vec;
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 use synod_machine::NodeId;
 
 use super::{Advice, Identifier, Peer};
@@ -11,11 +12,11 @@ use super::{Advice, Identifier, Peer};
 pub use crate::released::Manner;
 
 /// Number of a question or an operation at its node.
-#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Call(pub u64);
 
 /// A message between nodes.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Message {
     /// A question.
     Ask {
@@ -49,7 +50,7 @@ pub enum Message {
 }
 
 /// A question to another node.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Question {
     /// Asks for its predecessor and successors.
     Neighbours,
@@ -99,7 +100,7 @@ pub enum Question {
 }
 
 /// A node that leaves the ring.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Departure {
     /// The leaving node.
     pub peer: Peer,
@@ -108,7 +109,7 @@ pub struct Departure {
 }
 
 /// The answer to a question.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Answer {
     /// The answer to [`Question::Neighbours`].
     Neighbours {
@@ -137,7 +138,7 @@ pub enum Answer {
 }
 
 /// The result of a lookup.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Found {
     /// The key.
     pub key: Identifier,
@@ -152,7 +153,7 @@ pub struct Found {
 }
 
 /// How a lookup is made.
-#[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum LookupMode {
     /// The first node asks every node on the path, and notices failures itself.
     #[default]
@@ -162,7 +163,7 @@ pub enum LookupMode {
 }
 
 /// A request to a node.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Command {
     /// Find the owner of a key.
     Lookup {

@@ -11,6 +11,8 @@ use core::fmt;
 
 use bytes::Bytes;
 
+use serde::{Deserialize, Serialize};
+
 /// The largest size of a marshaled list in bytes.
 pub const MARSHALED_BYTES_MAX: usize = 1 << 20;
 
@@ -18,7 +20,7 @@ pub const MARSHALED_BYTES_MAX: usize = 1 << 20;
 pub const VALUES_MAX: usize = 1_024;
 
 /// An argument or a result.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Value {
     /// XDR `hyper`.
     Integer(i64),

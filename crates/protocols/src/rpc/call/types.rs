@@ -5,22 +5,23 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 use synod_machine::NodeId;
 
 use super::Value;
 
 /// A numbered set of procedures, like programs in ONC RPC (RFC 5531).
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Interface(pub u32);
 
 /// Counts the starts of a process. It is durable, so that messages and calls from before a restart
 /// can be recognised.
-#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Incarnation(pub u64);
 
 /// One incarnation of a client. The calls of an activity are numbered (Birrell and Nelson 1984,
 /// section 3.2).
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Activity {
     /// The client.
     pub client: NodeId,
@@ -29,7 +30,7 @@ pub struct Activity {
 }
 
 /// Identifies a call. All its repetitions have the same id.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct CallId {
     /// The activity.
     pub activity: Activity,
@@ -46,7 +47,7 @@ impl fmt::Display for CallId {
 
 /// How often a call is executed, even with lost and repeated messages and crashes (Spector 1982,
 /// section 2).
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Semantics {
     /// Sent once. Executed once or not at all, if the network repeats no messages.
     Maybe,
@@ -62,7 +63,7 @@ pub enum Semantics {
 }
 
 /// The server of an interface.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Binding {
     /// The server.
     pub server: NodeId,
@@ -71,7 +72,7 @@ pub struct Binding {
 }
 
 /// A request to execute a call.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Request {
     /// The call.
     pub call: CallId,
@@ -90,7 +91,7 @@ pub struct Request {
 }
 
 /// A message between nodes.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Message {
     /// Asks a server to execute a call.
     Request(Request),
@@ -131,7 +132,7 @@ impl Message {
 }
 
 /// Why a server does not execute a call.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Refusal {
     /// It is for an earlier incarnation of the server. Contains the current one.
     Stale(Incarnation),
@@ -146,7 +147,7 @@ pub enum Refusal {
 }
 
 /// A request to a client.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Command {
     /// Call a procedure.
     Call {
@@ -233,7 +234,7 @@ pub enum Timer {
 }
 
 /// A call in a client's log.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Recorded {
     /// The call.
     pub call: CallId,
@@ -244,7 +245,7 @@ pub struct Recorded {
 }
 
 /// An activity of the duplicate table in a server's log.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Remembered {
     /// The activity.
     pub activity: Activity,
@@ -255,7 +256,7 @@ pub struct Remembered {
 }
 
 /// A record of the log, which survives crashes.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Write {
     /// The current incarnation.
     Incarnation(Incarnation),

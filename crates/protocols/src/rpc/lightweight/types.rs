@@ -4,6 +4,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 use synod_machine::NodeId;
 
 use super::Fx;
@@ -55,11 +56,11 @@ impl Default for Config {
 }
 
 /// A binding object. The kernel numbers them from 1.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Binding(pub u64);
 
 /// An A-stack, or the buffer of a message.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Stack {
     /// The binding that it belongs to.
     pub binding: Binding,
@@ -68,7 +69,7 @@ pub struct Stack {
 }
 
 /// The number of a call among those of its client.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Call(pub u64);
 
 /// A copy operation, with its letter in the paper's table III.
@@ -89,7 +90,7 @@ pub enum CopyOperation {
 }
 
 /// Arguments or results in memory. A clone refers to the same memory, and is no copy.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Payload {
     /// The memory.
     pub bytes: Bytes,
@@ -119,7 +120,7 @@ impl Payload {
 }
 
 /// A transfer of control from one domain to another.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Message {
     /// The server offers its interface. A higher life means that its earlier domain has ended.
     Export {
@@ -199,7 +200,7 @@ pub enum Message {
 pub struct Timer(pub Stack);
 
 /// A command to a domain.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Command {
     /// To a client: call the procedure, which checks this value and later returns it.
     Call(u64),
@@ -228,7 +229,7 @@ pub enum Reply {
 }
 
 /// Why a command has failed.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Failure {
     /// The binding object is revoked, or belongs to another client. The call was not executed.
     InvalidBinding,

@@ -4,6 +4,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::fmt;
 
+use serde::{Deserialize, Serialize};
 use synod_machine::{Data, Machine, NodeId};
 
 /// A machine whose local state can be recorded.
@@ -16,7 +17,7 @@ pub trait Recordable: Machine {
 }
 
 /// Identifies a snapshot.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct SnapshotId {
     /// The node that collects the parts.
     pub collector: NodeId,
@@ -51,7 +52,7 @@ impl Topology {
 }
 
 /// A node's part of a snapshot.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Part<S, T> {
     /// The node's state.
     pub state: S,
@@ -84,7 +85,7 @@ impl<S, T> GlobalState<S, T> {
 }
 
 /// A message between nodes. `T` is the type of the application's messages, `S` that of its states.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Message<T, S> {
     /// A message of the application.
     Application(T),
@@ -100,7 +101,7 @@ pub enum Message<T, S> {
 }
 
 /// A request to a node.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Command<C> {
     /// Take a snapshot, which this node collects.
     Snapshot,

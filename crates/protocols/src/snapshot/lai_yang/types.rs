@@ -3,11 +3,12 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
+use serde::{Deserialize, Serialize};
 use synod_machine::NodeId;
 
 /// A message between nodes, with its sender's colour: the number of the last snapshot for which it
 /// has recorded its state. `T` is the type of the application's messages, `S` that of its states.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Message<T, S> {
     /// The sender's colour. The message is white for later snapshots, and red for this one and
     /// earlier ones.
@@ -17,7 +18,7 @@ pub struct Message<T, S> {
 }
 
 /// The content of a message.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Body<T, S> {
     /// A message of the application.
     Application {
@@ -34,7 +35,7 @@ pub enum Body<T, S> {
 
 /// The record of a process that turns red: its state, and the history of its channels since its
 /// last report.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Report<S, T> {
     /// The first snapshot that it is for. The last is the sender's colour. They differ if the
     /// process learned of several snapshots at once.

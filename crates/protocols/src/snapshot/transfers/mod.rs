@@ -37,6 +37,7 @@ use alloc::vec::Vec;
 use core::ops::RangeInclusive;
 use core::time::Duration;
 
+use serde::{Deserialize, Serialize};
 use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, View};
 
 use super::chandy_lamport::Recordable;
@@ -64,7 +65,7 @@ pub struct Config {
 }
 
 /// Money for the receiver, possibly with a task.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Transfer {
     /// The amount.
     pub amount: u64,
@@ -73,7 +74,7 @@ pub struct Transfer {
 }
 
 /// A command to transfer money now.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Pay {
     /// The receiver.
     pub to: NodeId,
@@ -84,7 +85,7 @@ pub struct Pay {
 }
 
 /// The recorded state of a node.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Account {
     /// The balance.
     pub balance: u64,

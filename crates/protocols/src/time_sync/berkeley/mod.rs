@@ -77,6 +77,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use serde::{Deserialize, Serialize};
 use synod_machine::{Context, Effects, Input, Machine, Mono, Needs, Never, NodeId, View};
 
 use super::cristian::{AdjustableClock, estimate};
@@ -92,7 +93,7 @@ pub const SOURCE: &str = include_str!("mod.rs");
 pub const GRADUAL_MAX: Duration = Duration::from_secs(1);
 
 /// A message between members.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Message {
     /// The master asks for the time (rule 1).
     Ask {

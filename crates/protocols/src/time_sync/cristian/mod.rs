@@ -72,6 +72,7 @@ mod estimate;
 
 use core::time::Duration;
 
+use serde::{Deserialize, Serialize};
 use synod_machine::{Context, Effects, Input, Machine, Mono, Needs, Never, NodeId, View};
 
 use super::ntp::{Offset, Reading, STRATUM_MAX, Timestamp};
@@ -85,7 +86,7 @@ pub use estimate::{Estimate, drift, estimate};
 pub const SOURCE: &str = include_str!("mod.rs");
 
 /// A message between a client and its server.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Message {
     /// `time=?`
     Ask {

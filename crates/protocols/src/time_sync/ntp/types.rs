@@ -2,12 +2,13 @@
 
 use core::time::Duration;
 
+use serde::{Deserialize, Serialize};
 use synod_machine::NodeId;
 
 use super::{Offset, Timestamp};
 
 /// The kind of a packet (RFC 5905, figure 10).
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Mode {
     /// A request.
     Client,
@@ -16,7 +17,7 @@ pub enum Mode {
 }
 
 /// A packet with the fields of RFC 5905, section 7.3, that are used here.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Packet {
     /// Request or answer.
     pub mode: Mode,
@@ -58,7 +59,7 @@ pub enum Timer {
 }
 
 /// A request to a node.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Command {
     /// Read the clock.
     Read,
@@ -97,7 +98,7 @@ pub enum Event {
 }
 
 /// A record that survives a restart.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Write {
     /// The frequency correction in parts per billion: the drift file.
     Frequency(i32),
