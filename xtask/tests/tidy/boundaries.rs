@@ -20,6 +20,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("transport", &[]),
     ("testing", &[]),
     ("grpc", &[]),
+    ("lrpc", &[]),
     ("api", &[]),
     ("harness", &["testing"]),
     ("web", &["machine", "transport"]),
@@ -49,6 +50,10 @@ const MAY_USE: &[(&str, &[&str])] = &[
 /// Crates that also build without the standard library. The compiler then proves that they reach no
 /// clock, disk or network.
 const WITHOUT_STD: &[&str] = &["machine", "raft", "estimators", "protocols"];
+/// The crate that cannot take the workspace's lints, because they forbid `unsafe`.
+const WITH_OWN_LINTS: &str = "lrpc";
+/// The only file that may have `unsafe`.
+const WITH_UNSAFE: &str = "crates/lrpc/src/stack.rs";
 
 /// Finds dependencies that break the map. Those of tests and examples are free, since they do not
 /// ship.
@@ -86,10 +91,17 @@ pub fn missing_no_std(source: &Source) -> Vec<Finding> {
 pub fn missing_lints(source: &Source) -> Vec<Finding> {
     let is_member = source.path.ends_with("/Cargo.toml")
         && !["fuzz/", "generate/"].iter().any(|outside| source.path.starts_with(outside));
-    if !is_member || source.text.contains("[lints]\nworkspace = true") {
+    let has_own = source.path == manifest(WITH_OWN_LINTS) && source.text.contains("unsafe_code = \"deny\"");
+    if !is_member || has_own || source.text.contains("[lints]\nworkspace = true") {
         return Vec::new();
     }
     vec![source.finding(0, "a member of the workspace needs `[lints] workspace = true`")]
+}
+
+/// Finds `unsafe` outside its one module.
+pub fn stray_unsafe(source: &Source) -> Vec<Finding> {
+    let found = source.words("unsafe").filter(|_| source.path != WITH_UNSAFE);
+    found.map(|at| source.finding(at, format!("only {WITH_UNSAFE} may have this: use safe code"))).collect()
 }
 
 fn manifest(name: &str) -> String {
@@ -133,4 +145,10 @@ fn missing_no_std_is_found() {
 fn missing_lints_are_found() {
     assert_eq!(missing_lints(&Source::new("crates/a/Cargo.toml", "[package]\n")).len(), 1);
     assert_eq!(missing_lints(&Source::new("crates/a/Cargo.toml", "[lints]\nworkspace = true\n")), []);
+}
+
+#[test]
+fn stray_unsafe_is_found() {
+    let of = |path| stray_unsafe(&Source::new(path, "fn a() { unsafe { b() } }")).len();
+    assert_eq!([of("crates/lrpc/src/client.rs"), of(WITH_UNSAFE)], [1, 0]);
 }

@@ -87,6 +87,11 @@ fn crates_keep_to_their_boundaries() {
 }
 
 #[test]
+fn one_module_has_all_unsafe_code() {
+    apply(&[boundaries::stray_unsafe]);
+}
+
+#[test]
 fn sibling_modules_do_not_use_each_other_in_a_circle() {
     judge(circles::circles(source::repository()));
 }

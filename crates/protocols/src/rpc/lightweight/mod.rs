@@ -67,7 +67,7 @@
 //! does not predict microseconds. The two transports with messages differ from LRPC only in their
 //! copies. A client's store to an A-stack is drawn as an arrow, and has an effect only while the
 //! procedure runs. There are no execution stacks, no caching of domains on idle processors, and no
-//! arguments larger than an A-stack.
+//! arguments larger than an A-stack. The crate `synod-lrpc` makes such calls between real processes.
 //!
 //! # Example
 //!
