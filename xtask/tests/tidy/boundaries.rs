@@ -15,6 +15,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("estimators", &["machine"]),
     ("protocols", &["machine", "raft", "estimators"]),
     ("sim", &["machine"]),
+    ("run", &["machine", "storage"]),
     ("check", &[]),
     ("storage", &[]),
     ("transport", &[]),

@@ -7,6 +7,11 @@ use synod_machine::{Context, NodeId, RequestId};
 use super::types::{Claim, Incarnation, Member, Message, Phase, Reply, Rumour, State, Timer};
 use super::{Fx, Swim};
 
+/// The most bytes in one part of a table, so that it fits into a UDP datagram.
+const SYNC_BYTES_MAX: usize = 60_000;
+/// The most bytes of a member besides its metadata: three varints and the state.
+const MEMBER_BYTES_MAX: usize = 32;
+
 impl Swim {
     /// Sends the table to a random member. Also to a seed until some member has answered, and to a
     /// failed member, which may be back or in the other half of a partitioned group.
@@ -44,12 +49,16 @@ impl Swim {
     }
 
     fn send_table(&self, to: NodeId, reply: bool, fx: &mut Fx) {
-        let mut piece = Vec::new();
+        let (mut piece, mut bytes) = (Vec::new(), 0);
         for member in self.table.members() {
-            if piece.len() >= self.config.sync_members_max {
+            let more = MEMBER_BYTES_MAX + member.metadata.len();
+            let is_full = piece.len() >= self.config.sync_members_max || bytes + more > SYNC_BYTES_MAX;
+            if is_full && !piece.is_empty() {
                 let members = core::mem::take(&mut piece);
                 fx.send(to, Message::Sync { members, reply: false });
+                bytes = 0;
             }
+            bytes += more;
             piece.push(member.clone());
         }
         // Only the last part asks for an answer, so that the answer reflects all parts.
@@ -136,5 +145,31 @@ impl Swim {
         for node in self.choose_members("swim good-bye", count, &[], fx) {
             fx.send(node, Message::Gossip { rumours: alloc::vec![rumour.clone()] });
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use synod_machine::{Buffer, Effect, FirstChoice, Ticket};
+
+    use super::super::{Config, Table};
+    use super::*;
+
+    #[test]
+    fn a_table_with_the_longest_metadata_travels_whole_in_parts_that_fit_a_datagram() {
+        let config = Config::default();
+        let metadata = alloc::vec![0; config.metadata_bytes_max];
+        let member = |id| Member { metadata: metadata.clone().into(), ..Member::new(NodeId(id)) };
+        let swim = Swim::new(NodeId(1), config, Table::new((1..=300).map(member).collect()), Vec::new());
+        let mut buffer = Buffer::new(FirstChoice, Ticket(1));
+        swim.send_table(NodeId(2), false, &mut buffer.effects());
+        let mut sent = 0;
+        for effect in buffer.effects {
+            let Effect::Send { message: Message::Sync { members, .. }, .. } = effect else { continue };
+            let bytes: usize = members.iter().map(|member| member.metadata.len() + MEMBER_BYTES_MAX).sum();
+            assert!(bytes <= 65_507, "expected a datagram, found {bytes} bytes");
+            sent += members.len();
+        }
+        assert_eq!(sent, 300);
     }
 }

@@ -1,0 +1,95 @@
+//! The data directory of a node, and the thread that writes its log.
+
+use std::fs::{self, File};
+use std::io::{ErrorKind, Write};
+use std::path::Path;
+use std::sync::mpsc;
+
+use serde::de::DeserializeOwned;
+use synod_machine::{NodeId, Ticket};
+use synod_storage::wal::{Log, LogError, LogOptions, RecordNumber};
+
+use crate::encoding::decode;
+
+pub(crate) enum Request {
+    Write(Vec<u8>),
+    Forget(Ticket),
+}
+
+/// Opens the log, and reads its writes. Returns them with the ticket of the last one.
+pub(crate) fn open<W: DeserializeOwned>(
+    folder: &Path,
+    group: &str,
+    me: NodeId,
+) -> Result<(Log, Vec<W>, Ticket), Box<dyn std::error::Error>> {
+    let (owner, file, path) =
+        (format!("format 1, node {me} of {group}"), folder.join("owner"), folder.join("log"));
+    let is_new = match fs::read_to_string(&file) {
+        Ok(found) if found.trim_end() != owner.trim_end() => {
+            let found = found.trim_end();
+            return Err(
+                format!("expected `{owner}`, found `{found}`; give each node its own directory").into()
+            );
+        }
+        Ok(_) if fs::read_dir(&path).map_or(true, |mut files| files.next().is_none()) => {
+            return Err(
+                "the folder `log` is missing or empty; restore it, or add a node with a new id".into()
+            );
+        }
+        Ok(_) => false,
+        Err(error) if error.kind() == ErrorKind::NotFound => true,
+        Err(error) => return Err(error.into()),
+    };
+    fs::create_dir_all(&path)?;
+    // The log locks the directory, so only one process gets as far as naming the owner.
+    let (log, recovered) = Log::open(&path, LogOptions::default())?;
+    let durable = Ticket(recovered.next_number().0 - 1);
+    if is_new && durable != Ticket(0) {
+        return Err("the log has writes, but the file `owner` is missing; restore it".into());
+    }
+    if is_new {
+        let temporary = folder.join("owner.new");
+        let mut new = File::create(&temporary)?;
+        writeln!(new, "{owner}")?;
+        new.sync_all()?;
+        fs::rename(temporary, file)?;
+        File::open(folder)?.sync_all()?;
+        File::open(folder.join(".."))?.sync_all()?;
+    }
+    let mut saved = Vec::new();
+    for record in recovered {
+        let (RecordNumber(number), bytes) = record?;
+        let unknown = || {
+            format!(
+                "record {number} of the log is not a write of this machine; use the program that wrote it"
+            )
+        };
+        saved.push(decode(&bytes).ok_or_else(unknown)?);
+    }
+    Ok((log, saved, durable))
+}
+
+/// Appends what has been requested, with one sync for each batch. Reports the last durable ticket
+/// and the bytes of the batch.
+pub(crate) fn write(
+    mut log: Log,
+    requests: &mpsc::Receiver<Vec<Request>>,
+    mut synced: impl FnMut(Ticket, usize),
+) -> Result<(), LogError> {
+    while let Ok(first) = requests.recv() {
+        let (mut bytes, mut has_writes) = (0, false);
+        for request in first.into_iter().chain(requests.try_iter().flatten()).collect::<Vec<_>>() {
+            match request {
+                Request::Write(write) => {
+                    (bytes, has_writes) = (bytes + write.len(), true);
+                    log.append(&[write])?;
+                }
+                Request::Forget(before) => log.forget(RecordNumber(before.0))?,
+            }
+        }
+        if has_writes {
+            synced(Ticket(log.sync()?.0 - 1), bytes);
+        }
+    }
+    log.close()
+}

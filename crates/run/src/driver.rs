@@ -1,0 +1,231 @@
+//! The loop that steps a machine and carries out its actions.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use rand_xoshiro::Xoshiro256PlusPlus;
+use rand_xoshiro::rand_core::{Rng, SeedableRng};
+use synod_machine::{Action, Choices, Context, Input, Mono, Output, RequestId, Runner, Ticket, Wall};
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep_until};
+
+use crate::disk;
+use crate::encoding::{Portable, VALUE_BYTES_MAX, decode, encode};
+use crate::links::{Arrival, Links};
+use crate::packet::random;
+
+/// No commands or messages are taken while more bytes wait for the disk, or more jobs for the worker.
+const UNSYNCED_BYTES_MAX: usize = 32 << 20;
+const JOBS_MAX: usize = 4096;
+/// The most commands and messages whose writes are handed to the disk together.
+const BATCH_MAX: usize = 256;
+
+pub(crate) type Submission<M> =
+    (<M as synod_machine::Machine>::Command, mpsc::Sender<<M as synod_machine::Machine>::Reply>);
+
+/// What the node's other threads tell the driver. It is never held back.
+pub(crate) enum Notice<M: Portable> {
+    Synced(Ticket, usize),
+    /// The worker has done this many jobs.
+    Worked(usize, Output<M>),
+    Inspect(Box<dyn FnOnce(&M) + Send>),
+    Failed(String),
+    Stop,
+}
+
+pub(crate) struct Inputs<M: Portable> {
+    pub notices: mpsc::UnboundedReceiver<Notice<M>>,
+    pub commands: mpsc::Receiver<Submission<M>>,
+    pub arrivals: mpsc::UnboundedReceiver<Arrival>,
+}
+
+pub(crate) struct Outputs<M: Portable> {
+    pub links: Arc<Links>,
+    pub disk: std::sync::mpsc::Sender<Vec<disk::Request>>,
+    pub jobs: std::sync::mpsc::Sender<M::Job>,
+    pub events: mpsc::Sender<M::Event>,
+}
+
+pub(crate) struct Driver<M: Portable> {
+    machine: M,
+    runner: Runner<M, Mono>,
+    out: Outputs<M>,
+    start: Instant,
+    wall_error: Duration,
+    draw: Draw,
+    batch: Vec<disk::Request>,
+    unsynced_bytes: usize,
+    jobs: usize,
+    clients: BTreeMap<RequestId, mpsc::Sender<M::Reply>>,
+    last_request: u64,
+    /// The number of clients at which those that have left are removed.
+    sweep_at: usize,
+}
+
+struct Draw(Xoshiro256PlusPlus);
+
+impl Choices for Draw {
+    fn choose(&mut self, _: &'static str, options: u32) -> u32 {
+        (self.0.next_u64() % u64::from(options)) as u32
+    }
+
+    fn entropy(&mut self) -> u64 {
+        u64::from_le_bytes(random())
+    }
+}
+
+impl<M: Portable> Driver<M> {
+    pub(crate) fn new(
+        machine: M,
+        durable: Ticket,
+        out: Outputs<M>,
+        (start, wall_error): (Instant, Duration),
+    ) -> Self {
+        Driver {
+            machine,
+            runner: Runner::new(durable),
+            out,
+            start,
+            wall_error,
+            draw: Draw(Xoshiro256PlusPlus::from_seed(random())),
+            batch: Vec::new(),
+            unsynced_bytes: 0,
+            jobs: 0,
+            clients: BTreeMap::new(),
+            last_request: 0,
+            sweep_at: 0,
+        }
+    }
+
+    /// Runs until the node is stopped, or fails with the reason that is returned.
+    pub(crate) async fn run(&mut self, saved: Vec<M::Write>, inputs: &mut Inputs<M>) -> Result<(), String> {
+        self.out.links.ready().await.map_err(|error| error.to_string())?;
+        self.step(Input::Start { saved });
+        loop {
+            if !self.batch.is_empty() {
+                // If the thread has ended, its notice is on the way.
+                let _ = self.out.disk.send(std::mem::take(&mut self.batch));
+            }
+            let due = self.runner.next_timer().and_then(|(_, due)| self.start.checked_add(due.since_start()));
+            tokio::select! {
+                notice = inputs.notices.recv() => match notice {
+                    Some(Notice::Synced(ticket, bytes)) => self.synced(ticket, bytes),
+                    Some(Notice::Worked(jobs, output)) => self.worked(jobs, output),
+                    Some(Notice::Inspect(look)) => look(&self.machine),
+                    Some(Notice::Failed(reason)) => return Err(reason),
+                    Some(Notice::Stop) | None => return Ok(()),
+                },
+                Some(command) = inputs.commands.recv(), if self.has_room() => self.command(command),
+                Some(arrival) = inputs.arrivals.recv(), if self.has_room() => self.receive(arrival),
+                () = sleep_until(due.unwrap_or(self.start)), if due.is_some() => self.fire(),
+            }
+            for _ in 0..BATCH_MAX {
+                if !self.has_room() {
+                    break;
+                }
+                let took = inputs.arrivals.try_recv().map(|arrival| self.receive(arrival)).is_ok();
+                if inputs.commands.try_recv().map(|command| self.command(command)).is_err() && !took {
+                    break;
+                }
+            }
+        }
+    }
+
+    fn has_room(&self) -> bool {
+        self.unsynced_bytes < UNSYNCED_BYTES_MAX && self.jobs < JOBS_MAX
+    }
+
+    fn now(&self) -> Mono {
+        Mono::from_start(self.start.elapsed())
+    }
+
+    fn fire(&mut self) {
+        if let Some((timer, _)) = self.runner.next_timer().cloned() {
+            self.runner.disarm(&timer);
+            self.step(Input::Fire(timer));
+        }
+    }
+
+    fn command(&mut self, (command, client): Submission<M>) {
+        if self.clients.len() >= self.sweep_at {
+            self.clients.retain(|_, client| !client.is_closed());
+            self.sweep_at = self.clients.len() * 2 + BATCH_MAX;
+        }
+        self.last_request += 1;
+        let id = RequestId(self.last_request);
+        self.clients.insert(id, client);
+        self.step(Input::Command { id, command });
+    }
+
+    fn receive(&mut self, (from, bytes, _room): Arrival) {
+        match decode(&bytes) {
+            Some(message) => self.step(Input::Receive { from, message }),
+            None => self.out.links.count("messages not understood", 1),
+        }
+    }
+
+    fn synced(&mut self, ticket: Ticket, bytes: usize) {
+        self.unsynced_bytes -= bytes;
+        self.runner.synced(ticket).into_iter().for_each(|action| self.carry_out(action));
+        self.step(Input::Durable(ticket));
+    }
+
+    fn worked(&mut self, jobs: usize, output: Output<M>) {
+        self.jobs -= jobs;
+        output.replies.into_iter().for_each(|(id, reply)| self.carry_out(Action::Reply(id, reply)));
+        output.done.into_iter().for_each(|done| self.step(Input::Done(done)));
+    }
+
+    fn step(&mut self, input: Input<M>) {
+        let since_epoch = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+        let (links, wall) = (&*self.out.links, Wall { since_epoch, error: self.wall_error });
+        let (cx, mut effects) = (Context { me: links.me, now: self.now(), wall, credit: links }, Vec::new());
+        self.runner.step(&mut self.machine, &cx, input, &mut self.draw, &mut effects);
+        for effect in effects {
+            if let Some(action) = self.runner.admit(effect) {
+                self.carry_out(action);
+            }
+        }
+    }
+
+    fn carry_out(&mut self, action: Action<M>) {
+        match action {
+            Action::Send { to, message, .. } => self.out.links.send(to, encode(&message, Vec::new())),
+            Action::Reply(id, reply) => {
+                let sent = self.clients.get(&id).map(|client| client.try_send(reply));
+                if let Some(Err(mpsc::error::TrySendError::Full(_))) = sent {
+                    self.out.links.count("replies not taken", 1);
+                }
+            }
+            Action::Emit(event) => {
+                if self.out.events.try_send(event).is_err() {
+                    self.out.links.count("events not taken", 1);
+                }
+            }
+            Action::Arm(timer, least, most) => {
+                let share = f64::from(self.draw.0.next_u32()) / 2_f64.powi(33);
+                let delay = least.saturating_add((most - least).mul_f64(share).saturating_mul(2));
+                self.runner.arm(timer, self.now() + delay);
+            }
+            Action::Disarmed(_) => {}
+            Action::Write(_, write) => {
+                let bytes = encode(&write, Vec::new());
+                let found = bytes.len();
+                assert!(
+                    found <= VALUE_BYTES_MAX,
+                    "expected a write of at most {VALUE_BYTES_MAX} bytes, found {found}"
+                );
+                self.unsynced_bytes += found;
+                self.batch.push(disk::Request::Write(bytes));
+            }
+            Action::Forget(before) => self.batch.push(disk::Request::Forget(before)),
+            Action::Work(job) => {
+                self.jobs += 1;
+                // If the thread has ended, its notice is on the way.
+                let _ = self.out.jobs.send(job);
+            }
+            Action::Note(name, value) => self.out.links.count(name, value),
+        }
+    }
+}

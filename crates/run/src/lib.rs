@@ -1,0 +1,62 @@
+//! Runs any [`Machine`](synod_machine::Machine) on real sockets, disks and clocks.
+//!
+//! The machine's messages and writes need serde's derives, and nothing else. This program starts a
+//! group of two SWIM members, and waits until the first one learns of the second:
+//!
+//! ```
+//! use std::time::Duration;
+//! use synod_machine::NodeId;
+//! use synod_protocols::failure::swim::{self, Swim, Table};
+//!
+//! let folder = tempfile::tempdir()?;
+//! let start = |id: NodeId, seed: Option<std::net::SocketAddr>| {
+//!     let mut config = synod_run::Config::new("demo", id).data(folder.path().join(id.to_string()));
+//!     if let Some(address) = seed {
+//!         config = config.peer(NodeId(1), address);
+//!     }
+//!     config.start(Swim::new(id, swim::Config::default(), Table::new(vec![]), vec![NodeId(1)]))
+//! };
+//! let first = start(NodeId(1), None)?;
+//! let _second = start(NodeId(2), Some(first.address()))?;
+//! while first.inspect(|swim| swim.table().get(NodeId(2)).is_none())? {
+//!     println!("{:?}", first.events().wait(Duration::from_secs(60))?);
+//! }
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+//!
+//! # Links
+//!
+//! A node listens on one port, for UDP and TCP. A message of up to 1,200 bytes travels in a
+//! datagram, and a larger one on a stream. If the machine needs reliable or FIFO links, all its
+//! messages travel on streams. They are numbered and resent there, so that they arrive in order and
+//! exactly once as long as both processes live and the link's queue has room.
+//!
+//! Every packet is encrypted and authenticated with a key that is derived from the group's name and
+//! its secret. Whoever has the secret can speak for any node. A packet that is damaged, foreign or
+//! oversized is dropped and counted. A recorded datagram can be delivered again.
+//!
+//! A node learns the address of whoever contacts it, and asks its peers for the addresses that it
+//! lacks. Learned addresses are not saved, and configured ones never change.
+//!
+//! # What is left out
+//!
+//! No real network has a bound on its delay, so a machine that needs one keeps its guarantees only
+//! while the delays happen to be short. Machines get no `Input::Link`. The wall clock is the
+//! system's, with the error bound that [`Config::wall_error`] states.
+
+mod config;
+mod disk;
+mod driver;
+mod encoding;
+mod error;
+mod links;
+mod node;
+mod packet;
+mod receiver;
+mod streams;
+
+pub use config::Config;
+pub use encoding::Portable;
+pub use error::Error;
+pub use node::Node;
+pub use receiver::Receiver;

@@ -1,0 +1,104 @@
+//! [`Node`]: the handle of a running machine.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+use tokio::sync::mpsc;
+use tokio::sync::mpsc::error::TrySendError;
+
+use crate::driver::{Notice, Submission};
+use crate::encoding::Portable;
+use crate::error::Error;
+use crate::links::Links;
+use crate::receiver::{Ending, Receiver, stopped};
+
+/// A machine that runs on threads of its own. Dropping the handle stops it.
+#[must_use = "the node stops when it is dropped"]
+pub struct Node<M: Portable> {
+    pub(crate) address: SocketAddr,
+    pub(crate) links: Arc<Links>,
+    pub(crate) notices: mpsc::UnboundedSender<Notice<M>>,
+    pub(crate) commands: mpsc::Sender<Submission<M>>,
+    pub(crate) events: Receiver<M::Event>,
+    pub(crate) ending: Ending,
+    pub(crate) threads: Vec<JoinHandle<()>>,
+}
+
+impl<M: Portable> Node<M> {
+    /// The address on which the node listens.
+    pub fn address(&self) -> SocketAddr {
+        self.address
+    }
+
+    /// Gives the machine a command, without waiting. A command may get several replies, or none.
+    ///
+    /// # Errors
+    /// [`Error::Overloaded`] or [`Error::Stopped`].
+    pub fn send(&self, command: M::Command) -> Result<Receiver<M::Reply>, Error> {
+        let (client, replies) = Receiver::new(&self.ending);
+        match self.commands.try_send((command, client)) {
+            Ok(()) => Ok(replies),
+            Err(TrySendError::Full(_)) => Err(Error::Overloaded),
+            Err(TrySendError::Closed(_)) => Err(stopped(&self.ending)),
+        }
+    }
+
+    /// Gives the machine a command, and blocks until its first reply.
+    ///
+    /// # Errors
+    /// [`Error::Overloaded`], [`Error::TimedOut`] or [`Error::Stopped`].
+    pub fn call(&self, command: M::Command, limit: Duration) -> Result<M::Reply, Error> {
+        self.send(command)?.wait(limit)
+    }
+
+    /// The events of the machine since its start.
+    pub fn events(&self) -> &Receiver<M::Event> {
+        &self.events
+    }
+
+    /// Calls `look` between two steps of the machine, and blocks until it returns.
+    ///
+    /// # Errors
+    /// [`Error::Stopped`].
+    pub fn inspect<T: Send + 'static>(
+        &self,
+        look: impl FnOnce(&M) -> T + Send + 'static,
+    ) -> Result<T, Error> {
+        let (sender, result) = std::sync::mpsc::channel();
+        let _ = self.notices.send(Notice::Inspect(Box::new(move |machine| drop(sender.send(look(machine))))));
+        result.recv().map_err(|_| stopped(&self.ending))
+    }
+
+    /// The counters of the machine and of the runtime, such as `packets refused`.
+    pub fn counters(&self) -> BTreeMap<&'static str, u64> {
+        self.links.state().counters.clone()
+    }
+
+    /// Stops the node, and closes its log.
+    ///
+    /// # Errors
+    /// [`Error::Stopped`], if the node has failed.
+    pub fn stop(self) -> Result<(), Error> {
+        let ending = Arc::clone(&self.ending);
+        drop(self);
+        ending.get().map_or(Ok(()), |_| Err(stopped(&ending)))
+    }
+}
+
+impl<M: Portable> Drop for Node<M> {
+    fn drop(&mut self) {
+        let _ = self.notices.send(Notice::Stop);
+        // A thread reports its own panic.
+        self.threads.drain(..).for_each(|thread| drop(thread.join()));
+    }
+}
+
+impl<M: Portable> fmt::Debug for Node<M> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} on {}", self.links.me, self.address)
+    }
+}
