@@ -39,6 +39,7 @@ pub struct Config {
     data: Option<PathBuf>,
     secret: Option<Vec<u8>>,
     wall_error: Duration,
+    is_reliable: bool,
 }
 
 impl Config {
@@ -46,7 +47,16 @@ impl Config {
     pub fn new(group: &str, me: NodeId) -> Config {
         let (group, listen) = (group.to_owned(), (Ipv4Addr::LOCALHOST, 0).into());
         let wall_error = Duration::from_millis(500);
-        Config { group, me, listen, peers: BTreeMap::new(), data: None, secret: None, wall_error }
+        Config {
+            group,
+            me,
+            listen,
+            peers: BTreeMap::new(),
+            data: None,
+            secret: None,
+            wall_error,
+            is_reliable: false,
+        }
     }
 
     /// Sets the address for UDP and TCP. Any other than a loopback address needs a secret.
@@ -75,6 +85,12 @@ impl Config {
         Config { wall_error, ..self }
     }
 
+    /// Sends all messages in order and without loss, even if the machine does not need that. A
+    /// replicated log is faster so. All nodes of a group must have the same setting.
+    pub fn reliable_links(self) -> Config {
+        Config { is_reliable: true, ..self }
+    }
+
     /// Starts a machine that has no jobs.
     ///
     /// # Errors
@@ -96,7 +112,7 @@ impl Config {
         let (listener, socket) = bind(self.listen).map_err(|error| Error::Listen(self.listen, error))?;
         let (log, saved, durable) = match &self.data {
             Some(folder) => disk::open(folder, &self.group, self.me)
-                .map(|(log, saved, durable)| (Some(log), saved, durable))
+                .map(|(log, saved, durable)| (Some((log, folder.clone())), saved, durable))
                 .map_err(|error| Error::Data(folder.clone(), error.to_string()))?,
             None => (None, Vec::new(), Ticket(0)),
         };
@@ -107,8 +123,10 @@ impl Config {
         let socket = (tokio::net::UdpSocket::from_std(socket)?, address.port());
         drop(entered);
         let cipher = Cipher::new(self.me, &self.group, self.secret.as_deref().unwrap_or_default());
-        let is_reliable = M::NEEDS.reliable || M::NEEDS.fifo;
-        let (links, arrivals, dials) = Links::new((self.me, cipher, is_reliable), socket, self.peers);
+        let is_reliable = self.is_reliable || M::NEEDS.reliable || M::NEEDS.fifo;
+        let learned = self.data.as_deref().map(disk::addresses).unwrap_or_default();
+        let (links, arrivals, dials) =
+            Links::new((self.me, cipher, is_reliable), socket, self.peers, learned);
 
         let ((notices, noticed), (commands, submitted)) =
             (mpsc::unbounded_channel(), mpsc::channel(COMMANDS_MAX));
@@ -118,7 +136,9 @@ impl Config {
         let disk_thread = spawn("run-disk", &ending, notices.clone(), move || {
             let synced = |ticket, bytes| drop(notify.send(Notice::Synced(ticket, bytes)));
             match log {
-                Some(log) => return disk::write(log, &requests, synced).map_err(|error| error.to_string()),
+                Some((log, folder)) => {
+                    return disk::write(log, &folder, &requests, synced).map_err(|error| error.to_string());
+                }
                 None => discard(&requests, synced),
             }
             Ok(())
@@ -199,7 +219,7 @@ async fn serve(
 fn discard(requests: &std::sync::mpsc::Receiver<Vec<disk::Request>>, mut synced: impl FnMut(Ticket, usize)) {
     let writes = requests.iter().flatten().filter_map(|request| match request {
         disk::Request::Write(write) => Some(write.len()),
-        disk::Request::Forget(_) => None,
+        disk::Request::Forget(_) | disk::Request::Addresses(_) => None,
     });
     (1..).zip(writes).for_each(|(ticket, bytes)| synced(Ticket(ticket), bytes));
 }

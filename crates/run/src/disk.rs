@@ -1,19 +1,38 @@
 //! The data directory of a node, and the thread that writes its log.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write};
+use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::mpsc;
 
 use serde::de::DeserializeOwned;
-use synod_machine::{NodeId, Ticket};
-use synod_storage::wal::{Log, LogError, LogOptions, RecordNumber};
+use synod_machine::{FromText, NodeId, Ticket};
+use synod_storage::wal::{Log, LogOptions, RecordNumber};
 
 use crate::encoding::decode;
 
 pub(crate) enum Request {
     Write(Vec<u8>),
     Forget(Ticket),
+    Addresses(BTreeMap<NodeId, SocketAddr>),
+}
+
+/// The addresses that earlier processes have learned. They are only hints, which a node can learn
+/// again, so the file is not synced, and a damaged line is skipped.
+pub(crate) fn addresses(folder: &Path) -> BTreeMap<NodeId, SocketAddr> {
+    let entry = |line: &str| {
+        let (node, address) = line.split_once(' ')?;
+        Some((NodeId::from_text(node)?, address.parse().ok()?))
+    };
+    fs::read_to_string(folder.join("addresses")).unwrap_or_default().lines().filter_map(entry).collect()
+}
+
+fn save_addresses(folder: &Path, addresses: &BTreeMap<NodeId, SocketAddr>) -> std::io::Result<()> {
+    let lines: Vec<_> = addresses.iter().map(|(node, address)| format!("{node} {address}\n")).collect();
+    fs::write(folder.join("addresses.new"), lines.concat())?;
+    fs::rename(folder.join("addresses.new"), folder.join("addresses"))
 }
 
 /// Opens the log, and reads its writes. Returns them with the ticket of the last one.
@@ -73,11 +92,12 @@ pub(crate) fn open<W: DeserializeOwned>(
 /// and the bytes of the batch.
 pub(crate) fn write(
     mut log: Log,
+    folder: &Path,
     requests: &mpsc::Receiver<Vec<Request>>,
     mut synced: impl FnMut(Ticket, usize),
-) -> Result<(), LogError> {
+) -> Result<(), Box<dyn std::error::Error>> {
     while let Ok(first) = requests.recv() {
-        let (mut bytes, mut has_writes) = (0, false);
+        let (mut bytes, mut has_writes, mut learned) = (0, false, None);
         for request in first.into_iter().chain(requests.try_iter().flatten()).collect::<Vec<_>>() {
             match request {
                 Request::Write(write) => {
@@ -85,11 +105,16 @@ pub(crate) fn write(
                     log.append(&[write])?;
                 }
                 Request::Forget(before) => log.forget(RecordNumber(before.0))?,
+                Request::Addresses(addresses) => learned = Some(addresses),
             }
         }
         if has_writes {
             synced(Ticket(log.sync()?.0 - 1), bytes);
         }
+        if let Some(addresses) = learned {
+            save_addresses(folder, &addresses)
+                .map_err(|error| format!("cannot save the addresses in {}: {error}", folder.display()))?;
+        }
     }
-    log.close()
+    Ok(log.close()?)
 }

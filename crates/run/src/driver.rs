@@ -103,6 +103,7 @@ impl<M: Portable> Driver<M> {
         self.out.links.ready().await.map_err(|error| error.to_string())?;
         self.step(Input::Start { saved });
         loop {
+            self.batch.extend(self.out.links.newly_learned().map(disk::Request::Addresses));
             if !self.batch.is_empty() {
                 // If the thread has ended, its notice is on the way.
                 let _ = self.out.disk.send(std::mem::take(&mut self.batch));

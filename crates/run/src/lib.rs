@@ -14,7 +14,7 @@
 //!     if let Some(address) = seed {
 //!         config = config.peer(NodeId(1), address);
 //!     }
-//!     config.start(Swim::new(id, swim::Config::default(), Table::new(vec![]), vec![NodeId(1)]))
+//!     config.start(Swim::new(id, swim::Config::default(), Table::new([].into()), vec![NodeId(1)]))
 //! };
 //! let first = start(NodeId(1), None)?;
 //! let _second = start(NodeId(2), Some(first.address()))?;
@@ -36,7 +36,7 @@
 //! oversized is dropped and counted. A recorded datagram can be delivered again.
 //!
 //! A node learns the address of whoever contacts it, and asks its peers for the addresses that it
-//! lacks. Learned addresses are not saved, and configured ones never change.
+//! lacks. It saves learned addresses in its data directory. They never replace configured ones.
 //!
 //! # What is left out
 //!

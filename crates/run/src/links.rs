@@ -15,7 +15,7 @@ use crate::packet::{Cipher, Header, Life, OVERHEAD_BYTES_MAX, random};
 const DATAGRAM_BYTES_MAX: usize = 1200;
 /// The bytes that may wait for one peer, and those that may wait for the machine.
 const QUEUE_BYTES_MAX: usize = 32 << 20;
-/// The number of configured peers that are asked for an address.
+/// The number of known peers that are asked for an address.
 const ASKED_MAX: usize = 3;
 
 /// A message for the machine. It holds its room in the queue until it is dropped.
@@ -29,7 +29,6 @@ pub(crate) struct Links {
     /// Whether the machine needs reliable or FIFO links.
     pub is_reliable: bool,
     socket: UdpSocket,
-    configured: BTreeMap<NodeId, SocketAddr>,
     arrivals: mpsc::UnboundedSender<Arrival>,
     room: Arc<Semaphore>,
     /// Names each peer whose stream needs a task.
@@ -44,7 +43,9 @@ pub(crate) struct State {
     pub queues: BTreeMap<NodeId, Queue>,
     /// The number of the next message from each process.
     pub expected: BTreeMap<(NodeId, Life), u64>,
-    learned: BTreeMap<NodeId, SocketAddr>,
+    pub configured: BTreeMap<NodeId, SocketAddr>,
+    pub learned: BTreeMap<NodeId, SocketAddr>,
+    has_learned: bool,
     last_heard: Option<NodeId>,
 }
 
@@ -73,12 +74,12 @@ impl Links {
         (me, cipher, is_reliable): (NodeId, Cipher, bool),
         (socket, port): (UdpSocket, u16),
         configured: BTreeMap<NodeId, SocketAddr>,
+        learned: BTreeMap<NodeId, SocketAddr>,
     ) -> (Arc<Links>, mpsc::UnboundedReceiver<Arrival>, mpsc::UnboundedReceiver<NodeId>) {
         let ((arrivals, arrived), (dials, dialed)) = (mpsc::unbounded_channel(), mpsc::unbounded_channel());
         let (life, room) = (Life::from_le_bytes(random()), Arc::new(Semaphore::new(QUEUE_BYTES_MAX)));
-        let state = Mutex::default();
-        let links =
-            Links { me, life, port, cipher, is_reliable, socket, configured, arrivals, room, dials, state };
+        let state = Mutex::new(State { configured, learned, ..State::default() });
+        let links = Links { me, life, port, cipher, is_reliable, socket, arrivals, room, dials, state };
         (Arc::new(links), arrived, dialed)
     }
 
@@ -93,20 +94,32 @@ impl Links {
     }
 
     pub(crate) fn address(&self, peer: NodeId) -> Option<SocketAddr> {
-        self.configured.get(&peer).copied().or_else(|| self.state().learned.get(&peer).copied())
+        let state = self.state();
+        state.configured.get(&peer).or_else(|| state.learned.get(&peer)).copied()
+    }
+
+    /// All learned addresses, if one has changed since the last call.
+    pub(crate) fn newly_learned(&self) -> Option<BTreeMap<NodeId, SocketAddr>> {
+        let mut state = self.state();
+        std::mem::take(&mut state.has_learned).then(|| state.learned.clone())
     }
 
     pub(crate) fn heard(&self, peer: NodeId, address: SocketAddr) {
         let mut state = self.state();
-        state.learned.insert(peer, address);
+        if !state.configured.contains_key(&peer) {
+            state.has_learned |= state.learned.insert(peer, address) != Some(address);
+        }
         state.last_heard = Some(peer);
     }
 
     /// Asks for an address. The peer that spoke last has probably named the node, and so knows it.
     pub(crate) fn ask_for(&self, wanted: NodeId) {
-        let last_heard = self.state().last_heard;
-        let configured = self.configured.keys().copied().filter(|peer| *peer != self.me);
-        for peer in last_heard.into_iter().chain(configured.take(ASKED_MAX)) {
+        let asked: Vec<_> = {
+            let state = self.state();
+            let known = state.configured.keys().chain(state.learned.keys()).filter(|peer| **peer != self.me);
+            state.last_heard.iter().chain(known.take(ASKED_MAX)).copied().collect()
+        };
+        for peer in asked {
             if let Some(address) = self.address(peer) {
                 self.send_datagram(peer, address, Header::Where(wanted), &[]);
             }
@@ -185,6 +198,7 @@ impl Links {
                 Header::At(node, address) => {
                     let mut state = self.state();
                     // Hearsay may be old, so it only fills a gap.
+                    state.has_learned |= !state.learned.contains_key(&node);
                     state.learned.entry(node).or_insert(address);
                     state.queues.get(&node).inspect(|queue| queue.filled.notify_one());
                 }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use synod_machine::NodeId;
 use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;
 
@@ -32,6 +33,18 @@ impl<M: Portable> Node<M> {
     /// The address on which the node listens.
     pub fn address(&self) -> SocketAddr {
         self.address
+    }
+
+    /// The addresses of other nodes, configured or learned.
+    pub fn peers(&self) -> BTreeMap<NodeId, SocketAddr> {
+        let state = self.links.state();
+        let known = state.learned.iter().chain(&state.configured).map(|(peer, address)| (*peer, *address));
+        known.filter(|(peer, _)| *peer != self.links.me).collect()
+    }
+
+    /// Adds or changes the address of another node, as [`Config::peer`](crate::Config::peer) does.
+    pub fn set_peer(&self, peer: NodeId, address: SocketAddr) {
+        self.links.state().configured.insert(peer, address);
     }
 
     /// Gives the machine a command, without waiting. A command may get several replies, or none.

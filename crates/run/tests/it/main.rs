@@ -151,3 +151,15 @@ fn a_public_address_needs_a_secret_that_is_long_enough() {
         assert!(matches!(config.start(Courier::<false>::default()), Err(Error::Config(_))));
     }
 }
+
+#[test]
+fn a_restarted_node_still_has_the_addresses_that_it_learned() {
+    let folder = tempfile::tempdir().unwrap();
+    let node = open(folder.path(), 1).unwrap();
+    let peer = start::<false>(2, &[]);
+    peer.set_peer(NodeId(1), node.address());
+    peer.send(Command::Send(1, vec![1])).unwrap();
+    node.events().wait(LIMIT).unwrap();
+    node.stop().unwrap();
+    assert_eq!(open(folder.path(), 1).unwrap().peers(), [(NodeId(2), peer.address())].into());
+}
