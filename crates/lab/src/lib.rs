@@ -17,6 +17,7 @@
 //! - [`export`]: writes runs for other programs. [`report`]: results as text.
 //! - [`client_history`]: what clients did, as a history for `synod check`.
 //! - [`lean_driver`]: a minimal driver for measurements with ten thousand nodes.
+//! - [`standalone`]: each mechanism as a node that a person starts, for `synod node`.
 //! - [`template`]: writes a new project. [`suggest`]: suggests a name for a mistyped one.
 
 pub mod catalogue;
@@ -35,6 +36,7 @@ pub mod replay;
 pub mod report;
 pub mod scenario;
 pub mod shrink;
+pub mod standalone;
 pub mod suggest;
 pub mod template;
 

@@ -32,10 +32,15 @@ impl Crates {
 
     fn dependency(&self, name: &str) -> String {
         let version = env!("CARGO_PKG_VERSION");
+        // The runtime takes a minute to build, which a first hunt should not wait for.
+        let optional = if name == "live" { ", optional = true" } else { "" };
         match self {
             Crates::Checkout(folder) => {
                 let path = toml::Value::String(folder.join(name).display().to_string());
-                format!("synod-{name} = {{ path = {path} }}\n")
+                format!("synod-{name} = {{ path = {path}{optional} }}\n")
+            }
+            Crates::Registry if name == "live" => {
+                format!("synod-{name} = {{ version = \"{version}\"{optional} }}\n")
             }
             Crates::Registry => format!("synod-{name} = \"{version}\"\n"),
         }
@@ -59,9 +64,13 @@ pub fn create(folder: &Path, crates: &Crates) -> io::Result<Vec<PathBuf>> {
         return refuse(format!("{} is not empty; name a new folder", folder.display()));
     }
     let manifest = format!(
-        "[package]\nname = \"{name}\"\nversion = \"0.1.0\"\nedition = \"2024\"\npublish = false\n\n[dependencies]\n{}{}\n\
+        "[package]\nname = \"{name}\"\nversion = \"0.1.0\"\nedition = \"2024\"\npublish = false\n\n[dependencies]\n\
+         serde = {{ version = \"1\", features = [\"derive\"] }}\n{}{}{}\n\
+         # The commands `node` and `live`, which run the machine between real processes.\n\
+         [features]\nreal = [\"dep:synod-live\"]\n\n\
          # A project of its own, wherever it lies.\n[workspace]\n\n\
          # Simulated worlds are worth some optimization.\n[profile.dev]\nopt-level = 1\n",
+        crates.dependency("live"),
         crates.dependency("machine"),
         crates.dependency("sim")
     );

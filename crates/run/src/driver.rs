@@ -168,8 +168,8 @@ impl<M: Portable> Driver<M> {
 
     fn synced(&mut self, ticket: Ticket, bytes: usize) {
         self.unsynced_bytes -= bytes;
-        self.runner.synced(ticket).into_iter().for_each(|action| self.carry_out(action));
-        self.step(Input::Durable(ticket));
+        let released = self.runner.synced(ticket);
+        self.step_after(released, Input::Durable(ticket));
     }
 
     fn worked(&mut self, jobs: usize, output: Output<M>) {
@@ -179,10 +179,17 @@ impl<M: Portable> Driver<M> {
     }
 
     fn step(&mut self, input: Input<M>) {
+        self.step_after(Vec::new(), input);
+    }
+
+    /// The released actions come before the step's own, but after the step itself. A machine that
+    /// records its inputs has then recorded the sync before a peer can see its result.
+    fn step_after(&mut self, released: Vec<Action<M>>, input: Input<M>) {
         let since_epoch = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
         let (links, wall) = (&*self.out.links, Wall { since_epoch, error: self.wall_error });
         let (cx, mut effects) = (Context { me: links.me, now: self.now(), wall, credit: links }, Vec::new());
         self.runner.step(&mut self.machine, &cx, input, &mut self.draw, &mut effects);
+        released.into_iter().for_each(|action| self.carry_out(action));
         for effect in effects {
             if let Some(action) = self.runner.admit(effect) {
                 self.carry_out(action);

@@ -20,7 +20,7 @@ const MILLION: i64 = 1_000_000;
 /// The most that a clock may run fast or slow, in parts per million.
 pub const DRIFT_PPM_MAX: i32 = 900_000;
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub(crate) struct Clock {
     since: SimTime,
     reading: u64,

@@ -7,6 +7,7 @@
 
 use synod_machine::{Machine, Never, NoWorker, NodeId, RequestId};
 
+use crate::program::{Codec, Portable};
 use crate::typed_writes::TypedWrites;
 use crate::{Boot, Clients, ClusterView, Crash, RoleNames, Step, Stream, Subject, Violation};
 
@@ -146,12 +147,22 @@ pub struct EnsembleSubject<E: Ensemble> {
     ensemble: E,
     writes: TypedWrites<<E::Machine as Machine>::Write>,
     checks: u64,
+    codec: Option<Codec<E::Machine, NoWorker>>,
 }
 
 impl<E: Ensemble> EnsembleSubject<E> {
     /// The subject of an ensemble.
     pub fn new(ensemble: E) -> Self {
-        EnsembleSubject { ensemble, writes: TypedWrites::new(), checks: 0 }
+        EnsembleSubject { ensemble, writes: TypedWrites::new(), checks: 0, codec: None }
+    }
+
+    /// The subject of an ensemble whose machine can also run in real processes, because its
+    /// messages, writes and commands have serde's derives. See [`Subject::codec`].
+    pub fn portable(ensemble: E) -> Self
+    where
+        E::Machine: Portable,
+    {
+        EnsembleSubject { codec: Some(Codec::derived()), ..Self::new(ensemble) }
     }
 
     /// The ensemble.
@@ -187,6 +198,10 @@ impl<E: Ensemble> Subject for EnsembleSubject<E> {
 
     fn decode(&self, bytes: &[u8]) -> Result<<E::Machine as Machine>::Write, String> {
         self.writes.decode(bytes)
+    }
+
+    fn codec(&self) -> Option<Codec<E::Machine, NoWorker>> {
+        self.codec
     }
 
     fn begin(&mut self, clients: &mut Clients<E::Machine>) {

@@ -10,7 +10,9 @@ use crate::stream::nanos;
 
 /// Simulated true time, in nanoseconds since the world's beginning. Nodes only see their own
 /// clocks.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize,
+)]
 pub(crate) struct SimTime(pub u64);
 
 impl SimTime {

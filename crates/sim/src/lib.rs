@@ -18,6 +18,7 @@
 //! - [`Diagram`]: the last events of a run as text. [`World::trace_to`]: all of them as JSON lines.
 //!   [`Timeline`]: a run without the types of its machine, for exports and comparisons.
 //! - [`explore`]: a model checker, which tries every order of events in small worlds.
+//! - [`live`]: a world whose nodes are real processes. [`Codec`]: the encoding that they need.
 //! - [`manual`]: machines that a test steps by hand.
 //!
 //! # A complete example
@@ -48,16 +49,20 @@ mod fault;
 mod findings;
 mod hunt;
 mod intervention;
+pub mod live;
 pub mod manual;
+mod mirror;
 mod network;
 mod node;
 mod outcome;
 mod panics;
 mod plan;
+mod program;
 mod proof;
 mod released;
 mod run;
 mod shrink;
+mod standalone;
 mod stream;
 mod subject;
 mod swarm;
@@ -81,9 +86,11 @@ pub use intervention::{Intervention, LogSource, SavedLog};
 pub use node::CONNECTIONS_MAX;
 pub use outcome::{Found, Phase, Run};
 pub use plan::{ClockShape, NODES_MAX, NetworkShape, Plan, PlanError, Sabotage, Tolerance};
+pub use program::{Codec, Encoded, Portable, Program};
 pub use released::*;
 pub use run::{run, run_twice};
 pub use shrink::{PlanRunner, Shrunk, Size, TRIES_MAX, shrink};
+pub use standalone::Standalone;
 pub use stream::{Odds, Stream};
 pub use subject::{
     Boot, BootKind, Clients, ClusterView, Crash, InputKind, RoleNames, Step, Subject, Violation,

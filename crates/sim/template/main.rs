@@ -1,23 +1,41 @@
 //! A state machine in simulated worlds: `cargo run` hunts for bugs, and explains what it finds.
+//!
+//! The same machine also runs between real processes:
+//! `cargo run --features real -- live` runs and judges a group of three, and
+//! `cargo run --features real -- node --id n1` runs one node, which takes the command `add 5`.
 
 use std::process::ExitCode;
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
 use synod_machine::*;
-use synod_sim::{Clients, Ensemble, EnsembleSubject, Hunt, Swarm, Violation, hunt_and_explain};
+use synod_sim::{Clients, Ensemble, EnsembleSubject, Hunt, Plan, Swarm, Violation, hunt_and_explain};
 
-/// A durable counter. Each command adds to it, and each reply is the sum.
-#[derive(Debug, Default)]
+/// A durable counter. Each command adds to it, and each reply is the sum. It tells its peers.
+#[derive(Debug)]
 struct Counter {
     sum: u64,
+    peers: Vec<NodeId>,
+}
+
+/// A message. With serde's derives it can leave its process.
+#[derive(Clone, Debug, Hash, Serialize, Deserialize)]
+struct Sum(u64);
+
+impl Kinds for Sum {
+    const KINDS: &'static [&'static str] = &["sum"];
+
+    fn kind(&self) -> &'static str {
+        "sum"
+    }
 }
 
 impl Machine for Counter {
-    type Message = Never; // what nodes send each other; here there is only one node
+    type Message = Sum; // what nodes send each other
     type Timer = Never;
     type Command = u64;
     type Reply = u64;
-    type Event = Never;
+    type Event = (NodeId, Sum); // what a peer has told this node
     type Write = u64; // what survives a crash
     type Job = Never;
     type Done = Never;
@@ -34,6 +52,8 @@ impl Machine for Counter {
                 fx.write(command);
                 fx.reply(id, self.sum);
             }
+            Input::Durable(_) => self.peers.iter().for_each(|peer| fx.send(*peer, Sum(self.sum))),
+            Input::Receive { from, message } => fx.emit((from, message)),
             _ => {}
         }
     }
@@ -45,19 +65,25 @@ impl Machine for Counter {
 
 /// The description, which the simulator, the explorer and scripts read.
 impl Describe for Counter {
-    type Config = ();
+    type Config = Vec<NodeId>;
     type History = u64; // the largest sum that a client has received
 
-    fn default_config(_: &[NodeId]) {}
+    fn default_config(nodes: &[NodeId]) -> Vec<NodeId> {
+        nodes.to_vec()
+    }
 
-    fn boot((): &(), _: NodeId) -> Counter {
-        Counter::default()
+    fn boot(nodes: &Vec<NodeId>, me: NodeId) -> Counter {
+        Counter { sum: 0, peers: nodes.iter().copied().filter(|node| *node != me).collect() }
+    }
+
+    fn parse_command(name: &str, arguments: &Arguments<'_>) -> Result<u64, TextError> {
+        if name == "add" { arguments.at::<u32>(0).map(u64::from) } else { Err(TextError::Unknown) }
     }
 
     fn observe(received: &mut u64, node: NodeId, seen: Observed<'_, Self>) -> Result<(), BrokenInvariant> {
         match seen {
             Observed::Reply(&sum) => *received = sum.max(*received),
-            Observed::Step(&Counter { sum }) if sum < *received => {
+            Observed::Step(&Counter { sum, .. }) if node == NodeId(1) && sum < *received => {
                 let sentence = format!("{node} has the sum {sum}, but a client received {received}");
                 return Err(BrokenInvariant::new("durability", sentence));
             }
@@ -67,7 +93,7 @@ impl Describe for Counter {
     }
 }
 
-/// A client that adds one every five milliseconds.
+/// A client that adds one at n1 every five milliseconds.
 #[derive(Debug)]
 struct Client {
     group: Group<Counter>,
@@ -88,17 +114,23 @@ impl Ensemble for Client {
     }
 }
 
+fn subject(plan: &Plan) -> EnsembleSubject<Client> {
+    EnsembleSubject::portable(Client { group: Group::new((1..=plan.nodes).map(NodeId).collect()) })
+}
+
 fn main() -> ExitCode {
+    #[cfg(feature = "real")]
+    if std::env::args_os().len() > 1 {
+        let counter = synod_sim::Standalone::of::<Counter>("counter").examples(&["add 5"], &[]);
+        let plan = Plan { safety: Duration::from_secs(2), ..Plan::calm(1, 3) };
+        return synod_live::main(&counter, plan, subject);
+    }
     let worlds = Swarm {
         nodes: vec![1],
         safety: (Duration::from_secs(1), Duration::from_secs(4)),
         ..Swarm::default()
     };
-    let result = hunt_and_explain(
-        &Hunt::default(),
-        |seed| worlds.plan(seed),
-        |_| EnsembleSubject::new(Client { group: Group::new(()) }),
-    );
+    let result = hunt_and_explain(&Hunt::default(), |seed| worlds.plan(seed), subject);
     let result = result.expect("drawn worlds can be run");
     println!("{}", result.told);
     if result.is_clean { ExitCode::SUCCESS } else { ExitCode::FAILURE }

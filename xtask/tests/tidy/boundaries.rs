@@ -16,6 +16,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("protocols", &["machine", "raft", "estimators"]),
     ("sim", &["machine"]),
     ("run", &["machine", "storage"]),
+    ("live", &["machine", "sim", "run"]),
     ("check", &[]),
     ("storage", &[]),
     ("transport", &[]),
@@ -40,7 +41,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("proxy", &["process", "client", "ctl", "member", "transport", "server"]),
     ("console", &["process", "client", "member", "api", "transport", "server", "web"]),
     ("check-ui", &["process", "check", "web"]),
-    ("lab-ui", &["process", "check-ui", "lab", "sim", "web"]),
+    ("lab-ui", &["process", "check-ui", "lab", "live", "sim", "web"]),
     ("fake", &["api", "grpc", "server"]),
     (
         "synod",

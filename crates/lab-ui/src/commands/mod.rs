@@ -11,6 +11,7 @@ mod explore;
 mod figure;
 mod hunt;
 mod list;
+mod live;
 mod measure;
 mod new;
 mod output;
@@ -30,6 +31,7 @@ Examples:
   synod lab describe lamport-mutex        explain one of them
   synod lab figure raft                   step through a worked example
   synod lab run lamport-mutex             draw a short run as a diagram
+  synod lab live raft                     run it as real processes, and judge that
   synod lab hunt database --runs 1000     search 1,000 random runs for bugs
   synod lab break lamport-mutex           show how a mechanism can fail
   synod lab explore lamport-mutex         check every order of events
@@ -57,6 +59,11 @@ enum Command {
     Figure(figure::Arguments),
     /// Simulate one run, draw it and check its properties
     Run(run::Arguments),
+    /// Run a group of real processes with faults, and check its properties
+    Live(live::Arguments),
+    /// Run one process of `live`
+    #[command(hide = true)]
+    Guest,
     /// Search many random runs for a violated property
     Hunt(hunt::Arguments),
     /// Find and explain a failing run for each known weakness
@@ -83,6 +90,8 @@ pub fn run(arguments: &Arguments) -> Result<Exit, Failure> {
         Command::Describe(arguments) => describe::run(arguments),
         Command::Figure(arguments) => figure::run(arguments),
         Command::Run(arguments) => run::run(arguments),
+        Command::Live(arguments) => live::run(arguments),
+        Command::Guest => live::guest(),
         Command::Hunt(arguments) => hunt::run(arguments),
         Command::Break(arguments) => break_it::run(arguments),
         Command::Explore(arguments) => explore::run(arguments),

@@ -29,7 +29,8 @@ pub fn run(arguments: &Arguments) -> Result<Exit, Failure> {
     let files = create(&arguments.folder, &crates).map_err(|error| Failure::usage(error.to_string()))?;
     let names: Vec<String> = files.iter().map(|file| format!("  {}\n", file.display())).collect();
     let mut text = format!(
-        "{}\nThe project has a counter, a client, a property and a deliberate bug. Find it:\n  cd {} && cargo run\n",
+        "{}\nThe project has a counter, a client, a property and a deliberate bug. Find it:\n  cd {} && cargo run\n\n\
+         Then run the same machine as three real processes:\n  cargo run --features real -- live\n",
         names.concat(),
         arguments.folder.display()
     );

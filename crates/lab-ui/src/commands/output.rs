@@ -66,6 +66,8 @@ fn unwritable(flag: &str, file: &Path) -> impl FnOnce(std::io::Error) -> Failure
     invalid(format!("{flag} {}", file.display()))
 }
 
+type Trace = Box<dyn std::fmt::Write>;
+
 /// The files that a run can be written to.
 #[derive(Debug, clap::Args)]
 pub struct RunFiles {
@@ -83,18 +85,24 @@ pub struct RunFiles {
 impl RunFiles {
     /// Runs the scenario and writes its trace. Keeps at least what `options` and the other files
     /// need.
-    pub fn replay(&self, scenario: &Scenario, mut options: ReplayOptions) -> Result<Replayed, Failure> {
+    pub fn replay(&self, scenario: &Scenario, options: ReplayOptions) -> Result<Replayed, Failure> {
+        let (options, trace) = self.prepare(options)?;
+        let Scenario { entry, settings, plan, .. } = scenario;
+        entry.replay(plan.clone(), settings, &options, trace).map_err(invalid_plan)
+    }
+
+    /// Adds what the files need to the options, and creates the file of the trace.
+    pub fn prepare(&self, mut options: ReplayOptions) -> Result<(ReplayOptions, Option<Trace>), Failure> {
         options.history = self.history.is_some();
         if !self.export.is_empty() {
             (options.moments_max, options.states) = (usize::MAX, true);
         }
-        let mut trace: Option<Box<dyn std::fmt::Write>> = None;
+        let mut trace: Option<Trace> = None;
         if let Some(file) = &self.trace {
             let out = File::create(file).map_err(unwritable("--trace", file))?;
             trace = Some(Box::new(TextWriter::new(BufWriter::new(out))));
         }
-        let Scenario { entry, settings, plan, .. } = scenario;
-        entry.replay(plan.clone(), settings, &options, trace).map_err(invalid_plan)
+        Ok((options, trace))
     }
 
     /// Writes the export and the history.

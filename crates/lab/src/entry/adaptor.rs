@@ -5,7 +5,10 @@ use std::fmt;
 use std::time::Duration;
 
 use synod_machine::{Machine, Needs};
-use synod_sim::{Fault, FaultKind, Hunt, Plan, PlanError, Report, Run, Subject, Swarm, TraceOptions};
+use synod_sim::live::{self, Host, Launch};
+use synod_sim::{
+    Fault, FaultKind, Hunt, Plan, PlanError, Program, Report, Run, Subject, Swarm, TraceOptions,
+};
 
 use super::{About, Domain, Origin, Reason, Settings};
 use crate::client_history::ClientHistory;
@@ -156,6 +159,26 @@ pub trait Entry: Sync {
         _goes_on: &mut dyn FnMut(u64) -> bool,
     ) -> Result<Option<Run>, PlanError> {
         self.replay(plan, settings, &ReplayOptions::default(), Some(out)).map(|replayed| Some(replayed.run))
+    }
+
+    /// Runs a plan on the real processes of a host, with their slowdown; see [`synod_sim::live`].
+    ///
+    /// # Errors
+    /// When the plan or the mechanism cannot run live.
+    fn live(
+        &self,
+        _plan: Plan,
+        _settings: &Settings,
+        _options: &ReplayOptions,
+        _trace: Option<Box<dyn fmt::Write>>,
+        _host: (Box<dyn Host>, f64),
+    ) -> Result<Replayed, live::Error> {
+        Err(live::Error::NoCodec)
+    }
+
+    /// The program of a process in a live run; none if the mechanism cannot run live.
+    fn program(&self, _plan: &Plan, _settings: &Settings, _launch: Launch) -> Option<Program> {
+        None
     }
 }
 
@@ -313,6 +336,22 @@ impl<M: Mechanism> Entry for M {
         with_heading(M::ABOUT, settings, |heading| {
             replay::trace(plan, (subject, M::client_history), heading, out, goes_on)
         })
+    }
+
+    fn live(
+        &self,
+        plan: Plan,
+        settings: &Settings,
+        options: &ReplayOptions,
+        trace: Option<Box<dyn fmt::Write>>,
+        host: (Box<dyn Host>, f64),
+    ) -> Result<Replayed, live::Error> {
+        let subject = (self.subject(&plan, settings), M::client_history as _);
+        with_heading(M::ABOUT, settings, |heading| replay::live(plan, subject, heading, options, trace, host))
+    }
+
+    fn program(&self, plan: &Plan, settings: &Settings, launch: Launch) -> Option<Program> {
+        launch.program(self.subject(plan, settings))
     }
 }
 

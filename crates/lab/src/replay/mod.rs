@@ -8,6 +8,7 @@ pub(crate) mod marks;
 
 use std::fmt;
 
+use synod_sim::live::{self, Host};
 use synod_sim::{Diagram, Plan, PlanError, Run, Subject, Timeline, TraceOptions, World};
 
 use crate::client_history::ClientHistory;
@@ -132,7 +133,6 @@ fn advance<S: Subject>(world: &mut World<S>, history_of: HistoryOf<S>) -> bool {
 }
 
 /// As [`replay`], with the whole heading of the trace.
-#[expect(deprecated, reason = "the field `film` keeps its public name")]
 pub(crate) fn replay_as<S: Subject>(
     plan: Plan,
     make: impl Fn(&Plan) -> S,
@@ -148,8 +148,38 @@ pub(crate) fn replay_as<S: Subject>(
     if let (true, Ok(history)) = (options.history || is_violated, history_of(&mut subject)) {
         history.keep();
     }
-    let mut world = World::new(plan, subject)?;
-    world.keep(options.moments_max.max(if is_violated { FOCUS_EVENTS_MAX } else { 0 }));
+    let kept = options.moments_max.max(if is_violated { FOCUS_EVENTS_MAX } else { 0 });
+    let replayed = record((World::new(plan, subject)?, history_of), heading, (options, kept), trace);
+    Ok(Replayed { same: replayed.run == again, again: again.fingerprint, ..replayed })
+}
+
+/// Runs a plan on real processes; see [`Entry::live`](crate::entry::Entry::live).
+pub(crate) fn live<S: Subject>(
+    plan: Plan,
+    (mut subject, history_of): (S, HistoryOf<S>),
+    heading: &TraceOptions<'_>,
+    options: &ReplayOptions,
+    trace: Option<Box<dyn fmt::Write>>,
+    (host, slowdown): (Box<dyn Host>, f64),
+) -> Result<Replayed, live::Error> {
+    if let Ok(history) = history_of(&mut subject) {
+        history.keep();
+    }
+    let title = format!("{}, real processes", heading.title.unwrap_or(heading.machine));
+    let heading = TraceOptions { title: Some(&title), ..*heading };
+    let world = World::live(plan, subject, host, slowdown)?;
+    Ok(record((world, history_of), &heading, (options, options.moments_max.max(FOCUS_EVENTS_MAX)), trace))
+}
+
+/// Runs a world to its end, and keeps this many of its events.
+#[expect(deprecated, reason = "the field `film` keeps its public name")]
+fn record<S: Subject>(
+    (mut world, history_of): (World<S>, HistoryOf<S>),
+    heading: &TraceOptions<'_>,
+    (options, kept): (&ReplayOptions, usize),
+    trace: Option<Box<dyn fmt::Write>>,
+) -> Replayed {
+    world.keep(kept);
     if options.states {
         world.keep_states();
     }
@@ -172,5 +202,5 @@ pub(crate) fn replay_as<S: Subject>(
     film.shots.drain(..film.shots.len().saturating_sub(options.moments_max));
     let parting = comparison.end();
     let history = options.history.then(|| history_of(&mut world.into_subject()).cloned());
-    Ok(Replayed { same: run == again, again: again.fingerprint, run, picture, film, marks, parting, history })
+    Replayed { same: true, again: run.fingerprint, run, picture, film, marks, parting, history }
 }

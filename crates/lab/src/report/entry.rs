@@ -54,6 +54,9 @@ pub fn describe(entry: &'static dyn Entry) -> String {
     text += "\nSURVIVES\n";
     about.survives.iter().for_each(|line| text += &fold(&format!("  · {line}"), 4));
     text += &fold(&format!("  needs {}", needs(entry.needs())), 8);
+    if let Some(warning) = synod_sim::live::warning(entry.needs()) {
+        text += &fold(&format!("  Between real processes: {warning}."), 4);
+    }
     text += "\nPROPERTIES\n";
     for property in about.properties {
         text += &fold(&format!("  {}: {} [{}]", property.name, property.sentence, property.source), 4);

@@ -11,6 +11,7 @@ use thiserror::Error;
 pub(crate) use process::{Deadline, Process, Software};
 
 use crate::node::{CONNECTIONS_MAX, Node};
+use crate::program::Codec;
 use crate::{Intervention, LogFormat, PlainFormat, SavedLog, Stream};
 
 /// A mechanism with its clients and its properties. One value serves a whole run, and it alone sees
@@ -97,6 +98,12 @@ pub trait Subject: Sized {
 
     /// Decodes a write. The error says what was expected and what was found.
     fn decode(&self, bytes: &[u8]) -> Result<<Self::Machine as Machine>::Write, String>;
+
+    /// The encoding with which the machine runs in real processes. If there is one, one in eight
+    /// seeds checks that every message and write survives it, and has at most 8 MiB.
+    fn codec(&self) -> Option<Codec<Self::Machine, Self::Worker>> {
+        None
+    }
 
     /// How the log frames its records.
     fn format(&self) -> Box<dyn LogFormat> {
@@ -233,6 +240,16 @@ pub enum BootKind {
     Restart,
     /// Wiped: the node has lost its state, but others know it.
     Wiped,
+}
+
+impl BootKind {
+    pub(crate) fn of(is_blank: bool, is_wiped: bool) -> BootKind {
+        match (is_blank, is_wiped) {
+            (true, true) => BootKind::Wiped,
+            (true, false) => BootKind::First,
+            (false, _) => BootKind::Restart,
+        }
+    }
 }
 
 /// A violated property.

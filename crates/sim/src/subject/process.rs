@@ -20,6 +20,11 @@ pub(crate) struct Deadline {
     pub queued: (SimTime, u32),
 }
 
+impl Deadline {
+    /// Stands for the deadline that a real process keeps.
+    pub(crate) const REAL: Deadline = Deadline { reading: u64::MAX, queued: (SimTime(u64::MAX), 0) };
+}
+
 /// A running process. A crash drops it completely.
 pub(crate) struct Process<S: Subject> {
     pub machine: S::Machine,

@@ -12,6 +12,7 @@ use crate::coverage::Counters;
 use crate::disk::{Disk, LogFormat, Recovered, RecoveryError, SyncStart};
 use crate::event_queue::{EventQueue, SimTime};
 use crate::fault::Fault;
+use crate::mirror::Mirror;
 use crate::network::Network;
 use crate::outcome::{Found, Phase, Run};
 use crate::plan::{Plan, PlanError};
@@ -49,6 +50,8 @@ pub(super) struct Core {
     pub broken: Vec<String>,
     pub found: Option<Found>,
     pub ended: bool,
+    /// The real processes of a live run.
+    pub mirror: Option<Box<Mirror>>,
 }
 
 impl Core {
@@ -86,6 +89,7 @@ impl Core {
             broken,
             found: None,
             ended: false,
+            mirror: None,
             format,
             plan,
         };

@@ -7,6 +7,7 @@ use synod_machine::NodeId;
 use super::{Core, Event, World};
 use crate::event_queue::SimTime;
 use crate::fault::{Fault, FaultKind};
+use crate::live::reports::Order;
 use crate::network::LinkFault;
 use crate::outcome::Phase;
 use crate::stream::nanos;
@@ -62,6 +63,10 @@ impl<S: Subject> World<S> {
                 self.core.nodes[index].version += 1;
                 self.core.boot_after(index, lasts.or(Some(Duration::ZERO)));
             }
+            FaultKind::Pause(_) if up => {
+                self.core.pause_live(index, true)?;
+                return Ok(self.core.hardware_fault(index, what, lasts));
+            }
             FaultKind::Restart(_) if up => return Ok(false),
             FaultKind::Restart(_) => self.boot(index)?,
             FaultKind::Wipe(_) => return self.wipe_fault(index, lasts),
@@ -84,7 +89,7 @@ impl<S: Subject> World<S> {
             return Ok(false);
         }
         self.crash(index, Crash::Power, "the disk is wiped")?;
-        self.wipe(index);
+        self.wipe(index)?;
         if returns {
             self.core.wipes += 1;
             self.core.boot_after(index, lasts);
@@ -151,7 +156,11 @@ impl Core {
             FaultKind::Rot(_) => return self.rot_fault(index),
             FaultKind::Jump { back, by, .. } => {
                 let by = nanos(*by).min(i64::MAX as u64) as i64;
-                node.clock.jump_wall(if *back { -by } else { by });
+                let by = if *back { -by } else { by };
+                node.clock.jump_wall(by);
+                if let Some(mirror) = self.mirror.as_mut().filter(|_| node.up) {
+                    mirror.order(node.id, &Order::Jump(by));
+                }
             }
             _ => unreachable!("expected a fault of a node, found {what}"),
         }

@@ -58,7 +58,7 @@ impl<S: Subject> World<S> {
         }
         match log {
             LogSource::Own => {}
-            LogSource::Empty => self.wipe(index),
+            LogSource::Empty => self.wipe(index)?,
             LogSource::Copy => {
                 let node = &mut self.core.nodes[index];
                 node.disk = node.copy.take().expect("a log is copied before its copy is used");
@@ -86,6 +86,10 @@ impl<S: Subject> World<S> {
         match &mut self.software[index].process {
             Some(process) if self.subject.holds(node.id, id) => {
                 process.held_commands.push((id, command));
+                Ok(())
+            }
+            _ if self.core.mirror.is_some() => {
+                self.order_live(index, id, &command);
                 Ok(())
             }
             _ => self.step(index, Input::Command { id, command }, None),

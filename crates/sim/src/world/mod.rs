@@ -13,8 +13,10 @@
 
 mod clients;
 mod core;
+mod encoding;
 mod faults;
 mod interventions;
+mod live;
 mod phases;
 mod process_lifecycle;
 mod recorded;
@@ -122,7 +124,8 @@ impl<S: Subject> World<S> {
     ) -> std::fmt::Result {
         let nodes: Vec<NodeId> = self.view().nodes().collect();
         let &TraceOptions { machine, title, properties } = options;
-        let seed = Some(self.core.plan.seed);
+        // A seed does not repeat a live run.
+        let seed = self.core.mirror.is_none().then_some(self.core.plan.seed);
         let header = TraceHeader { machine, seed, nodes: &nodes, roles: S::ROLES, names: &[], title };
         self.core.tracer.write_to(TraceFile::begin(out, &header, properties)?);
         Ok(())

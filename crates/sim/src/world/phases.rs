@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use synod_machine::{Fate, NodeId, SendId};
+use synod_machine::{Fate, Machine, NodeId, SendId};
 
 use super::{Core, Event, World};
 use crate::event_queue::SimTime;
@@ -17,26 +17,36 @@ impl<S: Subject> World<S> {
     /// Handles the next event, or ends the phase when its time is over.
     pub(super) fn next_event(&mut self) -> Result<(), Violation> {
         self.core.check_bounded_work()?;
-        let next = self.core.events.next_time();
         let phase_ends = match self.core.phase {
             Phase::Safety => SimTime::of(self.core.plan.safety),
             Phase::Heal => self.core.heal_ends,
         };
-        let Some(at) = next.filter(|at| *at < phase_ends) else {
-            self.core.now = phase_ends;
+        if self.core.mirror.is_some() && self.follow(phase_ends)? {
+            return if self.has_just_progressed(self.core.now) { self.finish() } else { Ok(()) };
+        }
+        let Some(at) = self.core.events.next_time().filter(|at| *at < phase_ends) else {
+            self.core.now = self.core.now.max(phase_ends);
             return self.phase_over();
         };
-        if self.core.phase == Phase::Heal && at >= self.core.next_progress_check {
-            self.core.next_progress_check = at.plus(nanos(PROGRESS_CHECK_EVERY));
-            if self.progressed() {
-                return self.finish();
-            }
+        if self.has_just_progressed(at) {
+            return self.finish();
         }
         let (at, event) = self.core.events.pop().expect("the queue has a next event, as checked above");
-        assert!(at >= self.core.now, "time went back from {:?} to {at:?}", self.core.now);
-        self.core.now = at;
+        // Real time passes while a live world waits for a process to start or end.
+        let is_live = self.core.mirror.is_some();
+        assert!(is_live || at >= self.core.now, "time went back from {:?} to {at:?}", self.core.now);
+        self.core.now = self.core.now.max(at);
         self.dispatch(event)?;
         self.intervene()
+    }
+
+    /// Checks for progress, if a check is due at this time.
+    fn has_just_progressed(&mut self, at: SimTime) -> bool {
+        if self.core.phase != Phase::Heal || at < self.core.next_progress_check {
+            return false;
+        }
+        self.core.next_progress_check = at.plus(nanos(PROGRESS_CHECK_EVERY));
+        self.progressed()
     }
 
     /// Handles an event. Events of a paused node wait.
@@ -160,6 +170,7 @@ impl<S: Subject> World<S> {
                 held.push((node.id, process.runner.held_sends().collect()));
             }
         }
+        self.core.end_live(S::Machine::NEEDS.bounded_delay);
         self.core.end(held);
         if self.core.tracer.writes() {
             self.core.tracer.move_to(&mut self.kept);

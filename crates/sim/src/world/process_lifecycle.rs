@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use synod_machine::{Input, NodeId, Output, Runner, Ticket};
+use synod_machine::{Input, Machine, NodeId, Output, Runner, Ticket};
 
 use super::{Deadline, Process, World, world_violation};
 use crate::disk::Recovered;
@@ -13,28 +13,38 @@ use crate::{Crash, SavedLog, Subject, Violation};
 impl<S: Subject> World<S> {
     /// Starts a process from its node's disk, unless the node is up or lost.
     pub(super) fn boot(&mut self, index: usize) -> Result<(), Violation> {
+        if self.core.mirror.is_some() {
+            return self.boot_live(index);
+        }
         self.core.recover(index)?.map_or(Ok(()), |recovered| self.start(index, recovered))
     }
 
     fn start(&mut self, index: usize, recovered: Recovered) -> Result<(), Violation> {
-        let node = &mut self.core.nodes[index];
-        let id = node.id;
+        let id = self.core.nodes[index].id;
         let decoded: Result<Vec<_>, String> =
             recovered.payloads.iter().map(|payload| self.subject.decode(payload)).collect();
         let saved = decoded.map_err(|error| {
             world_violation("log integrity", id, format!("a write of {id} cannot be read back: {error}"))
         })?;
+        self.start_with(index, saved, recovered.next - 1)
+    }
+
+    /// Starts a process whose log has had this many records, of which `saved` are left.
+    pub(super) fn start_with(
+        &mut self,
+        index: usize,
+        saved: Vec<<S::Machine as Machine>::Write>,
+        records: u64,
+    ) -> Result<(), Violation> {
+        let node = &mut self.core.nodes[index];
+        let (id, next, kept) = (node.id, records + 1, saved.len());
         node.clock.restart(self.core.now);
-        let kind = match (node.wiped, node.blank) {
-            (true, true) => BootKind::Wiped,
-            (_, true) => BootKind::First,
-            _ => BootKind::Restart,
-        };
+        let kind = BootKind::of(node.blank, node.wiped);
         (node.blank, node.wiped) = (false, false);
         let life = u64::from(node.life);
         let persisted = self.software[index].persisted.take();
         let boot = Boot { node: id, kind, version: node.version, life, persisted };
-        let mut log = SavedLog { writes: saved, records: recovered.next - 1 };
+        let mut log = SavedLog { writes: saved, records };
         let (machine, worker) = match self.subject.open(boot, &mut log) {
             Ok(opened) => opened,
             Err(reason) => {
@@ -45,7 +55,7 @@ impl<S: Subject> World<S> {
             }
         };
         let SavedLog { writes: saved, records } = log;
-        for (number, write) in (recovered.next..).zip(&saved[recovered.payloads.len()..]) {
+        for (number, write) in (next..).zip(&saved[kept..]) {
             node.disk.append(number, |out| self.subject.encode(write, out));
         }
         node.disk.sync_at_once(&self.core.plan.disk, &*self.core.format);
@@ -86,6 +96,9 @@ impl<S: Subject> World<S> {
 
     /// Ends a process. Its memory is lost, and in a power loss unsynced sectors as well.
     pub(super) fn crash(&mut self, index: usize, crash: Crash, why: &str) -> Result<(), Violation> {
+        if self.core.mirror.is_some() {
+            self.kill_live(index)?;
+        }
         let Some(process) = self.software[index].process.take() else { return Ok(()) };
         let backlog = self.core.crash(
             index,
@@ -105,9 +118,10 @@ impl<S: Subject> World<S> {
     }
 
     /// Replaces the disk by an empty one, for the log and for the worker.
-    pub(super) fn wipe(&mut self, index: usize) {
+    pub(super) fn wipe(&mut self, index: usize) -> Result<(), Violation> {
         self.core.wipe(index);
         self.software[index].persisted = None;
+        self.core.wipe_live(index)
     }
 
     /// Ends a pause. The events that waited are handled first.
@@ -119,6 +133,7 @@ impl<S: Subject> World<S> {
         let id = node.id;
         let backlog = std::mem::take(&mut node.backlog);
         self.core.tracer.world(self.core.now.mono(), "resume", Some(id), format_args!("{id} goes on"));
+        self.core.pause_live(index, false)?;
         backlog.into_iter().try_for_each(|event| self.dispatch(event))
     }
 

@@ -5,10 +5,11 @@ use std::hash::Hash;
 use std::time::Duration;
 
 use synod_machine::{
-    Action, Context, Effect, Fate, Input, Loss, Machine, NodeId, Record, SendId, Ticket, View, Worker,
+    Action, Choices, Context, Effect, Fate, Input, Loss, Machine, Mono, NodeId, Record, SendId, Ticket, View,
+    Wall, Worker,
 };
 
-use super::{Event, Process, World, world_violation};
+use super::{Deadline, Event, Process, World, world_violation};
 use crate::network::Departure;
 use crate::panics::catch_panic;
 use crate::stream::nanos;
@@ -41,8 +42,15 @@ impl<S: Subject> World<S> {
         let kept = self.core.tracer.active().then(|| input.clone());
         let credit = self.core.network.credit(index, self.core.now);
         let (now, wall) = (node.clock.mono(self.core.now), node.clock.wall(self.core.now));
-        let cx = Context { me, now, wall, credit: &credit };
+        let mut cx = Context { me, now, wall, credit: &credit };
         let Process { machine, runner, choices, .. } = process;
+        let mut choices: &mut dyn Choices = choices;
+        let mut played = self.core.mirror.as_mut().and_then(|mirror| mirror.playing.take());
+        if let Some(played) = &mut played {
+            let wall = Wall { since_epoch: played.wall.0, error: played.wall.1 };
+            cx = Context { me, now: Mono::from_start(played.now), wall, credit: &played.credit };
+            choices = &mut played.choices;
+        }
         let mut effects = std::mem::take(&mut self.effects);
         runner.number_sends_from(first_send);
         let stepped = catch_panic(|| runner.step(machine, &cx, input, choices, &mut effects));
@@ -57,6 +65,10 @@ impl<S: Subject> World<S> {
             world_violation("no panic", me, format!("{me} panicked, given {given:?}: {message}"))
         })?;
         effects.hash(&mut self.core.fingerprint);
+        match &played {
+            Some(played) => self.compare(index, played, &effects)?,
+            None => self.check_encoding(me, &effects)?,
+        }
         let step = Step { number, node: me, time, cause, given, effects: &effects };
         self.subject
             .check(&ClusterView { nodes: &self.core.nodes, software: &self.software, now: time }, &step)?;
@@ -101,7 +113,12 @@ impl<S: Subject> World<S> {
     fn carry_out(&mut self, index: usize, action: Action<S::Machine>) {
         let node = &mut self.core.nodes[index];
         let Some(process) = &mut self.software[index].process else { return };
+        let is_live = self.core.mirror.is_some();
         match action {
+            Action::Arm(timer, ..) if is_live => process.runner.arm(timer, Deadline::REAL),
+            Action::Write(_, write) if is_live => self.write_live(index, &write),
+            Action::Forget(before) if is_live => self.core.forget_live(index, before),
+            Action::Work(job) if is_live => self.work_live(index, job),
             Action::Send { id, to, message } => self.send(index, id, to, message),
             Action::Reply(id, reply) => self.answer(index, id, reply),
             Action::Emit(_) | Action::Disarmed(_) => {}
@@ -139,6 +156,9 @@ impl<S: Subject> World<S> {
         }
         let bytes = self.subject.message_bytes(&message);
         let (kind, is_urgent) = (self.subject.message_kind(&message), self.subject.is_urgent(&message));
+        if self.core.mirror.is_some() {
+            return self.core.send_live((index, target), (id, kind, bytes));
+        }
         match self.core.network.send(self.core.now, (index, target), (id, kind, bytes), is_urgent) {
             Departure::InFlight { packets: [first, copy] } => {
                 let copy = copy.map(|copy| (copy, message.clone()));
@@ -158,6 +178,10 @@ impl<S: Subject> World<S> {
     }
 
     pub(super) fn arrive(&mut self, slot: u32) -> Result<(), Violation> {
+        if self.core.mirror.is_some() {
+            self.core.arrive_live(slot);
+            return Ok(());
+        }
         let (packet, mut fate) = self.core.network.arrive(slot, self.core.now);
         let message = self.messages[slot as usize].take().expect("a packet has a message");
         let (from, to, index) =
@@ -198,6 +222,11 @@ impl<S: Subject> World<S> {
             return Ok(());
         }
         let durable = Ticket(node.disk.end_sync());
+        self.release(index, durable)
+    }
+
+    /// Carries out what waited for a sync, and tells the machine.
+    pub(super) fn release(&mut self, index: usize, durable: Ticket) -> Result<(), Violation> {
         self.core.counters.add("disk.syncs", 1);
         let Some(process) = &mut self.software[index].process else { return Ok(()) };
         for action in process.runner.synced(durable) {

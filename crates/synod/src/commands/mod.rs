@@ -144,11 +144,14 @@ pub enum Command {
     Lab(lab::Arguments),
     /// This command was left out of this build
     #[cfg(not(feature = "lab"))]
-    #[command(hide = true, disable_help_flag = true)]
+    #[command(hide = true, disable_help_flag = true, alias = "node")]
     Lab {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<std::ffi::OsString>,
     },
+    /// Run one node of a distributed algorithm, such as SWIM or Paxos
+    #[cfg(feature = "lab")]
+    Node(lab::NodeArguments),
     /// Print the completion script for a shell
     #[command(alias = "completion")]
     Completions(completions::Arguments),
@@ -206,6 +209,8 @@ fn run_in(context: Context, command: Command) -> Result<Exit, Failure> {
         Command::Check(arguments) => check::run(&context, &arguments),
         #[cfg(feature = "lab")]
         Command::Lab(arguments) => lab::run(&arguments),
+        #[cfg(feature = "lab")]
+        Command::Node(arguments) => lab::run_node(&arguments),
         #[cfg(not(feature = "lab"))]
         Command::Lab { .. } => Err(Failure::usage(
             "this build has no `lab` command: build Synod again without --no-default-features",

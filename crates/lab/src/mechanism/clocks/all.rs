@@ -21,7 +21,7 @@ pub struct AllClocks {
 }
 
 /// The timestamps of a message.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub struct AllStamps {
     lamport: u64,
     vector: VersionVector,

@@ -17,7 +17,7 @@ pub struct Chatter {
 }
 
 /// A message: its number among those of its sender.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub struct Word(pub u64);
 
 impl fmt::Debug for Word {

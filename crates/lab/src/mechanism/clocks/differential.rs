@@ -21,7 +21,7 @@ pub struct Both {
 }
 
 /// The timestamps of a message.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub struct Stamps {
     changed: VersionVector,
     full: VersionVector,
@@ -88,7 +88,7 @@ impl Mechanism for Differential {
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
         let claims = Claimed { nodes: plan.nodes, ..Claimed::default() };
-        EnsembleSubject::new(Processes::new(claims, settings))
+        EnsembleSubject::portable(Processes::new(claims, settings))
     }
 
     fn space(&self, settings: &Settings) -> Swarm {

@@ -119,7 +119,7 @@ impl Mechanism for Matrix {
             forgotten: settings.integer("forgotten"),
             ..Claimed::default()
         };
-        EnsembleSubject::new(Processes::new(claims, settings))
+        EnsembleSubject::portable(Processes::new(claims, settings))
     }
 
     fn check_settings(&self, settings: &Settings, nodes: u64) -> Result<(), String> {

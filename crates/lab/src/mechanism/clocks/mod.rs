@@ -40,7 +40,7 @@ impl Mechanism for Clocks {
             nodes: plan.nodes,
             ..Claimed::default()
         };
-        EnsembleSubject::new(Processes::new(claims, settings))
+        EnsembleSubject::portable(Processes::new(claims, settings))
     }
 
     fn space(&self, settings: &Settings) -> Swarm {

@@ -44,9 +44,12 @@ const CLOCK_ERROR: Duration = ms(25);
 
 impl<D: Detector> Detectors<D> {
     /// The detectors of a run.
-    pub fn subject(plan: &Plan, config: D::Config) -> EnsembleSubject<Self> {
+    pub fn subject(plan: &Plan, config: D::Config) -> EnsembleSubject<Self>
+    where
+        D: synod_sim::Portable,
+    {
         let is_timely = is_timely(plan);
-        EnsembleSubject::new(Detectors {
+        EnsembleSubject::portable(Detectors {
             is_calm: is_timely && plan.faults.faults.is_empty(),
             detection_time_max: D::detection_time_max(&config, is_timely).map(|bound| bound + CLOCK_ERROR),
             group: Group::new(config),

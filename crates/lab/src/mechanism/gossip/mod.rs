@@ -24,7 +24,7 @@ impl Mechanism for Rumor {
     const ABOUT: &'static About = &ABOUT;
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> EnsembleSubject<Sites> {
-        EnsembleSubject::new(Sites::new(plan, settings))
+        EnsembleSubject::portable(Sites::new(plan, settings))
     }
 
     fn check_settings(&self, settings: &Settings, nodes: u64) -> Result<(), String> {

@@ -76,7 +76,7 @@ pub(super) fn subject(plan: &Plan, settings: &Settings) -> EnsembleSubject<Serve
         (config.retained_max, config.records_max) = (5, 20);
     }
     let (clients, keys) = (settings.integer("clients"), settings.integer("keys"));
-    EnsembleSubject::new(Servers::new(config, clients, keys, settings.duration("think")))
+    EnsembleSubject::portable(Servers::new(config, clients, keys, settings.duration("think")))
 }
 
 /// All nodes return, because neither the view service nor the last server of a view can be

@@ -47,7 +47,7 @@ impl Mechanism for ChandyLamport {
     const ABOUT: &'static About = &ABOUT;
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> EnsembleSubject<Branches<WithMarkers>> {
-        EnsembleSubject::new(Branches::of(plan, settings))
+        EnsembleSubject::portable(Branches::of(plan, settings))
     }
 
     fn space(&self, settings: &Settings) -> Swarm {

@@ -49,7 +49,7 @@ impl Mechanism for LaiYangEntry {
     const ABOUT: &'static About = &ABOUT;
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
-        EnsembleSubject::new(Branches::of(plan, settings))
+        EnsembleSubject::portable(Branches::of(plan, settings))
     }
 
     fn space(&self, settings: &Settings) -> Swarm {

@@ -4,7 +4,7 @@ use core::fmt;
 use core::time::Duration;
 
 /// The consistency levels, the strongest first.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
 pub enum Level {
     /// One order of all operations, which respects real time.
     Linearizable,

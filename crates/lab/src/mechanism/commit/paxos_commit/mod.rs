@@ -42,7 +42,7 @@ impl Mechanism for PaxosCommitEntry {
     const ABOUT: &'static About = &ABOUT;
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
-        EnsembleSubject::new(Bank::new(config(plan, settings), settings.duration("think")).staged(plan))
+        EnsembleSubject::portable(Bank::new(config(plan, settings), settings.duration("think")).staged(plan))
     }
 
     fn check_settings(&self, settings: &Settings, nodes: u64) -> Result<(), String> {

@@ -37,7 +37,7 @@ impl Mechanism for ThreePhaseCommit {
     const ABOUT: &'static About = &ABOUT;
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
-        EnsembleSubject::new(Bank::new(config(plan, settings), settings.duration("think")).staged(plan))
+        EnsembleSubject::portable(Bank::new(config(plan, settings), settings.duration("think")).staged(plan))
     }
 
     fn space(&self, settings: &Settings) -> Swarm {

@@ -51,7 +51,7 @@ impl Mechanism for TwoPhaseCommit {
     fn subject(&self, plan: &Plan, settings: &Settings) -> EnsembleSubject<Bank> {
         let mut bank = Bank::new(config(plan, settings), settings.duration("think"));
         bank.only_deposits = settings.switch("deposits");
-        EnsembleSubject::new(bank)
+        EnsembleSubject::portable(bank)
     }
 
     fn space(&self, settings: &Settings) -> Swarm {

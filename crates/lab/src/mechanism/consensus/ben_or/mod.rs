@@ -24,7 +24,7 @@ impl Mechanism for BenOr {
     const ABOUT: &'static About = &ABOUT;
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
-        EnsembleSubject::new(Processes::new(config(plan.nodes, plan.workload, settings), plan, settings))
+        EnsembleSubject::portable(Processes::new(config(plan.nodes, plan.workload, settings), plan, settings))
     }
 
     fn space(&self, settings: &Settings) -> Swarm {

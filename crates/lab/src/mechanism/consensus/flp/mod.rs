@@ -24,7 +24,7 @@ impl Mechanism for Flp {
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
         let config = settings.config::<Process>(plan.nodes);
-        EnsembleSubject::new(Processes::new(config, plan, settings).with_dead(plan))
+        EnsembleSubject::portable(Processes::new(config, plan, settings).with_dead(plan))
     }
 
     fn space(&self, settings: &Settings) -> Swarm {

@@ -29,7 +29,7 @@ impl Mechanism for MultiPaxosEntry {
         let snapshots = has_option("snapshots", 0, plan, settings);
         let (config, upkeep) =
             (config(plan, settings), Upkeep { snapshots, changes: changes(plan, settings) });
-        EnsembleSubject::new(Group::new(plan.nodes, config, settings.duration("pause"), upkeep))
+        EnsembleSubject::portable(Group::new(plan.nodes, config, settings.duration("pause"), upkeep))
     }
 
     fn client_history(subject: &mut Self::Subject) -> Result<&mut ClientHistory, &'static str> {

@@ -31,7 +31,7 @@ impl Mechanism for SingleDecree {
         let (nodes, is_apart) = (plan.nodes, are_apart(settings) && plan.nodes >= 4);
         let mut config = Arc::new(if is_apart { separate(2, nodes - 1, nodes) } else { colocated(nodes) });
         settings.apply::<Node>(&mut config);
-        EnsembleSubject::new(Group::new(Arc::unwrap_or_clone(config), settings.duration("within")))
+        EnsembleSubject::portable(Group::new(Arc::unwrap_or_clone(config), settings.duration("within")))
     }
 
     fn client_history(subject: &mut Self::Subject) -> Result<&mut ClientHistory, &'static str> {

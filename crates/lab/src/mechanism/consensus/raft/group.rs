@@ -5,7 +5,9 @@ use bytes::Bytes;
 use synod_machine::{Describe, Kinds, Mono, NodeId, Output, RequestId, Worker};
 use synod_protocols::consensus::raft::{Config, Done, Job, Message, Raft, Reply, Write, wire};
 use synod_protocols::consensus::replicated_log::GroupConfig;
-use synod_sim::{Boot, Clients, ClusterView, Crash, RoleNames, Step, Stream, Subject, Violation, described};
+use synod_sim::{
+    Boot, Clients, ClusterView, Codec, Crash, RoleNames, Step, Stream, Subject, Violation, described,
+};
 
 use crate::client_history::ClientHistory;
 use crate::mechanism::consensus::log_clients::{LogClients, PAUSE};
@@ -68,6 +70,10 @@ impl Subject for Group {
 
     fn decode(&self, bytes: &[u8]) -> Result<Write, String> {
         wire::decode_write(Bytes::copy_from_slice(bytes)).map_err(|error| error.to_string())
+    }
+
+    fn codec(&self) -> Option<Codec<Raft, NoSnapshots>> {
+        Some(Codec::derived())
     }
 
     fn begin(&mut self, clients: &mut Clients<Raft>) {

@@ -19,6 +19,7 @@ mod lost_data;
 mod safety;
 
 pub use group::Group;
+pub(crate) use group::NoSnapshots;
 
 /// The catalogue entry.
 pub struct PlainRaft;

@@ -54,7 +54,7 @@ impl Mechanism for TwoGenerals {
     fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
         let protocol = settings.config::<General>(2);
         let dawn = ORDERED + MARGIN + plan.network.delay_bound.unwrap_or_default() * protocol.messages;
-        EnsembleSubject::new(Generals { group: Group::new(Protocol { dawn, ..protocol }) })
+        EnsembleSubject::portable(Generals { group: Group::new(Protocol { dawn, ..protocol }) })
     }
 
     fn check_settings(&self, settings: &Settings, nodes: u64) -> Result<(), String> {

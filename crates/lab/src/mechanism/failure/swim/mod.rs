@@ -37,7 +37,7 @@ impl Mechanism for SwimEntry {
         // The reservation is small, so that reserved incarnations run out.
         config.reservation = 4;
         setup.seeds = setup.members.iter().copied().take(3).collect();
-        EnsembleSubject::new(Members::new(plan, setup))
+        EnsembleSubject::portable(Members::new(plan, setup))
     }
 
     fn check_settings(&self, settings: &Settings, nodes: u64) -> Result<(), String> {

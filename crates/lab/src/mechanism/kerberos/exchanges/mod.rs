@@ -23,7 +23,7 @@ impl Mechanism for Exchanges {
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
         let parties = Parties::new(settings, plan.nodes, Workload::Drawn(settings.duration("think")));
-        EnsembleSubject::new(if has_scene(plan) { parties.with_scene() } else { parties })
+        EnsembleSubject::portable(if has_scene(plan) { parties.with_scene() } else { parties })
     }
 
     fn space(&self, settings: &Settings) -> Swarm {

@@ -22,7 +22,7 @@ impl Mechanism for Central {
     fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
         let mut clients = Workload::drawn(plan, settings);
         clients.nodes = FIRST_CLIENT..=plan.nodes;
-        EnsembleSubject::new(Processes::new(settings.config::<Process>(plan.nodes), clients))
+        EnsembleSubject::portable(Processes::new(settings.config::<Process>(plan.nodes), clients))
     }
 
     fn client_history(subject: &mut Self::Subject) -> Result<&mut ClientHistory, &'static str> {

@@ -23,7 +23,7 @@ impl Mechanism for Lamport {
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
         let config = settings.config::<Process>(plan.nodes);
-        EnsembleSubject::new(Processes::new(config, Workload::drawn(plan, settings)))
+        EnsembleSubject::portable(Processes::new(config, Workload::drawn(plan, settings)))
     }
 
     fn client_history(subject: &mut Self::Subject) -> Result<&mut ClientHistory, &'static str> {

@@ -22,7 +22,7 @@ impl Mechanism for Maekawa {
     const ABOUT: &'static About = &ABOUT;
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
-        EnsembleSubject::new(processes(
+        EnsembleSubject::portable(processes(
             settings.config::<Process>(plan.nodes),
             Workload::drawn(plan, settings),
         ))

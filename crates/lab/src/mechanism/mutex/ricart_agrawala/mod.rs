@@ -34,7 +34,7 @@ impl Mechanism for RicartAgrawala {
         let delay_max = plan.network.delay_bound.unwrap_or(plan.network.delay.most());
         let mut clients = Workload::drawn(plan, settings);
         clients.asks_again = has_detector(settings);
-        EnsembleSubject::new(Processes::new(config(settings, plan.nodes, delay_max), clients))
+        EnsembleSubject::portable(Processes::new(config(settings, plan.nodes, delay_max), clients))
     }
 
     fn client_history(subject: &mut Self::Subject) -> Result<&mut ClientHistory, &'static str> {

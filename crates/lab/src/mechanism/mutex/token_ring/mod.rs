@@ -31,7 +31,7 @@ impl Mechanism for TokenRing {
         let config = Config { delay_max, round_max, ..settings.config::<Process>(plan.nodes) };
         let mut clients = Workload::drawn(plan, settings);
         clients.asks_again = true;
-        EnsembleSubject::new(Processes::new(config, clients))
+        EnsembleSubject::portable(Processes::new(config, clients))
     }
 
     fn client_history(subject: &mut Self::Subject) -> Result<&mut ClientHistory, &'static str> {

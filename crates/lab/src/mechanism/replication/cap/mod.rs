@@ -89,7 +89,7 @@ impl Mechanism for Cap {
         let availability = settings.switch("wants-both");
         let demand = Demand { model: availability.then_some(Model::Linearizable), availability };
         let config = |level| Config { level, ..Config::default() };
-        EnsembleSubject::new(memory::memories(plan, settings, &SCENE, config, levels, demand))
+        EnsembleSubject::portable(memory::memories(plan, settings, &SCENE, config, levels, demand))
     }
 
     fn client_history(subject: &mut Self::Subject) -> Result<&mut ClientHistory, &'static str> {

@@ -31,7 +31,7 @@ impl Mechanism for Consistency {
         let config = |level| Config { level, fast_writes, ..Config::default() };
         let levels =
             if settings.word("level") == "all" { Level::ALL.to_vec() } else { vec![level(settings)] };
-        EnsembleSubject::new(memory::memories(plan, settings, &SCENE, config, &levels, demand))
+        EnsembleSubject::portable(memory::memories(plan, settings, &SCENE, config, &levels, demand))
     }
 
     fn client_history(subject: &mut Self::Subject) -> Result<&mut ClientHistory, &'static str> {

@@ -27,7 +27,7 @@ struct Store {
 }
 
 /// A message of one of the stores.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub struct Message {
     /// The store; `None` if there is only one.
     store: Option<Level>,

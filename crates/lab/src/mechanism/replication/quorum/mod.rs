@@ -36,7 +36,7 @@ impl Mechanism for Quorum {
             config.records_max = 20;
         }
         let (keys, think) = (settings.integer("keys") as usize, settings.duration("think"));
-        EnsembleSubject::new(Replicas::new(Group::new((ring, config)), keys, think))
+        EnsembleSubject::portable(Replicas::new(Group::new((ring, config)), keys, think))
     }
 
     fn check_settings(&self, settings: &Settings, nodes: u64) -> Result<(), String> {

@@ -39,7 +39,7 @@ impl Mechanism for Chord {
         setup.config.join_after = ms(15);
         let mut nodes = ChordNodes::new(setup);
         nodes.has_scene = has_scene(plan);
-        EnsembleSubject::new(nodes)
+        EnsembleSubject::portable(nodes)
     }
 
     fn space(&self, settings: &Settings) -> Swarm {

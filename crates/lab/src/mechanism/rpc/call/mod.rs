@@ -31,7 +31,7 @@ impl Mechanism for Call {
             measured: None,
             at_most_once: settings.word("held-to") == "at-most-once",
         };
-        EnsembleSubject::new(Parties::new(plan, setup, workload))
+        EnsembleSubject::portable(Parties::new(plan, setup, workload))
     }
 
     fn space(&self, settings: &Settings) -> Swarm {

@@ -23,7 +23,7 @@ impl Mechanism for Lightweight {
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
         let config = settings.config::<Domain>(plan.nodes);
-        EnsembleSubject::new(Domains::new(plan, config, settings.duration("think")))
+        EnsembleSubject::portable(Domains::new(plan, config, settings.duration("think")))
     }
 
     fn space(&self, settings: &Settings) -> Swarm {

@@ -27,7 +27,7 @@ impl Mechanism for BerkeleyEntry {
         let is_close = has_scene(plan) && !settings.is_given("initial");
         let initial = if is_close { settings.duration("gamma") / 4 } else { settings.duration("initial") };
         let clocks = Clocks::new(config(plan.nodes, settings), initial, plan.workload);
-        EnsembleSubject::new(clocks)
+        EnsembleSubject::portable(clocks)
     }
 
     fn check_settings(&self, settings: &Settings, nodes: u64) -> Result<(), String> {

@@ -23,7 +23,7 @@ impl Mechanism for CristianEntry {
     const ABOUT: &'static About = &ABOUT;
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
-        EnsembleSubject::new(Clocks::new(config(settings), settings.duration("initial"), plan.workload))
+        EnsembleSubject::portable(Clocks::new(config(settings), settings.duration("initial"), plan.workload))
     }
 
     fn check_settings(&self, settings: &Settings, _: u64) -> Result<(), String> {

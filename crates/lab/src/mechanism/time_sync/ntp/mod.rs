@@ -36,7 +36,7 @@ impl Mechanism for NtpEntry {
         setup.primaries = setup.primaries.min(setup.nodes.len() - 1);
         let mut clocks = Clocks::new(setup, settings.duration("initial"), plan.workload);
         clocks.judges_accuracy = has_only_paths && is_local;
-        EnsembleSubject::new(clocks)
+        EnsembleSubject::portable(clocks)
     }
 
     fn check_settings(&self, settings: &Settings, nodes: u64) -> Result<(), String> {

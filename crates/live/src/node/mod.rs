@@ -1,0 +1,156 @@
+//! One node for a person: its options, and how it starts.
+
+mod console;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{Ipv4Addr, SocketAddr, ToSocketAddrs};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use synod_machine::{FromText, NodeId};
+use synod_run::Config;
+use synod_sim::Standalone;
+use synod_sim::live::warning;
+
+/// Without addresses, the node `nK` of a group has this port plus K on the loopback address.
+const BASE_PORT: u64 = 7100;
+const NODES_MAX: usize = 1024;
+
+/// Why a node has not started, or has stopped.
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum NodeError {
+    /// An option or a command is wrong.
+    Usage(String),
+    /// The node has failed, or has not answered.
+    Failed(String),
+}
+
+impl std::fmt::Display for NodeError {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let (NodeError::Usage(text) | NodeError::Failed(text)) = self;
+        f.write_str(text)
+    }
+}
+
+impl std::error::Error for NodeError {}
+
+/// The options of one node, for a command line.
+#[derive(Debug, clap::Args)]
+pub struct NodeOptions {
+    /// This node
+    #[arg(long, value_name = "NODE", default_value = "n1", value_parser = parsed::<NodeId>)]
+    id: NodeId,
+    /// The addresses of nodes, such as n1=10.0.0.1:7101,n2=10.0.0.2:7101; this node may be among them
+    /// [default: port 7100 + K on 127.0.0.1 for the node nK]
+    #[arg(long, value_name = "LIST", value_delimiter = ',', value_parser = peer)]
+    peers: Vec<(NodeId, SocketAddr)>,
+    /// The nodes of the group, such as n1..n5 [default: this one and its peers, or else n1..n3]
+    #[arg(long, value_name = "NODES", value_parser = parsed::<BTreeSet<NodeId>>)]
+    nodes: Option<BTreeSet<NodeId>>,
+    /// The address for UDP and TCP [default: that of this node in --peers]
+    #[arg(long, value_name = "HOST:PORT", value_parser = address)]
+    listen: Option<SocketAddr>,
+    /// A file with at least 16 random bytes that all nodes share; needed beyond 127.0.0.1
+    #[arg(long, value_name = "FILE")]
+    secret_file: Option<PathBuf>,
+    /// The directory for the log [default: MECHANISM-NODE.data]
+    #[arg(long, value_name = "DIR")]
+    data: Option<PathBuf>,
+    /// Set an option of the mechanism
+    #[arg(long, value_name = "NAME=VALUE")]
+    set: Vec<String>,
+    /// Give a command to the node that runs on the data directory, and print its reply
+    #[arg(long, value_name = "COMMAND")]
+    send: Option<String>,
+    /// How long --send waits for the reply
+    #[arg(long, value_name = "TIME", default_value = "10s", value_parser = parsed::<Duration>)]
+    timeout: Duration,
+    /// Print events and replies as JSON lines
+    #[arg(long)]
+    json: bool,
+}
+
+fn parsed<T: FromText>(text: &str) -> Result<T, String> {
+    synod_machine::parse(text).map_err(|error| error.to_string())
+}
+
+fn address(text: &str) -> Result<SocketAddr, String> {
+    let expected =
+        |problem: &dyn std::fmt::Display| format!("expected an address such as 10.0.0.1:7101: {problem}");
+    let addresses = text.to_socket_addrs().map_err(|error| expected(&error))?;
+    // A node has one socket, so all addresses must be of one family.
+    addresses.min_by_key(SocketAddr::is_ipv6).ok_or_else(|| expected(&"the name has no address"))
+}
+
+fn peer(text: &str) -> Result<(NodeId, SocketAddr), String> {
+    let (node, place) = text.split_once('=').ok_or("expected NODE=HOST:PORT, such as n2=10.0.0.2:7101")?;
+    Ok((parsed(node.trim())?, address(place.trim())?))
+}
+
+impl NodeOptions {
+    /// Runs the node until it gets SIGINT or SIGTERM, or gives a command to the one that runs.
+    ///
+    /// # Errors
+    /// When an option is wrong, the node fails, or a command gets no reply.
+    pub fn run(&self, mechanism: &Standalone) -> Result<(), NodeError> {
+        let data = self.data.clone().unwrap_or_else(|| format!("{}-{}.data", mechanism.name, self.id).into());
+        if let Some(line) = &self.send {
+            return console::send(&data, line, self.timeout, self.json);
+        }
+        let (nodes, addresses) = self.group(mechanism).map_err(NodeError::Usage)?;
+        let program = mechanism.boot(self.id, &nodes, &self.set).map_err(NodeError::Usage)?;
+        let needs = program.needs();
+        let listen = self.listen.or_else(|| addresses.get(&self.id).copied()).ok_or_else(|| {
+            NodeError::Usage(format!("--peers has no address for {}; add it, or use --listen", self.id))
+        })?;
+        let mut config = Config::new(mechanism.name, self.id).listen(listen).data(&data);
+        config = addresses.into_iter().fold(config, |config, (peer, address)| config.peer(peer, address));
+        if let Some(file) = &self.secret_file {
+            let unreadable = |error| NodeError::Usage(format!("--secret-file {}: {error}", file.display()));
+            config = config.secret(std::fs::read(file).map_err(unreadable)?);
+        }
+        if needs.reliable || needs.fifo {
+            config = config.reliable_links();
+        }
+        let node = config.start(program).map_err(|error| match error {
+            synod_run::Error::Config(problem) => NodeError::Usage(format!("{problem} (--secret-file)")),
+            error => NodeError::Failed(error.to_string()),
+        })?;
+        let names: Vec<_> = nodes.iter().map(ToString::to_string).collect();
+        let (name, me, address, folder) = (mechanism.name, self.id, node.address(), data.display());
+        let mut greeting =
+            format!("{name} {me} of {} listens on {address}, with its data in {folder}\n", names.join(" "));
+        greeting.extend(warning(needs).map(|warning| format!("Warning: {warning}\n")));
+        console::serve(node, mechanism, &data, (&greeting, self.json))
+    }
+
+    /// The nodes of the group, and the addresses that are known.
+    fn group(&self, mechanism: &Standalone) -> Result<(Vec<NodeId>, BTreeMap<NodeId, SocketAddr>), String> {
+        let mut addresses = BTreeMap::from_iter(self.peers.iter().copied());
+        if addresses.len() < self.peers.len() {
+            return Err("--peers names a node twice".to_owned());
+        }
+        let nodes: Vec<NodeId> = match &self.nodes {
+            Some(nodes) => nodes.iter().copied().collect(),
+            None if addresses.is_empty() => (1..=mechanism.nodes).map(NodeId).collect(),
+            None => BTreeSet::from_iter(addresses.keys().copied().chain([self.id])).into_iter().collect(),
+        };
+        if nodes.len() > NODES_MAX {
+            return Err(format!("expected at most {NODES_MAX} nodes, found {}", nodes.len()));
+        }
+        if !nodes.contains(&self.id) {
+            return Err(format!(
+                "{} is not a node of the group; name all nodes with --nodes, such as n1..n5",
+                self.id
+            ));
+        }
+        for node in nodes.iter().filter(|_| self.peers.is_empty()) {
+            let port = BASE_PORT.saturating_add(node.0).try_into();
+            let port =
+                port.map_err(|_| format!("{node} has no default port; give the addresses with --peers"))?;
+            addresses.insert(*node, (Ipv4Addr::LOCALHOST, port).into());
+        }
+        Ok((nodes, addresses))
+    }
+}
