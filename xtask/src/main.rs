@@ -19,6 +19,7 @@ mod etcdctl;
 mod fuzz;
 mod generate;
 mod interop;
+mod live;
 mod mermaid;
 mod model_tests;
 mod new_cluster;
@@ -42,6 +43,7 @@ enum Command {
     Fuzz(fuzz::Fuzz),
     Generate(generate::Generate),
     Interop(interop::Interop),
+    Live(live::Live),
     Mermaid(mermaid::Mermaid),
     NewCluster(new_cluster::NewCluster),
     Picture(browser::Picture),
@@ -75,6 +77,7 @@ fn main() -> anyhow::Result<()> {
         Command::Fuzz(command) => command.run(),
         Command::Generate(command) => command.run(),
         Command::Interop(command) => command.run(),
+        Command::Live(command) => command.run(),
         Command::Mermaid(command) => command.run(),
         Command::NewCluster(command) => command.run(),
         Command::Picture(command) => command.run(),

@@ -8,7 +8,7 @@ use synod_machine::{Mono, NodeId, SendId};
 use crate::Violation;
 use crate::event_queue::SimTime;
 use crate::live::reports::{Circumstances, Order, Pace, Report, Tag};
-use crate::live::{HOST_FAILED, Host};
+use crate::live::{Change, HOST_FAILED, Host, Launch};
 use crate::program::Encoded;
 
 pub(crate) struct Mirror {
@@ -17,6 +17,7 @@ pub(crate) struct Mirror {
     /// Whether messages wait for the simulated network.
     pub is_gated: bool,
     pub nodes: Vec<RealNode>,
+    pub past: Vec<Change>,
     /// Reports that were taken from the host, and have not been played.
     pub reports: VecDeque<Report>,
     /// The circumstances of the step that is being played.
@@ -40,7 +41,8 @@ pub(crate) struct Flight {
 
 #[derive(Default)]
 pub(crate) struct RealNode {
-    pub has_process: bool,
+    /// How its process was started, if it has one.
+    pub process: Option<Launch>,
     /// The sends of its process.
     pub sends: u64,
     pub log: RealLog,
@@ -80,12 +82,13 @@ pub(crate) fn host_failed(reason: String) -> Violation {
 }
 
 impl Mirror {
-    pub(crate) fn new(host: Box<dyn Host>, slowdown: f64, is_gated: bool, nodes: usize) -> Mirror {
+    pub(crate) fn new(host: Box<dyn Host>, slowdown: f64, is_gated: bool, nodes: Vec<RealNode>) -> Mirror {
         Mirror {
             pace: Pace { zero: host.clock(), slowdown },
             host,
             is_gated,
-            nodes: (0..nodes).map(|_| RealNode { has_process: true, ..RealNode::default() }).collect(),
+            nodes,
+            past: Vec::new(),
             reports: VecDeque::new(),
             playing: None,
             ids: BTreeMap::new(),

@@ -31,9 +31,10 @@ checked or a --fault never took effect.
 
 /// Each node takes a process, five threads and up to 48 MiB of disk.
 const NODES_MAX: u64 = 64;
-/// The real time for which the faults and clients of a run last, unless that needs a slowdown
-/// beyond the range.
+/// The real time for which the faults and clients of a run last, if its clocks can run slower.
 const REAL_LENGTH: Duration = Duration::from_secs(4);
+/// Clocks run faster than real ones only if a run would last longer than this.
+const REAL_LENGTH_MAX: Duration = Duration::from_secs(15);
 const SLOWDOWN_MAX: f64 = 50.0;
 
 #[derive(Debug, clap::Args)]
@@ -42,7 +43,7 @@ pub struct Arguments {
     #[command(flatten)]
     run: RunOptions,
     /// The real seconds that a second of the nodes' clocks takes. The laboratory's timeouts assume
-    /// that a message takes 1 ms at most [default: whatever makes the run last about 4 s]
+    /// that a message takes 1 ms at most [default: whatever makes the run last 4 to 15 s]
     #[arg(long, value_name = "FACTOR", value_parser = parse_slowdown)]
     slowdown: Option<f64>,
 }
@@ -62,7 +63,13 @@ pub fn run(Arguments { run: options, slowdown }: &Arguments) -> Result<Exit, Fai
         note!("Warning: {warning}");
     }
     let seconds = plan.safety.as_secs_f64() * slowdown;
-    note!("Running {} processes for about {seconds:.0} s, with --slowdown {slowdown}", plan.nodes);
+    let heal = plan.heal.as_secs_f64() * slowdown;
+    let then = if heal > 0.0 {
+        format!(", and then until they make progress (at most {heal:.0} s)")
+    } else {
+        String::new()
+    };
+    note!("With --slowdown {slowdown}, {} processes run for {seconds:.0} s{then}", plan.nodes);
     let host = Processes::new(&["lab", "guest"], scenario.to_string())
         .map_err(|error| Failure::internal(format!("cannot prepare the processes: {error}")))?;
     let diagram = options.out.diagram(options.lines);
@@ -83,7 +90,7 @@ pub fn run(Arguments { run: options, slowdown }: &Arguments) -> Result<Exit, Fai
         return Err(Failure::internal(found.violation.sentence.clone()));
     }
     options.files.write(&scenario, &replayed)?;
-    let repeated = report::number(replayed.run.exercised.count("checks.real steps repeated"));
+    let repeated = report::number(replayed.run.exercised.count("node.real steps repeated"));
     let remark = format!(
         "{} real processes; {repeated} of their steps were repeated with the same effects\n",
         plan.nodes
@@ -111,13 +118,18 @@ fn scenario(options: &RunOptions) -> Result<Scenario, Failure> {
             .faults
             .retain(|fault| live::supports(&fault.what) || options.faults.contains(fault));
     }
+    // Clocks that are read over a network may assume a shortest delay, and loopback has none.
+    if scenario.settings.iter().any(|(name, _)| name == "min") && !scenario.settings.is_given("min") {
+        scenario.settings.put("min", "0s").expect("no delay is the least that can be assumed");
+    }
     // There is only one run, so it must be long enough to show liveness.
     Ok(scenario.continued().unwrap_or(scenario))
 }
 
 /// With two significant digits, so that it can be read and typed.
 fn usual_slowdown(length: Duration) -> f64 {
-    let exact = REAL_LENGTH.div_duration_f64(length).clamp(0.001, SLOWDOWN_MAX);
+    let least = REAL_LENGTH_MAX.div_duration_f64(length).min(1.0);
+    let exact = REAL_LENGTH.div_duration_f64(length).max(least).clamp(0.001, SLOWDOWN_MAX);
     format!("{exact:.1e}").parse().expect("a printed number can be parsed")
 }
 

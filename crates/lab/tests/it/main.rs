@@ -14,6 +14,7 @@ mod released;
 mod scenes;
 mod shrinking;
 mod sizes;
+mod standalone;
 mod stories;
 mod template;
 mod traces;

@@ -33,7 +33,7 @@ use synod_machine::{Needs, NodeId};
 pub use guest::Guest;
 
 use crate::program::{Encoded, Program};
-use crate::{Boot, BootKind, Fault, FaultKind, PlanError, Subject};
+use crate::{Boot, BootKind, Crash, Fault, FaultKind, PlanError, Stream, Subject};
 
 /// The property that is violated if the host fails. This says nothing about the mechanism.
 pub const HOST_FAILED: &str = "real processes";
@@ -64,32 +64,61 @@ pub trait Host {
     fn next(&mut self, until: Duration) -> Result<Option<Encoded>, String>;
 }
 
-/// What a process needs to know to boot its machine.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+/// The start of a process, with all starts and ends before it. A subject may boot its machines
+/// differently after each of these.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Launch {
-    pub(crate) node: NodeId,
-    pub(crate) life: u32,
-    pub(crate) is_blank: bool,
-    pub(crate) is_wiped: bool,
+    pub(crate) past: Vec<Change>,
+    pub(crate) start: Start,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Change {
+    Start(Start),
+    End(NodeId),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Start {
+    pub node: NodeId,
+    pub life: u32,
+    pub is_blank: bool,
+    pub is_wiped: bool,
+}
+
+impl Start {
+    fn boot<P>(self) -> Boot<P> {
+        let (node, kind) = (self.node, BootKind::of(self.is_blank, self.is_wiped));
+        Boot { node, kind, version: 1, life: self.life.into(), persisted: None }
+    }
 }
 
 impl Launch {
-    /// The first start of a node.
+    /// The first start of a node, before all others.
     pub fn first(node: NodeId) -> Launch {
-        Launch { node, life: 0, is_blank: true, is_wiped: false }
+        Launch { past: Vec::new(), start: Start { node, life: 0, is_blank: true, is_wiped: false } }
     }
 
     /// The node.
     pub fn node(&self) -> NodeId {
-        self.node
+        self.start.node
     }
 
     /// Boots the machine, unless the subject has no [codec](Subject::codec). The subject must be a
-    /// new one, made like that of the world.
+    /// new one, made like that of the world. Its boots must depend on nothing but earlier boots and
+    /// crashes.
     pub fn program<S: Subject>(&self, mut subject: S) -> Option<Program> {
-        let (node, kind) = (self.node, BootKind::of(self.is_blank, self.is_wiped));
-        let (machine, worker) =
-            subject.boot(Boot { node, kind, version: 1, life: self.life.into(), persisted: None });
+        let (mut workers, mut draw) = (Vec::new(), Stream::named(0, "crash"));
+        for change in &self.past {
+            match *change {
+                Change::Start(start) => workers.push((start.node, subject.boot(start.boot()).1)),
+                Change::End(node) => {
+                    let (_, worker) = workers.remove(workers.iter().position(|(owner, _)| *owner == node)?);
+                    subject.crash_worker(node, worker, Crash::Kill, &mut draw);
+                }
+            }
+        }
+        let (machine, worker) = subject.boot(self.start.boot());
         Some(subject.codec()?.program(machine, worker))
     }
 }

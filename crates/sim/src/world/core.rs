@@ -97,10 +97,14 @@ impl Core {
         Ok(core)
     }
 
-    fn begin(&mut self) {
+    /// When each node first starts.
+    pub(super) fn start_times(&self) -> Vec<SimTime> {
         let mut draw = Stream::named(self.plan.seed, "start");
-        for index in 0..self.nodes.len() {
-            let at = SimTime(draw.below(10_000_000));
+        self.nodes.iter().map(|_| SimTime(draw.below(10_000_000))).collect()
+    }
+
+    fn begin(&mut self) {
+        for (index, at) in self.start_times().into_iter().enumerate() {
             self.events.push(at, Event::Boot(index as u32));
         }
         let mut order: Vec<usize> = (0..self.faults.len()).collect();

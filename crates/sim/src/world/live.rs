@@ -8,15 +8,18 @@ use synod_machine::{Effect, Fate, Input, Loss, Machine, Mono, NodeId, RequestId,
 use super::{Core, Event, World, world_violation};
 use crate::event_queue::SimTime;
 use crate::live::reports::{Circumstances, Given, Order, Report, Tag};
-use crate::live::{Error, Host, Launch, supports};
-use crate::mirror::{Flight, Mirror, RealLog, host_failed};
+use crate::live::{Change, Error, HOST_FAILED, Host, Launch, Start, supports};
+use crate::mirror::{Flight, Mirror, RealLog, RealNode, host_failed};
 use crate::network::Departure;
 use crate::program::{Codec, Encoded, fingerprint};
 use crate::stream::nanos;
-use crate::{Odds, Plan, Subject, Violation};
+use crate::{Odds, Phase, Plan, Subject, Violation};
 
 /// The real time within which a process must have booted its machine.
 const BOOT_MAX: Duration = Duration::from_secs(60);
+
+/// The properties of the world that no delay can excuse.
+const TIMELESS: &[&str] = &["determinism", "log integrity", "links", HOST_FAILED];
 
 impl<S: Subject> World<S> {
     /// A world whose nodes are the real processes of `host`; see [`crate::live`]. One second of the
@@ -39,12 +42,17 @@ impl<S: Subject> World<S> {
         self.subject.codec().expect("a live world has a codec")
     }
 
-    /// Plays the next report, unless an event or the end of the phase comes first. Returns whether
-    /// it did.
+    /// Plays the next report, unless an event or the end of the phase comes first. A quiet
+    /// world waits only until its next check of progress. Returns whether it did one of the two.
     pub(super) fn follow(&mut self, phase_ends: SimTime) -> Result<bool, Violation> {
         let due = self.core.events.next_time().map_or(phase_ends, |at| at.min(phase_ends));
-        let Some(report) = self.core.mirror().report_by(due)? else { return Ok(false) };
-        self.play(report).map(|()| true)
+        let until = if self.core.phase == Phase::Heal { due.min(self.core.next_progress_check) } else { due };
+        match self.core.mirror().report_by(until)? {
+            Some(report) => self.play(report)?,
+            None if until < due => self.core.now = self.core.now.max(until),
+            None => return Ok(false),
+        }
+        Ok(true)
     }
 
     /// Starts a real process, and follows all nodes until its machine has started.
@@ -64,6 +72,9 @@ impl<S: Subject> World<S> {
         while let Some(report) = self.core.mirror().reports.pop_front() {
             self.play(report)?;
         }
+        let node = &self.core.nodes[index];
+        let end = node.up.then_some(Change::End(node.id));
+        self.core.mirror().past.extend(end);
         Ok(())
     }
 
@@ -175,37 +186,50 @@ impl Core {
             return Err(Error::Fault(fault.clone()));
         }
         // The time of the run begins when all processes are ready.
-        (0..self.nodes.len()).try_for_each(|index| host.spawn(self.launch_of(index))).map_err(Error::Host)?;
+        let mut order: Vec<_> = self.start_times().into_iter().zip(0..).collect();
+        order.sort_unstable();
+        let (mut nodes, mut past) =
+            (Vec::from_iter(self.nodes.iter().map(|_| RealNode::default())), Vec::new());
+        for (_, index) in order {
+            let launch = Launch { past: past.clone(), start: self.start_of(index) };
+            past.push(Change::Start(launch.start));
+            host.spawn(nodes[index].process.insert(launch).clone()).map_err(Error::Host)?;
+        }
         let is_gated = self.plan.network.loss != Odds::NEVER
             || self.faults.iter().any(|fault| fault.what.node().is_none());
-        self.mirror = Some(Box::new(Mirror::new(host, slowdown, is_gated, self.nodes.len())));
+        self.mirror = Some(Box::new(Mirror::new(host, slowdown, is_gated, nodes)));
         Ok(())
     }
 
-    fn launch_of(&self, index: usize) -> Launch {
+    fn start_of(&self, index: usize) -> Start {
         let node = &self.nodes[index];
-        Launch { node: node.id, life: node.life, is_blank: node.blank, is_wiped: node.wiped }
+        Start { node: node.id, life: node.life, is_blank: node.blank, is_wiped: node.wiped }
     }
 
     /// Orders a node to boot, unless it is up or lost. Returns the time by which it must have.
     fn launch(&mut self, index: usize) -> Result<Option<SimTime>, Violation> {
-        let (node, launch) = (&self.nodes[index], self.launch_of(index));
+        let (node, start) = (&self.nodes[index], self.start_of(index));
         if node.up || node.lost || node.retired {
             return Ok(None);
         }
-        let (clock, mirror) = (node.clock.clone(), self.mirror());
-        if !std::mem::replace(&mut mirror.nodes[index].has_process, true) {
-            mirror.host.spawn(launch).map_err(host_failed)?;
+        let (clock, launch) = (node.clock.clone(), Launch { past: self.mirror().past.clone(), start });
+        // The process that waits since the beginning is of no use after an early fault.
+        if self.mirror().nodes[index].process.as_ref() != Some(&launch) {
+            self.kill(index)?;
+            self.mirror().nodes[index].process = Some(launch.clone());
+            self.mirror().host.spawn(launch).map_err(host_failed)?;
         }
+        let mirror = self.mirror();
+        mirror.past.push(Change::Start(start));
         mirror.nodes[index].sends = 0;
         let (pace, is_gated) = (mirror.pace, mirror.is_gated);
-        mirror.order(launch.node, &Order::Boot { life: launch.life, pace, clock, is_gated });
+        mirror.order(start.node, &Order::Boot { life: start.life, pace, clock, is_gated });
         Ok(Some(pace.time(mirror.host.clock() + BOOT_MAX)))
     }
 
     fn kill(&mut self, index: usize) -> Result<(), Violation> {
         let (node, mirror) = (self.nodes[index].id, self.mirror());
-        if !std::mem::take(&mut mirror.nodes[index].has_process) {
+        if mirror.nodes[index].process.take().is_none() {
             return Ok(());
         }
         let reports = mirror.host.kill(node).map_err(host_failed)?;
@@ -244,7 +268,7 @@ impl Core {
         if played.effects != Some(hash) {
             return Err(differs(node, &format!("other effects in e{} than its copy", self.records - 1)));
         }
-        self.counters.add("checks.real steps repeated", 1);
+        self.counters.add("node.real steps repeated", 1);
         self.mirror().stepped_at = Mono::from_start(played.now);
         (first..first + sends as u64).for_each(|id| self.mirror().name((node, life), SendId(id)));
         Ok(())
@@ -312,7 +336,9 @@ impl Core {
         }
         self.counters.add("message.microseconds of delay, at most", nanos(longest) / 1_000);
         let bound = self.plan.network.delay_bound.filter(|bound| longest > *bound);
-        if let Some(bound) = bound.filter(|_| needs_bounded_delay || self.found.is_some()) {
+        let may_be_the_cause =
+            self.found.as_ref().is_some_and(|found| !TIMELESS.contains(&found.violation.property.as_str()));
+        if let Some(bound) = bound.filter(|_| needs_bounded_delay || may_be_the_cause) {
             self.broken.push(format!("a real message took {longest:.1?}, and the plan allows {bound:?}"));
         }
     }

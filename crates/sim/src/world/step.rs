@@ -69,7 +69,9 @@ impl<S: Subject> World<S> {
             Some(played) => self.compare(index, played, &effects)?,
             None => self.check_encoding(me, &effects)?,
         }
-        let step = Step { number, node: me, time, cause, given, effects: &effects };
+        // A real step may be reported after later ones of other nodes, and clocks are judged by its time.
+        let true_time = played.map_or(time, |played| played.time.mono());
+        let step = Step { number, node: me, time: true_time, cause, given, effects: &effects };
         self.subject
             .check(&ClusterView { nodes: &self.core.nodes, software: &self.software, now: time }, &step)?;
         for effect in effects.drain(..) {

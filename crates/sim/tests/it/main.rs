@@ -1,6 +1,7 @@
 //! The tests of `synod-sim`, as one program that is linked once.
 
 mod agreement;
+mod encoding;
 mod exploring;
 mod faults;
 mod forgetting;

@@ -5,6 +5,8 @@ mod etcdctl;
 mod log;
 mod lost_data;
 mod machine;
+#[cfg(feature = "lab")]
+mod node;
 mod pages;
 mod process;
 mod serving;

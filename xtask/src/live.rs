@@ -1,0 +1,92 @@
+//! `cargo xtask live`: runs `synod lab live` for every mechanism, and with faults for some.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::Mutex;
+use std::time::Instant;
+
+use anyhow::{Context as _, ensure};
+use synod_harness::{Program, ServerKind, command};
+
+/// The runs mostly wait for their timers.
+const AT_ONCE: usize = 3;
+/// A violation after a message that was later than the mechanism may assume says nothing about the
+/// mechanism, so such a run is repeated.
+const LATE: &str = "a real message took";
+const TRIES_MAX: usize = 3;
+
+/// Mechanisms, and faults that they claim to survive.
+const WITH_FAULTS: &[(&str, &[&str])] = &[
+    (
+        "raft",
+        &[
+            "at 400ms kill n1 for 100ms",
+            "at 600ms partition n1 | n2 n3 for 300ms",
+            "at 1s pause n3 for 200ms",
+        ],
+    ),
+    ("multi-paxos", &["at 300ms kill n2 for 100ms", "at 500ms lose 30% n1 -> n2 for 300ms"]),
+    ("two-phase-commit", &["at 30ms kill n1 for 50ms"]),
+    ("quorum", &["at 30ms kill n3 for 50ms", "at 20ms slow n1 -> n2 x20 for 100ms"]),
+];
+
+/// Run every mechanism as real processes, and judge the runs
+#[derive(clap::Args)]
+pub struct Live {
+    /// The program; built from this tree if it is not named
+    #[arg(long, value_name = "PROGRAM")]
+    program: Option<PathBuf>,
+}
+
+impl Live {
+    /// Runs the command.
+    pub fn run(self) -> anyhow::Result<()> {
+        let program = Program::find_or_build(ServerKind::Synod, self.program, "")?.path;
+        let list = command::output(Command::new(&program).args(["lab", "list", "--json"]))?;
+        let list: serde_json::Value = serde_json::from_str(&list)?;
+        let entries = list["mechanisms"].as_array().context("expected a list of mechanisms")?;
+        let names =
+            entries.iter().filter_map(|entry| entry["name"].as_str()).filter(|name| *name != "database");
+        let runs: Vec<_> = names.map(|name| (name, &[][..])).chain(WITH_FAULTS.iter().copied()).collect();
+        let waiting = Mutex::new(runs.iter());
+        let next = || waiting.lock().expect("no thread panics").next();
+        let work =
+            || std::iter::from_fn(next).filter(|(name, faults)| !passes(&program, name, faults)).count();
+        let failed: usize = std::thread::scope(|scope| {
+            let workers = [(); AT_ONCE].map(|()| scope.spawn(work));
+            workers.into_iter().map(|worker| worker.join().expect("no thread panics")).sum()
+        });
+        ensure!(failed == 0, "{failed} of {} live runs failed", runs.len());
+        println!("All {} live runs keep their properties.", runs.len());
+        Ok(())
+    }
+}
+
+fn passes(program: &Path, name: &str, faults: &[&str]) -> bool {
+    let label = if faults.is_empty() { name.to_owned() } else { format!("{name} with faults") };
+    let lab = |verb| {
+        let faults = faults.iter().flat_map(|fault| ["--fault", fault]);
+        Command::new(program).args(["lab", verb, name]).args(faults).output()
+    };
+    // Some mechanisms have a property that the default settings do not claim.
+    let unjudged = Some(if lab("run").is_ok_and(|output| output.status.code() == Some(2)) { 2 } else { 0 });
+    let mut said = String::new();
+    for _ in 0..TRIES_MAX {
+        let begin = Instant::now();
+        let output = lab("live");
+        if output.as_ref().is_ok_and(|output| [Some(0), unjudged].contains(&output.status.code())) {
+            println!("ok      {label}, {:.1} s", begin.elapsed().as_secs_f64());
+            return true;
+        }
+        said = output.map_or_else(
+            |error| error.to_string(),
+            |output| String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned(),
+        );
+        if !said.split_whitespace().collect::<Vec<_>>().join(" ").contains(LATE) {
+            break;
+        }
+        println!("late    {label}: this machine delayed a message too long");
+    }
+    println!("FAILED  {label}\n{said}");
+    false
+}
