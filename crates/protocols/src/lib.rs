@@ -8,9 +8,11 @@
 
 extern crate alloc;
 
+mod adapter;
 pub mod clocks;
 pub mod commit;
 pub mod consensus;
+pub mod data;
 pub mod failure;
 pub mod fields;
 pub mod gossip;

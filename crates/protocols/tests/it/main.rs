@@ -9,6 +9,7 @@ mod gossip;
 mod hash_ring;
 mod impossibilities;
 mod kerberos;
+mod keyed;
 mod lrpc;
 mod multi_paxos;
 mod mutex;

@@ -19,8 +19,7 @@ use crate::words::few;
 impl Describe for Epidemic<u8, u64> {
     /// The options of every site. `peers` has all sites.
     type Config = Config;
-    /// For each site and key, the latest version since the site's last start.
-    type History = BTreeMap<(NodeId, u8), EntryVersion>;
+    type History = Latest<u8>;
 
     const ROLES: &'static [(char, &'static str)] = &[('I', "infective")];
 
@@ -71,8 +70,7 @@ impl Describe for Epidemic<u8, u64> {
     }
 
     fn boot(config: &Config, node: NodeId) -> Self {
-        let peers = config.peers.iter().copied().filter(|peer| *peer != node).collect();
-        Epidemic::new(node, Config { peers, ..config.clone() })
+        Epidemic::among(config, node)
     }
 
     fn parse_command(name: &str, arguments: &Arguments<'_>) -> Result<Self::Command, TextError> {
@@ -85,28 +83,56 @@ impl Describe for Epidemic<u8, u64> {
     }
 
     fn role_letter(&self) -> char {
-        if self.hot.is_empty() { '·' } else { 'I' }
+        self.letter()
     }
 
     fn summary(&self) -> String {
-        let all: Vec<_> = self.replica.entries().map(|(key, entry)| (*key, entry.clone())).collect();
-        format!("[{}]{}", entries_text(&all), if self.hot.is_empty() { "" } else { ", infective" })
+        self.in_one_line()
     }
 
-    /// No resurrection: the versions of a site never go back while it is up.
     fn observe(
         latest: &mut Self::History,
         node: NodeId,
         seen: Observed<'_, Self>,
     ) -> Result<(), BrokenInvariant> {
-        if let Observed::Restart { .. } = seen {
-            // Versions that were not durable may be lost.
-            latest.retain(|(site, _), _| *site != node);
+        match seen {
+            Observed::Restart { .. } => forget_site(latest, node),
+            Observed::Step(site) => site.check_versions(latest, node)?,
+            _ => {}
         }
-        let Observed::Step(site) = seen else { return Ok(()) };
-        for (key, found) in site.replica.entries().map(|(key, entry)| (*key, entry.version())) {
-            if let Some(before) = latest.insert((node, key), found).filter(|before| *before > found) {
-                let sentence = format!("{node} had key {key} at {before:?}, and went back to {found:?}");
+        Ok(())
+    }
+}
+
+/// For each site and key, the latest version since the site's last start.
+pub(super) type Latest<K> = BTreeMap<(NodeId, K), EntryVersion>;
+
+/// A site has restarted, and may have lost versions that were not durable.
+pub(super) fn forget_site<K: Ord>(latest: &mut Latest<K>, node: NodeId) {
+    latest.retain(|(site, _), _| *site != node);
+}
+
+impl<K: Data + Ord, V: Data> Epidemic<K, V> {
+    /// A site of a group whose configuration names all sites.
+    pub(super) fn among(config: &Config, node: NodeId) -> Self {
+        let peers = config.peers.iter().copied().filter(|peer| *peer != node).collect();
+        Epidemic::new(node, Config { peers, ..config.clone() })
+    }
+
+    pub(super) fn letter(&self) -> char {
+        if self.hot.is_empty() { '·' } else { 'I' }
+    }
+
+    pub(super) fn in_one_line(&self) -> String {
+        let all: Vec<_> = self.replica.entries().map(|(key, entry)| (key, entry.clone())).collect();
+        format!("[{}]{}", entries_text(&all), if self.hot.is_empty() { "" } else { ", infective" })
+    }
+
+    /// No resurrection: the versions of a site never go back while it is up.
+    pub(super) fn check_versions(&self, latest: &mut Latest<K>, node: NodeId) -> Result<(), BrokenInvariant> {
+        for (key, found) in self.replica.entries().map(|(key, entry)| (key, entry.version())) {
+            if let Some(before) = latest.insert((node, key.clone()), found).filter(|before| *before > found) {
+                let sentence = format!("{node} had key {key:?} at {before:?}, and went back to {found:?}");
                 return Err(BrokenInvariant::new("no resurrection", sentence));
             }
         }

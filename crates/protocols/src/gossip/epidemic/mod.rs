@@ -14,7 +14,8 @@
 //! become rumors again. That is right if rumors often fail, because then many sites lack the
 //! update.
 //!
-//! Deletions are death certificates, which spread like writes.
+//! Deletions are death certificates, which spread like writes. [`Epidemic`] takes keys and values of
+//! any type, and [`keyed::Site`] is the one for bytes.
 //!
 //! *Durability.* A site logs its own writes, and neither clients nor other sites see them before
 //! they are durable. It also logs updates from other sites, but nothing waits for that: a site that
@@ -45,6 +46,7 @@
 //! Membership: the sites are fixed. Preferring near partners (section 3).
 
 mod describe;
+pub mod keyed;
 mod types;
 
 use alloc::collections::{BTreeMap, BTreeSet};

@@ -29,10 +29,12 @@
 //!   newer copy.
 //! - **Sloppy quorum and hinted hand-off** (Dynamo, section 4.6): if some of the `N` nodes do not
 //!   answer, the next nodes on the ring take their place and count for `R` and `W`. They keep the
-//!   copy with a hint for its owner, and hand it over when the owner is back: `hints.rs`.
+//!   copy with a hint for its owner, and hand it over when the owner is back: `keyed/hints.rs`.
 //!
-//! `coordinator.rs` is the node that receives a client's request, `replica.rs` the node that has a
-//! copy, `invariants.rs` the properties below, `cost.rs` the formulas.
+//! [`keyed::Quorum`] is the machine, and its keys and values are bytes. [`Quorum`] runs the same code
+//! with numbers as keys. `keyed/coordinator.rs` is the node that receives a client's request,
+//! `keyed/replica.rs` the node that has a copy, `keyed/invariants.rs` the properties below, `cost.rs`
+//! the formulas.
 //!
 //! # What is guaranteed
 //!
@@ -91,203 +93,18 @@
 //! ```
 
 mod config;
-mod coordinator;
 pub mod cost;
-mod describe;
-mod hints;
-pub mod invariants;
-mod replica;
-mod types;
+pub mod keyed;
+pub(crate) mod types;
 mod versioned_value;
 
-use alloc::collections::BTreeMap;
-use alloc::vec::Vec;
-
-use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, Ticket, View};
-
-use crate::routing::hash_ring::HashRing;
-
 pub use config::{Config, ConfigError, Versions};
-pub use types::*;
+pub use types::{Serial, Timer};
 pub use versioned_value::{Tag, VersionedValue};
-
-use coordinator::Operation;
 
 #[allow(deprecated)]
 pub use crate::released::Copy;
+pub use crate::released::quorum_node::{Command, Key, Message, Quorum, Record, Reply, invariants};
 
 /// This file, for programs that print the text above.
 pub const SOURCE: &str = include_str!("mod.rs");
-
-/// One node, with its copies and the requests that it coordinates.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Quorum {
-    me: NodeId,
-    config: Config,
-    ring: HashRing,
-    copies: BTreeMap<Key, VersionedValue>,
-    /// Copies kept for other nodes, by owner and key.
-    hints: BTreeMap<(NodeId, Key), VersionedValue>,
-    operations: BTreeMap<Serial, Operation>,
-    next: Serial,
-    /// The last write, and the last one that is durable.
-    last: Ticket,
-    durable: Ticket,
-    /// This node's answers to itself, by the write that they wait for.
-    local_answers: BTreeMap<Ticket, Vec<LocalAnswer>>,
-    /// Records in the log since the last checkpoint.
-    records: usize,
-}
-
-/// An answer of a node to itself.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-enum LocalAnswer {
-    Fetched { serial: Serial, copy: VersionedValue },
-    Stored { serial: Serial },
-}
-
-type Fx<'a> = Effects<'a, Quorum>;
-
-impl Quorum {
-    /// The node `me`, which must be on the ring.
-    ///
-    /// # Panics
-    /// If `config` is not valid.
-    pub fn new(me: NodeId, ring: HashRing, config: Config) -> Self {
-        if let Err(error) = config.validate(ring.members().count()) {
-            panic!("expected a valid configuration, found: {error}");
-        }
-        Quorum {
-            me,
-            config,
-            ring,
-            copies: BTreeMap::new(),
-            hints: BTreeMap::new(),
-            operations: BTreeMap::new(),
-            next: Serial(0),
-            last: Ticket(0),
-            durable: Ticket(0),
-            local_answers: BTreeMap::new(),
-            records: 0,
-        }
-    }
-
-    /// The copy of a key that this node has.
-    pub fn copy(&self, key: Key) -> Option<&VersionedValue> {
-        self.copies.get(&key)
-    }
-
-    /// Number of copies kept for other nodes.
-    pub fn hints(&self) -> usize {
-        self.hints.len()
-    }
-
-    /// Options and limits.
-    pub fn config(&self) -> &Config {
-        &self.config
-    }
-
-    /// The nodes of a key in the order of the ring: its preference list.
-    pub fn preference(&self, key: Key) -> Vec<NodeId> {
-        self.ring.replicas(self.position(key), self.config.copies)
-    }
-
-    fn position(&self, key: Key) -> u64 {
-        self.ring.position(&key.0.to_le_bytes())
-    }
-
-    fn is_credible(&self, message: &Message) -> bool {
-        let (key, copy) = match message {
-            Message::Store { key, copy, .. } | Message::Offer { key, copy } => (Some(*key), copy),
-            Message::Fetched { serial, copy } => (self.operations.get(serial).map(Operation::key), copy),
-            Message::Fetch { .. } | Message::Stored { .. } | Message::Taken { .. } => return true,
-        };
-        key.is_none_or(|key| self.merged_copy(key).believes(copy))
-    }
-
-    /// Logs a record, or after many a checkpoint that replaces them.
-    fn record(&mut self, record: Record, fx: &mut Fx<'_>) -> Ticket {
-        self.records += 1;
-        if self.records <= self.config.records_max {
-            self.last = fx.write(record);
-            return self.last;
-        }
-        self.records = 0;
-        let (copies, hints) = (self.copies.clone(), self.hints.clone());
-        let ticket = fx
-            .write(Record::All { copies: copies.into_iter().collect(), hints: hints.into_iter().collect() });
-        fx.forget(ticket);
-        self.last = ticket;
-        ticket
-    }
-
-    fn restore(&mut self, saved: Vec<Record>) {
-        self.records = saved.len();
-        for record in saved {
-            match record {
-                Record::Copy { key, copy } => {
-                    self.copies.insert(key, copy);
-                }
-                Record::Hint { owner, key, copy } => {
-                    self.hints.insert((owner, key), copy);
-                }
-                Record::HandedOver { owner, key } => {
-                    self.hints.remove(&(owner, key));
-                }
-                Record::All { copies, hints } => {
-                    self.copies = copies.into_iter().collect();
-                    self.hints = hints.into_iter().collect();
-                }
-            }
-        }
-    }
-}
-
-impl Machine for Quorum {
-    type Message = Message;
-    type Timer = Timer;
-    type Command = Command;
-    type Reply = Reply;
-    type Event = Never;
-    type Write = Record;
-    type Job = Never;
-    type Done = Never;
-
-    const NEEDS: Needs = Needs { stable_storage: true, ..Needs::NONE };
-
-    fn step(&mut self, _: &Context<'_>, input: Input<Self>, fx: &mut Fx<'_>) {
-        match input {
-            Input::Start { saved } => {
-                self.restore(saved);
-                self.arm_offer(fx);
-            }
-            Input::Command { id, command } => self.command(id, command, fx),
-            Input::Receive { message, .. } if !self.is_credible(&message) => fx.note("quorum.nonsense", 1),
-            Input::Receive { from, message } => match message {
-                Message::Fetch { serial, key } => self.on_fetch(from, serial, key, fx),
-                Message::Store { serial, key, copy, owner } => {
-                    self.on_store(from, serial, key, copy, owner, fx)
-                }
-                Message::Fetched { serial, copy } => self.on_fetched(from, serial, copy, fx),
-                Message::Stored { serial } => self.on_stored(from, serial, fx),
-                Message::Offer { key, copy } => self.on_offer(from, key, copy, fx),
-                Message::Taken { key, copy } => self.on_taken(from, key, &copy, fx),
-            },
-            Input::Fire(Timer::Again(serial)) => self.on_retry_timer(serial, fx),
-            Input::Fire(Timer::GiveUp(serial)) => self.on_give_up_timer(serial, fx),
-            Input::Fire(Timer::Offer) => self.send_offers(fx),
-            Input::Durable(ticket) => self.on_durable(ticket, fx),
-            Input::Done(_) | Input::Link { .. } => {}
-        }
-    }
-
-    fn inspect(&self, view: &mut View) {
-        let Config { copies, read, write, .. } = self.config;
-        view.show("N, R, W", (copies, read, write));
-        view.show("under way", self.operations.len());
-        view.show("hints", self.hints.len());
-        for (key, copy) in &self.copies {
-            view.show(&alloc::format!("key {}", key.0), copy);
-        }
-    }
-}

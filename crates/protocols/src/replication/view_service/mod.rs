@@ -30,8 +30,10 @@
 //!   heartbeat, and ends before the service may leave it out (Gray and Cheriton, "Leases", SOSP
 //!   1989).
 //!
-//! `service.rs` is the view service, `server/` a server, `log.rs` its log, `invariants.rs` the
-//! properties below.
+//! [`keyed::Node`] is the machine, and its keys and values are bytes. [`Node`] runs the same code on
+//! the letters and numbers of the papers' examples. `keyed/service.rs` is the view service,
+//! `keyed/server/` a server, `keyed/log.rs` its log, `keyed/invariants.rs` the properties
+//! below.
 //!
 //! # What is guaranteed
 //!
@@ -60,96 +62,15 @@
 
 pub(super) mod arrangement;
 mod config;
-mod describe;
-pub mod invariants;
-mod log;
-mod server;
-mod service;
+pub mod keyed;
 mod types;
-
-use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, View as Inspection};
 
 pub use arrangement::{Arrangement, Place, Reads};
 pub use config::Config;
-pub use log::{Log, Record};
-pub use server::Server;
-pub use service::Service;
+pub use keyed::invariants;
+pub use keyed::service::Service;
 pub use types::*;
 
-type Fx<'a> = Effects<'a, Node>;
-
-/// A node: the view service, or a server.
-#[allow(clippy::large_enum_variant, reason = "all nodes but one are servers")]
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum Node {
-    /// The view service.
-    Service(Service),
-    /// A server.
-    Server(Server),
-}
-
-impl Node {
-    /// The node `me` before its start.
-    pub fn new(me: NodeId, config: Config) -> Self {
-        if me == config.service {
-            Node::Service(Service::new(config))
-        } else {
-            Node::Server(Server::new(me, config))
-        }
-    }
-
-    /// The server, if it is one.
-    pub fn server(&self) -> Option<&Server> {
-        match self {
-            Node::Server(server) => Some(server),
-            Node::Service(_) => None,
-        }
-    }
-
-    /// The newest view that the node knows.
-    pub fn view(&self) -> &View {
-        match self {
-            Node::Service(service) => service.view(),
-            Node::Server(server) => server.view(),
-        }
-    }
-}
-
-impl Machine for Node {
-    type Message = Message;
-    type Timer = Tick;
-    type Command = Command;
-    type Reply = Reply;
-    type Event = Event;
-    type Write = Record;
-    type Job = Never;
-    type Done = Never;
-
-    const NEEDS: Needs = Needs { bounded_drift: true, stable_storage: true, ..Needs::NONE };
-
-    fn step(&mut self, cx: &Context<'_>, input: Input<Self>, fx: &mut Fx<'_>) {
-        match self {
-            Node::Service(service) => service.step(cx, input, fx),
-            Node::Server(server) => server.step(cx, input, fx),
-        }
-    }
-
-    fn is_routine_message(message: &Message) -> bool {
-        matches!(message, Message::Alive { restarted: false, .. } | Message::View { at: Some(_), .. })
-    }
-
-    fn is_routine_reply(reply: &Reply) -> bool {
-        matches!(reply, Reply::NotHere(_))
-    }
-
-    fn inspect(&self, view: &mut Inspection) {
-        view.show("view", self.view());
-        let Node::Server(server) = self else { return };
-        let log = server.log();
-        view.show("in step", server.place().is_some());
-        view.show("last, committed", (log.last(), log.committed()));
-        for (key, value) in log.registers() {
-            view.show(&alloc::format!("{key:?}"), value);
-        }
-    }
-}
+pub use crate::released::view_node::{
+    Command, Event, Key, Log, Message, Node, Record, Reply, Server, Update,
+};

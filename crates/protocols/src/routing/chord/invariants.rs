@@ -12,7 +12,8 @@ use core::fmt;
 
 use synod_machine::NodeId;
 
-use super::{Chord, Identifier, Peer};
+use super::keyed::{Chord, RingKey};
+use super::{Config, Identifier, Peer, Table};
 
 #[allow(deprecated)]
 pub use crate::released::Disorder;
@@ -41,14 +42,27 @@ impl fmt::Display for RingViolation {
 /// The members at one moment.
 #[derive(Clone, Debug)]
 pub struct Members<'a> {
-    members: BTreeMap<NodeId, &'a Chord>,
+    members: BTreeMap<NodeId, Member<'a>>,
+}
+
+/// What the invariants read of a member, whatever the type of its keys.
+#[derive(Clone, Copy, Debug)]
+struct Member<'a> {
+    config: &'a Config,
+    table: &'a Table,
+    owned_after: Option<Identifier>,
 }
 
 impl<'a> Members<'a> {
     /// The members among `nodes`.
-    pub fn of(nodes: impl IntoIterator<Item = &'a Chord>) -> Self {
+    pub fn of_keyed<K: RingKey + 'a>(nodes: impl IntoIterator<Item = &'a Chord<K>>) -> Self {
         let members = nodes.into_iter().filter(|chord| chord.is_member());
-        Members { members: members.map(|chord| (chord.me().node, chord)).collect() }
+        let member = |chord: &'a Chord<K>| Member {
+            config: chord.config(),
+            table: chord.table(),
+            owned_after: chord.owned_after(),
+        };
+        Members { members: members.map(|chord| (chord.me().node, member(chord))).collect() }
     }
 
     /// Number of members.
@@ -61,8 +75,8 @@ impl<'a> Members<'a> {
         self.members.is_empty()
     }
 
-    fn each(&self) -> impl Iterator<Item = &'a Chord> + '_ {
-        self.members.values().copied()
+    fn each(&self) -> impl Iterator<Item = &Member<'a>> + '_ {
+        self.members.values()
     }
 
     fn live(&self, peer: &Peer) -> bool {
@@ -70,14 +84,14 @@ impl<'a> Members<'a> {
     }
 
     /// The first live successor: Zave's `bestSucc`.
-    fn best_successor(&self, chord: &Chord) -> Option<Peer> {
-        chord.table().successors.iter().find(|peer| self.live(peer)).copied()
+    fn best_successor(&self, chord: &Member<'_>) -> Option<Peer> {
+        chord.table.successors.iter().find(|peer| self.live(peer)).copied()
     }
 
     /// The owner of a key: the first member at or after it.
     pub fn owner(&self, key: Identifier) -> Option<Peer> {
-        let distance = |chord: &&Chord| chord.config().ring.distance(key, chord.me().id);
-        self.each().min_by_key(distance).map(Chord::me)
+        let distance = |chord: &&Member<'_>| chord.config.ring.distance(key, chord.table.me.id);
+        self.each().min_by_key(distance).map(|chord| chord.table.me)
     }
 
     /// *OneLiveSuccessor* (Zave, section 5): every member has a live successor in its list.
@@ -85,7 +99,7 @@ impl<'a> Members<'a> {
         match self.each().find(|chord| self.best_successor(chord).is_none()) {
             None => Ok(()),
             Some(chord) => {
-                let (me, list) = (chord.me(), &chord.table().successors);
+                let (me, list) = (chord.table.me, &chord.table.successors);
                 let sentence =
                     format!("expected a live successor of {me}, found that all of {} are dead", names(list));
                 Err(RingViolation::at([&me].into_iter().chain(list), sentence))
@@ -95,10 +109,10 @@ impl<'a> Members<'a> {
 
     /// The principals: members that are not skipped by any extended list (Zave, section 5).
     pub fn principals(&self) -> Vec<Peer> {
-        let all: Vec<Peer> = self.each().map(Chord::me).collect();
+        let all: Vec<Peer> = self.each().map(|chord| chord.table.me).collect();
         let skipped = |peer: &Peer| {
             self.each().any(|chord| {
-                let (ring, list) = (chord.config().ring, extended(chord));
+                let (ring, list) = (chord.config.ring, extended(chord));
                 list.windows(2)
                     .any(|pair| pair[0] != pair[1] && ring.between(pair[0].id, peer.id, pair[1].id))
             })
@@ -109,7 +123,7 @@ impl<'a> Members<'a> {
     /// *SufficientPrincipals*: there are at least `successors + 1` principals, or all members are
     /// principals if there are fewer.
     pub fn sufficient_principals(&self) -> Result<(), RingViolation> {
-        let Some(kept) = self.each().map(|chord| chord.config().successors).max() else { return Ok(()) };
+        let Some(kept) = self.each().map(|chord| chord.config.successors).max() else { return Ok(()) };
         let (principals, least) = (self.principals(), (kept + 1).min(self.len()));
         if principals.len() >= least {
             return Ok(());
@@ -123,11 +137,12 @@ impl<'a> Members<'a> {
     /// once and has no node twice.
     pub fn ordered_lists(&self) -> Result<(), RingViolation> {
         for chord in self.each() {
-            let (ring, list) = (chord.config().ring, extended(chord));
+            let (ring, list) = (chord.config.ring, extended(chord));
             let alone = list.len() == 2 && list[0] == list[1];
-            let places: Vec<u64> = list.iter().map(|peer| ring.distance(chord.me().id, peer.id)).collect();
+            let places: Vec<u64> =
+                list.iter().map(|peer| ring.distance(chord.table.me.id, peer.id)).collect();
             if !alone && places.windows(2).any(|pair| pair[0] >= pair[1]) {
-                let (me, found) = (chord.me(), names(&list[1..]));
+                let (me, found) = (chord.table.me, names(&list[1..]));
                 let sentence = format!("expected the list of {me} in the order of the ring, found {found}");
                 return Err(RingViolation::at(&list, sentence));
             }
@@ -158,13 +173,13 @@ impl<'a> Members<'a> {
     }
 
     /// The cycle that a walk from this node reaches, beginning at its smallest identifier.
-    fn ring_from(&self, chord: &Chord) -> Result<Vec<Peer>, RingViolation> {
-        let mut walk: Vec<Peer> = Vec::from([chord.me()]);
+    fn ring_from(&self, chord: &Member<'_>) -> Result<Vec<Peer>, RingViolation> {
+        let mut walk: Vec<Peer> = Vec::from([chord.table.me]);
         loop {
             let last = walk[walk.len() - 1];
             let at = self.members.get(&last.node).and_then(|chord| self.best_successor(chord));
             let Some(next) = at else {
-                let me = chord.me();
+                let me = chord.table.me;
                 let sentence =
                     format!("expected a way round the ring from {me}, found that it ends at {last}");
                 return Err(RingViolation::at(&walk, sentence));
@@ -182,26 +197,25 @@ impl<'a> Members<'a> {
     /// The *ideal* ring, which stabilization reaches when joins and failures pause: each member
     /// knows its exact predecessor and exactly its next successors.
     pub fn ideal(&self) -> Result<(), RingViolation> {
-        let mut all: Vec<Peer> = self.each().map(Chord::me).collect();
+        let mut all: Vec<Peer> = self.each().map(|chord| chord.table.me).collect();
         all.sort();
         for (index, me) in all.iter().enumerate() {
             let chord = self.members[&me.node];
             let others = (1..all.len()).map(|step| all[(index + step) % all.len()]);
-            let mut expected: Vec<Peer> = others.take(chord.config().successors).collect();
+            let mut expected: Vec<Peer> = others.take(chord.config.successors).collect();
             if expected.is_empty() {
                 expected.push(*me);
             }
-            if chord.table().successors != expected {
-                let (expected, found) = (names(&expected), names(&chord.table().successors));
+            if chord.table.successors != expected {
+                let (expected, found) = (names(&expected), names(&chord.table.successors));
                 return Err(RingViolation::at(
                     [me],
                     format!("expected {me} to be followed by {expected}, found {found}"),
                 ));
             }
             let before = all[(index + all.len() - 1) % all.len()];
-            if chord.table().predecessor != Some(before) {
-                let found =
-                    chord.table().predecessor.map_or(String::from("nobody"), |peer| format!("{peer}"));
+            if chord.table.predecessor != Some(before) {
+                let found = chord.table.predecessor.map_or(String::from("nobody"), |peer| format!("{peer}"));
                 return Err(RingViolation::at([me], format!("expected {before} before {me}, found {found}")));
             }
         }
@@ -210,14 +224,15 @@ impl<'a> Members<'a> {
 
     /// No key is served by two nodes. Holds while no node crashes.
     pub fn one_owner(&self) -> Result<(), RingViolation> {
-        let ranges: Vec<(&Chord, _)> =
-            self.each().filter_map(|chord| Some((chord, chord.owned_after()?))).collect();
+        let ranges: Vec<(&Member<'_>, _)> =
+            self.each().filter_map(|chord| Some((chord, chord.owned_after?))).collect();
         for (chord, after) in &ranges {
-            let (ring, me) = (chord.config().ring, chord.me());
-            let inside =
-                |other: &&(&Chord, _)| other.0.me() != me && ring.between(*after, other.0.me().id, me.id);
+            let (ring, me) = (chord.config.ring, chord.table.me);
+            let inside = |other: &&(&Member<'_>, _)| {
+                other.0.table.me != me && ring.between(*after, other.0.table.me.id, me.id)
+            };
             if let Some((other, _)) = ranges.iter().find(inside) {
-                let other = other.me();
+                let other = other.table.me;
                 let key = other.id;
                 let sentence = format!(
                     "expected one owner of key {key}, found {other} and {me}, which serves all after {after}"
@@ -232,9 +247,9 @@ impl<'a> Members<'a> {
     /// when the ring is stable.
     pub fn every_key_owned(&self) -> Result<(), RingViolation> {
         for chord in self.each() {
-            let expected = chord.table().predecessor.map(|peer| peer.id);
-            if chord.owned_after() != expected {
-                let (me, found) = (chord.me(), chord.owned_after().map(|id| id.0));
+            let expected = chord.table.predecessor.map(|peer| peer.id);
+            if chord.owned_after != expected {
+                let (me, found) = (chord.table.me, chord.owned_after.map(|id| id.0));
                 let expected = expected.map(|id| id.0);
                 let sentence = format!("expected {me} to serve all after {expected:?}, found {found:?}");
                 return Err(RingViolation::at([&me], sentence));
@@ -244,8 +259,8 @@ impl<'a> Members<'a> {
     }
 }
 
-fn extended(chord: &Chord) -> Vec<Peer> {
-    core::iter::once(chord.me()).chain(chord.table().successors.iter().copied()).collect()
+fn extended(chord: &Member<'_>) -> Vec<Peer> {
+    core::iter::once(chord.table.me).chain(chord.table.successors.iter().copied()).collect()
 }
 
 fn names(peers: &[Peer]) -> String {

@@ -78,6 +78,6 @@ fn is_stored(world: &World<Chord>, since: Mono) -> bool {
 }
 
 // False identifiers of peers can send recursive lookups round the ring for ever.
-crate::trials! { "routing/chord" =>
+crate::trials! { "routing/chord/keyed" =>
     trial: Trial { may_storm: true, ..Trial::new(5, "bits=16 founders=n1..n4", operate, is_stored) };
 }

@@ -32,8 +32,8 @@ macro_rules! trials {
     )+};
 }
 
-/// The folders of machines that are tried as parts of others.
-const PARTS: &[&str] = &["snapshot/chandy_lamport", "snapshot/transfers"];
+/// The folders of machines that are tried as parts of others, or are adapters around others.
+const PARTS: &[&str] = &["snapshot/chandy_lamport", "snapshot/transfers", "released"];
 
 /// The folder and the text of every Rust file below a folder of this crate.
 fn sources(top: &str) -> Vec<(String, String)> {

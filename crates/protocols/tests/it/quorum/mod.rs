@@ -38,7 +38,7 @@ fn reads_a_new_value(world: &World<Quorum>, since: Mono) -> bool {
         .any(|(.., reply)| matches!(reply, Reply::Values { values, .. } if values.iter().any(is_new)))
 }
 
-crate::trials! { "replication/quorum" =>
+crate::trials! { "replication/quorum/keyed" =>
     register: Trial::new(4, "sloppy=true versions=tags", write_or_read, reads_a_new_value);
     siblings: Trial::new(4, "sloppy=true versions=vectors", write_or_read, reads_a_new_value);
 }

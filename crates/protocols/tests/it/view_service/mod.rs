@@ -62,7 +62,7 @@ fn trial(options: &str) -> Trial<Node> {
     Trial { survives_lies: false, ..Trial::new(4, options, write_and_read, are_written) }
 }
 
-crate::trials! { "replication/view_service" =>
+crate::trials! { "replication/view_service/keyed" =>
     primary_backup: trial("");
     chain: trial("reads=everywhere");
 }

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use synod_machine::{Context, Input, Mono, NodeId, Ticket};
 
-use super::{Command, Config, Fx, Lsn, Message, Node, Record, Reply, Tick, View};
+use super::{Command, Config, Datum, Fx, Lsn, Message, Node, Record, Reply, Tick, View};
 
 /// The view service.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -35,7 +35,12 @@ impl Service {
         &self.view
     }
 
-    pub(super) fn step(&mut self, cx: &Context<'_>, input: Input<Node>, fx: &mut Fx<'_>) {
+    pub(crate) fn step<K: Datum, V: Datum>(
+        &mut self,
+        cx: &Context<'_>,
+        input: Input<Node<K, V>>,
+        fx: &mut Fx<'_, K, V>,
+    ) {
         match input {
             Input::Start { saved } => self.start(cx.now, saved, fx),
             Input::Fire(Tick) => {
@@ -71,7 +76,7 @@ impl Service {
         }
     }
 
-    fn start(&mut self, now: Mono, saved: Vec<Record>, fx: &mut Fx<'_>) {
+    fn start<K: Datum, V: Datum>(&mut self, now: Mono, saved: Vec<Record<K, V>>, fx: &mut Fx<'_, K, V>) {
         // Leases may have been granted just before the restart, so all servers count as alive.
         let word = LastWord { at: now, last: Lsn::default() };
         self.heard = self.config.servers.iter().map(|server| (*server, word)).collect();
@@ -86,13 +91,13 @@ impl Service {
         self.arm(fx);
     }
 
-    fn arm(&self, fx: &mut Fx<'_>) {
+    fn arm<K: Datum, V: Datum>(&self, fx: &mut Fx<'_, K, V>) {
         fx.arm(Tick, self.config.alive_every..=self.config.alive_every);
     }
 
     /// Begins another view if a server fell silent or came back, or if a server of this one
     /// `cannot_go_on` in it.
-    fn review(&mut self, now: Mono, cannot_go_on: bool, fx: &mut Fx<'_>) {
+    fn review<K: Datum, V: Datum>(&mut self, now: Mono, cannot_go_on: bool, fx: &mut Fx<'_, K, V>) {
         let is_alive = |node: &NodeId| {
             self.heard.get(node).is_some_and(|word| now.since(word.at) < self.config.dead_after)
         };
@@ -118,7 +123,7 @@ impl Service {
     }
 
     /// Begins a view. It is sent to all servers at once, so that none waits for its next heartbeat.
-    fn begin(&mut self, view: View, fx: &mut Fx<'_>) {
+    fn begin<K: Datum, V: Datum>(&mut self, view: View, fx: &mut Fx<'_, K, V>) {
         self.view = View { number: self.view.number + 1, ..view };
         fx.note("view_service.views", 1);
         self.written = fx.write(Record::View(self.view.clone()));
@@ -128,7 +133,7 @@ impl Service {
         }
     }
 
-    fn announce(&self, to: NodeId, at: Option<Mono>, fx: &mut Fx<'_>) {
+    fn announce<K: Datum, V: Datum>(&self, to: NodeId, at: Option<Mono>, fx: &mut Fx<'_, K, V>) {
         let view = self.view.clone();
         fx.hold(self.written, |fx| fx.send(to, Message::View { view, at }));
     }

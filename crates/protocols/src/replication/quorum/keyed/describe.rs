@@ -1,22 +1,16 @@
-//! The description of quorum replication: its options, texts and fields.
+//! The description of quorum replication: its options and texts.
 
 use alloc::format;
-use alloc::string::{String, ToString};
-use alloc::vec::Vec;
+use alloc::string::String;
 
-use bytes::Bytes;
 use synod_machine::{Arguments, Describe, NodeId, TextError, messages, parse, words};
 
-use super::{
-    Command, Config, Key, Message, Quorum, Record, Reply, Serial, Tag, Timer, VersionedValue, Versions,
-};
-use crate::clocks::{Siblings, VersionVector};
-use crate::fields::{Fields, Visitor};
+use super::super::types::list;
+use super::{Command, Config, Message, Quorum, Record, Reply, RingKey, VersionedValue, Versions};
+use crate::clocks::VersionVector;
+use crate::data::{Key, Value, in_full};
 use crate::routing::hash_ring::{self, HashRing, Member};
 use crate::words::{few, text};
-
-/// The key of commands that name none.
-const KEY: Key = Key(1);
 
 impl Describe for Quorum {
     type Config = (HashRing, Config);
@@ -49,30 +43,29 @@ impl Describe for Quorum {
         Quorum::new(node, ring.clone(), config.clone())
     }
 
+    /// `put` has no context, so with vectors it adds a sibling.
     fn parse_command(name: &str, arguments: &Arguments<'_>) -> Result<Command, TextError> {
-        let key = arguments.get("key")?.map_or(KEY, Key);
+        let key = || Key::argument(arguments, 0);
         match name {
-            "read" => Ok(Command::Read { key }),
-            "write" => Ok(Command::Write {
-                key,
-                value: arguments.at::<String>(0)?.into(),
+            "get" => Ok(Command::Read { key: key()? }),
+            "put" => Ok(Command::Write {
+                key: key()?,
+                value: Value::argument(arguments, 1)?,
                 seen: VersionVector::new(),
             }),
             _ => Err(TextError::Unknown),
         }
     }
 
+    /// The copy of `k1`, the key of the laboratory's examples.
     fn summary(&self) -> String {
-        format!("{:?}", self.copy(KEY).unwrap_or(&VersionedValue::Nothing))
+        let copy = self.copies.iter().find(|(key, _)| key.number() == Some(1));
+        format!("{:?}", copy.map_or(&VersionedValue::Nothing, |(_, copy)| copy))
     }
 }
 
-fn list(parts: impl Iterator<Item: ToString>) -> String {
-    parts.map(|part| part.to_string()).collect::<Vec<_>>().join(", ")
-}
-
 messages! {
-    Message {
+    Message<K> {
         Self::Fetch { key, .. } => "fetch {key:?}";
         Self::Fetched { copy, .. } => "fetched {copy:?}";
         Self::Store { key, copy, serial: None, .. } => "repair {key:?} {copy:?}";
@@ -85,62 +78,24 @@ messages! {
 }
 
 words! {
-    Key { Self(number) => "k{number}"; }
-    // A serial counts from a random number, so its last digits are enough.
-    Serial { Self(number) => "#{}", number % 10_000; }
-    Tag { Self { counter, node, .. } => "ts={counter}.{node}"; }
-    VersionedValue {
-        Self::Nothing => "nothing";
-        Self::Tagged { tag, value } => "{} {tag:?}", text(value);
-        Self::Siblings(all) => "{}", list(all.iter().map(|(dot, value)| format!("{} {dot}", text(value))));
-    }
-    Command {
+    Command<K, V: AsRef<[u8]>> {
         Self::Read { key } => "read {key:?}";
-        Self::Write { key, value, seen } if seen.is_empty() => "write {key:?} {}", text(value);
-        Self::Write { key, value, seen } => "write {key:?} {} after {seen}", text(value);
+        Self::Write { key, value, seen } if seen.is_empty() => "write {key:?} {}", text(value.as_ref());
+        Self::Write { key, value, seen } => "write {key:?} {} after {seen}", text(value.as_ref());
     }
     Reply {
         Self::Values { values, .. } if values.is_empty() => "no value";
-        Self::Values { values, .. } => "value {}", list(values.iter().map(|value| text(value)));
+        Self::Values { values, .. } => "value {}", list(values.iter().map(|value| in_full(value)));
         Self::Written { dot: Some(dot) } => "written {dot}";
         Self::Written { dot: None } => "written";
         Self::Unavailable => "unavailable";
         Self::NotAReplica { preference } => "ask {}", few(preference, usize::MAX);
+        Self::Full => "too many siblings";
     }
-    Timer {
-        Self::Again(serial) => "again {serial:?}";
-        Self::GiveUp(serial) => "give up {serial:?}";
-        Self::Offer => "offer";
-    }
-    Record {
+    Record<K> {
         Self::Copy { key, copy } => "{key:?} {copy:?}";
         Self::Hint { owner, key, copy } => "{key:?} {copy:?} for {owner}";
         Self::HandedOver { owner, key } => "{key:?} handed to {owner}";
         Self::All { copies, hints } => "all {} copies, {} hints", copies.len(), hints.len();
     }
 }
-
-impl Fields for Siblings<Bytes> {
-    // The values are private, so only the context can be altered.
-    fn visit(&mut self, to: &mut dyn Visitor) {
-        let mut context = self.context().clone();
-        context.visit(to);
-        if context != *self.context() {
-            *self = Siblings::default();
-            self.put(NodeId(12_345), &context, Bytes::from("from nowhere"));
-        }
-    }
-}
-
-crate::fields!(Key: (number));
-crate::fields!(Serial: (number));
-crate::fields!(Tag: { counter, node, nonce });
-crate::fields!(VersionedValue { Nothing {} Tagged { tag, value } Siblings(siblings) });
-crate::fields!(Message {
-    Fetch { serial, key }
-    Fetched { serial, copy }
-    Store { serial, key, copy, owner }
-    Stored { serial }
-    Offer { key, copy }
-    Taken { key, copy }
-});

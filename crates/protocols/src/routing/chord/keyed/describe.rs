@@ -2,16 +2,17 @@
 //! number, such as `#7`.
 //!
 //! The invariants hold only once all founders have started, which no set of machines shows. So
-//! harnesses call [`Members`](super::invariants::Members) themselves.
+//! harnesses call [`Members`](super::super::invariants::Members) themselves.
 
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
-use core::fmt::Display;
+use core::fmt::{Debug, Display};
 
 use synod_machine::{Arguments, Describe, NodeId, TextError, messages, parse, words};
 
 use super::*;
+use crate::data::{self, Value, in_full};
 use crate::words::{few, text};
 
 /// The configuration of a whole ring.
@@ -27,6 +28,24 @@ pub struct Setup {
     pub ids_are_numbers: bool,
     /// The options of every node, without its identifier, founders and contacts.
     pub config: Config,
+}
+
+impl Setup {
+    /// The configuration of one node.
+    pub(crate) fn of_node(&self, node: NodeId) -> Config {
+        let id = |node: NodeId| {
+            if self.ids_are_numbers { Identifier(node.0) } else { self.config.ring.of_node(node) }
+        };
+        let peer = |node: &NodeId| Peer { id: id(*node), node: *node };
+        let contacts = self.nodes.iter().filter(|other| **other != node).map(peer).collect();
+        let mut config = Config { id: id(node), contacts, ..self.config.clone() };
+        if self.restarted.contains(&node) {
+            config.join_after = core::time::Duration::ZERO;
+        } else if self.founders.contains(&node) {
+            config.founders = self.founders.iter().map(peer).collect();
+        }
+        config
+    }
 }
 
 impl Describe for Chord {
@@ -55,28 +74,21 @@ impl Describe for Chord {
     }
 
     fn boot(setup: &Setup, node: NodeId) -> Self {
-        let id = |node: NodeId| {
-            if setup.ids_are_numbers { Identifier(node.0) } else { setup.config.ring.of_node(node) }
-        };
-        let peer = |node: &NodeId| Peer { id: id(*node), node: *node };
-        let contacts = setup.nodes.iter().filter(|other| **other != node).map(peer).collect();
-        let mut config = Config { id: id(node), contacts, ..setup.config.clone() };
-        if setup.restarted.contains(&node) {
-            config.join_after = core::time::Duration::ZERO;
-        } else if setup.founders.contains(&node) {
-            config.founders = setup.founders.iter().map(peer).collect();
-        }
-        Chord::new(node, config)
+        Chord::new(node, setup.of_node(node))
     }
 
+    /// A key is a name. `lookup at=54` finds the owner of a position.
     fn parse_command(name: &str, arguments: &Arguments<'_>) -> Result<Command, TextError> {
-        let key = || arguments.at(0).map(Identifier);
+        let key = || data::Key::argument(arguments, 0).map(Key::Name);
         match name {
-            "lookup" if arguments.get("recursive")? == Some(true) => {
-                Ok(Command::Lookup { key: key()?, manner: LookupMode::Recursive })
-            }
-            "lookup" => Ok(Command::Lookup { key: key()?, manner: LookupMode::Iterative }),
-            "put" => Ok(Command::Put { key: key()?, value: arguments.at::<String>(1)?.into() }),
+            "lookup" => Ok(Command::Lookup {
+                key: arguments.get("at")?.map_or_else(key, |at| Ok(Key::At(Identifier(at))))?,
+                manner: match arguments.get("recursive")? {
+                    Some(true) => LookupMode::Recursive,
+                    _ => LookupMode::Iterative,
+                },
+            }),
+            "put" => Ok(Command::Put { key: key()?, value: Value::argument(arguments, 1)? }),
             "get" => Ok(Command::Get { key: key()? }),
             "leave" => Ok(Command::Leave),
             "join" => Ok(Command::Join),
@@ -85,6 +97,16 @@ impl Describe for Chord {
     }
 
     fn role_letter(&self) -> char {
+        self.letter()
+    }
+
+    fn summary(&self) -> String {
+        self.in_one_line()
+    }
+}
+
+impl<K: RingKey> Chord<K> {
+    pub(crate) fn letter(&self) -> char {
         match self.membership() {
             Membership::Outside { .. } => '·',
             Membership::Joining => 'j',
@@ -94,7 +116,7 @@ impl Describe for Chord {
         }
     }
 
-    fn summary(&self) -> String {
+    pub(crate) fn in_one_line(&self) -> String {
         if !self.is_member() {
             return "is no member".into();
         }
@@ -112,18 +134,18 @@ fn nodes(peers: &[Peer]) -> impl Display {
     few(peers.iter().map(|peer| peer.node), SHOWN_MAX)
 }
 
-fn ids<T>(keys: &[(Identifier, T)]) -> impl Display {
+fn ids<K: Debug>(keys: &[(K, Bytes)]) -> impl Display {
     few(keys.iter().map(|(key, _)| key), SHOWN_MAX)
 }
 
 messages! {
-    Message {
+    Message<K> {
         Self::Ask { call, question: Question::Neighbours } => "neighbours {call:?}";
         Self::Ask { call, question: Question::Route { key, joining: Some(_) } } => "join {call:?} at {key}";
         Self::Ask { call, question: Question::Route { key, .. } } => "route {call:?} to {key}";
         Self::Ask { question: Question::Forward { lookup, key, hops, .. }, .. } => "forward {lookup:?} to {key}, hop {hops}";
-        Self::Ask { call, question: Question::Put { key, value } } => "put {call:?} {key}={}", text(value);
-        Self::Ask { call, question: Question::Get { key } } => "get {call:?} {key}";
+        Self::Ask { call, question: Question::Put { key, value } } => "put {call:?} {key:?}={}", text(value);
+        Self::Ask { call, question: Question::Get { key } } => "get {call:?} {key:?}";
         Self::Ask { call, question: Question::Take { keys, leaving: Some(leaving), .. } } =>
             "take {call:?} of {} [{}]", leaving.peer.node, ids(keys);
         Self::Ask { call, question: Question::Take { keys, .. } } => "take {call:?} [{}]", ids(keys);
@@ -138,7 +160,8 @@ words! {
     Identifier { Self(number) => "{number}"; }
     Peer { peer => "{peer}"; }
     Call { Self(number) => "#{number}"; }
-    Question { question => "{:?}", Message::Ask { call: Call::default(), question: question.clone() }; }
+    Key { Self::Name(name) => "{name:?}"; Self::At(position) => "{position}"; }
+    Question<K: Clone> { question => "{:?}", Message::Ask { call: Call::default(), question: question.clone() }; }
     Answer {
         Self::Neighbours { predecessor: Some(peer), successors } => "pred {}, succ {}", peer.node, nodes(successors);
         Self::Advice(Advice { preceding, successors, .. }) if !preceding.is_empty() =>
@@ -153,25 +176,27 @@ words! {
         Self::NotMine(None) => "not mine";
         Self::NotAMember { left: true } => "has left";
         Self::NotAMember { left: false } => "no member";
+        Self::Full => "full";
     }
     Found { Self { owner, key, hops, .. } => "{} has {key}, {hops} hops", owner.node; }
     LookupMode { Self::Iterative => "iterative"; Self::Recursive => "recursive"; }
-    Command {
-        Self::Lookup { key, manner } => "lookup {key}, {manner:?}";
-        Self::Put { key, value } => "put {key}={}", text(value);
-        Self::Get { key } => "get {key}";
+    Command<K, V: AsRef<[u8]>> {
+        Self::Lookup { key, manner } => "lookup {key:?}, {manner:?}";
+        Self::Put { key, value } => "put {key:?}={}", text(value.as_ref());
+        Self::Get { key } => "get {key:?}";
         Self::Leave => "leave";
         Self::Join => "join";
     }
     Reply {
         Self::Found(found) => "{found:?}";
         Self::Stored => "stored";
-        Self::Value(Some(value)) => "{}", text(value);
+        Self::Value(Some(value)) => "{}", in_full(value);
         Self::Value(None) => "no such key";
         Self::Left => "left";
         Self::Joining => "joining";
         Self::Unavailable => "unavailable";
         Self::NotAMember => "no member";
+        Self::Full => "the store is full";
     }
     Event { Self::Joined => "joined"; Self::Left => "left"; Self::Isolated => "isolated"; }
     Timer {
@@ -190,27 +215,3 @@ crate::fields!(Peer: { id, node });
 crate::fields!(Departure: { peer, predecessor });
 crate::fields!(Found: { key, owner, predecessor, hops, timeouts });
 crate::fields!(Advice: { from, successors, preceding });
-crate::fields!(Question {
-    Neighbours {}
-    Route { key, joining }
-    Forward { origin, lookup, key, hops, timeouts }
-    Put { key, value }
-    Get { key }
-    Take { keys, after, leaving }
-});
-crate::fields!(Answer {
-    Neighbours { predecessor, successors }
-    Advice(advice)
-    Accepted {}
-    Stored {}
-    Value(value)
-    Taken {}
-    NotMine(nearer)
-    NotAMember { left }
-});
-crate::fields!(Message {
-    Ask { call, question }
-    Answer { call, answer }
-    Notify { peer, wants_keys }
-    Arrived { lookup, found }
-});

@@ -7,25 +7,49 @@ use bytes::Bytes;
 use synod_machine::{NodeId, RequestId};
 
 use super::{
-    Answer, Chord, Departure, Event, Fx, Identifier, Membership, Peer, Purpose, Question, Reply, Table, Timer,
+    Answer, Chord, Departure, Event, Fx, Identifier, Membership, Peer, Purpose, Question, Reply, RingKey,
+    Table, Timer,
 };
 
-impl Chord {
+impl<K: RingKey> Chord<K> {
     /// Whether this node serves a key.
     pub(super) fn owns(&self, key: Identifier) -> bool {
         self.owned_after().is_some_and(|after| self.config.ring.up_to(after, key, self.table.me.id))
     }
 
-    pub(super) fn put(&mut self, key: Identifier, value: Bytes) -> Answer {
-        if !self.owns(key) {
-            return self.not_mine(key);
+    pub(super) fn put(&mut self, key: K, value: Bytes) -> Answer {
+        let position = key.position(self.config.ring);
+        if !self.owns(position) {
+            return self.not_mine(position);
         }
-        self.store.insert(key, value);
+        let replaced = self.store.get(&key).map_or(0, |old| key.weight(old));
+        if self.stored_bytes - replaced + key.weight(&value) > K::STORE_BYTES_MAX {
+            return Answer::Full;
+        }
+        self.store_keys([(key, value)]);
         Answer::Stored
     }
 
-    pub(super) fn get(&self, key: Identifier) -> Answer {
-        if self.owns(key) { Answer::Value(self.store.get(&key).cloned()) } else { self.not_mine(key) }
+    pub(super) fn get(&self, key: &K) -> Answer {
+        let position = key.position(self.config.ring);
+        if self.owns(position) {
+            Answer::Value(self.store.get(key).cloned())
+        } else {
+            self.not_mine(position)
+        }
+    }
+
+    fn store_keys(&mut self, keys: impl IntoIterator<Item = (K, Bytes)>) {
+        for (key, value) in keys {
+            self.stored_bytes += key.weight(&value);
+            self.stored_bytes -= self.store.insert(key.clone(), value).map_or(0, |old| key.weight(&old));
+        }
+    }
+
+    /// Removes all keys except those at these positions.
+    pub(super) fn keep_keys(&mut self, keeps: impl Fn(Identifier) -> bool) {
+        self.store.retain(|key, _| keeps(key.position(self.config.ring)));
+        self.stored_bytes = self.store.iter().map(|(key, value)| key.weight(value)).sum();
     }
 
     /// The predecessor may have the key, unless this node is about to get it.
@@ -35,7 +59,7 @@ impl Chord {
     }
 
     /// A new predecessor owns the keys up to itself. If it has just joined, they are sent to it.
-    pub(super) fn transfer_range_to(&mut self, peer: Peer, wants_keys: bool, fx: &mut Fx<'_>) {
+    pub(super) fn transfer_range_to(&mut self, peer: Peer, wants_keys: bool, fx: &mut Fx<'_, K>) {
         let (ring, me) = (self.config.ring, self.table.me);
         let Some(after) = self.owned_after.filter(|_| self.membership == Membership::Member) else { return };
         if wants_keys && self.has_call(|purpose| *purpose == Purpose::Grant) {
@@ -60,15 +84,20 @@ impl Chord {
         }
     }
 
-    fn keys_outside(&self, after: Identifier) -> Vec<(Identifier, Bytes)> {
-        let outside = |key: &Identifier| !self.config.ring.up_to(after, *key, self.table.me.id);
-        self.store.iter().filter(|(key, _)| outside(key)).map(|(key, value)| (*key, value.clone())).collect()
+    fn keys_outside(&self, after: Identifier) -> Vec<(K, Bytes)> {
+        let outside =
+            |key: &K| !self.config.ring.up_to(after, key.position(self.config.ring), self.table.me.id);
+        self.store
+            .iter()
+            .filter(|(key, _)| outside(key))
+            .map(|(key, value)| (key.clone(), value.clone()))
+            .collect()
     }
 
     /// Accepts a range from another node.
     pub(super) fn on_take(
         &mut self,
-        keys: Vec<(Identifier, Bytes)>,
+        keys: Vec<(K, Bytes)>,
         after: Option<Identifier>,
         leaving: Option<Departure>,
     ) -> Answer {
@@ -78,7 +107,7 @@ impl Chord {
                 if self.owned_after.is_none() {
                     let begin = after.or(self.table.predecessor.map(|peer| peer.id));
                     self.owned_after = Some(begin.unwrap_or(self.table.me.id));
-                    self.store.extend(keys);
+                    self.store_keys(keys);
                 }
                 Answer::Taken
             }
@@ -89,7 +118,7 @@ impl Chord {
     fn take_over(
         &mut self,
         Departure { peer, predecessor }: Departure,
-        keys: Vec<(Identifier, Bytes)>,
+        keys: Vec<(K, Bytes)>,
         after: Option<Identifier>,
     ) -> Answer {
         let (ring, me) = (self.config.ring, self.table.me);
@@ -100,8 +129,12 @@ impl Chord {
         if self.owned_after() != Some(peer.id) {
             return Answer::NotMine(None);
         }
+        let added: usize = keys.iter().map(|(key, value)| key.weight(value)).sum();
+        if self.stored_bytes + added > K::STORE_BYTES_MAX {
+            return Answer::Full;
+        }
         self.owned_after = after;
-        self.store.extend(keys);
+        self.store_keys(keys);
         if self.table.predecessor == Some(peer) {
             self.table.predecessor = predecessor;
         }
@@ -111,10 +144,10 @@ impl Chord {
     /// Removes the transferred keys, because the new owner has them.
     pub(super) fn on_range_taken(&mut self, peer: Peer) {
         let (ring, me) = (self.config.ring, self.table.me);
-        self.store.retain(|key, _| ring.up_to(peer.id, *key, me.id));
+        self.keep_keys(|position| ring.up_to(peer.id, position, me.id));
     }
 
-    pub(super) fn leave(&mut self, id: RequestId, fx: &mut Fx<'_>) {
+    pub(super) fn leave(&mut self, id: RequestId, fx: &mut Fx<'_, K>) {
         if self.membership != Membership::Member {
             return fx.reply(id, Reply::NotAMember);
         }
@@ -128,7 +161,7 @@ impl Chord {
         self.try_leave(fx);
     }
 
-    pub(super) fn try_leave(&mut self, fx: &mut Fx<'_>) {
+    pub(super) fn try_leave(&mut self, fx: &mut Fx<'_, K>) {
         let Membership::Leaving { .. } = self.membership else { return };
         if self.has_call(|purpose| *purpose == Purpose::Leave) {
             return;
@@ -139,31 +172,35 @@ impl Chord {
         }
     }
 
-    fn hand_over_to(&mut self, peer: Peer, fx: &mut Fx<'_>) {
-        let keys = self.store.iter().map(|(key, value)| (*key, value.clone())).collect();
+    fn hand_over_to(&mut self, peer: Peer, fx: &mut Fx<'_, K>) {
+        let keys = self.store.iter().map(|(key, value)| (key.clone(), value.clone())).collect();
         let departure = Departure { peer: self.table.me, predecessor: self.table.predecessor };
         let question = Question::Take { keys, after: self.owned_after, leaving: Some(departure) };
         self.call(peer, question, Purpose::Leave, fx);
     }
 
-    pub(super) fn on_leave_answer(&mut self, answer: Answer, fx: &mut Fx<'_>) {
+    pub(super) fn on_leave_answer(&mut self, answer: Answer, fx: &mut Fx<'_, K>) {
         let Membership::Leaving { id } = self.membership else { return };
         match answer {
             Answer::Taken => {
                 self.membership = Membership::Outside { left: true };
                 self.owned_after = None;
-                self.store.clear();
+                self.keep_keys(|_| false);
                 self.table = Table::new(self.config.ring, self.table.me, self.config.successors);
                 self.searches.clear();
                 fx.reply(id, Reply::Left);
                 fx.emit(Event::Left);
+            }
+            Answer::Full => {
+                self.membership = Membership::Member;
+                fx.reply(id, Reply::Full);
             }
             Answer::NotMine(Some(nearer)) if nearer != self.table.me => self.hand_over_to(nearer, fx),
             _ => self.leave_later(fx),
         }
     }
 
-    pub(super) fn leave_later(&mut self, fx: &mut Fx<'_>) {
+    pub(super) fn leave_later(&mut self, fx: &mut Fx<'_, K>) {
         fx.arm(Timer::Leave, self.config.retry_after..=self.config.retry_after);
     }
 

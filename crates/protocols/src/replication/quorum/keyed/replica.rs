@@ -3,11 +3,11 @@
 
 use synod_machine::{NodeId, Ticket};
 
-use super::{Fx, Key, LocalAnswer, Message, Quorum, Record, Serial, VersionedValue};
+use super::{Fx, LocalAnswer, Message, Quorum, Record, RingKey, Serial, VersionedValue};
 
-impl Quorum {
+impl<K: RingKey> Quorum<K> {
     /// Answers with the copy of a key, including copies that are kept for other nodes.
-    pub(super) fn on_fetch(&mut self, from: NodeId, serial: Serial, key: Key, fx: &mut Fx<'_>) {
+    pub(super) fn on_fetch(&mut self, from: NodeId, serial: Serial, key: &K, fx: &mut Fx<'_, K>) {
         let copy = self.merged_copy(key);
         // The answer waits until the copy is durable. Otherwise a later read could return less, or
         // a dot that was seen could be used again.
@@ -17,9 +17,9 @@ impl Quorum {
         }
     }
 
-    pub(super) fn merged_copy(&self, key: Key) -> VersionedValue {
-        let mut copy = self.copies.get(&key).cloned().unwrap_or_default();
-        for (_, kept) in self.hints.iter().filter(|((_, hinted), _)| *hinted == key) {
+    pub(super) fn merged_copy(&self, key: &K) -> VersionedValue {
+        let mut copy = self.copies.get(key).cloned().unwrap_or_default();
+        for (_, kept) in self.hints.iter().filter(|((_, hinted), _)| hinted == key) {
             copy.merge(kept);
         }
         copy
@@ -30,10 +30,10 @@ impl Quorum {
         &mut self,
         from: NodeId,
         serial: Option<Serial>,
-        key: Key,
+        key: &K,
         copy: VersionedValue,
         owner: Option<NodeId>,
-        fx: &mut Fx<'_>,
+        fx: &mut Fx<'_, K>,
     ) {
         let Some(ticket) = self.accept(owner, key, &copy, fx) else { return };
         if let Some(serial) = serial {
@@ -46,14 +46,14 @@ impl Quorum {
     pub(super) fn accept(
         &mut self,
         owner: Option<NodeId>,
-        key: Key,
+        key: &K,
         copy: &VersionedValue,
-        fx: &mut Fx<'_>,
+        fx: &mut Fx<'_, K>,
     ) -> Option<Ticket> {
         let Some(owner) = owner.filter(|owner| *owner != self.me) else {
             return Some(self.merge(key, copy, fx));
         };
-        let is_new = !self.hints.contains_key(&(owner, key));
+        let is_new = !self.hints.contains_key(&(owner, key.clone()));
         if is_new && self.hints.len() >= self.config.hints_max {
             fx.note("quorum.hints_refused", 1);
             return None;
@@ -64,19 +64,19 @@ impl Quorum {
 
     /// Merges into this node's own copy, and returns the write after which the result is durable.
     /// It is logged even if nothing changed, because the earlier write may not be durable yet.
-    pub(super) fn merge(&mut self, key: Key, copy: &VersionedValue, fx: &mut Fx<'_>) -> Ticket {
-        let ours = self.copies.entry(key).or_default();
+    pub(super) fn merge(&mut self, key: &K, copy: &VersionedValue, fx: &mut Fx<'_, K>) -> Ticket {
+        let ours = self.copies.entry(key.clone()).or_default();
         ours.merge(copy);
         let copy = ours.clone();
-        self.record(Record::Copy { key, copy }, fx)
+        self.record(Record::Copy { key: key.clone(), copy }, fx)
     }
 
     /// Keeps a copy for another node.
-    fn keep_hint(&mut self, owner: NodeId, key: Key, copy: &VersionedValue, fx: &mut Fx<'_>) -> Ticket {
-        let kept = self.hints.entry((owner, key)).or_default();
+    fn keep_hint(&mut self, owner: NodeId, key: &K, copy: &VersionedValue, fx: &mut Fx<'_, K>) -> Ticket {
+        let kept = self.hints.entry((owner, key.clone())).or_default();
         kept.merge(copy);
         let copy = kept.clone();
-        self.record(Record::Hint { owner, key, copy }, fx)
+        self.record(Record::Hint { owner, key: key.clone(), copy }, fx)
     }
 
     /// The last write, if it is not durable yet.
@@ -85,14 +85,14 @@ impl Quorum {
     }
 
     /// An answer of this node to itself, which counts only when it is durable, like the others'.
-    pub(super) fn answer_self(&mut self, answer: LocalAnswer, fx: &mut Fx<'_>) {
+    pub(super) fn answer_self(&mut self, answer: LocalAnswer, fx: &mut Fx<'_, K>) {
         match self.unsynced() {
             Some(ticket) => self.local_answers.entry(ticket).or_default().push(answer),
             None => self.on_own_answer(answer, fx),
         }
     }
 
-    pub(super) fn on_durable(&mut self, ticket: Ticket, fx: &mut Fx<'_>) {
+    pub(super) fn on_durable(&mut self, ticket: Ticket, fx: &mut Fx<'_, K>) {
         self.durable = self.durable.max(ticket);
         while let Some(entry) = self.local_answers.first_entry().filter(|entry| *entry.key() <= ticket) {
             for answer in entry.remove() {
@@ -101,7 +101,7 @@ impl Quorum {
         }
     }
 
-    fn on_own_answer(&mut self, answer: LocalAnswer, fx: &mut Fx<'_>) {
+    fn on_own_answer(&mut self, answer: LocalAnswer, fx: &mut Fx<'_, K>) {
         match answer {
             LocalAnswer::Fetched { serial, copy } => self.on_fetched(self.me, serial, copy, fx),
             LocalAnswer::Stored { serial } => self.on_stored(self.me, serial, fx),

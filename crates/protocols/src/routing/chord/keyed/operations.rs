@@ -7,13 +7,15 @@ use synod_machine::RequestId;
 use super::recursive::Hop;
 use super::{
     Answer, Call, Chord, Command, Found, Fx, Identifier, LookupMode, Membership, Next, Peer, Purpose,
-    Question, Reply, Search, Timer, advise,
+    Question, Reply, RingKey, Search, Timer, advise,
 };
 
 /// A client's request in progress.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Operation {
+pub(super) struct Operation<K> {
     id: RequestId,
+    name: K,
+    /// The position of `name`.
     key: Identifier,
     what: OperationKind,
     attempts: u32,
@@ -27,13 +29,15 @@ enum OperationKind {
     Get,
 }
 
-impl Chord {
-    pub(super) fn command(&mut self, id: RequestId, command: Command, fx: &mut Fx<'_>) {
+impl<K: RingKey> Chord<K> {
+    pub(super) fn command(&mut self, id: RequestId, command: Command<K, K::Value>, fx: &mut Fx<'_, K>) {
         match command {
             Command::Lookup { key, manner } => {
                 self.begin_operation(id, key, OperationKind::Lookup(manner), fx)
             }
-            Command::Put { key, value } => self.begin_operation(id, key, OperationKind::Put(value), fx),
+            Command::Put { key, value } => {
+                self.begin_operation(id, key, OperationKind::Put(value.into()), fx)
+            }
             Command::Get { key } => self.begin_operation(id, key, OperationKind::Get, fx),
             Command::Leave => self.leave(id, fx),
             Command::Join => {
@@ -46,18 +50,19 @@ impl Chord {
         }
     }
 
-    fn begin_operation(&mut self, id: RequestId, key: Identifier, what: OperationKind, fx: &mut Fx<'_>) {
+    fn begin_operation(&mut self, id: RequestId, name: K, what: OperationKind, fx: &mut Fx<'_, K>) {
         if !self.is_member() {
             return fx.reply(id, Reply::NotAMember);
         }
         let operation = self.next_call;
         self.next_call = Call(operation.0 + 1);
-        self.operations.insert(operation, Operation { id, key, what, attempts: 0, search: None });
+        let key = name.position(self.config.ring);
+        self.operations.insert(operation, Operation { id, name, key, what, attempts: 0, search: None });
         self.try_operation(operation, fx);
     }
 
     /// Begins an attempt.
-    pub(super) fn try_operation(&mut self, call: Call, fx: &mut Fx<'_>) {
+    pub(super) fn try_operation(&mut self, call: Call, fx: &mut Fx<'_, K>) {
         let Some(operation) = self.operations.get_mut(&call) else { return };
         operation.attempts += 1;
         if operation.attempts > self.config.attempts_max || self.table.successors.is_empty() {
@@ -79,9 +84,10 @@ impl Chord {
         }
     }
 
-    fn advance(&mut self, call: Call, fx: &mut Fx<'_>) {
+    fn advance(&mut self, call: Call, fx: &mut Fx<'_, K>) {
         let me = self.table.me;
-        let Some(Operation { key, what, search: Some(search), .. }) = self.operations.get_mut(&call) else {
+        let Some(Operation { name, key, what, search: Some(search), .. }) = self.operations.get_mut(&call)
+        else {
             return;
         };
         let key = *key;
@@ -95,9 +101,9 @@ impl Chord {
             }
             (Next::Found { owner, .. }, _) if owner == me => return self.finish_here(call, fx),
             (Next::Found { owner, .. }, OperationKind::Put(value)) => {
-                (owner, Question::Put { key, value: value.clone() })
+                (owner, Question::Put { key: name.clone(), value: value.clone() })
             }
-            (Next::Found { owner, .. }, OperationKind::Get) => (owner, Question::Get { key }),
+            (Next::Found { owner, .. }, OperationKind::Get) => (owner, Question::Get { key: name.clone() }),
         };
         self.call(peer, question, Purpose::Operation(call), fx);
     }
@@ -112,22 +118,23 @@ impl Chord {
     }
 
     /// Completes a put or get for a key that this node owns or should own.
-    fn finish_here(&mut self, call: Call, fx: &mut Fx<'_>) {
-        let Operation { key, what, .. } = &self.operations[&call];
-        let (key, what) = (*key, what.clone());
+    fn finish_here(&mut self, call: Call, fx: &mut Fx<'_, K>) {
+        let Operation { name, what, .. } = &self.operations[&call];
+        let (key, what) = (name.clone(), what.clone());
         let answer = match what {
             OperationKind::Lookup(_) => return self.retry_later(call, fx),
             OperationKind::Put(value) => self.put(key, value),
-            OperationKind::Get => self.get(key),
+            OperationKind::Get => self.get(&key),
         };
         match answer {
             Answer::Stored => self.finish(call, Reply::Stored, fx),
+            Answer::Full => self.finish(call, Reply::Full, fx),
             Answer::Value(value) => self.finish(call, Reply::Value(value), fx),
             _ => self.retry_later(call, fx),
         }
     }
 
-    pub(super) fn on_operation_answer(&mut self, call: Call, from: Peer, answer: Answer, fx: &mut Fx<'_>) {
+    pub(super) fn on_operation_answer(&mut self, call: Call, from: Peer, answer: Answer, fx: &mut Fx<'_, K>) {
         let Some(operation) = self.operations.get_mut(&call) else { return };
         match (answer, &mut operation.search) {
             (Answer::Advice(advice), Some(search)) => {
@@ -135,6 +142,7 @@ impl Chord {
                 self.advance(call, fx);
             }
             (Answer::Stored, _) => self.finish(call, Reply::Stored, fx),
+            (Answer::Full, _) => self.finish(call, Reply::Full, fx),
             (Answer::Value(value), _) => self.finish(call, Reply::Value(value), fx),
             (Answer::NotMine(Some(nearer)), _) if nearer != from => self.ask_nearer(call, nearer, fx),
             _ => self.retry_later(call, fx),
@@ -142,21 +150,21 @@ impl Chord {
     }
 
     /// Asks another node that the supposed owner has named as nearer to the key.
-    fn ask_nearer(&mut self, call: Call, nearer: Peer, fx: &mut Fx<'_>) {
+    fn ask_nearer(&mut self, call: Call, nearer: Peer, fx: &mut Fx<'_, K>) {
         let Some(operation) = self.operations.get_mut(&call) else { return };
         operation.attempts += 1;
         if operation.attempts > self.config.attempts_max || nearer == self.table.me {
             return self.retry_later(call, fx);
         }
-        let key = operation.key;
+        let name = &operation.name;
         let question = match &operation.what {
-            OperationKind::Put(value) => Question::Put { key, value: value.clone() },
-            OperationKind::Get | OperationKind::Lookup(_) => Question::Get { key },
+            OperationKind::Put(value) => Question::Put { key: name.clone(), value: value.clone() },
+            OperationKind::Get | OperationKind::Lookup(_) => Question::Get { key: name.clone() },
         };
         self.call(nearer, question, Purpose::Operation(call), fx);
     }
 
-    pub(super) fn on_operation_failed(&mut self, call: Call, peer: Peer, fx: &mut Fx<'_>) {
+    pub(super) fn on_operation_failed(&mut self, call: Call, peer: Peer, fx: &mut Fx<'_, K>) {
         if let Some(Operation { search: Some(search), .. }) = self.operations.get_mut(&call) {
             search.failed(peer.node);
             self.advance(call, fx);
@@ -164,18 +172,18 @@ impl Chord {
     }
 
     /// Processes the result of a recursive lookup.
-    pub(super) fn on_arrived(&mut self, call: Call, found: Found, fx: &mut Fx<'_>) {
+    pub(super) fn on_arrived(&mut self, call: Call, found: Found, fx: &mut Fx<'_, K>) {
         if self.operations.get(&call).is_some_and(|operation| operation.key == found.key) {
             self.finish(call, Reply::Found(found), fx);
         }
     }
 
-    fn retry_later(&mut self, call: Call, fx: &mut Fx<'_>) {
+    fn retry_later(&mut self, call: Call, fx: &mut Fx<'_, K>) {
         fx.note("chord.retries", 1);
         fx.arm(Timer::Retry(call), self.config.retry_after..=self.config.retry_after);
     }
 
-    fn finish(&mut self, call: Call, reply: Reply, fx: &mut Fx<'_>) {
+    fn finish(&mut self, call: Call, reply: Reply, fx: &mut Fx<'_, K>) {
         if let Some(operation) = self.operations.remove(&call) {
             fx.disarm(Timer::Retry(call));
             fx.reply(operation.id, reply);

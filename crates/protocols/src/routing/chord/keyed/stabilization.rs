@@ -1,17 +1,17 @@
 //! Keeping one ring while nodes join and fail: join, stabilize, rectify and fix_fingers.
 
 use super::{
-    Advice, Answer, Chord, Event, Fx, GoneReason, Membership, Message, Next, Peer, Purpose, Question, Search,
-    SearchPurpose, Timer, advise,
+    Advice, Answer, Chord, Event, Fx, GoneReason, Membership, Message, Next, Peer, Purpose, Question,
+    RingKey, Search, SearchPurpose, Timer, advise,
 };
 
 /// If the predecessor reports this many times, and the range still begins after it, no other node
 /// can own the keys between.
 const REPORTS_AFTER_RANGE_MAX: u32 = 4;
 
-impl Chord {
+impl<K: RingKey> Chord<K> {
     /// Searches for this node's position on the ring, through the next contact.
-    pub(super) fn join(&mut self, fx: &mut Fx<'_>) {
+    pub(super) fn join(&mut self, fx: &mut Fx<'_, K>) {
         if self.is_member() {
             return;
         }
@@ -30,7 +30,7 @@ impl Chord {
 
     /// Joins the ring (Zave, figure 4): adopts the predecessor, and the successor list that it
     /// returned.
-    fn complete_join(&mut self, predecessor: Peer, owner: Peer, advice: Advice, fx: &mut Fx<'_>) {
+    fn complete_join(&mut self, predecessor: Peer, owner: Peer, advice: Advice, fx: &mut Fx<'_, K>) {
         if self.config.flaws.original_join {
             // Paper of 2001, figure 6: successor = n'.find_successor(n), predecessor = nil.
             self.table.set_successors(owner, &[]);
@@ -41,14 +41,14 @@ impl Chord {
             self.table.predecessor = Some(predecessor);
         }
         self.membership = Membership::Member;
-        self.store.clear();
+        self.keep_keys(|_| false);
         self.owned_after = self.config.flaws.serve_at_once.then_some(predecessor.id);
         fx.emit(Event::Joined);
         self.arm_timers(fx);
         self.stabilize(fx);
     }
 
-    pub(super) fn arm_timers(&mut self, fx: &mut Fx<'_>) {
+    pub(super) fn arm_timers(&mut self, fx: &mut Fx<'_, K>) {
         let (round, finger) = (self.config.stabilize_every, self.config.fix_finger_every);
         // The delay is random, so that nodes do not act at the same time. The first round begins
         // late enough for all founders to be up.
@@ -58,7 +58,7 @@ impl Chord {
 
     /// Begins a round of stabilization (Zave, figure 5): asks the first successor for its
     /// neighbours.
-    pub(super) fn stabilize(&mut self, fx: &mut Fx<'_>) {
+    pub(super) fn stabilize(&mut self, fx: &mut Fx<'_, K>) {
         if !self.is_member() {
             return;
         }
@@ -72,7 +72,7 @@ impl Chord {
         self.ask_successor(fx);
     }
 
-    fn ask_successor(&mut self, fx: &mut Fx<'_>) {
+    fn ask_successor(&mut self, fx: &mut Fx<'_, K>) {
         let me = self.table.me;
         match self.table.head() {
             // This is the only node of its ring, so its predecessor is also its successor.
@@ -86,7 +86,7 @@ impl Chord {
         }
     }
 
-    pub(super) fn on_successor_answer(&mut self, head: Peer, answer: Answer, fx: &mut Fx<'_>) {
+    pub(super) fn on_successor_answer(&mut self, head: Peer, answer: Answer, fx: &mut Fx<'_, K>) {
         let Answer::Neighbours { predecessor, successors } = answer else {
             return fx.note("chord.answers_strange", 1);
         };
@@ -100,7 +100,7 @@ impl Chord {
     }
 
     /// Asks a node between this one and its successor, which may be the better successor.
-    fn ask_candidate(&mut self, peer: Peer, head: Peer, fx: &mut Fx<'_>) {
+    fn ask_candidate(&mut self, peer: Peer, head: Peer, fx: &mut Fx<'_, K>) {
         if self.config.flaws.original_join {
             // Paper of 2001: adopt it at the front of the list without asking it.
             let then = self.table.successors.clone();
@@ -111,21 +111,21 @@ impl Chord {
         }
     }
 
-    pub(super) fn on_candidate_answer(&mut self, peer: Peer, answer: Answer, fx: &mut Fx<'_>) {
+    pub(super) fn on_candidate_answer(&mut self, peer: Peer, answer: Answer, fx: &mut Fx<'_, K>) {
         if let Answer::Neighbours { successors, .. } = answer {
             self.table.set_successors(peer, &successors);
         }
         self.notify_successor(fx);
     }
 
-    pub(super) fn on_successor_gone(&mut self, head: Peer, fx: &mut Fx<'_>) {
+    pub(super) fn on_successor_gone(&mut self, head: Peer, fx: &mut Fx<'_, K>) {
         self.remove_peer(head, fx);
         if self.is_member() {
             self.ask_successor(fx);
         }
     }
 
-    pub(super) fn notify_successor(&mut self, fx: &mut Fx<'_>) {
+    pub(super) fn notify_successor(&mut self, fx: &mut Fx<'_, K>) {
         let me = self.table.me;
         let Some(head) = self.table.head().filter(|head| *head != me) else { return };
         let wants_keys = self.owned_after.is_none() && self.membership == Membership::Member;
@@ -133,7 +133,7 @@ impl Chord {
     }
 
     /// Processes a notification (Zave, figure 6: rectify).
-    pub(super) fn on_notify(&mut self, peer: Peer, wants_keys: bool, fx: &mut Fx<'_>) {
+    pub(super) fn on_notify(&mut self, peer: Peer, wants_keys: bool, fx: &mut Fx<'_, K>) {
         let me = self.table.me;
         if !self.is_member() || peer.node == me.node {
             return;
@@ -155,7 +155,7 @@ impl Chord {
         }
     }
 
-    fn on_predecessor_report(&mut self, peer: Peer, wants_keys: bool, fx: &mut Fx<'_>) {
+    fn on_predecessor_report(&mut self, peer: Peer, wants_keys: bool, fx: &mut Fx<'_, K>) {
         if wants_keys {
             self.transfer_range_to(peer, true, fx);
         }
@@ -174,7 +174,7 @@ impl Chord {
         instead: Option<Peer>,
         wants_keys: bool,
         how: GoneReason,
-        fx: &mut Fx<'_>,
+        fx: &mut Fx<'_, K>,
     ) {
         if self.table.predecessor != Some(gone) {
             return;
@@ -190,7 +190,7 @@ impl Chord {
     }
 
     /// Paper of 2001: a dead predecessor is forgotten.
-    fn check_predecessor(&mut self, fx: &mut Fx<'_>) {
+    fn check_predecessor(&mut self, fx: &mut Fx<'_, K>) {
         let others = self.table.predecessor.filter(|peer| *peer != self.table.me);
         if let Some(peer) =
             others.filter(|_| !self.has_call(|purpose| matches!(purpose, Purpose::Predecessor { .. })))
@@ -201,7 +201,7 @@ impl Chord {
     }
 
     /// Removes a node that is dead or asks to join again.
-    pub(super) fn remove_peer(&mut self, peer: Peer, fx: &mut Fx<'_>) {
+    pub(super) fn remove_peer(&mut self, peer: Peer, fx: &mut Fx<'_, K>) {
         self.table.forget(peer.node);
         if self.table.successors.is_empty() {
             let me = self.table.me;
@@ -216,18 +216,18 @@ impl Chord {
         }
     }
 
-    fn on_isolated(&mut self, fx: &mut Fx<'_>) {
+    fn on_isolated(&mut self, fx: &mut Fx<'_, K>) {
         fx.note("chord.isolated", 1);
         fx.emit(Event::Isolated);
         self.membership = Membership::Outside { left: false };
         self.owned_after = None;
-        self.store.clear();
+        self.keep_keys(|_| false);
         self.table.predecessor = None;
         self.join(fx);
     }
 
     /// Looks up the next finger. Fingers up to the first successor need no lookup.
-    pub(super) fn fix_finger(&mut self, fx: &mut Fx<'_>) {
+    pub(super) fn fix_finger(&mut self, fx: &mut Fx<'_, K>) {
         if !self.is_member() {
             return;
         }
@@ -248,7 +248,7 @@ impl Chord {
     }
 
     /// Takes the next step of a search.
-    fn continue_search(&mut self, purpose: SearchPurpose, mut search: Search, fx: &mut Fx<'_>) {
+    fn continue_search(&mut self, purpose: SearchPurpose, mut search: Search, fx: &mut Fx<'_, K>) {
         match search.step() {
             Next::Ask(peer) => {
                 let joining = (purpose == SearchPurpose::Join).then_some(self.table.me);
@@ -278,7 +278,7 @@ impl Chord {
         }
     }
 
-    fn join_later(&mut self, fx: &mut Fx<'_>) {
+    fn join_later(&mut self, fx: &mut Fx<'_, K>) {
         fx.note("chord.joins_repeated", 1);
         fx.arm(
             Timer::Join,
@@ -286,7 +286,7 @@ impl Chord {
         );
     }
 
-    pub(super) fn on_search_answer(&mut self, purpose: SearchPurpose, answer: Answer, fx: &mut Fx<'_>) {
+    pub(super) fn on_search_answer(&mut self, purpose: SearchPurpose, answer: Answer, fx: &mut Fx<'_, K>) {
         let Some(mut search) = self.searches.remove(&purpose) else { return };
         match answer {
             Answer::Advice(advice) => search.advised(advice),
@@ -295,7 +295,7 @@ impl Chord {
         self.continue_search(purpose, search, fx);
     }
 
-    pub(super) fn on_search_failed(&mut self, purpose: SearchPurpose, peer: Peer, fx: &mut Fx<'_>) {
+    pub(super) fn on_search_failed(&mut self, purpose: SearchPurpose, peer: Peer, fx: &mut Fx<'_, K>) {
         if let Some(mut search) = self.searches.remove(&purpose) {
             search.failed(peer.node);
             self.continue_search(purpose, search, fx);

@@ -8,15 +8,16 @@ use bytes::Bytes;
 use synod_machine::{NodeId, RequestId};
 
 use super::{
-    Command, Fx, Key, LocalAnswer, Message, Quorum, Reply, Serial, Tag, Timer, VersionedValue, Versions,
+    Command, Fx, LocalAnswer, Message, Quorum, Reply, RingKey, Serial, Tag, Timer, VersionedValue, Versions,
+    weight,
 };
 use crate::clocks::{Dot, Siblings, VersionVector};
 
 /// A client's request in progress.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Operation {
+pub(super) struct Operation<K> {
     id: RequestId,
-    key: Key,
+    key: K,
     /// The key's nodes.
     preference: Vec<NodeId>,
     /// Nodes that stand in for others, and the nodes that they replace.
@@ -41,18 +42,20 @@ enum Purpose {
     Write(Bytes),
 }
 
-impl Quorum {
-    pub(super) fn command(&mut self, id: RequestId, command: Command, fx: &mut Fx<'_>) {
+impl<K: RingKey> Quorum<K> {
+    pub(super) fn command(&mut self, id: RequestId, command: Command<K, K::Value>, fx: &mut Fx<'_, K>) {
         match (command, self.config.versions) {
             (Command::Read { key }, _) => self.collect(id, key, Purpose::Read, fx),
             (Command::Write { key, value, .. }, Versions::Tags) => {
-                self.collect(id, key, Purpose::Write(value), fx)
+                self.collect(id, key, Purpose::Write(value.into()), fx)
             }
-            (Command::Write { key, value, seen }, Versions::Vectors) => self.put(id, key, value, &seen, fx),
+            (Command::Write { key, value, seen }, Versions::Vectors) => {
+                self.put(id, key, value.into(), &seen, fx)
+            }
         }
     }
 
-    fn begin(&mut self, operation: Operation, fx: &mut Fx<'_>) -> Serial {
+    fn begin(&mut self, operation: Operation<K>, fx: &mut Fx<'_, K>) -> Serial {
         let serial = self.serial(fx);
         self.operations.insert(serial, operation);
         fx.arm(Timer::GiveUp(serial), self.config.give_up_after..=self.config.give_up_after);
@@ -61,7 +64,7 @@ impl Quorum {
     }
 
     /// Unique even across restarts, or late answers to old requests would count.
-    fn serial(&mut self, fx: &mut Fx<'_>) -> Serial {
+    fn serial(&mut self, fx: &mut Fx<'_, K>) -> Serial {
         if self.next == Serial(0) {
             self.next = Serial(fx.entropy() >> 1);
         }
@@ -69,16 +72,16 @@ impl Quorum {
         self.next
     }
 
-    fn collect(&mut self, id: RequestId, key: Key, purpose: Purpose, fx: &mut Fx<'_>) {
-        let preference = self.preference(key);
+    fn collect(&mut self, id: RequestId, key: K, purpose: Purpose, fx: &mut Fx<'_, K>) {
+        let preference = self.preference(&key);
         let phase = Phase::Fetch { copies: BTreeMap::new(), purpose };
         let serial = self.begin(Operation { id, key, preference, stand_ins: BTreeMap::new(), phase }, fx);
         self.send_requests(serial, fx);
     }
 
     /// A write with vectors: it is stored in this node's own copy and then sent to the others.
-    fn put(&mut self, id: RequestId, key: Key, value: Bytes, seen: &VersionVector, fx: &mut Fx<'_>) {
-        let preference = self.preference(key);
+    fn put(&mut self, id: RequestId, key: K, value: Bytes, seen: &VersionVector, fx: &mut Fx<'_, K>) {
+        let preference = self.preference(&key);
         if !preference.contains(&self.me) {
             return fx.reply(id, Reply::NotAReplica { preference });
         }
@@ -90,6 +93,9 @@ impl Quorum {
         let seen = seen.credible_to(siblings.context()).map(|(node, counter)| (*node, counter)).collect();
         let dot: Dot = siblings.put(self.me, &seen, value);
         let (copy, reply) = (VersionedValue::Siblings(siblings), Reply::Written { dot: Some(dot) });
+        if weight(&copy) > K::SIBLINGS_BYTES_MAX / self.config.copies {
+            return fx.reply(id, Reply::Full);
+        }
         let phase = Phase::Store { copy, at: BTreeSet::new(), reply };
         let serial = self.begin(Operation { id, key, preference, stand_ins: BTreeMap::new(), phase }, fx);
         // This node stores its own copy first. The dot must never be used again, so it must be
@@ -98,17 +104,17 @@ impl Quorum {
     }
 
     /// Sends the requests of the current phase to all nodes that have not answered.
-    fn send_requests(&mut self, serial: Serial, fx: &mut Fx<'_>) {
+    fn send_requests(&mut self, serial: Serial, fx: &mut Fx<'_, K>) {
         let Some(operation) = self.operations.get(&serial) else { return };
-        let (key, phase) = (operation.key, operation.phase.clone());
+        let (key, phase) = (operation.key.clone(), operation.phase.clone());
         let asked: Vec<NodeId> = operation.asked().collect();
         for node in asked {
             match &phase {
                 Phase::Fetch { copies, .. } if !copies.contains_key(&node) => {
-                    self.fetch_copy(node, serial, key, fx)
+                    self.fetch_copy(node, serial, &key, fx)
                 }
                 Phase::Repair { copies, .. } if !copies.contains(&node) => {
-                    self.fetch_copy(node, serial, key, fx)
+                    self.fetch_copy(node, serial, &key, fx)
                 }
                 _ => {}
             }
@@ -118,32 +124,33 @@ impl Quorum {
         }
     }
 
-    fn fetch_copy(&mut self, node: NodeId, serial: Serial, key: Key, fx: &mut Fx<'_>) {
+    fn fetch_copy(&mut self, node: NodeId, serial: Serial, key: &K, fx: &mut Fx<'_, K>) {
         if node == self.me {
             let copy = self.merged_copy(key);
             self.answer_self(LocalAnswer::Fetched { serial, copy }, fx);
         } else {
-            fx.send(node, Message::Fetch { serial, key });
+            fx.send(node, Message::Fetch { serial, key: key.clone() });
         }
     }
 
     /// Sends the copy to all nodes that have not stored it. With vectors, messages wait until this
     /// node's own copy is durable, if it has one.
-    fn send_copies(&mut self, serial: Serial, fx: &mut Fx<'_>) {
+    fn send_copies(&mut self, serial: Serial, fx: &mut Fx<'_, K>) {
         let Some(operation) = self.operations.get(&serial) else { return };
         let Phase::Store { copy, at, .. } = &operation.phase else { return };
-        let (key, copy) = (operation.key, copy.clone());
+        let (key, copy) = (operation.key.clone(), copy.clone());
         let mut to: Vec<(NodeId, Option<NodeId>)> =
             operation.asked().map(|node| (node, operation.owner_for(node))).collect();
         to.retain(|(node, _)| !at.contains(node));
         let me = self.me;
         let mine = to.iter().find(|(node, _)| *node == me);
-        let ours = mine.and_then(|(_, owner)| self.accept(*owner, key, &copy, fx));
+        let ours = mine.and_then(|(_, owner)| self.accept(*owner, &key, &copy, fx));
         if ours.is_some() {
             self.answer_self(LocalAnswer::Stored { serial }, fx);
         }
         for (node, owner) in to.into_iter().filter(|(node, _)| *node != me) {
-            let message = Message::Store { serial: Some(serial), key, copy: copy.clone(), owner };
+            let message =
+                Message::Store { serial: Some(serial), key: key.clone(), copy: copy.clone(), owner };
             match ours {
                 Some(ticket) if self.config.versions == Versions::Vectors => {
                     fx.hold(ticket, |fx| fx.send(node, message));
@@ -153,13 +160,19 @@ impl Quorum {
         }
     }
 
-    pub(super) fn on_fetched(&mut self, from: NodeId, serial: Serial, copy: VersionedValue, fx: &mut Fx<'_>) {
+    pub(super) fn on_fetched(
+        &mut self,
+        from: NodeId,
+        serial: Serial,
+        copy: VersionedValue,
+        fx: &mut Fx<'_, K>,
+    ) {
         let needed = self.config.read;
         let Some(operation) = self.operations.get_mut(&serial) else { return };
         if !operation.asked().any(|node| node == from) {
             return fx.note("quorum.answers_strange", 1);
         }
-        let key = operation.key;
+        let key = operation.key.clone();
         match &mut operation.phase {
             Phase::Fetch { copies, .. } => {
                 copies.insert(from, copy);
@@ -172,7 +185,7 @@ impl Quorum {
                 copies.insert(from);
                 let all = copies.len() >= operation.preference.len();
                 if let Some(copy) = repair {
-                    self.repair(from, key, copy, fx);
+                    self.repair(from, &key, copy, fx);
                 }
                 if all {
                     self.end(serial, fx);
@@ -183,7 +196,7 @@ impl Quorum {
     }
 
     /// R copies have arrived.
-    fn collected(&mut self, serial: Serial, fx: &mut Fx<'_>) {
+    fn collected(&mut self, serial: Serial, fx: &mut Fx<'_, K>) {
         let Some(Operation { id, key, preference, stand_ins, phase }) = self.operations.remove(&serial)
         else {
             return;
@@ -225,11 +238,11 @@ impl Quorum {
     /// Repairs outdated copies after the client was answered, also those that arrive later.
     fn repair_late(
         &mut self,
-        operation: impl FnOnce(Phase) -> Operation,
+        operation: impl FnOnce(Phase) -> Operation<K>,
         copies: &BTreeMap<NodeId, VersionedValue>,
         newest: VersionedValue,
         serial: Serial,
-        fx: &mut Fx<'_>,
+        fx: &mut Fx<'_, K>,
     ) {
         if !self.config.read_repair {
             return;
@@ -239,7 +252,7 @@ impl Quorum {
         let behind: Vec<NodeId> =
             copies.iter().filter(|(_, copy)| copy.lacks(&newest)).map(|(node, _)| *node).collect();
         for node in behind {
-            self.repair(node, operation.key, newest.clone(), fx);
+            self.repair(node, &operation.key, newest.clone(), fx);
         }
         if copies.len() < operation.preference.len() {
             self.operations.insert(serial, operation);
@@ -247,7 +260,7 @@ impl Quorum {
         }
     }
 
-    fn repair(&mut self, node: NodeId, key: Key, copy: VersionedValue, fx: &mut Fx<'_>) {
+    fn repair(&mut self, node: NodeId, key: &K, copy: VersionedValue, fx: &mut Fx<'_, K>) {
         // A node that stands in for another has no copy of its own.
         if !self.preference(key).contains(&node) {
             return;
@@ -256,11 +269,11 @@ impl Quorum {
         if node == self.me {
             self.merge(key, &copy, fx);
         } else {
-            fx.send(node, Message::Store { serial: None, key, copy, owner: None });
+            fx.send(node, Message::Store { serial: None, key: key.clone(), copy, owner: None });
         }
     }
 
-    pub(super) fn on_stored(&mut self, from: NodeId, serial: Serial, fx: &mut Fx<'_>) {
+    pub(super) fn on_stored(&mut self, from: NodeId, serial: Serial, fx: &mut Fx<'_, K>) {
         let needed = self.config.write;
         let Some(operation) = self.operations.get_mut(&serial) else { return };
         if !operation.asked().any(|node| node == from) {
@@ -284,7 +297,7 @@ impl Quorum {
 
     /// Repeats the requests to nodes that have not answered. With sloppy quorums others are asked
     /// in their place.
-    pub(super) fn on_retry_timer(&mut self, serial: Serial, fx: &mut Fx<'_>) {
+    pub(super) fn on_retry_timer(&mut self, serial: Serial, fx: &mut Fx<'_, K>) {
         if self.config.sloppy {
             self.find_stand_ins(serial, fx);
         }
@@ -294,11 +307,11 @@ impl Quorum {
         }
     }
 
-    fn find_stand_ins(&mut self, serial: Serial, fx: &mut Fx<'_>) {
+    fn find_stand_ins(&mut self, serial: Serial, fx: &mut Fx<'_, K>) {
         let Some(operation) = self.operations.get(&serial) else { return };
         let silent: Vec<NodeId> = operation.silent().collect();
         let taken: Vec<NodeId> = operation.stand_ins.values().copied().collect();
-        let all = self.ring.replicas(self.position(operation.key), self.ring.members().count());
+        let all = self.ring.replicas(operation.key.position(&self.ring), self.ring.members().count());
         let asked: BTreeSet<NodeId> = operation.asked().collect();
         let mut free = all.into_iter().filter(|node| !asked.contains(node));
         let mut added = Vec::new();
@@ -313,7 +326,7 @@ impl Quorum {
         }
     }
 
-    pub(super) fn on_give_up_timer(&mut self, serial: Serial, fx: &mut Fx<'_>) {
+    pub(super) fn on_give_up_timer(&mut self, serial: Serial, fx: &mut Fx<'_, K>) {
         let needed = self.config.write;
         let Some(operation) = self.operations.get(&serial) else { return };
         let answered = match &operation.phase {
@@ -329,16 +342,16 @@ impl Quorum {
         self.end(serial, fx);
     }
 
-    fn end(&mut self, serial: Serial, fx: &mut Fx<'_>) {
+    fn end(&mut self, serial: Serial, fx: &mut Fx<'_, K>) {
         self.operations.remove(&serial);
         fx.disarm(Timer::Again(serial));
         fx.disarm(Timer::GiveUp(serial));
     }
 }
 
-impl Operation {
-    pub(super) fn key(&self) -> Key {
-        self.key
+impl<K> Operation<K> {
+    pub(super) fn key(&self) -> &K {
+        &self.key
     }
 
     /// The key's nodes and those that stand in for them.

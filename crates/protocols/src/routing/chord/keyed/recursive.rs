@@ -4,7 +4,8 @@
 use synod_machine::NodeId;
 
 use super::{
-    Call, Chord, Found, Fx, Identifier, Message, Next, Peer, Purpose, Question, STEPS_MAX, Search, advise,
+    Call, Chord, Found, Fx, Identifier, Message, Next, Peer, Purpose, Question, RingKey, STEPS_MAX, Search,
+    advise,
 };
 
 /// A recursive lookup at one node of its path.
@@ -22,9 +23,9 @@ pub(super) struct Hop {
     pub(super) timeouts: u32,
 }
 
-impl Chord {
+impl<K: RingKey> Chord<K> {
     /// Forwards the lookup, or ends it if the next node is the owner.
-    pub(super) fn forward(&mut self, hop: Hop, fx: &mut Fx<'_>) {
+    pub(super) fn forward(&mut self, hop: Hop, fx: &mut Fx<'_, K>) {
         let Hop { origin, lookup, key, hops, timeouts } = hop;
         if hops > STEPS_MAX {
             return fx.note("chord.lookups_lost", 1);
@@ -49,7 +50,7 @@ impl Chord {
     }
 
     /// Forwards the lookup to another node, because the next one is dead.
-    pub(super) fn on_hop_failed(&mut self, hop: Hop, dead: Peer, fx: &mut Fx<'_>) {
+    pub(super) fn on_hop_failed(&mut self, hop: Hop, dead: Peer, fx: &mut Fx<'_, K>) {
         self.table.forget(dead.node);
         self.forward(Hop { timeouts: hop.timeouts + 1, ..hop }, fx);
     }

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use synod_machine::{Mono, NodeId};
 
-use super::super::{Event, Fx, Key, Log, Lsn, Message, Reply, Update};
+use super::super::{Datum, Event, Fx, Log, Lsn, Message, Update};
 use super::Server;
 use crate::credible::credible_max;
 
@@ -30,8 +30,14 @@ pub(super) struct Follower {
     heard: Mono,
 }
 
-impl Server {
-    pub(super) fn on_neighbour(&mut self, from: NodeId, message: Message, now: Mono, fx: &mut Fx<'_>) {
+impl<K: Datum, V: Datum> Server<K, V> {
+    pub(super) fn on_neighbour(
+        &mut self,
+        from: NodeId,
+        message: Message<K, V>,
+        now: Mono,
+        fx: &mut Fx<'_, K, V>,
+    ) {
         let number = match &message {
             Message::Follow { view, .. }
             | Message::Transfer { view, .. }
@@ -63,14 +69,14 @@ impl Server {
                 self.pass_on(now, fx);
             }
             Message::Query { request, key, .. } if self.view.contains(from) && self.answers(now) => {
-                self.answer_read(request, key, fx);
+                self.answer_read(request, &key, fx);
             }
             _ => fx.note("view_service.ignored", 1),
         }
     }
 
     /// Brings a downstream neighbour into step: it knows everything up to `committed`.
-    pub(super) fn transfer(&mut self, to: NodeId, committed: Lsn, now: Mono, fx: &mut Fx<'_>) {
+    pub(super) fn transfer(&mut self, to: NodeId, committed: Lsn, now: Mono, fx: &mut Fx<'_, K, V>) {
         let Some(follower) = self.followers.get_mut(&to) else { return };
         if !self.in_step {
             follower.waits = Some(committed);
@@ -98,11 +104,11 @@ impl Server {
     fn on_transfer(
         &mut self,
         after: Lsn,
-        registers: Option<BTreeMap<Key, u64>>,
-        updates: Vec<Update>,
+        registers: Option<BTreeMap<K, V>>,
+        updates: Vec<Update<K, V>>,
         committed: Lsn,
         now: Mono,
-        fx: &mut Fx<'_>,
+        fx: &mut Fx<'_, K, V>,
     ) {
         if self.in_step {
             // The request is a duplicate.
@@ -127,7 +133,7 @@ impl Server {
         self.continue_log(committed, now, fx);
     }
 
-    fn on_replicate(&mut self, updates: Vec<Update>, committed: Lsn, now: Mono, fx: &mut Fx<'_>) {
+    fn on_replicate(&mut self, updates: Vec<Update<K, V>>, committed: Lsn, now: Mono, fx: &mut Fx<'_, K, V>) {
         let last = self.log.last();
         if updates.iter().all(|update| update.lsn <= last) {
             // The acknowledgement may have been lost.
@@ -142,7 +148,7 @@ impl Server {
     }
 
     /// Appends the updates that have arrived in order. The rest waits for earlier updates.
-    fn continue_log(&mut self, committed: Lsn, now: Mono, fx: &mut Fx<'_>) {
+    fn continue_log(&mut self, committed: Lsn, now: Mono, fx: &mut Fx<'_, K, V>) {
         let last = self.log.last();
         self.early = self.early.split_off(&last.next());
         let mut added = Vec::new();
@@ -157,7 +163,7 @@ impl Server {
         }
     }
 
-    fn acknowledge(&mut self, fx: &mut Fx<'_>) {
+    fn acknowledge(&mut self, fx: &mut Fx<'_, K, V>) {
         if let Some(upstream) = self.place().and_then(|place| place.upstream)
             && self.stable > Lsn::default()
         {
@@ -167,7 +173,7 @@ impl Server {
 
     /// Sends downstream neighbours the updates that they lack. An asynchronous primary sends all
     /// new updates when the last ones are acknowledged, as if the backup asked for them.
-    pub(super) fn pass_on(&mut self, now: Mono, fx: &mut Fx<'_>) {
+    pub(super) fn pass_on(&mut self, now: Mono, fx: &mut Fx<'_, K, V>) {
         let takes_turns = self.config.arrangement.is_asynchronous();
         let last = self.log.last();
         let lacks_some = |follower: &Follower| {
@@ -185,7 +191,7 @@ impl Server {
         }
     }
 
-    fn replicate(&mut self, to: NodeId, now: Mono, fx: &mut Fx<'_>) {
+    fn replicate(&mut self, to: NodeId, now: Mono, fx: &mut Fx<'_, K, V>) {
         let Some(follower) = self.followers.get_mut(&to) else { return };
         let mut updates = self.log.after(follower.sent).unwrap_or_default();
         updates.truncate(UPDATES_MAX);
@@ -197,7 +203,7 @@ impl Server {
         self.send_down(to, Message::Replicate { view, updates, committed }, fx);
     }
 
-    fn send_down(&mut self, to: NodeId, message: Message, fx: &mut Fx<'_>) {
+    fn send_down(&mut self, to: NodeId, message: Message<K, V>, fx: &mut Fx<'_, K, V>) {
         match self.writes.back().filter(|_| self.config.arrangement.waits_for_disk()) {
             Some((ticket, _)) => fx.hold(*ticket, |fx| fx.send(to, message)),
             None => fx.send(to, message),
@@ -205,7 +211,7 @@ impl Server {
     }
 
     /// Repeats the messages that may have been lost.
-    pub(super) fn repeat(&mut self, now: Mono, fx: &mut Fx<'_>) {
+    pub(super) fn repeat(&mut self, now: Mono, fx: &mut Fx<'_, K, V>) {
         if self.place.is_some() && !self.in_step {
             return self.ask_to_follow(fx);
         }
@@ -227,11 +233,12 @@ impl Server {
 
     /// Computes the last update that is durable here and downstream, and acknowledges it upstream.
     /// Commits it if this server decides commits.
-    pub(super) fn settle(&mut self, now: Mono, fx: &mut Fx<'_>) {
+    pub(super) fn settle(&mut self, now: Mono, fx: &mut Fx<'_, K, V>) {
         let Some(place) = self.place() else { return };
         let decides = place.decides;
-        let counted =
-            self.followers.iter().filter(|(node, one)| self.view.joining != Some(**node) || one.counts);
+        // The log keeps what a joining server lacks, which must not grow without a bound.
+        let joining = self.view.joining.filter(|_| !self.log.retains_too_much());
+        let counted = self.followers.iter().filter(|(node, one)| joining != Some(**node) || one.counts);
         let stable = counted.map(|(_, follower)| follower.acknowledged).fold(self.durable, Lsn::min);
         if stable > self.stable {
             self.stable = stable;
@@ -258,20 +265,17 @@ impl Server {
         }
     }
 
-    fn commit(&mut self, lsn: Lsn, now: Mono, fx: &mut Fx<'_>) {
+    fn commit(&mut self, lsn: Lsn, now: Mono, fx: &mut Fx<'_, K, V>) {
         let needed = self.followers.values().map(|follower| follower.acknowledged);
         let needed = needed.min().unwrap_or(Lsn(u64::MAX - 1));
         let committed = self.log.commit(lsn, needed, self.config.retained_max);
-        if !self.place.as_ref().is_some_and(|place| place.answers) {
-            return;
-        }
+        let reports = self.place.as_ref().is_some_and(|place| place.answers);
         let replies = !self.config.arrangement.is_asynchronous() && self.answers(now);
         for update in committed {
-            let (request, lsn) = (update.request, update.lsn);
-            fx.emit(Event::Committed(update));
-            if replies {
-                fx.reply(request, Reply::Written(lsn));
+            if reports {
+                fx.emit(Event::Committed(update.clone()));
             }
+            self.answer_write(&update, replies, fx);
         }
     }
 }

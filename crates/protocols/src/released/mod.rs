@@ -1,18 +1,24 @@
-//! The former names of public items, which released programs may use.
+//! The former names and forms of public items, which released programs may use.
 
 #![allow(missing_docs, reason = "each item is documented under its new name")]
+
+pub mod chord_node;
+mod mirror;
+pub mod quorum_node;
+pub mod view_node;
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
 
 use synod_machine::NodeId;
 
+use self::chord_node::Chord;
 use crate::commit::two_phase::{LogState, Phase, TwoPhase};
 use crate::commit::{Resource, TransactionId};
 use crate::kerberos::exchanges::{self, IntegrityError};
 use crate::mutex::maekawa::{self, Maekawa};
 use crate::replication::quorum;
-use crate::routing::chord::{self, Chord};
+use crate::routing::chord;
 use crate::routing::hash_ring::HashRing;
 
 #[deprecated(note = "renamed to BrokenInvariant")]

@@ -3,22 +3,44 @@
 
 use alloc::format;
 use alloc::string::String;
+use core::fmt::Debug;
 
 use synod_machine::{
     Arguments, BrokenInvariant, Describe, NodeId, Observed, StateInvariant, TextError, messages, parse, words,
 };
 
-use super::invariants::{History, update_propagation};
+use super::invariants::{History, propagation};
 use super::*;
-use crate::words::few;
+
+/// The configuration of a whole group.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Setup {
+    /// The options of every node.
+    pub config: Config,
+    /// Whether the server that commits a request answers it, as the tail does in the paper, also if
+    /// another one took it. The driver must then keep the ids of requests unique in the group, and
+    /// bring each reply to its client. Only the simulator does so.
+    pub replies_anywhere: bool,
+}
+
+impl Setup {
+    /// A group with these options.
+    pub fn new(config: Config, replies_anywhere: bool) -> Self {
+        Setup { config, replies_anywhere }
+    }
+}
 
 impl Describe for Node {
-    type Config = Config;
+    type Config = Setup;
     type History = History;
 
     const INVARIANTS: &'static [StateInvariant<Self>] = &[StateInvariant {
         property: "update propagation",
-        holds: |nodes| update_propagation(nodes.iter().copied()).map_err(|broken| broken.sentence),
+        holds: |nodes| {
+            let servers = nodes.iter().filter_map(|(id, node)| Some((*id, node.server()?)));
+            propagation(servers).map_err(|broken| broken.sentence)
+        },
     }];
 
     const ROLES: &'static [(char, &'static str)] = &[
@@ -31,13 +53,16 @@ impl Describe for Node {
     ];
 
     /// The first node is the view service. The others are a synchronous primary and its backups.
-    fn default_config(nodes: &[NodeId]) -> Config {
+    fn default_config(nodes: &[NodeId]) -> Setup {
         let arrangement = Arrangement::PrimaryBackup { synchronous: true };
-        Config { service: nodes[0], ..Config::new(arrangement, nodes[1..].iter().copied()) }
+        Setup::new(
+            Config { service: nodes[0], ..Config::new(arrangement, nodes[1..].iter().copied()) },
+            false,
+        )
     }
 
     /// The option `acknowledge` makes a primary with backups, and `reads` makes a chain.
-    fn set_option(config: &mut Config, name: &str, value: &str) -> Result<(), TextError> {
+    fn set_option(Setup { config, .. }: &mut Setup, name: &str, value: &str) -> Result<(), TextError> {
         match (name, value) {
             ("acknowledge", "when-all-have-it" | "at-once") => {
                 config.arrangement = Arrangement::PrimaryBackup { synchronous: value != "at-once" };
@@ -52,40 +77,26 @@ impl Describe for Node {
         Ok(())
     }
 
-    fn boot(config: &Config, node: NodeId) -> Self {
-        Node::new(node, config.clone())
+    fn boot(setup: &Setup, node: NodeId) -> Self {
+        Node::with(node, setup.config.clone(), setup.replies_anywhere)
     }
 
     fn parse_command(name: &str, arguments: &Arguments<'_>) -> Result<Command, TextError> {
         match name {
-            "read" => Ok(Command::Read(Key(arguments.at(0)?))),
-            "write" => Ok(Command::Write(Key(arguments.at(0)?), arguments.at(1)?)),
+            "get" | "read" => Ok(Command::Read(Key::argument(arguments, 0)?)),
+            "put" | "write" => {
+                Ok(Command::Write(Key::argument(arguments, 0)?, Value::argument(arguments, 1)?))
+            }
             _ => Err(TextError::Unknown),
         }
     }
 
     fn role_letter(&self) -> char {
-        let Some(server) = self.server() else { return 'V' };
-        let Some(place) = server.place() else { return '·' };
-        match (server.config.arrangement, place.upstream) {
-            (Arrangement::PrimaryBackup { .. }, None) => 'P',
-            (Arrangement::PrimaryBackup { .. }, Some(_)) => 'B',
-            (Arrangement::Chain { .. }, None) => 'H',
-            (Arrangement::Chain { .. }, Some(_)) if place.answers => 'T',
-            (Arrangement::Chain { .. }, Some(_)) => 'M',
-        }
+        self.server().map_or('V', Server::role_letter)
     }
 
     fn summary(&self) -> String {
-        let Some(log) = self.server().map(Server::log) else { return format!("view {:?}", self.view()) };
-        let role = Self::ROLES.iter().find(|(letter, _)| *letter == self.role_letter());
-        let (role, view) = (role.map_or("idle", |(_, name)| name), self.view().number);
-        format!(
-            "{role} in view {view}, lsn {:?}, committed {:?}: {:?}",
-            log.last(),
-            log.committed(),
-            log.registers()
-        )
+        self.server().map_or_else(|| format!("view {:?}", self.view()), Server::summary)
     }
 
     fn observe(history: &mut History, _: NodeId, seen: Observed<'_, Self>) -> Result<(), BrokenInvariant> {
@@ -96,10 +107,34 @@ impl Describe for Node {
     }
 }
 
-/// A single update in full, or the positions of the first and the last of several.
-struct Updates<'a>(&'a [Update]);
+impl<K: Datum, V: Datum> Server<K, V> {
+    pub(crate) fn role_letter(&self) -> char {
+        let Some(place) = self.place() else { return '·' };
+        match (self.config.arrangement, place.upstream) {
+            (Arrangement::PrimaryBackup { .. }, None) => 'P',
+            (Arrangement::PrimaryBackup { .. }, Some(_)) => 'B',
+            (Arrangement::Chain { .. }, None) => 'H',
+            (Arrangement::Chain { .. }, Some(_)) if place.answers => 'T',
+            (Arrangement::Chain { .. }, Some(_)) => 'M',
+        }
+    }
 
-impl core::fmt::Display for Updates<'_> {
+    pub(crate) fn summary(&self) -> String {
+        let role = <Node>::ROLES.iter().find(|(letter, _)| *letter == self.role_letter());
+        let (role, view, log) = (role.map_or("idle", |(_, name)| name), self.view().number, self.log());
+        format!(
+            "{role} in view {view}, lsn {:?}, committed {:?}: {:?}",
+            log.last(),
+            log.committed(),
+            log.registers()
+        )
+    }
+}
+
+/// A single update in full, or the positions of the first and the last of several.
+struct Updates<'a, K, V>(&'a [Update<K, V>]);
+
+impl<K: Debug, V: Debug> core::fmt::Display for Updates<'_, K, V> {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         match self.0 {
             [] => f.write_str("nothing"),
@@ -110,7 +145,7 @@ impl core::fmt::Display for Updates<'_> {
 }
 
 messages! {
-    Message {
+    Message<K, V> {
         Self::Alive { restarted: false, view: 0, .. } => "alive";
         Self::Alive { restarted: false, view, .. } => "alive in view {view}";
         Self::Alive { view, .. } => "restarted in view {view}";
@@ -127,40 +162,20 @@ messages! {
 }
 
 words! {
-    Lsn { Self(number) => "{number}"; }
-    Key { Self(letter) => "{letter}"; }
-    Update { Self { key, value, lsn, .. } => "{key:?}={value} lsn {lsn:?}"; }
-    View {
-        Self { number, servers, joining: None } => "{number}: {}", few(servers, usize::MAX);
-        Self { number, servers, joining: Some(node) } => "{number}: {} +{node}", few(servers, usize::MAX);
-    }
-    Command { Self::Read(key) => "read {key:?}"; Self::Write(key, value) => "write {key:?}={value}"; }
-    Reply {
-        Self::Value(value) => "value {value}";
+    Update<K, V> { Self { key, value, lsn, .. } => "{key:?}={value:?} lsn {lsn:?}"; }
+    Command<K, V> { Self::Read(key) => "read {key:?}"; Self::Write(key, value) => "write {key:?}={value:?}"; }
+    Reply<V> {
+        Self::Value(Some(value)) => "value {value:?}";
+        Self::Value(None) => "no value";
         Self::Written(lsn) => "written lsn {lsn:?}";
         Self::NotHere(Some(node)) => "ask {node}";
         Self::NotHere(None) => "not now";
+        Self::Full => "the store is full";
     }
-    Event { Self::Committed(update) => "commit {update:?}"; }
-    Tick { Self => "tick"; }
-    Record {
+    Event<K, V> { Self::Committed(update) => "commit {update:?}"; }
+    Record<K: Datum, V: Datum> {
         Self::View(view) => "view {view:?}";
         Self::Updates { updates, .. } => "{}", Updates(updates);
         Self::Checkpoint(_, log) => "checkpoint {:?}", log.last();
     }
 }
-
-crate::fields!(Lsn: (number));
-crate::fields!(Key: (letter));
-crate::fields!(Update: { lsn, request, key, value });
-crate::fields!(View: { number, servers, joining });
-crate::fields!(Message {
-    Alive { view, restarted, last, at }
-    View { view, at }
-    Follow { view, committed }
-    Transfer { view, after, registers, updates, committed }
-    Replicate { view, updates, committed }
-    Ack { view, lsn }
-    Ready { view, node }
-    Query { view, request, key }
-});

@@ -5,21 +5,26 @@ mod neighbours;
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 
-use synod_machine::{Context, Input, Mono, NodeId, RequestId, Ticket};
+use synod_machine::{Context, Input, Mono, NodeId, RequestId, Ticket, View as Inspection};
 
 use super::{
-    Arrangement, Command, Config, Fx, Key, Log, Lsn, Message, Node, Place, Reads, Record, Reply, Tick,
+    Arrangement, Command, Config, Datum, Fx, Log, Lsn, Message, Node, Place, Reads, Record, Reply, Tick,
     Update, View,
 };
 use crate::credible::credible_max;
+use crate::data::{Key, Value};
 use neighbours::Follower;
 
 /// A server.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Server {
+pub struct Server<K = Key, V = Value> {
     me: NodeId,
     pub(super) config: Config,
-    log: Log,
+    /// Whether the server that commits a request answers it, also if another one took it.
+    replies_anywhere: bool,
+    /// Otherwise, the writes that this server took and has not answered.
+    taken: BTreeMap<Lsn, RequestId>,
+    log: Log<K, V>,
     /// The newest view that it knows.
     view: View,
     /// Its place in that view. None if it has no part in it, or took part before a restart.
@@ -40,17 +45,18 @@ pub struct Server {
     /// The last update that is durable here and at all downstream servers.
     stable: Lsn,
     /// Updates that arrived before earlier ones.
-    early: BTreeMap<Lsn, Update>,
+    early: BTreeMap<Lsn, Update<K, V>>,
     followers: BTreeMap<NodeId, Follower>,
     records: usize,
 }
 
-impl Server {
-    /// A server before its start.
-    pub fn new(me: NodeId, config: Config) -> Self {
+impl<K: Datum, V: Datum> Server<K, V> {
+    pub(crate) fn with(me: NodeId, config: Config, replies_anywhere: bool) -> Self {
         Server {
             me,
             config,
+            replies_anywhere,
+            taken: BTreeMap::new(),
             log: Log::default(),
             view: View::default(),
             place: None,
@@ -69,7 +75,7 @@ impl Server {
     }
 
     /// The log.
-    pub fn log(&self) -> &Log {
+    pub fn log(&self) -> &Log<K, V> {
         &self.log
     }
 
@@ -83,7 +89,15 @@ impl Server {
         self.place.as_ref().filter(|_| self.in_step)
     }
 
-    pub(super) fn step(&mut self, cx: &Context<'_>, input: Input<Node>, fx: &mut Fx<'_>) {
+    pub(crate) fn inspect(&self, view: &mut Inspection) {
+        view.show("in step", self.place().is_some());
+        view.show("last, committed", (self.log.last(), self.log.committed()));
+        for (key, value) in self.log.registers() {
+            view.show(&alloc::format!("{key:?}"), value);
+        }
+    }
+
+    pub(crate) fn step(&mut self, cx: &Context<'_>, input: Input<Node<K, V>>, fx: &mut Fx<'_, K, V>) {
         match input {
             Input::Start { saved } => {
                 self.restore(saved);
@@ -110,7 +124,7 @@ impl Server {
 
     // The log on disk.
 
-    fn restore(&mut self, saved: Vec<Record>) {
+    fn restore(&mut self, saved: Vec<Record<K, V>>) {
         self.records = saved.len();
         for record in saved {
             match record {
@@ -125,7 +139,7 @@ impl Server {
         self.durable = self.log.last();
     }
 
-    fn record(&mut self, record: Record, fx: &mut Fx<'_>) -> Ticket {
+    fn record(&mut self, record: Record<K, V>, fx: &mut Fx<'_, K, V>) -> Ticket {
         self.records += 1;
         if self.records <= self.config.records_max {
             return fx.write(record);
@@ -133,7 +147,7 @@ impl Server {
         self.checkpoint(fx)
     }
 
-    fn checkpoint(&mut self, fx: &mut Fx<'_>) -> Ticket {
+    fn checkpoint(&mut self, fx: &mut Fx<'_, K, V>) -> Ticket {
         self.records = 0;
         let ticket = fx.write(Record::Checkpoint(self.view.clone(), self.log.clone()));
         fx.forget(ticket);
@@ -141,7 +155,7 @@ impl Server {
     }
 
     /// Adds updates to the log, in place of all after `after`.
-    fn append(&mut self, after: Lsn, updates: Vec<Update>, fx: &mut Fx<'_>) -> bool {
+    fn append(&mut self, after: Lsn, updates: Vec<Update<K, V>>, fx: &mut Fx<'_, K, V>) -> bool {
         if !self.log.replace_after(after, &updates) {
             return false;
         }
@@ -153,7 +167,7 @@ impl Server {
         true
     }
 
-    fn on_durable(&mut self, ticket: Ticket, now: Mono, fx: &mut Fx<'_>) {
+    fn on_durable(&mut self, ticket: Ticket, now: Mono, fx: &mut Fx<'_, K, V>) {
         let before = self.durable;
         while let Some((_, lsn)) = self.writes.pop_front_if(|(written, _)| *written <= ticket) {
             self.durable = lsn;
@@ -164,7 +178,7 @@ impl Server {
         if self.config.arrangement.is_asynchronous() && self.answers(now) {
             for update in self.log.after(before).into_iter().flatten() {
                 if update.lsn <= self.durable {
-                    fx.reply(update.request, Reply::Written(update.lsn));
+                    self.answer_write(&update, true, fx);
                 }
             }
         }
@@ -173,7 +187,7 @@ impl Server {
 
     // Views.
 
-    fn say_alive(&mut self, now: Mono, fx: &mut Fx<'_>) {
+    fn say_alive(&mut self, now: Mono, fx: &mut Fx<'_, K, V>) {
         let restarted = self.place.is_none() && self.adopting.is_none() && self.view.contains(self.me);
         let message = Message::Alive { view: self.view.number, restarted, last: self.log.last(), at: now };
         fx.send(self.config.service, message);
@@ -182,7 +196,7 @@ impl Server {
         fx.arm(Tick, every..=every);
     }
 
-    fn on_view(&mut self, view: View, at: Option<Mono>, now: Mono, fx: &mut Fx<'_>) {
+    fn on_view(&mut self, view: View, at: Option<Mono>, now: Mono, fx: &mut Fx<'_, K, V>) {
         if view.number < self.view.number || view.number > credible_max(self.view.number) {
             return fx.note("view_service.ignored", 1);
         }
@@ -201,10 +215,14 @@ impl Server {
 
     /// Takes its place in the view. The first server continues its own log, the others ask their
     /// upstream neighbours for theirs.
-    fn take_place(&mut self, now: Mono, fx: &mut Fx<'_>) {
+    fn take_place(&mut self, now: Mono, fx: &mut Fx<'_, K, V>) {
         self.place = self.config.arrangement.place(&self.view, self.me);
         (self.stable, self.followers) = (Lsn::default(), BTreeMap::new());
         self.early.clear();
+        if self.place.as_ref().is_none_or(|place| place.upstream.is_some()) {
+            // The log of another server counts now, and may replace these writes.
+            self.taken.clear();
+        }
         let Some(Place { upstream, downstream, .. }) = &self.place else { return };
         self.followers = downstream.iter().map(|node| (*node, Follower::default())).collect();
         match *upstream {
@@ -213,13 +231,13 @@ impl Server {
         }
     }
 
-    fn ask_to_follow(&mut self, fx: &mut Fx<'_>) {
+    fn ask_to_follow(&mut self, fx: &mut Fx<'_, K, V>) {
         if let Some(upstream) = self.place.as_ref().and_then(|place| place.upstream) {
             fx.send(upstream, Message::Follow { view: self.view.number, committed: self.log.committed() });
         }
     }
 
-    fn come_into_step(&mut self, now: Mono, fx: &mut Fx<'_>) {
+    fn come_into_step(&mut self, now: Mono, fx: &mut Fx<'_, K, V>) {
         (self.in_step, self.known_from) = (true, self.log.last());
         let waiting: Vec<(NodeId, Lsn)> =
             self.followers.iter_mut().filter_map(|(node, one)| Some((*node, one.waits.take()?))).collect();
@@ -240,23 +258,36 @@ impl Server {
 
     // Clients.
 
-    fn write(&mut self, request: RequestId, key: Key, value: u64, now: Mono, fx: &mut Fx<'_>) {
+    fn write(&mut self, request: RequestId, key: K, value: V, now: Mono, fx: &mut Fx<'_, K, V>) {
         let is_first = self.has_lease(now) && self.place().is_some_and(|place| place.upstream.is_none());
         if !is_first {
             let first = self.view.servers.first().copied();
             return fx.reply(request, Reply::NotHere(first.filter(|node| *node != self.me)));
         }
         let last = self.log.last();
-        if last.0 - self.log.committed().0 >= self.config.pending_max {
+        if last.0 - self.log.committed().0 >= self.config.pending_max || self.log.is_congested() {
             return fx.reply(request, Reply::NotHere(None));
+        }
+        if !self.log.has_room(&key, &value) {
+            return fx.reply(request, Reply::Full);
+        }
+        if !self.replies_anywhere {
+            self.taken.insert(last.next(), request);
         }
         self.append(last, Vec::from([Update { lsn: last.next(), request, key, value }]), fx);
         self.pass_on(now, fx);
     }
 
-    fn read(&mut self, request: RequestId, key: Key, now: Mono, fx: &mut Fx<'_>) {
+    /// Answers a write that is done. `answers` says whether this server answers for all.
+    fn answer_write(&mut self, update: &Update<K, V>, answers: bool, fx: &mut Fx<'_, K, V>) {
+        if self.taken.remove(&update.lsn) == Some(update.request) || self.replies_anywhere && answers {
+            fx.reply(update.request, Reply::Written(update.lsn));
+        }
+    }
+
+    fn read(&mut self, request: RequestId, key: K, now: Mono, fx: &mut Fx<'_, K, V>) {
         if self.answers(now) {
-            return self.answer_read(request, key, fx);
+            return self.answer_read(request, &key, fx);
         }
         let answering = self.config.arrangement.answering(&self.view).filter(|node| *node != self.me);
         let reads = match self.config.arrangement {
@@ -269,11 +300,11 @@ impl Server {
             _ => Reads::Tail,
         };
         match (reads, answering) {
-            (Reads::Unchecked, _) => fx.reply(request, Reply::Value(self.log.value(key))),
-            (Reads::Everywhere, _) if self.log.pending(key).is_none() => {
-                fx.reply(request, Reply::Value(self.log.value(key)));
+            (Reads::Unchecked, _) => fx.reply(request, Reply::Value(self.log.registers().get(&key).cloned())),
+            (Reads::Everywhere, _) if self.log.pending_of(&key).is_none() => {
+                fx.reply(request, Reply::Value(self.log.registers().get(&key).cloned()));
             }
-            (Reads::Everywhere, Some(tail)) => {
+            (Reads::Everywhere, Some(tail)) if self.replies_anywhere => {
                 fx.note("chain.queries", 1);
                 fx.send(tail, Message::Query { view: self.view.number, request, key });
             }
@@ -281,13 +312,14 @@ impl Server {
         }
     }
 
-    fn answer_read(&mut self, request: RequestId, key: Key, fx: &mut Fx<'_>) {
+    fn answer_read(&mut self, request: RequestId, key: &K, fx: &mut Fx<'_, K, V>) {
+        let committed = || self.log.registers().get(key).cloned();
         let reply = if self.config.arrangement.is_asynchronous() {
-            Reply::Value(self.log.pending(key).map_or(self.log.value(key), |update| update.value))
+            Reply::Value(self.log.pending_of(key).map(|update| update.value.clone()).or_else(committed))
         } else if self.log.committed() < self.known_from {
             Reply::NotHere(None)
         } else {
-            Reply::Value(self.log.value(key))
+            Reply::Value(committed())
         };
         fx.reply(request, reply);
     }

@@ -5,8 +5,10 @@ use alloc::format;
 
 use synod_machine::{NodeId, RequestId};
 
-use super::{Lsn, Node, Update};
+use super::{Datum, Lsn, Server, Update};
 use crate::BrokenInvariant;
+
+pub use crate::released::view_node::update_propagation;
 
 /// All updates that were committed or acknowledged so far. No server keeps them for ever.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -24,7 +26,7 @@ impl History {
     ///
     /// # Errors
     /// `no lost write`
-    pub fn committed(&mut self, update: &Update) -> Result<(), BrokenInvariant> {
+    pub fn committed<K, V>(&mut self, update: &Update<K, V>) -> Result<(), BrokenInvariant> {
         let Update { lsn, request, .. } = *update;
         let lost = self.committed.insert(lsn, request).filter(|before| *before != request);
         let lost = lost.or_else(|| self.acknowledged_beside(lsn, request));
@@ -90,15 +92,10 @@ fn lost_write(lsn: Lsn, lost: RequestId, found: RequestId) -> BrokenInvariant {
     BrokenInvariant::new("no lost write", sentence)
 }
 
-/// A server has no update that its upstream neighbour lacks (van Renesse and Schneider 2004,
-/// section 3: *update propagation invariant*).
-///
-/// # Errors
-/// `update propagation`
-pub fn update_propagation<'a>(
-    nodes: impl Iterator<Item = (NodeId, &'a Node)> + Clone,
+/// Checks [`update_propagation`] for any type of data.
+pub(crate) fn propagation<'a, K: Datum + 'a, V: Datum + 'a>(
+    servers: impl Iterator<Item = (NodeId, &'a Server<K, V>)> + Clone,
 ) -> Result<(), BrokenInvariant> {
-    let servers = nodes.filter_map(|(id, node)| Some((id, node.server()?)));
     for (id, server) in servers.clone() {
         let upstream = server.place().and_then(|place| place.upstream);
         let Some((above, upstream)) = servers.clone().find(|(other, _)| Some(*other) == upstream) else {
@@ -110,8 +107,8 @@ pub fn update_propagation<'a>(
         let last = server.log().last();
         let (ours, theirs) = (server.log().get(last), upstream.log().get(last));
         if last > upstream.log().last() || ours.zip(theirs).is_some_and(|(ours, theirs)| ours != theirs) {
-            let words = |update: Option<&Update>| match update {
-                Some(Update { key, value, .. }) => format!("{key:?}={value}"),
+            let words = |update: Option<&Update<K, V>>| match update {
+                Some(Update { key, value, .. }) => format!("{key:?}={value:?}"),
                 None => "nothing".into(),
             };
             let (ours, theirs) = (words(ours), words(theirs));

@@ -4,35 +4,26 @@
 use alloc::format;
 use alloc::string::String;
 
-use super::{Key, Quorum, Reply};
+use super::{Quorum, Reply, RingKey};
 use crate::clocks::Dot;
-
-/// An acknowledged write is at `W` of the key's nodes (Gifford 1979) or at nodes that stand in for
-/// them, as long as no disk is lost. `nodes` is the number of nodes that have it.
-pub fn stored_at_quorum(nodes: usize, write: usize, key: Key) -> Result<(), String> {
-    if nodes >= write {
-        return Ok(());
-    }
-    Err(format!("key {}: an acknowledged write is at {nodes} nodes, expected at least {write}", key.0))
-}
 
 /// After every key was read, and when no message is in flight, the copies are equal (Dynamo,
 /// section 4.4: *eventual consistency*), and no hint for one of these nodes is left.
-pub fn converged<'a>(
-    nodes: impl Iterator<Item = &'a Quorum> + Clone,
-    keys: impl Iterator<Item = Key>,
+pub fn converged<'a, K: RingKey + 'a>(
+    nodes: impl Iterator<Item = &'a Quorum<K>> + Clone,
+    keys: impl Iterator<Item = K>,
 ) -> Result<(), String> {
     for key in keys {
-        let mut copies = nodes.clone().filter(|node| node.preference(key).contains(&node.me));
+        let mut copies = nodes.clone().filter(|node| node.preference(&key).contains(&node.me));
         let Some(first) = copies.next() else { continue };
-        if let Some(other) = copies.find(|other| other.copy(key) != first.copy(key)) {
-            return Err(format!("key {}: {} and {} have different copies", key.0, first.me, other.me));
+        if let Some(other) = copies.find(|other| other.copy(&key) != first.copy(&key)) {
+            return Err(format!("key {}: {} and {} have different copies", key.name(), first.me, other.me));
         }
     }
     for node in nodes.clone() {
         let waits = node.hints.keys().find(|(owner, _)| nodes.clone().any(|other| other.me == *owner));
         if let Some((owner, key)) = waits {
-            return Err(format!("{} still keeps a copy of key {} for {owner}", node.me, key.0));
+            return Err(format!("{} still keeps a copy of key {} for {owner}", node.me, key.name()));
         }
     }
     Ok(())
@@ -40,11 +31,11 @@ pub fn converged<'a>(
 
 /// With `R + W > N` a read includes every write that was complete when the read began (Gifford
 /// 1979, section 2).
-pub fn not_stale(key: Key, read: &Reply, complete: &Dot) -> Result<(), String> {
+pub fn not_stale(key: &impl RingKey, read: &Reply, complete: &Dot) -> Result<(), String> {
     match read {
         Reply::Values { context, .. } if !context.contains(complete) => Err(format!(
             "key {}: write {complete} was complete when the read began, and the read does not include it",
-            key.0
+            key.name()
         )),
         _ => Ok(()),
     }

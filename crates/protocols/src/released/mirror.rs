@@ -1,0 +1,69 @@
+//! Declares a released enum beside the generic one that has replaced it. An alias would not do,
+//! because programs import variants from an enum, and match all of them.
+
+/// Declares the enum, and its conversions to and from the new one. `else` converts the variant
+/// that only the new one has.
+macro_rules! mirror {
+    ($(
+        $(#[$attribute:meta])*
+        $name:ident = $new:ty {$(
+            $variant:ident $({ $($field:ident: $type:ty),+ })? $(($($place:ident: $placed:ty),+))?,
+        )+} $(, else $pattern:pat => $value:expr,)?
+    )+) => {$(
+        $(#[$attribute])*
+        #[derive(Clone, PartialEq, Eq, Hash)]
+        pub enum $name {
+            $($variant $({ $($field: $type),+ })? $(($($placed),+))?,)+
+        }
+
+        #[allow(clippy::useless_conversion, reason = "some fields are mirrored themselves")]
+        const _: () = {
+            type New = $new;
+
+            impl From<$name> for New {
+                fn from(old: $name) -> New {
+                    match old {$(
+                        $name::$variant $({ $($field),+ })? $(($($place),+))? =>
+                            New::$variant $({ $($field: $field.into()),+ })? $(($($place.into()),+))?,
+                    )+}
+                }
+            }
+
+            impl From<New> for $name {
+                fn from(new: New) -> $name {
+                    match new {
+                        $(New::$variant $({ $($field),+ })? $(($($place),+))? =>
+                            $name::$variant $({ $($field: $field.into()),+ })? $(($($place.into()),+))?,)+
+                        $($pattern => $value,)?
+                    }
+                }
+            }
+        };
+    )+};
+}
+
+/// Gives a mirrored enum the text of the new one.
+macro_rules! same_words {
+    ($($name:ident = $new:ty;)+) => {$(
+        impl core::fmt::Debug for $name {
+            fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+                core::fmt::Debug::fmt(&<$new>::from(Clone::clone(self)), f)
+            }
+        }
+    )+};
+}
+
+/// Gives a mirrored message the kinds of the new one.
+macro_rules! same_kinds {
+    ($name:ident = $new:ty) => {
+        impl synod_machine::Kinds for $name {
+            const KINDS: &'static [&'static str] = <$new as synod_machine::Kinds>::KINDS;
+
+            fn kind(&self) -> &'static str {
+                synod_machine::Kinds::kind(&<$new>::from(self.clone()))
+            }
+        }
+    };
+}
+
+pub(super) use {mirror, same_kinds, same_words};

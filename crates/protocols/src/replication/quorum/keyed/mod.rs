@@ -1,0 +1,225 @@
+//! Quorum replication of [keys and values of bytes](crate::data).
+//!
+//! Only memory limits the number of keys. With vectors, the siblings of one key are limited by
+//! [`SIBLINGS_BYTES_MAX`], so that no message or write exceeds 8 MiB. The type parameters serve only
+//! the [machine with numbers as keys](super::Quorum).
+
+mod coordinator;
+mod describe;
+mod hints;
+pub mod invariants;
+mod replica;
+mod types;
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+
+use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, Ticket, View};
+
+use super::{Config, Serial, Tag, Timer, VersionedValue, Versions};
+use crate::data::Key;
+use crate::routing::hash_ring::HashRing;
+use coordinator::Operation;
+
+pub(crate) use types::RingKey;
+pub use types::{Command, Message, Record, Reply};
+
+/// The most bytes of the siblings of a key. Each of its N nodes can add siblings without knowing of
+/// the others, so each refuses a write that takes its copy beyond an Nth of this.
+pub const SIBLINGS_BYTES_MAX: usize = 6 << 20;
+/// The most bytes of a checkpoint in a single record.
+const CHECKPOINT_BYTES_MAX: usize = 4 << 20;
+
+/// One node, with its copies and the requests that it coordinates.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Quorum<K = Key> {
+    me: NodeId,
+    config: Config,
+    ring: HashRing,
+    copies: BTreeMap<K, VersionedValue>,
+    /// Copies kept for other nodes, by owner and key.
+    hints: BTreeMap<(NodeId, K), VersionedValue>,
+    operations: BTreeMap<Serial, Operation<K>>,
+    next: Serial,
+    /// The last write, and the last one that is durable.
+    last: Ticket,
+    durable: Ticket,
+    /// This node's answers to itself, by the write that they wait for.
+    local_answers: BTreeMap<Ticket, Vec<LocalAnswer>>,
+    /// Records in the log since the last checkpoint.
+    records: usize,
+    /// The records that the last checkpoint took, if it took more than one.
+    rewritten: usize,
+}
+
+/// An answer of a node to itself.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+enum LocalAnswer {
+    Fetched { serial: Serial, copy: VersionedValue },
+    Stored { serial: Serial },
+}
+
+type Fx<'a, K> = Effects<'a, Quorum<K>>;
+
+impl Quorum {
+    /// The node `me`, which must be on the ring.
+    ///
+    /// # Panics
+    /// If `config` is not valid.
+    pub fn new(me: NodeId, ring: HashRing, config: Config) -> Self {
+        Quorum::with(me, ring, config)
+    }
+}
+
+impl<K: RingKey> Quorum<K> {
+    pub(crate) fn with(me: NodeId, ring: HashRing, config: Config) -> Self {
+        if let Err(error) = config.validate(ring.members().count()) {
+            panic!("expected a valid configuration, found: {error}");
+        }
+        Quorum {
+            me,
+            config,
+            ring,
+            copies: BTreeMap::new(),
+            hints: BTreeMap::new(),
+            operations: BTreeMap::new(),
+            next: Serial(0),
+            last: Ticket(0),
+            durable: Ticket(0),
+            local_answers: BTreeMap::new(),
+            records: 0,
+            rewritten: 0,
+        }
+    }
+
+    /// The copy of a key that this node has.
+    pub fn copy(&self, key: &K) -> Option<&VersionedValue> {
+        self.copies.get(key)
+    }
+
+    /// Number of copies kept for other nodes.
+    pub fn hints(&self) -> usize {
+        self.hints.len()
+    }
+
+    /// Options and limits.
+    pub fn config(&self) -> &Config {
+        &self.config
+    }
+
+    /// The nodes of a key in the order of the ring: its preference list.
+    pub fn preference(&self, key: &K) -> Vec<NodeId> {
+        self.ring.replicas(key.position(&self.ring), self.config.copies)
+    }
+
+    fn is_credible(&self, message: &Message<K>) -> bool {
+        let (key, copy) = match message {
+            Message::Store { key, copy, .. } | Message::Offer { key, copy } => (Some(key), copy),
+            Message::Fetched { serial, copy } => (self.operations.get(serial).map(Operation::key), copy),
+            Message::Fetch { .. } | Message::Stored { .. } | Message::Taken { .. } => return true,
+        };
+        key.is_none_or(|key| self.merged_copy(key).believes(copy))
+    }
+
+    /// Logs a record, or after many a checkpoint that replaces them.
+    fn record(&mut self, record: Record<K>, fx: &mut Fx<'_, K>) -> Ticket {
+        self.records += 1;
+        if self.records <= self.config.records_max.saturating_add(self.rewritten) {
+            self.last = fx.write(record);
+            return self.last;
+        }
+        let records = self.checkpoint();
+        (self.records, self.rewritten) = (0, records.len() - 1);
+        let tickets: Vec<Ticket> = records.into_iter().map(|record| fx.write(record)).collect();
+        fx.forget(tickets[0]);
+        self.last = tickets[self.rewritten];
+        self.last
+    }
+
+    /// One record for little data, and otherwise one for each copy. Those only repeat what the log
+    /// says, so a crash between them does no harm.
+    fn checkpoint(&self) -> Vec<Record<K>> {
+        let (copies, hints) = (self.copies.clone().into_iter(), self.hints.clone().into_iter());
+        let all = self.copies.iter().chain(self.hints.iter().map(|((_, key), copy)| (key, copy)));
+        if all.map(|(key, copy)| key.bytes().len() + weight(copy)).sum::<usize>() <= CHECKPOINT_BYTES_MAX {
+            return Vec::from([Record::All { copies: copies.collect(), hints: hints.collect() }]);
+        }
+        let hints = hints.map(|((owner, key), copy)| Record::Hint { owner, key, copy });
+        copies.map(|(key, copy)| Record::Copy { key, copy }).chain(hints).collect()
+    }
+
+    fn restore(&mut self, saved: Vec<Record<K>>) {
+        self.records = saved.len();
+        for record in saved {
+            match record {
+                Record::Copy { key, copy } => {
+                    self.copies.insert(key, copy);
+                }
+                Record::Hint { owner, key, copy } => {
+                    self.hints.insert((owner, key), copy);
+                }
+                Record::HandedOver { owner, key } => {
+                    self.hints.remove(&(owner, key));
+                }
+                Record::All { copies, hints } => {
+                    self.copies = copies.into_iter().collect();
+                    self.hints = hints.into_iter().collect();
+                }
+            }
+        }
+    }
+}
+
+/// At least the encoded length of a copy.
+fn weight(copy: &VersionedValue) -> usize {
+    32 + 32 * copy.context().len() + copy.values().iter().map(|value| 32 + value.len()).sum::<usize>()
+}
+
+impl<K: RingKey> Machine for Quorum<K> {
+    type Message = Message<K>;
+    type Timer = Timer;
+    type Command = Command<K, K::Value>;
+    type Reply = Reply;
+    type Event = Never;
+    type Write = Record<K>;
+    type Job = Never;
+    type Done = Never;
+
+    const NEEDS: Needs = Needs { stable_storage: true, ..Needs::NONE };
+
+    fn step(&mut self, _: &Context<'_>, input: Input<Self>, fx: &mut Fx<'_, K>) {
+        match input {
+            Input::Start { saved } => {
+                self.restore(saved);
+                self.arm_offer(fx);
+            }
+            Input::Command { id, command } => self.command(id, command, fx),
+            Input::Receive { message, .. } if !self.is_credible(&message) => fx.note("quorum.nonsense", 1),
+            Input::Receive { from, message } => match message {
+                Message::Fetch { serial, key } => self.on_fetch(from, serial, &key, fx),
+                Message::Store { serial, key, copy, owner } => {
+                    self.on_store(from, serial, &key, copy, owner, fx)
+                }
+                Message::Fetched { serial, copy } => self.on_fetched(from, serial, copy, fx),
+                Message::Stored { serial } => self.on_stored(from, serial, fx),
+                Message::Offer { key, copy } => self.on_offer(from, key, copy, fx),
+                Message::Taken { key, copy } => self.on_taken(from, key, &copy, fx),
+            },
+            Input::Fire(Timer::Again(serial)) => self.on_retry_timer(serial, fx),
+            Input::Fire(Timer::GiveUp(serial)) => self.on_give_up_timer(serial, fx),
+            Input::Fire(Timer::Offer) => self.send_offers(fx),
+            Input::Durable(ticket) => self.on_durable(ticket, fx),
+            Input::Done(_) | Input::Link { .. } => {}
+        }
+    }
+
+    fn inspect(&self, view: &mut View) {
+        let Config { copies, read, write, .. } = self.config;
+        view.show("N, R, W", (copies, read, write));
+        view.show("under way", self.operations.len());
+        view.show("hints", self.hints.len());
+        for (key, copy) in &self.copies {
+            view.show(&alloc::format!("key {}", key.name()), copy);
+        }
+    }
+}

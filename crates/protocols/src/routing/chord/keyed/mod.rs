@@ -1,0 +1,336 @@
+//! Chord with [keys and values of bytes](crate::data).
+//!
+//! A range of keys moves in one message, so the data of a node is limited to [`STORE_BYTES_MAX`],
+//! and no message exceeds 8 MiB. The type parameters serve only the
+//! [machine with identifiers as keys](super::Chord).
+
+pub(super) mod describe;
+mod keys;
+mod operations;
+mod recursive;
+mod stabilization;
+mod types;
+
+use alloc::collections::BTreeMap;
+
+use bytes::Bytes;
+use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, View};
+
+use super::{
+    Advice, Call, Config, Departure, Event, Found, Identifier, LookupMode, Membership, Next, Peer, Ring,
+    STEPS_MAX, SUCCESSORS_MAX, Search, Table, Timer, advise,
+};
+use operations::Operation;
+use recursive::Hop;
+
+pub(crate) use types::RingKey;
+pub use types::{Answer, Command, Key, Message, Question, Reply};
+
+/// The most bytes of the keys and values of one node. Each pair counts 16 bytes more than its length.
+pub const STORE_BYTES_MAX: usize = 7 << 20;
+
+/// A node.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Chord<K = Key> {
+    config: Config,
+    table: Table,
+    membership: Membership,
+    /// This node serves the keys after this identifier up to its own; `None` while it waits for its
+    /// range.
+    owned_after: Option<Identifier>,
+    store: BTreeMap<K, Bytes>,
+    /// The weight of the store.
+    stored_bytes: usize,
+    /// How often in a row the predecessor reported although the owned range begins after it.
+    reports_after_range: u32,
+    next_finger: u32,
+    calls: BTreeMap<Call, Pending>,
+    next_call: Call,
+    searches: BTreeMap<SearchPurpose, Search>,
+    operations: BTreeMap<Call, Operation<K>>,
+    next_contact: usize,
+}
+
+/// A question that was not answered yet.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct Pending {
+    peer: Peer,
+    purpose: Purpose,
+}
+
+/// The purpose of a request.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+enum Purpose {
+    /// Stabilize: asks the first successor for its neighbours.
+    Successor,
+    /// Stabilize: asks a node for its neighbours that may be a nearer successor.
+    Candidate,
+    /// Rectify: checks whether the predecessor is alive. If not, `instead` replaces it.
+    Predecessor { instead: Option<Peer>, wants_keys: bool },
+    /// A step of this node's own search.
+    Search(SearchPurpose),
+    /// A step of a client's operation.
+    Operation(Call),
+    /// A step of a recursive lookup.
+    Hop(Hop),
+    /// Transfers a range to a node that joined.
+    Grant,
+    /// Transfers this node's range to its successor, in order to leave.
+    Leave,
+}
+
+/// Why a node searches for a key by itself.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+enum SearchPurpose {
+    Join,
+    Finger(u32),
+}
+
+type Fx<'a, K> = Effects<'a, Chord<K>>;
+
+impl Chord {
+    /// The node `me`. If the configuration names founders it founds a ring with them, which must
+    /// happen only once, at the first start of the first members. Otherwise it joins through a
+    /// contact. Without contacts it waits for [`Command::Join`].
+    ///
+    /// # Panics
+    /// If the number of successors is not between 1 and [`SUCCESSORS_MAX`].
+    pub fn new(me: NodeId, config: Config) -> Self {
+        Chord::with(me, config)
+    }
+}
+
+impl<K: RingKey> Chord<K> {
+    pub(crate) fn with(me: NodeId, config: Config) -> Self {
+        let kept = config.successors;
+        assert!(
+            (1..=SUCCESSORS_MAX).contains(&kept),
+            "expected 1 to {SUCCESSORS_MAX} successors, found {kept}"
+        );
+        let table = Table::new(config.ring, Peer { id: config.id, node: me }, kept);
+        Chord {
+            config,
+            table,
+            membership: Membership::Outside { left: false },
+            owned_after: None,
+            store: BTreeMap::new(),
+            stored_bytes: 0,
+            reports_after_range: 0,
+            next_finger: 0,
+            calls: BTreeMap::new(),
+            next_call: Call(0),
+            searches: BTreeMap::new(),
+            operations: BTreeMap::new(),
+            next_contact: 0,
+        }
+    }
+
+    /// This node.
+    pub fn me(&self) -> Peer {
+        self.table.me
+    }
+
+    /// Its routing table.
+    pub fn table(&self) -> &Table {
+        &self.table
+    }
+
+    /// Options and limits.
+    pub fn config(&self) -> &Config {
+        &self.config
+    }
+
+    /// Whether it is part of the ring.
+    pub fn membership(&self) -> Membership {
+        self.membership
+    }
+
+    /// Whether it answers as a member of the ring.
+    pub fn is_member(&self) -> bool {
+        matches!(self.membership, Membership::Member | Membership::Leaving { .. })
+    }
+
+    /// It serves the keys after this identifier up to its own; `None` if it serves none.
+    pub fn owned_after(&self) -> Option<Identifier> {
+        self.owned_after.filter(|_| self.membership == Membership::Member)
+    }
+
+    /// The stored keys, including transferred ones until the new owner has them.
+    pub fn store(&self) -> &BTreeMap<K, Bytes> {
+        &self.store
+    }
+
+    pub(crate) fn init_founder(&mut self) {
+        let founders = core::mem::take(&mut self.config.founders);
+        self.table.init_founder(&founders);
+        self.membership = Membership::Member;
+        self.owned_after = self.table.predecessor.map(|peer| peer.id);
+        self.config.founders = founders;
+    }
+
+    fn start(&mut self, fx: &mut Fx<'_, K>) {
+        if !self.config.founders.is_empty() {
+            self.init_founder();
+            self.arm_timers(fx);
+            fx.emit(Event::Joined);
+        } else if !self.config.contacts.is_empty() {
+            let wait = self.config.join_after;
+            if wait.is_zero() { self.join(fx) } else { fx.arm(Timer::Join, wait..=wait) }
+        }
+    }
+
+    /// Sends a question. Either `on_answer` or `on_peer_gone` follows.
+    fn call(&mut self, peer: Peer, question: Question<K>, purpose: Purpose, fx: &mut Fx<'_, K>) {
+        let call = self.next_call;
+        self.next_call = Call(call.0 + 1);
+        self.calls.insert(call, Pending { peer, purpose });
+        fx.arm(Timer::Answer(call), self.config.answer_timeout..=self.config.answer_timeout);
+        fx.send(peer.node, Message::Ask { call, question });
+    }
+
+    fn has_call(&self, purpose: impl Fn(&Purpose) -> bool) -> bool {
+        self.calls.values().any(|pending| purpose(&pending.purpose))
+    }
+
+    /// Processes a question.
+    fn on_question(&mut self, from: NodeId, call: Call, question: Question<K>, fx: &mut Fx<'_, K>) {
+        if !self.is_member() {
+            let answer = Answer::NotAMember { left: self.membership == Membership::Outside { left: true } };
+            return fx.send(from, Message::Answer { call, answer });
+        }
+        let answer = match question {
+            Question::Neighbours => Answer::Neighbours {
+                predecessor: self.table.predecessor,
+                successors: self.table.successors.clone(),
+            },
+            Question::Route { key, joining } => {
+                if let Some(peer) = joining {
+                    self.remove_peer(peer, fx);
+                }
+                Answer::Advice(advise(&self.table, key))
+            }
+            Question::Forward { origin, lookup, key, hops, timeouts } => {
+                fx.send(from, Message::Answer { call, answer: Answer::Accepted });
+                return self.forward(Hop { origin, lookup, key, hops, timeouts }, fx);
+            }
+            Question::Put { key, value } => self.put(key, value),
+            Question::Get { key } => self.get(&key),
+            Question::Take { keys, after, leaving } => self.on_take(keys, after, leaving),
+        };
+        fx.send(from, Message::Answer { call, answer });
+    }
+
+    /// Processes an answer.
+    fn on_answer(&mut self, from: NodeId, call: Call, answer: Answer, fx: &mut Fx<'_, K>) {
+        if self.calls.get(&call).is_none_or(|pending| pending.peer.node != from) {
+            return fx.note("chord.answers_late", 1);
+        }
+        let Pending { peer, purpose } = self.calls.remove(&call).expect("the call was just seen");
+        fx.disarm(Timer::Answer(call));
+        if let Answer::NotAMember { left } = answer {
+            return self.on_peer_gone(peer, purpose, GoneReason::Said { left }, fx);
+        }
+        match purpose {
+            Purpose::Successor => self.on_successor_answer(peer, answer, fx),
+            Purpose::Candidate => self.on_candidate_answer(peer, answer, fx),
+            Purpose::Predecessor { .. } | Purpose::Hop(_) => {}
+            Purpose::Search(purpose) => self.on_search_answer(purpose, answer, fx),
+            Purpose::Operation(operation) => self.on_operation_answer(operation, peer, answer, fx),
+            Purpose::Grant => self.on_range_taken(peer),
+            Purpose::Leave => self.on_leave_answer(answer, fx),
+        }
+    }
+
+    /// Handles a question to a node that is dead or not a member.
+    fn on_peer_gone(&mut self, peer: Peer, purpose: Purpose, how: GoneReason, fx: &mut Fx<'_, K>) {
+        self.table.forget_finger(peer.node);
+        match purpose {
+            Purpose::Successor => self.on_successor_gone(peer, fx),
+            Purpose::Candidate => self.notify_successor(fx),
+            Purpose::Predecessor { instead, wants_keys } => {
+                self.on_predecessor_gone(peer, instead, wants_keys, how, fx);
+            }
+            Purpose::Search(purpose) => self.on_search_failed(purpose, peer, fx),
+            Purpose::Operation(operation) => self.on_operation_failed(operation, peer, fx),
+            Purpose::Hop(hop) => self.on_hop_failed(hop, peer, fx),
+            // The range comes back when the predecessor is found dead.
+            Purpose::Grant => {}
+            Purpose::Leave => self.leave_later(fx),
+        }
+    }
+}
+
+/// Why a node is considered gone.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum GoneReason {
+    /// It did not answer in time.
+    Silent,
+    /// It is not a member. `left`: it has handed its keys over.
+    Said { left: bool },
+}
+
+impl<K: RingKey> Machine for Chord<K> {
+    type Message = Message<K>;
+    type Timer = Timer;
+    type Command = Command<K, K::Value>;
+    type Reply = Reply;
+    type Event = Event;
+    type Write = Never;
+    type Job = Never;
+    type Done = Never;
+
+    const NEEDS: Needs = Needs { reliable: true, bounded_delay: true, ..Needs::NONE };
+
+    fn step(&mut self, _: &Context<'_>, input: Input<Self>, fx: &mut Fx<'_, K>) {
+        match input {
+            Input::Start { .. } => self.start(fx),
+            Input::Receive { from, message: Message::Ask { call, question } } => {
+                self.on_question(from, call, question, fx);
+            }
+            Input::Receive { from, message: Message::Answer { call, answer } } => {
+                self.on_answer(from, call, answer, fx);
+            }
+            Input::Receive { message: Message::Notify { peer, wants_keys }, .. } => {
+                self.on_notify(peer, wants_keys, fx);
+            }
+            Input::Receive { message: Message::Arrived { lookup, found }, .. } => {
+                self.on_arrived(lookup, found, fx)
+            }
+            Input::Fire(Timer::Stabilize) => self.stabilize(fx),
+            Input::Fire(Timer::FixFinger) => self.fix_finger(fx),
+            Input::Fire(Timer::Join) => self.join(fx),
+            Input::Fire(Timer::Answer(call)) => {
+                if let Some(Pending { peer, purpose }) = self.calls.remove(&call) {
+                    fx.note("chord.timeouts", 1);
+                    self.on_peer_gone(peer, purpose, GoneReason::Silent, fx);
+                }
+            }
+            Input::Fire(Timer::Retry(operation)) => self.try_operation(operation, fx),
+            Input::Fire(Timer::Leave) => self.try_leave(fx),
+            Input::Command { id, command } => self.command(id, command, fx),
+            Input::Durable(_) | Input::Done(_) | Input::Link { .. } => {}
+        }
+    }
+
+    fn inspect(&self, view: &mut View) {
+        let list = |peers: &[Peer]| peers.iter().map(|peer| peer.id.0).collect::<alloc::vec::Vec<_>>();
+        view.show("identifier", self.table.me.id.0);
+        view.show("standing", self.membership);
+        view.show("predecessor", self.table.predecessor.map(|peer| peer.id.0));
+        view.show("successors", list(&self.table.successors));
+        view.show("owned after", self.owned_after.map(|id| id.0));
+        view.show("keys", self.store.len());
+        let mut fingers: alloc::vec::Vec<Peer> = self.table.fingers.iter().flatten().copied().collect();
+        fingers.dedup();
+        view.show("fingers", list(&fingers));
+    }
+
+    fn is_routine_message(message: &Message<K>) -> bool {
+        matches!(
+            message,
+            Message::Ask { question: Question::Neighbours, .. }
+                | Message::Answer { answer: Answer::Neighbours { .. }, .. }
+                | Message::Notify { wants_keys: false, .. }
+        )
+    }
+}

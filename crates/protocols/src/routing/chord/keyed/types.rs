@@ -1,0 +1,219 @@
+//! The types of a node's interface: keys, messages, commands and replies.
+
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use synod_machine::{Data, NodeId};
+
+use super::{Advice, Call, Departure, Found, Identifier, LookupMode, Peer, Ring};
+use crate::data::{self, Value};
+
+/// The key of a value.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Key {
+    /// A name, whose hash is its position. Names with the same position have values of their own.
+    Name(data::Key),
+    /// A position, as in the papers' figures.
+    At(Identifier),
+}
+
+/// A type of keys.
+pub trait RingKey: Data + Ord {
+    /// The type of the values in commands.
+    type Value: Data + Into<Bytes> + AsRef<[u8]>;
+    /// The most bytes that a node stores.
+    const STORE_BYTES_MAX: usize;
+
+    /// Its position on the ring.
+    fn position(&self, ring: Ring) -> Identifier;
+    /// The bytes that it counts with this value.
+    fn weight(&self, value: &Bytes) -> usize;
+}
+
+impl RingKey for Key {
+    type Value = Value;
+    const STORE_BYTES_MAX: usize = super::STORE_BYTES_MAX;
+
+    fn position(&self, ring: Ring) -> Identifier {
+        match self {
+            Key::Name(name) => ring.of_name(name),
+            Key::At(position) => *position,
+        }
+    }
+
+    fn weight(&self, value: &Bytes) -> usize {
+        16 + value.len() + if let Key::Name(name) = self { name.len() } else { 0 }
+    }
+}
+
+/// A message between nodes.
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Message<K = Key> {
+    /// A question.
+    Ask {
+        /// Its number.
+        call: Call,
+        /// The question.
+        question: Question<K>,
+    },
+    /// The answer to a question.
+    Answer {
+        /// The number of the question.
+        call: Call,
+        /// The answer.
+        answer: Answer,
+    },
+    /// The sender believes that it is the receiver's predecessor (paper, figure 6; Zave: the start
+    /// of `rectify`).
+    Notify {
+        /// The sender.
+        peer: Peer,
+        /// Whether it has joined and waits for its keys.
+        wants_keys: bool,
+    },
+    /// The result of a recursive lookup, from the key's predecessor to the node that began it.
+    Arrived {
+        /// The number of the lookup at that node.
+        lookup: Call,
+        /// The result.
+        found: Found,
+    },
+}
+
+/// A question to another node.
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Question<K = Key> {
+    /// Asks for its predecessor and successors.
+    Neighbours,
+    /// Asks for its advice for this key. Iterative lookups send this to every node on the path.
+    Route {
+        /// The key.
+        key: Identifier,
+        /// The sender, if it wants to join at this key: proof that it has restarted.
+        joining: Option<Peer>,
+    },
+    /// The next step of a recursive lookup: find the owner and send it to `origin`.
+    Forward {
+        /// The node that began the lookup.
+        origin: NodeId,
+        /// The number of the lookup at that node.
+        lookup: Call,
+        /// The key.
+        key: Identifier,
+        /// The number of nodes on the path so far, this one included.
+        hops: u32,
+        /// The number of dead nodes found so far.
+        timeouts: u32,
+    },
+    /// Store a value.
+    Put {
+        /// The key.
+        key: K,
+        /// The value.
+        value: Bytes,
+    },
+    /// Read a value.
+    Get {
+        /// The key.
+        key: K,
+    },
+    /// Transfers a range of keys to the receiver.
+    Take {
+        /// The keys and their values.
+        keys: Vec<(K, Bytes)>,
+        /// The start of the range. It ends at the receiver, or at the leaving node. `None`: right
+        /// after the receiver's predecessor.
+        after: Option<Identifier>,
+        /// Set if the sender leaves the ring. Otherwise it is the receiver's successor and keeps
+        /// its own keys.
+        leaving: Option<Departure>,
+    },
+}
+
+/// The answer to a question.
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Answer {
+    /// The answer to [`Question::Neighbours`].
+    Neighbours {
+        /// The predecessor.
+        predecessor: Option<Peer>,
+        /// The successors, nearest first.
+        successors: Vec<Peer>,
+    },
+    /// The answer to [`Question::Route`].
+    Advice(Advice),
+    /// The answer to [`Question::Forward`]: the lookup continues.
+    Accepted,
+    /// The answer to [`Question::Put`].
+    Stored,
+    /// The answer to [`Question::Get`]: the value, if there is one.
+    Value(Option<Bytes>),
+    /// The answer to [`Question::Take`].
+    Taken,
+    /// The key or range belongs to another node, perhaps this one.
+    NotMine(Option<Peer>),
+    /// The sender is not part of the ring.
+    NotAMember {
+        /// Whether it was, and has handed its keys over.
+        left: bool,
+    },
+    /// The sender has no room for the value or the range.
+    Full,
+}
+
+/// A request to a node.
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Command<K = Key, V = Value> {
+    /// Find the owner of a key.
+    Lookup {
+        /// The key.
+        key: K,
+        /// How the lookup is made.
+        manner: LookupMode,
+    },
+    /// Store a value at the key's owner.
+    Put {
+        /// The key.
+        key: K,
+        /// The value.
+        value: V,
+    },
+    /// Read the value at the key's owner.
+    Get {
+        /// The key.
+        key: K,
+    },
+    /// Hand all keys over to the successor and leave the ring.
+    Leave,
+    /// Join again after leaving, through the configured contacts.
+    Join,
+}
+
+/// The answer to a [`Command`].
+#[derive(Clone, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum Reply {
+    /// The answer to [`Command::Lookup`].
+    Found(Found),
+    /// The answer to [`Command::Put`].
+    Stored,
+    /// The answer to [`Command::Get`]: the value, if there is one.
+    Value(Option<Bytes>),
+    /// The answer to [`Command::Leave`].
+    Left,
+    /// The answer to [`Command::Join`], sent before the node has joined.
+    Joining,
+    /// The request failed. A put may still have taken effect.
+    Unavailable,
+    /// This node is not part of the ring, and the request had no effect.
+    NotAMember,
+    /// The key's owner, or the successor of a node that wants to leave, would exceed
+    /// [`STORE_BYTES_MAX`](super::STORE_BYTES_MAX). The request had no effect.
+    Full,
+}
