@@ -15,6 +15,7 @@ mod describe;
 pub mod flp;
 pub mod multi_paxos;
 pub mod paxos;
+pub mod replicated;
 pub mod two_generals;
 
 pub use synod_raft as raft;

@@ -1,0 +1,151 @@
+//! The commands that one run of a node has taken, until they are applied.
+
+use alloc::collections::VecDeque;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use synod_machine::{NodeId, RequestId};
+
+use super::{COMMAND_BYTES_MAX, Error, WAITING_BYTES_MAX};
+
+/// What a waiting command takes in memory beside its bytes.
+const WAITING_BYTES: usize = 64;
+/// The most bytes of a batch: the largest command, and a header.
+const BATCH_BYTES_MAX: usize = COMMAND_BYTES_MAX + WAITING_BYTES;
+/// The most batches under way from a leader. With more, each would have fewer commands. A follower
+/// has only one, because a batch that overtakes another on the network would be skipped.
+const OPEN_MAX: usize = 2;
+
+/// The value of a slot.
+pub(super) struct Batch<C> {
+    pub origin: NodeId,
+    pub session: u64,
+    /// Counts the batches of the session, from 0.
+    pub number: u64,
+    pub commands: Vec<C>,
+}
+
+impl<C: DeserializeOwned> Batch<C> {
+    pub fn decode(bytes: &[u8]) -> Option<Self> {
+        let ((origin, session, number, count), mut rest) =
+            postcard::take_from_bytes::<(_, _, _, usize)>(bytes).ok()?;
+        if bytes.len() > BATCH_BYTES_MAX || count > BATCH_BYTES_MAX / WAITING_BYTES {
+            return None;
+        }
+        let mut commands = Vec::with_capacity(count);
+        for _ in 0..count {
+            let command;
+            (command, rest) = postcard::take_from_bytes(rest).ok()?;
+            commands.push(command);
+        }
+        rest.is_empty().then_some(Batch { origin, session, number, commands })
+    }
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Session {
+    origin: NodeId,
+    id: u64,
+    /// The encoded commands that are in no batch yet.
+    waiting: VecDeque<(RequestId, Vec<u8>)>,
+    /// The batches that are not applied yet, and the number of the first.
+    open: VecDeque<Open>,
+    first: u64,
+    /// The weight of all these commands.
+    bytes: usize,
+    /// How many of the open batches were sent to the leader.
+    sent: usize,
+    /// Whether the first open batch was sent before the last tick.
+    is_late: bool,
+}
+
+#[derive(Clone, Debug)]
+struct Open {
+    batch: Bytes,
+    requests: Vec<RequestId>,
+    weight: usize,
+}
+
+impl Session {
+    pub fn new(origin: NodeId, id: u64) -> Self {
+        Session { origin, id, ..Session::default() }
+    }
+
+    pub fn id(&self) -> u64 {
+        self.id
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub fn take<C: Serialize + DeserializeOwned>(&mut self, id: RequestId, command: &C) -> Result<(), Error> {
+        let bytes = postcard::to_allocvec(command).map_err(|_| Error::NotEncodable)?;
+        if bytes.len() > COMMAND_BYTES_MAX {
+            return Err(Error::TooLarge(bytes.len()));
+        }
+        // Once it is in the log, a command that cannot be decoded would stop every node.
+        if !matches!(postcard::take_from_bytes::<C>(&bytes), Ok((_, []))) {
+            return Err(Error::NotEncodable);
+        }
+        if self.bytes + WAITING_BYTES + bytes.len() > WAITING_BYTES_MAX {
+            return Err(Error::Overloaded);
+        }
+        self.bytes += WAITING_BYTES + bytes.len();
+        self.waiting.push_back((id, bytes));
+        Ok(())
+    }
+
+    /// The batches to send now.
+    pub fn due(&mut self, leads: bool) -> Vec<Bytes> {
+        while self.open.len() < if leads { OPEN_MAX } else { 1 } && !self.waiting.is_empty() {
+            self.open_batch();
+        }
+        let sent = core::mem::replace(&mut self.sent, self.open.len());
+        self.open.range(sent..).map(|open| open.batch.clone()).collect()
+    }
+
+    fn open_batch(&mut self) {
+        let (mut commands, mut weight) = (Vec::new(), 0);
+        while let Some(command) =
+            self.waiting.pop_front_if(|(_, bytes)| weight + WAITING_BYTES + bytes.len() <= BATCH_BYTES_MAX)
+        {
+            weight += WAITING_BYTES + command.1.len();
+            commands.push(command);
+        }
+        let header = (self.origin, self.id, self.first + self.open.len() as u64, commands.len());
+        let mut batch =
+            postcard::to_extend(&header, Vec::with_capacity(weight)).expect("numbers can be encoded");
+        commands.iter().for_each(|(_, bytes)| batch.extend_from_slice(bytes));
+        let requests = commands.into_iter().map(|(id, _)| id).collect();
+        self.open.push_back(Open { batch: batch.into(), requests, weight });
+    }
+
+    /// The batches of `session` up to `number` are applied. Returns the requests in the open ones.
+    pub fn finish(&mut self, session: u64, number: u64) -> Vec<RequestId> {
+        let mut requests = Vec::new();
+        while session == self.id
+            && self.first <= number
+            && let Some(open) = self.open.pop_front()
+        {
+            (self.first, self.sent, self.is_late) = (self.first + 1, self.sent.saturating_sub(1), false);
+            self.bytes -= open.weight;
+            requests.extend(open.requests);
+        }
+        requests
+    }
+
+    pub fn tick(&mut self) {
+        if self.is_late {
+            self.repeat();
+        }
+        self.is_late = !self.open.is_empty();
+    }
+
+    /// Makes all open batches due again.
+    pub fn repeat(&mut self) {
+        (self.sent, self.is_late) = (0, false);
+    }
+}

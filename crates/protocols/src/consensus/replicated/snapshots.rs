@@ -1,0 +1,225 @@
+//! Taking, saving and transferring snapshots, in pieces.
+//!
+//! A snapshot is written before the log hears of it. Writes become durable in order, so a restart
+//! never finds a log that begins after the saved state.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use bytes::Bytes;
+use synod_machine::{Mono, NodeId, Ticket};
+
+use super::{Consensus, Error, Fx, Message, Piece, Replica, Replicated, StateMachine, Write};
+
+const PIECE_BYTES_MAX: usize = 256 << 10;
+/// A piece is requested again after this time, when the log repeats its own snapshot.
+const PATIENCE: Duration = Duration::from_millis(500);
+
+#[derive(Clone, Debug)]
+pub(super) struct Snapshots<M> {
+    latest: Option<Snapshot>,
+    /// The write of its first piece; 0 if that was before the start.
+    begins: Ticket,
+    /// The bytes that were applied since.
+    logged_bytes: usize,
+    /// The snapshots that peers are fetching, which newer ones must not interrupt.
+    served: BTreeMap<NodeId, Snapshot>,
+    fetching: Option<Fetching<M>>,
+}
+
+#[derive(Clone, Debug)]
+struct Snapshot {
+    id: u64,
+    bytes: Bytes,
+}
+
+#[derive(Clone, Debug)]
+struct Fetching<M> {
+    from: NodeId,
+    /// The log's message that waits for the state.
+    held: M,
+    asked: Mono,
+    assembly: Assembly,
+}
+
+/// The first pieces of a snapshot.
+#[derive(Clone, Debug, Default)]
+struct Assembly {
+    id: u64,
+    bytes: Vec<u8>,
+}
+
+impl<M> Default for Snapshots<M> {
+    fn default() -> Self {
+        Snapshots {
+            latest: None,
+            begins: Ticket(0),
+            logged_bytes: 0,
+            served: BTreeMap::new(),
+            fetching: None,
+        }
+    }
+}
+
+impl<M> Snapshots<M> {
+    pub fn begins(&self) -> Ticket {
+        self.begins
+    }
+
+    /// Counts bytes that were applied from the log.
+    pub fn count(&mut self, bytes: usize) {
+        self.logged_bytes += bytes;
+    }
+
+    /// Waiting for as many bytes as the state has keeps the cost of each command constant.
+    pub fn is_due(&self, least_bytes: usize) -> bool {
+        self.logged_bytes > least_bytes.max(self.latest.as_ref().map_or(0, |latest| latest.bytes.len()))
+    }
+}
+
+impl Snapshot {
+    fn piece(&self, offset: usize) -> Piece {
+        let bytes = self.bytes.slice(offset..self.bytes.len().min(offset + PIECE_BYTES_MAX));
+        Piece { snapshot: self.id, offset: offset as u64, total: self.bytes.len() as u64, bytes }
+    }
+
+    fn decode<S: StateMachine>(&self) -> Option<Replica<S>> {
+        postcard::take_from_bytes(&self.bytes)
+            .ok()
+            .and_then(|(replica, rest)| rest.is_empty().then_some(replica))
+    }
+}
+
+impl Assembly {
+    /// Adds a piece if it is the next one, or the first of another snapshot.
+    fn add(&mut self, piece: &Piece) -> bool {
+        if piece.offset == 0 && piece.snapshot != self.id {
+            *self = Assembly { id: piece.snapshot, bytes: Vec::new() };
+        }
+        let fits =
+            (piece.snapshot, piece.offset) == (self.id, self.bytes.len() as u64) && !piece.bytes.is_empty();
+        if fits {
+            self.bytes.extend_from_slice(&piece.bytes);
+        }
+        fits
+    }
+
+    fn finish(&mut self, total: u64) -> Option<Snapshot> {
+        (self.bytes.len() as u64 >= total)
+            .then(|| Snapshot { id: self.id, bytes: core::mem::take(&mut self.bytes).into() })
+    }
+}
+
+impl<L: Consensus, S: StateMachine> Replicated<L, S> {
+    /// Adopts the last saved snapshot that is complete.
+    pub(super) fn restore(&mut self, pieces: Vec<Piece>) {
+        let mut assembly = Assembly::default();
+        for piece in pieces {
+            // A crash may have interrupted an earlier attempt to save the same snapshot.
+            if piece.offset == 0 {
+                assembly = Assembly::default();
+            }
+            if assembly.add(&piece)
+                && let Some(snapshot) = assembly.finish(piece.total)
+            {
+                self.snapshots.latest = Some(snapshot);
+            }
+        }
+        if let Some(snapshot) = &self.snapshots.latest {
+            self.replica =
+                snapshot.decode().expect("expected a saved state of this program; run the one that wrote it");
+        }
+    }
+
+    /// Saves the state. Returns whether the log may be cut.
+    pub(super) fn take_snapshot(&mut self, fx: &mut Fx<'_, L, S>) -> bool {
+        self.snapshots.logged_bytes = 0;
+        let encoded = postcard::to_allocvec(&self.replica).ok();
+        let snapshot = encoded.map(|bytes| Snapshot { id: fx.entropy(), bytes: bytes.into() });
+        // A type that postcard writes but cannot read would otherwise show only at a restart.
+        let is_sound =
+            |snapshot: &Snapshot| self.snapshots.latest.is_some() || snapshot.decode::<S>().is_some();
+        let Some(snapshot) = snapshot.filter(is_sound) else {
+            fx.note("replicated.snapshots_failed", 1);
+            return false;
+        };
+        fx.note("replicated.snapshots_taken", 1);
+        self.save(snapshot, fx);
+        true
+    }
+
+    fn save(&mut self, snapshot: Snapshot, fx: &mut Fx<'_, L, S>) {
+        let snapshots = &mut self.snapshots;
+        snapshots.begins = fx.write(Write::Piece(snapshot.piece(0)));
+        for offset in (0..snapshot.bytes.len()).step_by(PIECE_BYTES_MAX).skip(1) {
+            fx.write(Write::Piece(snapshot.piece(offset)));
+        }
+        (snapshots.latest, snapshots.logged_bytes, snapshots.fetching) = (Some(snapshot), 0, None);
+    }
+
+    /// Keeps a message from the log until this node has the state of its sender.
+    pub(super) fn fetch(&mut self, now: Mono, from: NodeId, held: L::Message, fx: &mut Fx<'_, L, S>) {
+        let fetching = &mut self.snapshots.fetching;
+        if fetching.as_ref().is_some_and(|fetching| now.since(fetching.asked) < PATIENCE) {
+            return;
+        }
+        let assembly = fetching.take().map(|fetching| fetching.assembly).unwrap_or_default();
+        fx.send(from, Message::Fetch { snapshot: assembly.id, offset: assembly.bytes.len() as u64 });
+        *fetching = Some(Fetching { from, held, asked: now, assembly });
+    }
+
+    pub(super) fn serve(&mut self, to: NodeId, id: u64, offset: u64, fx: &mut Fx<'_, L, S>) {
+        let Snapshots { latest, served, .. } = &mut self.snapshots;
+        let continues =
+            |snapshot: &Snapshot| snapshot.id == id && (1..snapshot.bytes.len() as u64).contains(&offset);
+        let Some(snapshot) = served.remove(&to).filter(continues).or_else(|| latest.clone()) else { return };
+        let piece = snapshot.piece(if continues(&snapshot) { offset as usize } else { 0 });
+        if piece.offset + (piece.bytes.len() as u64) < piece.total {
+            served.insert(to, snapshot);
+        }
+        fx.note("replicated.pieces_sent", 1);
+        fx.send(to, Message::Piece(piece));
+    }
+
+    /// Takes a piece. After the last one, returns the message that has waited for the state.
+    pub(super) fn on_piece(
+        &mut self,
+        now: Mono,
+        from: NodeId,
+        piece: &Piece,
+        fx: &mut Fx<'_, L, S>,
+    ) -> Option<L::Message> {
+        let fetching = self.snapshots.fetching.as_mut().filter(|fetching| fetching.from == from)?;
+        if !fetching.assembly.add(piece) {
+            return None;
+        }
+        let Some(snapshot) = fetching.assembly.finish(piece.total) else {
+            fetching.asked = now;
+            fx.send(
+                from,
+                Message::Fetch { snapshot: piece.snapshot, offset: fetching.assembly.bytes.len() as u64 },
+            );
+            return None;
+        };
+        let Some(replica) = snapshot.decode() else {
+            fx.note("replicated.nonsense", 1);
+            return None;
+        };
+        let held = self.snapshots.fetching.take()?.held;
+        if replica.applied <= self.replica.applied {
+            return None;
+        }
+        self.replica = replica;
+        fx.note("replicated.snapshots_installed", 1);
+        self.save(snapshot, fx);
+        let session = self.session.id();
+        if let Some(last) = self.replica.sessions.get(&session).and_then(|applied| applied.checked_sub(1)) {
+            self.session
+                .finish(session, last)
+                .into_iter()
+                .for_each(|id| fx.reply(id, Err(Error::OutputLost)));
+        }
+        Some(held)
+    }
+}
