@@ -1,5 +1,7 @@
 //! Machines on real sockets and disks.
 
+mod stores;
+
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::Path;

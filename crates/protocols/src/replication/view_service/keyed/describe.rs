@@ -20,7 +20,7 @@ pub struct Setup {
     pub config: Config,
     /// Whether the server that commits a request answers it, as the tail does in the paper, also if
     /// another one took it. The driver must then keep the ids of requests unique in the group, and
-    /// bring each reply to its client. Only the simulator does so.
+    /// bring each reply to its client. The laboratory does so, and the runtime does not.
     pub replies_anywhere: bool,
 }
 
