@@ -13,6 +13,7 @@ const PURE: &[&str] = &[
     "crates/estimators/src/",
     "crates/protocols/src/",
     "crates/database/src/",
+    "crates/available/src/",
     "crates/storage/src/mvcc/",
     "crates/storage/src/wal/exercise.rs",
     "crates/storage/src/wal/format.rs",

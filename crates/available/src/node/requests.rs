@@ -1,0 +1,253 @@
+//! What reads and writes share: admission, the choice of nodes, retries and timeouts.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use synod_machine::{Context, Mono, NodeId, RequestId};
+
+use super::{Fx, Store};
+use crate::api::{Refusal, Reply};
+use crate::config::{Flaw, KEY_BYTES_MAX};
+use crate::messages::{Entry, Item, OVERHEAD_BYTES};
+
+/// The unfinished requests by number, and their size.
+#[derive(Debug, Default)]
+pub struct Requests {
+    open: BTreeMap<u64, Box<Request>>,
+    bytes: usize,
+}
+
+#[derive(Debug)]
+pub struct Request {
+    /// None once it is answered. A read stays open after that, to repair late replicas.
+    pub client: Option<Client>,
+    pub phase: Phase,
+    /// The key, with the record that is written, or with the merged answers of a read.
+    pub entry: Entry,
+    pub partition: usize,
+    pub quorum: usize,
+    /// The nodes that were asked and have not answered.
+    pub awaited: Vec<NodeId>,
+    pub answers: Vec<Answer>,
+    began: Mono,
+    retries: u32,
+    bytes: usize,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub enum Client {
+    Local(RequestId),
+    /// A node that has forwarded a write, and its number of the request.
+    Peer(NodeId, u64),
+}
+
+#[derive(Debug)]
+pub enum Phase {
+    /// The local replica has the job.
+    Local,
+    /// An owner coordinates the write.
+    Forwarded,
+    Writing {
+        context: Option<Bytes>,
+    },
+    Reading,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct Answer {
+    pub node: NodeId,
+    pub is_settled: bool,
+    /// For a read: whether the node has a record, and whether that equals the merged one.
+    pub has_record: bool,
+    pub is_current: bool,
+}
+
+impl Requests {
+    pub fn get(&mut self, number: u64) -> Option<&mut Request> {
+        self.open.get_mut(&number).map(Box::as_mut)
+    }
+
+    pub fn remove(&mut self, number: u64) -> Option<Box<Request>> {
+        self.open.remove(&number).inspect(|request| self.bytes -= request.bytes)
+    }
+
+    /// Counts a request at this size from now on.
+    pub fn weigh(&mut self, number: u64, bytes: usize) {
+        if let Some(request) = self.open.get_mut(&number) {
+            self.bytes = self.bytes - request.bytes + OVERHEAD_BYTES + bytes;
+            request.bytes = OVERHEAD_BYTES + bytes;
+        }
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub fn view(&self, number: u64) -> Option<&Request> {
+        self.open.get(&number).map(Box::as_ref)
+    }
+
+    #[cfg(feature = "sim")]
+    pub fn is_empty(&self) -> bool {
+        self.open.is_empty()
+    }
+}
+
+impl Request {
+    /// Returns false if the node was not asked, or has answered before.
+    pub fn stop_awaiting(&mut self, node: NodeId) -> bool {
+        let index = self.awaited.iter().position(|awaited| *awaited == node);
+        index.map(|index| self.awaited.swap_remove(index)).is_some()
+    }
+
+    pub fn settled_answers(&self) -> usize {
+        self.answers.iter().filter(|answer| answer.is_settled).count()
+    }
+
+    fn has_asked(&self, node: NodeId) -> bool {
+        self.awaited.contains(&node) || self.answers.iter().any(|answer| answer.node == node)
+    }
+
+    fn item(&self, request: u64) -> Item {
+        match self.phase {
+            Phase::Reading => Item::Fetch { request, key: self.entry.key.clone() },
+            _ => Item::Store { request: Some(request), entry: self.entry.clone() },
+        }
+    }
+}
+
+impl Store {
+    /// Checks a request, and returns its partition and its quorum.
+    pub(super) fn admit(
+        &self,
+        key: &[u8],
+        quorum: Option<u8>,
+        fx: &mut Fx,
+    ) -> Result<(usize, usize), Refusal> {
+        if key.is_empty() || key.len() > KEY_BYTES_MAX {
+            return Err(Refusal::BadKey);
+        }
+        if !self.roster.has(self.me) {
+            return Err(Refusal::NotMember);
+        }
+        let replicas = self.roster.replicas;
+        if quorum.is_some_and(|quorum| quorum == 0 || quorum > replicas) {
+            return Err(Refusal::BadQuorum { replicas });
+        }
+        let quorum = quorum.map_or(self.placement.majority(), usize::from);
+        let partition = self.placement.partition(key);
+        let nodes = self.placement.preference(partition).iter();
+        let found = nodes.filter(|node| !self.is_gone(**node)).take(quorum).count();
+        if found < quorum {
+            return Err(unavailable(quorum, found));
+        }
+        if self.queued_bytes() + self.requests.bytes > self.config.backlog_bytes_max {
+            fx.note("available.refused in overload", 1);
+            return Err(Refusal::Overloaded);
+        }
+        Ok((partition, quorum))
+    }
+
+    pub(super) fn open(&mut self, client: Client, key: Bytes, partition: usize, quorum: usize) -> u64 {
+        let (number, bytes) = (self.next_number(), OVERHEAD_BYTES + key.len());
+        let request = Request {
+            client: Some(client),
+            phase: Phase::Local,
+            entry: Entry { key, record: Bytes::new() },
+            partition,
+            quorum,
+            awaited: vec![self.me],
+            answers: Vec::new(),
+            began: self.now,
+            retries: 0,
+            bytes,
+        };
+        self.requests.bytes += bytes;
+        self.requests.open.insert(number, Box::new(request));
+        number
+    }
+
+    /// Asks all owners, since one that seems down may not be, and a fallback for each of those.
+    pub(super) fn ask_owners(&mut self, number: u64, fx: &mut Fx) {
+        let Some(request) = self.requests.view(number) else { return };
+        let owners = self.placement.owners(request.partition);
+        let down = owners.iter().filter(|owner| !self.is_up(**owner)).count();
+        let Some(request) = self.requests.get(number) else { return };
+        for owner in owners.iter().filter(|owner| **owner != self.me) {
+            request.awaited.push(*owner);
+            self.outbox.entry(*owner).or_default().push(request.item(number));
+        }
+        self.ask_fallbacks(number, down, fx);
+    }
+
+    fn ask_fallbacks(&mut self, number: u64, count: usize, fx: &mut Fx) {
+        if count == 0 || self.config.has(Flaw::NoFallbacks) {
+            return;
+        }
+        let Some(request) = self.requests.view(number) else { return };
+        let unasked =
+            self.placement.fallbacks(request.partition).iter().filter(|node| !request.has_asked(**node));
+        let chosen: Vec<NodeId> = unasked.copied().filter(|node| self.is_up(*node)).take(count).collect();
+        let Some(request) = self.requests.get(number) else { return };
+        for node in chosen {
+            fx.note("available.fallbacks", 1);
+            request.awaited.push(node);
+            self.outbox.entry(node).or_default().push(request.item(number));
+        }
+    }
+
+    /// Ends the requests whose time is over, and repeats the others at growing intervals.
+    pub(super) fn review_requests(&mut self, cx: &Context<'_>, fx: &mut Fx) {
+        let Store { now, config, .. } = &*self;
+        let overdue = self.requests.open.iter().filter_map(|(number, request)| {
+            let wait = config.patience.saturating_mul(1 << request.retries.min(16)).min(config.timeout);
+            let age = now.since(request.began);
+            (age >= wait).then_some((*number, age >= config.timeout))
+        });
+        for (number, is_over) in overdue.collect::<Vec<_>>() {
+            let Some(request) = self.requests.get(number) else { continue };
+            request.retries += 1;
+            match request.phase {
+                Phase::Reading if is_over || request.client.is_none() => self.end_read(number, fx),
+                _ if is_over => self.finish(number, Reply::TimedOut, fx),
+                Phase::Local => {}
+                // Asking another owner could write the value twice, the second time after its
+                // deletion. So only later writes go elsewhere.
+                Phase::Forwarded => {
+                    request.awaited.clone().into_iter().for_each(|owner| self.set_silent(owner, true))
+                }
+                Phase::Reading | Phase::Writing { .. } => self.repeat(cx, number, fx),
+            }
+        }
+    }
+
+    fn repeat(&mut self, cx: &Context<'_>, number: u64, fx: &mut Fx) {
+        let Some(request) = self.requests.view(number) else { return };
+        for node in request.awaited.iter().filter(|node| **node != self.me) {
+            // On a full link the first copy may still be waiting.
+            let item = request.item(number);
+            if cx.credit.bytes(*node) >= item.bytes() {
+                self.outbox.entry(*node).or_default().push(item);
+            }
+        }
+        self.ask_fallbacks(number, request.awaited.len(), fx);
+    }
+
+    pub(super) fn finish(&mut self, number: u64, reply: Reply, fx: &mut Fx) {
+        if let Some(client) = self.requests.remove(number).and_then(|request| request.client) {
+            self.reply(client, reply, fx);
+        }
+    }
+
+    pub(super) fn reply(&mut self, client: Client, reply: Reply, fx: &mut Fx) {
+        match client {
+            Client::Local(id) => fx.reply(id, reply),
+            Client::Peer(node, request) => self.post(node, Item::Forwarded { request, reply }),
+        }
+    }
+}
+
+/// Quorums are at most N, which is a byte.
+pub fn unavailable(needed: usize, found: usize) -> Refusal {
+    Refusal::Unavailable { needed: needed as u8, found: found as u8 }
+}

@@ -1,0 +1,283 @@
+//! Rounds, in which a node gives a peer everything that the peer owns and lacks.
+//!
+//! A round descends the hash tree with one question at a time: which partitions differ, which of
+//! their leaves, which of their keys. Then it sends those records. The peer answers only when all
+//! that it has is durable. A finished round therefore tells the sender that it may drop what it
+//! held for the peer, and the peer that this sender has nothing more for it.
+//!
+//! A round is valid for one roster and one life of the peer. Rosters only advance, so two nodes
+//! never both drop a record because each takes the other for its owner.
+
+use bytes::Bytes;
+use synod_machine::{Context, Mono, NodeId};
+use synod_protocols::merkle::Digest;
+
+use super::{Fx, Store};
+use crate::api::Stage;
+use crate::config::{Flaw, KEY_BYTES_MAX};
+use crate::jobs::{Job, Summary};
+use crate::messages::{Ask, Body, Entry};
+
+/// The most batches that are dropped after one survey, so that requests do not wait long for them.
+const DROPS_MAX: usize = 2;
+
+/// The rounds between this node and one life of a peer, under the present roster.
+#[derive(Debug, Default)]
+pub struct Exchange {
+    round: Option<Round>,
+    /// The start of the last finished round, and the versions of the partitions at that time.
+    confirmed: Option<(Mono, Vec<u64>)>,
+    /// The peer has finished a round with this node.
+    has_delivered: bool,
+}
+
+#[derive(Debug)]
+struct Round {
+    began: Mono,
+    versions: Vec<u64>,
+    /// The number of the present step.
+    number: u64,
+    /// None while the replica prepares the step.
+    question: Option<Question>,
+    /// The partitions that differ and are still to do.
+    partitions: Vec<usize>,
+    /// The differing leaves of the present partition, and the last key that was offered of them.
+    leaves: Vec<usize>,
+    after: Option<Bytes>,
+    offered: Vec<Entry>,
+}
+
+#[derive(Debug)]
+struct Question {
+    ask: Ask,
+    sent: Mono,
+    repeats: u32,
+}
+
+impl Exchange {
+    fn has_confirmed(&self, partition: usize, summary: &Summary) -> bool {
+        self.confirmed.as_ref().is_some_and(|(_, versions)| versions[partition] == summary.version)
+    }
+}
+
+impl Store {
+    pub(super) fn survey(&mut self, fx: &mut Fx) {
+        if !std::mem::replace(&mut self.is_surveying, true) {
+            self.work(Job::Survey { view: self.view }, 0, fx);
+        }
+    }
+
+    pub(super) fn on_surveyed(&mut self, view: Digest, partitions: Vec<Summary>, fx: &mut Fx) {
+        (self.is_surveying, self.partitions) = (false, partitions);
+        if view != self.view || !self.roster.has(self.me) {
+            return;
+        }
+        let is_held_for_others = |partition: &usize| {
+            self.partitions[*partition].keys > 0 && !self.placement.owns(self.me, *partition)
+        };
+        let held: Vec<usize> = (0..self.partitions.len()).filter(is_held_for_others).collect();
+        if held.is_empty() && !self.is_active() {
+            fx.note("available.leaves", 1);
+            return self.advance(self.me, Stage::Removed, fx);
+        }
+        for peer in self.roster.active().filter(|peer| self.is_round_due(*peer, &held)).collect::<Vec<_>>() {
+            self.begin_round(peer, fx);
+        }
+        let droppable: Vec<usize> =
+            held.into_iter().filter(|held| self.may_drop(*held)).take(DROPS_MAX).collect();
+        for partition in &droppable {
+            fx.note("available.drops", 1);
+            self.work(
+                Job::Drop { partition: *partition, version: self.partitions[*partition].version },
+                0,
+                fx,
+            );
+        }
+        if !droppable.is_empty() {
+            self.survey(fx);
+        }
+    }
+
+    fn may_drop(&self, partition: usize) -> bool {
+        let owners = self.placement.owners(partition);
+        let has_confirmed =
+            |owner| self.exchanges[owner].has_confirmed(partition, &self.partitions[partition]);
+        !owners.is_empty() && owners.iter().all(has_confirmed) || self.config.has(Flaw::DropUnconfirmed)
+    }
+
+    fn is_round_due(&self, peer: NodeId, held: &[usize]) -> bool {
+        let Some(exchange) = self.exchanges.get(&peer) else { return false };
+        if exchange.round.is_some() || self.life_of(peer).is_none() {
+            return false;
+        }
+        let Some((began, _)) = exchange.confirmed else { return true };
+        // While an owner is down the hints stay anyway, so there is no hurry.
+        let can_hand_over = |partition: &usize| {
+            self.placement.owns(peer, *partition)
+                && !exchange.has_confirmed(*partition, &self.partitions[*partition])
+                && self.placement.owners(*partition).iter().all(|owner| self.is_up(*owner))
+        };
+        let age = self.now.since(began);
+        age >= self.config.round_interval || age >= self.config.patience && held.iter().any(can_hand_over)
+    }
+
+    fn begin_round(&mut self, peer: NodeId, fx: &mut Fx) {
+        let Some(exchange) = self.exchanges.get_mut(&peer) else { return };
+        let digests = self.partitions.iter().enumerate().map(|(partition, summary)| {
+            let is_due = if self.placement.owns(self.me, partition) {
+                !self.config.has(Flaw::NoAntiEntropy)
+            } else {
+                !exchange.has_confirmed(partition, summary)
+            };
+            if is_due && self.placement.owns(peer, partition) { summary.digest } else { 0 }
+        });
+        let ask = Ask::Partitions(digests.collect());
+        exchange.round = Some(Round {
+            began: self.now,
+            versions: self.partitions.iter().map(|summary| summary.version).collect(),
+            number: 0,
+            question: None,
+            partitions: Vec::new(),
+            leaves: Vec::new(),
+            after: None,
+            offered: Vec::new(),
+        });
+        self.ask(peer, ask, fx);
+    }
+
+    fn ask(&mut self, peer: NodeId, ask: Ask, fx: &mut Fx) {
+        let (number, sent) = (self.next_number(), self.now);
+        let (Some(life), Some(round)) = (self.life_of(peer), self.round(peer)) else { return };
+        (round.number, round.question) = (number, Some(Question { ask: ask.clone(), sent, repeats: 0 }));
+        // The roster must be durable before the round can lead to a drop.
+        self.send_durably(peer, Body::Ask { number, life, ask }, fx);
+    }
+
+    pub(super) fn repeat_asks(&mut self, cx: &Context<'_>, fx: &mut Fx) {
+        let mut due = Vec::new();
+        for (peer, exchange) in &mut self.exchanges {
+            let Some(Round { number, question: Some(question), .. }) = &mut exchange.round else { continue };
+            let wait = (self.config.patience * (1 << question.repeats.min(2))).max(cx.credit.transit(*peer));
+            if self.now.since(question.sent) >= wait {
+                (question.sent, question.repeats) = (self.now, question.repeats.saturating_add(1));
+                due.push((*peer, *number, question.ask.clone()));
+            }
+        }
+        for (peer, number, ask) in due {
+            if let Some(life) = self.life_of(peer).filter(|_| !self.is_gone(peer)) {
+                self.send_durably(peer, Body::Ask { number, life, ask }, fx);
+            }
+        }
+    }
+
+    pub(super) fn on_answer(&mut self, peer: NodeId, number: u64, differing: &[u16], fx: &mut Fx) {
+        let count = self.partitions.len();
+        let Some(round) = self.round(peer).filter(|round| round.number == number) else { return };
+        let Some(Question { ask, .. }) = round.question.take() else { return };
+        let below =
+            |end: usize| differing.iter().map(|index| usize::from(*index)).filter(move |index| *index < end);
+        match ask {
+            Ask::Partitions(_) => {
+                round.partitions = below(count).collect();
+                // Several nodes fill a new owner at once. They should not all send the same.
+                let first = fx.choose("available first partition", round.partitions.len().max(1) as u32);
+                round.partitions.rotate_left(first as usize);
+            }
+            Ask::Leaves { partition, .. } => {
+                round.leaves = below(count).map(|leaf| usize::from(partition) * count + leaf).collect();
+            }
+            Ask::Keys(_) => {
+                let offered = std::mem::take(&mut round.offered);
+                let wanted: Vec<Entry> = below(offered.len()).map(|index| offered[index].clone()).collect();
+                if !wanted.is_empty() {
+                    fx.note("available.records sent in rounds", wanted.len() as u64);
+                    return self.ask(peer, Ask::Records(wanted), fx);
+                }
+            }
+            Ask::Records(_) => {}
+            Ask::Finished => {
+                let confirmed = Some((round.began, std::mem::take(&mut round.versions)));
+                let exchange = self.exchanges.entry(peer).or_default();
+                (exchange.round, exchange.confirmed) = (None, confirmed);
+                return;
+            }
+        }
+        self.continue_round(peer, fx);
+    }
+
+    fn continue_round(&mut self, peer: NodeId, fx: &mut Fx) {
+        let Some(round) = self.round(peer) else { return };
+        let number = round.number;
+        let job = if !round.leaves.is_empty() {
+            Job::Page { peer, number, leaves: round.leaves.clone(), after: round.after.take() }
+        } else if let Some(partition) = round.partitions.pop() {
+            Job::Leaves { peer, number, partition }
+        } else {
+            return self.ask(peer, Ask::Finished, fx);
+        };
+        self.work(job, 0, fx);
+    }
+
+    pub(super) fn on_leaves(
+        &mut self,
+        peer: NodeId,
+        number: u64,
+        partition: usize,
+        digests: Vec<Digest>,
+        fx: &mut Fx,
+    ) {
+        if self.round(peer).is_some_and(|round| round.number == number) {
+            self.ask(peer, Ask::Leaves { partition: partition as u16, digests }, fx);
+        }
+    }
+
+    pub(super) fn on_page(
+        &mut self,
+        peer: NodeId,
+        number: u64,
+        records: Vec<(Entry, Digest)>,
+        last: Option<Bytes>,
+        fx: &mut Fx,
+    ) {
+        let Some(round) = self.round(peer).filter(|round| round.number == number) else { return };
+        if last.is_none() {
+            round.leaves.clear();
+        }
+        let keys = records.iter().map(|(entry, digest)| (entry.key.clone(), *digest)).collect();
+        (round.after, round.offered) = (last, records.into_iter().map(|(entry, _)| entry).collect());
+        self.ask(peer, Ask::Keys(keys), fx);
+    }
+
+    fn round(&mut self, peer: NodeId) -> Option<&mut Round> {
+        self.exchanges.get_mut(&peer)?.round.as_mut()
+    }
+
+    pub(super) fn on_ask(&mut self, peer: NodeId, number: u64, ask: Ask, fx: &mut Fx) {
+        if !self.is_active() || !self.admits_peers(fx) {
+            return;
+        }
+        match &ask {
+            Ask::Keys(keys) if keys.iter().any(|(key, _)| key.len() > KEY_BYTES_MAX) => return,
+            Ask::Records(entries) => entries.iter().for_each(|entry| self.log.append(entry.clone())),
+            Ask::Finished => {
+                self.exchanges.entry(peer).or_default().has_delivered = true;
+                self.settle(fx);
+            }
+            _ => {}
+        }
+        let bytes = ask.bytes();
+        self.work(Job::Compare { peer, number, view: self.view, ask }, bytes, fx);
+    }
+
+    /// Any member may hold the only reachable copy of a record, so all must have delivered.
+    pub(super) fn settle(&mut self, fx: &mut Fx) {
+        if self.exchanges.values().all(|exchange| exchange.has_delivered) {
+            let owned: Vec<bool> =
+                (0..self.settled.len()).map(|partition| self.placement.owns(self.me, partition)).collect();
+            if owned != self.settled {
+                self.settled = owned;
+                self.save_state(fx);
+            }
+        }
+    }
+}

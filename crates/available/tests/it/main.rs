@@ -1,0 +1,101 @@
+//! The store's promises, judged in simulated runs.
+
+use std::time::Duration;
+
+use synod_available::Flaw;
+use synod_available::sim::{Simulated, plan};
+use synod_sim::{Hunt, Plan, Report, Run};
+
+fn hunt(hunt: &Hunt, flaw: Option<Flaw>) -> Report {
+    hunt.go(plan, |plan| Simulated::new(plan, flaw), &mut |_, _| true).expect("drawn plans can be run")
+}
+
+fn violated(run: &Run) -> Option<&str> {
+    run.found.as_ref().map(|found| found.violation.property.as_str())
+}
+
+/// Five nodes, of which two are cut off for six seconds. They get three seconds to notice.
+fn partitioned(seed: u64, flaw: Option<Flaw>) -> Run {
+    let plan = Plan {
+        faults: "at 1s partition n1 n2 | n3 n4 n5 for 6s".parse().unwrap(),
+        safety: Duration::from_secs(7),
+        heal: Duration::from_secs(30),
+        ..Plan::calm(seed, 5)
+    };
+    let demanded = Duration::from_secs(4)..Duration::from_secs(7);
+    synod_sim::run(plan, |plan| Simulated::new(plan, flaw).available_during(plan, demanded)).unwrap()
+}
+
+// Guarantee (available store): Under crashes, torn writes, a lost disk, partitions, joins and
+// leaves, no acknowledged write is lost or replaced by one that did not see it, and the replicas
+// converge without reads, and without the deleted values.
+#[test]
+fn the_promises_hold_under_faults() {
+    let runs = std::env::var("SYNOD_RUNS").map_or(200, |runs| runs.parse().expect("a number of runs"));
+    let report = hunt(&Hunt { runs, twice: false, threads: 1, ..Hunt::default() }, None);
+    assert_eq!(report.violations.first().map(|run| (run.seed, &run.found)), None);
+    assert_eq!(report.proves_nothing(), None);
+    for counter in [
+        "client.writes",
+        "client.deletions",
+        "client.siblings resolved",
+        "client.absences",
+        "operator.joins",
+        "operator.removals",
+        "operator.restores",
+        "node.restart",
+        "node.start on a wiped disk",
+        "fault.partition",
+        "fault.crash-at-sync",
+        "note.available.leaves",
+        "note.available.drops",
+        "note.available.fallbacks",
+        "note.available.forwarded",
+        "note.available.log cuts",
+        "note.available.read repairs",
+        "note.available.records sent in rounds",
+        "note.available.failures detected",
+        "note.available.refused in overload",
+    ] {
+        assert!(report.exercised.count(counter) > 0, "expected {counter}, found {:?}", report.exercised);
+    }
+}
+
+#[test]
+fn runs_are_deterministic() {
+    assert_eq!(hunt(&Hunt { runs: 5, threads: 1, ..Hunt::default() }, None).violations, []);
+}
+
+// Guarantee (available store): Both sides of a partition take every write, if each has W members.
+#[test]
+fn both_sides_of_a_partition_take_writes() {
+    for seed in 1..=3 {
+        let run = partitioned(seed, None);
+        assert_eq!(run.found, None);
+        assert!(run.exercised.count("client.writes demanded") > 30, "{:?}", run.exercised);
+    }
+    assert_eq!(violated(&partitioned(1, Some(Flaw::NoFallbacks))), Some("availability"));
+}
+
+// Guarantee (available store): The hunts find a planted bug for each promise, in a run that is
+// correct without it.
+#[test]
+fn planted_bugs_are_found() {
+    for (flaw, property, seed) in [
+        (Flaw::AckBeforeSync, "durability", 250),
+        (Flaw::EarlyLogCut, "durability", 34),
+        (Flaw::DropUnconfirmed, "durability", 11),
+        (Flaw::ReuseActor, "unique dots", 61),
+        (Flaw::LastWriteWins, "causality", 1),
+        (Flaw::NoAntiEntropy, "liveness", 1),
+        (Flaw::EraseTombstones, "deletion", 1),
+        (Flaw::TrustEmptyReplicas, "absence", 10),
+    ] {
+        let run = |seed, flaw| synod_sim::run(plan(seed), |plan| Simulated::new(plan, flaw)).unwrap();
+        // A change of the protocol changes the runs, so the search goes on from the known seed.
+        let found = (seed..seed + 500).find(|seed| violated(&run(*seed, Some(flaw))) == Some(property));
+        let found = found.unwrap_or_else(|| panic!("expected {flaw:?} to violate {property}, found no run"));
+        println!("{flaw:?} violates {property} with seed {found}");
+        assert_eq!(run(found, None).found, None, "seed {found}");
+    }
+}
