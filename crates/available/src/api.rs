@@ -39,6 +39,11 @@ pub enum Command {
         /// The number of nodes that must have the deletion on disk.
         w: Option<u8>,
     },
+    /// Reads what this node itself holds of a key. It asks no other node, and repairs nothing.
+    Peek {
+        /// The key.
+        key: Bytes,
+    },
     /// Asks for this node's [`Status`].
     Status,
     /// Makes a node without a group join that of this member. A removed node cannot join again.

@@ -8,8 +8,8 @@
 //! Amazon's Highly Available Key-value Store", SOSP 2007: *the paper*).
 //!
 //! A node is a [`Store`], which takes the decisions, and its worker, a [`Replica`], which holds the
-//! data in an engine of `synod_storage`. The crate has no server: the feature `sim` runs the nodes
-//! in the simulator, and any other use needs a driver.
+//! data in an engine of `synod_storage`. The feature `sim` runs the nodes in the simulator, and
+//! `synod available` serves them over HTTP (`docs/available-store.md`).
 //!
 //! # The rules, and where they are
 //!
@@ -52,8 +52,8 @@
 //!
 //! Messages may be lost, delayed, duplicated and reordered. No clock orders anything. Members are
 //! not malicious. A client returns a context with the key for which it got it: the store checks the
-//! form and the size of a context, but a made-up one can replace values that nobody saw. A server
-//! for untrusted clients would have to sign its contexts.
+//! form and the size of a context, but a made-up one can replace values that nobody saw. So the
+//! server signs its contexts.
 //!
 //! # What it costs
 //!
@@ -87,6 +87,3 @@ pub use config::{
 };
 pub use node::Store;
 pub use replica::Replica;
-
-/// This file, for programs that print the text above.
-pub const SOURCE: &str = include_str!("lib.rs");

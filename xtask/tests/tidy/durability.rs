@@ -9,6 +9,7 @@ use crate::source::{Finding, Source};
 const DURABLE: &[&str] = &[
     "crates/server/src/",
     "crates/datadir/src/",
+    "crates/available-ui/src/server/",
     "crates/storage/src/",
     "crates/transport/src/",
     "crates/process/src/log/",

@@ -6,7 +6,7 @@
 
 use crate::source::{Finding, Source};
 
-/// The code of `serve`, `dev`, `gateway` and `grpc-proxy`.
+/// The code of `serve`, `dev`, `gateway`, `grpc-proxy` and the available store's server.
 const SERVING: &[&str] = &[
     "crates/transport/src/",
     "crates/server/src/",
@@ -19,6 +19,7 @@ const SERVING: &[&str] = &[
     "crates/check-ui/src/routes.rs",
     "crates/lab-ui/src/routes/",
     "crates/proxy/src/",
+    "crates/available-ui/src/server/",
     "crates/synod/src/commands/serve.rs",
     "crates/synod/src/commands/dev.rs",
 ];
@@ -55,6 +56,8 @@ const KNOWN: &[(&str, usize, &str)] = &[
     ("web/src/exchange.rs", 1, "the request fails"),
     ("web/src/run/store.rs", 1, "the request fails"),
     ("web/src/serve.rs", 1, "the connection is closed"),
+    ("available-ui/src/server/connections.rs", 1, "the connection is closed"),
+    ("available-ui/src/server/member.rs", 2, "the process exits"),
     ("proxy/src/forwarding.rs", 1, "the connection is closed"),
     ("proxy/src/grpc_proxy.rs", 1, "the process exits"),
     ("console/src/cluster/mod.rs", 1, "the request fails"),

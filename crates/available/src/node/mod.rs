@@ -143,6 +143,7 @@ impl Store {
             Command::Delete { key, context, w } => {
                 self.change(id, Change { key, value: None, context }, w, fx)
             }
+            Command::Peek { key } => self.peek(id, key, fx),
             Command::Status => return fx.reply(id, Reply::Status(Box::new(self.status()))),
             Command::Join(seed) => self.join(id, seed, fx),
             Command::Leave(node) => self.dismiss(id, node, Stage::Leaving, fx),

@@ -34,6 +34,13 @@ impl Store {
         Ok(())
     }
 
+    pub(super) fn peek(&mut self, id: RequestId, key: Bytes, fx: &mut Fx) -> Result<(), Refusal> {
+        let (partition, _) = self.admit(&key, Some(1), fx)?;
+        let number = self.open(Client::Local(id), key.clone(), partition, 0);
+        self.read(self.me, number, key, fx);
+        Ok(())
+    }
+
     pub(super) fn on_fetch(&mut self, from: NodeId, request: u64, key: Bytes, fx: &mut Fx) {
         if key.len() <= KEY_BYTES_MAX && self.admits_peers(fx) {
             self.read(from, request, key, fx);
@@ -54,6 +61,9 @@ impl Store {
             return self.post(node, Item::Fetched { request: number, record, is_settled });
         }
         let Some(request) = self.requests.get(number) else { return };
+        if request.quorum == 0 {
+            return self.finish(number, values(&record), fx);
+        }
         request.phase = Phase::Reading;
         // The other owners are asked only now, so that the reads of a batch share messages.
         self.ask_owners(number, fx);

@@ -25,6 +25,7 @@ pub struct Request {
     /// The key, with the record that is written, or with the merged answers of a read.
     pub entry: Entry,
     pub partition: usize,
+    /// Zero for a look at the local replica.
     pub quorum: usize,
     /// The nodes that were asked and have not answered.
     pub awaited: Vec<NodeId>,

@@ -20,7 +20,8 @@ const KEEPALIVE_TIME_MIN: Duration = Duration::from_secs(10);
 const KEEPALIVE_TIMEOUT_OF_ZERO: Duration = Duration::from_secs(20);
 
 /// The commands that connect to no cluster, and whether they have a use for the output flags.
-const LOCAL_COMMANDS: [(&str, bool); 8] = [
+const LOCAL_COMMANDS: [(&str, bool); 9] = [
+    ("available", false),
     ("lab", false),
     ("dev", false),
     ("completions", false),
@@ -35,7 +36,8 @@ const LOCAL_COMMANDS: [(&str, bool); 8] = [
 /// help. They are still accepted.
 pub fn hide_unused(command: clap::Command, name: &str) -> clap::Command {
     // The subcommands of `check` test a running cluster.
-    let is_named = |local: &str| name == local || (local == "lab" && name.starts_with("lab "));
+    let is_named =
+        |local: &str| name == local || (local != "check" && name.starts_with(&format!("{local} ")));
     let Some(&(_, has_output)) = LOCAL_COMMANDS.iter().find(|(local, _)| is_named(local)) else {
         return command;
     };

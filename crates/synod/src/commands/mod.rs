@@ -139,6 +139,10 @@ pub enum Command {
     Bench(bench::Arguments),
     /// Check a recorded history for consistency, or a cluster for performance
     Check(check::Arguments),
+    /// Run a store in the manner of Dynamo, which takes writes during partitions
+    #[cfg(feature = "available")]
+    #[command(subcommand)]
+    Available(synod_available_ui::Command),
     /// Run and break distributed algorithms, and the database, in a simulator
     #[cfg(feature = "lab")]
     Lab(lab::Arguments),
@@ -204,6 +208,8 @@ fn run_in(context: Context, command: Command) -> Result<Exit, Failure> {
         Command::Endpoint(arguments) => endpoint::run(&context, &arguments),
         Command::Bench(arguments) => bench::run(&context, &arguments),
         Command::Check(arguments) => check::run(&context, &arguments),
+        #[cfg(feature = "available")]
+        Command::Available(command) => synod_available_ui::run(command),
         #[cfg(feature = "lab")]
         Command::Lab(arguments) => lab::run(&arguments),
         #[cfg(not(feature = "lab"))]

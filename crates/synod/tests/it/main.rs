@@ -1,5 +1,7 @@
 //! Tests that run the program as a process.
 
+#[cfg(feature = "available")]
+mod available;
 mod check;
 mod etcdctl;
 mod log;

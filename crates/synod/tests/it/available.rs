@@ -1,0 +1,241 @@
+//! `synod available`: the available store over HTTP, its commands, and its trials.
+
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
+use std::time::Duration;
+
+use crate::machine::{Machine, Member, wait_until};
+
+/// The variables with the HTTP ports of three nodes. Each uses the next port for its peers.
+const PORTS: [&str; 3] = ["CLIENT", "METRICS", "CLIENT2"];
+const AT: &str = "--at 127.0.0.1:$CLIENT";
+const JOIN: &str = "--join 127.0.0.1:$CLIENT";
+
+#[derive(Debug)]
+struct Answer {
+    status: u16,
+    context: String,
+    body: String,
+}
+
+/// Sends `request`, such as `GET /health`, with further header lines, to node 1, 2 or 3.
+fn ask(machine: &Machine, node: usize, request: &str, headers: &str, body: &str) -> Answer {
+    let length = if headers.contains("Content-Length") || headers.contains("chunked") {
+        String::new()
+    } else {
+        format!("Content-Length: {}\r\n", body.len())
+    };
+    let mut stream = TcpStream::connect(("127.0.0.1", machine.port(PORTS[node - 1]))).expect("it listens");
+    stream.set_read_timeout(Some(Duration::from_secs(60))).expect("a timeout");
+    let request = format!("{request} HTTP/1.1\r\nConnection: close\r\n{length}{headers}\r\n{body}");
+    stream.write_all(request.as_bytes()).expect("sent");
+    let mut response = String::new();
+    stream.read_to_string(&mut response).expect("a response");
+    let (head, body) = response.split_once("\r\n\r\n").expect("a head");
+    let context = head.lines().find(|line| line.starts_with("X-Context: "));
+    let context = context.map(|line| format!("{line}\r\n")).unwrap_or_default();
+    Answer { status: head[9..12].parse().expect("a status"), context, body: body.to_owned() }
+}
+
+fn get(machine: &Machine, node: usize, path: &str) -> Answer {
+    ask(machine, node, &format!("GET {path}"), "", "")
+}
+
+fn put(machine: &Machine, node: usize, path: &str, value: &str) -> u16 {
+    ask(machine, node, &format!("PUT {path}"), "", value).status
+}
+
+fn serve_command(node: usize, flags: &str) -> String {
+    format!("exec synod available serve --data n{node} --listen 127.0.0.1:${} {flags}", PORTS[node - 1])
+}
+
+fn serve(machine: &Machine, node: usize, flags: &str) -> Member {
+    let mut member = machine.start(&serve_command(node, flags));
+    member.wait_for_words("is ready");
+    member
+}
+
+fn dev(machine: &Machine, nodes: usize) -> Member {
+    let mut group = machine
+        .start(&format!("exec synod available dev --nodes {nodes} --data data --listen 127.0.0.1:$CLIENT"));
+    group.wait_for_words("Ctrl-C stops the group");
+    group
+}
+
+// Guarantee (available store): Writes that have not seen each other are returned as siblings, until
+// a write with their context replaces them. A restart keeps values, deletions and contexts.
+#[test]
+fn a_local_group_keeps_siblings_and_survives_a_restart() {
+    let machine = Machine::new();
+    let group = dev(&machine, 3);
+    assert_eq!(get(&machine, 1, "/kv/cart").status, 404);
+    assert_eq!(put(&machine, 1, "/kv/cart", "milk"), 204);
+    assert_eq!(get(&machine, 3, "/kv/c%61rt").body, "milk");
+    assert_eq!(put(&machine, 2, "/kv/cart?w=3", "eggs"), 204);
+    let both = get(&machine, 3, "/kv/cart?r=1");
+    assert!(
+        both.status == 300 && both.body.contains("\nmilk\r") && both.body.contains("\neggs\r"),
+        "{both:?}"
+    );
+    assert_eq!(put(&machine, 1, "/kv/a/b", "gone"), 204);
+    assert_eq!(ask(&machine, 2, "DELETE /kv/a/b", "", "").status, 204);
+    assert_eq!(ask(&machine, 2, "DELETE /kv/a/b", "", "").status, 404);
+    group.stop();
+
+    let group = dev(&machine, 3);
+    assert_eq!(ask(&machine, 1, "PUT /kv/cart", &both.context, "milk, eggs").status, 204);
+    // This deletion has not seen the new value.
+    assert_eq!(ask(&machine, 3, "DELETE /kv/cart", &both.context, "").status, 204);
+    let one = get(&machine, 2, "/kv/cart");
+    assert_eq!((one.status, one.body.as_str()), (200, "milk, eggs"));
+    assert_eq!((get(&machine, 3, "/kv/a/b").status, get(&machine, 3, "/health").status), (404, 200));
+    assert_eq!(machine.ok(&format!("synod available status {AT} | grep -c 'active  *up'")), "3\n");
+    group.stop();
+}
+
+// Guarantee (available store): A bad request is refused with its reason and has no effect. A value
+// that is announced as too large is refused before it is sent.
+#[test]
+fn bad_requests_are_refused() {
+    let machine = Machine::new();
+    let _group = dev(&machine, 1);
+    assert_eq!(put(&machine, 1, "/kv/other", &"v".repeat(1 << 20)), 204);
+    let foreign = get(&machine, 1, "/kv/other").context;
+    let long = format!("PUT /kv/{}", "k".repeat(1025));
+    let chunked = format!("100001\r\n{}", "v".repeat(0x100001));
+    for (request, headers, body, status, reason) in [
+        ("PUT /kv/", "", "", 400, "1 to 1024 bytes"),
+        (&long, "", "", 400, "1 to 1024 bytes"),
+        ("PUT /kv/k", "Content-Length: 1048577\r\n", "", 413, "at most 1048576 bytes"),
+        ("PUT /kv/k", "Transfer-Encoding: chunked\r\n", &chunked, 413, "at most 1048576 bytes"),
+        ("PUT /kv/k", &foreign, "", 400, "does not come from a read of this key"),
+        ("DELETE /kv/k", "X-Context: AQEBAQEBAQEBBQ\r\n", "", 400, "does not come from a read of this key"),
+        ("PUT /kv/k?w=4", "", "", 400, "from 1 to 3"),
+        ("PUT /kv/k?w=2", "", "", 503, "needs 2 replicas, and found 1"),
+        ("PUT /kv/k?w=all", "", "", 400, "found `all`"),
+        ("PUT /kv/k?dw=1", "", "", 400, "r or w, found `dw`"),
+        ("POST /kv/k", "", "", 405, "GET, HEAD, PUT, DELETE"),
+        ("PUT /replica/k", "", "", 405, "GET, HEAD"),
+        ("GET /buckets/b/keys/k", "", "", 400, "/kv/KEY"),
+        ("POST /members/n1/remove", "", "", 403, "proof of the secret"),
+        ("PUT /kv/k", "Origin: http://localhost\r\n", "", 403, "web pages"),
+        ("PUT /kv/k", "Host: other.test\r\n", "", 421, "`localhost` or an IP address"),
+    ] {
+        let answer = ask(&machine, 1, request, headers, body);
+        assert!(answer.status == status && answer.body.contains(reason), "{request} {headers}: {answer:?}");
+    }
+    assert_eq!(get(&machine, 1, "/kv/k").status, 404);
+    let statuses: Vec<u16> = (0..33).map(|_| put(&machine, 1, "/kv/k", "v")).collect();
+    assert_eq!(statuses, [[204; 32].as_slice(), &[409]].concat());
+}
+
+// Guarantee (available store): Nodes join through any member, find each other again after kill -9,
+// and hand over their keys when they leave. Only a holder of the secret can dismiss a member.
+#[test]
+fn nodes_join_return_and_leave() {
+    let machine = Machine::new();
+    machine.ok("head -c 32 /dev/urandom > key; head -c 32 /dev/urandom > other");
+    let first = serve(&machine, 1, "--id n1 --replicas 1 --secret-file key");
+    let paths: Vec<String> = (0..30).map(|key| format!("/kv/{key}")).collect();
+    paths.iter().for_each(|path| assert_eq!(put(&machine, 1, path, path), 204));
+    machine.fails(&serve_command(2, &format!("{JOIN} --secret-file other")), 64, "has another secret");
+    machine.fails(&serve_command(2, &format!("{JOIN} --secret-file key --id n1")), 64, "member already");
+    let second = serve(&machine, 2, &format!("{JOIN} --secret-file key --id n2"));
+    let third = serve(&machine, 3, "--join 127.0.0.1:$METRICS --secret-file key");
+    let has_all = |node| paths.iter().all(|path| get(&machine, node, path).body == *path);
+    wait_until(|| has_all(3));
+    drop((first, second, third));
+
+    let [_third, _second, mut first] = [3, 2, 1].map(|node| serve(&machine, node, "--secret-file key"));
+    wait_until(|| has_all(2));
+    machine.fails(&format!("synod available leave n1 {AT}"), 1, "proof of the secret");
+    machine.fails(&format!("synod available leave n9 {AT} --secret-file key"), 1, "n9 is not a member");
+    machine.fails(&format!("synod available remove n1 {AT} --secret-file key"), 1, "use `leave`");
+    machine.ok("synod available leave n1 --at 127.0.0.1:$METRICS --secret-file key");
+    first.wait_for_words("n1 is no longer a member");
+    assert_eq!(get(&machine, 1, "/health").body, "this node is removed\n");
+    first.stop();
+    wait_until(|| has_all(2) && has_all(3));
+    let again =
+        "rm -r n1; ".to_owned() + &serve_command(1, "--id n1 --join 127.0.0.1:$METRICS --secret-file key");
+    let (code, _, errors) = machine.run(&again);
+    assert!(code == 64 && errors.contains("n1 was removed from its group"), "{errors}");
+}
+
+// Guarantee (available store): A node that cannot reach a quorum says so in `/health`, and still
+// takes writes with `w=1`. A node that has lost its disk is filled again without reads.
+#[test]
+fn a_lone_node_reports_it_and_a_lost_disk_is_replaced() {
+    let machine = Machine::new();
+    let _first = serve(&machine, 1, "--id n1");
+    let second = serve(&machine, 2, &format!("--id n2 {JOIN}"));
+    assert_eq!(put(&machine, 2, "/kv/before", "1"), 204);
+    drop(second);
+    wait_until(|| machine.run(&format!("synod available status {AT}")).0 == 1);
+    assert_eq!(get(&machine, 1, "/health").status, 503);
+    assert_eq!(put(&machine, 1, "/kv/alone?w=1", "2"), 204);
+
+    machine.ok("rm -r n2");
+    let second = serve(&machine, 2, &format!("--id n2 {JOIN}"));
+    wait_until(|| {
+        get(&machine, 2, "/replica/before").body + &get(&machine, 2, "/replica/alone").body == "12"
+    });
+    wait_until(|| get(&machine, 1, "/health").status == 200);
+    drop(second);
+    wait_until(|| machine.run(&format!("synod available remove n2 {AT}")).0 == 0);
+    assert_eq!((get(&machine, 1, "/health").status, put(&machine, 1, "/kv/after", "3")), (200, 204));
+}
+
+#[test]
+fn wrong_flags_and_directories_are_refused() {
+    let machine = Machine::new();
+    let first = serve(&machine, 1, "--id n1");
+    let other = serve(&machine, 2, "");
+    machine.ok("echo short > key");
+    for (flags, error) in [
+        ("--data n3 --listen 0.0.0.0:0", "needs a --secret-file"),
+        ("--data n3 --secret-file key", "at least 16 bytes, found 6"),
+        ("--data n3 --listen 127.0.0.1:$CLIENT", "cannot listen on"),
+        ("--data n3 --listen 127.0.0.1:65535", "choose a lower one"),
+        ("--data n3 --join localhost", "expected a host and a port"),
+        ("--data n1 --listen 127.0.0.1:0", "another process uses it"),
+        ("--data bin --listen 127.0.0.1:0", "expected an empty directory"),
+    ] {
+        machine.fails(&format!("synod available serve {flags}"), 64, error);
+    }
+    first.stop();
+    machine.fails(&serve_command(1, "--id n2"), 64, "found that of n1");
+    machine.fails(&serve_command(1, "--replicas 5"), 64, "the group has 3");
+    machine.fails(&serve_command(1, "--join 127.0.0.1:$METRICS"), 64, "another group");
+    machine.fails(&format!("rm -r n1/records; {}", serve_command(1, "")), 64, "`records` is missing");
+    machine.fails(&format!("synod available status {AT}"), 69, "Connection refused");
+    machine.fails("synod available torture --dir bin", 64, "name a new directory");
+    other.stop();
+}
+
+// Guarantee (available store): Its promises hold for real processes under kill -9, pauses,
+// partitions, a join and a leave.
+#[test]
+fn the_promises_hold_for_real_processes() {
+    let (code, output, errors) = Machine::new().run("synod available torture --seconds 0");
+    assert_eq!((code, output.matches("Kept: ").count()), (0, 6), "{output}{errors}");
+}
+
+// Guarantee (available store): In the same partition, the database stays linearizable and refuses
+// writes at the cut-off node. With R = W = 1 the store takes them, and is not linearizable.
+#[test]
+fn the_comparison_shows_what_each_gave_up() {
+    let machine = Machine::new();
+    let output = machine.ok("synod available compare --seconds 3 --dir out");
+    let lines = ["database       writes at the cut-off node\n", "store, R=W=1   linearizability"];
+    assert!(lines.iter().all(|line| output.contains(line)), "{output}");
+    let code = |name| machine.run(&format!("synod check out/{name}.jsonl")).0;
+    assert_eq!((code("database"), code("store-1")), (0, 1));
+}
+
+#[test]
+fn the_benchmark_counts_the_copies_that_move() {
+    let output = Machine::new().ok("synod available bench --keys 1000 --seconds 1 --in-flight 8");
+    let share = output.split_once("takes ").and_then(|(_, rest)| rest.split_once('%')?.0.parse::<f64>().ok());
+    assert!(share.is_some_and(|share| (20.0..30.0).contains(&share)), "{output}");
+}
