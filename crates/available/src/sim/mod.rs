@@ -29,6 +29,8 @@ const OPERATOR_TIMER: u64 = 1;
 /// The clients use this many keys at a time, and move on so that the last writes of a key stay.
 const KEYS_IN_USE: u64 = 6;
 const REQUESTS_PER_KEY: u64 = 4;
+/// R and W. The default would be 1 while a group has one member.
+const QUORUM: Option<u8> = Some(2);
 
 /// The plan of a seed, with the faults that the store claims to survive.
 pub fn plan(seed: u64) -> Plan {
@@ -102,7 +104,7 @@ impl Simulated {
         if clients.draw.happens(Odds::percent(30)) {
             return self.write(key, Bytes::new(), &[], clients);
         }
-        let id = send(Command::Get { key: key.clone(), r: None }, clients);
+        let id = send(Command::Get { key: key.clone(), r: QUORUM }, clients);
         self.reads.insert(id, (key, clients.now().since_start()));
     }
 
@@ -112,8 +114,8 @@ impl Simulated {
         let value =
             (!is_deletion).then(|| self.judge.next_value(*clients.draw.pick(&[8, 8, 8, 40, 600, 5_000])));
         let command = match value {
-            Some(value) => Command::Put { key: key.clone(), value, context, w: None },
-            None => Command::Delete { key: key.clone(), context, w: None },
+            Some(value) => Command::Put { key: key.clone(), value, context, w: QUORUM },
+            None => Command::Delete { key: key.clone(), context, w: QUORUM },
         };
         let id = send(command, clients);
         self.judge.on_write(id, key, is_deletion, seen, clients.now().since_start());

@@ -42,13 +42,18 @@ impl Operator {
 
     pub fn draw(plan: &Plan, draw: &mut Stream) -> Operator {
         let mut operator = Operator::idle(plan);
-        let founders = draw.between(3, plan.nodes);
+        // A real group begins with one node. Nobody could join it if that one lost its disk.
+        let is_grown = plan.tolerance.wipes_max == 0 && draw.below(4) == 0;
+        let founders = if is_grown { 1 } else { draw.between(3, plan.nodes) };
         operator.founders.truncate(founders as usize);
         let time = |draw: &mut Stream| draw.duration(Duration::ZERO, plan.safety);
         for join in &mut operator.joins[founders as usize..] {
             *join = time(draw);
         }
-        // Two founders always stay, so that the default quorum is two.
+        if is_grown {
+            return operator;
+        }
+        // Two founders always stay, so that a quorum of two can be had.
         operator.leave = (draw.below(3) == 0).then(|| (time(draw), NodeId(1)));
         let may_remove = founders > 3 || operator.leave.is_none();
         // With W = 2 a run may lose one disk, and a plan that wipes has used that up.

@@ -83,13 +83,13 @@ fn both_sides_of_a_partition_take_writes() {
 fn planted_bugs_are_found() {
     for (flaw, property, seed) in [
         (Flaw::AckBeforeSync, "durability", 250),
-        (Flaw::EarlyLogCut, "durability", 34),
+        (Flaw::EarlyLogCut, "durability", 148),
         (Flaw::DropUnconfirmed, "durability", 11),
         (Flaw::ReuseActor, "unique dots", 61),
         (Flaw::LastWriteWins, "causality", 1),
         (Flaw::NoAntiEntropy, "liveness", 1),
         (Flaw::EraseTombstones, "deletion", 1),
-        (Flaw::TrustEmptyReplicas, "absence", 10),
+        (Flaw::TrustEmptyReplicas, "absence", 23),
     ] {
         let run = |seed, flaw| synod_sim::run(plan(seed), |plan| Simulated::new(plan, flaw)).unwrap();
         // A change of the protocol changes the runs, so the search goes on from the known seed.

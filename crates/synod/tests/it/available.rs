@@ -69,7 +69,7 @@ fn a_local_group_keeps_siblings_and_survives_a_restart() {
     let machine = Machine::new();
     let group = dev(&machine, 3);
     assert_eq!(get(&machine, 1, "/kv/cart").status, 404);
-    assert_eq!(put(&machine, 1, "/kv/cart", "milk"), 204);
+    assert_eq!(put(&machine, 1, "/kv/cart?w=3", "milk"), 204);
     assert_eq!(get(&machine, 3, "/kv/c%61rt").body, "milk");
     assert_eq!(put(&machine, 2, "/kv/cart?w=3", "eggs"), 204);
     let both = get(&machine, 3, "/kv/cart?r=1");
