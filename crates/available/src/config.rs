@@ -36,6 +36,8 @@ pub struct Config {
     pub round_interval: Duration,
     /// The size of the records at which a message or a write of the log is full.
     pub batch_bytes: usize,
+    /// The largest record that is sent or logged. With a full batch, it must fit into a message.
+    pub record_bytes_max: usize,
     /// The size of the unfinished work above which requests of clients are refused. Those of peers
     /// are dropped above twice as much.
     pub backlog_bytes_max: usize,
@@ -56,6 +58,7 @@ impl Default for Config {
             timeout: Duration::from_secs(3),
             round_interval: Duration::from_secs(10),
             batch_bytes: 512 << 10,
+            record_bytes_max: 7 << 20,
             backlog_bytes_max: 16 << 20,
             checkpoint_bytes: 16 << 20,
             // A false alarm costs only a few hints, so failures are declared early.

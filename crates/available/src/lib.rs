@@ -68,6 +68,10 @@
 //! back. A key's vector gains an entry for each start of a node that writes it, and at 1024 entries
 //! the key refuses writes that would add one. There are no ranges of keys, transactions, expiry,
 //! zones or weights, and N is fixed when a group is founded.
+//!
+//! A write may leave 2 MiB of siblings, but merging the writes of four or more nodes that were cut
+//! off can give more than [`Config::record_bytes_max`]. Such a record stays where it is, and delays
+//! handovers, until a client reads it there with R = 1 and replaces its siblings.
 
 mod api;
 mod config;

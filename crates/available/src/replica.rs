@@ -114,6 +114,9 @@ impl<K: Kv> Replica<K> {
         };
         let context = (new.values().count() == own_values).then(|| new.context());
         let record = new.encode();
+        if record.len() > self.config.record_bytes_max {
+            return Ok(Err(Refusal::TooManySiblings));
+        }
         self.put(place, before, &new, record.clone())?;
         Ok(Ok((Entry { key, record }, context)))
     }

@@ -247,6 +247,15 @@ impl Store {
         has_room
     }
 
+    /// Merging the writes of many nodes that were cut off can make a record too large to travel.
+    fn fits(&self, record: &[u8], fx: &mut Fx) -> bool {
+        let fits = record.len() <= self.config.record_bytes_max;
+        if !fits {
+            fx.note("available.records too large", 1);
+        }
+        fits
+    }
+
     fn next_number(&mut self) -> u64 {
         self.number += 1;
         self.number

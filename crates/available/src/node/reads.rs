@@ -58,7 +58,10 @@ impl Store {
         let Reader { node, request: number, is_settled } = reader;
         if node != self.me {
             self.observe_size(&record);
-            return self.post(node, Item::Fetched { request: number, record, is_settled });
+            if self.fits(&record, fx) {
+                self.post(node, Item::Fetched { request: number, record, is_settled });
+            }
+            return;
         }
         let Some(request) = self.requests.get(number) else { return };
         if request.quorum == 0 {
@@ -113,6 +116,9 @@ impl Store {
                 Reply::TimedOut
             };
             self.reply(client, reply, fx);
+        }
+        if !self.fits(&request.entry.record, fx) {
+            return;
         }
         for Answer { node, is_current, .. } in request.answers {
             if is_current || !self.placement.owns(node, request.partition) {

@@ -27,6 +27,8 @@ pub struct Exchange {
     round: Option<Round>,
     /// The start of the last finished round, and the versions of the partitions at that time.
     confirmed: Option<(Mono, Vec<u64>)>,
+    /// The end of the last round, if it had to leave out a record.
+    failed: Option<Mono>,
     /// The peer has finished a round with this node.
     has_delivered: bool,
 }
@@ -45,6 +47,8 @@ struct Round {
     leaves: Vec<usize>,
     after: Option<Bytes>,
     offered: Vec<Entry>,
+    /// It has left out a record that is too large, and so must confirm nothing.
+    has_gap: bool,
 }
 
 #[derive(Debug)]
@@ -107,7 +111,9 @@ impl Store {
 
     fn is_round_due(&self, peer: NodeId, held: &[usize]) -> bool {
         let Some(exchange) = self.exchanges.get(&peer) else { return false };
-        if exchange.round.is_some() || self.life_of(peer).is_none() {
+        let has_just_failed =
+            exchange.failed.is_some_and(|at| self.now.since(at) < self.config.round_interval);
+        if exchange.round.is_some() || has_just_failed || self.life_of(peer).is_none() {
             return false;
         }
         let Some((began, _)) = exchange.confirmed else { return true };
@@ -141,6 +147,7 @@ impl Store {
             leaves: Vec::new(),
             after: None,
             offered: Vec::new(),
+            has_gap: false,
         });
         self.ask(peer, ask, fx);
     }
@@ -188,7 +195,12 @@ impl Store {
             }
             Ask::Keys(_) => {
                 let offered = std::mem::take(&mut round.offered);
-                let wanted: Vec<Entry> = below(offered.len()).map(|index| offered[index].clone()).collect();
+                let wanted = below(offered.len()).map(|index| offered[index].clone());
+                let (wanted, too_large): (Vec<_>, Vec<_>) =
+                    wanted.partition(|entry| self.fits(&entry.record, fx));
+                if let Some(round) = self.round(peer) {
+                    round.has_gap |= !too_large.is_empty();
+                }
                 if !wanted.is_empty() {
                     fx.note("available.records sent in rounds", wanted.len() as u64);
                     return self.ask(peer, Ask::Records(wanted), fx);
@@ -212,6 +224,10 @@ impl Store {
             Job::Page { peer, number, leaves: round.leaves.clone(), after: round.after.take() }
         } else if let Some(partition) = round.partitions.pop() {
             Job::Leaves { peer, number, partition }
+        } else if round.has_gap {
+            let exchange = self.exchanges.entry(peer).or_default();
+            (exchange.round, exchange.failed) = (None, Some(self.now));
+            return;
         } else {
             return self.ask(peer, Ask::Finished, fx);
         };

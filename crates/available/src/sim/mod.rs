@@ -46,7 +46,7 @@ pub fn plan(seed: u64) -> Plan {
 }
 
 /// A group of nodes with its clients. The properties are `durability`, `causality`, `deletion`,
-/// `unique dots`, `absence` and `availability`; `liveness` stands for convergence.
+/// `unique dots`, `absence`, `size` and `availability`; `liveness` stands for convergence.
 #[derive(Debug)]
 pub struct Simulated {
     config: Config,
@@ -94,6 +94,13 @@ impl Simulated {
         self.operator = Operator::idle(plan);
         self.config.backlog_bytes_max = Config::default().backlog_bytes_max;
         self.judge.available = time;
+        self
+    }
+
+    /// Sets the size of the largest record that may travel. Larger ones keep a run from converging.
+    #[must_use]
+    pub fn with_records_up_to(mut self, bytes: usize) -> Simulated {
+        self.config.record_bytes_max = bytes;
         self
     }
 
@@ -219,6 +226,14 @@ impl Subject for Simulated {
         for effect in step.effects {
             if let Effect::Write { write: Write::Records(entries), .. } = effect {
                 entries.iter().try_for_each(|entry| self.judge.on_logged(step.node, entry))?;
+                let most = self.config.record_bytes_max;
+                if let Some(found) =
+                    entries.iter().map(|entry| entry.record.len()).find(|found| *found > most)
+                {
+                    let sentence =
+                        format!("expected a record of at most {most} bytes in the log, found {found}");
+                    return Err(Violation::new("size", [step.node], sentence));
+                }
             }
         }
         Ok(())

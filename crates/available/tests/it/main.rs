@@ -77,6 +77,20 @@ fn both_sides_of_a_partition_take_writes() {
     assert_eq!(violated(&partitioned(1, Some(Flaw::NoFallbacks))), Some("availability"));
 }
 
+// Guarantee (available store): A record that merging has made too large for a message is never sent
+// or logged. It can delay convergence, but breaks no other promise.
+#[test]
+fn records_that_are_too_large_stay_where_they_are() {
+    let mut held_back = 0;
+    for seed in 1..=30 {
+        let plan = Plan { heal: Duration::from_secs(20), ..plan(seed) };
+        let run = synod_sim::run(plan, |plan| Simulated::new(plan, None).with_records_up_to(5_500)).unwrap();
+        assert!(matches!(violated(&run), None | Some("liveness")), "seed {seed}: {:?}", run.found);
+        held_back += run.exercised.count("note.available.records too large");
+    }
+    assert!(held_back > 0);
+}
+
 // Guarantee (available store): The hunts find a planted bug for each promise, in a run that is
 // correct without it.
 #[test]
