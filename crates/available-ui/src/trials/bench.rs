@@ -1,8 +1,9 @@
 //! `synod available bench`: the rate of puts beside the database's, memory, and the cost of a join.
 //!
 //! The systems run one after the other, each in three processes, and take puts of new keys from
-//! the same number of clients. The database is measured twice: over gRPC by `synod bench`, and over
-//! HTTP/1.1 by the client that the store gets.
+//! the same number of clients. The client matters, so the database is measured with three. The
+//! lean one of `synod bench` batches requests on a few connections, which HTTP/1.1 cannot do. An
+//! ordinary gRPC library has a connection for each client, as has the client that the store gets.
 
 use std::io::Write as _;
 use std::net::SocketAddr;
@@ -63,20 +64,19 @@ pub async fn run(arguments: Arguments) -> Result<Exit, Failure> {
     let mut out = std::io::stdout();
     writeln!(out, "Puts a second, with {in_flight} in flight and values of {VALUE_BYTES} bytes")?;
     let cluster = Cluster::start(&directory, None).await?;
-    writeln!(
-        out,
-        "  database, gRPC         {:>8.0}",
-        grpc_rate(&directory, &cluster, in_flight, time).await?
-    )?;
+    let plain = format!("--client plain --connections {in_flight}");
+    for (name, flags) in [("database, batched gRPC", ""), ("database, ordinary gRPC", &plain)] {
+        writeln!(out, "  {name:<24}{:>8.0}", grpc_rate(&directory, &cluster, in_flight, time, flags).await?)?;
+    }
     let load =
         Load { is_database: true, addresses: cluster.addresses.clone(), next: 0.into(), end: u64::MAX };
-    writeln!(out, "  database, HTTP/1.1     {:>8.0}", Arc::new(load).run(in_flight, time).await?)?;
+    writeln!(out, "  database, HTTP/1.1      {:>8.0}", Arc::new(load).run(in_flight, time).await?)?;
     drop(cluster);
 
     let mut group = Group::start(&directory, MEMBERS as u64, None).await?;
     let addresses = group.running().into_iter().filter_map(|id| *group.place(id).borrow()).collect();
     let load = Arc::new(Load { is_database: false, addresses, next: 0.into(), end: keys });
-    writeln!(out, "  store, N=3, W=2        {:>8.0}", Arc::clone(&load).run(in_flight, time).await?)?;
+    writeln!(out, "  store, HTTP/1.1, W=2    {:>8.0}", Arc::clone(&load).run(in_flight, time).await?)?;
     note!("Filling the store.");
     load.run(in_flight, Duration::MAX).await?;
     let limit = PATIENCE + Duration::from_millis(keys);
@@ -104,11 +104,12 @@ async fn grpc_rate(
     cluster: &Cluster,
     in_flight: u64,
     time: Duration,
+    flags: &str,
 ) -> Result<f64, Failure> {
     let endpoints: Vec<String> = cluster.addresses.iter().map(ToString::to_string).collect();
     let arguments = format!(
         "bench put --endpoints {} --in-flight {in_flight} --value-bytes {VALUE_BYTES} --keys {DATABASE_KEYS} \
-         --seconds {} --no-fill --keep-keys --json",
+         --seconds {} --no-fill --keep-keys --json {flags}",
         endpoints.join(","),
         time.as_secs()
     );
