@@ -18,6 +18,7 @@ pub(crate) const ACTORS_MAX: usize = 1024;
 pub const CONTEXT_BYTES_MAX: usize = 24 << 10;
 /// The most members of a group.
 pub const MEMBERS_MAX: usize = 64;
+const TIMEOUT_DEFAULT: Duration = Duration::from_secs(3);
 
 /// The options of a node.
 #[derive(Clone, Debug)]
@@ -55,7 +56,7 @@ impl Default for Config {
             replicas: 3,
             partition_bits: 8,
             patience: Duration::from_millis(400),
-            timeout: Duration::from_secs(3),
+            timeout: TIMEOUT_DEFAULT,
             round_interval: Duration::from_secs(10),
             batch_bytes: 512 << 10,
             record_bytes_max: 7 << 20,

@@ -20,7 +20,7 @@ use super::routes::Service;
 /// Further connections wait in the listener's queue. This leaves room for the node's own files
 /// under the usual limit of 1024.
 const CONNECTIONS_MAX: usize = 512;
-/// The largest head of a request. The longest key and the longest context fit.
+/// No more of an unfinished head is read. The longest key and the longest context fit.
 const HEAD_BYTES_MAX: usize = 64 << 10;
 /// A connection is closed when no request has begun on it during one such period. That also ends a
 /// client that is too slow to send its request or to take the response.
