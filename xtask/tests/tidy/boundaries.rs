@@ -28,6 +28,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("web", &["machine", "transport"]),
     ("load", &["api", "check"]),
     ("database", &["machine", "raft", "estimators", "storage"]),
+    ("available", &["machine", "protocols", "storage", "sim"]),
     ("datadir", &["machine", "storage", "transport", "api", "database"]),
     (
         "server",
@@ -41,11 +42,24 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("proxy", &["process", "client", "ctl", "member", "transport", "server"]),
     ("console", &["process", "client", "member", "api", "transport", "server", "web"]),
     ("check-ui", &["process", "check", "web"]),
+    ("available-ui", &["process", "available", "machine", "run", "storage", "check"]),
     ("lab-ui", &["process", "check-ui", "lab", "live", "sim", "web"]),
     ("fake", &["api", "grpc", "server"]),
     (
         "synod",
-        &["process", "ctl", "member", "proxy", "console", "check-ui", "lab-ui", "database", "server", "web"],
+        &[
+            "process",
+            "ctl",
+            "member",
+            "proxy",
+            "console",
+            "check-ui",
+            "lab-ui",
+            "available-ui",
+            "database",
+            "server",
+            "web",
+        ],
     ),
     ("torture", &["api", "check", "harness", "load", "testing"]),
 ];
