@@ -9,7 +9,7 @@ use anyhow::{Context as _, ensure};
 use synod_harness::{Program, ServerKind, command};
 
 /// The runs mostly wait for their timers.
-const AT_ONCE: usize = 3;
+const AT_ONCE: usize = 4;
 /// A violation after a message that was later than the mechanism may assume says nothing about the
 /// mechanism, so such a run is repeated.
 const LATE: &str = "a real message took";

@@ -13,10 +13,11 @@ Examples:
   synod node raft --id n3 &
   synod node raft --id n1 --send 'propose blue'
   synod node raft --examples              show its commands and options
-  synod node swim --id n2 --secret-file group.key --peers n1=10.0.0.1:7101,n2=10.0.0.2:7101
+  synod node swim --id n2 --secret-file group.key \\
+      --peers n1=10.0.0.1:7101,n2=10.0.0.2:7101
 
-A node takes commands from its standard input and from --send. It also takes `state`,
-`counters` and `help`. Events and replies go to standard output.
+A node takes commands from its standard input and from --send. It also takes
+`state`, `counters` and `help`. Events and replies go to standard output.
 ";
 
 /// The arguments of `synod node`.

@@ -20,9 +20,10 @@ const KEEPALIVE_TIME_MIN: Duration = Duration::from_secs(10);
 const KEEPALIVE_TIMEOUT_OF_ZERO: Duration = Duration::from_secs(20);
 
 /// The commands that connect to no cluster, and whether they have a use for the output flags.
-const LOCAL_COMMANDS: [(&str, bool); 9] = [
+const LOCAL_COMMANDS: [(&str, bool); 10] = [
     ("available", false),
     ("lab", false),
+    ("node", false),
     ("dev", false),
     ("completions", false),
     ("man", false),

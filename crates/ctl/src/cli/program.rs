@@ -11,8 +11,8 @@ pub const ETCD_VERSION: &str = "3.5.16";
 
 /// The commands that etcdctl lacks. They are never abbreviated, so that the abbreviations of
 /// etcdctl stay unique.
-const BEYOND_ETCDCTL: [&str; 9] =
-    ["dev", "serve", "status", "shard", "gateway", "grpc-proxy", "bench", "lab", "man"];
+const BEYOND_ETCDCTL: [&str; 11] =
+    ["dev", "serve", "status", "shard", "gateway", "grpc-proxy", "bench", "available", "lab", "node", "man"];
 const OF_ETCDUTL: [&str; 5] = ["snapshot", "defrag", "completions", "version", HELP];
 
 const API_2: &str =

@@ -8,9 +8,10 @@ use synod_lab::report;
 use synod_lab::scenario::Scenario;
 use synod_live::Processes;
 use synod_process::{Exit, Failure, note};
+use synod_sim::Shown;
 use synod_sim::live::{self, HOST_FAILED};
 
-use super::common::invalid_plan;
+use super::common::{self, invalid_plan};
 use super::run::{EVENTS_MAX, RunOptions};
 
 const EXAMPLES: &str = "\
@@ -21,9 +22,9 @@ Examples:
   synod lab live quorum --fault 'at 100ms partition n1 | n2 n3 for 200ms'
   synod lab live paxos --drawn --seed 7   use the random faults of a seed
 
-Each node is a process with sockets and a log of its own. Every step that it makes is
-repeated in a fresh machine, which must give the same effects and keep the properties.
-Times are those of the nodes' clocks; see --slowdown.
+Each node is a process with sockets and a log of its own. Each of its steps is
+repeated in a fresh machine, which must give the same effects and keep the
+properties. Times are those of the nodes' clocks; see --slowdown.
 
 Exit code: 0 if all properties hold, 1 if one is violated, 2 if one could not be
 checked or a --fault never took effect.
@@ -31,10 +32,10 @@ checked or a --fault never took effect.
 
 /// Each node takes a process, five threads and up to 48 MiB of disk.
 const NODES_MAX: u64 = 64;
-/// The real time for which the faults and clients of a run last, if its clocks can run slower.
-const REAL_LENGTH: Duration = Duration::from_secs(4);
+/// The real time that a run takes, if its clocks can run slower for that.
+const REAL_LENGTH: Duration = Duration::from_secs(5);
 /// Clocks run faster than real ones only if a run would last longer than this.
-const REAL_LENGTH_MAX: Duration = Duration::from_secs(15);
+const REAL_LENGTH_MAX: Duration = Duration::from_secs(14);
 const SLOWDOWN_MAX: f64 = 50.0;
 
 #[derive(Debug, clap::Args)]
@@ -43,7 +44,7 @@ pub struct Arguments {
     #[command(flatten)]
     run: RunOptions,
     /// The real seconds that a second of the nodes' clocks takes. The laboratory's timeouts assume
-    /// that a message takes 1 ms at most [default: whatever makes the run last 4 to 15 s]
+    /// that a message takes 1 ms at most [default: whatever makes the run last 5 to 14 s]
     #[arg(long, value_name = "FACTOR", value_parser = parse_slowdown)]
     slowdown: Option<f64>,
 }
@@ -58,11 +59,11 @@ fn parse_slowdown(text: &str) -> Result<f64, &'static str> {
 pub fn run(Arguments { run: options, slowdown }: &Arguments) -> Result<Exit, Failure> {
     let scenario = scenario(options)?;
     let Scenario { entry, settings, plan, .. } = &scenario;
-    let slowdown = slowdown.unwrap_or_else(|| usual_slowdown(plan.safety));
+    let slowdown = slowdown.unwrap_or_else(|| usual_slowdown(expected_length(&scenario)));
     if let Some(warning) = live::warning(entry.needs()) {
         note!("Warning: {warning}");
     }
-    let seconds = plan.safety.as_secs_f64() * slowdown;
+    let seconds = (plan.safety.as_secs_f64() * slowdown).ceil();
     let heal = plan.heal.as_secs_f64() * slowdown;
     let then = if heal > 0.0 {
         format!(", and then until they make progress (at most {heal:.0} s)")
@@ -124,6 +125,18 @@ fn scenario(options: &RunOptions) -> Result<Scenario, Failure> {
     }
     // There is only one run, so it must be long enough to show liveness.
     Ok(scenario.continued().unwrap_or(scenario))
+}
+
+/// The time of the last step of a simulated run, which includes the wait for progress.
+fn expected_length(scenario: &Scenario) -> Duration {
+    // The live run reports what is wrong with the plan.
+    let Ok(replayed) = common::replay(scenario, &ReplayOptions::default()) else { return scenario.plan.safety };
+    let last_step = replayed.timeline().events().iter().rfind(|event| matches!(event.shown, Shown::Step { .. }));
+    let length = match (&replayed.run.found, last_step) {
+        (None, Some(step)) => step.time.since_start(),
+        _ => replayed.run.simulated,
+    };
+    length.max(scenario.plan.safety)
 }
 
 /// With two significant digits, so that it can be read and typed.

@@ -148,7 +148,7 @@ pub enum Command {
     Lab(lab::Arguments),
     /// This command was left out of this build
     #[cfg(not(feature = "lab"))]
-    #[command(hide = true, disable_help_flag = true, alias = "node")]
+    #[command(hide = true, disable_help_flag = true, aliases = ["available", "node"])]
     Lab {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<std::ffi::OsString>,
