@@ -21,7 +21,7 @@ const BIT: Examples = &["propose true"];
 const MUTEX: Examples = &["enter", "leave"];
 const TRANSFERS: Examples = &["pay n2 10", "snapshot"];
 const COMMIT: Examples = &["commit 1 n1=a+5 n2=b+5,b?"];
-const SERVERS: Examples = &["write x 7", "read x"];
+const SERVERS: Examples = &["put colour blue", "get colour"];
 
 /// The standalone form of an entry. The database has none, because `synod serve` runs it.
 pub fn of(entry: &'static dyn Entry) -> Option<Standalone> {
@@ -85,23 +85,23 @@ fn data(name: &'static str) -> Option<Standalone> {
         }
         "lai-yang" => Standalone::of::<snapshot::WithColours>(name).examples(TRANSFERS, &[]),
         "primary-backup" => {
-            Standalone::of::<view_service::Node>(name).examples(SERVERS, &["acknowledge=at-once"])
+            Standalone::of::<view_service::keyed::Node>(name).examples(SERVERS, &["acknowledge=at-once"])
         }
-        "chain" => Standalone::of::<view_service::Node>(name)
+        "chain" => Standalone::of::<view_service::keyed::Node>(name)
             .preset(&[("reads", "tail")])
             .examples(SERVERS, &["reads=everywhere"]),
         "consistency" | "cap" => Standalone::of::<shared_memory::Replica>(name)
             .examples(&["write x=7", "read x"], &["level=causal", "fast-writes=true"]),
-        "quorum" => Standalone::of::<quorum::Quorum>(name).examples(
-            &["write blue key=1", "read key=1"],
+        "quorum" => Standalone::of::<quorum::keyed::Quorum>(name).examples(
+            &["put colour blue", "get colour"],
             &["copies=3", "read=2", "write=2", "versions=tags", "read-repair=true", "sloppy=true"],
         ),
-        "chord" => Standalone::of::<routing::chord::Chord>(name).examples(
-            &["put 7 blue", "get 7", "lookup 7", "leave", "join"],
+        "chord" => Standalone::of::<routing::chord::keyed::Chord>(name).examples(
+            &["put colour blue", "get colour", "lookup colour", "leave", "join"],
             &["founders=n1,n2", "successors=3"],
         ),
-        "rumor" => Standalone::of::<gossip::epidemic::Epidemic<u8, u64>>(name).examples(
-            &["write 1 7", "read 1", "delete 1"],
+        "rumor" => Standalone::of::<gossip::epidemic::keyed::Site>(name).examples(
+            &["put colour blue", "get colour", "delete colour"],
             &["direction=push", "k=3", "rumor-cycle=100ms", "anti-entropy-cycle=1s", "comparison=merkle"],
         ),
         _ => return None,

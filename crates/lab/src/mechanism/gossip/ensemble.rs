@@ -4,19 +4,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use synod_machine::{Effect, Group, NodeId, RequestId};
-use synod_protocols::gossip::epidemic::{Command, Epidemic, Event, Reply};
+use synod_protocols::data::{Bounded, Key, Value};
+pub use synod_protocols::gossip::epidemic::keyed::Site;
+use synod_protocols::gossip::epidemic::{Command, Event, Reply};
 use synod_protocols::gossip::replica::Stamp;
 use synod_sim::{Clients, Plan, Step, Violation};
 
 use crate::entry::*;
 use crate::mechanism::shorthand::*;
-
-/// A key of the workload.
-type Key = u8;
-/// A value, which identifies its write.
-type Value = u64;
-/// The machine at each node.
-pub type Site = Epidemic<Key, Value>;
 
 /// The number of keys.
 const KEYS: u64 = 8;
@@ -83,11 +78,14 @@ impl Ensemble for Sites {
             return Ok(());
         }
         let site = *clients.draw.pick(&self.group.config.peers);
-        let key = clients.draw.below(KEYS) as Key;
+        let key = text(clients.draw.below(KEYS));
         let is_scene = std::mem::take(&mut self.has_scene);
         let delete = !is_scene && self.delete_one_in > 0 && clients.draw.below(self.delete_one_in) == 0;
-        let command =
-            if delete { Command::Delete(key) } else { Command::Write(key, clients.draw.bits() % 1_000) };
+        let command = if delete {
+            Command::Delete(key.clone())
+        } else {
+            Command::Write(key.clone(), text(clients.draw.bits() % 1_000))
+        };
         let id = clients.send(0, site, command);
         self.asked.insert(id, key);
         let pause = if is_scene { SCENE_LENGTH } else { clients.draw.duration(Duration::ZERO, self.think) };
@@ -105,10 +103,11 @@ impl Ensemble for Sites {
         _: &mut Clients<Site>,
     ) -> Result<(), Violation> {
         let (Reply::Written(stamp), Some(key)) = (reply, self.asked.remove(&id)) else { return Ok(()) };
-        let latest = self.acknowledged.entry(key).or_insert((stamp, from));
+        let latest = self.acknowledged.entry(key.clone()).or_insert((stamp, from));
         *latest = (*latest).max((stamp, from));
-        if let Some(before) = self.given.insert(stamp, key) {
-            let sentence = format!("{from} gave the stamp {stamp:?} to key {before}, and now to key {key}");
+        if let Some(before) = self.given.insert(stamp, key.clone()) {
+            let sentence =
+                format!("{from} gave the stamp {stamp:?} to key {before:?}, and now to key {key:?}");
             return Err(Violation::new("unique stamps", [from], sentence));
         }
         Ok(())
@@ -139,7 +138,7 @@ impl Ensemble for Sites {
             let Some(machine) = nodes.machine(*site).filter(|_| !nodes.lost(*site)) else { continue };
             let kept = machine.replica().entry(key).is_some_and(|entry| entry.stamp >= *stamp);
             if !kept {
-                let sentence = format!("{site} acknowledged key {key} at {stamp:?} and has forgotten it");
+                let sentence = format!("{site} acknowledged key {key:?} at {stamp:?} and has forgotten it");
                 return Err(Violation::new("durability", [*site], sentence));
             }
         }
@@ -154,6 +153,10 @@ impl Ensemble for Sites {
             ("gossip.found by comparison", self.counts.repaired),
         ]
     }
+}
+
+fn text<const BYTES_MAX: usize>(number: u64) -> Bounded<BYTES_MAX> {
+    Bounded::new(number.to_string()).expect("a number is short")
 }
 
 /// All nodes are up by then.

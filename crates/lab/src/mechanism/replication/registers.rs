@@ -148,6 +148,11 @@ impl Registers {
     }
 }
 
+/// The number that a client has written as text.
+pub fn number(bytes: &[u8]) -> u64 {
+    String::from_utf8_lossy(bytes).parse().unwrap_or(u64::MAX)
+}
+
 fn linearizable(verdict: Verdict, from: Option<NodeId>) -> Result<(), Violation> {
     let Verdict::Violation(violation) = verdict else { return Ok(()) };
     Err(Violation::new("linearizability", from, violation.to_string()))

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use synod_machine::{Effect, Group, NodeId, RequestId};
-use synod_protocols::replication::view_service::{
-    Arrangement, Command, Config, Key, Message, Node, Reads, Record, Reply, View,
-};
+use synod_protocols::data::{Key, Value};
+use synod_protocols::replication::view_service::keyed::{Command, Message, Node, Record, Reply, Setup};
+use synod_protocols::replication::view_service::{Arrangement, Config, Reads, View};
 use synod_sim::{ALL_STARTED, Clients, Step, Violation};
 
-use super::registers::{Outcome, Registers};
+use super::registers::{Outcome, Registers, number};
 use crate::entry::*;
 use crate::mechanism::shorthand::*;
 
@@ -46,7 +46,8 @@ impl Servers {
         let first = View { number: 1, servers: config.servers.clone(), joining: None };
         let known =
             vec![[config.arrangement.answering(&first), first.servers.first().copied()]; clients as usize];
-        let (group, registers) = (Group::new(config), Registers::new(clients, TIMEOUT, true));
+        let (group, registers) =
+            (Group::new(Setup::new(config, true)), Registers::new(clients, TIMEOUT, true));
         Servers {
             group,
             registers,
@@ -60,7 +61,7 @@ impl Servers {
     }
 
     fn reads_everywhere(&self) -> bool {
-        matches!(self.group.config.arrangement, Arrangement::Chain { reads } if reads != Reads::Tail)
+        matches!(self.group.config.config.arrangement, Arrangement::Chain { reads } if reads != Reads::Tail)
     }
 
     fn has_last_writes(&self) -> bool {
@@ -94,9 +95,12 @@ impl Ensemble for Servers {
         let known = self.known[client as usize][usize::from(is_write)]
             .filter(|_| is_write || !self.reads_everywhere());
         // The keys are x, y, z, a and so on.
-        let letter = Key(char::from(b'a' + ((23 + key) % 26) as u8));
+        let letter = Key::new(vec![b'a' + ((23 + key) % 26) as u8]).expect("a letter is short");
         let operation = self.registers.next(client, key, is_write, now);
-        let command = operation.value.map_or(Command::Read(letter), |value| Command::Write(letter, value));
+        let command = match operation.value {
+            Some(value) => Command::Write(letter, Value::new(value.to_string()).expect("a number is short")),
+            None => Command::Read(letter),
+        };
         self.registers.send(operation, known.unwrap_or(somewhere), command, clients);
         Ok(())
     }
@@ -108,10 +112,10 @@ impl Ensemble for Servers {
         reply: Reply,
         clients: &mut Clients<Node>,
     ) -> Result<(), Violation> {
-        let outcome = match reply {
+        let outcome = match &reply {
             Reply::Written(_) => Outcome::Written,
-            Reply::Value(value) => Outcome::Read(value),
-            Reply::NotHere(_) => Outcome::Refused,
+            Reply::Value(value) => Outcome::Read(value.as_deref().map_or(0, number)),
+            _ => Outcome::Refused,
         };
         let now = clients.now().since_start();
         let Some(operation) = self.registers.end(id, outcome, now, Some(from))? else { return Ok(()) };
@@ -130,7 +134,7 @@ impl Ensemble for Servers {
 
     fn observe(&mut self, nodes: &Nodes<'_, Self>, step: &Step<'_, Node>) -> Result<(), Violation> {
         let view = nodes.machine(step.node).map_or(0, |node| node.view().number);
-        let is_chain = matches!(self.group.config.arrangement, Arrangement::Chain { .. });
+        let is_chain = matches!(self.group.config.config.arrangement, Arrangement::Chain { .. });
         let violation = |broken: synod_machine::BrokenInvariant| {
             let property =
                 if is_chain && broken.property == "one primary" { "one tail" } else { broken.property };
@@ -160,7 +164,7 @@ impl Ensemble for Servers {
     fn progressed(&mut self, nodes: &Nodes<'_, Self>, _: &[NodeId]) -> bool {
         let servers: Vec<_> = nodes.machines().filter_map(|(_, node)| node.server()).collect();
         let (all, logs) =
-            (self.group.config.servers.len(), || servers.iter().map(|server| server.log().last()));
+            (self.group.config.config.servers.len(), || servers.iter().map(|server| server.log().last()));
         let is_complete = servers.len() == all
             && servers.iter().all(|server| server.place().is_some() && server.view().servers.len() == all);
         let so_far = (self.registers.written, self.registers.read);
@@ -190,9 +194,9 @@ impl Ensemble for Servers {
 
     fn write_bytes(&self, record: &Record) -> usize {
         match record {
-            Record::View(_) => 64,
             Record::Updates { updates, .. } => 48 + 32 * updates.len(),
             Record::Checkpoint(_, log) => 128 + 16 * log.registers().len() + 32 * log.len(),
+            _ => 64,
         }
     }
 }

@@ -3,17 +3,16 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use bytes::Bytes;
 use synod_machine::{Group, NodeId, RequestId};
 use synod_protocols::clocks::{Dot, VersionVector};
-use synod_protocols::replication::quorum::{
-    Command, Key, Quorum, Record, Reply, VersionedValue, Versions, invariants,
-};
+use synod_protocols::data::{Key, Value};
+use synod_protocols::replication::quorum::keyed::{Command, Quorum, Record, Reply, invariants};
+use synod_protocols::replication::quorum::{VersionedValue, Versions};
 use synod_sim::{ALL_STARTED, Clients, Violation};
 
 use crate::client_history::ClientHistory;
 use crate::entry::*;
-use crate::mechanism::replication::registers::{Operation, Outcome, Registers};
+use crate::mechanism::replication::registers::{Operation, Outcome, Registers, number};
 use crate::mechanism::shorthand::*;
 
 /// The number of clients.
@@ -42,7 +41,7 @@ pub struct Replicas {
 #[derive(Clone, Debug, Default)]
 struct Session {
     /// The versions that it has seen of each key.
-    seen: BTreeMap<Key, VersionVector>,
+    seen: BTreeMap<u64, VersionVector>,
     /// The node for its next request, if the last one was sent to a node that is no replica.
     redirected: Option<NodeId>,
     /// The number of complete writes of the key when its request began.
@@ -90,7 +89,7 @@ impl Replicas {
                     self.tally.add("quorum.siblings");
                 }
                 for (dot, value) in &known.complete[..session.complete] {
-                    invariants::not_stale(Key(key), reply, dot)
+                    invariants::not_stale(&name(key), reply, dot)
                         .map_err(|sentence| Violation::new("no stale read", [from], sentence))?;
                     if !values.iter().any(|read| number(read) == *value) && !known.replaced.contains(dot) {
                         let sentence = format!(
@@ -99,7 +98,7 @@ impl Replicas {
                         return Err(Violation::new("no lost write", [from], sentence));
                     }
                 }
-                session.seen.insert(Key(key), context.clone());
+                session.seen.insert(key, context.clone());
             }
             _ => {}
         }
@@ -107,8 +106,8 @@ impl Replicas {
     }
 }
 
-fn number(bytes: &Bytes) -> u64 {
-    String::from_utf8_lossy(bytes).parse().unwrap_or(u64::MAX)
+fn name(key: u64) -> Key {
+    Key::new(format!("k{key}")).expect("a number is short")
 }
 
 impl Ensemble for Replicas {
@@ -130,14 +129,18 @@ impl Ensemble for Replicas {
         let nodes: Vec<NodeId> = clients.nodes().collect();
         let draw = &mut self.draws[client as usize];
         let somewhere = *draw.pick(&nodes);
-        let key = Key(draw.below(self.keys.len() as u64));
-        let operation = self.registers.next(client, key.0, draw.below(2) == 0 && self.healed.is_none(), now);
-        let (known, session) = (&mut self.keys[key.0 as usize], &mut self.sessions[client as usize]);
+        let key = draw.below(self.keys.len() as u64);
+        let operation = self.registers.next(client, key, draw.below(2) == 0 && self.healed.is_none(), now);
+        let (known, session) = (&mut self.keys[key as usize], &mut self.sessions[client as usize]);
         session.complete = known.complete.len();
-        let command = operation.value.map_or(Command::Read { key }, |value| {
+        let command = operation.value.map_or(Command::Read { key: name(key) }, |value| {
             let seen = session.seen.get(&key).cloned().unwrap_or_default();
             known.replaced.merge(&seen);
-            Command::Write { key, value: value.to_string().into(), seen }
+            Command::Write {
+                key: name(key),
+                value: Value::new(value.to_string()).expect("a number is short"),
+                seen,
+            }
         });
         self.registers.send(operation, session.redirected.take().unwrap_or(somewhere), command, clients);
         Ok(())
@@ -152,9 +155,9 @@ impl Ensemble for Replicas {
     ) -> Result<(), Violation> {
         let outcome = match &reply {
             Reply::Written { .. } => Outcome::Written,
-            Reply::Values { values, .. } => Outcome::Read(values.first().map_or(0, number)),
+            Reply::Values { values, .. } => Outcome::Read(values.first().map_or(0, |value| number(value))),
             Reply::Unavailable => Outcome::Unknown,
-            Reply::NotAReplica { .. } => Outcome::Refused,
+            _ => Outcome::Refused,
         };
         let now = clients.now().since_start();
         let Some(operation) = self.registers.end(id, outcome, now, Some(from))? else { return Ok(()) };
@@ -182,7 +185,7 @@ impl Ensemble for Replicas {
             (survivors.iter().filter_map(|node| nodes.machine(*node)), self.keys.len() as u64);
         self.healed.is_some_and(|before| self.registers.read > before + keys * 2)
             && machines.clone().count() == survivors.len()
-            && invariants::converged(machines, (0..keys).map(Key)).is_ok()
+            && invariants::converged(machines, (0..keys).map(name)).is_ok()
     }
 
     fn check_end(&mut self, _: &Nodes<'_, Self>) -> Result<(), Violation> {
@@ -207,11 +210,11 @@ impl Ensemble for Replicas {
     fn write_bytes(&self, record: &Record) -> usize {
         match record {
             Record::Copy { copy, .. } | Record::Hint { copy, .. } => 64 + copy_bytes(copy),
-            Record::HandedOver { .. } => 32,
             Record::All { copies, hints } => {
                 let copies = copies.iter().map(|(_, copy)| copy).chain(hints.iter().map(|(_, copy)| copy));
                 64 + copies.map(|copy| 16 + copy_bytes(copy)).sum::<usize>()
             }
+            _ => 32,
         }
     }
 }

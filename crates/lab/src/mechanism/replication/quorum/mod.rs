@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use synod_machine::{Group, Machine};
-use synod_protocols::replication::quorum::{Quorum as Node, SOURCE, Versions, cost};
+use synod_protocols::replication::quorum::keyed::Quorum as Node;
+use synod_protocols::replication::quorum::{SOURCE, Versions, cost};
 use synod_sim::{Delay, DiskShape, Fault, FaultKind, NetworkShape, Plan, Swarm, Tolerance};
 
 use crate::client_history::ClientHistory;
@@ -60,7 +61,7 @@ impl Mechanism for Quorum {
 
     fn space(&self, settings: &Settings) -> Swarm {
         Swarm {
-            needs: Node::NEEDS,
+            needs: <Node>::NEEDS,
             nodes: settings.sizes(&[3, 5]),
             safety: (secs(1), secs(8)),
             tolerance: Tolerance::default(),

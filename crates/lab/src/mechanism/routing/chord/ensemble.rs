@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use synod_machine::{Effect, Group, Mono, NodeId, RequestId};
+use synod_protocols::data::Value;
 use synod_protocols::routing::chord::invariants::{Members, RingViolation};
-use synod_protocols::routing::chord::{
-    Chord, Command, Event, Found, Identifier, LookupMode, Membership, Peer, Reply, Ring, Setup,
-};
+use synod_protocols::routing::chord::keyed::{Chord, Command, Key, Reply};
+use synod_protocols::routing::chord::{Event, Found, Identifier, LookupMode, Membership, Peer, Ring, Setup};
 use synod_sim::{ALL_STARTED, Clients, InputKind, Step, Violation};
 
 use crate::entry::*;
@@ -125,17 +125,17 @@ impl ChordNodes {
     }
 
     fn members<'a>(nodes: &Nodes<'a, Self>) -> Members<'a> {
-        Members::of(nodes.machines().map(|(_, chord)| chord))
+        Members::of_keyed(nodes.machines().map(|(_, chord)| chord))
     }
 
     fn play_scene(&mut self, is_put: bool, clients: &mut Clients<Chord>) {
         let key = SCENE_KEY;
         let (node, command, asked) = if is_put {
             self.keys.insert(key, Written { begun: 1, open: true, ..Written::default() });
-            (NodeId(4), Command::Put { key, value: Bytes::from("1") }, Asked::Put { key, value: 1 })
+            (NodeId(4), put(key, 1), Asked::Put { key, value: 1 })
         } else {
             let least = self.keys.get(&key).map_or(0, |written| written.complete);
-            (NodeId(3), Command::Get { key }, Asked::Get { key, least })
+            (NodeId(3), Command::Get { key: Key::At(key) }, Asked::Get { key, least })
         };
         self.asked.insert(clients.send(node.0, node, command), asked);
     }
@@ -153,14 +153,14 @@ impl ChordNodes {
             1 | 2 => {
                 let key = Identifier(clients.draw.below(1 << BITS));
                 let manner = if draw == 1 { LookupMode::Iterative } else { LookupMode::Recursive };
-                (Command::Lookup { key, manner }, Asked::Lookup)
+                (Command::Lookup { key: Key::At(key), manner }, Asked::Lookup)
             }
             _ if draw % 2 == 0 && !written.open => {
                 let value = written.begun + 1;
                 self.keys.insert(key, Written { begun: value, open: true, ..written });
-                (Command::Put { key, value: Bytes::from(value.to_string()) }, Asked::Put { key, value })
+                (put(key, value), Asked::Put { key, value })
             }
-            _ => (Command::Get { key }, Asked::Get { key, least: written.complete }),
+            _ => (Command::Get { key: Key::At(key) }, Asked::Get { key, least: written.complete }),
         };
         let id = clients.send(node.0, node, command);
         self.asked.insert(id, asked);
@@ -225,6 +225,11 @@ impl ChordNodes {
         };
         Err(Violation::new("right owner", [from], sentence))
     }
+}
+
+/// Keys are positions, so that a diagram shows which node owns each.
+fn put(key: Identifier, value: u64) -> Command {
+    Command::Put { key: Key::At(key), value: Value::new(value.to_string()).expect("a number is short") }
 }
 
 impl Ensemble for ChordNodes {

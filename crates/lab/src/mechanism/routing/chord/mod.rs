@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use synod_machine::{Machine, NodeId};
-use synod_protocols::routing::chord::{Chord as Node, Ring, SOURCE, cost};
+use synod_protocols::routing::chord::keyed::Chord as Node;
+use synod_protocols::routing::chord::{Ring, SOURCE, cost};
 use synod_sim::{Delay, Fault, FaultKind, Plan, Swarm};
 
 use super::hash_ring;
@@ -44,7 +45,7 @@ impl Mechanism for Chord {
 
     fn space(&self, settings: &Settings) -> Swarm {
         Swarm {
-            needs: Node::NEEDS,
+            needs: <Node>::NEEDS,
             nodes: settings.sizes(&[6, 8, 12]),
             safety: (secs(2), secs(8)),
             // Nodes store nothing on disk, so faults of disks are left out.
