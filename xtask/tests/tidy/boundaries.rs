@@ -92,7 +92,7 @@ pub fn missing_no_std(source: &Source) -> Vec<Finding> {
 /// Finds manifests without the workspace's lints.
 pub fn missing_lints(source: &Source) -> Vec<Finding> {
     let is_member = source.path.ends_with("/Cargo.toml")
-        && !["fuzz/", "generate/"].iter().any(|outside| source.path.starts_with(outside));
+        && !["benches/", "fuzz/", "generate/"].iter().any(|outside| source.path.starts_with(outside));
     let has_own = source.path == manifest(WITH_OWN_LINTS) && source.text.contains("unsafe_code = \"deny\"");
     if !is_member || has_own || source.text.contains("[lints]\nworkspace = true") {
         return Vec::new();

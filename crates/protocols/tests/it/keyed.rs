@@ -123,6 +123,28 @@ fn a_chain_stores_bytes() {
 }
 
 #[test]
+fn writes_wait_when_the_log_keeps_too_much_for_a_joining_server() {
+    use servers::{Command, Reply};
+    let mut group = Group::<servers::Node>::new(4, "reads=tail");
+    group.cluster.crash(NodeId(4), 0);
+    group.run(1_000);
+    group.cluster.cut.insert((NodeId(3), NodeId(4)));
+    group.restart(4);
+    group.run(100);
+    let cluster = &mut group.cluster;
+    let write = |number| {
+        let request = cluster.command(NodeId(2), Command::Write(key(0), value(number)));
+        cluster.run(Duration::ZERO, |_| ());
+        (cluster.reply(request) != Some(&Reply::NotHere(None))).then_some(request)
+    };
+    let taken: Vec<_> = (0..1_000).map_while(write).collect();
+    assert!(taken.len() * Value::BYTES_MAX < 2 << 20, "{} writes were taken", taken.len());
+    group.cluster.cut.clear();
+    group.run(1_000);
+    assert!(taken.into_iter().all(|request| matches!(group.cluster.reply(request), Some(Reply::Written(_)))));
+}
+
+#[test]
 fn quorums_store_more_bytes_than_one_record_holds() {
     use quorum::{Command, Reply};
     let mut group = Group::<quorum::Quorum>::new(3, "");

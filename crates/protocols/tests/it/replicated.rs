@@ -220,6 +220,25 @@ fn a_node_that_was_down_fetches_a_state_larger_than_any_message() {
 }
 
 #[test]
+fn a_single_member_applies_its_commands() {
+    fn alone<L: Consensus>() {
+        let mut cluster = Cluster::new();
+        for expected in 0..3 {
+            cluster.start(
+                NodeId(1),
+                Numbers::<L>::new(NodeId(1), [NodeId(1)], List::default()).snapshot_after(0),
+            );
+            let request = cluster.command(NodeId(1), 7);
+            cluster.run(Duration::ZERO, |_| ());
+            assert_eq!(cluster.reply(request), Some(&Ok(expected)));
+            cluster.crash(NodeId(1), 0);
+        }
+    }
+    alone::<Raft>();
+    alone::<MultiPaxos>();
+}
+
+#[test]
 fn commands_that_cannot_be_taken_are_refused() {
     let mut alone = Cluster::new();
     alone.start(NodeId(1), Replicated::raft(NodeId(1), MEMBERS, List::<Bytes>::default()));

@@ -44,6 +44,18 @@ fn scripts_read_as_they_did() {
     run_scripts::<Node, Serving>("view_service/chain", 5);
 }
 
+/// Released programs import variants, and leave types to inference.
+#[test]
+fn the_types_with_letters_need_no_annotations() {
+    use Command::{Read, Write};
+    let mut log = Log::default();
+    let update = Update { lsn: Lsn(1), request: synod_machine::RequestId(1), key: Key('x'), value: 7 };
+    assert!(log.replace_after(Lsn(0), &[update]) && log.pending(Key('x')).is_some());
+    log.commit(Lsn(1), Lsn(1), 0);
+    assert_eq!((log.value(Key('x')), log.value(Key('y')), log.len()), (7, 0, 0));
+    assert_eq!(format!("{:?}", [Read(Key('x')), Write(Key('x'), 7)]), "[read x, write x=7]");
+}
+
 fn trial(options: &str) -> Trial<Node> {
     let write_and_read = |world: &mut World<Node>, number| {
         let first = world.machine(NodeId(1)).and_then(|service| service.view().servers.first().copied());
