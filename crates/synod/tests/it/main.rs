@@ -1,10 +1,14 @@
 //! Tests that run the program as a process.
 
+#[cfg(feature = "available")]
+mod available;
 mod check;
 mod etcdctl;
 mod log;
 mod lost_data;
 mod machine;
+#[cfg(feature = "lab")]
+mod node;
 mod pages;
 mod process;
 mod serving;
