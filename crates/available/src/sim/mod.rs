@@ -14,7 +14,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use synod_machine::{Effect, Machine, NodeId, RequestId};
 use synod_sim::{
-    Boot, BootKind, Clients, ClusterView, Crash, Intervention, Odds, Plan, Step, Stream, Subject, Swarm,
+    Boot, BootKind, Clients, ClusterView, Codec, Crash, Intervention, Odds, Plan, Step, Stream, Subject, Swarm,
     Tolerance, Violation,
 };
 use synod_storage::kv::MemoryKv;
@@ -171,6 +171,10 @@ impl Subject for Simulated {
     fn decode(&self, bytes: &[u8]) -> Result<Write, String> {
         postcard::from_bytes(bytes).map_err(|error| format!("expected a write, found: {error}"))
     }
+
+    fn codec(&self) -> Option<Codec<Store, Replica<MemoryKv>>> {
+ Some(Codec::derived())
+}
 
     fn begin(&mut self, clients: &mut Clients<Store>) {
         clients.after(Duration::ZERO, CLIENT_TIMER);

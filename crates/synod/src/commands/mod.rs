@@ -148,7 +148,8 @@ pub enum Command {
     Lab(lab::Arguments),
     /// This command was left out of this build
     #[cfg(not(feature = "lab"))]
-    #[command(hide = true, disable_help_flag = true, aliases = ["available", "node"])]
+    #[command(hide = true, disable_help_flag = true, alias = "node")]
+    #[cfg_attr(not(feature = "available"), command(alias = "available"))]
     Lab {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<std::ffi::OsString>,
@@ -219,7 +220,7 @@ fn run_in(context: Context, command: Command) -> Result<Exit, Failure> {
         Command::Node(arguments) => lab::run_node(&arguments),
         #[cfg(not(feature = "lab"))]
         Command::Lab { .. } => Err(Failure::usage(
-            "this build has no `lab` command: build Synod again without --no-default-features",
+            "this command is part of the laboratory: build Synod again without --no-default-features",
         )),
         Command::Completions(arguments) => completions::run(context.program, &arguments),
         Command::Man(arguments) => man::run(&arguments),

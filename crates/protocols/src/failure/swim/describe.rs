@@ -166,7 +166,7 @@ words! {
         Self::Leave => "leave";
     }
     Reply {
-        Self::Members(members) => "members {}", few(members, SHOWN_MAX);
+        Self::Members(members) => "members {}", few(members, usize::MAX);
         Self::Announced(incarnation) => "announced {incarnation}";
         Self::Left => "left";
         Self::Refused(refusal) => "refused, {refusal:?}";

@@ -169,7 +169,7 @@ words! {
         Self::Neighbours { successors, .. } | Self::Advice(Advice { successors, .. }) => "succ {}", nodes(successors);
         Self::Accepted => "accepted";
         Self::Stored => "stored";
-        Self::Value(Some(value)) => "{}", text(value);
+        Self::Value(Some(value)) => "{}", data::in_full(value);
         Self::Value(None) => "no such key";
         Self::Taken => "taken";
         Self::NotMine(Some(nearer)) => "ask {}", nearer.node;
