@@ -17,7 +17,7 @@ use crate::mechanism::consensus::raft::NoSnapshots;
 
 type Examples = &'static [&'static str];
 
-const BIT: Examples = &["propose true"];
+const BIT: Examples = &["propose 1"];
 const MUTEX: Examples = &["enter", "leave"];
 const TRANSFERS: Examples = &["pay n2 10", "snapshot"];
 const COMMIT: Examples = &["commit 1 n1=a+5 n2=b+5,b?"];
@@ -118,7 +118,8 @@ fn time_and_failure(name: &'static str) -> Option<Standalone> {
             &["members", "say hello", "leave"],
             &["period=1s", "helpers=3", "lifeguard=all", "sync=30s"],
         ),
-        "cristian" => Standalone::of::<cristian::Cristian>(name).examples(&[], &["error=10ms", "attempts=5"]),
+        "cristian" => Standalone::of::<cristian::Cristian>(name)
+            .examples(&[], &["min=0s", "deviation=100ms", "attempts=5"]),
         "berkeley" => {
             Standalone::of::<berkeley::Berkeley>(name).examples(&[], &["interval=10s", "round-trip=50ms"])
         }

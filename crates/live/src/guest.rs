@@ -1,7 +1,7 @@
 //! A process of a live run.
 
 use std::error::Error;
-use std::io::{BufReader, stdin};
+use std::io::{BufReader, Write, stderr, stdin};
 use std::os::fd::AsFd;
 use std::os::unix::net::{UnixDatagram, UnixStream};
 use std::process::exit;
@@ -43,8 +43,9 @@ pub fn guest(boot: impl FnOnce(Launch, &str) -> Result<Program, String>) -> Resu
     let watched = Arc::clone(&node);
     // A guest has no events, so this returns only when the node has failed.
     std::thread::spawn(move || {
-        let failure = watched.events().wait(Duration::MAX);
-        let _ = std::io::Write::write_all(&mut std::io::stderr(), format!("{me}: {failure:?}\n").as_bytes());
+        if let Err(failure) = watched.events().wait(Duration::MAX) {
+            let _ = writeln!(stderr(), "{me}: {failure}");
+        }
         exit(1)
     });
     loop {

@@ -85,7 +85,10 @@ impl Standalone {
             );
         }
         let unfit = |panic| {
-            format!("{} cannot run with these nodes and options, try n1..n{}: {panic}", self.name, self.nodes)
+            format!(
+                "{} cannot run with these nodes and options (its usual nodes are n1..n{}): {panic}",
+                self.name, self.nodes
+            )
         };
         let booted = catch_panic(|| (self.boot)(me, nodes, &pairs)).map_err(unfit)?;
         booted.map_err(|error| format!("{error}; {}", listed("options", self.options)))

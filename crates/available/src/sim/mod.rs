@@ -14,8 +14,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use synod_machine::{Effect, Machine, NodeId, RequestId};
 use synod_sim::{
-    Boot, BootKind, Clients, ClusterView, Codec, Crash, Intervention, Odds, Plan, Step, Stream, Subject, Swarm,
-    Tolerance, Violation,
+    Boot, BootKind, Clients, ClusterView, Codec, Crash, Intervention, Odds, Plan, Step, Stream, Subject,
+    Swarm, Tolerance, Violation,
 };
 use synod_storage::kv::MemoryKv;
 
@@ -173,8 +173,8 @@ impl Subject for Simulated {
     }
 
     fn codec(&self) -> Option<Codec<Store, Replica<MemoryKv>>> {
- Some(Codec::derived())
-}
+        Some(Codec::derived())
+    }
 
     fn begin(&mut self, clients: &mut Clients<Store>) {
         clients.after(Duration::ZERO, CLIENT_TIMER);

@@ -130,8 +130,11 @@ fn scenario(options: &RunOptions) -> Result<Scenario, Failure> {
 /// The time of the last step of a simulated run, which includes the wait for progress.
 fn expected_length(scenario: &Scenario) -> Duration {
     // The live run reports what is wrong with the plan.
-    let Ok(replayed) = common::replay(scenario, &ReplayOptions::default()) else { return scenario.plan.safety };
-    let last_step = replayed.timeline().events().iter().rfind(|event| matches!(event.shown, Shown::Step { .. }));
+    let Ok(replayed) = common::replay(scenario, &ReplayOptions::default()) else {
+        return scenario.plan.safety;
+    };
+    let last_step =
+        replayed.timeline().events().iter().rfind(|event| matches!(event.shown, Shown::Step { .. }));
     let length = match (&replayed.run.found, last_step) {
         (None, Some(step)) => step.time.since_start(),
         _ => replayed.run.simulated,

@@ -7,6 +7,8 @@ use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, Requ
 use synod_sim::live::{Error, HOST_FAILED};
 use synod_sim::{Boot, Clients, Ensemble, EnsembleSubject, Nodes, Plan, Run, Violation, World};
 
+const GUEST: [&str; 3] = ["--exact", "--quiet", "guest"];
+
 /// Saves each number of a client, and then passes it on to n2. A number has a long text with it, so
 /// that reports have several parts.
 struct Relay {
@@ -121,7 +123,7 @@ fn world(bug: &str, real_bug: &str) -> World<EnsembleSubject<Client>> {
 }
 
 fn host(bug: &str) -> Box<Processes> {
-    Box::new(Processes::new(&["--ignored", "--exact", "--quiet", "guest"], bug.to_owned()).unwrap())
+    Box::new(Processes::new(&GUEST, bug.to_owned()).unwrap())
 }
 
 /// Kills and restarts n1 five times, each time while it writes and after some replies.
@@ -142,11 +144,16 @@ fn violated(run: Run) -> (String, String) {
     (violation.property, violation.sentence)
 }
 
+/// The other tests start this one as their processes, and then it never returns. By itself it
+/// checks that a process without a host is refused.
 #[test]
-#[ignore = "the other tests start this as their processes"]
 fn guest() {
-    // Without a host there is nothing to do, as under `--include-ignored`.
-    let _ = synod_live::guest(|launch, bug| Ok(launch.program(subject(bug)).expect("it is portable")));
+    if std::env::args().skip(1).eq(GUEST) {
+        synod_live::guest(|launch, bug| Ok(launch.program(subject(bug)).expect("it is portable"))).unwrap();
+    }
+    let mut alone = std::process::Command::new(std::env::current_exe().unwrap());
+    let output = alone.args(GUEST).stdin(std::process::Stdio::null()).output().unwrap();
+    assert!(String::from_utf8_lossy(&output.stdout).contains("only a live run can start this command"));
 }
 
 // Guarantee (runtime): A process that is killed loses no write whose reply has left, and a live run

@@ -198,7 +198,8 @@ fn check_help(command: &mut clap::Command) {
         assert!(line.chars().count() <= 80, "{}: {line}", command.get_name());
     }
     let is_group = command.has_subcommands() && command.get_name() != "synod";
-    let is_left_out = command.get_name() == "help" || command.get_name() == "lab" && !cfg!(feature = "lab");
+    let is_left_out = matches!(command.get_name(), "help" | "guest")
+        || command.get_name() == "lab" && !cfg!(feature = "lab");
     if !is_group && !is_left_out {
         let example = help.find("Example").unwrap_or_else(|| panic!("{} has no example", command.get_name()));
         assert!(example < help.find("Usage").unwrap_or(usize::MAX), "{}", command.get_name());

@@ -232,7 +232,7 @@ pub fn wait_until(mut condition: impl FnMut() -> bool) {
 }
 
 /// Polls until `attempt` succeeds, or fails with its last problem.
-pub fn wait_for<T>(mut attempt: impl FnMut() -> Result<T, String>) -> T {
+fn wait_for<T>(mut attempt: impl FnMut() -> Result<T, String>) -> T {
     let began = Instant::now();
     loop {
         match attempt() {
