@@ -1,4 +1,4 @@
-//! What the benchmarks of the runtime share. `docs/reference/runtime-benchmarks.md` has their results.
+//! What the benchmarks share. `docs/reference/runtime-benchmarks.md` has their results.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;

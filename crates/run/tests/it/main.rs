@@ -120,7 +120,7 @@ fn a_foreign_or_oversized_packet_is_counted_and_does_no_harm() {
 #[test]
 fn writes_survive_a_restart_and_a_wrong_or_damaged_log_is_refused() {
     let folder = tempfile::tempdir().unwrap();
-    let writes = vec![b"the first write".to_vec(), vec![], vec![9; 5000]];
+    let writes = [b"the first write".to_vec(), vec![], vec![9; 5000]];
     for (count, write) in writes.iter().enumerate() {
         let node = open(folder.path(), 1).unwrap();
         assert_eq!(node.inspect(|courier| courier.saved.clone()).unwrap(), writes[..count]);

@@ -98,6 +98,9 @@ pub mod keyed;
 pub(crate) mod types;
 mod versioned_value;
 
+#[cfg(doc)]
+use synod_machine::Needs;
+
 pub use config::{Config, ConfigError, Versions};
 pub use types::{Serial, Timer};
 pub use versioned_value::{Tag, VersionedValue};

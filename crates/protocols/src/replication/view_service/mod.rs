@@ -65,6 +65,9 @@ mod config;
 pub mod keyed;
 mod types;
 
+#[cfg(doc)]
+use synod_machine::Needs;
+
 pub use arrangement::{Arrangement, Place, Reads};
 pub use config::Config;
 pub use keyed::invariants;

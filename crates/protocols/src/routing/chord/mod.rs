@@ -121,6 +121,9 @@ mod lookup;
 mod table;
 mod types;
 
+#[cfg(doc)]
+use synod_machine::Needs;
+
 pub use config::{Config, Flaws, SUCCESSORS_MAX};
 pub use identifier::{Identifier, Peer, Ring};
 pub use keyed::describe::Setup;
