@@ -300,8 +300,9 @@ impl Store {
         &self.placement
     }
 
+    /// Surveys never end, and with slow workers some node has one under way at any time.
     pub(crate) fn is_idle(&self) -> bool {
-        self.jobs.is_empty() && self.requests.is_empty()
+        self.jobs.len() == usize::from(self.is_surveying) && self.requests.is_empty()
     }
 }
 
