@@ -1,0 +1,374 @@
+//! The coordinator of a client's request: it sends it to all nodes of a key and waits for enough
+//! answers.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use synod_machine::{NodeId, RequestId};
+
+use super::{
+    Command, Fx, LocalAnswer, Message, Quorum, Reply, RingKey, Serial, Tag, Timer, VersionedValue, Versions,
+    weight,
+};
+use crate::clocks::{Dot, Siblings, VersionVector};
+
+/// A client's request in progress.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Operation<K> {
+    id: RequestId,
+    key: K,
+    /// The key's nodes.
+    preference: Vec<NodeId>,
+    /// Nodes that stand in for others, and the nodes that they replace.
+    stand_ins: BTreeMap<NodeId, NodeId>,
+    phase: Phase,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+enum Phase {
+    /// Waiting for R copies.
+    Fetch { copies: BTreeMap<NodeId, VersionedValue>, purpose: Purpose },
+    /// Waiting for W nodes to store it.
+    Store { copy: VersionedValue, at: BTreeSet<NodeId>, reply: Reply },
+    /// The client has its answer. Copies that arrive late are still repaired.
+    Repair { copy: VersionedValue, copies: BTreeSet<NodeId> },
+}
+
+/// The purpose of reading R copies.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+enum Purpose {
+    Read,
+    Write(Bytes),
+}
+
+impl<K: RingKey> Quorum<K> {
+    pub(super) fn command(&mut self, id: RequestId, command: Command<K, K::Value>, fx: &mut Fx<'_, K>) {
+        match (command, self.config.versions) {
+            (Command::Read { key }, _) => self.collect(id, key, Purpose::Read, fx),
+            (Command::Write { key, value, .. }, Versions::Tags) => {
+                self.collect(id, key, Purpose::Write(value.into()), fx)
+            }
+            (Command::Write { key, value, seen }, Versions::Vectors) => {
+                self.put(id, key, value.into(), &seen, fx)
+            }
+        }
+    }
+
+    fn begin(&mut self, operation: Operation<K>, fx: &mut Fx<'_, K>) -> Serial {
+        let serial = self.serial(fx);
+        self.operations.insert(serial, operation);
+        fx.arm(Timer::GiveUp(serial), self.config.give_up_after..=self.config.give_up_after);
+        fx.arm(Timer::Again(serial), self.config.again_after..=self.config.again_after);
+        serial
+    }
+
+    /// Unique even across restarts, or late answers to old requests would count.
+    fn serial(&mut self, fx: &mut Fx<'_, K>) -> Serial {
+        if self.next == Serial(0) {
+            self.next = Serial(fx.entropy() >> 1);
+        }
+        self.next = Serial(self.next.0 + 1);
+        self.next
+    }
+
+    fn collect(&mut self, id: RequestId, key: K, purpose: Purpose, fx: &mut Fx<'_, K>) {
+        let preference = self.preference(&key);
+        let phase = Phase::Fetch { copies: BTreeMap::new(), purpose };
+        let serial = self.begin(Operation { id, key, preference, stand_ins: BTreeMap::new(), phase }, fx);
+        self.send_requests(serial, fx);
+    }
+
+    /// A write with vectors: it is stored in this node's own copy and then sent to the others.
+    fn put(&mut self, id: RequestId, key: K, value: Bytes, seen: &VersionVector, fx: &mut Fx<'_, K>) {
+        let preference = self.preference(&key);
+        if !preference.contains(&self.me) {
+            return fx.reply(id, Reply::NotAReplica { preference });
+        }
+        let mut siblings = match self.copies.get(&key) {
+            Some(VersionedValue::Siblings(siblings)) => siblings.clone(),
+            _ => Siblings::default(),
+        };
+        // A client's context comes from a read, so impossible parts of it are ignored.
+        let seen = seen.credible_to(siblings.context()).map(|(node, counter)| (*node, counter)).collect();
+        let dot: Dot = siblings.put(self.me, &seen, value);
+        let (copy, reply) = (VersionedValue::Siblings(siblings), Reply::Written { dot: Some(dot) });
+        if weight(&copy) > K::SIBLINGS_BYTES_MAX / self.config.copies {
+            return fx.reply(id, Reply::Full);
+        }
+        let phase = Phase::Store { copy, at: BTreeSet::new(), reply };
+        let serial = self.begin(Operation { id, key, preference, stand_ins: BTreeMap::new(), phase }, fx);
+        // This node stores its own copy first. The dot must never be used again, so it must be
+        // durable before others see it.
+        self.send_copies(serial, fx);
+    }
+
+    /// Sends the requests of the current phase to all nodes that have not answered.
+    fn send_requests(&mut self, serial: Serial, fx: &mut Fx<'_, K>) {
+        let Some(operation) = self.operations.get(&serial) else { return };
+        let (key, phase) = (operation.key.clone(), operation.phase.clone());
+        let asked: Vec<NodeId> = operation.asked().collect();
+        for node in asked {
+            match &phase {
+                Phase::Fetch { copies, .. } if !copies.contains_key(&node) => {
+                    self.fetch_copy(node, serial, &key, fx)
+                }
+                Phase::Repair { copies, .. } if !copies.contains(&node) => {
+                    self.fetch_copy(node, serial, &key, fx)
+                }
+                _ => {}
+            }
+        }
+        if let Phase::Store { .. } = phase {
+            self.send_copies(serial, fx);
+        }
+    }
+
+    fn fetch_copy(&mut self, node: NodeId, serial: Serial, key: &K, fx: &mut Fx<'_, K>) {
+        if node == self.me {
+            let copy = self.merged_copy(key);
+            self.answer_self(LocalAnswer::Fetched { serial, copy }, fx);
+        } else {
+            fx.send(node, Message::Fetch { serial, key: key.clone() });
+        }
+    }
+
+    /// Sends the copy to all nodes that have not stored it. With vectors, messages wait until this
+    /// node's own copy is durable, if it has one.
+    fn send_copies(&mut self, serial: Serial, fx: &mut Fx<'_, K>) {
+        let Some(operation) = self.operations.get(&serial) else { return };
+        let Phase::Store { copy, at, .. } = &operation.phase else { return };
+        let (key, copy) = (operation.key.clone(), copy.clone());
+        let mut to: Vec<(NodeId, Option<NodeId>)> =
+            operation.asked().map(|node| (node, operation.owner_for(node))).collect();
+        to.retain(|(node, _)| !at.contains(node));
+        let me = self.me;
+        let mine = to.iter().find(|(node, _)| *node == me);
+        let ours = mine.and_then(|(_, owner)| self.accept(*owner, &key, &copy, fx));
+        if ours.is_some() {
+            self.answer_self(LocalAnswer::Stored { serial }, fx);
+        }
+        for (node, owner) in to.into_iter().filter(|(node, _)| *node != me) {
+            let message =
+                Message::Store { serial: Some(serial), key: key.clone(), copy: copy.clone(), owner };
+            match ours {
+                Some(ticket) if self.config.versions == Versions::Vectors => {
+                    fx.hold(ticket, |fx| fx.send(node, message));
+                }
+                _ => fx.send(node, message),
+            }
+        }
+    }
+
+    pub(super) fn on_fetched(
+        &mut self,
+        from: NodeId,
+        serial: Serial,
+        copy: VersionedValue,
+        fx: &mut Fx<'_, K>,
+    ) {
+        let needed = self.config.read;
+        let Some(operation) = self.operations.get_mut(&serial) else { return };
+        if !operation.asked().any(|node| node == from) {
+            return fx.note("quorum.answers_strange", 1);
+        }
+        let key = operation.key.clone();
+        match &mut operation.phase {
+            Phase::Fetch { copies, .. } => {
+                copies.insert(from, copy);
+                if copies.len() >= needed {
+                    self.collected(serial, fx);
+                }
+            }
+            Phase::Repair { copy: newest, copies } => {
+                let repair = copy.lacks(newest).then(|| newest.clone());
+                copies.insert(from);
+                let all = copies.len() >= operation.preference.len();
+                if let Some(copy) = repair {
+                    self.repair(from, &key, copy, fx);
+                }
+                if all {
+                    self.end(serial, fx);
+                }
+            }
+            Phase::Store { .. } => {}
+        }
+    }
+
+    /// R copies have arrived.
+    fn collected(&mut self, serial: Serial, fx: &mut Fx<'_, K>) {
+        let Some(Operation { id, key, preference, stand_ins, phase }) = self.operations.remove(&serial)
+        else {
+            return;
+        };
+        let Phase::Fetch { copies, purpose } = phase else { return };
+        fx.disarm(Timer::Again(serial));
+        fx.disarm(Timer::GiveUp(serial));
+        let mut newest = VersionedValue::Nothing;
+        copies.values().for_each(|copy| {
+            newest.merge(copy);
+        });
+        let operation = |phase| Operation { id, key, preference, stand_ins, phase };
+        match purpose {
+            Purpose::Write(value) => {
+                let tag = Tag { counter: newest.tag().counter + 1, node: self.me, nonce: fx.entropy() };
+                let copy = VersionedValue::Tagged { tag, value };
+                let phase = Phase::Store { copy, at: BTreeSet::new(), reply: Reply::Written { dot: None } };
+                let serial = self.begin(operation(phase), fx);
+                self.send_copies(serial, fx);
+            }
+            Purpose::Read => {
+                let reply = Reply::Values { values: newest.values(), context: newest.context() };
+                let up_to_date =
+                    || copies.iter().filter(|(_, copy)| !copy.lacks(&newest)).map(|(node, _)| *node);
+                let register = self.config.versions == Versions::Tags && self.config.write_back;
+                if register && newest != VersionedValue::Nothing && up_to_date().count() < self.config.write {
+                    fx.note("quorum.written_back", 1);
+                    let phase = Phase::Store { copy: newest.clone(), at: up_to_date().collect(), reply };
+                    let serial = self.begin(operation(phase), fx);
+                    self.send_copies(serial, fx);
+                } else {
+                    fx.reply(id, reply);
+                    self.repair_late(operation, &copies, newest, serial, fx);
+                }
+            }
+        }
+    }
+
+    /// Repairs outdated copies after the client was answered, also those that arrive later.
+    fn repair_late(
+        &mut self,
+        operation: impl FnOnce(Phase) -> Operation<K>,
+        copies: &BTreeMap<NodeId, VersionedValue>,
+        newest: VersionedValue,
+        serial: Serial,
+        fx: &mut Fx<'_, K>,
+    ) {
+        if !self.config.read_repair {
+            return;
+        }
+        let operation =
+            operation(Phase::Repair { copy: newest.clone(), copies: copies.keys().copied().collect() });
+        let behind: Vec<NodeId> =
+            copies.iter().filter(|(_, copy)| copy.lacks(&newest)).map(|(node, _)| *node).collect();
+        for node in behind {
+            self.repair(node, &operation.key, newest.clone(), fx);
+        }
+        if copies.len() < operation.preference.len() {
+            self.operations.insert(serial, operation);
+            fx.arm(Timer::GiveUp(serial), self.config.again_after..=self.config.again_after);
+        }
+    }
+
+    fn repair(&mut self, node: NodeId, key: &K, copy: VersionedValue, fx: &mut Fx<'_, K>) {
+        // A node that stands in for another has no copy of its own.
+        if !self.preference(key).contains(&node) {
+            return;
+        }
+        fx.note("quorum.repaired", 1);
+        if node == self.me {
+            self.merge(key, &copy, fx);
+        } else {
+            fx.send(node, Message::Store { serial: None, key: key.clone(), copy, owner: None });
+        }
+    }
+
+    pub(super) fn on_stored(&mut self, from: NodeId, serial: Serial, fx: &mut Fx<'_, K>) {
+        let needed = self.config.write;
+        let Some(operation) = self.operations.get_mut(&serial) else { return };
+        if !operation.asked().any(|node| node == from) {
+            return fx.note("quorum.answers_strange", 1);
+        }
+        let total = operation.preference.len();
+        let Operation { id, phase: Phase::Store { at, reply, .. }, .. } = operation else { return };
+        let before = at.len();
+        at.insert(from);
+        let (id, count) = (*id, at.len());
+        if before < needed && count >= needed {
+            let reply = reply.clone();
+            fx.reply(id, reply);
+        }
+        // The other nodes are still asked until the request times out: each further copy allows one
+        // more failure.
+        if count >= total {
+            self.end(serial, fx);
+        }
+    }
+
+    /// Repeats the requests to nodes that have not answered. With sloppy quorums others are asked
+    /// in their place.
+    pub(super) fn on_retry_timer(&mut self, serial: Serial, fx: &mut Fx<'_, K>) {
+        if self.config.sloppy {
+            self.find_stand_ins(serial, fx);
+        }
+        if self.operations.contains_key(&serial) {
+            fx.arm(Timer::Again(serial), self.config.again_after..=self.config.again_after);
+            self.send_requests(serial, fx);
+        }
+    }
+
+    fn find_stand_ins(&mut self, serial: Serial, fx: &mut Fx<'_, K>) {
+        let Some(operation) = self.operations.get(&serial) else { return };
+        let silent: Vec<NodeId> = operation.silent().collect();
+        let taken: Vec<NodeId> = operation.stand_ins.values().copied().collect();
+        let all = self.ring.replicas(operation.key.position(&self.ring), self.ring.members().count());
+        let asked: BTreeSet<NodeId> = operation.asked().collect();
+        let mut free = all.into_iter().filter(|node| !asked.contains(node));
+        let mut added = Vec::new();
+        for owner in silent.into_iter().filter(|owner| !taken.contains(owner)) {
+            if let Some(node) = free.next() {
+                added.push((node, owner));
+            }
+        }
+        fx.note("quorum.stand_ins", added.len() as u64);
+        if let Some(operation) = self.operations.get_mut(&serial) {
+            operation.stand_ins.extend(added);
+        }
+    }
+
+    pub(super) fn on_give_up_timer(&mut self, serial: Serial, fx: &mut Fx<'_, K>) {
+        let needed = self.config.write;
+        let Some(operation) = self.operations.get(&serial) else { return };
+        let answered = match &operation.phase {
+            Phase::Fetch { .. } => false,
+            Phase::Store { at, .. } => at.len() >= needed,
+            Phase::Repair { .. } => true,
+        };
+        if !answered {
+            let id = operation.id;
+            fx.note("quorum.unavailable", 1);
+            fx.reply(id, Reply::Unavailable);
+        }
+        self.end(serial, fx);
+    }
+
+    fn end(&mut self, serial: Serial, fx: &mut Fx<'_, K>) {
+        self.operations.remove(&serial);
+        fx.disarm(Timer::Again(serial));
+        fx.disarm(Timer::GiveUp(serial));
+    }
+}
+
+impl<K> Operation<K> {
+    pub(super) fn key(&self) -> &K {
+        &self.key
+    }
+
+    /// The key's nodes and those that stand in for them.
+    fn asked(&self) -> impl Iterator<Item = NodeId> + '_ {
+        self.preference.iter().chain(self.stand_ins.keys()).copied()
+    }
+
+    fn owner_for(&self, node: NodeId) -> Option<NodeId> {
+        self.stand_ins.get(&node).copied()
+    }
+
+    /// The key's nodes that have not answered in this phase.
+    fn silent(&self) -> impl Iterator<Item = NodeId> + '_ {
+        self.preference.iter().copied().filter(|node| match &self.phase {
+            Phase::Fetch { copies, .. } => !copies.contains_key(node),
+            Phase::Store { at, .. } => !at.contains(node),
+            Phase::Repair { .. } => false,
+        })
+    }
+}

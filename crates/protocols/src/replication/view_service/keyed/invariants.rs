@@ -1,0 +1,122 @@
+//! The invariants of the servers of a view, and of their answers to clients.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::format;
+
+use synod_machine::{NodeId, RequestId};
+
+use super::{Datum, Lsn, Server, Update};
+use crate::BrokenInvariant;
+
+pub use crate::released::view_node::update_propagation;
+
+/// All updates that were committed or acknowledged so far. No server keeps them for ever.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct History {
+    committed: BTreeMap<Lsn, RequestId>,
+    /// Two at one position mean that one of them was lost.
+    acknowledged: BTreeSet<(Lsn, RequestId)>,
+    /// The latest view in which a client was answered, and the server that answered.
+    answered: Option<(u64, NodeId)>,
+}
+
+impl History {
+    /// A server has committed an update: it must be the one that was committed or acknowledged at
+    /// this position before.
+    ///
+    /// # Errors
+    /// `no lost write`
+    pub fn committed<K, V>(&mut self, update: &Update<K, V>) -> Result<(), BrokenInvariant> {
+        let Update { lsn, request, .. } = *update;
+        let lost = self.committed.insert(lsn, request).filter(|before| *before != request);
+        let lost = lost.or_else(|| self.acknowledged_beside(lsn, request));
+        lost.map_or(Ok(()), |request| Err(lost_write(update.lsn, request, update.request)))
+    }
+
+    /// An update was acknowledged to its client with this position.
+    ///
+    /// # Errors
+    /// `no lost write`
+    pub fn acknowledged(&mut self, lsn: Lsn, request: RequestId) -> Result<(), BrokenInvariant> {
+        self.acknowledged.insert((lsn, request));
+        let committed = self.committed.get(&lsn).copied().filter(|committed| *committed != request);
+        match committed.or_else(|| self.acknowledged_beside(lsn, request)) {
+            Some(other) => Err(lost_write(lsn, request, other)),
+            None => Ok(()),
+        }
+    }
+
+    /// Another request that was acknowledged at the position of this one.
+    fn acknowledged_beside(&self, lsn: Lsn, request: RequestId) -> Option<RequestId> {
+        let here = self.acknowledged.range((lsn, RequestId(0))..=(lsn, RequestId(u64::MAX)));
+        here.map(|(_, other)| *other).find(|other| *other != request)
+    }
+
+    /// A server of that view has answered a client. No server of an earlier view may do so from
+    /// then on: only one server at a time acts for all (Budhiraja et al. 1993, property Pb1).
+    ///
+    /// # Errors
+    /// `one primary`
+    pub fn answered(&mut self, node: NodeId, view: u64) -> Result<(), BrokenInvariant> {
+        match self.answered {
+            Some((later, other)) if later > view || later == view && other != node => {
+                let sentence = format!(
+                    "{node} answers a client in view {view}, after {other} has answered one in view {later}"
+                );
+                Err(BrokenInvariant::new("one primary", sentence))
+            }
+            _ => {
+                self.answered = Some((view, node));
+                Ok(())
+            }
+        }
+    }
+
+    /// Number of acknowledged updates.
+    pub fn acknowledgements(&self) -> usize {
+        self.acknowledged.len()
+    }
+
+    /// Number of acknowledged updates that were not committed at their position.
+    pub fn lost(&self) -> usize {
+        let is_lost = |(lsn, request): &&(Lsn, RequestId)| self.committed.get(lsn) != Some(request);
+        self.acknowledged.iter().filter(is_lost).count()
+    }
+}
+
+fn lost_write(lsn: Lsn, lost: RequestId, found: RequestId) -> BrokenInvariant {
+    let sentence = format!(
+        "expected the update of request {} at lsn {lsn:?}, where it was acknowledged or committed; found that of request {}",
+        lost.0, found.0
+    );
+    BrokenInvariant::new("no lost write", sentence)
+}
+
+/// Checks [`update_propagation`] for any type of data.
+pub(crate) fn propagation<'a, K: Datum + 'a, V: Datum + 'a>(
+    servers: impl Iterator<Item = (NodeId, &'a Server<K, V>)> + Clone,
+) -> Result<(), BrokenInvariant> {
+    for (id, server) in servers.clone() {
+        let upstream = server.place().and_then(|place| place.upstream);
+        let Some((above, upstream)) = servers.clone().find(|(other, _)| Some(*other) == upstream) else {
+            continue;
+        };
+        if upstream.place().is_none() || upstream.view().number != server.view().number {
+            continue;
+        }
+        let last = server.log().last();
+        let (ours, theirs) = (server.log().get(last), upstream.log().get(last));
+        if last > upstream.log().last() || ours.zip(theirs).is_some_and(|(ours, theirs)| ours != theirs) {
+            let words = |update: Option<&Update<K, V>>| match update {
+                Some(Update { key, value, .. }) => format!("{key:?}={value:?}"),
+                None => "nothing".into(),
+            };
+            let (ours, theirs) = (words(ours), words(theirs));
+            let sentence = format!(
+                "{id} has {ours} at lsn {last:?}, and {above}, which it gets updates from, has {theirs}"
+            );
+            return Err(BrokenInvariant::new("update propagation", sentence));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,281 @@
+//! The flow of updates from a server's upstream neighbour and to its downstream neighbours.
+
+use alloc::collections::{BTreeMap, VecDeque};
+use alloc::vec::Vec;
+
+use synod_machine::{Mono, NodeId};
+
+use super::super::{Datum, Event, Fx, Log, Lsn, Message, Update};
+use super::Server;
+use crate::credible::credible_max;
+
+/// The most updates of a message.
+const UPDATES_MAX: usize = 64;
+
+/// The progress of a downstream server.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) struct Follower {
+    /// The position after which its first transfer in this view began.
+    begins: Lsn,
+    sent: Lsn,
+    acknowledged: Lsn,
+    /// The start that it requested before this server was in step itself.
+    pub(super) waits: Option<Lsn>,
+    in_step: bool,
+    /// Whether commits wait for a joining server.
+    counts: bool,
+    /// Whether a joining server has every committed update.
+    is_ready: bool,
+    /// When it last acknowledged something, or was sent something to acknowledge.
+    heard: Mono,
+}
+
+impl<K: Datum, V: Datum> Server<K, V> {
+    pub(super) fn on_neighbour(
+        &mut self,
+        from: NodeId,
+        message: Message<K, V>,
+        now: Mono,
+        fx: &mut Fx<'_, K, V>,
+    ) {
+        let number = match &message {
+            Message::Follow { view, .. }
+            | Message::Transfer { view, .. }
+            | Message::Replicate { view, .. }
+            | Message::Ack { view, .. }
+            | Message::Query { view, .. } => *view,
+            Message::Alive { .. } | Message::View { .. } | Message::Ready { .. } => 0,
+        };
+        let Some(place) = self.place.as_ref().filter(|_| number == self.view.number) else {
+            return fx.note("view_service.ignored", 1);
+        };
+        let (is_upstream, is_downstream) = (place.upstream == Some(from), place.downstream.contains(&from));
+        match message {
+            Message::Follow { committed, .. } if is_downstream && committed <= self.log.last() => {
+                self.transfer(from, committed, now, fx);
+            }
+            Message::Transfer { after, registers, updates, committed, .. } if is_upstream => {
+                self.on_transfer(after, registers, updates, committed, now, fx);
+            }
+            Message::Replicate { updates, committed, .. } if is_upstream => {
+                self.on_replicate(updates, committed, now, fx);
+            }
+            Message::Ack { lsn, .. } if is_downstream && lsn <= self.log.last() => {
+                let follower = self.followers.entry(from).or_default();
+                follower.acknowledged = follower.acknowledged.max(lsn);
+                follower.sent = follower.sent.max(lsn);
+                follower.heard = now;
+                self.settle(now, fx);
+                self.pass_on(now, fx);
+            }
+            Message::Query { request, key, .. } if self.view.contains(from) && self.answers(now) => {
+                self.answer_read(request, &key, fx);
+            }
+            _ => fx.note("view_service.ignored", 1),
+        }
+    }
+
+    /// Brings a downstream neighbour into step: it knows everything up to `committed`.
+    pub(super) fn transfer(&mut self, to: NodeId, committed: Lsn, now: Mono, fx: &mut Fx<'_, K, V>) {
+        let Some(follower) = self.followers.get_mut(&to) else { return };
+        if !self.in_step {
+            follower.waits = Some(committed);
+            return;
+        }
+        let (after, registers) = match self.log.after(committed) {
+            Some(_) => (committed, None),
+            None => (self.log.committed(), Some(self.log.registers().clone())),
+        };
+        fx.note("view_service.states", u64::from(registers.is_some()));
+        let updates = self.log.after(after).unwrap_or_default();
+        if !follower.in_step {
+            (follower.in_step, follower.begins, follower.sent) = (true, after, after);
+        }
+        // A server that asks again may still take the first transfer. Then it ignores the registers
+        // of this one, and needs the updates between the two.
+        if after <= follower.sent {
+            follower.sent = self.log.last();
+        }
+        follower.heard = now;
+        let (view, committed) = (self.view.number, self.log.committed());
+        self.send_down(to, Message::Transfer { view, after, registers, updates, committed }, fx);
+    }
+
+    fn on_transfer(
+        &mut self,
+        after: Lsn,
+        registers: Option<BTreeMap<K, V>>,
+        updates: Vec<Update<K, V>>,
+        committed: Lsn,
+        now: Mono,
+        fx: &mut Fx<'_, K, V>,
+    ) {
+        if self.in_step {
+            // The request is a duplicate.
+            return self.on_replicate(updates, committed, now, fx);
+        }
+        let known = self.log.committed();
+        match registers {
+            Some(registers) if after >= known && after.0 <= credible_max(known.0) => {
+                let mut log = Log::starting_at(after, registers);
+                if !log.replace_after(after, &updates) {
+                    return fx.note("view_service.ignored", 1);
+                }
+                self.log = log;
+                self.durable = Lsn::default();
+                let ticket = self.checkpoint(fx);
+                self.writes = VecDeque::from([(ticket, self.log.last())]);
+            }
+            None if after == known && self.append(after, updates, fx) => {}
+            _ => return fx.note("view_service.ignored", 1),
+        }
+        self.come_into_step(now, fx);
+        self.continue_log(committed, now, fx);
+    }
+
+    fn on_replicate(&mut self, updates: Vec<Update<K, V>>, committed: Lsn, now: Mono, fx: &mut Fx<'_, K, V>) {
+        let last = self.log.last();
+        if updates.iter().all(|update| update.lsn <= last) {
+            // The acknowledgement may have been lost.
+            self.acknowledge(fx);
+        }
+        let limit = Lsn(last.0.saturating_add(self.config.pending_max));
+        let updates = updates.into_iter().filter(|update| update.lsn <= limit);
+        self.early.extend(updates.map(|update| (update.lsn, update)));
+        if self.in_step {
+            self.continue_log(committed, now, fx);
+        }
+    }
+
+    /// Appends the updates that have arrived in order. The rest waits for earlier updates.
+    fn continue_log(&mut self, committed: Lsn, now: Mono, fx: &mut Fx<'_, K, V>) {
+        let last = self.log.last();
+        self.early = self.early.split_off(&last.next());
+        let mut added = Vec::new();
+        while let Some(update) = self.early.remove(&Lsn(last.0 + 1 + added.len() as u64)) {
+            added.push(update);
+        }
+        if !added.is_empty() && self.append(last, added, fx) {
+            self.pass_on(now, fx);
+        }
+        if self.place().is_some_and(|place| !place.decides) {
+            self.commit(committed, now, fx);
+        }
+    }
+
+    fn acknowledge(&mut self, fx: &mut Fx<'_, K, V>) {
+        if let Some(upstream) = self.place().and_then(|place| place.upstream)
+            && self.stable > Lsn::default()
+        {
+            fx.send(upstream, Message::Ack { view: self.view.number, lsn: self.stable });
+        }
+    }
+
+    /// Sends downstream neighbours the updates that they lack. An asynchronous primary sends all
+    /// new updates when the last ones are acknowledged, as if the backup asked for them.
+    pub(super) fn pass_on(&mut self, now: Mono, fx: &mut Fx<'_, K, V>) {
+        let takes_turns = self.config.arrangement.is_asynchronous();
+        let last = self.log.last();
+        let lacks_some = |follower: &Follower| {
+            let is_answered = follower.acknowledged >= follower.sent;
+            follower.in_step && follower.sent < last && (is_answered || !takes_turns)
+        };
+        let behind = self.followers.iter().filter(|(_, follower)| lacks_some(follower));
+        // With only one message in a round trip, a distant backup would fall further and further
+        // behind.
+        let messages =
+            |sent: Lsn| if takes_turns { (last.0 - sent.0).div_ceil(UPDATES_MAX as u64) } else { 1 };
+        let due: Vec<(NodeId, u64)> = behind.map(|(node, one)| (*node, messages(one.sent))).collect();
+        for (node, messages) in due {
+            (0..messages).for_each(|_| self.replicate(node, now, fx));
+        }
+    }
+
+    fn replicate(&mut self, to: NodeId, now: Mono, fx: &mut Fx<'_, K, V>) {
+        let Some(follower) = self.followers.get_mut(&to) else { return };
+        let mut updates = self.log.after(follower.sent).unwrap_or_default();
+        updates.truncate(UPDATES_MAX);
+        if follower.sent <= follower.acknowledged {
+            follower.heard = now;
+        }
+        follower.sent = updates.last().map_or(follower.sent, |update| update.lsn);
+        let (view, committed) = (self.view.number, self.log.committed());
+        self.send_down(to, Message::Replicate { view, updates, committed }, fx);
+    }
+
+    fn send_down(&mut self, to: NodeId, message: Message<K, V>, fx: &mut Fx<'_, K, V>) {
+        match self.writes.back().filter(|_| self.config.arrangement.waits_for_disk()) {
+            Some((ticket, _)) => fx.hold(*ticket, |fx| fx.send(to, message)),
+            None => fx.send(to, message),
+        }
+    }
+
+    /// Repeats the messages that may have been lost.
+    pub(super) fn repeat(&mut self, now: Mono, fx: &mut Fx<'_, K, V>) {
+        if self.place.is_some() && !self.in_step {
+            return self.ask_to_follow(fx);
+        }
+        let (last, patience) = (self.log.last(), self.config.repeat_after);
+        let mut silent = Vec::new();
+        for (node, follower) in &mut self.followers {
+            if follower.in_step && follower.acknowledged < last && now.since(follower.heard) >= patience {
+                (follower.sent, follower.heard) = (follower.acknowledged.max(follower.begins), now);
+                silent.push(*node);
+            }
+            if follower.is_ready && self.view.joining == Some(*node) {
+                fx.send(self.config.service, Message::Ready { view: self.view.number, node: *node });
+            }
+        }
+        for node in silent {
+            self.replicate(node, now, fx);
+        }
+    }
+
+    /// Computes the last update that is durable here and downstream, and acknowledges it upstream.
+    /// Commits it if this server decides commits.
+    pub(super) fn settle(&mut self, now: Mono, fx: &mut Fx<'_, K, V>) {
+        let Some(place) = self.place() else { return };
+        let decides = place.decides;
+        // The log keeps what a joining server lacks, which must not grow without a bound.
+        let joining = self.view.joining.filter(|_| !self.log.retains_too_much());
+        let counted = self.followers.iter().filter(|(node, one)| joining != Some(**node) || one.counts);
+        let stable = counted.map(|(_, follower)| follower.acknowledged).fold(self.durable, Lsn::min);
+        if stable > self.stable {
+            self.stable = stable;
+            self.acknowledge(fx);
+            if decides {
+                self.commit(stable, now, fx);
+            }
+        }
+        let committed = self.log.committed();
+        let (view, joining) = (self.view.number, self.view.joining);
+        if let Some(node) = joining
+            && let Some(follower) = self.followers.get_mut(&node)
+            && follower.in_step
+            && !follower.is_ready
+        {
+            // While writes go on, a server that is a round trip away never draws level by itself.
+            // So commits wait for it as soon as it has answered. Once it has all that is committed,
+            // it may be a server of the next view.
+            follower.is_ready = follower.acknowledged >= committed;
+            follower.counts = follower.is_ready || follower.acknowledged > Lsn::default();
+            if follower.is_ready {
+                fx.send(self.config.service, Message::Ready { view, node });
+            }
+        }
+    }
+
+    fn commit(&mut self, lsn: Lsn, now: Mono, fx: &mut Fx<'_, K, V>) {
+        let needed = self.followers.values().map(|follower| follower.acknowledged);
+        let needed = needed.min().unwrap_or(Lsn(u64::MAX - 1));
+        let committed = self.log.commit(lsn, needed, self.config.retained_max);
+        let reports = self.place.as_ref().is_some_and(|place| place.answers);
+        let replies = !self.config.arrangement.is_asynchronous() && self.answers(now);
+        for update in committed {
+            if reports {
+                fx.emit(Event::Committed(update.clone()));
+            }
+            self.answer_write(&update, replies, fx);
+        }
+    }
+}
