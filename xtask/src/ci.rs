@@ -68,11 +68,11 @@ const PROGRAM: &str = "<synod>";
 
 const STEPS: &[Step] = &[
     step("format", 1, "cargo fmt --all --check", "the code is formatted"),
-    step("test", 49, "cargo test --workspace", "all tests pass, including the tidy rules"),
+    step("test", 45, "cargo test --workspace", "all tests pass, including the tidy rules"),
     step("lint", 9, "cargo clippy --workspace --all-targets -- -D warnings", "clippy has no warnings"),
     step("small", 4, "cargo clippy -p synod --no-default-features -- -D warnings", "the lab is optional"),
     step("simulate", 4, "synod lab hunt database --runs 200", "simulated faults reveal no bug"),
-    step("live", 6, "xtask live --program <synod>", "every mechanism runs as real processes"),
+    step("live", 4, "xtask live --program <synod>", "every mechanism runs as real processes"),
     step("released", 1, "xtask released --commands-only --program <synod>", "all released flags exist"),
     step("interop", 8, "xtask interop --short --program <synod>", "public etcd clients work"),
     step("shards", 4, "xtask interop --short --shards --suites none --program <synod>", "also on ten shards"),
