@@ -10,9 +10,21 @@ use synod_harness::{Program, ServerKind, command};
 
 /// The runs mostly wait for their timers.
 const AT_ONCE: usize = 4;
-/// A violation after a message that was later than the mechanism may assume says nothing about the
-/// mechanism, so such a run is repeated.
-const LATE: &str = "a real message took";
+/// The words of a report about a message or a timer that was late. That can violate the properties
+/// of the mechanisms below, so such a run of theirs is repeated. No other run is.
+const LATE: &str = "and the plan allows";
+const TIMED: &[&str] = &[
+    "berkeley",
+    "chord",
+    "heartbeat",
+    "ntp",
+    "phi-accrual",
+    "rpc",
+    "swim",
+    "three-phase-commit",
+    "token-ring",
+    "two-generals",
+];
 const TRIES_MAX: usize = 3;
 
 /// Mechanisms, and faults that they claim to survive.
@@ -82,10 +94,10 @@ fn passes(program: &Path, name: &str, faults: &[&str]) -> bool {
             |error| error.to_string(),
             |output| String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned(),
         );
-        if !said.split_whitespace().collect::<Vec<_>>().join(" ").contains(LATE) {
+        if !TIMED.contains(&name) || !said.split_whitespace().collect::<Vec<_>>().join(" ").contains(LATE) {
             break;
         }
-        println!("late    {label}: this machine delayed a message too long");
+        println!("late    {label}: this machine was too slow for it\n{said}");
     }
     println!("FAILED  {label}\n{said}");
     false

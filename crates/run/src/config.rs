@@ -120,7 +120,7 @@ impl Config {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let entered = runtime.enter();
         let listener = tokio::net::TcpListener::from_std(listener)?;
-        let socket = (tokio::net::UdpSocket::from_std(socket)?, address.port());
+        let socket = (tokio::net::UdpSocket::from_std(socket)?, address);
         drop(entered);
         let cipher = Cipher::new(self.me, &self.group, self.secret.as_deref().unwrap_or_default());
         let is_reliable = self.is_reliable || M::NEEDS.reliable || M::NEEDS.fifo;
@@ -132,12 +132,14 @@ impl Config {
             (mpsc::unbounded_channel(), mpsc::channel(COMMANDS_MAX));
         let ((disk, requests), (jobs, given)) = (std::sync::mpsc::channel(), std::sync::mpsc::channel());
         let (emitted, events) = Receiver::new(&ending);
-        let notify = notices.clone();
+        let (notify, counting) = (notices.clone(), Arc::clone(&links));
         let disk_thread = spawn("run-disk", &ending, notices.clone(), move || {
             let synced = |ticket, bytes| drop(notify.send(Notice::Synced(ticket, bytes)));
+            let unsaved = || counting.count("addresses not saved", 1);
             match log {
                 Some((log, folder)) => {
-                    return disk::write(log, &folder, &requests, synced).map_err(|error| error.to_string());
+                    return disk::write(log, &folder, &requests, synced, unsaved)
+                        .map_err(|error| error.to_string());
                 }
                 None => discard(&requests, synced),
             }

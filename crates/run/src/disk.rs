@@ -9,7 +9,7 @@ use std::sync::mpsc;
 
 use serde::de::DeserializeOwned;
 use synod_machine::{FromText, NodeId, Ticket};
-use synod_storage::wal::{Log, LogOptions, RecordNumber};
+use synod_storage::wal::{Log, LogError, LogOptions, RecordNumber};
 
 use crate::encoding::decode;
 
@@ -95,7 +95,8 @@ pub(crate) fn write(
     folder: &Path,
     requests: &mpsc::Receiver<Vec<Request>>,
     mut synced: impl FnMut(Ticket, usize),
-) -> Result<(), Box<dyn std::error::Error>> {
+    unsaved: impl Fn(),
+) -> Result<(), LogError> {
     while let Ok(first) = requests.recv() {
         let (mut bytes, mut has_writes, mut learned) = (0, false, None);
         for request in first.into_iter().chain(requests.try_iter().flatten()).collect::<Vec<_>>() {
@@ -111,10 +112,9 @@ pub(crate) fn write(
         if has_writes {
             synced(Ticket(log.sync()?.0 - 1), bytes);
         }
-        if let Some(addresses) = learned {
-            save_addresses(folder, &addresses)
-                .map_err(|error| format!("cannot save the addresses in {}: {error}", folder.display()))?;
+        if learned.is_some_and(|addresses| save_addresses(folder, &addresses).is_err()) {
+            unsaved();
         }
     }
-    Ok(log.close()?)
+    log.close()
 }

@@ -36,7 +36,8 @@
 //! oversized is dropped and counted. A recorded datagram can be delivered again.
 //!
 //! A node learns the address of whoever contacts it, and asks its peers for the addresses that it
-//! lacks. It saves learned addresses in its data directory. They never replace configured ones.
+//! lacks. It saves learned addresses in its data directory. They never replace configured ones, and
+//! it asks again for one that has not answered for two seconds.
 //!
 //! # What is left out
 //!

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::{Duration, Instant};
 
 use synod_machine::{Credit, NodeId};
 use tokio::net::UdpSocket;
@@ -17,6 +18,8 @@ const DATAGRAM_BYTES_MAX: usize = 1200;
 const QUEUE_BYTES_MAX: usize = 32 << 20;
 /// The number of known peers that are asked for an address.
 const ASKED_MAX: usize = 3;
+/// A learned address is asked for again when its node has not answered for this long.
+const DOUBT_AFTER: Duration = Duration::from_secs(2);
 
 /// A message for the machine. It holds its room in the queue until it is dropped.
 pub(crate) type Arrival = (NodeId, Vec<u8>, Option<OwnedSemaphorePermit>);
@@ -24,7 +27,7 @@ pub(crate) type Arrival = (NodeId, Vec<u8>, Option<OwnedSemaphorePermit>);
 pub(crate) struct Links {
     pub me: NodeId,
     pub life: Life,
-    pub port: u16,
+    pub listen: SocketAddr,
     pub cipher: Cipher,
     /// Whether the machine needs reliable or FIFO links.
     pub is_reliable: bool,
@@ -46,6 +49,9 @@ pub(crate) struct State {
     pub configured: BTreeMap<NodeId, SocketAddr>,
     pub learned: BTreeMap<NodeId, SocketAddr>,
     has_learned: bool,
+    /// Since when each learned address has been tried without an answer, and whether peers were
+    /// asked for a better one.
+    pub doubts: BTreeMap<NodeId, (Instant, bool)>,
     last_heard: Option<NodeId>,
 }
 
@@ -72,14 +78,14 @@ fn weight(message: &[u8]) -> usize {
 impl Links {
     pub(crate) fn new(
         (me, cipher, is_reliable): (NodeId, Cipher, bool),
-        (socket, port): (UdpSocket, u16),
+        (socket, listen): (UdpSocket, SocketAddr),
         configured: BTreeMap<NodeId, SocketAddr>,
         learned: BTreeMap<NodeId, SocketAddr>,
     ) -> (Arc<Links>, mpsc::UnboundedReceiver<Arrival>, mpsc::UnboundedReceiver<NodeId>) {
         let ((arrivals, arrived), (dials, dialed)) = (mpsc::unbounded_channel(), mpsc::unbounded_channel());
         let (life, room) = (Life::from_le_bytes(random()), Arc::new(Semaphore::new(QUEUE_BYTES_MAX)));
         let state = Mutex::new(State { configured, learned, ..State::default() });
-        let links = Links { me, life, port, cipher, is_reliable, socket, arrivals, room, dials, state };
+        let links = Links { me, life, listen, cipher, is_reliable, socket, arrivals, room, dials, state };
         (Arc::new(links), arrived, dialed)
     }
 
@@ -109,14 +115,33 @@ impl Links {
         if !state.configured.contains_key(&peer) {
             state.has_learned |= state.learned.insert(peer, address) != Some(address);
         }
+        state.doubts.remove(&peer);
         state.last_heard = Some(peer);
+    }
+
+    /// Notes a try of a peer's address. A learned one may be that of an earlier process.
+    pub(crate) fn tried(&self, peer: NodeId) {
+        let mut state = self.state();
+        if state.configured.contains_key(&peer) {
+            return;
+        }
+        let doubt = state.doubts.entry(peer).or_insert_with(|| (Instant::now(), false));
+        if doubt.0.elapsed() >= DOUBT_AFTER {
+            *doubt = (Instant::now(), true);
+            drop(state);
+            self.ask_for(peer);
+        }
     }
 
     /// Asks for an address. The peer that spoke last has probably named the node, and so knows it.
     pub(crate) fn ask_for(&self, wanted: NodeId) {
         let asked: Vec<_> = {
             let state = self.state();
-            let known = state.configured.keys().chain(state.learned.keys()).filter(|peer| **peer != self.me);
+            let known = state
+                .configured
+                .keys()
+                .chain(state.learned.keys())
+                .filter(|peer| ![self.me, wanted].contains(peer));
             state.last_heard.iter().chain(known.take(ASKED_MAX)).copied().collect()
         };
         for peer in asked {
@@ -138,6 +163,7 @@ impl Links {
         }
         let fits = !self.is_reliable && message.len() <= DATAGRAM_BYTES_MAX;
         if let Some(address) = self.address(to).filter(|_| fits) {
+            self.tried(to);
             return self.send_datagram(to, address, Header::Datagram, &message);
         }
         let mut state = self.state();
@@ -197,9 +223,11 @@ impl Links {
                 }
                 Header::At(node, address) => {
                     let mut state = self.state();
-                    // Hearsay may be old, so it only fills a gap.
-                    state.has_learned |= !state.learned.contains_key(&node);
-                    state.learned.entry(node).or_insert(address);
+                    // Hearsay may be old, so it replaces only an address that does not answer.
+                    let is_doubted = state.doubts.get(&node).is_some_and(|(_, was_asked)| *was_asked);
+                    if is_doubted || !state.learned.contains_key(&node) {
+                        state.has_learned |= state.learned.insert(node, address) != Some(address);
+                    }
                     state.queues.get(&node).inspect(|queue| queue.filled.notify_one());
                 }
                 _ => self.count("packets refused", 1),

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use synod_machine::NodeId;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, BufReader};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::{Notify, Semaphore};
 use tokio::time::{sleep, timeout};
 
@@ -87,10 +87,12 @@ async fn receive(links: &Links, stream: TcpStream, source: SocketAddr) -> io::Re
     let hello = timeout(HANDSHAKE_TIMEOUT, read_frame(links, &mut stream, 0)).await??;
     let (peer, Header::Hello { life, port }, _) = hello else { return Err(refuse(links)) };
     links.heard(peer, SocketAddr::new(source.ip(), port));
-    let lives = (life, links.life);
+    let (lives, mut unacknowledged) = ((life, links.life), 0);
     loop {
-        // One acknowledgement covers all messages that have arrived together.
-        if stream.buffer().is_empty() {
+        // One acknowledgement covers all messages that have arrived together. Under a steady load
+        // the buffer is hardly ever empty.
+        if stream.buffer().is_empty() || unacknowledged >= WRITE_BYTES {
+            unacknowledged = 0;
             let next = *links.state().expected.entry((peer, life)).or_default();
             stream.write_all(&frame(links, peer, Header::Ack { lives, next })).await?;
         }
@@ -103,6 +105,7 @@ async fn receive(links: &Links, stream: TcpStream, source: SocketAddr) -> io::Re
             }
             _ => return Err(refuse(links)),
         };
+        unacknowledged += message.len() + OVERHEAD_BYTES_MAX;
         let room = links.reserve(&message).await;
         // An older connection may still carry the same messages.
         let mut state = links.state();
@@ -156,10 +159,20 @@ impl Dialer {
 
     async fn connect(&mut self) -> io::Result<TcpStream> {
         let (links, peer) = (&*self.links, self.peer);
-        let mut stream = TcpStream::connect(links.address(peer).ok_or(ErrorKind::NotFound)?).await?;
+        let address = links.address(peer).ok_or(ErrorKind::NotFound)?;
+        links.tried(peer);
+        let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+        // The peer learns this node's address from the connection.
+        if !links.listen.ip().is_unspecified() && links.listen.is_ipv4() == address.is_ipv4() {
+            socket.bind(SocketAddr::new(links.listen.ip(), 0))?;
+        }
+        let mut stream = socket.connect(address).await?;
         stream.set_nodelay(true)?;
-        stream.write_all(&frame(links, peer, Header::Hello { life: links.life, port: links.port })).await?;
+        stream
+            .write_all(&frame(links, peer, Header::Hello { life: links.life, port: links.listen.port() }))
+            .await?;
         let (life, next) = self.read_ack(&mut stream).await?;
+        links.state().doubts.remove(&peer);
         let written = self.written.load(Relaxed);
         let done = match self.position {
             Some((known, first)) if known == life => {

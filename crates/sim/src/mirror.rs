@@ -27,6 +27,8 @@ pub(crate) struct Mirror {
     pub tags: BTreeMap<SendId, Tag>,
     pub in_flight: BTreeMap<SendId, Flight>,
     pub longest_delay: Duration,
+    /// The most by which a timer has fired late.
+    pub latest_timer: Duration,
     /// The reading of the node's clock in the last step.
     pub stepped_at: Mono,
 }
@@ -95,6 +97,7 @@ impl Mirror {
             tags: BTreeMap::new(),
             in_flight: BTreeMap::new(),
             longest_delay: Duration::ZERO,
+            latest_timer: Duration::ZERO,
             stepped_at: Mono::ZERO,
         }
     }

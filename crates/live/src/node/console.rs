@@ -13,13 +13,14 @@ use synod_machine::{Machine, View};
 use synod_run::Node;
 use synod_sim::{Program, Standalone};
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 
 use super::NodeError;
+use super::output::write_line;
 
 const LINE_BYTES_MAX: u64 = 1 << 20;
 /// A command may get any number of replies. Those of this many commands are awaited.
-const OPEN_COMMANDS_MAX: usize = 1024;
+const OPEN_COMMANDS_MAX: usize = 16_384;
 const CALLER_SILENCE_MAX: Duration = Duration::from_secs(5);
 const SOCKET: &str = "control";
 
@@ -121,13 +122,24 @@ async fn converse(
                 continue;
             }
         };
-        open.push_back(tokio::spawn(async move {
-            while let Ok(reply) = replies.next().await {
+        let (keep, mut dropped) = oneshot::channel::<()>();
+        tokio::spawn(async move {
+            let mut is_answered = false;
+            while let Some(reply) =
+                tokio::select! { biased; reply = replies.next() => reply.ok(), _ = &mut dropped => None }
+            {
+                is_answered = true;
                 answer(&json!({ "command": command, "reply": reply }), caller.take(), is_json);
             }
-        }));
+            if !is_answered {
+                let error =
+                    format!("the reply to `{command}` is no longer awaited; it may still take effect");
+                answer(&json!({ "error": error }), caller, is_json);
+            }
+        });
+        open.push_back(keep);
         if open.len() > OPEN_COMMANDS_MAX {
-            open.pop_front().inspect(tokio::task::JoinHandle::abort);
+            open.pop_front();
         }
     }
 }
@@ -163,11 +175,6 @@ fn print(output: &Value, is_json: bool) {
         _ if kind == "command" => write_line(&format!("{} -> {}", plain(value), plain(&output["reply"]))),
         _ => write_line(&format!("{kind}: {}", plain(value))),
     }
-}
-
-/// A node keeps running when nobody reads its output.
-fn write_line(line: &str) {
-    let _ = writeln!(io::stdout(), "{line}");
 }
 
 /// The next line without its spaces; none at the end.

@@ -1,6 +1,7 @@
 //! One node for a person: its options, and how it starts.
 
 mod console;
+mod output;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr, ToSocketAddrs};
@@ -96,7 +97,8 @@ impl NodeOptions {
     pub fn run(&self, mechanism: &Standalone) -> Result<(), NodeError> {
         let data = self.data.clone().unwrap_or_else(|| format!("{}-{}.data", mechanism.name, self.id).into());
         if let Some(line) = &self.send {
-            return console::send(&data, line, self.timeout, self.json);
+            return console::send(&data, line, self.timeout, self.json)
+                .inspect(|()| output::flush(Duration::MAX));
         }
         let (nodes, addresses) = self.group(mechanism).map_err(NodeError::Usage)?;
         let program = mechanism.boot(self.id, &nodes, &self.set).map_err(NodeError::Usage)?;
@@ -122,7 +124,9 @@ impl NodeOptions {
         let mut greeting =
             format!("{name} {me} of {} listens on {address}, with its data in {folder}\n", names.join(" "));
         greeting.extend(warning(needs).map(|warning| format!("Warning: {warning}\n")));
-        console::serve(node, mechanism, &data, (&greeting, self.json))
+        let served = console::serve(node, mechanism, &data, (&greeting, self.json));
+        output::flush(Duration::from_secs(1));
+        served
     }
 
     /// The nodes of the group, and the addresses that are known.

@@ -165,3 +165,32 @@ fn a_restarted_node_still_has_the_addresses_that_it_learned() {
     node.stop().unwrap();
     assert_eq!(open(folder.path(), 1).unwrap().peers(), [(NodeId(2), peer.address())].into());
 }
+
+#[test]
+fn a_learned_address_is_replaced_when_its_node_has_moved() {
+    let seed = start::<false>(1, &[]);
+    let (sender, mut gone) = (start::<false>(2, &[(1, seed.address())]), Vec::new());
+    for _ in 0..2 {
+        let receiver = start::<false>(3, &[(1, seed.address())]);
+        receiver.send(Command::Send(1, vec![])).unwrap();
+        seed.events().wait(LIMIT).unwrap();
+        let arrives = |_| {
+            sender.send(Command::Send(3, vec![7])).unwrap();
+            receiver.events().wait(LIMIT / 600).is_ok()
+        };
+        assert!((0..600).any(arrives), "expected {}, found {:?}", receiver.address(), sender.peers());
+        // It keeps its port, so that the next process has another one.
+        gone.push(receiver);
+    }
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_stream_teaches_the_address_on_which_its_sender_listens() {
+    let receiver = start::<true>(1, &[]);
+    let config = Config::new("test", NodeId(2)).listen("127.0.0.2:0".parse().unwrap());
+    let sender = config.peer(NodeId(1), receiver.address()).start(Courier::<true>::default()).unwrap();
+    sender.send(Command::Send(1, vec![])).unwrap();
+    receiver.events().wait(LIMIT).unwrap();
+    assert_eq!(receiver.peers(), [(NodeId(2), sender.address())].into());
+}

@@ -21,8 +21,10 @@ pub(crate) struct Deadline {
 }
 
 impl Deadline {
-    /// Stands for the deadline that a real process keeps.
-    pub(crate) const REAL: Deadline = Deadline { reading: u64::MAX, queued: (SimTime(u64::MAX), 0) };
+    /// The latest reading at which a real process should fire the timer. It has no event.
+    pub(crate) fn real(reading: u64) -> Deadline {
+        Deadline { reading, queued: (SimTime(u64::MAX), 0) }
+    }
 }
 
 /// A running process. A crash drops it completely.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use synod_machine::{Effect, Fate, Input, Loss, Machine, Mono, NodeId, RequestId, SendId, Ticket, Worker};
 
-use super::{Core, Event, World, world_violation};
+use super::{Core, Deadline, Event, World, world_violation};
 use crate::event_queue::SimTime;
 use crate::live::reports::{Circumstances, Given, Order, Report, Tag};
 use crate::live::{Change, Error, HOST_FAILED, Host, Launch, Start, supports};
@@ -78,6 +78,15 @@ impl<S: Subject> World<S> {
         Ok(())
     }
 
+    /// Ends a live run. A timer that is overdue shows that its process has stalled.
+    pub(super) fn end_live(&mut self) {
+        for (index, software) in self.software.iter().enumerate() {
+            let next = software.process.as_ref().map_or(&[][..], |process| process.runner.timers());
+            next.iter().for_each(|(_, deadline)| self.core.note_lateness(index, Some(*deadline)));
+        }
+        self.core.end_live(S::Machine::NEEDS.bounded_delay);
+    }
+
     /// Gives a command to the real process.
     pub(super) fn order_live(
         &mut self,
@@ -139,7 +148,8 @@ impl<S: Subject> World<S> {
             (Given::Fire(name), Some(process)) => {
                 let armed = process.runner.timers().iter().find(|(timer, _)| fingerprint(timer) == name);
                 let timer = armed.ok_or_else(|| unknown("a timer"))?.0.clone();
-                process.runner.disarm(&timer);
+                let deadline = process.runner.disarm(&timer);
+                self.core.note_lateness(index, deadline);
                 (Input::Fire(timer), None)
             }
             (Given::Command(id, command), _) => {
@@ -321,12 +331,21 @@ impl Core {
         Ok(id)
     }
 
+    fn note_lateness(&mut self, index: usize, deadline: Option<Deadline>) {
+        let (Some(mirror), Some(deadline)) = (&mut self.mirror, deadline) else { return };
+        let late = self.nodes[index].clock.read(self.now).saturating_sub(deadline.reading);
+        mirror.latest_timer = mirror.latest_timer.max(Duration::from_nanos(late));
+    }
+
     /// Gives the remaining messages their fates, and states the delays that a verdict rests on.
-    pub(super) fn end_live(&mut self, needs_bounded_delay: bool) {
+    fn end_live(&mut self, needs_bounded_delay: bool) {
         let Some(mirror) = &mut self.mirror else { return };
-        let (longest, in_flight) = (mirror.longest_delay, std::mem::take(&mut mirror.in_flight));
-        for (id, Flight { link: (from, to), receiver_life, .. }) in in_flight {
+        let (mut longest, latest) = (mirror.longest_delay, mirror.latest_timer);
+        for (id, Flight { link: (from, to), receiver_life, since }) in std::mem::take(&mut mirror.in_flight) {
             let is_awaited = receiver_life == Some(self.nodes[self.known(to)].life);
+            if is_awaited {
+                longest = longest.max(Duration::from_nanos(self.now.since(since)));
+            }
             self.settle(
                 id,
                 from,
@@ -335,11 +354,14 @@ impl Core {
             );
         }
         self.counters.add("message.microseconds of delay, at most", nanos(longest) / 1_000);
-        let bound = self.plan.network.delay_bound.filter(|bound| longest > *bound);
+        let Some(bound) = self.plan.network.delay_bound else { return };
         let may_be_the_cause =
             self.found.as_ref().is_some_and(|found| !TIMELESS.contains(&found.violation.property.as_str()));
-        if let Some(bound) = bound.filter(|_| needs_bounded_delay || may_be_the_cause) {
+        if longest > bound && (needs_bounded_delay || may_be_the_cause) {
             self.broken.push(format!("a real message took {longest:.1?}, and the plan allows {bound:?}"));
+        }
+        if latest > bound && may_be_the_cause {
+            self.broken.push(format!("a real timer was {latest:.1?} late, and the plan allows {bound:?}"));
         }
     }
 }

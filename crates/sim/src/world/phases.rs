@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use synod_machine::{Fate, Machine, NodeId, SendId};
+use synod_machine::{Fate, NodeId, SendId};
 
 use super::{Core, Event, World};
 use crate::event_queue::SimTime;
@@ -170,7 +170,7 @@ impl<S: Subject> World<S> {
                 held.push((node.id, process.runner.held_sends().collect()));
             }
         }
-        self.core.end_live(S::Machine::NEEDS.bounded_delay);
+        self.end_live();
         self.core.end(held);
         if self.core.tracer.writes() {
             self.core.tracer.move_to(&mut self.kept);

@@ -117,7 +117,10 @@ impl<S: Subject> World<S> {
         let Some(process) = &mut self.software[index].process else { return };
         let is_live = self.core.mirror.is_some();
         match action {
-            Action::Arm(timer, ..) if is_live => process.runner.arm(timer, Deadline::REAL),
+            Action::Arm(timer, _, most) if is_live => {
+                let reading = node.clock.read(self.core.now).saturating_add(nanos(most));
+                process.runner.arm(timer, Deadline::real(reading));
+            }
             Action::Write(_, write) if is_live => self.write_live(index, &write),
             Action::Forget(before) if is_live => self.core.forget_live(index, before),
             Action::Work(job) if is_live => self.work_live(index, job),

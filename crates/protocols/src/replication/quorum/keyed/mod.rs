@@ -129,6 +129,10 @@ impl<K: RingKey> Quorum<K> {
             return self.last;
         }
         let records = self.checkpoint();
+        // Older records may outlast the cut, and single copies do not undo a hint among them.
+        if !matches!(records[..], [Record::All { .. }]) {
+            fx.write(record);
+        }
         (self.records, self.rewritten) = (0, records.len() - 1);
         let tickets: Vec<Ticket> = records.into_iter().map(|record| fx.write(record)).collect();
         fx.forget(tickets[0]);
