@@ -51,7 +51,7 @@ pub fn main<S: Subject>(mechanism: &Standalone, plan: Plan, make: impl Fn(&Plan)
     }))
 }
 
-/// Adds the faults that the plan lacks. They are injected even if the machine does not survive them.
+/// Adds the faults that the plan lacks. They are injected even if the machine forbids them.
 fn with_faults(mut plan: Plan, mut faults: Vec<Fault>) -> Plan {
     faults.retain(|fault| !plan.faults.faults.contains(fault));
     plan.break_assumptions |= !faults.is_empty();

@@ -15,7 +15,7 @@ use crate::encoding::{Portable, VALUE_BYTES_MAX, decode, encode};
 use crate::links::{Arrival, Links};
 use crate::packet::random;
 
-/// No commands or messages are taken while more bytes wait for the disk, or more jobs for the worker.
+/// No commands or messages are taken while more bytes wait for the disk, or more jobs are open.
 const UNSYNCED_BYTES_MAX: usize = 32 << 20;
 const JOBS_MAX: usize = 4096;
 /// The most commands and messages whose writes are handed to the disk together.

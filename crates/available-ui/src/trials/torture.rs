@@ -242,7 +242,7 @@ impl Torture {
         Ok((held, unequal))
     }
 
-    /// Stops the node that leaves once all others know that it has left. Returns whether it is gone.
+    /// Stops the node that leaves once all others know of that. Returns whether it is gone.
     async fn retire(&mut self) -> Result<bool, Failure> {
         for node in self.active() {
             if !self.group.client(node).status().await.is_ok_and(|status| status.member(LEAVER).is_none()) {

@@ -129,7 +129,7 @@ pub fn supports(fault: &FaultKind) -> bool {
     !matches!(fault, CrashAtSync(_) | Upgrade(_) | FailSync(_) | Fill(_) | Stall(_) | Rot(_) | Drift { .. })
 }
 
-/// A sentence about the assumption of a mechanism that real networks or processes break, if it has one.
+/// A sentence about a mechanism's assumption that real networks or processes break, if it has one.
 pub fn warning(needs: Needs) -> Option<&'static str> {
     match needs {
         Needs { bounded_delay: true, .. } => Some(

@@ -69,7 +69,7 @@ impl<S: Subject> World<S> {
             Some(played) => self.compare(index, played, &effects)?,
             None => self.check_encoding(me, &effects)?,
         }
-        // A real step may be reported after later ones of other nodes, and clocks are judged by its time.
+        // A real step may be reported after later ones, and clocks are judged by its own time.
         let true_time = played.map_or(time, |played| played.time.mono());
         let step = Step { number, node: me, time: true_time, cause, given, effects: &effects };
         self.subject

@@ -54,7 +54,8 @@ pub enum Reply<V = Value> {
     Written(Lsn),
     /// The node does not serve such a request, which had no effect. Another one may.
     NotHere(Option<NodeId>),
-    /// The write was refused, because the data would exceed [`STORE_BYTES_MAX`](super::STORE_BYTES_MAX).
+    /// The write was refused, because the data would exceed
+    /// [`STORE_BYTES_MAX`](super::STORE_BYTES_MAX).
     Full,
 }
 

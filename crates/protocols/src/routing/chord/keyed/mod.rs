@@ -26,7 +26,7 @@ use recursive::Hop;
 pub(crate) use types::RingKey;
 pub use types::{Answer, Command, Key, Message, Question, Reply};
 
-/// The most bytes of the keys and values of one node. Each pair counts 16 bytes more than its length.
+/// The most bytes of one node's keys and values. Each pair counts 16 bytes more than its length.
 pub const STORE_BYTES_MAX: usize = 7 << 20;
 
 /// A node.
