@@ -36,6 +36,7 @@ pub struct Config {
     me: NodeId,
     listen: SocketAddr,
     peers: BTreeMap<NodeId, SocketAddr>,
+    seeds: BTreeMap<NodeId, SocketAddr>,
     data: Option<PathBuf>,
     secret: Option<Vec<u8>>,
     wall_error: Duration,
@@ -52,6 +53,7 @@ impl Config {
             me,
             listen,
             peers: BTreeMap::new(),
+            seeds: BTreeMap::new(),
             data: None,
             secret: None,
             wall_error,
@@ -64,9 +66,16 @@ impl Config {
         Config { listen, ..self }
     }
 
-    /// Adds the address of another node.
+    /// Adds the fixed address of another node.
     pub fn peer(mut self, peer: NodeId, address: SocketAddr) -> Config {
         self.peers.insert(peer, address);
+        self
+    }
+
+    /// Adds the present address of another node, such as the one through which this node joins. It
+    /// counts as a learned address, so it is replaced when that node moves.
+    pub fn seed(mut self, peer: NodeId, address: SocketAddr) -> Config {
+        self.seeds.insert(peer, address);
         self
     }
 
@@ -122,9 +131,10 @@ impl Config {
         let listener = tokio::net::TcpListener::from_std(listener)?;
         let socket = (tokio::net::UdpSocket::from_std(socket)?, address);
         drop(entered);
-        let cipher = Cipher::new(self.me, &self.group, self.secret.as_deref().unwrap_or_default());
+        let cipher = Cipher::new(self.me, &self.group, self.secret.as_deref());
         let is_reliable = self.is_reliable || M::NEEDS.reliable || M::NEEDS.fifo;
-        let learned = self.data.as_deref().map(disk::addresses).unwrap_or_default();
+        let mut learned = self.data.as_deref().map(disk::addresses).unwrap_or_default();
+        learned.extend(self.seeds);
         let (links, arrivals, dials) =
             Links::new((self.me, cipher, is_reliable), socket, self.peers, learned);
 
@@ -135,10 +145,9 @@ impl Config {
         let (notify, counting) = (notices.clone(), Arc::clone(&links));
         let disk_thread = spawn("run-disk", &ending, notices.clone(), move || {
             let synced = |ticket, bytes| drop(notify.send(Notice::Synced(ticket, bytes)));
-            let unsaved = || counting.count("addresses not saved", 1);
             match log {
                 Some((log, folder)) => {
-                    return disk::write(log, &folder, &requests, synced, unsaved)
+                    return disk::write(log, &folder, &requests, synced, &counting.monitor)
                         .map_err(|error| error.to_string());
                 }
                 None => discard(&requests, synced),
@@ -228,16 +237,16 @@ fn discard(requests: &std::sync::mpsc::Receiver<Vec<disk::Request>>, mut synced:
 
 fn work<M: Portable>(
     mut worker: impl Worker<M>,
-    jobs: &std::sync::mpsc::Receiver<M::Job>,
+    jobs: &std::sync::mpsc::Receiver<Vec<M::Job>>,
     notices: &mpsc::UnboundedSender<Notice<M>>,
     start: Instant,
 ) {
     let (now, mut has_more) = (|| Mono::from_start(start.elapsed()), true);
     loop {
-        let mut batch: Vec<_> = jobs.try_iter().collect();
+        let mut batch: Vec<_> = jobs.try_iter().flatten().collect();
         if batch.is_empty() && !has_more {
-            let Ok(job) = jobs.recv() else { return };
-            batch.push(job);
+            let Ok(next) = jobs.recv() else { return };
+            batch = next;
         }
         let (count, mut output) = (batch.len(), Output::default());
         batch.into_iter().for_each(|job| worker.work(now(), job, &mut output));

@@ -12,6 +12,7 @@ use synod_machine::{FromText, NodeId, Ticket};
 use synod_storage::wal::{Log, LogError, LogOptions, RecordNumber};
 
 use crate::encoding::decode;
+use crate::monitor::{Monitor, Warning};
 
 pub(crate) enum Request {
     Write(Vec<u8>),
@@ -95,9 +96,10 @@ pub(crate) fn write(
     folder: &Path,
     requests: &mpsc::Receiver<Vec<Request>>,
     mut synced: impl FnMut(Ticket, usize),
-    unsaved: impl Fn(),
+    monitor: &Monitor,
 ) -> Result<(), LogError> {
     while let Ok(first) = requests.recv() {
+        monitor.set_disk_busy(true);
         let (mut bytes, mut has_writes, mut learned) = (0, false, None);
         for request in first.into_iter().chain(requests.try_iter().flatten()).collect::<Vec<_>>() {
             match request {
@@ -113,8 +115,9 @@ pub(crate) fn write(
             synced(Ticket(log.sync()?.0 - 1), bytes);
         }
         if learned.is_some_and(|addresses| save_addresses(folder, &addresses).is_err()) {
-            unsaved();
+            monitor.warn("addresses not saved", Warning::AddressesNotSaved);
         }
+        monitor.set_disk_busy(false);
     }
     log.close()
 }

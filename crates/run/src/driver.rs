@@ -13,12 +13,13 @@ use tokio::time::{Instant, sleep_until};
 use crate::disk;
 use crate::encoding::{Portable, VALUE_BYTES_MAX, decode, encode};
 use crate::links::{Arrival, Links};
+use crate::monitor::Warning;
 use crate::packet::random;
 
 /// No commands or messages are taken while more bytes wait for the disk, or more jobs are open.
 const UNSYNCED_BYTES_MAX: usize = 32 << 20;
 const JOBS_MAX: usize = 4096;
-/// The most commands and messages whose writes are handed to the disk together.
+/// The most commands and messages whose writes and jobs are handed over together.
 const BATCH_MAX: usize = 256;
 
 pub(crate) type Submission<M> =
@@ -43,7 +44,7 @@ pub(crate) struct Inputs<M: Portable> {
 pub(crate) struct Outputs<M: Portable> {
     pub links: Arc<Links>,
     pub disk: std::sync::mpsc::Sender<Vec<disk::Request>>,
-    pub jobs: std::sync::mpsc::Sender<M::Job>,
+    pub jobs: std::sync::mpsc::Sender<Vec<M::Job>>,
     pub events: mpsc::Sender<M::Event>,
 }
 
@@ -55,6 +56,7 @@ pub(crate) struct Driver<M: Portable> {
     wall_error: Duration,
     draw: Draw,
     batch: Vec<disk::Request>,
+    new_jobs: Vec<M::Job>,
     unsynced_bytes: usize,
     jobs: usize,
     clients: BTreeMap<RequestId, mpsc::Sender<M::Reply>>,
@@ -90,6 +92,7 @@ impl<M: Portable> Driver<M> {
             wall_error,
             draw: Draw(Xoshiro256PlusPlus::from_seed(random())),
             batch: Vec::new(),
+            new_jobs: Vec::new(),
             unsynced_bytes: 0,
             jobs: 0,
             clients: BTreeMap::new(),
@@ -103,11 +106,7 @@ impl<M: Portable> Driver<M> {
         self.out.links.ready().await.map_err(|error| error.to_string())?;
         self.step(Input::Start { saved });
         loop {
-            self.batch.extend(self.out.links.newly_learned().map(disk::Request::Addresses));
-            if !self.batch.is_empty() {
-                // If the thread has ended, its notice is on the way.
-                let _ = self.out.disk.send(std::mem::take(&mut self.batch));
-            }
+            self.hand_over();
             let due = self.runner.next_timer().and_then(|(_, due)| self.start.checked_add(due.since_start()));
             tokio::select! {
                 notice = inputs.notices.recv() => match notice {
@@ -130,6 +129,17 @@ impl<M: Portable> Driver<M> {
                     break;
                 }
             }
+        }
+    }
+
+    /// If one of the two threads has ended, its notice is on the way.
+    fn hand_over(&mut self) {
+        self.batch.extend(self.out.links.newly_learned().map(disk::Request::Addresses));
+        if !self.batch.is_empty() {
+            let _ = self.out.disk.send(std::mem::take(&mut self.batch));
+        }
+        if !self.new_jobs.is_empty() {
+            let _ = self.out.jobs.send(std::mem::take(&mut self.new_jobs));
         }
     }
 
@@ -162,7 +172,7 @@ impl<M: Portable> Driver<M> {
     fn receive(&mut self, (from, bytes, _room): Arrival) {
         match decode(&bytes) {
             Some(message) => self.step(Input::Receive { from, message }),
-            None => self.out.links.count("messages not understood", 1),
+            None => self.out.links.monitor.warn("messages not understood", Warning::NotUnderstood(from)),
         }
     }
 
@@ -203,12 +213,12 @@ impl<M: Portable> Driver<M> {
             Action::Reply(id, reply) => {
                 let sent = self.clients.get(&id).map(|client| client.try_send(reply));
                 if let Some(Err(mpsc::error::TrySendError::Full(_))) = sent {
-                    self.out.links.count("replies not taken", 1);
+                    self.out.links.monitor.count("replies not taken", 1);
                 }
             }
             Action::Emit(event) => {
                 if self.out.events.try_send(event).is_err() {
-                    self.out.links.count("events not taken", 1);
+                    self.out.links.monitor.count("events not taken", 1);
                 }
             }
             Action::Arm(timer, least, most) => {
@@ -230,10 +240,9 @@ impl<M: Portable> Driver<M> {
             Action::Forget(before) => self.batch.push(disk::Request::Forget(before)),
             Action::Work(job) => {
                 self.jobs += 1;
-                // If the thread has ended, its notice is on the way.
-                let _ = self.out.jobs.send(job);
+                self.new_jobs.push(job);
             }
-            Action::Note(name, value) => self.out.links.count(name, value),
+            Action::Note(name, value) => self.out.links.monitor.count(name, value),
         }
     }
 }

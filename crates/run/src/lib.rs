@@ -12,7 +12,7 @@
 //! let start = |id: NodeId, seed: Option<std::net::SocketAddr>| {
 //!     let mut config = synod_run::Config::new("demo", id).data(folder.path().join(id.to_string()));
 //!     if let Some(address) = seed {
-//!         config = config.peer(NodeId(1), address);
+//!         config = config.seed(NodeId(1), address);
 //!     }
 //!     config.start(Swim::new(id, swim::Config::default(), Table::new([].into()), vec![NodeId(1)]))
 //! };
@@ -32,8 +32,9 @@
 //! exactly once as long as both processes live and the link's queue has room.
 //!
 //! Every packet is encrypted and authenticated with a key that is derived from the group's name and
-//! its secret. Whoever has the secret can speak for any node. A packet that is damaged, foreign or
-//! oversized is dropped and counted. A recorded datagram can be delivered again.
+//! its secret. Whoever has the secret can speak for any node, and a recorded datagram can be
+//! delivered again. A group on loopback needs no secret, and its packets then have only a checksum.
+//! A packet that is damaged, foreign or oversized is dropped and counted, and raises a [`Warning`].
 //!
 //! A node learns the address of whoever contacts it, and asks its peers for the addresses that it
 //! lacks. It saves learned addresses in its data directory. They never replace configured ones, and
@@ -51,6 +52,7 @@ mod driver;
 mod encoding;
 mod error;
 mod links;
+mod monitor;
 mod node;
 mod packet;
 mod receiver;
@@ -59,5 +61,6 @@ mod streams;
 pub use config::Config;
 pub use encoding::Portable;
 pub use error::Error;
+pub use monitor::Warning;
 pub use node::Node;
 pub use receiver::Receiver;

@@ -10,6 +10,7 @@ use tokio::net::UdpSocket;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc};
 
 use crate::encoding::VALUE_BYTES_MAX;
+use crate::monitor::{Monitor, Warning};
 use crate::packet::{Cipher, Header, Life, OVERHEAD_BYTES_MAX, random};
 
 /// The largest message in a datagram, so that common networks need not split the packet.
@@ -29,6 +30,7 @@ pub(crate) struct Links {
     pub life: Life,
     pub listen: SocketAddr,
     pub cipher: Cipher,
+    pub monitor: Monitor,
     /// Whether the machine needs reliable or FIFO links.
     pub is_reliable: bool,
     socket: UdpSocket,
@@ -41,7 +43,6 @@ pub(crate) struct Links {
 
 #[derive(Default)]
 pub(crate) struct State {
-    pub counters: BTreeMap<&'static str, u64>,
     /// The queues of the peers that have a task.
     pub queues: BTreeMap<NodeId, Queue>,
     /// The number of the next message from each process.
@@ -84,19 +85,15 @@ impl Links {
     ) -> (Arc<Links>, mpsc::UnboundedReceiver<Arrival>, mpsc::UnboundedReceiver<NodeId>) {
         let ((arrivals, arrived), (dials, dialed)) = (mpsc::unbounded_channel(), mpsc::unbounded_channel());
         let (life, room) = (Life::from_le_bytes(random()), Arc::new(Semaphore::new(QUEUE_BYTES_MAX)));
-        let state = Mutex::new(State { configured, learned, ..State::default() });
-        let links = Links { me, life, listen, cipher, is_reliable, socket, arrivals, room, dials, state };
+        let (has_learned, monitor) = (!learned.is_empty(), Monitor::default());
+        let state = Mutex::new(State { configured, learned, has_learned, ..State::default() });
+        let links =
+            Links { me, life, listen, cipher, monitor, is_reliable, socket, arrivals, room, dials, state };
         (Arc::new(links), arrived, dialed)
     }
 
     pub(crate) fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().expect("expected that no task of the links has panicked")
-    }
-
-    pub(crate) fn count(&self, name: &'static str, value: u64) {
-        let mut state = self.state();
-        let counter = state.counters.entry(name).or_default();
-        *counter = counter.saturating_add(value);
     }
 
     pub(crate) fn address(&self, peer: NodeId) -> Option<SocketAddr> {
@@ -154,7 +151,7 @@ impl Links {
     /// Sends a message without waiting. One that cannot be sent is dropped and counted.
     pub(crate) fn send(&self, to: NodeId, message: Vec<u8>) {
         if message.len() > VALUE_BYTES_MAX {
-            return self.count("messages too large to send", 1);
+            return self.monitor.warn("messages too large to send", Warning::TooLarge(to));
         }
         if to == self.me {
             // The driver is the receiver, and is running.
@@ -173,7 +170,7 @@ impl Links {
         });
         if queue.bytes + weight(&message) > QUEUE_BYTES_MAX {
             drop(state);
-            return self.count("messages dropped at a full link", 1);
+            return self.monitor.warn("messages dropped at a full link", Warning::FullLink(to));
         }
         queue.bytes += weight(&message);
         queue.messages.push_back(message);
@@ -182,8 +179,8 @@ impl Links {
 
     fn send_datagram(&self, to: NodeId, address: SocketAddr, header: Header, payload: &[u8]) {
         match self.socket.try_send_to(&self.cipher.seal(to, header, payload), address) {
-            Ok(bytes) => self.count("bytes sent in datagrams", bytes as u64),
-            Err(_) => self.count("datagrams not sent", 1),
+            Ok(bytes) => self.monitor.count("bytes sent in datagrams", bytes as u64),
+            Err(_) => self.monitor.count("datagrams not sent", 1),
         }
     }
 
@@ -208,7 +205,7 @@ impl Links {
             // Some systems report here that an earlier datagram has found no receiver.
             let Ok((length, source)) = self.socket.recv_from(&mut buffer).await else { continue };
             let Some((from, header, payload)) = self.cipher.open(&mut buffer[..length]) else {
-                self.count("packets refused", 1);
+                self.monitor.refuse(source.ip());
                 continue;
             };
             match header {
@@ -230,7 +227,7 @@ impl Links {
                     }
                     state.queues.get(&node).inspect(|queue| queue.filled.notify_one());
                 }
-                _ => self.count("packets refused", 1),
+                _ => self.monitor.refuse(source.ip()),
             }
         }
     }

@@ -1,11 +1,11 @@
 //! [`Node`]: the handle of a running machine.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::thread::JoinHandle;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use synod_machine::NodeId;
 use tokio::sync::mpsc;
@@ -15,6 +15,7 @@ use crate::driver::{Notice, Submission};
 use crate::encoding::Portable;
 use crate::error::Error;
 use crate::links::Links;
+use crate::monitor::Warning;
 use crate::receiver::{Ending, Receiver, stopped};
 
 /// A machine that runs on threads of its own. Dropping the handle stops it.
@@ -88,7 +89,13 @@ impl<M: Portable> Node<M> {
 
     /// The counters of the machine and of the runtime, such as `packets refused`.
     pub fn counters(&self) -> BTreeMap<&'static str, u64> {
-        self.links.state().counters.clone()
+        self.links.monitor.counters()
+    }
+
+    /// The problems of the last 15 seconds, for a log or a health check. The runtime prints nothing
+    /// itself. This call never waits for the machine or the disk.
+    pub fn warnings(&self) -> BTreeSet<Warning> {
+        self.links.monitor.warnings(Instant::now())
     }
 
     /// Stops the node, and closes its log.

@@ -1,4 +1,10 @@
-//! The packets between nodes: a version, a nonce, and the encrypted header and payload.
+//! The packets between nodes. The body is the sender, a header and a payload. The tag or checksum
+//! also covers the group's name and the receiver.
+//!
+//! ```text
+//! with a secret      1, nonce, encrypted body, tag
+//! without a secret   2, body, checksum
+//! ```
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -11,7 +17,8 @@ use synod_machine::NodeId;
 
 use crate::encoding::encode;
 
-const VERSION: u8 = 1;
+const ENCRYPTED: u8 = 1;
+const PLAIN: u8 = 2;
 const CLEAR_BYTES: usize = 1 + NONCE_LEN;
 /// The most that a packet has besides its payload.
 pub(crate) const OVERHEAD_BYTES_MAX: usize = 128;
@@ -38,41 +45,65 @@ pub(crate) enum Header {
 /// Seals and opens the packets of one node.
 pub(crate) struct Cipher {
     me: NodeId,
-    key: LessSafeKey,
+    /// None without a secret: a key that anybody can derive would only cost time and bytes.
+    key: Option<LessSafeKey>,
+    group: crc32fast::Hasher,
     /// All nodes share the key, so each process counts its nonces from a random start.
     nonce_prefix: [u8; 4],
     nonce_count: AtomicU64,
 }
 
 impl Cipher {
-    pub(crate) fn new(me: NodeId, group: &str, secret: &[u8]) -> Cipher {
-        let derived = hkdf::Salt::new(hkdf::HKDF_SHA256, group.as_bytes()).extract(secret);
-        let key = derived.expand(&[b"synod-run packets"], &CHACHA20_POLY1305).expect("a key is short enough");
-        let key = LessSafeKey::new(UnboundKey::from(key));
-        Cipher { me, key, nonce_prefix: random(), nonce_count: u64::from_le_bytes(random()).into() }
+    pub(crate) fn new(me: NodeId, name: &str, secret: Option<&[u8]>) -> Cipher {
+        let key = secret.map(|secret| {
+            let derived = hkdf::Salt::new(hkdf::HKDF_SHA256, name.as_bytes()).extract(secret);
+            let key = derived.expand(&[b"synod-run packets"], &CHACHA20_POLY1305);
+            LessSafeKey::new(UnboundKey::from(key.expect("a key is short enough")))
+        });
+        let mut group = crc32fast::Hasher::new();
+        group.update(name.as_bytes());
+        Cipher { me, key, group, nonce_prefix: random(), nonce_count: u64::from_le_bytes(random()).into() }
     }
 
     pub(crate) fn seal(&self, to: NodeId, header: Header, payload: &[u8]) -> Vec<u8> {
         let mut packet = Vec::with_capacity(OVERHEAD_BYTES_MAX + payload.len());
-        packet.push(VERSION);
+        let Some(key) = &self.key else {
+            let mut packet = encode(&(PLAIN, self.me, header), packet);
+            packet.extend_from_slice(payload);
+            packet.extend(self.checksum(to, &packet[1..]));
+            return packet;
+        };
+        packet.push(ENCRYPTED);
         packet.extend(self.nonce_prefix);
         packet.extend(self.nonce_count.fetch_add(1, Ordering::Relaxed).to_le_bytes());
         let mut packet = encode(&(self.me, header), packet);
         packet.extend_from_slice(payload);
         let (clear, body) = packet.split_at_mut(CLEAR_BYTES);
         let nonce = Nonce::try_assume_unique_for_key(&clear[1..]).expect("a nonce has this length");
-        let tag = self.key.seal_in_place_separate_tag(nonce, Aad::from(to.0.to_le_bytes()), body);
+        let tag = key.seal_in_place_separate_tag(nonce, Aad::from(to.0.to_le_bytes()), body);
         packet.extend_from_slice(tag.expect("a packet is short enough for the cipher").as_ref());
         packet
     }
 
     /// The sender, header and payload of an intact packet of this group for this node.
     pub(crate) fn open<'a>(&self, packet: &'a mut [u8]) -> Option<(NodeId, Header, &'a [u8])> {
-        let (clear, body) = packet.split_at_mut_checked(CLEAR_BYTES)?;
-        let nonce = Nonce::try_assume_unique_for_key(clear.strip_prefix(&[VERSION])?).ok()?;
-        let body = self.key.open_in_place(nonce, Aad::from(self.me.0.to_le_bytes()), body).ok()?;
+        let body = if let Some(key) = &self.key {
+            let (clear, body) = packet.split_at_mut_checked(CLEAR_BYTES)?;
+            let nonce = Nonce::try_assume_unique_for_key(clear.strip_prefix(&[ENCRYPTED])?).ok()?;
+            &*key.open_in_place(nonce, Aad::from(self.me.0.to_le_bytes()), body).ok()?
+        } else {
+            let (body, checksum) = packet.strip_prefix(&[PLAIN])?.split_last_chunk()?;
+            (*checksum == self.checksum(self.me, body)).then_some(body)?
+        };
         let ((from, header), payload) = postcard::take_from_bytes(body).ok()?;
         Some((from, header, payload))
+    }
+
+    fn checksum(&self, to: NodeId, body: &[u8]) -> [u8; 4] {
+        let mut sum = self.group.clone();
+        sum.update(&to.0.to_le_bytes());
+        sum.update(body);
+        sum.finalize().to_le_bytes()
     }
 }
 
@@ -86,22 +117,31 @@ pub(crate) fn random<const N: usize>() -> [u8; N] {
 mod tests {
     use super::*;
 
+    // Guarantee (runtime): A node takes only intact packets that are meant for it, from its own
+    // group and with its own secret. A node with a secret takes no packet without one.
     #[test]
     fn only_intact_packets_of_the_group_for_this_node_open() {
-        let packet = Cipher::new(NodeId(1), "a", b"secret").seal(NodeId(2), Header::Datagram, b"text");
-        let opens = |id, group, secret: &[u8], mut packet: Vec<u8>| {
+        let secrets = [None, Some(&b"secret"[..]), Some(b"other")];
+        let opens = |id, group, secret, packet: &[u8]| {
+            let mut packet = packet.to_vec();
             let opened = Cipher::new(NodeId(id), group, secret).open(&mut packet);
             opened.map(|(from, _, payload)| (from, payload.to_vec()))
         };
-        assert_eq!(opens(2, "a", b"secret", packet.clone()), Some((NodeId(1), b"text".to_vec())));
-        assert_eq!(opens(3, "a", b"secret", packet.clone()), None);
-        assert_eq!(opens(2, "b", b"secret", packet.clone()), None);
-        assert_eq!(opens(2, "a", b"other", packet.clone()), None);
-        for index in 0..packet.len() {
-            let mut damaged = packet.clone();
-            damaged[index] ^= 1;
-            assert_eq!(opens(2, "a", b"secret", damaged), None, "byte {index}");
-            assert_eq!(opens(2, "a", b"secret", packet[..index].to_vec()), None, "cut at {index}");
+        for secret in secrets {
+            let packet = Cipher::new(NodeId(1), "a", secret).seal(NodeId(2), Header::Datagram, b"some text");
+            assert_eq!(packet.windows(9).any(|bytes| bytes == b"some text"), secret.is_none());
+            for own in secrets {
+                let expected = (own == secret).then(|| (NodeId(1), b"some text".to_vec()));
+                assert_eq!(opens(2, "a", own, &packet), expected);
+            }
+            assert_eq!(opens(3, "a", secret, &packet), None);
+            assert_eq!(opens(2, "b", secret, &packet), None);
+            for index in 0..packet.len() {
+                let mut damaged = packet.clone();
+                damaged[index] ^= 1;
+                assert_eq!(opens(2, "a", secret, &damaged), None, "byte {index}");
+                assert_eq!(opens(2, "a", secret, &packet[..index]), None, "cut at {index}");
+            }
         }
     }
 }

@@ -12,13 +12,14 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use synod_machine::NodeId;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::{Notify, Semaphore};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::encoding::VALUE_BYTES_MAX;
 use crate::links::{Links, Queue};
+use crate::monitor::Warning;
 use crate::packet::{Header, Life, OVERHEAD_BYTES_MAX};
 
 const CONNECTIONS_MAX: usize = 1024;
@@ -30,6 +31,8 @@ const RETRY_MAX: Duration = Duration::from_secs(1);
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 const BYTES_PER_SECOND_MIN: usize = 50_000;
 const ACCEPTOR_SILENCE_MAX: Duration = Duration::from_secs(900);
+/// Nothing but room in a queue depends on an acknowledgement, so one can cover many messages.
+const ACK_DELAY: Duration = Duration::from_millis(20);
 const WRITE_BYTES: usize = 256 << 10;
 
 fn put_frame(out: &mut Vec<u8>, packet: &[u8]) {
@@ -50,48 +53,55 @@ async fn read_frame(
 ) -> io::Result<(NodeId, Header, Vec<u8>)> {
     let length = stream.read_u32().await? as usize;
     if length > payload_bytes_max + OVERHEAD_BYTES_MAX {
-        return Err(refuse(links));
+        return Err(refused());
     }
     let mut packet = vec![0; length];
     stream.read_exact(&mut packet).await?;
-    let (from, header, payload) = links.cipher.open(&mut packet).ok_or_else(|| refuse(links))?;
+    let (from, header, payload) = links.cipher.open(&mut packet).ok_or_else(refused)?;
     Ok((from, header, payload.to_vec()))
 }
 
-fn refuse(links: &Links) -> io::Error {
-    links.count("packets refused", 1);
+fn refused() -> io::Error {
     ErrorKind::InvalidData.into()
+}
+
+/// Counts the packet, if a connection has ended because of one.
+fn note_end(links: &Links, other: SocketAddr, error: &io::Error) {
+    if error.kind() == ErrorKind::InvalidData {
+        links.monitor.refuse(other.ip());
+    }
 }
 
 pub(crate) async fn accept(links: Arc<Links>, listener: TcpListener) {
     let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     while let Ok(place) = Arc::clone(&places).acquire_owned().await {
-        let Ok((stream, source)) = listener.accept().await else {
+        let Ok((mut stream, source)) = listener.accept().await else {
             // The process may be out of files, which can pass.
-            links.count("connections not accepted", 1);
+            links.monitor.count("connections not accepted", 1);
             sleep(RETRY_MIN).await;
             continue;
         };
         let links = Arc::clone(&links);
         tokio::spawn(async move {
             // The dialer opens another connection if it needs one.
-            let _ = receive(&links, stream, source).await;
+            let Err(error) = receive(&links, &mut stream, source).await;
+            note_end(&links, source, &error);
             drop(place);
         });
     }
 }
 
-async fn receive(links: &Links, stream: TcpStream, source: SocketAddr) -> io::Result<Infallible> {
+async fn receive(links: &Links, stream: &mut TcpStream, source: SocketAddr) -> io::Result<Infallible> {
     stream.set_nodelay(true)?;
     let mut stream = BufReader::with_capacity(64 << 10, stream);
     let hello = timeout(HANDSHAKE_TIMEOUT, read_frame(links, &mut stream, 0)).await??;
-    let (peer, Header::Hello { life, port }, _) = hello else { return Err(refuse(links)) };
+    let (peer, Header::Hello { life, port }, _) = hello else { return Err(refused()) };
     links.heard(peer, SocketAddr::new(source.ip(), port));
-    let (lives, mut unacknowledged) = ((life, links.life), 0);
+    let (lives, mut unacknowledged, mut ack_due) = ((life, links.life), 0, Instant::now());
     loop {
-        // One acknowledgement covers all messages that have arrived together. Under a steady load
-        // the buffer is hardly ever empty.
-        if stream.buffer().is_empty() || unacknowledged >= WRITE_BYTES {
+        // Under a steady load there is always more to read, so the timeout alone would never pass.
+        let is_due = unacknowledged >= WRITE_BYTES || Instant::now() >= ack_due;
+        if is_due || timeout_at(ack_due, stream.fill_buf()).await.is_err() {
             unacknowledged = 0;
             let next = *links.state().expected.entry((peer, life)).or_default();
             stream.write_all(&frame(links, peer, Header::Ack { lives, next })).await?;
@@ -103,8 +113,11 @@ async fn receive(links: &Links, stream: TcpStream, source: SocketAddr) -> io::Re
             {
                 (number, message)
             }
-            _ => return Err(refuse(links)),
+            _ => return Err(refused()),
         };
+        if unacknowledged == 0 {
+            ack_due = Instant::now() + ACK_DELAY;
+        }
         unacknowledged += message.len() + OVERHEAD_BYTES_MAX;
         let room = links.reserve(&message).await;
         // An older connection may still carry the same messages.
@@ -137,16 +150,19 @@ impl Dialer {
             }
             if dialer.links.address(peer).is_none() {
                 dialer.links.ask_for(peer);
+                sleep(pause).await;
             }
-            sleep(if dialer.links.address(peer).is_none() { pause } else { Duration::ZERO }).await;
-            if let Ok(Ok(connection)) = timeout(HANDSHAKE_TIMEOUT, dialer.connect()).await {
+            if dialer.dial(&filled).await {
                 pause = RETRY_MIN;
-                let _ = dialer.converse(connection, &filled).await;
-            } else if !dialer.links.is_reliable && pause == RETRY_MAX {
+            }
+            if pause == RETRY_MAX {
+                dialer.links.monitor.warn("connections not opened", Warning::Unreachable(peer));
+            }
+            if pause == RETRY_MAX && !dialer.links.is_reliable {
                 // The messages would be outdated when the peer returns. A new task asks the peer
                 // for its position.
                 let lost = dialer.links.state().queues.remove(&peer).map_or(0, |queue| queue.messages.len());
-                return dialer.links.count("messages dropped for an unreachable peer", lost as u64);
+                return dialer.links.monitor.count("messages dropped for an unreachable peer", lost as u64);
             }
             sleep(pause).await;
             pause = RETRY_MAX.min(pause * 2);
@@ -157,9 +173,21 @@ impl Dialer {
         act(self.links.state().queues.get_mut(&self.peer).expect("a dialer has a queue"))
     }
 
-    async fn connect(&mut self) -> io::Result<TcpStream> {
+    /// Uses one connection until it ends. Returns whether it could be opened.
+    async fn dial(&mut self, filled: &Notify) -> bool {
+        let Some(address) = self.links.address(self.peer) else { return false };
+        let Ok(opened) = timeout(HANDSHAKE_TIMEOUT, self.connect(address)).await else { return false };
+        let Ok(stream) = opened.inspect_err(|error| note_end(&self.links, address, error)) else {
+            return false;
+        };
+        self.links.monitor.clear(Warning::Unreachable(self.peer));
+        let Err(error) = self.converse(stream, filled).await;
+        note_end(&self.links, address, &error);
+        true
+    }
+
+    async fn connect(&mut self, address: SocketAddr) -> io::Result<TcpStream> {
         let (links, peer) = (&*self.links, self.peer);
-        let address = links.address(peer).ok_or(ErrorKind::NotFound)?;
         links.tried(peer);
         let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
         // The peer learns this node's address from the connection.
@@ -175,9 +203,7 @@ impl Dialer {
         links.state().doubts.remove(&peer);
         let written = self.written.load(Relaxed);
         let done = match self.position {
-            Some((known, first)) if known == life => {
-                next.checked_sub(first).ok_or_else(|| refuse(links))? as usize
-            }
+            Some((known, first)) if known == life => next.checked_sub(first).ok_or_else(refused)? as usize,
             // The peer's last process may have taken these, so they must not be sent again.
             _ => written,
         };
@@ -192,7 +218,7 @@ impl Dialer {
             (from, Header::Ack { lives, next }, _) if (from, lives.0) == (self.peer, self.links.life) => {
                 Ok((lives.1, next))
             }
-            _ => Err(refuse(&self.links)),
+            _ => Err(refused()),
         }
     }
 
@@ -229,7 +255,7 @@ impl Dialer {
                 let limit = SILENCE_MAX + Duration::from_secs(slowest as u64);
                 let (acker, next) = timeout(limit, self.read_ack(&mut reader)).await??;
                 if acker != life {
-                    return Err(refuse(&self.links));
+                    return Err(refused());
                 }
                 // It may be ahead of this connection, if an older one has delivered late.
                 let count = (next.saturating_sub(first) as usize).min(sent.load(Relaxed));

@@ -3,12 +3,12 @@
 mod stores;
 
 use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::{SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::path::Path;
 use std::time::Duration;
 
 use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, View};
-use synod_run::{Config, Error, Node};
+use synod_run::{Config, Error, Node, Warning};
 
 const LIMIT: Duration = Duration::from_secs(60);
 
@@ -111,10 +111,15 @@ fn a_foreign_or_oversized_packet_is_counted_and_does_no_harm() {
         stream.write_all(frame).unwrap();
         assert_eq!(stream.read(&mut [0]).unwrap_or(0), 0);
     }
-    assert_eq!(node.counters()["packets refused"], 2);
+    let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
+    for bytes in [0, 40, 9_000] {
+        socket.send_to(&vec![2; bytes], node.address()).unwrap();
+    }
     let peer = start::<false>(2, &[(1, node.address())]);
     peer.send(Command::Send(1, vec![1])).unwrap();
     assert_eq!(node.events().wait(LIMIT).unwrap(), (NodeId(2), vec![1]));
+    assert_eq!(node.counters()["packets refused"], 5);
+    assert_eq!(node.warnings(), [Warning::Refused(node.address().ip())].into());
 }
 
 #[test]
@@ -193,4 +198,49 @@ fn a_stream_teaches_the_address_on_which_its_sender_listens() {
     sender.send(Command::Send(1, vec![])).unwrap();
     receiver.events().wait(LIMIT).unwrap();
     assert_eq!(receiver.peers(), [(NodeId(2), sender.address())].into());
+}
+
+/// Waits until the node has this warning. It must have no events meanwhile.
+fn expect_warning<const RELIABLE: bool>(node: &Node<Courier<RELIABLE>>, warning: Warning) {
+    let is_raised = |_| node.events().wait(LIMIT / 3000).is_err() && node.warnings().contains(&warning);
+    assert!((0..3000).any(is_raised), "expected {warning:?}, found {:?}", node.warnings());
+}
+
+// Guarantee (runtime): A node warns of a peer with another secret, and of a message that it drops
+// for its size or at a full link.
+#[test]
+fn messages_that_cannot_arrive_raise_warnings() {
+    let receiver = Config::new("test", NodeId(2)).secret([7; 16]).start(Courier::<true>::default()).unwrap();
+    let sender = start::<true>(1, &[(2, receiver.address())]);
+    // The length of the bytes takes four more. The simulator has the same limit.
+    (0..4).for_each(|_| drop(sender.send(Command::Send(2, vec![0; (8 << 20) - 4])).unwrap()));
+    expect_warning(&sender, Warning::FullLink(NodeId(2)));
+    sender.send(Command::Send(2, vec![0; (8 << 20) - 3])).unwrap();
+    expect_warning(&sender, Warning::TooLarge(NodeId(2)));
+    expect_warning(&sender, Warning::Unreachable(NodeId(2)));
+    expect_warning(&receiver, Warning::Refused(sender.address().ip()));
+}
+
+#[test]
+fn a_steady_stream_is_acknowledged_before_its_queue_is_full() {
+    let receiver = start::<true>(2, &[]);
+    let sender = start::<true>(1, &[(2, receiver.address())]);
+    for number in 0..5_000 {
+        sender.send(Command::Send(2, vec![0; 10_000])).unwrap();
+        if number >= 1_000 {
+            receiver.events().wait(LIMIT).unwrap();
+        }
+    }
+    assert_eq!(sender.warnings(), [].into());
+}
+
+#[test]
+fn a_node_that_cannot_save_addresses_warns_and_goes_on() {
+    let folder = tempfile::tempdir().unwrap();
+    std::fs::create_dir(folder.path().join("addresses.new")).unwrap();
+    let seed = start::<false>(2, &[]);
+    let config = Config::new("test", NodeId(1)).seed(NodeId(2), seed.address()).data(folder.path());
+    let node = config.start(Courier::<false>::default()).unwrap();
+    expect_warning(&node, Warning::AddressesNotSaved);
+    node.call(Command::Save(vec![1]), LIMIT).unwrap();
 }
