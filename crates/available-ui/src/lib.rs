@@ -6,6 +6,7 @@
 //! judge or measure them from outside.
 
 mod client;
+mod hunt;
 mod members;
 mod protocol;
 mod secret;
@@ -29,6 +30,8 @@ pub enum Command {
     Remove(members::RemoveArguments),
     /// Partition the database and this store, and show what each gives up
     Compare(trials::compare::Arguments),
+    /// Search simulated runs with random faults for a broken promise
+    Hunt(hunt::Arguments),
     /// Kill, pause and partition real nodes, and judge the store's promises
     Torture(trials::torture::Arguments),
     /// Measure puts beside the database, memory, and the keys that a join moves
@@ -54,6 +57,7 @@ pub fn run(command: Command) -> Result<Exit, Failure> {
             Command::Leave(arguments) => members::leave(arguments).await,
             Command::Remove(arguments) => members::remove(arguments).await,
             Command::Compare(arguments) => trials::until_signal(trials::compare::run(arguments)).await,
+            Command::Hunt(arguments) => hunt::run(arguments),
             Command::Torture(arguments) => trials::until_signal(trials::torture::run(arguments)).await,
             Command::Bench(arguments) => trials::until_signal(trials::bench::run(arguments)).await,
         }

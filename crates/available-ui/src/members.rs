@@ -94,6 +94,7 @@ pub async fn status(arguments: StatusArguments) -> Result<Exit, Failure> {
             let (node, state) = (NodeId(member.node).to_string(), if member.is_up { "up" } else { "down" });
             writeln!(out, "{node:<9} {:<8} {state:<6} {}", member.stage.name(), member.partitions)?;
         }
+        status.warnings.iter().try_for_each(|warning| writeln!(out, "Warning: {warning}"))?;
     }
     let is_member = matches!(status.stage, Stage::Active | Stage::Leaving);
     Ok(if is_member && status.members.iter().all(|member| member.is_up) { Exit::Fine } else { Exit::Bad })

@@ -29,6 +29,8 @@ pub struct Status {
     pub keys: u64,
     pub keys_to_hand_over: u64,
     pub partitions_awaited: usize,
+    #[serde(default)]
+    pub warnings: Vec<String>,
     pub counters: BTreeMap<String, u64>,
 }
 
@@ -83,8 +85,7 @@ impl Stage {
 }
 
 pub fn parse_node(text: &str) -> Result<NodeId, String> {
-    let number = text.strip_prefix('n').unwrap_or(text).parse();
-    number.map(NodeId).map_err(|_| format!("expected a node such as n1, found `{text}`"))
+    synod_machine::parse(text).map_err(|error| error.to_string())
 }
 
 /// The boundary must be random, so that no value contains it.

@@ -1,5 +1,6 @@
 //! Starts a node, makes it a member of its group, and stops it.
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -128,10 +129,13 @@ impl Member {
         self.service.status().await.map_err(failure)
     }
 
-    /// Logs the changes of the group. Returns only if the node or its server fails.
+    /// Logs warnings and the changes of the group. Returns only if the node or its server fails.
     pub async fn watch(&self, is_logged: bool) -> Failure {
-        let mut known: Option<Status> = None;
+        let (mut known, mut warned) = (None::<Status>, BTreeSet::new());
         while !self.http.is_finished() {
+            // A node whose disk hangs may give no status.
+            let before = std::mem::replace(&mut warned, self.service.node.warnings());
+            warned.difference(&before).for_each(|warning| note!("Warning: {}: {warning}", self.id));
             let status = match self.status().await {
                 Ok(status) => status,
                 Err(failure) if failure.exit == Exit::Internal => return failure,
@@ -247,10 +251,8 @@ fn open(
     let replica = Replica::open(engine, &config).map_err(|error| directory.unusable(error))?;
     let mut run =
         synod_run::Config::new(&identity.group, id).listen(settings.peer_listen).data(directory.log());
-    // The flags come last, so that they win.
-    for (peer, address) in seed.into_iter().chain(settings.peers.iter().copied()) {
-        run = run.peer(peer, address);
-    }
+    run = seed.into_iter().fold(run, |run, (peer, address)| run.seed(peer, address));
+    run = settings.peers.iter().fold(run, |run, (peer, address)| run.peer(*peer, *address));
     if let Some(secret) = &settings.secret {
         run = run.secret(secret.clone());
     }

@@ -8,11 +8,11 @@ use bytes::Bytes;
 use http::header::{ALLOW, AUTHORIZATION, CONTENT_TYPE, HOST, ORIGIN, X_CONTENT_TYPE_OPTIONS};
 use http::request::Parts;
 use http::{HeaderValue, Method, StatusCode};
-use http_body_util::{BodyExt as _, Full, LengthLimitError, Limited};
+use http_body_util::{BodyExt as _, Full};
 use hyper::body::{Body as _, Incoming};
 use percent_encoding::percent_decode_str;
 use synod_available::{Command, KEY_BYTES_MAX, Refusal, Reply, Store, VALUE_BYTES_MAX};
-use synod_run::Node;
+use synod_run::{Node, Warning};
 use synod_storage::kv::FjallViews;
 use tokio::sync::Semaphore;
 
@@ -80,6 +80,7 @@ impl Service {
             keys: status.keys,
             keys_to_hand_over: status.keys_to_hand_over,
             partitions_awaited: status.partitions_awaited,
+            warnings: self.node.warnings().iter().map(ToString::to_string).collect(),
             counters: self
                 .node
                 .counters()
@@ -156,21 +157,25 @@ impl Service {
         key: Bytes,
         w: Option<u8>,
         head: &Parts,
-        body: Incoming,
+        mut body: Incoming,
     ) -> Result<Response, Problem> {
         let context = self.context(&key, head)?.unwrap_or_default();
-        let bytes = body.size_hint().exact().unwrap_or(VALUE_BYTES_MAX as u64);
-        if bytes > VALUE_BYTES_MAX as u64 {
+        if body.size_hint().lower() > VALUE_BYTES_MAX as u64 {
             return Err(Refusal::ValueTooLarge.into());
         }
-        let _room = self.bodies.try_acquire_many(bytes as u32).map_err(|_| Refusal::Overloaded)?;
-        let value = Limited::new(body, VALUE_BYTES_MAX).collect().await.map_err(|error| {
-            if error.is::<LengthLimitError>() {
-                return Refusal::ValueTooLarge.into();
+        // Only bytes that have arrived take room, so that slow clients do not keep others out.
+        let take = |bytes: usize| self.bodies.try_acquire_many(bytes as u32).map_err(|_| Refusal::Overloaded);
+        let (mut value, mut room) = (Vec::new(), take(0)?);
+        while let Some(frame) = body.frame().await {
+            let frame = frame.map_err(|error| Problem::bad(format!("cannot read the value: {error}")))?;
+            let data = frame.into_data().unwrap_or_default();
+            if value.len() + data.len() > VALUE_BYTES_MAX {
+                return Err(Refusal::ValueTooLarge.into());
             }
-            Problem::bad(format!("cannot read the value: {error}"))
-        })?;
-        self.answer(&key, Command::Put { key: key.clone(), value: value.to_bytes(), context, w }).await
+            room.merge(take(data.len())?);
+            value.extend_from_slice(&data);
+        }
+        self.answer(&key, Command::Put { key: key.clone(), value: value.into(), context, w }).await
     }
 
     /// Without a context it deletes what a read finds, as Riak does.
@@ -222,6 +227,9 @@ impl Service {
         let ill = |text| Problem::new(StatusCode::SERVICE_UNAVAILABLE, text);
         if let Some(trouble) = self.engine.trouble() {
             return Err(ill(format!("the engine fails at {}: {}", trouble.doing, trouble.cause)));
+        }
+        if self.node.warnings().contains(&Warning::SlowDisk) {
+            return Err(ill(Warning::SlowDisk.to_string()));
         }
         let stage = self.status().await.map_err(|error| ill(error.to_string()))?.stage;
         if stage != Stage::Active {

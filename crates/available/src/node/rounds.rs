@@ -184,12 +184,7 @@ impl Store {
         let below =
             |end: usize| differing.iter().map(|index| usize::from(*index)).filter(move |index| *index < end);
         match ask {
-            Ask::Partitions(_) => {
-                round.partitions = below(count).collect();
-                // Several nodes fill a new owner at once. They should not all send the same.
-                let first = fx.choose("available first partition", round.partitions.len().max(1) as u32);
-                round.partitions.rotate_left(first as usize);
-            }
+            Ask::Partitions(_) => round.partitions = below(count).collect(),
             Ask::Leaves { partition, .. } => {
                 round.leaves = below(count).map(|leaf| usize::from(partition) * count + leaf).collect();
             }
@@ -222,8 +217,11 @@ impl Store {
         let number = round.number;
         let job = if !round.leaves.is_empty() {
             Job::Page { peer, number, leaves: round.leaves.clone(), after: round.after.take() }
-        } else if let Some(partition) = round.partitions.pop() {
-            Job::Leaves { peer, number, partition }
+        } else if !round.partitions.is_empty() {
+            // Several nodes fill a new owner at once. In any fixed order, one would catch up with
+            // another, and both would send the same from then on.
+            let next = fx.choose("available next partition", round.partitions.len() as u32);
+            Job::Leaves { peer, number, partition: round.partitions.swap_remove(next as usize) }
         } else if round.has_gap {
             let exchange = self.exchanges.entry(peer).or_default();
             (exchange.round, exchange.failed) = (None, Some(self.now));

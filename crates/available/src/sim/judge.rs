@@ -86,19 +86,19 @@ impl Judge {
     pub fn on_absent(&mut self, node: NodeId, key: &Bytes, began: Duration) -> Result<(), Violation> {
         self.absences += 1;
         let Some(since) = self.present_since.get(key).filter(|since| **since < began) else { return Ok(()) };
-        let sentence =
-            format!("expected {key:?}, which was written by {since:?}, found nothing at {began:?}");
+        let key = key.escape_ascii();
+        let sentence = format!("expected {key}, which was written by {since:?}, found nothing at {began:?}");
         Err(Violation::new("absence", [node], sentence))
     }
 
     pub fn on_logged(&mut self, node: NodeId, entry: &Entry) -> Result<(), Violation> {
         let dots = self.dots.entry(entry.key.clone()).or_default();
         for (dot, value) in Record::decode(&entry.record).unwrap_or_default().values() {
-            let (number, key) = (number_of(value), &entry.key);
+            let (number, key) = (number_of(value), entry.key.escape_ascii());
             let first = *dots.entry(*dot).or_insert(number);
             if first != number {
                 let sentence =
-                    format!("expected a dot for each write of {key:?}, found one for {first} and {number}");
+                    format!("expected a dot for each write of {key}, found one for {first} and {number}");
                 return Err(Violation::new("unique dots", [node], sentence));
             }
         }
@@ -111,7 +111,12 @@ impl Judge {
             .iter()
             .find(|write| self.available.contains(&write.began) && !write.is_acknowledged());
         let Some(Written { key, began, reply, .. }) = failed else { return Ok(()) };
-        let sentence = format!("expected the write of {key:?} at {began:?} to be taken, found {reply:?}");
+        let key = key.escape_ascii();
+        let reply = match reply {
+            Some(Reply::Refused(refusal)) => format!("the refusal \"{refusal}\""),
+            _ => "no answer in time".to_owned(),
+        };
+        let sentence = format!("expected the write of {key} at {began:?} to be taken, found {reply}");
         Err(Violation::new("availability", [], sentence))
     }
 
@@ -120,15 +125,12 @@ impl Judge {
         let possible = self.writes.iter().filter(|write| !write.is_refused());
         let replaced: BTreeSet<usize> = possible.flat_map(|write| write.seen.iter().copied()).collect();
         for (number, write) in self.writes.iter().enumerate() {
-            let key = &write.key;
-            let (owners, record) = final_record(members, key)?;
+            let key = write.key.escape_ascii();
+            let (owners, record) = final_record(members, &write.key)?;
             let has = |number: usize| record.values().any(|(_, value)| number_of(value) == number);
             let violation = |property, sentence| Err(Violation::new(property, owners.to_vec(), sentence));
             if write.is_refused() && has(number) {
-                return violation(
-                    "causality",
-                    format!("expected no refused write in {key:?}, found {number}"),
-                );
+                return violation("causality", format!("expected no refused write in {key}, found {number}"));
             }
             if !write.is_acknowledged() {
                 continue;
@@ -137,16 +139,16 @@ impl Judge {
                 let property = if write.is_deletion { "deletion" } else { "causality" };
                 return violation(
                     property,
-                    format!("expected write {number} to remove {old} from {key:?}, found it"),
+                    format!("expected write {number} to remove {old} from {key}, found it"),
                 );
             }
             if !write.is_deletion && !has(number) && !replaced.contains(&number) {
-                let mut dots = self.dots.get(key).into_iter().flatten();
+                let mut dots = self.dots.get(&write.key).into_iter().flatten();
                 let is_covered = dots.any(|(dot, write)| *write == number && record.vector().contains(dot));
                 let (property, fate) =
                     if is_covered { ("causality", "replaced") } else { ("durability", "lost") };
                 let sentence =
-                    format!("expected write {number} of {key:?}, which no writer has seen, found it {fate}");
+                    format!("expected write {number} of {key}, which no writer has seen, found it {fate}");
                 return violation(property, sentence);
             }
         }
@@ -193,7 +195,8 @@ fn final_record<'a>(members: &Members<'a>, key: &Bytes) -> Result<(&'a [NodeId],
         |owner: &NodeId| members[owner].1.record(key).expect("an engine in memory holds only records");
     let first = record(&owners[0]);
     if owners[1..].iter().any(|owner| record(owner) != first) {
-        let sentence = format!("expected equal records of {key:?} under equal digests, found different ones");
+        let key = key.escape_ascii();
+        let sentence = format!("expected equal records of {key} under equal digests, found different ones");
         return Err(Violation::new("convergence", owners.to_vec(), sentence));
     }
     Ok((owners, first))

@@ -14,8 +14,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use synod_machine::{Effect, Machine, NodeId, RequestId};
 use synod_sim::{
-    Boot, BootKind, Clients, ClusterView, Codec, Crash, Intervention, Odds, Plan, Step, Stream, Subject,
-    Swarm, Tolerance, Violation,
+    Boot, BootKind, Clients, ClusterView, Codec, Crash, Hunt, Intervention, Odds, Plan, Report, Run, Step,
+    Stream, Subject, Swarm, Tolerance, Violation,
 };
 use synod_storage::kv::MemoryKv;
 
@@ -31,9 +31,26 @@ const KEYS_IN_USE: u64 = 6;
 const REQUESTS_PER_KEY: u64 = 4;
 /// R and W. The default would be 1 while a group has one member.
 const QUORUM: Option<u8> = Some(2);
+/// Random faults excuse any refusal. So one seed in this many has a single partition instead, in
+/// which every write must succeed once the nodes have had three seconds to notice it.
+const SEEDS_PER_PARTITION: u64 = 16;
+const PARTITION: &str = "at 1s partition n1 n2 | n3 n4 n5 for 6s";
+const AVAILABLE: Range<Duration> = Duration::from_secs(4)..Duration::from_secs(7);
+
+/// Makes the runs of a hunt, with a planted bug or without. `progress` is that of [`Hunt::go`].
+pub fn hunt(
+    hunt: &Hunt,
+    flaw: Option<Flaw>,
+    progress: &mut (dyn FnMut(&Report, &Run) -> bool + Send),
+) -> Report {
+    hunt.go(plan, |plan| Simulated::new(plan, flaw), progress).expect("drawn plans can be run")
+}
 
 /// The plan of a seed, with the faults that the store claims to survive.
 pub fn plan(seed: u64) -> Plan {
+    if seed.is_multiple_of(SEEDS_PER_PARTITION) {
+        return single_partition(seed);
+    }
     let swarm = Swarm {
         needs: Store::NEEDS,
         nodes: vec![3, 4, 5, 5],
@@ -43,6 +60,11 @@ pub fn plan(seed: u64) -> Plan {
         ..Swarm::default()
     };
     Plan { leave_dead: 0, ..swarm.plan(seed) }
+}
+
+fn single_partition(seed: u64) -> Plan {
+    let faults = PARTITION.parse().expect("the fault is valid");
+    Plan { faults, safety: AVAILABLE.end, heal: Duration::from_secs(30), ..Plan::calm(seed, 5) }
 }
 
 /// A group of nodes with its clients. The properties are `durability`, `causality`, `deletion`,
@@ -65,7 +87,7 @@ impl Simulated {
     pub fn new(plan: &Plan, flaw: Option<Flaw>) -> Simulated {
         let mut draw = Stream::named(plan.workload, "available");
         // Small limits, so that short runs reach them.
-        let config = Config {
+        let mut config = Config {
             partition_bits: draw.between(2, 4) as u32,
             patience: Duration::from_millis(200),
             timeout: Duration::from_millis(1500),
@@ -76,25 +98,20 @@ impl Simulated {
             flaw,
             ..Config::default()
         };
+        let (mut operator, mut judge) = (Operator::draw(plan, &mut draw), Judge::default());
+        if *plan == single_partition(plan.seed) {
+            (operator, judge.available) = (Operator::idle(plan), AVAILABLE);
+            config.backlog_bytes_max = Config::default().backlog_bytes_max;
+        }
         Simulated {
             config,
-            operator: Operator::draw(plan, &mut draw),
-            judge: Judge::default(),
+            operator,
+            judge,
             wiped: BTreeSet::new(),
             reads: BTreeMap::new(),
             requests: 0,
             is_healed: false,
         }
-    }
-
-    /// Keeps all nodes members throughout, and demands that every write which begins in this time
-    /// is acknowledged.
-    #[must_use]
-    pub fn available_during(mut self, plan: &Plan, time: Range<Duration>) -> Simulated {
-        self.operator = Operator::idle(plan);
-        self.config.backlog_bytes_max = Config::default().backlog_bytes_max;
-        self.judge.available = time;
-        self
     }
 
     /// Sets the size of the largest record that may travel. Larger ones keep a run from converging.

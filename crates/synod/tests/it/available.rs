@@ -186,6 +186,63 @@ fn a_lone_node_reports_it_and_a_lost_disk_is_replaced() {
     assert_eq!((get(&machine, 1, "/health").status, put(&machine, 1, "/kv/after", "3")), (200, 204));
 }
 
+// Guarantee (available store): A member can be replaced at another address, also the one through
+// which the others have joined.
+#[test]
+fn the_first_node_is_replaced_at_another_address() {
+    let machine = Machine::new();
+    let first = serve(&machine, 1, "--id n1");
+    let _second = serve(&machine, 2, &format!("--id n2 {JOIN}"));
+    assert_eq!(put(&machine, 2, "/kv/before", "1"), 204);
+    drop(first);
+    wait_until(|| machine.run("synod available status --at 127.0.0.1:$METRICS").0 == 1);
+    let _replacement = serve(&machine, 3, "--id n1 --join 127.0.0.1:$METRICS");
+    wait_until(|| get(&machine, 3, "/replica/before").body == "1");
+}
+
+// Guarantee (available store): A node whose disk hangs says so in its log, its status and
+// `/health`, and recovers with the disk.
+#[test]
+fn a_disk_that_hangs_is_reported() {
+    let machine = Machine::new();
+    let mut first = serve(&machine, 1, "--id n1");
+    // The log's thread opens this file when the node learns an address, and a pipe blocks it.
+    machine.ok("mkfifo n1/node/addresses.new");
+    let _second = machine.start(&serve_command(2, JOIN));
+    let warning = "the disk has not finished a write";
+    first.wait_for_words(warning);
+    let health = get(&machine, 1, "/health");
+    assert!(health.status == 503 && health.body.contains(warning), "{health:?}");
+    assert!(machine.run(&format!("synod available status {AT}")).1.contains(warning));
+    machine.ok("cat n1/node/addresses.new");
+    wait_until(|| get(&machine, 1, "/health").status == 200);
+}
+
+#[test]
+fn values_that_are_only_announced_keep_no_other_put_out() {
+    let machine = Machine::new();
+    let _group = dev(&machine, 1);
+    let announce = |_| {
+        let mut stream = TcpStream::connect(("127.0.0.1", machine.port("CLIENT"))).expect("it listens");
+        let head = "PUT /kv/k HTTP/1.1\r\nTransfer-Encoding: chunked\r\nExpect: 100-continue\r\n\r\n";
+        let mut answer = [0; 12];
+        stream.write_all(head.as_bytes()).and_then(|()| stream.read_exact(&mut answer)).expect("an answer");
+        assert_eq!(&answer, b"HTTP/1.1 100");
+        stream
+    };
+    let _waiting: Vec<_> = (0..40).map(announce).collect();
+    assert_eq!(put(&machine, 1, "/kv/other", "v"), 204);
+}
+
+#[test]
+fn a_hunt_finds_a_planted_bug_and_says_how_to_replay_it() {
+    let machine = Machine::new();
+    assert!(machine.ok("synod available hunt --runs 3").contains("no promise was broken"));
+    let (code, output, _) = machine.run("synod available hunt --weakness last-write-wins");
+    assert!(code == 1 && output.contains("✗ causality violated"), "{output}");
+    assert_eq!(machine.run(output.split_once("replay: ").expect("a command").1).0, 1);
+}
+
 #[test]
 fn wrong_flags_and_directories_are_refused() {
     let machine = Machine::new();
@@ -207,7 +264,12 @@ fn wrong_flags_and_directories_are_refused() {
     machine.fails(&serve_command(1, "--id n2"), 64, "found that of n1");
     machine.fails(&serve_command(1, "--replicas 5"), 64, "the group has 3");
     machine.fails(&serve_command(1, "--join 127.0.0.1:$METRICS"), 64, "another group");
-    machine.fails(&format!("rm -r n1/records; {}", serve_command(1, "")), 64, "`records` is missing");
+    machine.fails(&format!("mv n1/node .; {}", serve_command(1, "")), 64, "`node` is missing");
+    machine.fails(
+        &format!("mv node n1; rm -r n1/records; {}", serve_command(1, "")),
+        64,
+        "`records` is missing",
+    );
     machine.fails(&format!("synod available status {AT}"), 69, "Connection refused");
     machine.fails("synod available torture --dir bin", 64, "name a new directory");
     other.stop();
