@@ -1,5 +1,5 @@
 //! 200 members of SWIM on UDP sockets, beside the simulator's prediction and the crate foca:
-//! `swim [simulator|synod|foca|foca-sealed]...`.
+//! `swim [simulator|synod|synod-sealed|foca|foca-sealed]...`.
 
 mod peer;
 mod synod;
@@ -29,15 +29,15 @@ trait Group {
 fn main() -> Outcome<()> {
     let mut names: Vec<String> = std::env::args().skip(1).collect();
     if names.is_empty() {
-        names = ["simulator", "synod", "foca", "foca-sealed"].map(String::from).into();
+        names = ["simulator", "synod", "synod-sealed", "foca", "foca-sealed"].map(String::from).into();
     }
     let addresses = free_addresses(NODES)?;
     for name in names {
         match &*name {
             "simulator" => print_times(&name, &(1..=5).flat_map(synod::predict).collect::<Vec<_>>()),
-            "synod" => measure(&name, synod::Members::start(&addresses)?)?,
+            "synod" | "synod-sealed" => measure(&name, synod::Members::start(&addresses, name != "synod")?)?,
             "foca" | "foca-sealed" => measure(&name, peer::Members::start(&addresses, name != "foca")?)?,
-            _ => return Err("usage: swim [simulator|synod|foca|foca-sealed]...".into()),
+            _ => return Err("usage: swim [simulator|synod|synod-sealed|foca|foca-sealed]...".into()),
         }
     }
     Ok(())

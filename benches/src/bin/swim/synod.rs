@@ -55,10 +55,11 @@ pub struct Members {
 }
 
 impl Members {
-    pub fn start(addresses: &[SocketAddr]) -> Outcome<Self> {
+    pub fn start(addresses: &[SocketAddr], is_sealed: bool) -> Outcome<Self> {
         let mut nodes = Vec::new();
         for (me, address) in ids().zip(addresses) {
             let config = synod_run::Config::new("bench", me).listen(*address);
+            let config = if is_sealed { config.secret([0; 32]) } else { config };
             let config = ids().zip(addresses).fold(config, |config, (id, address)| config.peer(id, *address));
             nodes.push(config.start(Diskless(member(me)))?);
             std::thread::park_timeout(STAGGER);
