@@ -94,11 +94,27 @@ fn passes(program: &Path, name: &str, faults: &[&str]) -> bool {
             |error| error.to_string(),
             |output| String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned(),
         );
-        if !TIMED.contains(&name) || !said.split_whitespace().collect::<Vec<_>>().join(" ").contains(LATE) {
+        if !may_repeat(name, &said) {
             break;
         }
         println!("late    {label}: this machine was too slow for it\n{said}");
     }
     println!("FAILED  {label}\n{said}");
     false
+}
+
+fn may_repeat(name: &str, report: &str) -> bool {
+    TIMED.contains(&name) && report.split_whitespace().collect::<Vec<_>>().join(" ").contains(LATE)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_late_run_of_a_timed_mechanism_is_repeated() {
+        let late = "a real timer was 3ms late, and the\n  plan allows 1ms";
+        assert!(may_repeat("swim", late));
+        assert!(!may_repeat("raft", late) && !may_repeat("swim", "accuracy violated"));
+    }
 }

@@ -134,7 +134,12 @@ impl<M: Machine, W> Codec<M, W> {
 
     /// The program of a machine that has not started yet.
     pub fn program(self, machine: M, worker: W) -> Program {
-        Program { typed: (self.erase)(machine, worker, self), needs: M::NEEDS, ticket_base: None }
+        Program {
+            typed: (self.erase)(machine, worker, self),
+            needs: M::NEEDS,
+            ticket_base: None,
+            unanswered: Vec::new(),
+        }
     }
 }
 
@@ -172,6 +177,8 @@ pub struct Program {
     needs: Needs,
     /// The machine's tickets count from 1 in each process, and the driver's are this much higher.
     ticket_base: Option<u64>,
+    /// The commands to which the machine replies only if it refuses them.
+    pub(crate) unanswered: Vec<Encoded>,
 }
 
 /// The effects of a step, and the fingerprint that they had in the machine's own types.
@@ -243,7 +250,16 @@ impl Machine for Program {
             Input::Durable(ticket) => Input::Durable(self.own_ticket(ticket)),
             input => input,
         };
+        let unanswered = match &input {
+            Input::Command { id, command } if self.unanswered.contains(command) => Some(*id),
+            _ => None,
+        };
         let mut stepped = self.try_step(cx, input, &mut Drawn(fx, Vec::new()));
+        if let (Some(id), Some((effects, _))) = (unanswered, &mut stepped)
+            && !effects.iter().any(|effect| matches!(effect, Effect::Reply { id: to, .. } if *to == id))
+        {
+            effects.push(Effect::Reply { id, reply: "ok".to_owned(), after: None });
+        }
         if stepped.is_none() {
             fx.note("inputs not understood", 1);
         }

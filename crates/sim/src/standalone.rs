@@ -67,6 +67,22 @@ impl Standalone {
         Standalone { boot: Box::new(boot), ..self }
     }
 
+    /// Names a command to which the machine replies only if it refuses it. The node replies `ok`
+    /// otherwise, so that nobody waits in vain.
+    ///
+    /// # Panics
+    /// When the line is not a command.
+    #[must_use]
+    pub fn unanswered(self, line: &str) -> Standalone {
+        let (command, inner) = (self.parse(line).expect("expected a command"), self.boot);
+        let boot = move |me, nodes: &[NodeId], options: &[(&str, &str)]| {
+            let mut program = inner(me, nodes, options)?;
+            program.unanswered.push(command.clone());
+            Ok(program)
+        };
+        Standalone { boot: Box::new(boot), ..self }
+    }
+
     /// Sets the examples of commands and options.
     #[must_use]
     pub fn examples(self, commands: &'static [&'static str], options: &'static [&'static str]) -> Standalone {

@@ -17,6 +17,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("sim", &["machine"]),
     ("run", &["machine", "storage"]),
     ("live", &["machine", "sim", "run"]),
+    ("template", &["machine", "sim", "live"]),
     ("check", &[]),
     ("storage", &[]),
     ("transport", &[]),
@@ -42,7 +43,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("proxy", &["process", "client", "ctl", "member", "transport", "server"]),
     ("console", &["process", "client", "member", "api", "transport", "server", "web"]),
     ("check-ui", &["process", "check", "web"]),
-    ("available-ui", &["process", "available", "machine", "run", "storage", "check"]),
+    ("available-ui", &["process", "available", "machine", "run", "sim", "storage", "check"]),
     ("lab-ui", &["process", "check-ui", "lab", "live", "sim", "web"]),
     ("fake", &["api", "grpc", "server"]),
     (

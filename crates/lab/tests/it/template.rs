@@ -9,11 +9,12 @@ use synod_lab::template::{Crates, create};
 const BUG: &str = "fx.write(command);\n                fx.reply(id, self.sum);\n";
 const FIX: [&str; 2] = ["let ticket = fx.write(command);", "fx.hold(ticket, |fx| fx.reply(id, self.sum));"];
 
-fn run(folder: &Path) -> Output {
+fn cargo(folder: &Path, command: &str) -> Output {
     let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../Cargo.lock");
     std::fs::copy(workspace, folder.join("Cargo.lock")).expect("the versions that are at hand");
     Command::new(env!("CARGO"))
-        .args(["run", "--quiet", "--offline"])
+        .args(command.split(' '))
+        .args(["--quiet", "--offline"])
         .current_dir(folder)
         .env("CARGO_TARGET_DIR", Path::new(env!("CARGO_TARGET_TMPDIR")).join("template"))
         .envs([("CARGO_PROFILE_DEV_DEBUG", "false"), ("CARGO_PROFILE_DEV_LTO", "off")])
@@ -28,7 +29,10 @@ fn the_first_hunt_finds_the_bug_and_the_fix_removes_it() {
     let checkout = Crates::around(Path::new(env!("CARGO_MANIFEST_DIR")));
     assert!(matches!(checkout, Crates::Checkout(_)), "this test is in a checkout");
     create(&project, &checkout).expect("written");
-    let output = run(&project);
+    // `crates/template` builds and runs the project with this feature.
+    let tree = cargo(&project, "tree --features real --depth 1");
+    assert!(String::from_utf8_lossy(&tree.stdout).contains("synod-live"), "{tree:?}");
+    let output = cargo(&project, "run");
     let told = String::from_utf8_lossy(&output.stdout);
     assert_eq!(output.status.code(), Some(1), "{told}{}", String::from_utf8_lossy(&output.stderr));
     for part in ["durability violated", "shrunk in", "at ", "crash", "start with", "legend"] {
@@ -42,7 +46,7 @@ fn the_first_hunt_finds_the_bug_and_the_fix_removes_it() {
         assert!(text.contains(&format!("//     {line}\n")), "a comment in the source names the fix");
     }
     std::fs::write(&source, text.replacen(BUG, &FIX.concat(), 1)).expect("written");
-    let output = run(&project);
+    let output = cargo(&project, "run");
     let told = String::from_utf8_lossy(&output.stdout);
     assert_eq!(output.status.code(), Some(0), "{told}{}", String::from_utf8_lossy(&output.stderr));
     assert!(told.starts_with("✓ nothing found in 1000 runs"), "{told}");

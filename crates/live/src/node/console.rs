@@ -1,6 +1,6 @@
 //! The commands of a running node, from its standard input or its control socket, and its output.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs::Permissions;
 use std::io::{self, BufRead, BufReader, IsTerminal, Read, Write};
 use std::os::unix::fs::PermissionsExt;
@@ -22,6 +22,7 @@ const LINE_BYTES_MAX: u64 = 1 << 20;
 /// A command may get any number of replies. Those of this many commands are awaited.
 const OPEN_COMMANDS_MAX: usize = 16_384;
 const CALLER_SILENCE_MAX: Duration = Duration::from_secs(5);
+const WARNINGS_EVERY: Duration = Duration::from_millis(500);
 const SOCKET: &str = "control";
 
 /// A typed line, and the caller that waits for its answer, unless it came from standard input.
@@ -39,8 +40,10 @@ pub(super) fn send(data: &Path, line: &str, timeout: Duration, is_json: bool) ->
     let asked = writeln!(node, "{line}")
         .and_then(|()| node.set_read_timeout(Some(timeout.max(Duration::from_millis(1)))))
         .and_then(|()| BufReader::new(node).read_line(&mut answer));
+    let is_late = asked.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock);
+    let when = if is_late { format!("within {timeout:?}") } else { "before the node stopped".to_owned() };
     let answer: Value = asked.ok().and_then(|_| serde_json::from_str(&answer).ok()).ok_or_else(|| {
-        NodeError::Failed(format!("`{line}` got no reply within {timeout:?}; it may still take effect"))
+        NodeError::Failed(format!("`{line}` got no reply {when}; it may still take effect"))
     })?;
     if let Some(error) = answer["error"].as_str() {
         return Err(NodeError::Usage(error.to_owned()));
@@ -90,7 +93,8 @@ async fn converse(
     let hint =
         if io::stdin().is_terminal() { "Type `help` for the commands. Ctrl-C stops the node.\n" } else { "" };
     let _ = write!(io::stderr(), "{greeting}{hint}");
-    let mut open = VecDeque::new();
+    let (mut open, mut warned) = (VecDeque::new(), BTreeSet::new());
+    let mut looks = tokio::time::interval(WARNINGS_EVERY);
     loop {
         let (line, mut caller) = tokio::select! {
             Some(request) = requests.recv() => request,
@@ -98,6 +102,11 @@ async fn converse(
                 // Stopping the node tells why it has ended.
                 let Ok(event) = event else { return Ok(()) };
                 print(&json!({ "event": event }), is_json);
+                continue;
+            }
+            _ = looks.tick() => {
+                let before = std::mem::replace(&mut warned, node.warnings());
+                warned.difference(&before).for_each(|new| print(&json!({ "warning": new.to_string() }), is_json));
                 continue;
             }
             _ = interrupt.recv() => return Ok(()),
@@ -154,10 +163,9 @@ fn state(node: &Node<Program>) -> BTreeMap<String, String> {
 }
 
 fn answer(answer: &Value, caller: Option<UnixStream>, is_json: bool) {
-    match caller {
-        // A caller that has left has been told that its command may still take effect.
-        Some(mut caller) => drop(caller.write_all(format!("{answer}\n").as_bytes())),
-        None => print(answer, is_json),
+    // The caller may have given up, and a late reply must not be lost.
+    if caller.is_none_or(|mut caller| caller.write_all(format!("{answer}\n").as_bytes()).is_err()) {
+        print(answer, is_json);
     }
 }
 

@@ -4,8 +4,10 @@ mod console;
 mod output;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
+use std::io::{self, Read};
 use std::net::{Ipv4Addr, SocketAddr, ToSocketAddrs};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use synod_machine::{FromText, NodeId};
@@ -15,6 +17,7 @@ use synod_sim::live::warning;
 
 /// Without addresses, the node `nK` of a group has this port plus K on the loopback address.
 const BASE_PORT: u64 = 7100;
+const SECRET_BYTES_MAX: u64 = 4096;
 const NODES_MAX: usize = 1024;
 
 /// Why a node has not started, or has stopped.
@@ -89,6 +92,15 @@ fn peer(text: &str) -> Result<(NodeId, SocketAddr), String> {
     Ok((parsed(node.trim())?, address(place.trim())?))
 }
 
+/// A device such as `/dev/urandom` has no end.
+fn read_secret(file: &Path) -> io::Result<Vec<u8>> {
+    let mut secret = Vec::new();
+    if File::open(file)?.take(SECRET_BYTES_MAX + 1).read_to_end(&mut secret)? as u64 > SECRET_BYTES_MAX {
+        return Err(io::Error::other(format!("expected at most {SECRET_BYTES_MAX} bytes, found more")));
+    }
+    Ok(secret)
+}
+
 impl NodeOptions {
     /// Runs the node until it gets SIGINT or SIGTERM, or gives a command to the one that runs.
     ///
@@ -110,7 +122,7 @@ impl NodeOptions {
         config = addresses.into_iter().fold(config, |config, (peer, address)| config.peer(peer, address));
         if let Some(file) = &self.secret_file {
             let unreadable = |error| NodeError::Usage(format!("--secret-file {}: {error}", file.display()));
-            config = config.secret(std::fs::read(file).map_err(unreadable)?);
+            config = config.secret(read_secret(file).map_err(unreadable)?);
         }
         if needs.reliable || needs.fifo {
             config = config.reliable_links();

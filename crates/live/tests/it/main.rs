@@ -34,6 +34,12 @@ impl Machine for Relay {
                 self.saved = saved.into_iter().max().unwrap_or(0);
                 fx.arm((), Duration::ZERO..=Duration::from_millis(5));
             }
+            // The timer is due at once, but its process is busy for some milliseconds.
+            Input::Fire(()) if self.bug == "late" => {
+                assert!(std::mem::replace(&mut self.heard, 1) == 0, "as planted");
+                fx.arm((), Duration::ZERO..=Duration::ZERO);
+                fx.emit((0..10_000_000_u64).map(std::hint::black_box).sum());
+            }
             Input::Fire(()) => {
                 let drawn = fx.entropy() ^ u64::from(fx.choose("test", 1000));
                 fx.emit(drawn ^ cx.wall.since_epoch.as_nanos() as u64 ^ cx.credit.bytes(NodeId(2)) as u64);
@@ -192,6 +198,15 @@ fn a_blocked_link_delivers_nothing_until_the_faults_end() {
     let run = world.run();
     assert_eq!(run.found, None);
     assert!(run.exercised.count("message.delivered") > 0 && run.exercised.count("fault.block") == 1);
+}
+
+#[test]
+fn a_violation_after_a_late_timer_says_so() {
+    let mut plan = Plan { safety: Duration::from_secs(60), ..Plan::calm(1, 2) };
+    plan.network.delay_bound = Some(Duration::from_millis(1));
+    let mut world = World::live(plan, subject("late"), host("late"), 1.0).unwrap();
+    let run = world.run();
+    assert!(run.broken_needs.iter().any(|text| text.contains("a real timer was")), "{run:?}");
 }
 
 #[test]

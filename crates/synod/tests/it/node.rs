@@ -41,6 +41,25 @@ fn a_node_takes_typed_commands_and_reports_a_peer_that_is_down() {
 }
 
 #[test]
+fn a_node_warns_of_a_peer_with_another_secret() {
+    let machine = Machine::new();
+    machine.ok("head -c 32 /dev/urandom > key");
+    let _other = start(&machine, "raft --secret-file key", 2);
+    start(&machine, "raft", 1).wait_for_words("warning: packets from 127.0.0.1 are refused");
+}
+
+#[test]
+fn a_lock_is_released_without_a_wait_and_a_late_reply_is_printed() {
+    let machine = Machine::new();
+    let [_first, mut second] = [1, 2].map(|id| start(&machine, "central", id));
+    assert_eq!(machine.ok("synod node central --send leave"), "refused\n");
+    assert_eq!(machine.ok("synod node central --send enter"), "entered\n");
+    machine.fails("synod node central --id n2 --send enter --timeout 10ms", 1, "no reply within 10ms");
+    assert_eq!(machine.ok("synod node central --send leave"), "ok\n");
+    second.wait_for_words("enter -> entered");
+}
+
+#[test]
 fn mistakes_are_explained() {
     let machine = Machine::new();
     for (arguments, error) in [
@@ -49,6 +68,7 @@ fn mistakes_are_explained() {
         ("raft --set heartbeat=soon", "expected a duration such as 5s or 200ms, found `soon`"),
         ("raft --peers n2=127.0.0.1:$PEER", "--peers has no address for n1"),
         ("raft --listen 0.0.0.0:0", "give all nodes of the group the same secret"),
+        ("raft --secret-file /dev/zero", "expected at most 4096 bytes"),
         ("kerberos --nodes n1", "cannot run with these nodes"),
     ] {
         machine.fails(&format!("synod node {arguments}"), 64, error);

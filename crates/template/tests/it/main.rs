@@ -1,0 +1,52 @@
+//! The project that `synod lab new` writes, between real processes.
+
+use std::io::{BufRead, BufReader, Write};
+use std::process::{Child, Command, Stdio};
+
+const PROGRAM: &str = env!("CARGO_BIN_EXE_template");
+
+// Guarantee (runtime): The project that `synod lab new` writes runs as a group of real processes.
+#[test]
+fn it_runs_live() {
+    let output = Command::new(PROGRAM).arg("live").output().unwrap();
+    let told = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success() && told.contains("steps of 3 real processes"), "{output:?}");
+}
+
+struct Killed(Child);
+
+impl Drop for Killed {
+    fn drop(&mut self) {
+        let _ = self.0.kill().and_then(|()| self.0.wait());
+    }
+}
+
+// Guarantee (runtime): A node takes commands while nobody reads its output, and prints every reply
+// once somebody does.
+#[test]
+fn a_node_goes_on_while_its_output_is_blocked() {
+    /// Their replies are more than a pipe holds.
+    const COMMANDS: usize = 10_000;
+    let folder = tempfile::tempdir().unwrap();
+    let node = || {
+        let mut command = Command::new(PROGRAM);
+        command.args(["node", "--peers", "n1=127.0.0.1:0", "--timeout", "60s"]).current_dir(&folder);
+        command
+    };
+    let started = node().stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
+    let mut running = Killed(started.unwrap());
+    let greeting = BufReader::new(running.0.stderr.as_mut().unwrap()).lines().next().unwrap().unwrap();
+    assert!(greeting.contains("listens on"), "{greeting}");
+    running.0.stdin.as_mut().unwrap().write_all("add 1\n".repeat(COMMANDS).as_bytes()).unwrap();
+    let has_all = |_| {
+        let output = node().args(["--send", "add 0"]).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        output.stdout == format!("{COMMANDS}\n").as_bytes()
+    };
+    assert!((0..=COMMANDS).any(has_all));
+    let lines = BufReader::new(running.0.stdout.as_mut().unwrap()).lines().take(COMMANDS);
+    let mut sums: Vec<usize> =
+        lines.map(|line| line.unwrap()["add 1 -> ".len()..].parse().unwrap()).collect();
+    sums.sort_unstable();
+    assert!(sums.into_iter().eq(1..=COMMANDS));
+}
