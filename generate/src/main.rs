@@ -25,6 +25,9 @@ const SOURCES: &[&str] = &[
     "inspect.proto",
     "shards.proto",
 ];
+/// The methods that came after the release of their service. Programs implement its trait without
+/// them, so they have a default body and no type of their own.
+const ADDED_LATER: &[&str] = &["RangeStream"];
 /// Where the sources are, from the repository's root.
 const PROTO: &str = "crates/api/proto";
 /// Where the result is.
@@ -90,11 +93,16 @@ impl ServiceGenerator for Table {
                     panic!("{proto_name}: the stubs have no form for a stream of requests alone")
                 }
             };
-            let stream =
-                if method.server_streaming { format!(" as {proto_name}Stream") } else { String::new() };
+            let end = if ADDED_LATER.contains(&proto_name.as_str()) {
+                "[] { Err(tonic::Status::unimplemented(\"\")) }".to_owned()
+            } else if method.server_streaming {
+                format!("[{proto_name}Stream];")
+            } else {
+                "[];".to_owned()
+            };
             method.comments.append_with_indent(2, &mut rows);
             rows += &format!("        {prefix}{variant} = \"{proto_name}\", ");
-            rows += &format!("{kind} {name}({input_type}) -> {output_type}{stream};\n");
+            rows += &format!("{kind} {name}({input_type}) -> {output_type} {end}\n");
         }
         self.0.send(rows + "    }\n").expect("the receiver outlives the generator");
     }

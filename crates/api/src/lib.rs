@@ -1,16 +1,20 @@
-//! The messages and methods of the etcd v3 API, compatible with etcd 3.5 field by field.
+//! The messages and methods of the etcd v3 API, compatible with etcd 3.5 field by field, and
+//! `RangeStream` of etcd 3.7.
 //!
 //! `cargo xtask generate` writes `generated/` from the files in `proto/`: the messages of each
-//! package, and one table of all methods. The macro `rpcs!` turns the table into [`Method`], and
-//! into a client and a server for tonic, such as [`etcdserverpb::kv_client`].
+//! package, and one table of all methods. The macro `rpcs!` turns the table into [`RpcMethod`],
+//! and into a client and a server for tonic, such as [`etcdserverpb::kv_client`].
 //!
 //! `bytes` fields are [`Bytes`](prost::bytes::Bytes): slices of the buffer that a message came in.
 
 pub mod observers;
+mod released;
 mod rpcs;
 pub mod summary;
 
-pub use rpcs::{Encoded, Kind, Method};
+#[allow(deprecated)]
+pub use released::Method;
+pub use rpcs::{Encoded, Kind, RpcMethod};
 
 /// The encoded `FileDescriptorSet` of all packages, for reflection.
 pub const DESCRIPTORS: &[u8] = include_bytes!("generated/descriptors.bin");

@@ -18,6 +18,8 @@ pub enum Kind {
     BidiStream,
 }
 
+/// A row ends with the name of its stream's type in the service's trait, and with `;` or the
+/// default body of its function there.
 macro_rules! rpcs {
     ($(
         $(#[$doc:meta])*
@@ -25,31 +27,32 @@ macro_rules! rpcs {
             $Trait:ident, $client:ident::$Client:ident, $server:ident::$Server:ident {$(
             $(#[$method_doc:meta])*
             $Method:ident = $name:literal,
-                $Kind:ident $function:ident($Request:ident) -> $Response:ident $(as $Stream:ident)?;
+                $Kind:ident $function:ident($Request:ident) -> $Response:ident [$($Stream:ident)?] $body:tt
         )*}
     )*) => {
         /// A method of one of the services.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        pub enum Method {$($(
+        #[non_exhaustive]
+        pub enum RpcMethod {$($(
             $(#[$method_doc])*
             $Method,
         )*)*}
 
-        impl Method {
+        impl RpcMethod {
             /// All methods, in the order of the variants. The most frequent ones come first.
-            pub const ALL: &[Method] = &[$($(Method::$Method,)*)*];
+            pub const ALL: &[RpcMethod] = &[$($(RpcMethod::$Method,)*)*];
 
             /// The path of its requests, such as `/etcdserverpb.KV/Range`.
             pub const fn path(self) -> &'static str {
                 match self {
-                    $($(Method::$Method => concat!("/", $service, "/", $name),)*)*
+                    $($(RpcMethod::$Method => concat!("/", $service, "/", $name),)*)*
                 }
             }
 
             /// Which sides send a stream.
             pub const fn kind(self) -> Kind {
                 match self {
-                    $($(Method::$Method => Kind::$Kind,)*)*
+                    $($(RpcMethod::$Method => Kind::$Kind,)*)*
                 }
             }
         }
@@ -69,7 +72,7 @@ macro_rules! rpcs {
                 use crate::$package as pb;
 
                 crate::rpcs::server::server!($(#[$doc])* $service $Trait $Server {$(
-                    $(#[$method_doc])* $Method $Kind $function(pb::$Request) -> pb::$Response $(as $Stream)?;
+                    $(#[$method_doc])* $Method $Kind $function(pb::$Request) -> pb::$Response [$($Stream)?] $body
                 )*});
             }
         )*
@@ -78,10 +81,10 @@ macro_rules! rpcs {
 
 include!("generated/rpcs.rs");
 
-impl Method {
+impl RpcMethod {
     /// The method with this path.
-    pub fn from_path(path: &[u8]) -> Option<Method> {
-        Method::ALL.iter().copied().find(|method| method.path().as_bytes() == path)
+    pub fn from_path(path: &[u8]) -> Option<RpcMethod> {
+        RpcMethod::ALL.iter().copied().find(|method| method.path().as_bytes() == path)
     }
 
     /// The full name of its service, and its own name.

@@ -4,7 +4,7 @@
 
 use bytes::{BufMut, Bytes};
 use prost::Message;
-use synod_api::{Encoded, Method, etcdserverpb as wire, mvccpb};
+use synod_api::{Encoded, RpcMethod, etcdserverpb as wire, mvccpb};
 use synod_check::specification::key_value::{
     Answer, Blob, Compare, Operand, Pair, Relation, Reply, Request, Span, SpanEnd,
 };
@@ -50,14 +50,14 @@ impl Call {
     }
 
     /// The method that takes the message.
-    pub fn method(&self) -> Method {
+    pub fn method(&self) -> RpcMethod {
         match self {
-            Self::Put(_) => Method::Put,
-            Self::Delete(_) => Method::DeleteRange,
-            Self::Range(_) => Method::Range,
-            Self::Txn(_) => Method::Txn,
-            Self::Grant(_) => Method::LeaseGrant,
-            Self::Revoke(_) => Method::LeaseRevoke,
+            Self::Put(_) => RpcMethod::Put,
+            Self::Delete(_) => RpcMethod::DeleteRange,
+            Self::Range(_) => RpcMethod::Range,
+            Self::Txn(_) => RpcMethod::Txn,
+            Self::Grant(_) => RpcMethod::LeaseGrant,
+            Self::Revoke(_) => RpcMethod::LeaseRevoke,
         }
     }
 

@@ -3,130 +3,132 @@ rpcs! {
     /// Reads and writes of keys.
     service "etcdserverpb.KV" in etcdserverpb: Kv, kv_client::KvClient, kv_server::KvServer {
         /// Reads one key or a range of keys.
-        Range = "Range", Unary range(RangeRequest) -> RangeResponse;
+        Range = "Range", Unary range(RangeRequest) -> RangeResponse [];
         /// Writes one key; raises the revision by one.
-        Put = "Put", Unary put(PutRequest) -> PutResponse;
+        Put = "Put", Unary put(PutRequest) -> PutResponse [];
         /// Deletes one key or a range; raises the revision by one if anything was there.
-        DeleteRange = "DeleteRange", Unary delete_range(DeleteRangeRequest) -> DeleteRangeResponse;
+        DeleteRange = "DeleteRange", Unary delete_range(DeleteRangeRequest) -> DeleteRangeResponse [];
         /// Compares, then executes one of two lists of operations, all at one revision.
-        Txn = "Txn", Unary txn(TxnRequest) -> TxnResponse;
+        Txn = "Txn", Unary txn(TxnRequest) -> TxnResponse [];
         /// Forgets history below a revision.
-        Compact = "Compact", Unary compact(CompactionRequest) -> CompactionResponse;
+        Compact = "Compact", Unary compact(CompactionRequest) -> CompactionResponse [];
+        /// Reads as Range does, and sends the keys in several messages. Since etcd 3.7.
+        RangeStream = "RangeStream", ServerStream range_stream(RangeRequest) -> RangeStreamResponse [] { Err(tonic::Status::unimplemented("")) }
     }
     /// Changes as they happen, and since a revision.
     service "etcdserverpb.Watch" in etcdserverpb: Watch, watch_client::WatchClient, watch_server::WatchServer {
         /// One stream carries many watches; each request creates or cancels one, or requests their progress.
-        Watch = "Watch", BidiStream watch(WatchRequest) -> WatchResponse as WatchStream;
+        Watch = "Watch", BidiStream watch(WatchRequest) -> WatchResponse [WatchStream];
     }
     /// Keys that vanish unless their owner lives.
     service "etcdserverpb.Lease" in etcdserverpb: Lease, lease_client::LeaseClient, lease_server::LeaseServer {
         /// Creates a lease.
-        LeaseGrant = "LeaseGrant", Unary lease_grant(LeaseGrantRequest) -> LeaseGrantResponse;
+        LeaseGrant = "LeaseGrant", Unary lease_grant(LeaseGrantRequest) -> LeaseGrantResponse [];
         /// Ends a lease and deletes its keys.
-        LeaseRevoke = "LeaseRevoke", Unary lease_revoke(LeaseRevokeRequest) -> LeaseRevokeResponse;
+        LeaseRevoke = "LeaseRevoke", Unary lease_revoke(LeaseRevokeRequest) -> LeaseRevokeResponse [];
         /// Each request renews one lease for its full time.
-        LeaseKeepAlive = "LeaseKeepAlive", BidiStream lease_keep_alive(LeaseKeepAliveRequest) -> LeaseKeepAliveResponse as LeaseKeepAliveStream;
+        LeaseKeepAlive = "LeaseKeepAlive", BidiStream lease_keep_alive(LeaseKeepAliveRequest) -> LeaseKeepAliveResponse [LeaseKeepAliveStream];
         /// The remaining time of a lease, and its keys.
-        LeaseTimeToLive = "LeaseTimeToLive", Unary lease_time_to_live(LeaseTimeToLiveRequest) -> LeaseTimeToLiveResponse;
+        LeaseTimeToLive = "LeaseTimeToLive", Unary lease_time_to_live(LeaseTimeToLiveRequest) -> LeaseTimeToLiveResponse [];
         /// Lists all leases.
-        LeaseLeases = "LeaseLeases", Unary lease_leases(LeaseLeasesRequest) -> LeaseLeasesResponse;
+        LeaseLeases = "LeaseLeases", Unary lease_leases(LeaseLeasesRequest) -> LeaseLeasesResponse [];
     }
     /// The members of the cluster.
     service "etcdserverpb.Cluster" in etcdserverpb: Cluster, cluster_client::ClusterClient, cluster_server::ClusterServer {
-        MemberAdd = "MemberAdd", Unary member_add(MemberAddRequest) -> MemberAddResponse;
-        MemberRemove = "MemberRemove", Unary member_remove(MemberRemoveRequest) -> MemberRemoveResponse;
-        MemberUpdate = "MemberUpdate", Unary member_update(MemberUpdateRequest) -> MemberUpdateResponse;
-        MemberList = "MemberList", Unary member_list(MemberListRequest) -> MemberListResponse;
+        MemberAdd = "MemberAdd", Unary member_add(MemberAddRequest) -> MemberAddResponse [];
+        MemberRemove = "MemberRemove", Unary member_remove(MemberRemoveRequest) -> MemberRemoveResponse [];
+        MemberUpdate = "MemberUpdate", Unary member_update(MemberUpdateRequest) -> MemberUpdateResponse [];
+        MemberList = "MemberList", Unary member_list(MemberListRequest) -> MemberListResponse [];
         /// Gives a learner a vote.
-        MemberPromote = "MemberPromote", Unary member_promote(MemberPromoteRequest) -> MemberPromoteResponse;
+        MemberPromote = "MemberPromote", Unary member_promote(MemberPromoteRequest) -> MemberPromoteResponse [];
     }
     /// An operator's requests to one member.
     service "etcdserverpb.Maintenance" in etcdserverpb: Maintenance, maintenance_client::MaintenanceClient, maintenance_server::MaintenanceServer {
-        Alarm = "Alarm", Unary alarm(AlarmRequest) -> AlarmResponse;
-        Status = "Status", Unary status(StatusRequest) -> StatusResponse;
-        Defragment = "Defragment", Unary defragment(DefragmentRequest) -> DefragmentResponse;
+        Alarm = "Alarm", Unary alarm(AlarmRequest) -> AlarmResponse [];
+        Status = "Status", Unary status(StatusRequest) -> StatusResponse [];
+        Defragment = "Defragment", Unary defragment(DefragmentRequest) -> DefragmentResponse [];
         /// A hash of the member's whole state.
-        Hash = "Hash", Unary hash(HashRequest) -> HashResponse;
+        Hash = "Hash", Unary hash(HashRequest) -> HashResponse [];
         /// A hash of all keys up to a revision, comparable between members.
-        HashKv = "HashKV", Unary hash_kv(HashKvRequest) -> HashKvResponse;
-        Snapshot = "Snapshot", ServerStream snapshot(SnapshotRequest) -> SnapshotResponse as SnapshotStream;
+        HashKv = "HashKV", Unary hash_kv(HashKvRequest) -> HashKvResponse [];
+        Snapshot = "Snapshot", ServerStream snapshot(SnapshotRequest) -> SnapshotResponse [SnapshotStream];
         /// Hands leadership to another member.
-        MoveLeader = "MoveLeader", Unary move_leader(MoveLeaderRequest) -> MoveLeaderResponse;
-        Downgrade = "Downgrade", Unary downgrade(DowngradeRequest) -> DowngradeResponse;
+        MoveLeader = "MoveLeader", Unary move_leader(MoveLeaderRequest) -> MoveLeaderResponse [];
+        Downgrade = "Downgrade", Unary downgrade(DowngradeRequest) -> DowngradeResponse [];
     }
     /// Users, their roles, and what these permit.
     service "etcdserverpb.Auth" in etcdserverpb: Auth, auth_client::AuthClient, auth_server::AuthServer {
         /// Enables authentication. There must be a user `root` with the role `root`.
-        AuthEnable = "AuthEnable", Unary auth_enable(AuthEnableRequest) -> AuthEnableResponse;
-        AuthDisable = "AuthDisable", Unary auth_disable(AuthDisableRequest) -> AuthDisableResponse;
-        AuthStatus = "AuthStatus", Unary auth_status(AuthStatusRequest) -> AuthStatusResponse;
+        AuthEnable = "AuthEnable", Unary auth_enable(AuthEnableRequest) -> AuthEnableResponse [];
+        AuthDisable = "AuthDisable", Unary auth_disable(AuthDisableRequest) -> AuthDisableResponse [];
+        AuthStatus = "AuthStatus", Unary auth_status(AuthStatusRequest) -> AuthStatusResponse [];
         /// Exchanges a password for a token, which further requests carry.
-        Authenticate = "Authenticate", Unary authenticate(AuthenticateRequest) -> AuthenticateResponse;
-        UserAdd = "UserAdd", Unary user_add(AuthUserAddRequest) -> AuthUserAddResponse;
+        Authenticate = "Authenticate", Unary authenticate(AuthenticateRequest) -> AuthenticateResponse [];
+        UserAdd = "UserAdd", Unary user_add(AuthUserAddRequest) -> AuthUserAddResponse [];
         /// The roles of a user.
-        UserGet = "UserGet", Unary user_get(AuthUserGetRequest) -> AuthUserGetResponse;
-        UserList = "UserList", Unary user_list(AuthUserListRequest) -> AuthUserListResponse;
-        UserDelete = "UserDelete", Unary user_delete(AuthUserDeleteRequest) -> AuthUserDeleteResponse;
-        UserChangePassword = "UserChangePassword", Unary user_change_password(AuthUserChangePasswordRequest) -> AuthUserChangePasswordResponse;
-        UserGrantRole = "UserGrantRole", Unary user_grant_role(AuthUserGrantRoleRequest) -> AuthUserGrantRoleResponse;
-        UserRevokeRole = "UserRevokeRole", Unary user_revoke_role(AuthUserRevokeRoleRequest) -> AuthUserRevokeRoleResponse;
-        RoleAdd = "RoleAdd", Unary role_add(AuthRoleAddRequest) -> AuthRoleAddResponse;
+        UserGet = "UserGet", Unary user_get(AuthUserGetRequest) -> AuthUserGetResponse [];
+        UserList = "UserList", Unary user_list(AuthUserListRequest) -> AuthUserListResponse [];
+        UserDelete = "UserDelete", Unary user_delete(AuthUserDeleteRequest) -> AuthUserDeleteResponse [];
+        UserChangePassword = "UserChangePassword", Unary user_change_password(AuthUserChangePasswordRequest) -> AuthUserChangePasswordResponse [];
+        UserGrantRole = "UserGrantRole", Unary user_grant_role(AuthUserGrantRoleRequest) -> AuthUserGrantRoleResponse [];
+        UserRevokeRole = "UserRevokeRole", Unary user_revoke_role(AuthUserRevokeRoleRequest) -> AuthUserRevokeRoleResponse [];
+        RoleAdd = "RoleAdd", Unary role_add(AuthRoleAddRequest) -> AuthRoleAddResponse [];
         /// The permissions of a role.
-        RoleGet = "RoleGet", Unary role_get(AuthRoleGetRequest) -> AuthRoleGetResponse;
-        RoleList = "RoleList", Unary role_list(AuthRoleListRequest) -> AuthRoleListResponse;
+        RoleGet = "RoleGet", Unary role_get(AuthRoleGetRequest) -> AuthRoleGetResponse [];
+        RoleList = "RoleList", Unary role_list(AuthRoleListRequest) -> AuthRoleListResponse [];
         /// Deletes a role, and takes it from all users.
-        RoleDelete = "RoleDelete", Unary role_delete(AuthRoleDeleteRequest) -> AuthRoleDeleteResponse;
-        RoleGrantPermission = "RoleGrantPermission", Unary role_grant_permission(AuthRoleGrantPermissionRequest) -> AuthRoleGrantPermissionResponse;
-        RoleRevokePermission = "RoleRevokePermission", Unary role_revoke_permission(AuthRoleRevokePermissionRequest) -> AuthRoleRevokePermissionResponse;
+        RoleDelete = "RoleDelete", Unary role_delete(AuthRoleDeleteRequest) -> AuthRoleDeleteResponse [];
+        RoleGrantPermission = "RoleGrantPermission", Unary role_grant_permission(AuthRoleGrantPermissionRequest) -> AuthRoleGrantPermissionResponse [];
+        RoleRevokePermission = "RoleRevokePermission", Unary role_revoke_permission(AuthRoleRevokePermissionRequest) -> AuthRoleRevokePermissionResponse [];
     }
     /// Whether a server takes requests.
     service "grpc.health.v1.Health" in health: Health, health_client::HealthClient, health_server::HealthServer {
         /// The state now.
-        HealthCheck = "Check", Unary check(HealthCheckRequest) -> HealthCheckResponse;
+        HealthCheck = "Check", Unary check(HealthCheckRequest) -> HealthCheckResponse [];
         /// The state now and after each change.
-        HealthWatch = "Watch", ServerStream watch(HealthCheckRequest) -> HealthCheckResponse as WatchStream;
+        HealthWatch = "Watch", ServerStream watch(HealthCheckRequest) -> HealthCheckResponse [WatchStream];
     }
     /// Locks whose owners are leases.
     service "v3lockpb.Lock" in v3lockpb: Lock, lock_client::LockClient, lock_server::LockServer {
         /// Waits until the lock is held. The holder keeps it as long as its key exists, at most as long as its lease.
-        Lock = "Lock", Unary lock(LockRequest) -> LockResponse;
+        Lock = "Lock", Unary lock(LockRequest) -> LockResponse [];
         /// Gives a lock up, or the place in line for it.
-        Unlock = "Unlock", Unary unlock(UnlockRequest) -> UnlockResponse;
+        Unlock = "Unlock", Unary unlock(UnlockRequest) -> UnlockResponse [];
     }
     /// Elections of clients, whose candidates are leases.
     service "v3electionpb.Election" in v3electionpb: Election, election_client::ElectionClient, election_server::ElectionServer {
         /// Waits until the candidate leads.
-        Campaign = "Campaign", Unary campaign(CampaignRequest) -> CampaignResponse;
+        Campaign = "Campaign", Unary campaign(CampaignRequest) -> CampaignResponse [];
         /// Changes the value of a leader without another election.
-        Proclaim = "Proclaim", Unary proclaim(ProclaimRequest) -> ProclaimResponse;
+        Proclaim = "Proclaim", Unary proclaim(ProclaimRequest) -> ProclaimResponse [];
         /// The present leader.
-        Leader = "Leader", Unary leader(LeaderRequest) -> LeaderResponse;
+        Leader = "Leader", Unary leader(LeaderRequest) -> LeaderResponse [];
         /// Every leader from the present one on, with each change of its value.
-        Observe = "Observe", ServerStream observe(LeaderRequest) -> LeaderResponse as ObserveStream;
+        Observe = "Observe", ServerStream observe(LeaderRequest) -> LeaderResponse [ObserveStream];
         /// Gives leadership up, so that the next candidate gets it.
-        Resign = "Resign", Unary resign(ResignRequest) -> ResignResponse;
+        Resign = "Resign", Unary resign(ResignRequest) -> ResignResponse [];
     }
     /// Shows what one member does. With authentication, only root may call it.
     service "synod.Inspect" in inspect: Inspect, inspect_client::InspectClient, inspect_server::InspectServer {
         /// The member's state. The call does not wait for a stalled part of the member.
-        InspectMember = "Member", Unary member(MemberRequest) -> MemberResponse;
+        InspectMember = "Member", Unary member(MemberRequest) -> MemberResponse [];
         /// Records the member's steps until a limit is reached or the call ends. A member makes one recording at a time.
-        InspectRecord = "Record", ServerStream record(RecordRequest) -> RecordResponse as RecordStream;
+        InspectRecord = "Record", ServerStream record(RecordRequest) -> RecordResponse [RecordStream];
     }
     /// Shows and changes which members hold which keys. With authentication, all methods but
     /// `Replicas` need root.
     service "synod.shards.Shards" in shards: Shards, shards_client::ShardsClient, shards_server::ShardsServer {
         /// The shard map, and this member's own figures for each shard. Ask every member for the
         /// whole picture.
-        ShardsList = "List", Unary list(ListRequest) -> ListResponse;
+        ShardsList = "List", Unary list(ListRequest) -> ListResponse [];
         /// The same from this member's own state, without keys, zones and figures. Any client may
         /// call it.
-        ShardsReplicas = "Replicas", Unary replicas(ReplicasRequest) -> ListResponse;
+        ShardsReplicas = "Replicas", Unary replicas(ReplicasRequest) -> ListResponse [];
         /// Finds the keys that cut a range into pieces of about equal size. This member must hold
         /// the range.
-        ShardsCut = "Cut", Unary cut(CutRequest) -> CutResponse;
+        ShardsCut = "Cut", Unary cut(CutRequest) -> CutResponse [];
         /// Sets the boundaries and the targets of all shards. The members then copy and drop
         /// shards by themselves.
-        ShardsPlan = "Plan", Unary plan(PlanRequest) -> PlanResponse;
+        ShardsPlan = "Plan", Unary plan(PlanRequest) -> PlanResponse [];
     }
 }

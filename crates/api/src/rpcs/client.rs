@@ -11,7 +11,7 @@ use tonic::codegen::http::uri::PathAndQuery;
 use tonic::codegen::{Body, StdError};
 use tonic::{Extensions, GrpcMethod, Request, Response, Status};
 
-use crate::Method;
+use crate::RpcMethod;
 
 /// Defines the client of a service.
 macro_rules! client {
@@ -91,7 +91,7 @@ macro_rules! method {
             request: impl tonic::IntoRequest<$Request>,
         ) -> Result<tonic::Response<$Response>, tonic::Status> {
             let request = crate::rpcs::client::encode(request.into_request());
-            crate::rpcs::client::decode(crate::rpcs::client::unary(&mut self.0, crate::Method::$Method, request).await?)
+            crate::rpcs::client::decode(crate::rpcs::client::unary(&mut self.0, crate::RpcMethod::$Method, request).await?)
         }
     };
     (ServerStream $(#[$doc:meta])* $Method:ident $function:ident($Request:ty) -> $Response:ty) => {
@@ -101,7 +101,7 @@ macro_rules! method {
             request: impl tonic::IntoRequest<$Request>,
         ) -> Result<tonic::Response<tonic::Streaming<$Response>>, tonic::Status> {
             let mut request = request.into_request();
-            let method = crate::Method::$Method;
+            let method = crate::RpcMethod::$Method;
             let path = crate::rpcs::client::begin(&mut self.0, method, request.extensions_mut()).await?;
             self.0.server_streaming(request, path, tonic_prost::ProstCodec::default()).await
         }
@@ -113,7 +113,7 @@ macro_rules! method {
             request: impl tonic::IntoStreamingRequest<Message = $Request>,
         ) -> Result<tonic::Response<tonic::Streaming<$Response>>, tonic::Status> {
             let mut request = request.into_streaming_request();
-            let method = crate::Method::$Method;
+            let method = crate::RpcMethod::$Method;
             let path = crate::rpcs::client::begin(&mut self.0, method, request.extensions_mut()).await?;
             self.0.streaming(request, path, tonic_prost::ProstCodec::default()).await
         }
@@ -125,7 +125,7 @@ pub(crate) use {client, method};
 /// Waits until the transport is ready, names the method for interceptors, and returns its path.
 pub async fn begin<T: GrpcService<tonic::body::Body>>(
     grpc: &mut Grpc<T>,
-    method: Method,
+    method: RpcMethod,
     extensions: &mut Extensions,
 ) -> Result<PathAndQuery, Status> {
     let ready = grpc.ready().await;
@@ -137,7 +137,7 @@ pub async fn begin<T: GrpcService<tonic::body::Body>>(
 
 pub async fn unary<T>(
     grpc: &mut Grpc<T>,
-    method: Method,
+    method: RpcMethod,
     mut request: Request<Bytes>,
 ) -> Result<Response<Bytes>, Status>
 where

@@ -15,7 +15,7 @@ use tonic_prost::ProstCodec;
 macro_rules! server {
     ($(#[$doc:meta])* $service:literal $Trait:ident $Server:ident {$(
         $(#[$method_doc:meta])*
-        $Method:ident $Kind:ident $function:ident($Request:ty) -> $Response:ty $(as $Stream:ident)?;
+        $Method:ident $Kind:ident $function:ident($Request:ty) -> $Response:ty [$($Stream:ident)?] $body:tt
     )*}) => {
         use std::sync::Arc;
         use std::task::{Context, Poll};
@@ -25,7 +25,7 @@ macro_rules! server {
         };
         use tonic::{Request, Response, Status};
 
-        use crate::Method;
+        use crate::RpcMethod;
         use crate::rpcs::server::{Handler, Settings, by_kind};
 
         /// The full name of the service.
@@ -42,10 +42,11 @@ macro_rules! server {
             )?
 
             $(#[$method_doc])*
+            #[allow(unused_variables, reason = "a default body ignores the request")]
             async fn $function(
                 &self,
                 request: Request<by_kind!(request $Kind $Request)>,
-            ) -> Result<Response<by_kind!(response $Response $(, Self::$Stream)?)>, Status>;
+            ) -> Result<Response<by_kind!(response $Kind $Response $(, Self::$Stream)?)>, Status> $body
         )*}
 
         /// Serves an implementation of the trait.
@@ -124,8 +125,8 @@ macro_rules! server {
 
             fn call(&mut self, request: http::Request<B>) -> Self::Future {
                 let Self(service, settings) = self.clone();
-                match Method::from_path(request.uri().path().as_bytes()) {
-                    $(Some(Method::$Method) => {
+                match RpcMethod::from_path(request.uri().path().as_bytes()) {
+                    $(Some(RpcMethod::$Method) => {
                         let handler = Handler(Box::new(move |request| {
                             let service = Arc::clone(&service);
                             Box::pin(async move { service.$function(request).await })
@@ -144,8 +145,9 @@ macro_rules! server {
 macro_rules! by_kind {
     (request BidiStream $Message:ty) => { tonic::Streaming<$Message> };
     (request $Kind:ident $Message:ty) => { $Message };
-    (response $Message:ty) => { $Message };
-    (response $Message:ty, $Stream:ty) => { $Stream };
+    (response Unary $Message:ty) => { $Message };
+    (response $Kind:ident $Message:ty) => { tonic::codegen::BoxStream<$Message> };
+    (response $Kind:ident $Message:ty, $Stream:ty) => { $Stream };
     (serve Unary $grpc:ident $arguments:tt) => { $grpc.unary $arguments };
     (serve ServerStream $grpc:ident $arguments:tt) => { $grpc.server_streaming $arguments };
     (serve BidiStream $grpc:ident $arguments:tt) => { $grpc.streaming $arguments };

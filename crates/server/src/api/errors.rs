@@ -36,6 +36,20 @@ impl From<ApiError> for Status {
     }
 }
 
+/// Whether a client's metadata `client-api-version` names 3.6 or a later version.
+pub(crate) fn has_codes_of_3_6(version: &[u8]) -> bool {
+    let numbers = std::str::from_utf8(version).unwrap_or_default().split('.');
+    numbers.map_while(|number| number.parse::<u32>().ok()).ge([3, 6])
+}
+
+/// etcd 3.6 changed the codes of three errors. Its Go client tries the next endpoint after a
+/// learner's refusal only if the code is that of its own version.
+pub(crate) fn code_since_3_6(status: &Status) -> Code {
+    let is_it = |error: &ApiError| (error.code, error.text) == (status.code(), status.message());
+    let has_changed = [LEARNER, NOT_CAPABLE, CLUSTER_VERSION_UNAVAILABLE].iter().any(is_it);
+    if has_changed { Code::FailedPrecondition } else { status.code() }
+}
+
 macro_rules! table {
     ($($name:ident = $code:ident, $text:literal;)*) => {
         $(

@@ -4,12 +4,12 @@
 
 use std::sync::Arc;
 
-use synod_storage::mvcc::{Operation, Outcome, StoreError, check_operation};
+use synod_storage::mvcc::{Operation, Outcome, SortOrder, SortTarget, StoreError, check_operation};
 use tonic::Status;
 
 use super::edge::{Edge, mismatch};
 use super::encode::RangeAnswer;
-use super::range_pieces::{self, RangeMessage};
+use super::range_pieces::{self, PieceSender, RangeMessage, STREAM_END};
 use super::{check, convert, errors};
 use crate::member_api::{Applied, MemberApi, RequestError};
 use crate::proto::etcdserverpb as pb;
@@ -41,6 +41,38 @@ impl<B: MemberApi> KvService<B> {
         let view = self.0.backend.range_view(&range.range, consistency).await?;
         let header = self.0.header(view.revision());
         range_pieces::range(view, header, range).await
+    }
+
+    /// Checks the request of a RangeStream call. The future sends its messages, and then
+    /// [`STREAM_END`] or an error.
+    pub(crate) fn range_stream(
+        self,
+        request: pb::RangeRequest,
+        messages: PieceSender,
+    ) -> Result<impl Future<Output = ()>, Status> {
+        self.check_range(&request)?;
+        let consistency = convert::consistency(request.serializable);
+        let range = convert::range_request(request);
+        if !range.is_pageable() && !range.range.is_single() {
+            let is_sorted = range.sort_order == SortOrder::Descend || range.sort_target != SortTarget::Key;
+            let option = if is_sorted { "custom sort orders" } else { "revision filters" };
+            return Err(Status::unimplemented(format!("RangeStream does not support {option}")));
+        }
+        // If the receiver is gone, so is the client.
+        Ok(async move {
+            let send_all = async {
+                if range.range.is_single() {
+                    let (header, response) = self.0.read(self.0.backend.range(range, consistency).await?);
+                    let whole = RangeAnswer { header, response }.to_bytes();
+                    let _ = messages.send(Ok(range_pieces::stream_message(&[], &whole))).await;
+                    return Ok(());
+                }
+                let view = self.0.backend.range_view(&range.range, consistency).await?;
+                let header = self.0.header(view.revision());
+                range_pieces::stream(view, header, range, &messages).await
+            };
+            let _ = messages.send(send_all.await.map(|()| STREAM_END)).await;
+        })
     }
 
     /// Writes a key.

@@ -12,6 +12,8 @@
 //! as long as all responses together keep no more than [`ALL_KEPT_BYTES_MAX`]. A range that fits
 //! into one piece is read once and sent at once. Other tasks get a turn between two pieces.
 //!
+//! A RangeStream call has a message for each piece, so it reads its range once and keeps nothing.
+//!
 //! # What it costs
 //! At most [`KEPT_BYTES_MAX`] and three pieces, besides what waits in the connection
 //! ([`Limits::send_buffer_bytes_max`](super::Limits::send_buffer_bytes_max)) and the view: until
@@ -26,7 +28,8 @@ use std::collections::VecDeque;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::{Bytes, BytesMut};
-use synod_storage::mvcc::{RangeCursor, RangePage, RangeRequest, RangeTotal};
+use prost::encoding::{WireType, encode_key, encode_varint};
+use synod_storage::mvcc::{KeyValue, RangeCursor, RangePage, RangeRequest, RangeTotal};
 use tokio::sync::mpsc;
 use tonic::Status;
 
@@ -40,6 +43,11 @@ pub const PIECE_BYTES: usize = 256 << 10;
 pub const KEPT_BYTES_MAX: usize = 8 << 20;
 /// The same for all responses of this process together. Further bytes are read twice.
 pub const ALL_KEPT_BYTES_MAX: usize = 256 << 20;
+/// Follows the last message of a stream. A task that panics only closes its channel, and the client
+/// must not take the keys until then for the whole range.
+pub(crate) const STREAM_END: Bytes = Bytes::new();
+
+pub(crate) type PieceSender = mpsc::Sender<Result<Bytes, RequestError>>;
 
 /// The message that answers a range request.
 #[non_exhaustive]
@@ -135,6 +143,40 @@ pub async fn range(
     Ok(RangeMessage::InPieces { bytes, pieces })
 }
 
+/// Sends a range as the messages of a RangeStream call, until the receiver is gone. Each piece is
+/// read only once there is room for it.
+pub(crate) async fn stream(
+    view: Box<dyn RangeView>,
+    header: Option<pb::ResponseHeader>,
+    request: RangeRequest,
+    messages: &PieceSender,
+) -> Result<(), RequestError> {
+    let (range, mut from, mut keys) = (RangeReader { view, request }, Some(RangeCursor::default()), 0);
+    while let Some(cursor) = from {
+        let Ok(room) = messages.reserve().await else { break };
+        let (RangePage { kvs, next }, mut fields) = (range.piece(&cursor).await?, BytesMut::new());
+        (keys, from) = (keys + kvs.len(), next);
+        if from.is_none() {
+            encode::range_begin(header.as_ref(), &mut fields);
+            fields.extend_from_slice(&range.end(keys).await?);
+        }
+        room.send(Ok(stream_message(&kvs, &fields)));
+        tokio::task::yield_now().await;
+    }
+    Ok(())
+}
+
+/// A [`pb::RangeStreamResponse`] with these keys, and with other fields that are already encoded.
+pub(crate) fn stream_message(kvs: &[KeyValue], fields: &[u8]) -> Bytes {
+    let bytes = encode::range_keys_bytes(kvs) + fields.len();
+    let mut out = BytesMut::with_capacity(1 + prost::length_delimiter_len(bytes) + bytes);
+    encode_key(1, WireType::LengthDelimited, &mut out);
+    encode_varint(bytes as u64, &mut out);
+    encode::range_keys(kvs, &mut out);
+    out.extend_from_slice(fields);
+    out.freeze()
+}
+
 fn encoded(piece: &RangePage, bytes: usize) -> Bytes {
     let mut out = BytesMut::with_capacity(bytes);
     encode::range_keys(&piece.kvs, &mut out);
@@ -165,13 +207,7 @@ impl RangeReader {
     }
 
     /// Sends the kept pieces, then reads on at `from`, until the receiver is gone.
-    async fn send(
-        self,
-        mut kept: Kept,
-        mut from: Option<RangeCursor>,
-        end: Bytes,
-        pieces: mpsc::Sender<Result<Bytes, RequestError>>,
-    ) {
+    async fn send(self, mut kept: Kept, mut from: Option<RangeCursor>, end: Bytes, pieces: PieceSender) {
         while let Some(piece) = kept.pieces.pop_front() {
             if pieces.send(Ok(piece)).await.is_err() {
                 return;

@@ -16,7 +16,7 @@ use bytes::{Bytes, BytesMut};
 use futures_util::FutureExt as _;
 use futures_util::stream::FuturesUnordered;
 use prost::Message;
-use synod_api::Method;
+use synod_api::RpcMethod;
 use synod_grpc::{Connection, Encoding, Event, Request, StreamId};
 use tokio::sync::oneshot;
 use tonic::Status;
@@ -85,6 +85,9 @@ pub(super) enum CallState<B: MemberApi> {
         /// The rest of the announced length.
         bytes_left: usize,
     },
+    StreamingRange {
+        _task: AbortOnDrop,
+    },
     SendingSnapshot,
     Recording,
     /// The user of the call is not known yet.
@@ -122,6 +125,7 @@ pub(super) enum StreamingCall {
     Snapshot(SnapshotFormat),
     Observe { request: Bytes, requires_leader: bool },
     Record(Bytes),
+    Range(Bytes),
 }
 
 impl<B: MemberApi> Call<B> {
@@ -310,11 +314,11 @@ impl<B: MemberApi> Calls<B> {
         let credentials = self.dispatch.edge.backend.is_guarded().then(|| self.credentials(&request));
         let requires_leader = requires_leader(&request);
         match method {
-            Method::Watch => {
+            RpcMethod::Watch => {
                 let call = StreamingCall::Watch { inbound: Inbound::new(encoding), requires_leader };
                 self.identify_and_start(http, stream, rpc, call, credentials);
             }
-            Method::LeaseKeepAlive => {
+            RpcMethod::LeaseKeepAlive => {
                 http.begin_answer(stream);
                 let (inbound, credentials) = (Inbound::new(encoding), self.credentials(&request));
                 self.insert(
@@ -332,6 +336,7 @@ impl<B: MemberApi> Calls<B> {
 
     /// Checks the head of a call and sets its deadline. Returns the encoding of its messages.
     fn admit(&mut self, rpc: &mut ActiveRpc, request: &Request) -> Result<Encoding, Status> {
+        rpc.has_codes_of_3_6 = request.field("client-api-version").is_some_and(errors::has_codes_of_3_6);
         rpc.deadline = deadlines::deadline(request)?;
         if let Some(deadline) = rpc.deadline {
             self.deadline_timer.cover(deadline);
@@ -438,8 +443,9 @@ fn send_message(http: &mut Connection, stream: StreamId, message: &impl Message)
 
 /// Ends a call that was counted.
 fn end(http: &mut Connection, stream: StreamId, rpc: ActiveRpc, status: &Status) {
-    send_status(http, stream, status);
-    rpc.end(status.code());
+    let code = if rpc.has_codes_of_3_6 { errors::code_since_3_6(status) } else { status.code() };
+    http.finish(stream, i32::from(code) as u32, status.message());
+    rpc.end(code);
 }
 
 fn send_status(http: &mut Connection, stream: StreamId, status: &Status) {

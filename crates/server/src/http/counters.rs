@@ -3,17 +3,17 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use synod_api::{Kind, Method};
+use synod_api::{Kind, RpcMethod};
 use tonic::Code;
 
 use crate::metrics::{Metrics, Rpc, RpcCounters};
 
-/// The counters of every method, in the order of [`Method::ALL`].
+/// The counters of every method, in the order of [`RpcMethod::ALL`].
 pub struct MethodCounters(Vec<RpcCounters>);
 
 impl MethodCounters {
     pub fn new(metrics: &Metrics) -> Self {
-        let counters = |method: &Method| {
+        let counters = |method: &RpcMethod| {
             let kind = match method.kind() {
                 Kind::Unary => "unary",
                 Kind::ServerStream => "server_stream",
@@ -21,15 +21,22 @@ impl MethodCounters {
             };
             metrics.rpc.call(Rpc { path: method.path(), kind })
         };
-        MethodCounters(Method::ALL.iter().map(counters).collect())
+        MethodCounters(RpcMethod::ALL.iter().map(counters).collect())
     }
 
     /// Counts the start of an RPC.
-    pub fn start(self: &Arc<Self>, method: Method) -> ActiveRpc {
+    pub fn start(self: &Arc<Self>, method: RpcMethod) -> ActiveRpc {
         let counters = &self.0[method as usize];
         counters.begin();
         let began = counters.measures_time().then(Instant::now);
-        ActiveRpc { counters: Arc::clone(self), method, began, deadline: None, code: Code::Cancelled }
+        ActiveRpc {
+            counters: Arc::clone(self),
+            method,
+            began,
+            deadline: None,
+            has_codes_of_3_6: false,
+            code: Code::Cancelled,
+        }
     }
 }
 
@@ -37,11 +44,13 @@ impl MethodCounters {
 /// gives another code.
 pub struct ActiveRpc {
     counters: Arc<MethodCounters>,
-    pub method: Method,
+    pub method: RpcMethod,
     /// The start, if durations are measured.
     began: Option<Instant>,
     /// When the client stops waiting.
     pub deadline: Option<tokio::time::Instant>,
+    /// Whether the client knows the error codes of etcd 3.6, and not those of 3.5.
+    pub has_codes_of_3_6: bool,
     code: Code,
 }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
-use synod_api::{Kind, Method};
+use synod_api::{Kind, RpcMethod};
 use synod_database::auth::Caller;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::task::{AbortHandle, JoinHandle};
@@ -79,7 +79,7 @@ impl<B: MemberApi> Dispatch<B> {
     }
 
     /// Makes the checks that need no request message, in etcd's order.
-    pub fn admit(&self, method: Method, request: &synod_grpc::Request) -> Result<(), Status> {
+    pub fn admit(&self, method: RpcMethod, request: &synod_grpc::Request) -> Result<(), Status> {
         let position = self.edge.backend.position();
         if position.is_learner && !methods::is_served_by_learners(method) {
             return Err(errors::LEARNER.status());
@@ -96,7 +96,7 @@ impl<B: MemberApi> Dispatch<B> {
     }
 
     /// Finds the user of a call, and fails if that user may not call the method.
-    pub fn identify(&self, method: Method, credentials: Credentials) -> CallerFuture {
+    pub fn identify(&self, method: RpcMethod, credentials: Credentials) -> CallerFuture {
         let backend = Arc::clone(&self.edge.backend);
         Box::pin(async move { Ok(methods::identify(&*backend, method, credentials).await?) })
     }
@@ -133,7 +133,7 @@ impl<B: MemberApi> Dispatch<B> {
     }
 
     /// Calls a method that [earlier versions](methods::is_for_status) call without a user.
-    pub fn for_status(&self, method: Method, message: Bytes, credentials: Credentials) -> Dispatched {
+    pub fn for_status(&self, method: RpcMethod, message: Bytes, credentials: Credentials) -> Dispatched {
         let (edge, caller) = (Arc::clone(&self.edge), self.identify(method, credentials));
         Dispatched::Pending(Box::pin(async move {
             let is_user = caller.await.is_ok();
@@ -185,16 +185,28 @@ impl<B: MemberApi> Dispatch<B> {
         })))
     }
 
+    /// Reads a range for a RangeStream call. The messages are made as they are taken.
+    pub fn range_stream(
+        &self,
+        message: Bytes,
+        caller: Option<Caller>,
+    ) -> Result<(Pieces, AbortOnDrop), Status> {
+        let (permit, (sender, messages)) = (self.byte_permit(&message)?, mpsc::channel(1));
+        let read = KvService(self.edge_of(caller)).range_stream(decode(message)?, sender)?;
+        let task = tokio::spawn(read.map(move |()| drop(permit)));
+        Ok((messages, AbortOnDrop(task.abort_handle())))
+    }
+
+    fn edge_of(&self, caller: Option<Caller>) -> Arc<Edge<B>> {
+        caller.map_or_else(|| Arc::clone(&self.edge), |caller| Arc::clone(&self.edge).for_caller(caller))
+    }
+
     /// Observes an election. The messages are made as they are taken.
     pub fn observe(&self, message: Bytes, caller: Option<Caller>) -> Result<(Pieces, AbortOnDrop), Status> {
         let permit = (self.line_permit()?, self.byte_permit(&message)?);
         let request = decode(message)?;
         let (observer, messages) = mpsc::channel(LEADERS_MAX);
-        let edge = Arc::clone(&self.edge);
-        let service = ElectionService(match caller {
-            None => edge,
-            Some(caller) => edge.for_caller(caller),
-        });
+        let service = ElectionService(self.edge_of(caller));
         let task = tokio::spawn(async move {
             service.stream_leaders(request, observer).await;
             drop(permit);
@@ -204,7 +216,7 @@ impl<B: MemberApi> Dispatch<B> {
 
     /// Handles one request message of a LeaseKeepAlive call.
     pub fn renew(&self, message: Bytes, credentials: &Credentials) -> ResponseFuture {
-        let identify = || self.identify(Method::LeaseKeepAlive, credentials.clone());
+        let identify = || self.identify(RpcMethod::LeaseKeepAlive, credentials.clone());
         let edge = self.edge_for(self.edge.backend.is_guarded().then(identify));
         Box::pin(async move { encode(LeaseService(edge.await?).renew(decode(message)?).await) })
     }

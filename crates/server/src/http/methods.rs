@@ -1,6 +1,6 @@
 //! The table of methods: who may call each one, its paths in the JSON gateway, and its handler.
 //!
-//! The compiler demands a row for every [`Method`]. The callers matter while authentication is
+//! A test demands a row for every [`RpcMethod`]. The callers matter while authentication is
 //! enabled; permissions for keys are checked later, where the keys are read or changed. The rules
 //! are those of etcd 3.7.1, except that only root may ask whether authentication is enabled.
 
@@ -9,7 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use prost::Message;
-use synod_api::Method;
+use synod_api::RpcMethod;
 use synod_api::etcdserverpb::alarm_request::AlarmAction;
 use synod_api::etcdserverpb::{AlarmRequest, StatusRequest};
 use synod_api::summary::SummaryRequest;
@@ -35,6 +35,7 @@ pub enum Handler<B> {
     /// The call waits in a queue, for as long as its client stays.
     InLine(fn(Arc<Edge<B>>, Bytes, ClientGone) -> ResponseFuture),
     Range,
+    RangeStream,
     Watch,
     LeaseKeepAlive,
     Snapshot,
@@ -74,22 +75,30 @@ macro_rules! in_line {
 
 macro_rules! table {
     ($($method:ident: $callers:ident, [$($route:literal),*], $handler:expr;)*) => {
-        fn callers(method: Method) -> Callers {
+        #[test]
+        fn every_method_has_a_row() {
+            let rows = [$(RpcMethod::$method),*];
+            assert_eq!(RpcMethod::ALL.iter().find(|method| !rows.contains(method)), None);
+        }
+
+        fn callers(method: RpcMethod) -> Callers {
             match method {
-                $(Method::$method => Callers::$callers,)*
+                $(RpcMethod::$method => Callers::$callers,)*
+                _ => unreachable!("expected a row for {method:?}"),
             }
         }
 
-        pub fn handler<B: MemberApi>(method: Method) -> Handler<B> {
+        pub fn handler<B: MemberApi>(method: RpcMethod) -> Handler<B> {
             match method {
-                $(Method::$method => $handler,)*
+                $(RpcMethod::$method => $handler,)*
+                _ => unreachable!("expected a row for {method:?}"),
             }
         }
 
         /// The method of a gateway path below `/v3/`.
-        pub fn from_route(route: &str) -> Option<Method> {
+        pub fn from_route(route: &str) -> Option<RpcMethod> {
             match route {
-                $($($route => Some(Method::$method),)*)*
+                $($($route => Some(RpcMethod::$method),)*)*
                 _ => None,
             }
         }
@@ -98,6 +107,7 @@ macro_rules! table {
 
 table! {
     Range: Users, ["kv/range"], Handler::Range;
+    RangeStream: Users, [], Handler::RangeStream;
     Put: Users, ["kv/put"], unary!(KvService.put);
     DeleteRange: Users, ["kv/deleterange"], unary!(KvService.delete_range);
     Txn: Users, ["kv/txn"], unary!(KvService.txn);
@@ -176,7 +186,7 @@ table! {
 /// Finds the user of a call, and fails if that user may not call the method.
 pub async fn identify<B: MemberApi>(
     backend: &B,
-    method: Method,
+    method: RpcMethod,
     credentials: Credentials,
 ) -> Result<Caller, RequestError> {
     let need = match callers(method) {
@@ -190,18 +200,18 @@ pub async fn identify<B: MemberApi>(
 }
 
 /// Whether a request asks for a [summary](synod_api::summary), which needs no user.
-pub fn is_summary(method: Method, message: &[u8]) -> bool {
-    method == Method::Status && SummaryRequest::decode(message).is_ok_and(|request| request.summary)
+pub fn is_summary(method: RpcMethod, message: &[u8]) -> bool {
+    method == RpcMethod::Status && SummaryRequest::decode(message).is_ok_and(|request| request.summary)
 }
 
 /// Whether a call only reads what a summary has too. Earlier versions of Synod's commands and pages
 /// make these calls without a login, so they are not refused.
-pub fn is_for_status(method: Method, message: &[u8]) -> bool {
+pub fn is_for_status(method: RpcMethod, message: &[u8]) -> bool {
     let lists = |request: AlarmRequest| request.action == AlarmAction::Get as i32;
     message.len() <= STATUS_REQUEST_BYTES_MAX
         && match method {
-            Method::Status | Method::MemberList => true,
-            Method::Alarm => AlarmRequest::decode(message).is_ok_and(lists),
+            RpcMethod::Status | RpcMethod::MemberList => true,
+            RpcMethod::Alarm => AlarmRequest::decode(message).is_ok_and(lists),
             _ => false,
         }
 }
@@ -209,48 +219,48 @@ pub fn is_for_status(method: Method, message: &[u8]) -> bool {
 /// Answers a call that [`is_for_status`]. Only a user learns the peer URLs.
 pub async fn answer_for_status<B: MemberApi>(
     edge: Arc<Edge<B>>,
-    method: Method,
+    method: RpcMethod,
     message: Bytes,
     is_user: bool,
 ) -> Result<Bytes, Status> {
     match method {
-        Method::MemberList if is_user => {
+        RpcMethod::MemberList if is_user => {
             encode(ClusterService(edge).member_list_with_observers(decode(message)?).await)
         }
-        Method::MemberList => encode(ClusterService(edge).public_member_list(decode(message)?).await),
-        Method::Alarm => encode(MaintenanceService(edge).alarm(decode(message)?).await),
+        RpcMethod::MemberList => encode(ClusterService(edge).public_member_list(decode(message)?).await),
+        RpcMethod::Alarm => encode(MaintenanceService(edge).alarm(decode(message)?).await),
         _ => status(edge, message).await,
     }
 }
 
 /// Whether a method only shows the member's state, so that a stalled member answers it too.
-pub fn is_diagnostic(method: Method) -> bool {
+pub fn is_diagnostic(method: RpcMethod) -> bool {
     matches!(
         method,
-        Method::Status
-            | Method::MemberList
-            | Method::Alarm
-            | Method::HealthCheck
-            | Method::HealthWatch
-            | Method::InspectMember
-            | Method::InspectRecord
+        RpcMethod::Status
+            | RpcMethod::MemberList
+            | RpcMethod::Alarm
+            | RpcMethod::HealthCheck
+            | RpcMethod::HealthWatch
+            | RpcMethod::InspectMember
+            | RpcMethod::InspectRecord
     )
 }
 
 /// Whether a learner passes a call on to its service.
-pub fn is_served_by_learners(method: Method) -> bool {
+pub fn is_served_by_learners(method: RpcMethod) -> bool {
     matches!(
         method,
-        Method::Range
-            | Method::Status
-            | Method::Snapshot
-            | Method::HealthCheck
-            | Method::HealthWatch
-            | Method::InspectMember
-            | Method::InspectRecord
-            | Method::ShardsList
-            | Method::ShardsReplicas
-            | Method::ShardsCut
+        RpcMethod::Range
+            | RpcMethod::Status
+            | RpcMethod::Snapshot
+            | RpcMethod::HealthCheck
+            | RpcMethod::HealthWatch
+            | RpcMethod::InspectMember
+            | RpcMethod::InspectRecord
+            | RpcMethod::ShardsList
+            | RpcMethod::ShardsReplicas
+            | RpcMethod::ShardsCut
     )
 }
 
@@ -258,11 +268,11 @@ pub fn is_served_by_learners(method: Method) -> bool {
 ///
 /// # Errors
 /// Unimplemented, with the text of Go's gRPC.
-pub fn find(path: &[u8]) -> Result<Method, Status> {
-    Method::from_path(path).ok_or_else(|| {
+pub fn find(path: &[u8]) -> Result<RpcMethod, Status> {
+    RpcMethod::from_path(path).ok_or_else(|| {
         let path = String::from_utf8_lossy(path);
         let (service, method) = path.trim_start_matches('/').split_once('/').unwrap_or((&path, ""));
-        Status::unimplemented(if Method::ALL.iter().any(|known| known.names().0 == service) {
+        Status::unimplemented(if RpcMethod::ALL.iter().any(|known| known.names().0 == service) {
             format!("unknown method {method} for service {service}")
         } else {
             format!("unknown service {service}")

@@ -27,7 +27,7 @@ enum Check {
     DataCorruption,
     SerializableRead,
     LinearizableRead,
-    /// Later versions of etcd have it. It runs only when a request names it.
+    /// A learner refuses most calls, so a load balancer must send it no clients.
     NonLearner,
 }
 
@@ -139,9 +139,7 @@ async fn checks<B: MemberApi>(
 ) -> Response<Body> {
     let wanted = |check: &&Check| match rest.strip_prefix('/') {
         Some(name) => check.name() == name,
-        None => {
-            **check != Check::NonLearner && values(uri, "exclude").all(|excluded| excluded != check.name())
-        }
+        None => values(uri, "exclude").all(|excluded| excluded != check.name()),
     };
     let chosen: Vec<Check> = all.iter().filter(wanted).copied().collect();
     if !rest.is_empty() && chosen.is_empty() {

@@ -90,6 +90,7 @@ pub(crate) struct Streams {
     pub snapshot_responses: Count,
     pub observe_responses: Count,
     pub record_responses: Count,
+    pub range_responses: Count,
 }
 
 /// A number that only grows.
@@ -166,6 +167,7 @@ impl Methods {
             ("etcdserverpb.Watch", _) => (streams.watch_requests.get(), streams.watch_responses.get()),
             (_, "LeaseKeepAlive") => (streams.keep_alive_requests.get(), streams.keep_alive_responses.get()),
             (_, "Snapshot") => (started, streams.snapshot_responses.get()),
+            (_, "RangeStream") => (started, streams.range_responses.get()),
             (_, "Record") => (started, streams.record_responses.get()),
             (_, "Observe") => (started, streams.observe_responses.get()),
             // It sends the present health, and nothing more until the server stops.

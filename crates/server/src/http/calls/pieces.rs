@@ -1,6 +1,6 @@
 //! Responses that are sent in pieces: a large range is one message, a snapshot has a message for
-//! each piece, and so have a recording and an observed election. Each piece is made when the client
-//! has read enough of those before.
+//! each piece, and so have a streamed range, a recording and an observed election. Each piece is
+//! made when the client has read enough of those before.
 
 use bytes::Bytes;
 use synod_grpc::{Code as ResetCode, Connection, StreamId};
@@ -9,6 +9,7 @@ use tonic::{Code, Status};
 use super::pending::Pending;
 use super::{CallState, Calls, send_message};
 use crate::api::closed_early;
+use crate::api::range_pieces::STREAM_END;
 use crate::http::counters::ActiveRpc;
 use crate::member_api::{MemberApi, Pieces, RequestError};
 use crate::proto::etcdserverpb as pb;
@@ -53,13 +54,23 @@ impl<B: MemberApi> Calls<B> {
                 }
                 return;
             }
+            (Some(CallState::StreamingRange { .. }), Some(Ok(message))) => {
+                if message == STREAM_END {
+                    return self.end(http, stream, &Status::ok(""));
+                }
+                self.count_sent(http.shared_message(stream, &[], &message));
+                self.dispatch.edge.metrics.rpc.streams().range_responses.add(1);
+            }
+            (Some(CallState::StreamingRange { .. }), None) => {
+                return self.end(http, stream, &Status::internal("synod: the range was not read to its end"));
+            }
             (Some(CallState::SendingSnapshot), Some(Ok(blob))) => {
                 // The size of the rest is not known, and clients read to the end.
                 let header = self.dispatch.edge.header_now();
                 let response = pb::SnapshotResponse { header, remaining_bytes: 0, blob };
                 self.count_sent(send_message(http, stream, &response));
             }
-            (Some(CallState::SendingSnapshot), Some(Err(error))) => {
+            (Some(CallState::SendingSnapshot | CallState::StreamingRange { .. }), Some(Err(error))) => {
                 return self.end(http, stream, &error.into());
             }
             (Some(CallState::SendingSnapshot), None) => return self.end(http, stream, &Status::ok("")),

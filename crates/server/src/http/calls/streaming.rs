@@ -117,6 +117,10 @@ impl<B: MemberApi> Calls<B> {
                 let (leaders, task) = self.dispatch.observe(request, caller)?;
                 Ok((leaders, CallState::Observing { requires_leader, _task: task }))
             }),
+            StreamingCall::Range(request) => caller.transpose().and_then(|caller| {
+                let (messages, task) = self.dispatch.range_stream(request, caller)?;
+                Ok((messages, CallState::StreamingRange { _task: task }))
+            }),
             StreamingCall::Record(request) => caller.transpose().and_then(|_| {
                 let service = InspectService(Arc::clone(&self.dispatch.edge));
                 Ok((service.begin_recording(&decode(request)?)?, CallState::Recording))

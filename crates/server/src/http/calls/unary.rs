@@ -91,6 +91,10 @@ impl<B: MemberApi> Calls<B> {
             },
             Handler::InLine(handler) => dispatch.in_line(handler, message, caller(credentials)),
             Handler::Range => dispatch.range(message, caller(credentials)),
+            Handler::RangeStream => {
+                let call = StreamingCall::Range(message);
+                return self.identify_and_start(http, stream, rpc, call, credentials);
+            }
             Handler::HealthWatch => return self.start_health_watch(http, stream, rpc, message),
             Handler::Snapshot => {
                 let call = StreamingCall::Snapshot(snapshot_format);

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use prost_reflect::MessageDescriptor;
-use synod_api::{Kind, Method};
+use synod_api::{Kind, RpcMethod};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, Sleep, sleep_until, timeout_at};
 use tonic::Status;
@@ -28,7 +28,7 @@ use crate::member_api::MemberApi;
 /// A call with its JSON requests. Dropping it cancels the call.
 pub struct Exchange {
     call: Call,
-    method: Method,
+    method: RpcMethod,
     output: MessageDescriptor,
     /// The requests, until the last one has been read.
     requests: Option<Requests>,
@@ -44,7 +44,7 @@ impl Exchange {
     pub async fn start<B: MemberApi>(
         dispatch: &Arc<Dispatch<B>>,
         door: &Door,
-        method: Method,
+        method: RpcMethod,
         metadata: Metadata,
         deadline: Option<Instant>,
         input: Input,
@@ -117,7 +117,7 @@ impl Exchange {
         {
             let Some(request) = request else {
                 // A watch continues without further requests. Keep-alives end with the last.
-                if self.method != Method::Watch {
+                if self.method != RpcMethod::Watch {
                     self.call.end_requests();
                 }
                 self.requests = None;

@@ -12,7 +12,7 @@ use prost_reflect::{
     DescriptorPool, DeserializeOptions, DynamicMessage, MessageDescriptor, MethodDescriptor, SerializeOptions,
 };
 use serde_json::Value;
-use synod_api::{DESCRIPTORS, Method};
+use synod_api::{DESCRIPTORS, RpcMethod};
 use tonic::Status;
 
 use crate::api::Limits;
@@ -20,7 +20,7 @@ use crate::api::Limits;
 static POOL: LazyLock<DescriptorPool> =
     LazyLock::new(|| DescriptorPool::decode(DESCRIPTORS).expect("the generator wrote valid descriptors"));
 
-pub fn descriptor(method: Method) -> MethodDescriptor {
+pub fn descriptor(method: RpcMethod) -> MethodDescriptor {
     let (service, name) = method.names();
     let found = POOL
         .get_service_by_name(service)

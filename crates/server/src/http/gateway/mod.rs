@@ -23,7 +23,7 @@ use futures_util::stream::{BoxStream, StreamExt as _, iter, unfold};
 use http_body_util::{BodyExt as _, StreamBody};
 use hyper::body::Frame;
 use serde_json::json;
-use synod_api::{Kind, Method};
+use synod_api::{Kind, RpcMethod};
 use tokio::time::Instant;
 use tonic::{Code, Status};
 
@@ -36,13 +36,13 @@ use exchange::Exchange;
 use metadata::Metadata;
 
 /// The method of a path.
-fn find(path: &str) -> Option<Method> {
+fn find(path: &str) -> Option<RpcMethod> {
     methods::from_route(plain::gateway_route(path)?)
 }
 
 /// Whether a call of this path may wait for as long as its client stays.
 pub fn is_open_ended(path: &str) -> bool {
-    matches!(find(path), Some(Method::Watch | Method::Lock | Method::Campaign | Method::Observe))
+    matches!(find(path), Some(RpcMethod::Watch | RpcMethod::Lock | RpcMethod::Campaign | RpcMethod::Observe))
 }
 
 /// The services, as one listener offers them without gRPC.

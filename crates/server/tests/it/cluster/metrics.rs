@@ -121,12 +121,14 @@ async fn the_leader_counts_the_promotion_of_a_learner_that_was_ready_before() {
         r#"etcd_server_learner_promote_failures{Reason="etcdserver: can only promote a learner member"}"#;
     assert_eq!(cluster.figure(0, refused).await, 1.0);
     cluster.join(learner).await;
-    wait_for("a learner that knows it, and is ready", async || {
+    wait_for("a learner that knows it, and is otherwise ready", async || {
         let is_learner = cluster.running(learner).handle().position().is_learner;
-        (is_learner && cluster.fetch(learner, "/readyz").await.starts_with("HTTP/1.1 200")).then_some(())
+        (is_learner
+            && cluster.fetch(learner, "/readyz?exclude=non_learner").await.starts_with("HTTP/1.1 200"))
+        .then_some(())
     })
     .await;
-    assert!(cluster.fetch(learner, "/readyz/non_learner").await.starts_with("HTTP/1.1 503"));
+    assert!(cluster.fetch(learner, "/readyz").await.starts_with("HTTP/1.1 503"));
     wait_for("a promotion", async || members.member_promote(pb::MemberPromoteRequest { id }).await.ok())
         .await;
     assert_eq!(cluster.figure(0, "etcd_server_learner_promote_successes").await, 1.0);

@@ -159,8 +159,12 @@ async fn a_large_list_is_read_from_other_members_at_one_revision() {
             ok(writer.put(put("z", &"v".repeat(number % 100)))).await;
         }
     });
-    for limit in [0, 2_000] {
-        let mut list = ok(kv.range(pb::RangeRequest { limit, ..all() })).await;
+    for (limit, is_streamed) in [(0, false), (2_000, false), (0, true)] {
+        let request = pb::RangeRequest { limit, ..all() };
+        let mut list = match is_streamed {
+            true => merged(kv.range_stream(request).await).await.unwrap(),
+            false => ok(kv.range(request)).await,
+        };
         assert_eq!((list.count as usize, list.more), (list.kvs.len(), false));
         if let Some(last) = list.kvs.pop_if(|kv| kv.key == "z") {
             assert_eq!(last.mod_revision, list.header.unwrap().revision);
@@ -272,6 +276,8 @@ async fn permissions_count_for_the_keys_of_other_members() {
     let revoke = |id| with_token(pb::LeaseRevokeRequest { id }, &ann);
     let keys_of = |id| with_token(pb::LeaseTimeToLiveRequest { id, keys: true }, &ann);
     for denied in [get("q"), all()] {
+        let streamed = merged(kv.range_stream(with_token(denied.clone(), &ann)).await).await;
+        assert_refused(streamed, errors::PERMISSION_DENIED);
         assert_refused(soon(kv.range(with_token(denied, &ann))).await, errors::PERMISSION_DENIED);
     }
     assert_refused(soon(kv.put(attach(7))).await, errors::PERMISSION_DENIED);

@@ -420,6 +420,19 @@ pub fn assert_refused<T>(answer: Result<T, Status>, expected: ApiError) {
     assert!(is(&status, expected), "found {status}");
 }
 
+/// The messages of a RangeStream call as one response. Only the last may have more than keys.
+pub async fn merged(
+    call: Result<tonic::Response<tonic::Streaming<pb::RangeStreamResponse>>, Status>,
+) -> Result<pb::RangeResponse, Status> {
+    let (mut messages, mut whole) = (call?.into_inner(), pb::RangeResponse::default());
+    while let Some(message) = soon(messages.message()).await? {
+        assert_eq!((whole.header, whole.more, whole.count), (None, false, 0));
+        let part = message.range_response.unwrap();
+        whole = pb::RangeResponse { kvs: [whole.kvs, part.kvs].concat(), ..part };
+    }
+    Ok(whole)
+}
+
 pub fn figure_in(metrics: &str, series: &str) -> f64 {
     let value = metrics.lines().find_map(|line| line.strip_prefix(series)?.strip_prefix(' '));
     value.unwrap_or_else(|| panic!("{series} is missing")).parse().unwrap()

@@ -12,6 +12,7 @@ use synod_server::member_api::{Consistency, RangeView};
 use synod_storage::mvcc::{KeyRange, RangeCursor, RangePage, RangeRequest, RangeTotal, StoreError};
 
 use super::*;
+use crate::cluster::support::merged;
 
 const KEYS: usize = 1_100;
 const KEYS_PER_TXN: usize = 50;
@@ -173,4 +174,40 @@ async fn pages_old_revisions_and_who_goes_away() {
     wait_until("the release of the view", async || Arc::strong_count(&reads) == 1).await;
     let (read, once) = (reads.load(Ordering::Relaxed), ANSWER_BYTES.div_ceil(PIECE_BYTES));
     assert!(read <= once + 3, "{read} pieces were read for a client that took one of {once}");
+}
+
+// Guarantee (api): The messages of RangeStream add up to the response of Range, at one revision.
+#[tokio::test]
+async fn a_streamed_range_equals_the_whole_one() {
+    let server = Server::start().await;
+    let (mut kv, all) = (filled(&server).await, || prefix("k/"));
+    for request in [
+        pb::RangeRequest { limit: 100, ..all() },
+        pb::RangeRequest { revision: 3, serializable: true, ..all() },
+        pb::RangeRequest { keys_only: true, limit: KEYS as i64, ..all() },
+        pb::RangeRequest { count_only: true, ..all() },
+        get("k/00007"),
+        get("none"),
+        prefix("none"),
+    ] {
+        let whole = ok(kv.range(request.clone())).await;
+        assert!(merged(kv.range_stream(request.clone()).await).await.unwrap() == whole, "{request:?}");
+    }
+    let sorted = pb::RangeRequest { sort_order: 2, ..all() };
+    for (request, text) in [
+        (sorted, "custom sort orders"),
+        (pb::RangeRequest { min_mod_revision: 2, ..all() }, "revision filters"),
+        (pb::RangeRequest { revision: 1 << 40, ..all() }, "future revision"),
+        (get(""), "key is not provided"),
+    ] {
+        let status = merged(kv.range_stream(request).await).await.unwrap_err();
+        assert!(status.message().ends_with(text), "{status}");
+    }
+
+    let (mut whole, mut stream) = (ok(kv.range(all())).await, soon(kv.range_stream(all())).await.unwrap());
+    let first = next(stream.get_mut()).await.range_response.unwrap();
+    assert!(first.encoded_len() < 2 * PIECE_BYTES);
+    ok(server.kv().await.put(put("k/99999", "later"))).await;
+    whole.kvs.drain(..first.kvs.len());
+    assert!(merged(Ok(stream)).await.unwrap() == whole);
 }

@@ -92,7 +92,7 @@ async fn an_unknown_service_or_method_is_unimplemented() {
     let mut grpc = tonic::client::Grpc::new(server.channel().await);
     for (path, text) in [
         ("/etcdserverpb.Proxy/Ask", "unknown service etcdserverpb.Proxy"),
-        ("/etcdserverpb.KV/RangeStream", "unknown method RangeStream for service etcdserverpb.KV"),
+        ("/etcdserverpb.KV/Scan", "unknown method Scan for service etcdserverpb.KV"),
         ("/", "unknown service /"),
     ] {
         grpc.ready().await.unwrap();
@@ -113,6 +113,15 @@ async fn a_learner_answers_local_reads_and_status_alone() {
     let (channel, mut kv) = (members.channel(learner).await, members.kv(learner).await);
     assert_refused(kv.range(get("a")).await, errors::LEARNER);
     assert_refused(kv.put(put("a", "v")).await, errors::LEARNER);
+    let (old, new) = (Code::Unavailable, Code::FailedPrecondition);
+    for (version, code) in [("3.5", old), ("3.6", new), ("3.10", new), ("4.0", new), ("unknown", old)] {
+        let (mut read, mut write) = (Request::new(get("a")), Request::new(put("a", "v")));
+        for metadata in [read.metadata_mut(), write.metadata_mut()] {
+            metadata.insert("client-api-version", version.parse().unwrap());
+        }
+        assert_refused(kv.range(read).await, errors::ApiError { code, ..errors::LEARNER });
+        assert_refused(kv.put(write).await, errors::ApiError { code, ..errors::LEARNER });
+    }
     kv.range(pb::RangeRequest { serializable: true, ..get("a") }).await.unwrap();
     let mut maintenance = MaintenanceClient::new(channel.clone());
     assert!(ok(maintenance.status(pb::StatusRequest {})).await.is_learner);

@@ -1,7 +1,7 @@
 //! The table of methods, and the stubs for tonic that are made of it.
 
 use prost_reflect::DescriptorPool;
-use synod_api::{DESCRIPTORS, Kind, Method};
+use synod_api::{DESCRIPTORS, Kind, RpcMethod};
 use synod_server::proto::health::health_client::HealthClient;
 use synod_server::proto::health::health_server::{Health, HealthServer};
 use synod_server::proto::health::{HealthCheckRequest, HealthCheckResponse};
@@ -18,13 +18,22 @@ fn the_table_has_the_methods_of_the_protocol_files() {
     for service in DescriptorPool::decode(DESCRIPTORS).unwrap().services() {
         for method in service.methods() {
             let path = format!("/{}/{}", service.full_name(), method.name());
-            let kind = Method::from_path(path.as_bytes()).expect(&path).kind();
+            let kind = RpcMethod::from_path(path.as_bytes()).expect(&path).kind();
             let streams = (method.is_client_streaming(), method.is_server_streaming());
             assert_eq!((kind == Kind::BidiStream, kind != Kind::Unary), streams, "{path}");
             described += 1;
         }
     }
-    assert_eq!(Method::ALL.len(), described);
+    assert_eq!(RpcMethod::ALL.len(), described);
+}
+
+#[test]
+#[allow(deprecated)]
+fn the_released_methods_keep_their_numbers() {
+    use synod_api::Method;
+    assert_eq!((Method::Watch as usize, Method::ALL.len()), (5, 56));
+    assert_eq!(Method::from_path(b"/etcdserverpb.KV/Put"), Some(Method::Put));
+    assert_eq!(Method::from_path(RpcMethod::RangeStream.path().as_bytes()), None);
 }
 
 /// A service of another program, whose responses depend on the requests.
