@@ -91,7 +91,7 @@ pub enum TakeOverError {
         .0.display()
     )]
     Behind(PathBuf),
-    /// etcd's files of an earlier time are in the way.
+    /// Never returned: etcd's files of an earlier take-over are renamed.
     #[error("{}: etcd's files were kept here before: remove or rename them", .0.display())]
     Kept(PathBuf),
     /// The database file has no log beside it.
@@ -209,10 +209,10 @@ impl<'a> TakeOver<'a> {
         if !has_data_of_etcd(self.data_dir) {
             return Ok(None);
         }
-        self.check_room()?;
+        self.wal_dir.as_ref().map_or(Ok(()), LogDirectory::check_unused)?;
         let Some((file, log)) = self.open(observer)? else {
             tracing::warn!(kept = %self.kept.display(), "etcd was stopped before it stored anything: beginning without data");
-            fs::rename(&self.member, &self.kept).map_err(file_error(&self.kept))?;
+            self.keep_files()?;
             self.wal_dir.as_ref().map_or(Ok(()), |wal_dir| wal_dir.set_aside(KEPT))?;
             return Ok(None);
         };
@@ -230,23 +230,25 @@ impl<'a> TakeOver<'a> {
                     .to_owned(),
             );
         }
-        fs::rename(&self.member, &self.kept).map_err(file_error(&self.kept))?;
-        sync_directory(self.data_dir)?;
+        self.keep_files()?;
         self.move_in()?;
         taken(Some(restored.revision), notes)
     }
 
-    /// Fails if files of another time or member are in the way.
-    fn check_room(&self) -> Result<(), TakeOverError> {
-        if self.kept.exists() {
-            return Err(TakeOverError::Kept(self.kept.clone()));
+    /// Renames etcd's `member`. The files of an earlier take-over get the next free number.
+    fn keep_files(&self) -> Result<(), RestoreError> {
+        let wal_dir = self.wal_dir.as_ref().map(|wal_dir| &*wal_dir.path);
+        let folders = || [self.data_dir].into_iter().chain(wal_dir);
+        let is_free = |name: &String| folders().all(|folder| !folder.join(name).exists());
+        let name = (1..).map(|number| format!("{KEPT}.{number}")).find(is_free).expect("numbers never end");
+        for folder in folders().filter(|folder| folder.join(KEPT).exists()) {
+            let older = folder.join(&name);
+            fs::rename(folder.join(KEPT), &older).map_err(file_error(&older))?;
+            sync_directory(folder)?;
+            tracing::info!(path = %older.display(), "renamed etcd's files of an earlier take-over");
         }
-        let Some(wal_dir) = &self.wal_dir else { return Ok(()) };
-        let kept = wal_dir.path.join(KEPT);
-        if EtcdLog::exists(&kept) {
-            return Err(TakeOverError::Kept(kept));
-        }
-        Ok(wal_dir.check_unused()?)
+        fs::rename(&self.member, &self.kept).map_err(file_error(&self.kept))?;
+        sync_directory(self.data_dir)
     }
 
     /// Opens the database file and reads the log. `None` if etcd has written nothing into them.

@@ -471,6 +471,23 @@ fn a_log_in_a_directory_of_its_own_is_read_and_the_new_one_is_made_there() {
 }
 
 #[test]
+fn the_files_of_earlier_take_overs_get_a_number() {
+    let etcd = Etcd::served(1);
+    etcd.write();
+    fs::rename(etcd.path("member/wal"), etcd.path("disk")).expect("moved");
+    let moves = [("member.etcd", ".2"), ("disk/member.etcd", ".2"), ("member.etcd.1", "")];
+    moves.iter().for_each(|(folder, _)| etcd.put_file(&format!("{folder}/old"), folder.as_bytes()));
+    let options = TakeOverOptions { wal_dir: Some(etcd.path("disk")), ..TakeOverOptions::default() };
+    etcd.take_over_with(&options).expect("taken over").expect("data");
+    for (folder, suffix) in moves {
+        assert_eq!(fs::read(etcd.path(&format!("{folder}{suffix}/old"))).expect("kept"), folder.as_bytes());
+    }
+    assert!(
+        etcd.path("member.etcd/snap/db").exists() && etcd.path("disk/member.etcd").join(SEGMENT).exists()
+    );
+}
+
+#[test]
 fn an_etcd_that_was_killed_before_it_made_its_log_has_no_data() {
     for file in [Vec::new(), snapshot(&[])] {
         let etcd = Etcd::restored(0);

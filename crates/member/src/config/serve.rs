@@ -349,12 +349,14 @@ impl Reader<'_> {
 
     fn request_bytes_max(&mut self) -> Result<u32, ConfigError> {
         let bytes: u64 = self.number_or_default("max-request-bytes", "a number of bytes, such as 1572864")?;
-        let Some(allowed) = u32::try_from(bytes).ok().filter(|bytes| *bytes <= REQUEST_BYTES_MAX) else {
-            return Err(self.setting("max-request-bytes").expected(format_args!(
-                "at most {REQUEST_BYTES_MAX} (16 MiB), which is the largest entry that the log can store"
-            )));
-        };
-        if bytes > REQUEST_BYTES_WISE_MAX {
+        let allowed = u32::try_from(bytes).unwrap_or(u32::MAX);
+        // Published units set ceilings that hardly any request reaches, and must still start.
+        if allowed > REQUEST_BYTES_MAX {
+            self.notes.push(format!(
+                "--max-request-bytes {bytes} is lowered to {REQUEST_BYTES_MAX} (16 MiB), which is the largest \
+                 entry that the log can store"
+            ));
+        } else if bytes > REQUEST_BYTES_WISE_MAX {
             self.notes.push(format!(
                 "--max-request-bytes {bytes} is more than the suggested {REQUEST_BYTES_WISE_MAX}"
             ));

@@ -216,7 +216,6 @@ fn wrong_values_are_named_with_what_was_expected() {
         ("--heartbeat-interval=0", "above 0"),
         ("--election-timeout=499", "at least 5 times --heartbeat-interval, which is 100 ms"),
         ("--election-timeout=50001", "at most 50000 milliseconds"),
-        ("--max-request-bytes=16777217", "at most 16777216 (16 MiB)"),
         ("--max-request-bytes=-1", "a number of bytes"),
         ("--zone=a\x07b", "without control characters"),
         ("--quota-backend-bytes=2GiB", "a number of bytes"),
@@ -347,6 +346,15 @@ fn errors_of_a_file_name_the_line() {
     for (text, part) in table {
         let error = from_toml(text).expect_err(part);
         assert!(error.contains(part), "{text:?}: {error}");
+    }
+}
+
+#[test]
+fn a_request_limit_above_that_of_the_log_is_lowered_with_a_note() {
+    for bytes in [16_777_217, 1_u64 << 32] {
+        let loaded = from_all(&[&format!("--max-request-bytes={bytes}")], &[]).expect("valid");
+        assert_eq!(loaded.config.request_bytes_max, (16 << 20) - (64 << 10));
+        assert!(loaded.notes.concat().contains("is lowered to 16777216"), "{:?}", loaded.notes);
     }
 }
 
