@@ -4,12 +4,10 @@
 //! `_etcd-client._tcp.DOMAIN` those with `http`. `--discovery-srv-name N` appends `-N` to the
 //! service.
 
-use std::net::SocketAddr;
-
 use synod_process::{Failure, note};
 
 use super::Options;
-use crate::dns::{self, Target};
+use crate::dns::{Resolver, Target};
 
 const SERVICES: [(&str, &str); 2] = [("etcd-client-ssl", "https"), ("etcd-client", "http")];
 
@@ -31,8 +29,8 @@ impl Discovery<'_> {
     ///
     /// # Errors
     /// The domain has no such records, or no name server answers.
-    pub fn apply(&self, options: Options, servers: &[SocketAddr]) -> Result<Options, Failure> {
-        let mut endpoints = self.endpoints(servers)?;
+    pub fn apply(&self, options: Options, resolver: &Resolver) -> Result<Options, Failure> {
+        let mut endpoints = self.endpoints(resolver)?;
         if self.is_insecure {
             return Ok(Options { endpoints, ..options });
         }
@@ -49,13 +47,13 @@ impl Discovery<'_> {
         self.domain.trim_matches('.')
     }
 
-    fn endpoints(&self, servers: &[SocketAddr]) -> Result<Vec<String>, Failure> {
+    fn endpoints(&self, resolver: &Resolver) -> Result<Vec<String>, Failure> {
         let suffix = if self.name.is_empty() { String::new() } else { format!("-{}", self.name) };
         let (mut endpoints, mut problems) = (Vec::new(), Vec::new());
         for (service, scheme) in SERVICES {
-            let name = format!("_{service}{suffix}._tcp.{}", self.zone());
+            let name = format!("_{service}{suffix}._tcp.{}", self.domain.trim_start_matches('.'));
             let url = |Target { host, port, .. }| format!("{scheme}://{host}:{port}");
-            match dns::service(servers, &name) {
+            match resolver.service(&name) {
                 Ok(targets) if targets.is_empty() => problems.push(format!("{name} has no SRV records")),
                 Ok(targets) => endpoints.extend(targets.into_iter().map(url)),
                 Err(problem) => problems.push(problem),
@@ -81,7 +79,7 @@ mod tests {
             ("_etcd-client-plain._tcp.example.com", "n3.example.com", 3),
         ]);
         let discovery = Discovery { domain: "example.com.", name, is_insecure };
-        let options = discovery.apply(Options::to(["given:1"]), &[server])?;
+        let options = discovery.apply(Options::to(["given:1"]), &Resolver::at(server))?;
         Ok((options.endpoints, options.server_name))
     }
 

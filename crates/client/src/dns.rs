@@ -22,22 +22,76 @@ pub struct Target {
     pub port: u16,
 }
 
-/// The name servers of this machine.
-pub fn name_servers() -> Vec<SocketAddr> {
-    servers_of(&std::fs::read_to_string("/etc/resolv.conf").unwrap_or_default())
+/// The name servers, and the domains that complete a name, as in resolv.conf(5).
+#[derive(Clone, Debug)]
+pub struct Resolver {
+    servers: Vec<SocketAddr>,
+    search: Vec<String>,
+    /// A name with this many dots is tried as it is before it is completed.
+    ndots: usize,
 }
 
-fn servers_of(resolv_conf: &str) -> Vec<SocketAddr> {
-    let address = |line: &str| {
-        let mut words = line.split(['#', ';']).next()?.split_whitespace();
-        words.next().filter(|word| *word == "nameserver")?;
-        server_address(words.next()?)
-    };
-    let mut servers: Vec<SocketAddr> = resolv_conf.lines().filter_map(address).collect();
-    if servers.is_empty() {
-        servers.push((Ipv4Addr::LOCALHOST, PORT).into());
+impl Resolver {
+    /// The resolver of this machine.
+    pub fn system() -> Resolver {
+        Resolver::parse(&String::from_utf8_lossy(&std::fs::read("/etc/resolv.conf").unwrap_or_default()))
     }
-    servers
+
+    /// One name server, without a search list.
+    pub fn at(server: SocketAddr) -> Resolver {
+        Resolver { servers: vec![server], ..Resolver::parse("") }
+    }
+
+    fn parse(resolv_conf: &str) -> Resolver {
+        let (mut servers, mut search, mut ndots) = (Vec::new(), Vec::new(), 1);
+        for line in resolv_conf.lines() {
+            let mut words = line.split(['#', ';']).next().unwrap_or_default().split_whitespace();
+            match words.next() {
+                Some("nameserver") => servers.extend(words.next().and_then(server_address)),
+                Some("search" | "domain") => {
+                    let domains = words.map(|domain| domain.trim_matches('.').to_owned());
+                    search = domains.filter(|domain| !domain.is_empty()).collect();
+                }
+                Some("options") => {
+                    ndots = words
+                        .rev()
+                        .find_map(|word| word.strip_prefix("ndots:")?.parse().ok())
+                        .unwrap_or(ndots);
+                }
+                _ => {}
+            }
+        }
+        if servers.is_empty() {
+            servers.push((Ipv4Addr::LOCALHOST, PORT).into());
+        }
+        Resolver { servers, search, ndots }
+    }
+
+    /// The targets of the SRV records of the first completion of `name` that has any, sorted. None
+    /// if there is no such name. A name that ends with a dot is not completed.
+    ///
+    /// # Errors
+    /// If no records were found, and no server gave a valid response for one of the completions.
+    pub fn service(&self, name: &str) -> Result<Vec<Target>, String> {
+        let mut problem = None;
+        for name in self.completions(name) {
+            match ask_any(&self.servers, &name) {
+                Ok(targets) if targets.is_empty() => {}
+                Ok(targets) => return Ok(targets),
+                Err(error) => problem = problem.or(Some(error)),
+            }
+        }
+        problem.map_or(Ok(Vec::new()), Err)
+    }
+
+    fn completions(&self, name: &str) -> Vec<String> {
+        if name.ends_with('.') {
+            return vec![name.trim_end_matches('.').to_owned()];
+        }
+        let mut names: Vec<String> = self.search.iter().map(|domain| format!("{name}.{domain}")).collect();
+        names.insert(if name.matches('.').count() >= self.ndots { 0 } else { names.len() }, name.to_owned());
+        names
+    }
 }
 
 /// An IP address, which may have the name or number of an interface as its zone: `fe80::1%eth0`.
@@ -50,11 +104,7 @@ fn server_address(text: &str) -> Option<SocketAddr> {
     Some(SocketAddrV6::new(address.parse().ok()?, PORT, 0, zone.parse().ok().or_else(of_name)?).into())
 }
 
-/// The targets of the SRV records with this name, sorted. None if there is no such name.
-///
-/// # Errors
-/// The error of each server, if none gives a valid response.
-pub fn service(servers: &[SocketAddr], name: &str) -> Result<Vec<Target>, String> {
+fn ask_any(servers: &[SocketAddr], name: &str) -> Result<Vec<Target>, String> {
     let mut problems = Vec::new();
     for _ in 0..ATTEMPTS {
         for server in servers {
@@ -160,8 +210,26 @@ mod tests {
     #[test]
     fn name_servers_may_have_comments_and_zones() {
         let text = "# nameserver 10.0.0.9\nnameserver 10.0.0.1 # ours\nnameserver\tfe80::1%2\nnameserver x\n";
-        let found: Vec<String> = servers_of(text).iter().map(ToString::to_string).collect();
+        let found: Vec<String> = Resolver::parse(text).servers.iter().map(ToString::to_string).collect();
         assert_eq!(found, ["10.0.0.1:53", "[fe80::1%2]:53"]);
+    }
+
+    #[test]
+    fn a_name_is_completed_by_the_search_list() {
+        let records = vec![("_s._tcp.etcd.b.test", "completed.test", 1), ("_s._tcp.etcd", "plain.test", 1)];
+        let servers = vec![synod_fake::name_server(records)];
+        for (resolv_conf, name, expected) in [
+            ("search a.test . b.test.\r\noptions rotate ndots:5", "_s._tcp.etcd", Some("completed.test")),
+            ("search b.test\noptions ndots:5", "_s._tcp.etcd.", Some("plain.test")),
+            ("search b.test\ndomain a.test\noptions ndots:5", "_s._tcp.etcd", Some("plain.test")),
+            ("search b.test", "_s._tcp.etcd", Some("plain.test")),
+            ("search test", "_s._tcp.etcd.b", Some("completed.test")),
+            ("search b.test", "_s._tcp.other", None),
+        ] {
+            let resolver = Resolver { servers: servers.clone(), ..Resolver::parse(resolv_conf) };
+            let found = resolver.service(name).expect("the server answers");
+            assert_eq!(found.first().map(|target| &*target.host), expected, "{resolv_conf}");
+        }
     }
 
     #[test]
@@ -186,6 +254,6 @@ mod tests {
             stream.write_all(&[&length, &answer[..]].concat()).expect("sent");
         });
         let expected = vec![Target { host: "n1.example.com".into(), port: 7 }];
-        assert_eq!(service(&[address], "_etcd-server._tcp.example.com"), Ok(expected));
+        assert_eq!(Resolver::at(address).service("_etcd-server._tcp.example.com"), Ok(expected));
     }
 }

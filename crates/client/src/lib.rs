@@ -65,7 +65,7 @@ pub use login::{Channel, User, is_cured_by_login, with_token};
 pub use metrics::resident_bytes;
 pub use precise_sleep::PreciseSleep;
 pub use prefix::{OPEN, prefix_end};
-pub use stream::Stream;
+pub use stream::{Stream, configure_socket};
 pub use summary::Summary;
 
 /// Sends a request with a [`Client`]: `call!(client, Allowed, kv.range(request)).await`. The second

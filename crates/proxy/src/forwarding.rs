@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use rustix::net::sockopt::{set_socket_keepalive, set_tcp_keepidle, set_tcp_keepintvl};
+use synod_client::dns::Resolver;
 use synod_client::{self as client, Discovery, Endpoint};
 use synod_process::{Failure, note};
 use synod_transport::{SocketOptions, bind_tcp, explain_tls};
@@ -16,18 +16,15 @@ use tokio::net::{TcpListener, TcpStream};
 
 /// How long to wait after a connection could not be accepted. Most often there are too many.
 const ACCEPT_AGAIN_AFTER: Duration = Duration::from_millis(100);
-/// The interval of TCP keep-alive probes, as in etcd. Without them the connection of a machine that
-/// lost its power would stay open forever.
-const KEEPALIVE: Duration = Duration::from_secs(15);
 
 /// The members that SRV records list. Unless the records are trusted, each member must show a
 /// certificate for the domain. If none does, the given endpoints stay, as in etcd.
 pub async fn discover(
     discovery: Discovery<'_>,
     given: &client::Options,
-    servers: &[SocketAddr],
+    resolver: &Resolver,
 ) -> Result<Vec<String>, Failure> {
-    let found = discovery.apply(given.clone(), servers)?;
+    let found = discovery.apply(given.clone(), resolver)?;
     if discovery.is_insecure || found.endpoints == given.endpoints {
         return Ok(found.endpoints);
     }
@@ -53,10 +50,7 @@ where
             Ok((program, _)) => {
                 is_refusing = false;
                 // Without these options a connection works as well, only not as quickly or as long.
-                let _ = program.set_nodelay(true);
-                let _ = set_tcp_keepidle(&program, KEEPALIVE)
-                    .and_then(|()| set_tcp_keepintvl(&program, KEEPALIVE))
-                    .and_then(|()| set_socket_keepalive(&program, true));
+                let _ = client::configure_socket(&program);
                 tokio::spawn(serve(program));
             }
             Err(error) => {
@@ -287,7 +281,9 @@ mod tests {
         let given = client::Options { authorities: Some(path), ..client::Options::to(["given:1"]) };
         let found = async |is_insecure| {
             let discovery = Discovery { domain: "example.com", name: "", is_insecure };
-            discover(discovery, &given, &[fake::name_server(records.clone())]).await.expect("records")
+            discover(discovery, &given, &Resolver::at(fake::name_server(records.clone())))
+                .await
+                .expect("records")
         };
         assert_eq!(found(false).await, urls[..1]);
         assert_eq!(found(true).await.len(), 2);

@@ -12,7 +12,7 @@ use synod_client::dns;
 use synod_ctl::{Context, block_on};
 use synod_member::serving::{notify, raise_file_limit};
 use synod_process::go_syntax::duration;
-use synod_process::{Exit, Failure, note};
+use synod_process::{Exit, Failure, Signals, note};
 
 use super::forwarding::{Members, accept_each, discover};
 
@@ -53,13 +53,18 @@ pub fn run(context: &Context, command: &Command) -> Result<Exit, Failure> {
         if let Some(discovery) = context.global.discovery(false) {
             let authorities = arguments.trusted_ca_file.as_ref().filter(|path| !path.is_empty());
             options.authorities = authorities.map(PathBuf::from).or(options.authorities.take());
-            options.endpoints = discover(discovery, &options, &dns::name_servers()).await?;
+            options.endpoints = discover(discovery, &options, &dns::Resolver::system()).await?;
         }
         let members = Arc::new(Members::new(&options, arguments.retry_delay)?);
         let address = &arguments.listen_addr;
         let listener = members.listen("--listen-addr", address)?;
+        // As process 1 of a container, a program without a handler ignores SIGTERM.
+        let mut signals = Signals::listen()?;
         note!("ready to proxy client requests at {address} to {}", members.names().join(", "));
         notify::tell(notify::READY);
-        accept_each(listener, |program| Arc::clone(&members).pass_on(program)).await
+        tokio::select! {
+            never = accept_each(listener, |program| Arc::clone(&members).pass_on(program)) => never,
+            () = signals.next() => Ok(Exit::Fine),
+        }
     })
 }

@@ -18,7 +18,7 @@ use synod_ctl::{Context, block_on};
 use synod_member::config::certificates::TlsFiles;
 use synod_member::config::urls::Url;
 use synod_member::serving::{exit_on_panic, notify, raise_file_limit, self_signed};
-use synod_process::{Exit, Failure, note};
+use synod_process::{Exit, Failure, Signals, note};
 use synod_server::tls::{ClientRestrictions, ServerFiles};
 use synod_transport::{CipherSuites, Reloadable, common_name};
 
@@ -47,7 +47,7 @@ pub fn run(context: &Context, command: &Command) -> Result<Exit, Failure> {
     raise_file_limit();
     block_on(async {
         if let Some(discovery) = context.global.discovery(false) {
-            options.endpoints = forwarding::discover(discovery, &options, &dns::name_servers()).await?;
+            options.endpoints = forwarding::discover(discovery, &options, &dns::Resolver::system()).await?;
         }
         let members = Arc::new(Members::new(&options, RETRY_DELAY)?);
         let address = &arguments.listen_addr;
@@ -61,12 +61,15 @@ pub fn run(context: &Context, command: &Command) -> Result<Exit, Failure> {
             let accepting = accept_each::<(), _>(listener, move |client| relay.clone().serve(client));
             tokio::spawn(exit_on_panic("serving the metrics", accepting));
         }
+        // As process 1 of a container, a program without a handler ignores SIGTERM.
+        let mut signals = Signals::listen()?;
         note!("started gRPC proxy at {address} to {}", members.names().join(", "));
         notify::tell(notify::READY);
         let relay = Relay { members: Arc::clone(&members), tls, passes_grpc: true };
         tokio::select! {
             never = accept_each(listener, move |client| relay.clone().serve(client)) => never,
             never = follow(&members, &options, arguments.endpoints_auto_sync_interval) => never,
+            () = signals.next() => Ok(Exit::Fine),
         }
     })
 }

@@ -68,7 +68,7 @@ impl Context {
         }
         let mut options = self.global.client_options(self.program)?;
         if let Some(discovery) = self.global.discovery(true) {
-            options = discovery.apply(options, &dns::name_servers())?;
+            options = discovery.apply(options, &dns::Resolver::system())?;
         }
         Ok(self.options.get_or_init(|| options).clone())
     }

@@ -4,9 +4,7 @@
 //! `_etcd-server._tcp.DOMAIN` those with `http`; with `--discovery-srv-name N` the service is
 //! `etcd-server-ssl-N` or `etcd-server-N`. A member finds itself by its advertised peer URLs.
 
-use std::net::SocketAddr;
-
-use synod_client::dns::{self, Target};
+use synod_client::dns::{Resolver, Target};
 
 use super::serve::ServeConfig;
 use super::settings::{ConfigError, Setting, Settings};
@@ -19,7 +17,7 @@ const SERVICES: [(&str, bool); 2] = [("etcd-server-ssl", true), ("etcd-server", 
 ///
 /// # Errors
 /// When the records cannot be read, or this member is not among them.
-pub fn resolve(settings: &Settings, servers: &[SocketAddr]) -> Result<Settings, ConfigError> {
+pub fn resolve(settings: &Settings, resolver: &Resolver) -> Result<Settings, ConfigError> {
     let mut settings = settings.clone();
     let Some(domain) = settings.given("discovery-srv") else { return Ok(settings) };
     if let Some(members) = settings.given("initial-cluster") {
@@ -29,11 +27,11 @@ pub fn resolve(settings: &Settings, servers: &[SocketAddr]) -> Result<Settings, 
     }
     let suffix =
         settings.given("discovery-srv-name").map_or(String::new(), |name| format!("-{}", name.value));
-    let zone = domain.value.trim_matches('.');
+    let zone = domain.value.trim_start_matches('.');
     let names = SERVICES.map(|(service, is_tls)| (format!("_{service}{suffix}._tcp.{zone}"), is_tls));
     let (mut members, mut problem) = (Vec::new(), None);
     for (name, is_tls) in &names {
-        match dns::service(servers, name) {
+        match resolver.service(name) {
             Ok(targets) => members.extend(targets.into_iter().map(|target| url(target, *is_tls))),
             // As in etcd, the records of one service are enough.
             Err(error) => problem = problem.or(Some(error)),
@@ -78,7 +76,7 @@ mod tests {
 
     /// A name server that knows two members with TLS, fails for those without, and answers four
     /// queries.
-    fn server() -> SocketAddr {
+    fn server() -> std::net::SocketAddr {
         let socket = UdpSocket::bind("127.0.0.1:0").expect("a socket");
         let address = socket.local_addr().expect("an address");
         thread::spawn(move || {
@@ -112,7 +110,7 @@ mod tests {
 
     fn resolved(given: &[&str]) -> Result<String, String> {
         let given: Vec<String> = given.iter().map(|flag| (*flag).to_owned()).collect();
-        let settings = resolve(&flags::parse(&given).expect("flags"), &[server()]);
+        let settings = resolve(&flags::parse(&given).expect("flags"), &Resolver::at(server()));
         let members = settings.map(|settings| settings.given("initial-cluster").map(|members| members.value));
         members.map(Option::unwrap_or_default).map_err(|error| error.to_string())
     }

@@ -51,7 +51,7 @@ pub fn reconcile(settings: &Settings) -> Result<Loaded, ConfigError> {
     {
         return Err(ConfigError::general(problem));
     }
-    let resolved = discovery::resolve(settings, &dns::name_servers());
+    let resolved = discovery::resolve(settings, &dns::Resolver::system());
     let mut loaded = match resolved.and_then(|settings| ServeConfig::from_settings(&settings)) {
         // etcd's data knows its members too, and they are read once it is taken over.
         Err(_) if has_data_of_etcd(data_dir) => return Ok(later),

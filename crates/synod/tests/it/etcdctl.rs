@@ -122,6 +122,18 @@ fn a_proxy_ends_tls_follows_the_member_list_and_serves_metrics_without_keys() {
 }
 
 #[test]
+fn the_proxies_handle_sigterm() {
+    let site = Machine::new();
+    for (name, words) in [("gateway", "ready to proxy"), ("grpc-proxy", "started gRPC proxy")] {
+        let mut proxy = site.start(&format!(
+            "exec etcd {name} start --endpoints=127.0.0.1:$CLIENT --listen-addr=127.0.0.1:$EXTRA"
+        ));
+        proxy.wait_for_words(words);
+        proxy.stop();
+    }
+}
+
+#[test]
 fn a_proxy_refuses_a_common_name_and_flags_that_would_change_answers() {
     let site = Machine::new();
     for (flags, reason) in [
