@@ -19,6 +19,7 @@ pub mod gossip;
 pub mod kerberos;
 pub mod merkle;
 pub mod mutex;
+mod pacer;
 pub mod position;
 mod released;
 pub mod replication;

@@ -263,6 +263,79 @@ fn commands_that_cannot_be_taken_are_refused() {
     assert_eq!(alone.reply(request), Some(&Err(Error::NotEncodable)));
 }
 
+#[test]
+fn the_log_is_not_cut_behind_a_snapshot_that_cannot_be_read() {
+    #[derive(Serialize, Deserialize)]
+    struct Cell {
+        #[serde(skip_serializing_if = "Option::is_none")]
+        value: Option<u8>,
+    }
+    impl StateMachine for Cell {
+        type Command = Option<u8>;
+        type Output = ();
+
+        fn apply(&mut self, value: Option<u8>) {
+            self.value = value;
+        }
+    }
+    let (me, mut cluster) = (NodeId(1), Cluster::new());
+    for value in [Some(1), None, Some(2)] {
+        cluster.start(me, Replicated::raft(me, [me], Cell { value: None }).snapshot_after(0));
+        cluster.command(me, value);
+        cluster.run(Duration::ZERO, |_| ());
+        assert_eq!(cluster.machine(me).unwrap().state().value, value);
+        cluster.crash(me, 0);
+    }
+    assert!(cluster.notes["replicated.snapshots_failed"] > 0);
+    assert!(cluster.events.iter().any(|(.., event)| *event == Event::SnapshotFailed));
+}
+
+#[test]
+fn a_follower_learns_many_small_slots_in_one_round_trip() {
+    let mut cluster = started::<MultiPaxos, List<u64>>();
+    let absent = follower(&cluster);
+    let leader = cluster.machine(absent).unwrap().leader().unwrap();
+    cluster.isolate(absent);
+    for number in 0..300 {
+        cluster.command(leader, number);
+        cluster.run(Duration::ZERO, |_| ());
+    }
+    cluster.cut.clear();
+    cluster.delay = synod_sim::Delay::micros(25_000, 25_000);
+    cluster.run(Duration::from_millis(200), |_| ());
+    assert_eq!(cluster.machine(absent).unwrap().state().0.len(), 300);
+}
+
+#[test]
+fn a_batch_that_waits_for_slow_disks_is_repeated_ever_more_rarely() {
+    let mut cluster = started::<MultiPaxos, List<u64>>();
+    cluster.sync_at_once = false;
+    let request = cluster.command(follower(&cluster), 7);
+    cluster.run(Duration::from_secs(4), |_| ());
+    cluster.sync_at_once = true;
+    MEMBERS.into_iter().for_each(|node| _ = cluster.sync(node));
+    cluster.run(Duration::from_secs(1), |_| ());
+    assert_eq!(cluster.reply(request), Some(&Ok(0)));
+    assert_eq!(cluster.notes["replicated.skipped"], 4 * MEMBERS.len() as u64);
+}
+
+#[test]
+fn a_command_that_returns_in_a_snapshot_has_lost_its_output() {
+    let mut cluster = Cluster::new();
+    for me in MEMBERS {
+        cluster.start(me, Replicated::multi_paxos(me, MEMBERS, List::<u64>::default()).snapshot_after(0));
+    }
+    cluster.run(Duration::from_secs(5), |_| ());
+    let deaf = follower(&cluster);
+    cluster.cut.extend(MEMBERS.map(|from| (from, deaf)));
+    let request = cluster.command(deaf, 7);
+    cluster.run(Duration::ZERO, |_| ());
+    cluster.cut.clear();
+    cluster.run(Duration::from_secs(1), |_| ());
+    assert_eq!(cluster.reply(request), Some(&Err(Error::OutputLost)));
+    assert_eq!(cluster.machine(deaf).unwrap().state().0, [7]);
+}
+
 /// n3 is cut off for a while, so that it needs a snapshot.
 fn append(world: &mut World<Numbers<Raft>>, number: u64) {
     match number {

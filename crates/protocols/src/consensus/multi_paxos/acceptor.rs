@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 
 use synod_machine::{Context, NodeId, Ticket};
 
+use super::weight::{LAGGING_BYTES_MAX, LAGGING_VOTES_MAX, weight};
 use super::{Ballot, Fx, Message, MultiPaxos, Slot, Value, Write};
 
 /// The writes that are not durable yet, and the promise that is.
@@ -90,7 +91,7 @@ impl MultiPaxos {
             if self.trusts_other_leader(cx, candidate) {
                 fx.note("multi_paxos.promise_withheld", 1);
                 // The candidate may have missed its own removal.
-                self.on_ask(candidate, after, fx);
+                self.on_ask(cx, candidate, after, fx);
                 return;
             }
             self.step_down(fx);
@@ -128,6 +129,13 @@ impl MultiPaxos {
         }
         self.hear_leader(cx, ballot, fx);
         self.learn_votes(ballot, chosen, fx);
+        if self.log.chosen() < chosen
+            && (self.log.votes().len() >= LAGGING_VOTES_MAX
+                || self.log.vote_bytes() + weight(&values) > LAGGING_BYTES_MAX)
+        {
+            // The proposal counts as lost. There is room again when this node has caught up.
+            return fx.note("multi_paxos.too_far_ahead", 1);
+        }
         let last = last_slot(first, &values);
         // A repeated request may contain values that were accepted before. Each is written once.
         let (chosen, votes) = (self.log.chosen(), self.log.votes());

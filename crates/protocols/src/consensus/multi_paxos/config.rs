@@ -20,7 +20,7 @@ pub struct Config {
     pub window: u64,
     /// The most commands in one slot. Commands wait only while the window is full.
     pub batch_max: usize,
-    /// The most slots in one answer to a node that lags.
+    /// The most slots in one answer to a node that lags. An answer also ends at 4 MiB.
     pub catch_up_max: usize,
     /// The most proposals, and the most reads, that wait at a leader.
     pub requests_max: usize,

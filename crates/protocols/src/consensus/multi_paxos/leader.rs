@@ -11,7 +11,9 @@ use synod_machine::{Context, Mono, NodeId, RequestId};
 
 use super::acceptor::last_slot;
 use super::read::Rounds;
+use super::weight::{BATCH_BYTES_MAX, OPEN_BYTES_MAX, fitting, weight};
 use super::{Config, Fx, Memberships, Message, MultiPaxos, Refusal, Reply, Slot, Timer, Value, Vote, Write};
+use crate::pacer::Pacer;
 
 /// The state that only a leader has.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -22,6 +24,8 @@ pub(super) struct Leadership {
     pub recovered: Slot,
     /// The proposals that are not chosen. They fill the slots from the chosen prefix to `next`.
     open: BTreeMap<Slot, Proposal>,
+    open_bytes: usize,
+    repetitions: Pacer,
     /// The values that wait for a slot.
     waiting: VecDeque<(RequestId, Value)>,
     pub rounds: Rounds,
@@ -31,6 +35,7 @@ pub(super) struct Leadership {
 struct Proposal {
     accepted_by: BTreeSet<NodeId>,
     sent: Mono,
+    bytes: usize,
     requests: Vec<RequestId>,
 }
 
@@ -40,6 +45,8 @@ impl Leadership {
             next,
             recovered: Slot(0),
             open: BTreeMap::new(),
+            open_bytes: 0,
+            repetitions: Pacer::default(),
             waiting: VecDeque::new(),
             rounds: Rounds::default(),
         }
@@ -75,6 +82,9 @@ impl Leadership {
             // New members wait for their first slot.
             return Some((Value::Noop, Vec::new()));
         }
+        if self.open_bytes >= OPEN_BYTES_MAX {
+            return None;
+        }
         self.next_batch(config.batch_max)
     }
 
@@ -82,10 +92,13 @@ impl Leadership {
     fn next_batch(&mut self, most: usize) -> Option<(Value, Vec<RequestId>)> {
         let (id, first) = self.waiting.pop_front()?;
         let mut requests = Vec::from([id]);
+        let mut bytes = weight([&first]);
         let Value::Commands(mut batch) = first else { return Some((first, requests)) };
         while batch.len() < most
-            && let Some((id, Value::Commands(more))) =
-                self.waiting.pop_front_if(|(_, value)| matches!(value, Value::Commands(_)))
+            && let Some((id, Value::Commands(more))) = self.waiting.pop_front_if(|(_, value)| {
+                bytes += weight([&*value]);
+                matches!(value, Value::Commands(_)) && bytes <= BATCH_BYTES_MAX
+            })
         {
             batch.extend(more);
             requests.push(id);
@@ -110,35 +123,38 @@ impl MultiPaxos {
         self.propose_waiting(cx, fx);
     }
 
-    /// Phase 2a for all that may be proposed, in one message.
+    /// Phase 2a for all that may be proposed, in as few messages as possible.
     pub(super) fn propose_waiting(&mut self, cx: &Context<'_>, fx: &mut Fx) {
         let (chosen, members) = (self.log.chosen(), self.log.members());
         let Some(proposer) = &mut self.proposer else { return };
         let Some(mut leadership) = proposer.leadership.take() else { return };
         let ballot = proposer.ballot;
-        let first = leadership.next;
+        let mut first = leadership.next;
         let mut values = Vec::new();
         while leadership.next.0 <= chosen.0.saturating_add(self.config.window)
             && proposer.may_propose(leadership.next, members)
             && let Some((value, requests)) =
                 leadership.next_value(&mut proposer.reported, members, &self.config)
         {
-            let proposal = Proposal { accepted_by: BTreeSet::new(), sent: cx.now, requests };
+            let bytes = weight([&value]);
+            leadership.open_bytes += bytes;
+            let proposal = Proposal { accepted_by: BTreeSet::new(), sent: cx.now, bytes, requests };
             leadership.open.insert(leadership.next, proposal);
             leadership.next = leadership.next.next();
             values.push(value);
         }
         proposer.leadership = Some(leadership);
-        if values.is_empty() {
-            return;
+        while !values.is_empty() {
+            let values: Vec<Value> = values.drain(..fitting(&values).count()).collect();
+            for peer in self.peers() {
+                fx.send(peer, Message::Accept { ballot, first, values: values.clone(), chosen });
+            }
+            // The leader's own disk works in parallel with the others.
+            let last = last_slot(first, &values);
+            self.persist(Write::Votes { ballot, first, values, chosen }, fx);
+            self.send_when_durable(self.me, Message::Accepted { ballot, first, last }, fx);
+            first = last.next();
         }
-        for peer in self.peers() {
-            fx.send(peer, Message::Accept { ballot, first, values: values.clone(), chosen });
-        }
-        // The leader's own disk works in parallel with the others.
-        let last = last_slot(first, &values);
-        self.persist(Write::Votes { ballot, first, values, chosen }, fx);
-        self.send_when_durable(self.me, Message::Accepted { ballot, first, last }, fx);
     }
 
     /// Sends each member again the proposals that it has not accepted for too long.
@@ -155,7 +171,10 @@ impl MultiPaxos {
             let missing = leadership.open.iter().find(|(_, proposal)| !proposal.accepted_by.contains(&peer));
             let Some((first, _)) = missing else { continue };
             let votes = self.log.votes().range(*first..leadership.next);
-            let values: Vec<Value> = votes.map(|(_, vote)| vote.value.clone()).collect();
+            let values: Vec<Value> = fitting(votes.map(|(_, vote)| &vote.value)).cloned().collect();
+            if !leadership.repetitions.admits(peer, first.0, weight(&values), cx.now) {
+                continue;
+            }
             fx.note("multi_paxos.proposed_again", values.len() as u64);
             fx.send(peer, Message::Accept { ballot, first: *first, values, chosen });
         }
@@ -185,6 +204,7 @@ impl MultiPaxos {
         {
             let (slot, proposal) = entry.remove_entry();
             last = slot;
+            leadership.open_bytes -= proposal.bytes;
             answers.extend(proposal.requests.into_iter().map(|id| (id, slot)));
         }
         if last == known {

@@ -10,6 +10,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use synod_machine::{Context, NodeId, RequestId};
 
+use super::weight::{CHECKPOINT_BYTES_MAX, fitting, weight};
 use super::{Ballot, Event, Fx, Message, MultiPaxos, Refusal, Reply, Slot, Snapshot, Value, Write};
 
 impl MultiPaxos {
@@ -52,25 +53,29 @@ impl MultiPaxos {
 
     /// Reports the chosen values from this slot on.
     pub(super) fn report_from(&self, first: Slot, fx: &mut Fx) {
-        let values = self.log.values_from(first, usize::MAX);
+        let values: Vec<Value> = self.log.values_from(first).cloned().collect();
         if !values.is_empty() {
             fx.emit(Event::Chosen { first, values });
         }
     }
 
-    pub(super) fn on_ask(&mut self, from: NodeId, after: Slot, fx: &mut Fx) {
+    pub(super) fn on_ask(&mut self, cx: &Context<'_>, from: NodeId, after: Slot, fx: &mut Fx) {
         let chosen = self.log.chosen();
         if after >= chosen {
             return;
         }
         if after < self.log.snapshot().slot {
-            fx.note("multi_paxos.snapshot_sent", 1);
-            fx.send(from, Message::Snapshot(self.log.snapshot().clone()));
+            if self.answers.admits(from, after.0, self.log.snapshot().state.len(), cx.now) {
+                fx.note("multi_paxos.snapshot_sent", 1);
+                fx.send(from, Message::Snapshot(self.log.snapshot().clone()));
+            }
             return;
         }
         let first = after.next();
-        let values = self.log.values_from(first, self.config.catch_up_max);
-        fx.send(from, Message::Chosen { first, values, chosen });
+        let values = || fitting(self.log.values_from(first).take(self.config.catch_up_max));
+        if self.answers.admits(from, after.0, weight(values()), cx.now) {
+            fx.send(from, Message::Chosen { first, values: values().cloned().collect(), chosen });
+        }
     }
 
     /// A leader learns from its own proposals only: if other nodes know more, it is deposed.
@@ -120,7 +125,16 @@ impl MultiPaxos {
             return;
         }
         if slot > self.log.snapshot().slot {
-            self.checkpoint(self.log.compacted(slot, state), fx);
+            let room = CHECKPOINT_BYTES_MAX.checked_sub(state.len());
+            let log = self.log.compacted(slot, state);
+            if room.is_some_and(|room| log.tail_bytes() > room) {
+                // A crash between the parts of a checkpoint would lose votes. So the disk keeps the
+                // longer log, until a snapshot has less after it.
+                fx.note("multi_paxos.checkpoint_put_off", 1);
+                self.log = log;
+            } else {
+                self.checkpoint(log, fx);
+            }
         }
         fx.reply(id, Reply::Completed);
     }

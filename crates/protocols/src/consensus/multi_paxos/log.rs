@@ -12,6 +12,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use synod_machine::NodeId;
 
+use super::weight::weight;
 use super::{Ballot, Memberships, Slot, Snapshot, Value, Vote};
 
 /// A change of the state that must survive a crash. [`Log::apply`] applies it.
@@ -85,11 +86,20 @@ impl Log {
         self.values.get(usize::try_from(index).ok()?)
     }
 
-    /// At most `most` chosen values from a slot on.
-    pub(super) fn values_from(&self, first: Slot, most: usize) -> Vec<Value> {
+    /// The chosen values from a slot on.
+    pub(super) fn values_from(&self, first: Slot) -> impl Iterator<Item = &Value> {
         let before = first.0.saturating_sub(self.snapshot.slot.0).saturating_sub(1);
         let before = usize::try_from(before).unwrap_or(usize::MAX);
-        self.values.iter().skip(before).take(most).cloned().collect()
+        self.values.iter().skip(before)
+    }
+
+    /// The bytes of the values and votes after the snapshot.
+    pub(super) fn tail_bytes(&self) -> usize {
+        weight(&self.values) + self.vote_bytes()
+    }
+
+    pub(super) fn vote_bytes(&self) -> usize {
+        weight(self.votes.values().map(|vote| &vote.value))
     }
 
     /// The node's votes in slots that are not known to be chosen.

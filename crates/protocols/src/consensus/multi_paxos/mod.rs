@@ -74,10 +74,15 @@
 //! # What is left out
 //!
 //! Leases, reads at followers, the transfer of leadership (a removed leader steps down, and the
-//! others wait for their timeouts), snapshots in pieces, bounds on the bytes of messages, and
-//! Byzantine faults. Requests are not deduplicated. Removed members are notified once. If several
-//! of them miss the notice, and are still a majority of the old set, one of them can depose the
-//! leader for a moment, until it learns that it is no member.
+//! others wait for their timeouts), and Byzantine faults. Requests are not deduplicated. Removed
+//! members are notified once. If several of them miss the notice, and are still a majority of the
+//! old set, one of them can depose the leader for a moment, until it learns that it is no member.
+//!
+//! Commands, snapshots and promises in pieces. `weight.rs` bounds the bytes of everything else. The
+//! runtime takes messages and writes of 8 MiB, so keep each command and each state below 1 MiB
+//! there. Even then, several leaders in a row that fail with megabytes under way can leave a node
+//! more votes than fit into a promise or a checkpoint. [`replicated`](super::replicated) has none of
+//! these limits on its state or its votes.
 //!
 //! # Example
 //!
@@ -113,6 +118,7 @@ mod members;
 mod read;
 mod replicated_log;
 mod types;
+mod weight;
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeSet, VecDeque};
@@ -125,6 +131,7 @@ pub use super::paxos::Ballot;
 pub use super::replicated_log::{Slot, Value};
 pub use crate::config_error::ConfigError;
 use crate::credible::credible_max;
+use crate::pacer::Pacer;
 use acceptor::{Disk, last_slot};
 pub use config::Config;
 #[doc(hidden)]
@@ -154,6 +161,8 @@ pub struct MultiPaxos {
     heard: Mono,
     /// The highest ballot that this node knows of.
     seen: Ballot,
+    /// The answers to nodes that lag.
+    answers: Pacer,
 }
 
 type Fx<'a> = Effects<'a, MultiPaxos>;
@@ -179,6 +188,7 @@ impl MultiPaxos {
             leader: None,
             heard: Mono::ZERO,
             seen: Ballot::default(),
+            answers: Pacer::default(),
         }
     }
 
@@ -278,7 +288,7 @@ impl MultiPaxos {
             Message::Refused { ballot, promised } => self.on_refused(ballot, promised, fx),
             Message::Heartbeat { ballot, round, chosen } => self.on_heartbeat(cx, ballot, round, chosen, fx),
             Message::Alive { round, .. } => self.on_alive(cx, from, round, fx),
-            Message::Ask { after } => self.on_ask(from, after, fx),
+            Message::Ask { after } => self.on_ask(cx, from, after, fx),
             Message::Chosen { first, values, chosen } => self.on_chosen(cx, from, first, values, chosen, fx),
             Message::Snapshot(snapshot) => self.on_snapshot(cx, from, snapshot, fx),
         }

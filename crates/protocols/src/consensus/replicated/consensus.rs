@@ -13,24 +13,12 @@ use crate::consensus::replicated_log::{ReplicatedLog, Slot};
 
 /// The slots that a leader of Multi-Paxos works on at once.
 const WINDOW: u64 = 8;
-/// The most votes of an acceptor beyond the slots that it knows to be chosen. A promise and a
-/// checkpoint hold all of them, and with the largest batches these make 7 MiB.
-const VOTES_MAX: u64 = 28;
 
 /// A log that [`Replicated`](super::Replicated) can use: Raft or Multi-Paxos.
 pub trait Consensus: Hooks {}
 
 impl Consensus for Raft {}
 impl Consensus for MultiPaxos {}
-
-/// When the log may receive a message.
-pub enum Admission {
-    Now,
-    /// When the state includes this slot.
-    After(Slot),
-    /// The message counts as lost.
-    Never,
-}
 
 pub trait Hooks:
     ReplicatedLog<Message: Serialize + DeserializeOwned + Send, Write: Serialize + DeserializeOwned + Send>
@@ -41,7 +29,8 @@ pub trait Hooks:
     /// The log before its start. It may keep `retained_bytes` of what a snapshot includes.
     fn open(me: NodeId, members: &BTreeSet<NodeId>, saved: &[Self::Write], retained_bytes: usize) -> Self;
 
-    fn admit(&self, message: &Self::Message) -> Admission;
+    /// The slot that the state must include before the log may receive this message.
+    fn required_slot(message: &Self::Message) -> Option<Slot>;
 
     /// Does a job for an empty snapshot.
     fn work(&self, job: Self::Job) -> Option<Self::Done>;
@@ -63,10 +52,10 @@ impl Hooks for Raft {
         Raft::new(me, config, base.unwrap_or_else(first))
     }
 
-    fn admit(&self, message: &raft::Message) -> Admission {
+    fn required_slot(message: &raft::Message) -> Option<Slot> {
         match message {
-            raft::Message::Snapshot { point, .. } => Admission::After(Slot(point.index.0)),
-            _ => Admission::Now,
+            raft::Message::Snapshot { point, .. } => Some(Slot(point.index.0)),
+            _ => None,
         }
     }
 
@@ -94,22 +83,17 @@ impl Hooks for MultiPaxos {
         let config = multi_paxos::Config {
             window: WINDOW,
             batch_max: 1,
-            catch_up_max: 12,
+            catch_up_max: 4_096,
             requests_max: 64,
             ..multi_paxos::Config::default()
         };
         MultiPaxos::new(me, config, members.clone())
     }
 
-    fn admit(&self, message: &multi_paxos::Message) -> Admission {
+    fn required_slot(message: &multi_paxos::Message) -> Option<Slot> {
         match message {
-            multi_paxos::Message::Snapshot(snapshot) => Admission::After(snapshot.slot),
-            multi_paxos::Message::Accept { first, values, .. }
-                if first.0.saturating_add(values.len() as u64) > self.chosen().next().0 + VOTES_MAX =>
-            {
-                Admission::Never
-            }
-            _ => Admission::Now,
+            multi_paxos::Message::Snapshot(snapshot) => Some(snapshot.slot),
+            _ => None,
         }
     }
 

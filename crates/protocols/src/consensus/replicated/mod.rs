@@ -41,8 +41,8 @@
 //! # What it costs
 //!
 //! One slot of the log for each batch, and one more message if a follower took it. Each node keeps
-//! its last snapshot in memory beside the state, and does nothing else while it encodes one. The
-//! state has 16 bytes for each session that there ever was.
+//! its last snapshot in memory beside the state, and does nothing else while it encodes one and
+//! decodes it as a test. The state has 16 bytes for each session that there ever was.
 //!
 //! # What is left out
 //!
@@ -99,7 +99,6 @@ use synod_machine::{
 use super::multi_paxos::MultiPaxos;
 use super::raft::Raft;
 use super::replicated_log::{Report, Slot, Value};
-use consensus::Admission;
 use session::{Batch, Session};
 use snapshots::Snapshots;
 
@@ -119,10 +118,11 @@ const SNAPSHOT_AFTER_BYTES: usize = 4 << 20;
 /// What a slot takes in memory beside its commands.
 const SLOT_BYTES: usize = 64;
 /// Batches are repeated if none of them was applied in a whole interval of this length.
+/// The pause doubles with each repetition.
 const REPEAT_EVERY: Duration = Duration::from_millis(200);
 
 /// A state and the commands that change it. Both are stored in the format of the crate postcard,
-/// which has no names of fields and so cannot read `untagged` or `flatten`.
+/// which has no names of fields and so cannot read `untagged`, `flatten` or `skip_serializing_if`.
 pub trait StateMachine: Serialize + DeserializeOwned {
     /// A request to the state.
     type Command: Data + Serialize + DeserializeOwned;
@@ -232,11 +232,8 @@ impl<L: Consensus, S: StateMachine> Replicated<L, S> {
     ) -> Option<Input<L>> {
         match message {
             _ if !self.members.contains(&from) => fx.note("replicated.nonsense", 1),
-            Message::Log(message) => match self.log.admit(&message) {
-                Admission::After(slot) if slot > self.replica.applied => {
-                    self.fetch(cx.now, from, message, fx)
-                }
-                Admission::Never => fx.note("replicated.too_far_ahead", 1),
+            Message::Log(message) => match L::required_slot(&message) {
+                Some(slot) if slot > self.replica.applied => self.fetch(cx.now, from, message, fx),
                 _ => return Some(Input::Receive { from, message }),
             },
             Message::Forward(batch) if Batch::<S::Command>::decode(&batch).is_some() => {

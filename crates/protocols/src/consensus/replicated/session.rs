@@ -17,6 +17,8 @@ const BATCH_BYTES_MAX: usize = COMMAND_BYTES_MAX + WAITING_BYTES;
 /// The most batches under way from a leader. With more, each would have fewer commands. A follower
 /// has only one, because a batch that overtakes another on the network would be skipped.
 const OPEN_MAX: usize = 2;
+/// The longest pause between two repetitions.
+const PAUSE_TICKS_MAX: u64 = 16;
 
 /// The value of a slot.
 pub(super) struct Batch<C> {
@@ -57,8 +59,8 @@ pub(super) struct Session {
     bytes: usize,
     /// How many of the open batches were sent to the leader.
     sent: usize,
-    /// Whether the first open batch was sent before the last tick.
-    is_late: bool,
+    /// The ticks for which the first open batch has waited for this leader.
+    ticks: u64,
 }
 
 #[derive(Clone, Debug)]
@@ -130,22 +132,23 @@ impl Session {
             && self.first <= number
             && let Some(open) = self.open.pop_front()
         {
-            (self.first, self.sent, self.is_late) = (self.first + 1, self.sent.saturating_sub(1), false);
+            (self.first, self.sent, self.ticks) = (self.first + 1, self.sent.saturating_sub(1), 0);
             self.bytes -= open.weight;
             requests.extend(open.requests);
         }
         requests
     }
 
+    /// A late batch may only be slow, and each repetition takes another slot. So they get rarer.
     pub fn tick(&mut self) {
-        if self.is_late {
-            self.repeat();
+        self.ticks += u64::from(!self.open.is_empty());
+        if self.ticks > 1 && (self.ticks.is_power_of_two() || self.ticks.is_multiple_of(PAUSE_TICKS_MAX)) {
+            self.sent = 0;
         }
-        self.is_late = !self.open.is_empty();
     }
 
     /// Makes all open batches due again.
     pub fn repeat(&mut self) {
-        (self.sent, self.is_late) = (0, false);
+        (self.sent, self.ticks) = (0, 0);
     }
 }

@@ -10,7 +10,7 @@ use core::time::Duration;
 use bytes::Bytes;
 use synod_machine::{Mono, NodeId, Ticket};
 
-use super::{Consensus, Error, Fx, Message, Piece, Replica, Replicated, StateMachine, Write};
+use super::{Consensus, Error, Event, Fx, Message, Piece, Replica, Replicated, StateMachine, Write};
 
 const PIECE_BYTES_MAX: usize = 256 << 10;
 /// A piece is requested again after this time, when the log repeats its own snapshot.
@@ -137,11 +137,11 @@ impl<L: Consensus, S: StateMachine> Replicated<L, S> {
         self.snapshots.logged_bytes = 0;
         let encoded = postcard::to_allocvec(&self.replica).ok();
         let snapshot = encoded.map(|bytes| Snapshot { id: fx.entropy(), bytes: bytes.into() });
-        // A type that postcard writes but cannot read would otherwise show only at a restart.
-        let is_sound =
-            |snapshot: &Snapshot| self.snapshots.latest.is_some() || snapshot.decode::<S>().is_some();
-        let Some(snapshot) = snapshot.filter(is_sound) else {
+        // Whether postcard can read what it wrote depends on the value, and a restart is too late
+        // to find out.
+        let Some(snapshot) = snapshot.filter(|snapshot| snapshot.decode::<S>().is_some()) else {
             fx.note("replicated.snapshots_failed", 1);
+            fx.emit(Event::SnapshotFailed);
             return false;
         };
         fx.note("replicated.snapshots_taken", 1);

@@ -28,6 +28,9 @@ pub enum Error {
 pub enum Event {
     /// The leader, as far as this node knows.
     Leader(Option<NodeId>),
+    /// The state cannot be encoded and decoded again. Nothing is lost, but the log grows until a
+    /// later snapshot succeeds.
+    SnapshotFailed,
 }
 
 /// A message between nodes.

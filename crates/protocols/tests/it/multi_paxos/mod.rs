@@ -1,6 +1,8 @@
 //! Multi-Paxos: scripts, costs, and extreme messages. `replicated_log` has the scripts that it
 //! shares with Raft.
 
+mod large;
+
 use synod_machine::*;
 use synod_protocols::consensus::multi_paxos::*;
 

@@ -1,0 +1,43 @@
+//! Spaces out the repetitions of large messages.
+//!
+//! A message that takes longer than the timeout of its protocol looks lost. Each further copy would
+//! make a slow link or disk slower still.
+
+use alloc::collections::BTreeMap;
+use core::time::Duration;
+
+use synod_machine::{Mono, NodeId};
+
+/// A message of up to this size may be repeated at any time.
+const SMALL_BYTES_MAX: usize = 64 << 10;
+const PAUSE_MIN: Duration = Duration::from_millis(500);
+const PAUSE_MAX: Duration = Duration::from_secs(4);
+
+/// The last large message to each peer.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(crate) struct Pacer(BTreeMap<NodeId, Sent>);
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct Sent {
+    position: u64,
+    at: Mono,
+    pause: Duration,
+}
+
+impl Pacer {
+    /// Whether to send a peer the data from a position of a log on. Each repetition doubles the
+    /// pause before the next.
+    pub fn admits(&mut self, to: NodeId, position: u64, bytes: usize, now: Mono) -> bool {
+        if bytes <= SMALL_BYTES_MAX {
+            return true;
+        }
+        self.0.retain(|_, sent| now.since(sent.at) < 2 * PAUSE_MAX);
+        let pause = match self.0.get(&to).filter(|sent| sent.position == position) {
+            Some(sent) if now.since(sent.at) < sent.pause => return false,
+            Some(sent) => PAUSE_MAX.min(2 * sent.pause),
+            None => PAUSE_MIN,
+        };
+        self.0.insert(to, Sent { position, at: now, pause });
+        true
+    }
+}
