@@ -1,5 +1,5 @@
-//! Each mechanism as a node that a person starts: with the defaults of its library, and not with
-//! the short timeouts of simulated runs.
+//! Each mechanism as a node that a person starts. Where the times of its library suit only a
+//! simulation, presets make it bear round trips of 50 ms, and keep an idle group quiet.
 
 use synod_machine::NodeId;
 use synod_protocols::commit::{self, Accounts};
@@ -39,9 +39,9 @@ fn agreement(name: &'static str) -> Option<Standalone> {
     Some(match name {
         "flp" => Standalone::of::<flp::Process>(name).examples(BIT, &[]),
         "ben-or" => Standalone::of::<ben_or::Process>(name).examples(BIT, &["faults=1", "common-coin=7"]),
-        "two-generals" => {
-            Standalone::of::<two_generals::General>(name).examples(&["attack"], &["messages=3"])
-        }
+        "two-generals" => Standalone::of::<two_generals::General>(name)
+            .preset(&[("dawn", "30s")])
+            .examples(&["attack"], &["messages=3", "dawn=30s"]),
         "paxos" => Standalone::of::<paxos::Paxos<String>>(name).examples(
             &["propose blue", "learn"],
             &["proposers=n1,n2", "acceptors=n1..n3", "learners=n1..n3", "announce=acceptors", "retry=200ms"],
@@ -56,9 +56,9 @@ fn agreement(name: &'static str) -> Option<Standalone> {
         ),
         "two-phase-commit" => Standalone::of::<commit::two_phase::TwoPhase<Accounts>>(name)
             .examples(COMMIT, &["presumption=abort", "cooperative=yes"]),
-        "three-phase-commit" => {
-            Standalone::of::<commit::three_phase::ThreePhase<Accounts>>(name).examples(COMMIT, &[])
-        }
+        "three-phase-commit" => Standalone::of::<commit::three_phase::ThreePhase<Accounts>>(name)
+            .preset(&[("answers-within", "1s"), ("patience", "2s")])
+            .examples(COMMIT, &["answers-within=1s"]),
         "paxos-commit" => Standalone::of::<commit::paxos_commit::PaxosCommit<Accounts>>(name)
             .examples(COMMIT, &["acceptors=n1..n3", "faster=yes"]),
         _ => return None,
@@ -70,7 +70,8 @@ fn exclusion(name: &'static str) -> Option<Standalone> {
         "central" => Standalone::of::<central::Process>(name).examples(MUTEX, &[]),
         "lamport-mutex" => Standalone::of::<lamport::Process>(name).examples(MUTEX, &[]),
         "token-ring" => Standalone::of::<token_ring::Process>(name)
-            .examples(MUTEX, &["rest=100ms", "attempts=5", "regeneration=never"]),
+            .preset(&[("delay-max", "100ms"), ("round-max", "5s"), ("rest", "50ms")])
+            .examples(MUTEX, &["rest=100ms", "delay-max=100ms", "attempts=5", "regeneration=never"]),
         "ricart-agrawala" => Standalone::of::<ricart_agrawala::Process>(name)
             .examples(MUTEX, &["permissions=kept", "detector-delay=1s"]),
         "maekawa" => Standalone::of::<maekawa::Maekawa>(name).examples(MUTEX, &["coterie=grid"]),
@@ -84,26 +85,38 @@ fn data(name: &'static str) -> Option<Standalone> {
             Standalone::of::<snapshot::WithMarkers>(name).examples(TRANSFERS, &["channels=ring", "period=5s"])
         }
         "lai-yang" => Standalone::of::<snapshot::WithColours>(name).examples(TRANSFERS, &[]),
-        "primary-backup" => {
-            Standalone::of::<view_service::keyed::Node>(name).examples(SERVERS, &["acknowledge=at-once"])
-        }
+        "primary-backup" => Standalone::of::<view_service::keyed::Node>(name)
+            .preset(&[("alive-every", "200ms")])
+            .examples(SERVERS, &["acknowledge=at-once", "alive-every=200ms"]),
         "chain" => Standalone::of::<view_service::keyed::Node>(name)
-            .preset(&[("reads", "tail")])
-            .examples(SERVERS, &["reads=everywhere"]),
+            .preset(&[("reads", "tail"), ("alive-every", "200ms")])
+            .examples(SERVERS, &["reads=everywhere", "alive-every=200ms"]),
         "consistency" | "cap" => Standalone::of::<shared_memory::Replica>(name)
+            .preset(&[("exchange-every", "250ms")])
             .examples(&["write x=7", "read x"], &["level=causal", "fast-writes=true"]),
-        "quorum" => Standalone::of::<quorum::keyed::Quorum>(name).examples(
-            &["put colour blue", "get colour"],
-            &["copies=3", "read=2", "write=2", "versions=tags", "read-repair=true", "sloppy=true"],
-        ),
-        "chord" => Standalone::of::<routing::chord::keyed::Chord>(name).examples(
-            &["put colour blue", "get colour", "lookup colour", "leave", "join"],
-            &["founders=n1,n2", "successors=3"],
-        ),
-        "rumor" => Standalone::of::<gossip::epidemic::keyed::Site>(name).examples(
-            &["put colour blue", "get colour", "delete colour"],
-            &["direction=push", "k=3", "rumor-cycle=100ms", "anti-entropy-cycle=1s", "comparison=merkle"],
-        ),
+        "quorum" => Standalone::of::<quorum::keyed::Quorum>(name)
+            .preset(&[("again-after", "250ms"), ("give-up-after", "3s"), ("offer-every", "1s")])
+            .examples(
+                &["put colour blue", "get colour", "put colour red after=n1:1,n2:1"],
+                &["copies=3", "read=2", "write=2", "versions=tags", "read-repair=true", "sloppy=true"],
+            ),
+        "chord" => Standalone::of::<routing::chord::keyed::Node>(name)
+            .preset(&[
+                ("answer-timeout", "2s"),
+                ("stabilize-every", "1s"),
+                ("fix-finger-every", "1s"),
+                ("retry-after", "250ms"),
+            ])
+            .examples(
+                &["put colour blue", "get colour", "lookup colour", "leave", "join", "found"],
+                &["founders=n1,n2", "successors=3", "answer-timeout=2s", "stabilize-every=1s"],
+            ),
+        "rumor" => Standalone::of::<gossip::epidemic::keyed::Site>(name)
+            .preset(&[("rumor-cycle", "200ms"), ("anti-entropy-cycle", "1s")])
+            .examples(
+                &["put colour blue", "get colour", "delete colour"],
+                &["direction=push", "k=3", "rumor-cycle=100ms", "anti-entropy-cycle=1s", "comparison=merkle"],
+            ),
         _ => return None,
     })
 }
@@ -111,18 +124,21 @@ fn data(name: &'static str) -> Option<Standalone> {
 fn time_and_failure(name: &'static str) -> Option<Standalone> {
     Some(match name {
         "heartbeat" => Standalone::of::<heartbeat::Detector>(name)
+            .preset(&[("interval", "500ms"), ("shift", "1s")])
             .examples(&[], &["interval=1s", "shift=500ms", "freshness=nfd-e", "confirmations=1"]),
         "phi-accrual" => Standalone::of::<phi_accrual::Detector>(name)
+            .preset(&[("interval", "500ms"), ("deviation-min", "100ms")])
             .examples(&[], &["interval=1s", "threshold=8", "fit=normal", "window=100", "pause=1s"]),
         "swim" => Standalone::of::<swim::Swim>(name).examples(
             &["members", "say hello", "leave"],
             &["period=1s", "helpers=3", "lifeguard=all", "sync=30s"],
         ),
         "cristian" => Standalone::of::<cristian::Cristian>(name)
-            .examples(&[], &["min=0s", "deviation=100ms", "attempts=5"]),
-        "berkeley" => {
-            Standalone::of::<berkeley::Berkeley>(name).examples(&[], &["interval=10s", "round-trip=50ms"])
-        }
+            .preset(&[("error", "50ms"), ("deviation", "60ms")])
+            .examples(&[], &["min=0s", "error=50ms", "deviation=100ms", "attempts=5"]),
+        "berkeley" => Standalone::of::<berkeley::Berkeley>(name)
+            .preset(&[("round-trip", "200ms"), ("gamma", "200ms")])
+            .examples(&[], &["interval=10s", "round-trip=50ms"]),
         "ntp" => {
             Standalone::of::<ntp::Ntp>(name).examples(&["read"], &["primaries=1", "min-poll=4", "max-poll=6"])
         }

@@ -29,7 +29,8 @@ pub(crate) fn step_as<Inner, Outer>(
     fx.scope(&mut Converted, |fx| step(input, fx));
 }
 
-struct Converted;
+/// The scope that converts each effect with `From`.
+pub(crate) struct Converted;
 
 impl<Inner, Outer> Scope<Inner, Outer> for Converted
 where

@@ -35,7 +35,7 @@ use alloc::vec::Vec;
 use core::fmt;
 use core::hash::{Hash, Hasher};
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, de};
 use synod_machine::Fingerprint;
 
 /// Bits of a position that one level uses.
@@ -56,10 +56,25 @@ pub fn digest_of(value: &(impl Hash + ?Sized)) -> Digest {
 }
 
 /// The positions that begin with `prefix`, at a level of the tree.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 pub struct Range {
     level: u8,
     prefix: u64,
+}
+
+impl<'de> Deserialize<'de> for Range {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        #[derive(Deserialize)]
+        #[serde(rename = "Range")]
+        struct Unchecked {
+            level: u8,
+            prefix: u64,
+        }
+        let Unchecked { level, prefix } = Unchecked::deserialize(from)?;
+        Some(Range { level, prefix })
+            .filter(|range| range.is_sound(LEVELS_MAX))
+            .ok_or_else(|| de::Error::custom("expected a range of a Merkle tree"))
+    }
 }
 
 impl Range {

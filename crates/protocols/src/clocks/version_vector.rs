@@ -62,7 +62,7 @@ use alloc::collections::btree_map::Entry;
 use core::cmp::Ordering;
 use core::fmt;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use synod_machine::NodeId;
 
 use crate::credible::credible_max;
@@ -92,8 +92,18 @@ impl<R: fmt::Debug> fmt::Debug for Dot<R> {
 }
 
 /// A counter for each replica; a missing one is zero.
-#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize)]
+#[serde(transparent)]
 pub struct VersionVector<R: Ord = NodeId>(BTreeMap<R, u64>);
+
+impl<'de, R: Ord + Deserialize<'de>> Deserialize<'de> for VersionVector<R> {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        let mut counters = BTreeMap::<R, u64>::deserialize(from)?;
+        // Comparisons rely on the absence of zeros.
+        counters.retain(|_, counter| *counter > 0);
+        Ok(VersionVector(counters))
+    }
+}
 
 impl<R: Ord> Default for VersionVector<R> {
     fn default() -> Self {

@@ -75,7 +75,7 @@ mirror! {
         Get { key: Identifier },
         Leave,
         Join,
-    }
+    }, else keyed::Command::FoundRing => Command::Join,
 
     /// The answer to a [`Command`], as [`keyed::Reply`].
     Reply = keyed::Reply {
@@ -86,7 +86,7 @@ mirror! {
         Joining,
         Unavailable,
         NotAMember,
-    }, else keyed::Reply::Full => Reply::Unavailable,
+    }, else keyed::Reply::Full | keyed::Reply::Founded => Reply::Unavailable,
 }
 
 /// A node, as [`keyed::Chord`].

@@ -1,14 +1,16 @@
 //! The five mechanisms that store data, with long keys and values that are not text. Every message
 //! and write is encoded and decoded, and must stay below the 8 MiB of the runtime.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use synod_machine::{Arguments, Describe, NodeId};
-use synod_protocols::clocks::VersionVector;
+use synod_machine::{Arguments, Describe, NodeId, Ticket};
+use synod_protocols::clocks::{Siblings, VersionVector};
 use synod_protocols::data::{Key, Value};
 use synod_protocols::gossip::epidemic;
+use synod_protocols::merkle::{Range, digest_of};
 use synod_protocols::replication::quorum::keyed as quorum;
 use synod_protocols::replication::view_service::keyed as servers;
 use synod_protocols::routing::chord::keyed as chord;
@@ -30,9 +32,23 @@ fn encoded<T: Serialize + DeserializeOwned>(value: &T) -> T {
     postcard::from_bytes(&bytes).unwrap()
 }
 
+fn check_writes<M: Describe<Write: Serialize + DeserializeOwned>>(
+    cluster: &Cluster<M>,
+    checked: &mut BTreeMap<NodeId, Ticket>,
+) {
+    for (id, node) in &cluster.nodes {
+        let Some((last, _)) = node.log.last() else { continue };
+        let before = checked.insert(*id, *last);
+        let fresh = node.log.iter().rev().take_while(|(ticket, _)| Some(*ticket) > before);
+        fresh.for_each(|(_, write)| drop(encoded(write)));
+    }
+}
+
 struct Group<M: Describe> {
     cluster: Cluster<M>,
     config: M::Config,
+    /// The last write of each node that was encoded.
+    checked: BTreeMap<NodeId, Ticket>,
 }
 
 impl<M> Group<M>
@@ -41,21 +57,28 @@ where
 {
     fn new(count: u64, options: &str) -> Self {
         let nodes: Vec<NodeId> = (1..=count).map(NodeId).collect();
-        let mut group = Group { cluster: Cluster::new(), config: configured::<M>(&nodes, options) };
+        let mut group = Group {
+            cluster: Cluster::new(),
+            config: configured::<M>(&nodes, options),
+            checked: BTreeMap::new(),
+        };
         nodes.iter().for_each(|node| group.cluster.start(*node, M::boot(&group.config, *node)));
         group.run(100);
         group
     }
 
     fn run(&mut self, millis: u64) {
+        check_writes(&self.cluster, &mut self.checked);
         self.cluster.run(Duration::from_millis(millis), |cluster| {
             cluster.network.iter().for_each(|sent| drop(encoded(&sent.message)));
+            check_writes(cluster, &mut self.checked);
         });
     }
 
     fn restart(&mut self, node: u64) {
         let node = NodeId(node);
         self.cluster.crash(node, 0);
+        self.checked.remove(&node);
         self.cluster.node(node).log.iter_mut().for_each(|(_, write)| *write = encoded(write));
         self.cluster.start(node, M::boot(&self.config, node));
     }
@@ -72,7 +95,16 @@ where
 
     fn typed(&mut self, node: u64, line: &str) -> String {
         let mut words = line.split(' ');
-        let (name, arguments) = (words.next().unwrap(), Arguments(words.map(|word| (None, word)).collect()));
+        let (name, arguments) = (
+            words.next().unwrap(),
+            Arguments(
+                words
+                    .map(|word| {
+                        word.split_once('=').map_or((None, word), |(name, value)| (Some(name), value))
+                    })
+                    .collect(),
+            ),
+        );
         match M::parse_command(name, &arguments) {
             Ok(command) => format!("{:?}", self.call(node, command)),
             Err(error) => error.to_string(),
@@ -215,4 +247,104 @@ fn chord_keeps_names_apart_that_share_a_position_and_moves_only_what_fits() {
 fn a_key_that_is_too_long_is_not_decoded() {
     let bytes = postcard::to_allocvec(&value(0)).unwrap();
     assert!(postcard::from_bytes::<Value>(&bytes).is_ok() && postcard::from_bytes::<Key>(&bytes).is_err());
+}
+
+#[test]
+fn decoding_keeps_the_invariants_of_ranges_and_versions() {
+    let range = |bytes: [u8; 2]| postcard::from_bytes::<Range>(&bytes).ok();
+    assert_eq!([[16, 5], [17, 0], [1, 16]].map(range), [Some(Range::around(5, 16)), None, None]);
+    assert_eq!(postcard::from_bytes::<VersionVector>(&[1, 7, 0]), Ok(VersionVector::new()));
+    // The context is n7:1, and the only value has the dot n7:`counter`.
+    let decodes = |counter| postcard::from_bytes::<Siblings<()>>(&[1, 7, 1, 1, 7, counter]).is_ok();
+    assert_eq!([1, 2].map(decodes), [true, false]);
+}
+
+#[test]
+fn a_large_store_is_not_sent_for_every_request_to_follow() {
+    let mut group = Group::<servers::Node>::new(3, "retained=1");
+    group.cluster.crash(NodeId(3), 0);
+    group.run(1_000);
+    for number in 0..10 {
+        group.call(2, servers::Command::Write(key(number), value(number)));
+    }
+    group.cluster.cut.insert((NodeId(2), NodeId(3)));
+    group.restart(3);
+    group.run(1_000);
+    assert_eq!(group.cluster.notes["view_service.states"], 2);
+    group.cluster.cut.clear();
+    group.run(1_000);
+    assert!(group.cluster.machine(NodeId(1)).unwrap().view().servers.contains(&NodeId(3)));
+}
+
+#[test]
+fn a_repeated_copy_is_logged_once_and_acknowledged_when_durable() {
+    let mut cluster = Group::<quorum::Quorum>::new(3, "versions=vectors").cluster;
+    cluster.command(
+        NodeId(1),
+        quorum::Command::Write { key: key(0), value: value(0), seen: VersionVector::new() },
+    );
+    let store = std::mem::take(&mut cluster.network).remove(0);
+    cluster.sync_at_once = false;
+    (0..2).for_each(|_| assert!(cluster.receive(store.clone())));
+    assert!(cluster.network.is_empty());
+    cluster.sync(store.to);
+    cluster.receive(store.clone());
+    assert_eq!((cluster.node(store.to).log.len(), cluster.network.len()), (1, 3));
+}
+
+#[test]
+fn a_typed_put_replaces_the_siblings_that_it_names() {
+    let mut group = Group::<quorum::Quorum>::new(3, "versions=vectors");
+    assert_eq!(group.typed(1, "put colour red"), "written n1:1");
+    assert_eq!(group.typed(2, "put colour green"), "written n2:1");
+    group.typed(3, "put colour blue after=n1:1,n2:1");
+    assert_eq!(group.typed(1, "get colour"), "value blue");
+    assert_eq!(group.typed(1, &format!("put colour grey after=n1:{}", u64::MAX)), "written n1:2");
+}
+
+const REAL_CHORD: &str = "answer-timeout=2s stabilize-every=1s fix-finger-every=1s retry-after=250ms";
+
+#[test]
+fn chord_with_longer_times_bears_a_slow_network() {
+    let mut group = Group::<chord::Node>::new(3, REAL_CHORD);
+    group.cluster.delay = synod_sim::Delay::micros(25_000, 100_000);
+    group.run(10_000);
+    assert_eq!(group.cluster.notes.get("chord.timeouts"), None);
+}
+
+#[test]
+fn a_restarted_founder_joins_and_receives_the_keys_of_its_range() {
+    let mut group = Group::<chord::Node>::new(3, REAL_CHORD);
+    group.cluster.crash(NodeId(2), 0);
+    group.run(10_000);
+    (0..20).for_each(|key| assert_eq!(group.typed(1, &format!("put {key} blue")), "stored"));
+    let [first, second] = [(); 2].map(|()| {
+        group.restart(2);
+        group.cluster.network.pop().unwrap().message
+    });
+    assert_ne!(first, second, "each run numbers its calls differently");
+    assert_eq!(group.typed(2, "get 0"), "no member");
+    group.run(10_000);
+    (0..20).for_each(|key| assert_eq!(group.typed(2, &format!("get {key}")), "blue"));
+}
+
+#[test]
+fn a_ring_whose_nodes_all_restarted_is_founded_by_a_command() {
+    let mut group = Group::<chord::Node>::new(3, REAL_CHORD);
+    assert_eq!(group.typed(2, "found"), "unavailable");
+    (1..=3).for_each(|node| group.restart(node));
+    group.run(10_000);
+    assert_eq!(group.typed(2, "found"), "founded");
+    group.run(10_000);
+    assert!(group.cluster.machines().all(|(_, node)| node.owned_after().is_some()));
+    group.takes_text(1, 3, "blue");
+}
+
+#[test]
+fn released_types_keep_their_texts_and_hashes() {
+    use synod_protocols::{replication::view_service::Log, routing::chord::Answer};
+    assert!(format!("{:?}", Answer::Value(Some("x".repeat(500).into()))).len() < 50);
+    let log = Log::default();
+    assert!(format!("{log:?}").ends_with("updates: {} }"));
+    assert_eq!(digest_of(&log), digest_of(&(log.registers(), log.committed(), log.registers())));
 }

@@ -79,7 +79,7 @@ pub mod invariants;
 use alloc::collections::BTreeMap;
 use core::cmp::Ordering;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, de};
 use synod_machine::NodeId;
 
 use super::version_vector::{Dot, VersionVector};
@@ -128,10 +128,27 @@ impl<R: Ord + Clone> PartialOrd for Version<R> {
 }
 
 /// The versions of a key that were not replaced, and all writes that are known of it.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize)]
 pub struct Siblings<V, R: Ord = NodeId> {
     context: VersionVector<R>,
     values: BTreeMap<Dot<R>, V>,
+}
+
+impl<'de, V: Deserialize<'de>, R: Ord + Clone + Deserialize<'de>> Deserialize<'de> for Siblings<V, R> {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        #[derive(Deserialize)]
+        #[serde(rename = "Siblings")]
+        struct Unchecked<V, R: Ord> {
+            context: VersionVector<R>,
+            values: BTreeMap<Dot<R>, V>,
+        }
+        let Unchecked { context, values } = Unchecked::deserialize(from)?;
+        // No write could replace a value that the context does not include.
+        if !values.keys().all(|dot| context.contains(dot)) {
+            return Err(de::Error::custom("expected siblings that their context includes"));
+        }
+        Ok(Siblings { context, values })
+    }
 }
 
 impl<V, R: Ord> Default for Siblings<V, R> {

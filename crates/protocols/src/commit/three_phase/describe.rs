@@ -3,7 +3,7 @@
 use alloc::format;
 use alloc::string::String;
 
-use synod_machine::{Arguments, BrokenInvariant, Describe, Observed, TextError, messages, words};
+use synod_machine::{Arguments, BrokenInvariant, Describe, Observed, TextError, messages, parse, words};
 
 use super::*;
 use crate::commit::common::describe as shared;
@@ -23,7 +23,14 @@ impl Describe for ThreePhase<Accounts> {
     }
 
     fn set_option(config: &mut Arc<Config>, name: &str, value: &str) -> Result<(), TextError> {
-        if name == "bug" { Arc::make_mut(config).flaws.set(value) } else { Err(TextError::Unknown) }
+        let config = Arc::make_mut(config);
+        match name {
+            "answers-within" => config.answers_within = parse(value)?,
+            "patience" => config.patience = parse(value)?,
+            "bug" => config.flaws.set(value)?,
+            _ => return Err(TextError::Unknown),
+        }
+        Ok(())
     }
 
     fn boot(config: &Arc<Config>, node: NodeId) -> Self {

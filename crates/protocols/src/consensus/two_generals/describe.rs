@@ -26,7 +26,8 @@ impl Describe for General {
     /// `messages` resets the other options, so it comes first.
     fn set_option(protocol: &mut Protocol, name: &str, value: &str) -> Result<(), TextError> {
         match name {
-            "messages" => *protocol = Protocol::of(parse(value)?),
+            "messages" => *protocol = Protocol { dawn: protocol.dawn, ..Protocol::of(parse(value)?) },
+            "dawn" => protocol.dawn = parse(value)?,
             "first-needs" => protocol.first_needs = protocol.first_needs.min(parse(value)?),
             "second-needs" => protocol.second_needs = protocol.second_needs.min(parse(value)?),
             "messengers" => protocol.messengers = parse(value)?,

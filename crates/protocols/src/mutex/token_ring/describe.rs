@@ -27,6 +27,8 @@ impl Describe for Process {
     fn set_option(config: &mut Config, name: &str, value: &str) -> Result<(), TextError> {
         match (name, value) {
             ("attempts", _) => config.attempts = parse(value)?,
+            ("delay-max", _) => config.delay_max = parse(value)?,
+            ("round-max", _) => config.round_max = parse(value)?,
             ("rest", _) => config.rest = parse(value)?,
             ("regeneration", "asked") => config.regeneration = Regeneration::Asked,
             ("regeneration", "unasked") => config.regeneration = Regeneration::Unasked,

@@ -22,6 +22,7 @@ impl Describe for Replica {
                 config.level =
                     Level::ALL.into_iter().find(|level| level.name() == value).ok_or(TextError::Unknown)?;
             }
+            "exchange-every" => config.exchange_every = parse(value)?,
             "fast-writes" => config.fast_writes = parse(value)?,
             _ => return Err(TextError::Unknown),
         }

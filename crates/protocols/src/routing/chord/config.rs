@@ -54,7 +54,9 @@ pub struct Flaws {
 }
 
 impl Default for Config {
-    /// The defaults suit a data centre. `id`, `founders` and `contacts` must be set.
+    /// `id`, `founders` and `contacts` must be set. The times suit a simulation: a peer is dead
+    /// after 10 ms. Real processes need about 2 s for `answer_timeout`, 1 s for the two intervals,
+    /// and 250 ms for `retry_after`.
     fn default() -> Self {
         Config {
             ring: Ring::of_bits(64),

@@ -9,7 +9,6 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
 use synod_machine::{NodeId, Ticket};
 
 use super::{Activity, CallId, Incarnation, Remembered};
@@ -21,14 +20,14 @@ pub(super) struct DuplicateTable {
     oldest: BTreeMap<NodeId, Incarnation>,
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct Record {
     closed: u64,
     results: BTreeMap<u64, Kept>,
 }
 
 /// The results of a call, and the write that answers must wait for.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Kept {
     pub results: Bytes,
     pub ticket: Ticket,

@@ -33,6 +33,9 @@ impl Describe for Quorum {
             ("versions", "vectors") => config.versions = Versions::Vectors,
             ("write-back", _) => config.write_back = parse(value)?,
             ("read-repair", _) => config.read_repair = parse(value)?,
+            ("again-after", _) => config.again_after = parse(value)?,
+            ("give-up-after", _) => config.give_up_after = parse(value)?,
+            ("offer-every", _) => config.offer_every = parse(value)?,
             ("sloppy", _) => config.sloppy = parse(value)?,
             _ => return Err(TextError::Unknown),
         }
@@ -43,7 +46,8 @@ impl Describe for Quorum {
         Quorum::new(node, ring.clone(), config.clone())
     }
 
-    /// `put` has no context, so with vectors it adds a sibling.
+    /// With vectors, `put` adds a sibling. `after=n1:3,n2:1` makes it replace the writes up to
+    /// these dots, which earlier puts have returned.
     fn parse_command(name: &str, arguments: &Arguments<'_>) -> Result<Command, TextError> {
         let key = || Key::argument(arguments, 0);
         match name {
@@ -51,7 +55,9 @@ impl Describe for Quorum {
             "put" => Ok(Command::Write {
                 key: key()?,
                 value: Value::argument(arguments, 1)?,
-                seen: VersionVector::new(),
+                seen: arguments
+                    .get::<String>("after")?
+                    .map_or(Ok(VersionVector::new()), |dots| context(&dots))?,
             }),
             _ => Err(TextError::Unknown),
         }
@@ -62,6 +68,15 @@ impl Describe for Quorum {
         let copy = self.copies.iter().find(|(key, _)| key.number() == Some(1));
         format!("{:?}", copy.map_or(&VersionedValue::Nothing, |(_, copy)| copy))
     }
+}
+
+fn context(dots: &str) -> Result<VersionVector, TextError> {
+    let dot = |text: &str| {
+        let (node, counter) =
+            text.split_once(':').ok_or_else(|| TextError::expected("a dot such as n1:3", text))?;
+        Ok((parse(node)?, parse(counter)?))
+    };
+    dots.split(',').map(dot).collect()
 }
 
 messages! {

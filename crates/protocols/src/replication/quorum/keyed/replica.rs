@@ -3,7 +3,11 @@
 
 use synod_machine::{NodeId, Ticket};
 
-use super::{Fx, LocalAnswer, Message, Quorum, Record, RingKey, Serial, VersionedValue};
+use super::{Fx, LocalAnswer, Message, Quorum, Record, RingKey, Serial, VersionedValue, weight};
+
+/// A copy of up to this weight is logged even if nothing changed. That costs little, and saved runs
+/// depend on it.
+const RELOGGED_BYTES_MAX: usize = 1 << 10;
 
 impl<K: RingKey> Quorum<K> {
     /// Answers with the copy of a key, including copies that are kept for other nodes.
@@ -63,10 +67,11 @@ impl<K: RingKey> Quorum<K> {
     }
 
     /// Merges into this node's own copy, and returns the write after which the result is durable.
-    /// It is logged even if nothing changed, because the earlier write may not be durable yet.
     pub(super) fn merge(&mut self, key: &K, copy: &VersionedValue, fx: &mut Fx<'_, K>) -> Ticket {
         let ours = self.copies.entry(key.clone()).or_default();
-        ours.merge(copy);
+        if !ours.merge(copy) && weight(ours) > RELOGGED_BYTES_MAX {
+            return self.last;
+        }
         let copy = ours.clone();
         self.record(Record::Copy { key: key.clone(), copy }, fx)
     }
@@ -74,7 +79,9 @@ impl<K: RingKey> Quorum<K> {
     /// Keeps a copy for another node.
     fn keep_hint(&mut self, owner: NodeId, key: &K, copy: &VersionedValue, fx: &mut Fx<'_, K>) -> Ticket {
         let kept = self.hints.entry((owner, key.clone())).or_default();
-        kept.merge(copy);
+        if !kept.merge(copy) && weight(kept) > RELOGGED_BYTES_MAX {
+            return self.last;
+        }
         let copy = kept.clone();
         self.record(Record::Hint { owner, key: key.clone(), copy }, fx)
     }

@@ -71,6 +71,13 @@ impl Describe for Node {
             ("reads", "everywhere") => config.arrangement = Arrangement::Chain { reads: Reads::Everywhere },
             ("reads", "unchecked") => config.arrangement = Arrangement::Chain { reads: Reads::Unchecked },
             ("lease", "false") => config.lease = None,
+            ("alive-every", _) => {
+                // The other times keep the proportions of their defaults.
+                config.alive_every = parse(value)?;
+                config.repeat_after = config.alive_every.saturating_mul(2);
+                config.lease = config.lease.and(Some(config.alive_every.saturating_mul(8)));
+                config.dead_after = config.alive_every.saturating_mul(10);
+            }
             ("retained", _) => config.retained_max = parse(value)?,
             _ => return Err(TextError::Unknown),
         }

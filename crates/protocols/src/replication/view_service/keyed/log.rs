@@ -2,6 +2,8 @@
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
+use core::fmt::{self, Debug};
+use core::hash::{Hash, Hasher};
 
 use serde::{Deserialize, Serialize};
 
@@ -33,7 +35,7 @@ pub enum Record<K = Key, V = Value> {
 
 /// A server's log. The committed updates have been applied to the registers; the rest may still be
 /// replaced when a new view begins.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(bound(deserialize = "K: Ord + Deserialize<'de>, V: Deserialize<'de>"))]
 pub struct Log<K = Key, V = Value> {
     /// All registers after the last committed update.
@@ -45,6 +47,23 @@ pub struct Log<K = Key, V = Value> {
     register_bytes: usize,
     retained_bytes: usize,
     pending_bytes: usize,
+}
+
+// The weights follow from the rest, and must not change the fingerprints or texts of saved runs.
+impl<K: Hash, V: Hash> Hash for Log<K, V> {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        (&self.registers, self.committed, &self.updates).hash(state);
+    }
+}
+
+impl<K: Debug, V: Debug> Debug for Log<K, V> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Log")
+            .field("registers", &self.registers)
+            .field("committed", &self.committed)
+            .field("updates", &self.updates)
+            .finish()
+    }
 }
 
 impl<K: Datum, V: Datum> Default for Log<K, V> {
@@ -161,6 +180,14 @@ impl<K: Datum, V: Datum> Log<K, V> {
     pub(super) fn has_room(&self, key: &K, value: &V) -> bool {
         self.registers.get(key).is_some_and(|old| old.weight() >= value.weight())
             || self.register_bytes + self.pending_bytes + key.weight() + value.weight() <= STORE_BYTES_MAX
+    }
+
+    /// The weight of what a server lacks that knows everything up to `lsn`.
+    pub(super) fn bytes_after(&self, lsn: Lsn) -> usize {
+        match self.after(lsn) {
+            Some(updates) => updates.iter().map(Update::weight).sum(),
+            None => self.register_bytes + self.pending_bytes,
+        }
     }
 
     /// Whether further updates must wait for commits.

@@ -66,6 +66,10 @@ impl Describe for Chord {
             ("ids", "numbers") => setup.ids_are_numbers = true,
             ("bits", _) => setup.config.ring = Ring::of_bits(parse(value)?),
             ("successors", _) => setup.config.successors = parse(value)?,
+            ("answer-timeout", _) => setup.config.answer_timeout = parse(value)?,
+            ("stabilize-every", _) => setup.config.stabilize_every = parse(value)?,
+            ("fix-finger-every", _) => setup.config.fix_finger_every = parse(value)?,
+            ("retry-after", _) => setup.config.retry_after = parse(value)?,
             ("original-join", _) => setup.config.flaws.original_join = parse(value)?,
             ("serve-at-once", _) => setup.config.flaws.serve_at_once = parse(value)?,
             _ => return Err(TextError::Unknown),
@@ -92,8 +96,40 @@ impl Describe for Chord {
             "get" => Ok(Command::Get { key: key()? }),
             "leave" => Ok(Command::Leave),
             "join" => Ok(Command::Join),
+            "found" => Ok(Command::FoundRing),
             _ => Err(TextError::Unknown),
         }
+    }
+
+    fn role_letter(&self) -> char {
+        self.letter()
+    }
+
+    fn summary(&self) -> String {
+        self.in_one_line()
+    }
+}
+
+impl Describe for Node {
+    type Config = Setup;
+    type History = ();
+
+    const ROLES: &'static [(char, &'static str)] = Chord::ROLES;
+
+    fn default_config(nodes: &[NodeId]) -> Setup {
+        Chord::default_config(nodes)
+    }
+
+    fn set_option(setup: &mut Setup, name: &str, value: &str) -> Result<(), TextError> {
+        Chord::set_option(setup, name, value)
+    }
+
+    fn boot(setup: &Setup, node: NodeId) -> Self {
+        Node::new(node, setup.of_node(node))
+    }
+
+    fn parse_command(name: &str, arguments: &Arguments<'_>) -> Result<Command, TextError> {
+        Chord::parse_command(name, arguments)
     }
 
     fn role_letter(&self) -> char {
@@ -169,7 +205,7 @@ words! {
         Self::Neighbours { successors, .. } | Self::Advice(Advice { successors, .. }) => "succ {}", nodes(successors);
         Self::Accepted => "accepted";
         Self::Stored => "stored";
-        Self::Value(Some(value)) => "{}", data::in_full(value);
+        Self::Value(Some(value)) => "{}", text(value);
         Self::Value(None) => "no such key";
         Self::Taken => "taken";
         Self::NotMine(Some(nearer)) => "ask {}", nearer.node;
@@ -186,6 +222,7 @@ words! {
         Self::Get { key } => "get {key:?}";
         Self::Leave => "leave";
         Self::Join => "join";
+        Self::FoundRing => "found";
     }
     Reply {
         Self::Found(found) => "{found:?}";
@@ -194,6 +231,7 @@ words! {
         Self::Value(None) => "no such key";
         Self::Left => "left";
         Self::Joining => "joining";
+        Self::Founded => "founded";
         Self::Unavailable => "unavailable";
         Self::NotAMember => "no member";
         Self::Full => "the store is full";

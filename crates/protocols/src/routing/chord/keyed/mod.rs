@@ -3,9 +3,12 @@
 //! A range of keys moves in one message, so the data of a node is limited to [`STORE_BYTES_MAX`],
 //! and no message exceeds 8 MiB. The type parameters serve only the
 //! [machine with identifiers as keys](super::Chord).
+//!
+//! Between real processes, use [`Node`], and longer times than those of [`Config::default`].
 
 pub(super) mod describe;
 mod keys;
+mod node;
 mod operations;
 mod recursive;
 mod stabilization;
@@ -23,6 +26,7 @@ use super::{
 use operations::Operation;
 use recursive::Hop;
 
+pub use node::{Node, Started};
 pub(crate) use types::RingKey;
 pub use types::{Answer, Command, Key, Message, Question, Reply};
 
@@ -166,6 +170,14 @@ impl<K: RingKey> Chord<K> {
         self.membership = Membership::Member;
         self.owned_after = self.table.predecessor.map(|peer| peer.id);
         self.config.founders = founders;
+    }
+
+    fn found_alone(&mut self, fx: &mut Fx<'_, K>) {
+        self.searches.clear();
+        self.table.init_founder(&[]);
+        (self.membership, self.owned_after) = (Membership::Member, Some(self.table.me.id));
+        self.arm_timers(fx);
+        fx.emit(Event::Joined);
     }
 
     fn start(&mut self, fx: &mut Fx<'_, K>) {

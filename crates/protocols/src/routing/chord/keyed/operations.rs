@@ -40,6 +40,11 @@ impl<K: RingKey> Chord<K> {
             }
             Command::Get { key } => self.begin_operation(id, key, OperationKind::Get, fx),
             Command::Leave => self.leave(id, fx),
+            Command::FoundRing if self.is_member() => fx.reply(id, Reply::Unavailable),
+            Command::FoundRing => {
+                self.found_alone(fx);
+                fx.reply(id, Reply::Founded);
+            }
             Command::Join => {
                 let answer = if self.is_member() { Reply::Unavailable } else { Reply::Joining };
                 fx.reply(id, answer);

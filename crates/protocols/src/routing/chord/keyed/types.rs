@@ -193,6 +193,9 @@ pub enum Command<K = Key, V = Value> {
     Leave,
     /// Join again after leaving, through the configured contacts.
     Join,
+    /// Begin a ring of this node alone, which the others then join. Give it to one node, and only
+    /// if no ring is left: two rings never merge.
+    FoundRing,
 }
 
 /// The answer to a [`Command`].
@@ -216,4 +219,6 @@ pub enum Reply {
     /// The key's owner, or the successor of a node that wants to leave, would exceed
     /// [`STORE_BYTES_MAX`](super::STORE_BYTES_MAX). The request had no effect.
     Full,
+    /// The answer to [`Command::FoundRing`].
+    Founded,
 }

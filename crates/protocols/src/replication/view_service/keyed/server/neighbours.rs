@@ -8,6 +8,7 @@ use synod_machine::{Mono, NodeId};
 use super::super::{Datum, Event, Fx, Log, Lsn, Message, Update};
 use super::Server;
 use crate::credible::credible_max;
+use crate::pacer::Pacer;
 
 /// The most updates of a message.
 const UPDATES_MAX: usize = 64;
@@ -28,6 +29,7 @@ pub(super) struct Follower {
     is_ready: bool,
     /// When it last acknowledged something, or was sent something to acknowledge.
     heard: Mono,
+    transfers: Pacer,
 }
 
 impl<K: Datum, V: Datum> Server<K, V> {
@@ -82,6 +84,10 @@ impl<K: Datum, V: Datum> Server<K, V> {
             follower.waits = Some(committed);
             return;
         }
+        follower.heard = now;
+        if !follower.transfers.admits(to, committed.0, self.log.bytes_after(committed), now) {
+            return;
+        }
         let (after, registers) = match self.log.after(committed) {
             Some(_) => (committed, None),
             None => (self.log.committed(), Some(self.log.registers().clone())),
@@ -96,7 +102,6 @@ impl<K: Datum, V: Datum> Server<K, V> {
         if after <= follower.sent {
             follower.sent = self.log.last();
         }
-        follower.heard = now;
         let (view, committed) = (self.view.number, self.log.committed());
         self.send_down(to, Message::Transfer { view, after, registers, updates, committed }, fx);
     }

@@ -1,0 +1,101 @@
+//! Chord for real processes, which restart with the configuration of their first start.
+
+use alloc::vec::Vec;
+use core::ops::Deref;
+
+use serde::{Deserialize, Serialize};
+use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, Ticket, View};
+
+use super::{Call, Chord, Command, Config, Event, Message, Reply, Timer};
+use crate::adapter::Converted;
+
+/// A [`Chord`] that founds a ring only at its first start, and joins it after a restart. Its keys
+/// are not durable. If all nodes have restarted, give one of them [`Command::FoundRing`].
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Node {
+    chord: Chord,
+    /// The write of [`Started`], until it is durable.
+    unsynced: Option<Ticket>,
+}
+
+/// The only write of a [`Node`]: it has run before.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Started;
+
+impl Node {
+    /// The node `me`, as in [`Chord::new`].
+    pub fn new(me: NodeId, config: Config) -> Self {
+        Node { chord: Chord::new(me, config), unsynced: None }
+    }
+
+    fn start(&mut self, is_first: bool, fx: &mut Effects<'_, Self>) {
+        // Answers to the calls of an earlier run may still arrive.
+        self.chord.next_call = Call(fx.entropy() % (1 << 63));
+        if is_first {
+            self.unsynced = Some(fx.write(Started));
+            return;
+        }
+        let Config { founders, contacts, .. } = &mut self.chord.config;
+        founders.retain(|founder| !contacts.contains(founder));
+        contacts.append(founders);
+    }
+}
+
+impl Deref for Node {
+    type Target = Chord;
+
+    fn deref(&self) -> &Chord {
+        &self.chord
+    }
+}
+
+impl From<Never> for Started {
+    fn from(never: Never) -> Self {
+        match never {}
+    }
+}
+
+impl Machine for Node {
+    type Message = Message;
+    type Timer = Timer;
+    type Command = Command;
+    type Reply = Reply;
+    type Event = Event;
+    type Write = Started;
+    type Job = Never;
+    type Done = Never;
+
+    const NEEDS: Needs = Needs { stable_storage: true, ..<Chord>::NEEDS };
+
+    fn step(&mut self, cx: &Context<'_>, input: Input<Self>, fx: &mut Effects<'_, Self>) {
+        let input = match input {
+            Input::Start { saved } => {
+                self.start(saved.is_empty(), fx);
+                Input::Start { saved: Vec::new() }
+            }
+            Input::Receive { from, message } => Input::Receive { from, message },
+            Input::Fire(timer) => Input::Fire(timer),
+            Input::Command { id, command } => Input::Command { id, command },
+            Input::Link { peer, up } => Input::Link { peer, up },
+            Input::Durable(_) => {
+                self.unsynced = None;
+                return;
+            }
+        };
+        let step = |fx: &mut Effects<'_, Self>| fx.scope(&mut Converted, |fx| self.chord.step(cx, input, fx));
+        match self.unsynced {
+            // Nobody may hear of a founder that a crash could make a founder again.
+            Some(ticket) => fx.hold(ticket, step),
+            None => step(fx),
+        }
+    }
+
+    fn inspect(&self, view: &mut View) {
+        self.chord.inspect(view);
+    }
+
+    fn is_routine_message(message: &Message) -> bool {
+        <Chord>::is_routine_message(message)
+    }
+}
