@@ -70,7 +70,7 @@ fn exclusion(name: &'static str) -> Option<Standalone> {
         "central" => Standalone::of::<central::Process>(name).examples(MUTEX, &[]),
         "lamport-mutex" => Standalone::of::<lamport::Process>(name).examples(MUTEX, &[]),
         "token-ring" => Standalone::of::<token_ring::Process>(name)
-            .preset(&[("delay-max", "100ms"), ("round-max", "5s"), ("rest", "50ms")])
+            .preset(&[("delay-max", "100ms"), ("round-max", "1s"), ("rest", "50ms")])
             .examples(MUTEX, &["rest=100ms", "delay-max=100ms", "attempts=5", "regeneration=never"]),
         "ricart-agrawala" => Standalone::of::<ricart_agrawala::Process>(name)
             .examples(MUTEX, &["permissions=kept", "detector-delay=1s"]),
