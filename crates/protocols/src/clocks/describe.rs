@@ -1,13 +1,10 @@
-//! The description of a machine with a clock, and the fields of stamps.
+//! The description of a machine with a clock.
 
 use alloc::vec::Vec;
 
 use synod_machine::{Describe, Kinds, NodeId, words};
 
-use super::matrix::Update;
 use super::*;
-use crate::fields;
-use crate::fields::{Fields, Visitor};
 
 /// A clock that the description of a [`Stamped`] machine can start.
 pub trait FirstClock: LogicalClock + 'static {
@@ -63,29 +60,4 @@ impl<S, T: Kinds> Kinds for StampedMessage<S, T> {
 
 words! {
     StampedMessage<S, T> { Self { stamp, message } => "{message:?} {stamp:?}"; }
-}
-
-impl<S: Fields, T: Fields> Fields for StampedMessage<S, T> {
-    fn visit(&mut self, to: &mut dyn Visitor) {
-        let StampedMessage { stamp, message } = self;
-        stamp.visit(to);
-        message.visit(to);
-    }
-}
-
-impl Fields for HybridTimestamp {
-    fn visit(&mut self, to: &mut dyn Visitor) {
-        *self = HybridTimestamp::from_bits(to.number(self.bits(), u64::MAX));
-    }
-}
-
-fields!(Dot: { replica, counter });
-fields!(Update<()>: { matrix, records });
-
-impl Fields for VersionVector {
-    fn visit(&mut self, to: &mut dyn Visitor) {
-        let mut counters: Vec<(NodeId, u64)> = self.iter().map(|(node, count)| (*node, count)).collect();
-        counters.visit(to);
-        *self = counters.into_iter().collect();
-    }
 }

@@ -1,5 +1,5 @@
-//! The fields of Raft's messages, for the test with extreme values. The rest of its description is
-//! in its own crate.
+//! The fields of Raft's messages, which serde sees as one string of bytes. The rest of its
+//! description is in its own crate.
 
 use synod_raft::{Chunk, Configuration, Entry, EntryId, Index, Message, Payload, SnapshotMeta, Term};
 

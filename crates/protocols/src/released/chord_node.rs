@@ -233,28 +233,3 @@ words! {
         Self::NotAMember => "no member";
     }
 }
-
-crate::fields!(Question {
-    Neighbours {}
-    Route { key, joining }
-    Forward { origin, lookup, key, hops, timeouts }
-    Put { key, value }
-    Get { key }
-    Take { keys, after, leaving }
-});
-crate::fields!(Answer {
-    Neighbours { predecessor, successors }
-    Advice(advice)
-    Accepted {}
-    Stored {}
-    Value(value)
-    Taken {}
-    NotMine(nearer)
-    NotAMember { left }
-});
-crate::fields!(Message {
-    Ask { call, question }
-    Answer { call, answer }
-    Notify { peer, wants_keys }
-    Arrived { lookup, found }
-});

@@ -3,6 +3,7 @@
 #![allow(missing_docs, reason = "each item is documented under its new name")]
 
 pub mod chord_node;
+mod fields;
 mod mirror;
 pub mod quorum_node;
 pub mod view_node;

@@ -211,13 +211,3 @@ words! {
         Self::NotAReplica { preference } => "ask {}", few(preference, usize::MAX);
     }
 }
-
-crate::fields!(Key: (number));
-crate::fields!(Message {
-    Fetch { serial, key }
-    Fetched { serial, copy }
-    Store { serial, key, copy, owner }
-    Stored { serial }
-    Offer { key, copy }
-    Taken { key, copy }
-});

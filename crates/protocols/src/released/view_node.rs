@@ -268,16 +268,3 @@ words! {
         Self::NotHere(None) => "not now";
     }
 }
-
-crate::fields!(Key: (letter));
-crate::fields!(Update: { lsn, request, key, value });
-crate::fields!(Message {
-    Alive { view, restarted, last, at }
-    View { view, at }
-    Follow { view, committed }
-    Transfer { view, after, registers, updates, committed }
-    Replicate { view, updates, committed }
-    Ack { view, lsn }
-    Ready { view, node }
-    Query { view, request, key }
-});

@@ -11,7 +11,6 @@ use super::chandy_lamport::{Command, Event, GlobalState, Message, Part, Reply, S
 use super::lai_yang::{Body, LaiYang, Message as Coloured, Report};
 use super::stable_property::{Detector, Event as Detection, Termination, Timer};
 use super::transfers::{Account, Config, Pay, Transfer, Transfers};
-use crate::fields;
 
 /// Transfers under Chandy and Lamport's snapshots, with termination detection.
 pub type WithMarkers = Detector<Transfers, Termination>;
@@ -205,12 +204,3 @@ words! {
     Pay { Self { to, amount, logged } => "pay {to} {amount}{}", if *logged { ", logged" } else { "" }; }
     Account { Self { balance, tasks: 0 } => "{balance}"; Self { balance, tasks } => "{balance} with {tasks} tasks"; }
 }
-
-fields!(Transfer: { amount, task });
-fields!(Account: { balance, tasks });
-fields!(SnapshotId: { collector, sequence });
-fields!(Part<Account, Transfer>: { state, channels });
-fields!(Message<Transfer, Account> { Application(message) Marker(snapshot) Part { id, part } });
-fields!(Report<Account, Transfer>: { first, state, sent, received });
-fields!(Body<Transfer, Account> { Application { number, message } Announcement {} Report(report) });
-fields!(Coloured<Transfer, Account>: { colour, body });

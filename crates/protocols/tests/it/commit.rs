@@ -10,9 +10,8 @@ use synod_protocols::commit::paxos_commit::{self, PaxosCommit};
 use synod_protocols::commit::three_phase::ThreePhase;
 use synod_protocols::commit::two_phase::{Config, Presumption, TwoPhase, cost};
 use synod_protocols::commit::{Accounts, Command, Operation, Outcome, Reply};
-use synod_protocols::fields::Fields;
 
-use crate::extremes::{Trial, World};
+use crate::extremes::{Trial, Wire, World};
 use crate::steered::{Stage, run_scripts};
 
 #[derive(Default)]
@@ -78,7 +77,7 @@ fn configurations_are_checked() {
 /// Transactions of three nodes. Every fourth one would overdraw an account, and is refused.
 fn transactions<N>() -> Trial<N>
 where
-    N: Describe<Command = Command<Vec<Operation>>, Reply = Reply, Message: Fields> + Clone,
+    N: Describe<Command = Command<Vec<Operation>>, Reply = Reply, Message: Wire> + Clone,
 {
     let transact = |world: &mut World<N>, number: u64| {
         let third =

@@ -8,7 +8,7 @@ use synod_protocols::mutex::{
     Command, Reply, central, is_inside, lamport, maekawa, ricart_agrawala, token_ring,
 };
 
-use crate::extremes::{Trial, World};
+use crate::extremes::{Trial, Wire, World};
 use crate::steered::{self, Outcome, Stage, run_scripts};
 
 #[derive(Default)]
@@ -62,7 +62,7 @@ fn ricart_and_agrawala_need_only_reliable_channels() {
 /// Three processes take turns: the one that is inside leaves, and the next one requests to enter.
 pub fn turns<P>(options: &str) -> Trial<P>
 where
-    P: Describe<Command = Command, Reply = Reply, Message: synod_protocols::fields::Fields> + Clone,
+    P: Describe<Command = Command, Reply = Reply, Message: Wire> + Clone,
 {
     let take_turn = |world: &mut World<P>, number: u64| {
         let inside = world.machines().find(|(_, process)| is_inside(*process)).map(|(node, _)| node);

@@ -10,6 +10,7 @@ use synod_machine::{Group, Mono, Needs, NodeId, RequestId};
 use synod_protocols::consensus::multi_paxos::MultiPaxos;
 use synod_protocols::consensus::raft::Raft;
 use synod_protocols::consensus::replicated::*;
+use synod_protocols::fields;
 use synod_sim::manual::Cluster;
 use synod_sim::{Clients, Ensemble, EnsembleSubject, Hunt, Nodes, Report, Sabotage, Swarm, Violation};
 
@@ -351,5 +352,10 @@ fn is_applied(world: &World<Numbers<Raft>>, since: Mono) -> bool {
 }
 
 crate::trials! { "consensus/replicated" =>
-    trial: Trial { shown: Duration::from_secs(6), ..Trial::new(3, "snapshot-after=100", append, is_applied) };
+    trial: Trial {
+        shown: Duration::from_secs(6),
+        // Each log has a trial of its own. A false command in it stops a node on purpose.
+        visit: |message, to| if !matches!(message, Message::Log(_)) { fields::visit(message, to) },
+        ..Trial::<Numbers<Raft>>::new(3, "snapshot-after=100", append, is_applied)
+    };
 }

@@ -9,8 +9,6 @@ use synod_machine::*;
 
 use super::invariants::CommitNode;
 use super::*;
-use crate::fields;
-use crate::fields::{Fields, Visitor};
 
 pub const ROLES: &[(char, &str)] = &[('?', "in doubt"), ('C', "coordinating")];
 
@@ -85,17 +83,4 @@ words! {
 fn after_kind(body: &str, transaction: TransactionId) -> String {
     let (kind, rest) = body.split_at(body.find(' ').unwrap_or(body.len()));
     format!("{kind} {transaction}{rest}")
-}
-
-fields!(TransactionId: { coordinator, number });
-fields!(Operation { Read(account) Add(account, amount) });
-fields!(Outcome { Commit {} Abort {} });
-fields!(Vote { Yes {} No {} ReadOnly {} });
-
-impl<B: Fields> Fields for Message<B> {
-    fn visit(&mut self, to: &mut dyn Visitor) {
-        let Message { transaction, body } = self;
-        transaction.visit(to);
-        body.visit(to);
-    }
 }

@@ -1,4 +1,4 @@
-//! The description of Paxos Commit: its options, texts, fields and invariants.
+//! The description of Paxos Commit: its options, texts and invariants.
 
 use alloc::format;
 use alloc::string::String;
@@ -6,10 +6,9 @@ use alloc::string::String;
 use synod_machine::{Arguments, BrokenInvariant, Describe, Observed, TextError, messages, parse, words};
 
 use super::*;
+use crate::commit::Accounts;
 use crate::commit::common::describe as shared;
 use crate::commit::invariants::History;
-use crate::commit::{Accounts, Operation};
-use crate::fields;
 
 impl Describe for PaxosCommit<Accounts> {
     type Config = Arc<Config>;
@@ -93,14 +92,3 @@ fn proposal_text(ballot: Ballot, votes: &Votes) -> String {
 fn accepted_text(accepted: &Accepted) -> String {
     accepted.iter().map(|(node, proposal)| format!(" {node}:{}", proposal.value.name())).collect()
 }
-
-fields!(Proposal<Vote>: { ballot, value });
-fields!(Body<Vec<Operation>> {
-    Prepare { work, participants }
-    Phase1a(ballot)
-    Phase1b { ballot, accepted }
-    Phase2a { ballot, votes, participants }
-    Phase2b { ballot, votes }
-    Rejected(promised)
-    Decision(outcome)
-});

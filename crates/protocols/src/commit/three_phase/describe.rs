@@ -1,4 +1,4 @@
-//! The description of three-phase commit: its options, texts, fields and invariants.
+//! The description of three-phase commit: its options, texts and invariants.
 
 use alloc::format;
 use alloc::string::String;
@@ -6,10 +6,9 @@ use alloc::string::String;
 use synod_machine::{Arguments, BrokenInvariant, Describe, Observed, TextError, messages, parse, words};
 
 use super::*;
+use crate::commit::Accounts;
 use crate::commit::common::describe as shared;
 use crate::commit::invariants::History;
-use crate::commit::{Accounts, Operation};
-use crate::fields;
 use crate::words::few;
 
 impl Describe for ThreePhase<Accounts> {
@@ -87,14 +86,3 @@ words! {
         Self::Checkpoint(_) => "checkpoint";
     }
 }
-
-fields!(State { Wait {} Precommit {} Recovering {} });
-fields!(Body<Vec<Operation>> {
-    Prepare { work, participants }
-    Vote(vote)
-    Precommit {}
-    Ack {}
-    Decision(outcome)
-    Inquire {}
-    State(state)
-});

@@ -1,4 +1,4 @@
-//! The description of two-phase commit: its options, texts, fields and invariants.
+//! The description of two-phase commit: its options, texts and invariants.
 
 use alloc::format;
 use alloc::string::String;
@@ -8,7 +8,6 @@ use synod_machine::{Arguments, BrokenInvariant, Describe, Observed, TextError, m
 use super::*;
 use crate::commit::common::describe as shared;
 use crate::commit::invariants::History;
-use crate::fields;
 use crate::words::few;
 
 impl Describe for TwoPhase<Accounts> {
@@ -95,11 +94,3 @@ words! {
         Self::InDoubt(transaction) => "in doubt {transaction}";
     }
 }
-
-fields!(Message<Vec<Operation>> {
-    Prepare { transaction, work, peers }
-    Vote { transaction, vote }
-    Decision { transaction, outcome }
-    Ack { transaction }
-    Inquire { transaction }
-});

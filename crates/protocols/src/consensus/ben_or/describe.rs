@@ -1,4 +1,4 @@
-//! The description of Ben-Or's consensus: its options, texts, fields and invariants.
+//! The description of Ben-Or's consensus: its options, texts and invariants.
 
 use alloc::format;
 use alloc::string::String;
@@ -70,6 +70,3 @@ words! {
     Step { step => "{}", step.name(); }
     Event { Self::Decided { value, round } => "decided {value}, round {round}"; }
 }
-
-crate::fields!(Step { Report {} Proposal {} });
-crate::fields!(Message: { round, step, value });

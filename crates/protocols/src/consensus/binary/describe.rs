@@ -27,5 +27,3 @@ words! {
     Command { Self::Propose(value) => "propose {value}"; }
     Reply { Self::Decided(value) => "decided {value}"; Self::Refused => "refused"; }
 }
-
-crate::fields!(Bit { Zero {} One {} });

@@ -1,4 +1,4 @@
-//! The description of the protocol of the initial clique: its texts, fields and invariants.
+//! The description of the protocol of the initial clique: its texts and invariants.
 
 use alloc::format;
 use alloc::string::String;
@@ -53,5 +53,3 @@ messages! {
         Self::Heard { input, others } => "heard {}, input {input}", few(others, usize::MAX);
     }
 }
-
-crate::fields!(Message { Hello {} Heard { input, others } });

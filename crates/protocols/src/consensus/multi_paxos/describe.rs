@@ -1,4 +1,4 @@
-//! The description of Multi-Paxos: its options, texts, fields and invariants.
+//! The description of Multi-Paxos: its options, texts and invariants.
 
 use alloc::format;
 use alloc::string::String;
@@ -137,21 +137,3 @@ words! {
     }
     Timer { Self::Election => "election"; Self::Heartbeat => "heartbeat"; }
 }
-
-crate::fields!(Slot: (number));
-crate::fields!(Value { Noop {} Commands(batch) Members(members) });
-crate::fields!(Vote: { ballot, value });
-crate::fields!(Memberships: { window, sets });
-crate::fields!(Snapshot: { slot, members, state });
-crate::fields!(Message {
-    Prepare { ballot, after }
-    Promise { ballot, chosen, votes }
-    Accept { ballot, first, values, chosen }
-    Accepted { ballot, first, last }
-    Refused { ballot, promised }
-    Heartbeat { ballot, round, chosen }
-    Alive { ballot, round }
-    Ask { after }
-    Chosen { first, values, chosen }
-    Snapshot(snapshot)
-});

@@ -81,8 +81,8 @@
 //! Commands, snapshots and promises in pieces. `weight.rs` bounds the bytes of everything else. The
 //! runtime takes messages and writes of 8 MiB, so keep each command and each state below 1 MiB
 //! there. Even then, several leaders in a row that fail with megabytes under way can leave a node
-//! more votes than fit into a promise or a checkpoint. [`replicated`](super::replicated) has none of
-//! these limits on its state or its votes.
+//! more votes than fit into a promise or a checkpoint. [`replicated`](super::replicated) has none
+//! of these limits on its state or its votes.
 //!
 //! # Example
 //!

@@ -1,4 +1,4 @@
-//! The description of Paxos: its options, texts, fields and invariants.
+//! The description of Paxos: its options, texts and invariants.
 
 use alloc::format;
 use alloc::string::String;
@@ -130,15 +130,3 @@ words! {
         Self::Pledged(pledge) => "{pledge:?}";
     }
 }
-
-crate::fields!(Ballot: { round, proposer });
-crate::fields!(Proposal<char>: { ballot, value });
-crate::fields!(Message<char> {
-    Prepare { ballot }
-    Promise { ballot, accepted }
-    Accept(proposal)
-    Accepted(proposal)
-    Rejected { ballot, promised }
-    Chosen(value)
-    Inquire {}
-});

@@ -1,11 +1,10 @@
-//! The description of a replicated state machine: its options, texts and fields.
+//! The description of a replicated state machine: its options and texts.
 
 use alloc::vec::Vec;
 
 use synod_machine::{Describe, NodeId, TextError, messages, parse, words};
 
 use super::{Consensus, Message, Piece, Replicated, SNAPSHOT_AFTER_BYTES, StateMachine, Timer, Write};
-use crate::fields::{Fields, Visitor};
 
 /// The configuration of a whole group.
 #[derive(Clone, Debug)]
@@ -54,20 +53,4 @@ words! {
     Piece { Self { offset, total, bytes, .. } => "{offset}+{} of {total}", bytes.len(); }
     Write<W> { Self::Log(write) => "{write:?}"; Self::Piece(piece) => "piece {piece:?}"; }
     Timer<T> { Self::Log(timer) => "{timer:?}"; Self::Repeat => "repeat"; }
-}
-
-crate::fields!(Piece: { snapshot, offset, total, bytes });
-
-impl<M> Fields for Message<M> {
-    fn visit(&mut self, to: &mut dyn Visitor) {
-        match self {
-            // Each log has a trial of its own. A false command in it stops a node on purpose.
-            Message::Log(_) => {}
-            Message::Forward(batch) => batch.visit(to),
-            Message::Fetch { snapshot, offset } => {
-                [snapshot, offset].into_iter().for_each(|field| field.visit(to))
-            }
-            Message::Piece(piece) => piece.visit(to),
-        }
-    }
 }

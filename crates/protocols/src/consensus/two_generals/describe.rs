@@ -1,4 +1,4 @@
-//! The description of the two generals: their options, texts, fields and invariant.
+//! The description of the two generals: their options, texts and invariant.
 
 use alloc::format;
 use alloc::string::String;
@@ -71,5 +71,3 @@ words! {
     Event { Self::Attacks => "attacks"; Self::Stays => "stays"; }
     Timer { Self::Dawn => "dawn"; }
 }
-
-crate::fields!(Message: { number });

@@ -1,4 +1,4 @@
-//! The description of heartbeats: their options, texts, fields and invariant.
+//! The description of heartbeats: their options, texts and invariant.
 
 use alloc::vec::Vec;
 
@@ -72,5 +72,3 @@ words! {
         Self::Failed(node) => "considers {node} failed";
     }
 }
-
-crate::fields!(Message: { number, suspects });

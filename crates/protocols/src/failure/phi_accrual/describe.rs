@@ -1,4 +1,4 @@
-//! The description of the φ accrual detector: its options, texts, fields and invariant.
+//! The description of the φ accrual detector: its options, texts and invariant.
 
 use alloc::vec::Vec;
 
@@ -59,5 +59,3 @@ words! {
     Timer { Self::Heartbeat => "heartbeat"; Self::Threshold(node) => "threshold {node}"; }
     Event { Self::Reached(node, phi) => "has {node} at phi {phi:?}"; Self::Trusted(node) => "trusts {node}"; }
 }
-
-crate::fields!(Message { Start {} Heartbeat {} });

@@ -1,4 +1,4 @@
-//! The description of SWIM: its options, texts, fields and invariants.
+//! The description of SWIM: its options, texts and invariants.
 
 use alloc::format;
 use alloc::string::String;
@@ -186,17 +186,3 @@ words! {
     }
     Write { Self::Reserve(incarnation) => "reserve {incarnation}"; }
 }
-
-crate::fields!(Incarnation: (number));
-crate::fields!(State { Alive {} Suspect {} Failed {} Left {} });
-crate::fields!(Member: { node, state, incarnation, metadata });
-crate::fields!(Rumour: { node, incarnation, claim });
-crate::fields!(Claim { Alive { metadata } Suspect { by } Failed { by } Left {} });
-crate::fields!(Message {
-    Ping { probe, rumours }
-    PingRequest { probe, target, patience, rumours }
-    Ack { probe, rumours }
-    Nack { probe }
-    Gossip { rumours }
-    Sync { members, reply }
-});

@@ -1,4 +1,4 @@
-//! The description of the epidemic database: its options, texts, fields and invariants.
+//! The description of the epidemic database: its options, texts and invariants.
 
 use alloc::format;
 use alloc::string::String;
@@ -9,9 +9,7 @@ use synod_machine::{
 };
 
 use super::*;
-use crate::fields;
-use crate::fields::{Fields, Visitor};
-use crate::gossip::anti_entropy::{Comparison, Terms};
+use crate::gossip::anti_entropy::Comparison;
 use crate::gossip::replica::{Certificate, Content, Lifetimes, Stamp};
 use crate::gossip::rumor::Direction;
 use crate::words::few;
@@ -202,28 +200,3 @@ words! {
     Certificate { Self { retention, .. } => "death certificate, kept by {}", few(retention, 4); }
     EntryVersion { Self { stamp, activated: None } => "{stamp:?}"; Self { stamp, .. } => "{stamp:?}, deleted"; }
 }
-
-impl Fields for Range {
-    fn visit(&mut self, to: &mut dyn Visitor) {
-        let (mut level, mut position) = (self.level(), self.bounds().0);
-        level.visit(to);
-        position.visit(to);
-        *self = Range::around(position, level);
-    }
-}
-
-fields!(Stamp: { time, site });
-fields!(Content<u64> { Value(value) Death(certificate) });
-fields!(Certificate: { activated, retention });
-fields!(Entry<u64>: { stamp, content });
-fields!(EntryVersion: { stamp, activated });
-fields!(Terms: { gives, wants });
-fields!(ExchangeMessage<u8, u64> {
-    Everything { terms, range, entries }
-    Versions { terms, range, versions }
-    Tree { terms, range, children }
-    Root { terms, digest }
-    Want(keys)
-    Entries(entries)
-});
-fields!(Message<u8, u64> { Rumors { entries, feedback } Heard { needed, known } Ask {} Exchange(message) });

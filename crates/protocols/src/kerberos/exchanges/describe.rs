@@ -247,13 +247,6 @@ impl<T> Fields for Sealed<T> {
     fn visit(&mut self, _: &mut dyn Visitor) {}
 }
 
-impl Fields for ErrorCode {
-    fn visit(&mut self, _: &mut dyn Visitor) {}
-}
-
-crate::fields!(Stamp: (microseconds));
-crate::fields!(Principal: (number));
-crate::fields!(TgsBody: { server, till, nonce });
 crate::fields!(Packet: { source, destination, body });
 crate::fields!(Body {
     AsRequest { client, server, till, nonce, proof }

@@ -1,9 +1,8 @@
-//! The description of central mutual exclusion: its texts, fields and invariants.
+//! The description of central mutual exclusion: its texts and invariants.
 
 use synod_machine::*;
 
 use super::*;
-use crate::fields;
 use crate::mutex::describe as shared;
 
 impl Describe for Process {
@@ -34,5 +33,3 @@ impl Describe for Process {
 messages! {
     Message { Self::Request => "request"; Self::Grant => "grant"; Self::Release => "release"; }
 }
-
-fields!(Message { Request {} Grant {} Release {} });

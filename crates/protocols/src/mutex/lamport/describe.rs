@@ -1,11 +1,10 @@
-//! The description of Lamport's mutual exclusion: its texts, fields and invariants.
+//! The description of Lamport's mutual exclusion: its texts and invariants.
 
 use alloc::string::String;
 
 use synod_machine::*;
 
 use super::*;
-use crate::fields;
 use crate::mutex::describe as shared;
 
 impl Describe for Process {
@@ -55,5 +54,3 @@ messages! {
         Self::Release(stamp) => "release {stamp}";
     }
 }
-
-fields!(Message { Request(stamp) Acknowledge(stamp) Release(stamp) });

@@ -1,4 +1,4 @@
-//! The description of Maekawa's algorithm: its options, texts, fields and invariants.
+//! The description of Maekawa's algorithm: its options, texts and invariants.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -7,7 +7,6 @@ use alloc::string::{String, ToString};
 use synod_machine::*;
 
 use super::*;
-use crate::fields;
 use crate::mutex::describe as shared;
 use crate::words::few;
 
@@ -112,7 +111,3 @@ words! {
     Event { Self::Entered(request) => "enters by {request}"; Self::Left(request) => "leaves by {request}"; }
     Timer { Self::Leave => "leave"; }
 }
-
-fields!(Request: { stamp, node });
-fields!(Body { Request(request) Grant(request) Failed(request) Inquire(request) Yield(request) Release(request) });
-fields!(Message: { clock, body });

@@ -1,4 +1,4 @@
-//! The description of Ricart and Agrawala's algorithm: its options, texts, fields and invariants.
+//! The description of Ricart and Agrawala's algorithm: its options, texts and invariants.
 
 use alloc::format;
 use alloc::string::String;
@@ -6,7 +6,6 @@ use alloc::string::String;
 use synod_machine::*;
 
 use super::*;
-use crate::fields;
 use crate::mutex::describe as shared;
 
 /// The configuration of all processes.
@@ -100,5 +99,3 @@ messages! {
 words! {
     Timer { Self::Join => "join"; Self::Heartbeat => "heartbeat"; Self::Suspect(peer) => "suspect {peer}"; }
 }
-
-fields!(Message { Request(stamp) Reply(stamp) Alive {} Join {} });

@@ -1,4 +1,4 @@
-//! The description of the token ring: its options, texts, fields and invariants.
+//! The description of the token ring: its options, texts and invariants.
 
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -6,7 +6,6 @@ use alloc::string::{String, ToString};
 use synod_machine::*;
 
 use super::*;
-use crate::fields;
 use crate::mutex::describe as shared;
 use crate::words::few;
 
@@ -81,7 +80,3 @@ words! {
     }
     Timer { Self::Join => "join"; Self::Missing => "missing"; Self::Retry => "retry"; Self::Pass => "pass"; }
 }
-
-fields!(Number: { count, by });
-fields!(Token: { number, hops, absent });
-fields!(Message { Token(token) Inquiry(number) Consent(number) Refusal { number, known } });

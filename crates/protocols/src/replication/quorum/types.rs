@@ -4,13 +4,10 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
-use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use synod_machine::{NodeId, words};
+use synod_machine::words;
 
 use super::{Tag, VersionedValue};
-use crate::clocks::Siblings;
-use crate::fields::{Fields, Visitor};
 use crate::words::text;
 
 /// Identifies one phase of a request at its coordinator, so that late answers to an earlier phase
@@ -49,19 +46,3 @@ words! {
         Self::Offer => "offer";
     }
 }
-
-impl Fields for Siblings<Bytes> {
-    // The values are private, so only the context can be altered.
-    fn visit(&mut self, to: &mut dyn Visitor) {
-        let mut context = self.context().clone();
-        context.visit(to);
-        if context != *self.context() {
-            *self = Siblings::default();
-            self.put(NodeId(12_345), &context, Bytes::from("from nowhere"));
-        }
-    }
-}
-
-crate::fields!(Serial: (number));
-crate::fields!(Tag: { counter, node, nonce });
-crate::fields!(VersionedValue { Nothing {} Tagged { tag, value } Siblings(siblings) });

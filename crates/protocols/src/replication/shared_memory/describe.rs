@@ -1,4 +1,4 @@
-//! The description of shared memory: its options, texts and fields.
+//! The description of shared memory: its options and texts.
 
 use alloc::format;
 use alloc::string::String;
@@ -79,10 +79,3 @@ words! {
     Reply { Self::Value(value) => "{value}"; Self::Written => "written"; Self::Unavailable => "unavailable"; }
     Timer { Self::Exchange => "exchange"; Self::GiveUp(serial) => "give up {serial}"; }
 }
-
-crate::fields!(Key: (number));
-crate::fields!(Stamp: { counter, writer });
-crate::fields!(Version: { stamp, value });
-crate::fields!(Command { Read(key) Write(key, value) });
-crate::fields!(Body { Request(command) Order { origin, command } Update { key, value, seen } });
-crate::fields!(Message { Packet { number, body } Received(count) Mail { key, version } Copies(copies) });

@@ -49,6 +49,3 @@ synod_machine::words! {
     }
     Tick { Self => "tick"; }
 }
-
-crate::fields!(Lsn: (number));
-crate::fields!(View: { number, servers, joining });

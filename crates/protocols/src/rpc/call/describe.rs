@@ -1,4 +1,4 @@
-//! The description of remote procedure calls to a ledger: options, texts, fields and invariants. A
+//! The description of remote procedure calls to a ledger: options, texts and invariants. A
 //! call is named by client, incarnation and number, as `n1.2#7`.
 
 use alloc::format;
@@ -12,7 +12,6 @@ use synod_machine::{
 use super::invariants::Executions;
 use super::ledger::{COUNT, Ledger, POST};
 use super::*;
-use crate::fields;
 use crate::retry::RetryPolicy;
 use crate::words::{few, text};
 
@@ -219,22 +218,3 @@ words! {
         Self::Bound(interface, binding) => "bound {interface:?}: {binding:?}";
     }
 }
-
-fields!(Interface: (number));
-fields!(Incarnation: (number));
-fields!(Activity: { client, incarnation });
-fields!(CallId: { activity, sequence });
-fields!(Semantics { Maybe {} AtLeastOnce {} AtMostOnce {} ExactlyOnce {} });
-fields!(Binding: { server, incarnation });
-fields!(Refusal { Stale(incarnation) Orphan {} Garbage {} NoSuchProcedure {} Busy {} });
-fields!(Request: { call, semantics, server, closed, oldest, procedure, arguments });
-fields!(Message {
-    Request(request)
-    Response { call, results }
-    Refused { call, refusal }
-    Working { call }
-    Import(interface)
-    Imported(interface, binding)
-    Export(interface, incarnation)
-    Exported(interface, incarnation)
-});

@@ -1,4 +1,4 @@
-//! The description of lightweight calls: options, texts, fields and invariants. An A-stack is named
+//! The description of lightweight calls: options, texts and invariants. An A-stack is named
 //! by its binding and its number, as `b1.0`.
 
 use alloc::collections::BTreeMap;
@@ -9,7 +9,6 @@ use synod_machine::{
 };
 
 use super::*;
-use crate::fields;
 
 /// The owner of each binding that the kernel has made.
 #[derive(Clone, Debug, Default)]
@@ -145,24 +144,3 @@ words! {
         Self::Executed { used, .. } => "uses {used}";
     }
 }
-
-fields!(Binding: (number));
-fields!(Call: (number));
-fields!(Stack: { binding, index });
-fields!(Payload: { bytes, copies });
-fields!(Failure {
-    InvalidBinding {} InvalidStack {} ServerEnded {} TooManyWaiting {} NothingShared {} WrongDomain {}
-});
-fields!(Message {
-    Export { life }
-    Import {}
-    Bind { client, life }
-    Accept { client, life }
-    Bound(binding)
-    Trap { call, stack, arguments }
-    Upcall { client, life, stack, arguments }
-    Return { stack, results }
-    Resume { call, results }
-    Raise { call, failure }
-    Store { stack, value }
-});

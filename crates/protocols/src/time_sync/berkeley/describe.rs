@@ -1,4 +1,4 @@
-//! The description of the Berkeley algorithm: its options, texts and fields.
+//! The description of the Berkeley algorithm: its options and texts.
 
 use alloc::format;
 use alloc::string::String;
@@ -73,13 +73,3 @@ words! {
         Self::Elected => "elected";
     }
 }
-
-crate::fields!(Message {
-    Ask { round }
-    Clock { round, time, version }
-    Correct { round, by, error, version }
-    Candidate {}
-    Accept {}
-    Refuse {}
-    Quit {}
-});

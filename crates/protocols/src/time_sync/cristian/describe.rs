@@ -1,4 +1,4 @@
-//! The description of Cristian's algorithm: its options, texts and fields.
+//! The description of Cristian's algorithm: its options and texts.
 
 use alloc::format;
 use alloc::string::String;
@@ -60,5 +60,3 @@ words! {
     }
     Timer { Self::Attempt => "attempt"; }
 }
-
-crate::fields!(Message { Ask { attempt } Time { attempt, time, error } });

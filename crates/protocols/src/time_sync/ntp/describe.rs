@@ -1,4 +1,4 @@
-//! The description of NTP: its options, texts, fields and invariants.
+//! The description of NTP: its options, texts and invariants.
 
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -11,7 +11,6 @@ use super::invariants::{no_loop, stratum_in_range};
 use super::{
     Command, Config, Event, Mode, Ntp, Offset, Packet, Reading, Reply, STRATUM_MAX, Timer, Timestamp, Write,
 };
-use crate::fields::{Fields, Visitor};
 
 /// The configuration of a whole network, in which every node may follow every other.
 #[derive(Clone, Debug)]
@@ -124,24 +123,3 @@ words! {
     }
     Write { Self::Frequency(ppb) => "frequency {:+.3} ppm", f64::from(*ppb) / 1e3; }
 }
-
-impl Fields for Offset {
-    fn visit(&mut self, to: &mut dyn Visitor) {
-        let mut nanoseconds = self.nanoseconds();
-        nanoseconds.visit(to);
-        *self = Offset::from_nanoseconds(nanoseconds);
-    }
-}
-
-impl Fields for Timestamp {
-    fn visit(&mut self, to: &mut dyn Visitor) {
-        let mut since_epoch = Offset::from_nanoseconds(self.nanoseconds());
-        since_epoch.visit(to);
-        *self = Timestamp::default() + since_epoch;
-    }
-}
-
-crate::fields!(Mode { Client {} Server {} });
-crate::fields!(Packet: {
-    mode, stratum, precision, root_delay, root_dispersion, reference, origin, receive, transmit,
-});

@@ -4,6 +4,7 @@ mod membership;
 mod values;
 
 use synod_machine::{Arguments, Mono, NodeId};
+use synod_protocols::data;
 use synod_protocols::routing::chord::invariants::Members;
 use synod_protocols::routing::chord::*;
 use synod_sim::manual::{Cluster, Environment};
@@ -62,10 +63,11 @@ fn scripts_read_as_they_did() {
     run_scripts::<Chord, Numbered>("chord/scripts", 1);
 }
 
-fn operate(world: &mut World<Chord>, number: u64) {
-    let key = Identifier(number * 9_473 % (1 << 16));
+fn operate(world: &mut World<keyed::Node>, number: u64) {
+    use keyed::{Command, Key};
+    let key = Key::Name(data::Key::new(number.to_string()).unwrap());
     let command = match number % 4 {
-        0 => Command::Put { key, value: "x".into() },
+        0 => Command::Put { key, value: data::Value::new("x").unwrap() },
         1 => Command::Get { key },
         2 => Command::Lookup { key, manner: LookupMode::Recursive },
         _ => Command::Lookup { key, manner: LookupMode::Iterative },
@@ -73,8 +75,8 @@ fn operate(world: &mut World<Chord>, number: u64) {
     world.command(NodeId(1 + number % 5), command);
 }
 
-fn is_stored(world: &World<Chord>, since: Mono) -> bool {
-    world.replies.iter().any(|(at, .., reply)| *at > since && *reply == Reply::Stored)
+fn is_stored(world: &World<keyed::Node>, since: Mono) -> bool {
+    world.replies.iter().any(|(at, .., reply)| *at > since && *reply == keyed::Reply::Stored)
 }
 
 // False identifiers of peers can send recursive lookups round the ring for ever.

@@ -7,11 +7,10 @@ use proptest::prelude::*;
 use synod_machine::{NodeId, Observer, SendId, Stamp};
 use synod_protocols::clocks::vector::precedes;
 use synod_protocols::clocks::*;
-use synod_protocols::fields::Fields;
 use synod_protocols::mutex::central;
 
 use crate::clocks::random::{Act, acts, pairs, play};
-use crate::extremes::Trial;
+use crate::extremes::{Trial, Wire};
 
 const NODES: usize = 4;
 
@@ -148,7 +147,7 @@ fn a_vector_that_is_full_is_not_believed() {
 }
 
 /// A clock on the messages of central mutual exclusion.
-fn stamped<C: FirstClock<Stamp: Fields> + Clone>() -> Trial<Stamped<central::Process, C>> {
+fn stamped<C: FirstClock<Stamp: Wire> + Clone>() -> Trial<Stamped<central::Process, C>> {
     Trial { knows_members: false, ..crate::mutex::turns("") }
 }
 

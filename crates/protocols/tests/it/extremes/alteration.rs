@@ -1,7 +1,10 @@
 //! Alters one field of a message.
 
 use synod_machine::NodeId;
-use synod_protocols::fields::{Fields, Visitor};
+use synod_protocols::fields::Visitor;
+
+/// Shows a visitor the fields of a message.
+pub type Visit<T> = fn(&mut T, &mut dyn Visitor);
 
 /// The length of a list that is far longer than any node expects.
 const LONG: usize = 1_000;
@@ -103,16 +106,38 @@ impl Visitor for Altering {
 }
 
 /// The number of fields of a message.
-pub fn fields_of<T: Fields + Clone>(message: &T) -> usize {
+pub fn fields_of<T: Clone>(visit: Visit<T>, message: &T) -> usize {
     let mut altering = Altering::default();
-    message.clone().visit(&mut altering);
+    visit(&mut message.clone(), &mut altering);
     altering.seen
 }
 
 /// The message with one field altered, and whether it is a lie; `None` if nothing changed.
-pub fn altered<T: Fields + Clone>(message: &T, alteration: Alteration) -> Option<(T, bool)> {
+pub fn altered<T: Clone>(visit: Visit<T>, message: &T, alteration: Alteration) -> Option<(T, bool)> {
     let mut message = message.clone();
     let mut altering = Altering { wanted: Some(alteration), ..Altering::default() };
-    message.visit(&mut altering);
+    visit(&mut message, &mut altering);
     altering.changed.then_some((message, altering.lies))
+}
+
+#[test]
+fn serde_shows_every_number_name_and_length() {
+    use std::collections::{BTreeMap, BTreeSet};
+    use std::time::Duration;
+
+    use synod_protocols::{fields::visit, merkle::Range};
+
+    fn with<T: super::Wire + Clone>(value: T, field: usize, to: Extreme) -> T {
+        altered(visit, &value, Alteration { field, to }).unwrap().0
+    }
+    let mixed = |number: i32| (true, 'x', Some(Ok::<_, ()>(BTreeMap::from([(NodeId(1), number)]))), 0.5);
+    assert_eq!(fields_of(visit, &mixed(7)), 3);
+    assert_eq!(with(mixed(7), 2, Extreme::Half), mixed(i32::MIN));
+    assert_eq!(with(Duration::ZERO, 0, Extreme::Most), Duration::MAX);
+    assert_eq!(with(String::from("a"), 0, Extreme::More), "ax");
+    assert_eq!(with(vec![1_u8, 2], 0, Extreme::More), [1, 2, 1]);
+    assert_eq!(with(BTreeSet::from([NodeId(1)]), 0, Extreme::Most).len(), LONG);
+    assert_eq!(with(BTreeSet::<NodeId>::new(), 0, Extreme::Most).len(), LONG);
+    assert!(with(Vec::<u8>::new(), 0, Extreme::More).is_empty());
+    assert_eq!(with(Range::ALL, 0, Extreme::Most), Range::ALL, "decoding refuses the level");
 }

@@ -1,8 +1,7 @@
 //! Steps every mechanism with messages whose fields have extreme values. With any value in one
 //! field of a message, no node panics or adopts an impossible value, and honest work goes on.
 //!
-//! A mechanism names the fields of its messages with `fields!` in its description, and declares its
-//! honest work with [`trials!`](crate::trials) beside its scripts.
+//! A mechanism declares its honest work with [`trials!`](crate::trials) beside its scripts.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -10,7 +9,7 @@ use std::path::Path;
 mod alteration;
 mod trial;
 
-pub use trial::{Trial, World};
+pub use trial::{Trial, Wire, World};
 
 /// Declares the two tests of each [`Trial`] of the machine in a folder of `src`.
 #[macro_export]

@@ -7,12 +7,14 @@ use std::panic::{AssertUnwindSafe, catch_unwind, set_hook, take_hook};
 use std::sync::Once;
 use std::time::Duration;
 
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use synod_machine::*;
-use synod_protocols::fields::Fields;
+use synod_protocols::fields;
 use synod_sim::manual::{Cluster, Due, Environment, InFlight, Node};
 use synod_sim::{Delay, Stream};
 
-use super::alteration::{Alteration, EXTREMES, Extreme, altered, fields_of};
+use super::alteration::{Alteration, EXTREMES, Extreme, Visit, altered, fields_of};
 
 /// The longest timer. A mechanism must bound a duration from a peer before it waits for it.
 const TIMER_MAX: Duration = Duration::from_secs(366 * 24 * 3_600);
@@ -28,6 +30,11 @@ const STORM: usize = 2_000;
 /// The nodes of a trial.
 pub type World<M> = Cluster<M, Checks<M>>;
 type Sent<M> = InFlight<<M as Machine>::Message>;
+
+/// What can travel between processes.
+pub trait Wire: Serialize + DeserializeOwned {}
+
+impl<T: Serialize + DeserializeOwned> Wire for T {}
 
 /// A mechanism's configuration and honest work.
 pub struct Trial<M: Describe> {
@@ -56,6 +63,8 @@ pub struct Trial<M: Describe> {
     pub look: fn(&World<M>) -> Result<(), String>,
     /// Changes the world before the nodes start.
     pub prepare: fn(&mut World<M>),
+    /// Finds the fields that a peer could alter.
+    pub visit: Visit<M::Message>,
     /// The worker of a machine that has jobs.
     pub work: fn(M::Job) -> Option<M::Done>,
 }
@@ -105,7 +114,7 @@ impl<M: Describe> Environment<M> for Checks<M> {
     }
 }
 
-impl<M: Describe<Message: Fields> + Clone> Trial<M> {
+impl<M: Describe<Message: Wire> + Clone> Trial<M> {
     /// A trial of `nodes` nodes with options such as `"retry=50ms bug=none"`.
     pub fn new(
         nodes: u64,
@@ -127,6 +136,7 @@ impl<M: Describe<Message: Fields> + Clone> Trial<M> {
             excused: None,
             look: |_| Ok(()),
             prepare: |_| {},
+            visit: fields::visit,
             work: |_| None,
         }
     }
@@ -143,9 +153,9 @@ impl<M: Describe<Message: Fields> + Clone> Trial<M> {
                 && shapes.insert(shape(&sent.message))
             {
                 let of_field = |field| extremes_of(field).into_iter().map(move |to| Alteration { field, to });
-                let alterations = (0..fields_of(&sent.message)).flat_map(of_field);
+                let alterations = (0..fields_of(self.visit, &sent.message)).flat_map(of_field);
                 for (index, (message, lies)) in
-                    alterations.filter_map(|one| altered(&sent.message, one)).enumerate()
+                    alterations.filter_map(|one| altered(self.visit, &sent.message, one)).enumerate()
                 {
                     harms.extend(run.harm_of(InFlight { message, ..sent.clone() }, lies, index % 2 == 0));
                     tried += 1;
@@ -174,9 +184,9 @@ impl<M: Describe<Message: Fields> + Clone> Trial<M> {
                     if let Some(sent) = run.upcoming()
                         && draw.below(10) == 0
                     {
-                        let field = draw.below(fields_of(&sent.message).max(1) as u64) as usize;
+                        let field = draw.below(fields_of(self.visit, &sent.message).max(1) as u64) as usize;
                         let alteration = Alteration { field, to: *draw.pick(&EXTREMES) };
-                        if let Some((message, lies)) = altered(&sent.message, alteration) {
+                        if let Some((message, lies)) = altered(self.visit, &sent.message, alteration) {
                             injected += &format!("\n{} to {}: {}", sent.from, sent.to, excerpt(&message));
                             run.inject(InFlight { message, ..sent }, lies);
                         }

@@ -1,6 +1,7 @@
 //! Whole sites: their scripts, their logs, and extreme messages.
 
 use synod_machine::*;
+use synod_protocols::data;
 use synod_protocols::gossip::epidemic::*;
 use synod_sim::manual::Cluster;
 
@@ -40,19 +41,26 @@ fn scripts_read_as_they_did() {
 }
 
 /// Sites write the time to 20 keys and delete some, until most keys are new at all sites.
-fn writes(comparison: &str) -> Trial<Site> {
+fn writes(comparison: &str) -> Trial<keyed::Site> {
     const KEYS: u8 = 20;
-    let write = |world: &mut World<Site>, number: u64| {
-        let (key, now) = ((number % u64::from(KEYS)) as u8, world.now.since_start().as_millis() as u64);
+    fn key(number: u8) -> data::Key {
+        data::Key::new(vec![number]).unwrap()
+    }
+    fn value(time: Mono) -> data::Value {
+        data::Value::new(format!("{:09}", time.since_start().as_millis())).unwrap()
+    }
+    let write = |world: &mut World<keyed::Site>, number: u64| {
+        let (key, now) = (key((number % u64::from(KEYS)) as u8), value(world.now));
         let command = if number.is_multiple_of(7) { Command::Delete(key) } else { Command::Write(key, now) };
         world.command(NodeId(1 + number % 3), command);
     };
     let options =
         format!("rumor-cycle=50ms anti-entropy-cycle=200ms retention-sites=1 comparison={comparison}");
     Trial::new(3, &options, write, |world, since| {
-        let since = since.since_start().as_millis() as u64;
-        let is_new = |key: &u8| world.machines().all(|(_, site)| site.replica().get(key) > Some(&since));
-        (0..KEYS).filter(is_new).count() >= usize::from(KEYS) * 3 / 4
+        let since = value(since);
+        let is_new =
+            |key: &data::Key| world.machines().all(|(_, site)| site.replica().get(key) > Some(&since));
+        (0..KEYS).map(key).filter(is_new).count() >= usize::from(KEYS) * 3 / 4
     })
 }
 

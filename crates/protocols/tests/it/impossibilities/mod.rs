@@ -8,7 +8,7 @@ use synod_protocols::consensus::binary::{BinaryProcess, Bit, Command};
 use synod_protocols::consensus::two_generals::{self, General};
 use synod_protocols::consensus::{ben_or, flp};
 
-use crate::extremes::{Trial, World};
+use crate::extremes::{Trial, Wire, World};
 use crate::steered::{Stage, run_scripts, world};
 
 #[derive(Default)]
@@ -49,7 +49,7 @@ fn the_initial_clique_takes_as_many_messages_as_the_formula_says() {
 /// that has stopped or does not exist.
 fn proposals<P>() -> Trial<P>
 where
-    P: Describe<Command = Command, Message: synod_protocols::fields::Fields> + BinaryProcess + Clone,
+    P: Describe<Command = Command, Message: Wire> + BinaryProcess + Clone,
 {
     let propose = |world: &mut World<P>, number: u64| {
         world.command(NodeId(1 + number % 3), Command::Propose(Bit::of(number)));

@@ -1,6 +1,7 @@
 //! Kerberos: scripts of the exchanges and of an adversary, and extreme messages.
 
 use synod_machine::{Mono, NodeId};
+use synod_protocols::fields::Fields;
 use synod_protocols::kerberos::exchanges::{Command, Party, Principal, Reply};
 
 use crate::extremes::{Trial, World};
@@ -29,5 +30,8 @@ fn is_authenticated(world: &World<Party>, since: Mono) -> bool {
 }
 
 crate::trials! { "kerberos/exchanges" =>
-    trial: Trial::new(3, "attempts=3 proof=on-demand lifetime=1s", access, is_authenticated);
+    trial: Trial {
+        visit: Fields::visit,
+        ..Trial::new(3, "attempts=3 proof=on-demand lifetime=1s", access, is_authenticated)
+    };
 }

@@ -1,4 +1,4 @@
-//! Large commands: messages and writes stay below the 8 MiB of the runtime, and are rarely repeated.
+//! Large commands: messages and writes stay below 8 MiB, and are rarely repeated.
 
 use std::time::Duration;
 

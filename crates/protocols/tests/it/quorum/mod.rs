@@ -4,28 +4,29 @@ mod values;
 
 use bytes::Bytes;
 use synod_machine::{Mono, NodeId};
-use synod_protocols::replication::quorum::{Command, Key, Quorum, Reply};
+use synod_protocols::data::{Key, Value};
+use synod_protocols::replication::quorum;
+use synod_protocols::replication::quorum::keyed::{Command, Quorum, Reply};
 
 use crate::extremes::{Trial, World};
 use crate::steered::run_scripts;
 
 #[test]
 fn scripts_read_as_they_did() {
-    run_scripts::<Quorum, ()>("quorum/scripts", 6);
+    run_scripts::<quorum::Quorum, ()>("quorum/scripts", 6);
 }
-
-const KEY: Key = Key(1);
 
 /// Writes the current time, or reads, at one of the key's nodes.
 fn write_or_read(world: &mut World<Quorum>, number: u64) {
-    let preference = world.machine(NodeId(1)).expect("it is up").preference(KEY);
+    let key = Key::new("k1").unwrap();
+    let preference = world.machine(NodeId(1)).expect("it is up").preference(&key);
     let seen = world.replies.iter().rev().find_map(|(.., reply)| match reply {
         Reply::Values { context, .. } => Some(context.clone()),
         _ => None,
     });
-    let value = world.now.since_start().as_millis().to_string().into();
-    let write = Command::Write { key: KEY, value, seen: seen.unwrap_or_default() };
-    let command = if number.is_multiple_of(2) { Command::Read { key: KEY } } else { write };
+    let value = Value::new(world.now.since_start().as_millis().to_string()).unwrap();
+    let write = Command::Write { key: key.clone(), value, seen: seen.unwrap_or_default() };
+    let command = if number.is_multiple_of(2) { Command::Read { key } } else { write };
     world.command(preference[number as usize / 2 % preference.len()], command);
 }
 

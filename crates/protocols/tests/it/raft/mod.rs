@@ -8,6 +8,7 @@ mod scripts;
 
 use synod_machine::{Mono, NodeId};
 use synod_protocols::consensus::raft::*;
+use synod_protocols::fields::Fields;
 
 use crate::extremes::{Trial, World};
 
@@ -42,5 +43,10 @@ fn refuse(job: Job) -> Option<Done> {
 // An append may name a commit index beyond its entries, so a follower cannot tell a false one. It
 // then commits the entries in the step before its own disk confirms them.
 crate::trials! { "consensus/raft" =>
-    trial: Trial { work: refuse, excused: Some("durability"), ..Trial::new(3, "", work, is_committed) };
+    trial: Trial {
+        work: refuse,
+        visit: Fields::visit,
+        excused: Some("durability"),
+        ..Trial::new(3, "", work, is_committed)
+    };
 }

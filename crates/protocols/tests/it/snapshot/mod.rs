@@ -3,13 +3,12 @@
 use std::time::Duration;
 
 use synod_machine::*;
-use synod_protocols::fields::Fields;
 use synod_protocols::snapshot::chandy_lamport::{Command, Event, Reply};
 use synod_protocols::snapshot::lai_yang::{Body, Message};
 use synod_protocols::snapshot::transfers::{Account, Pay, Transfer};
 use synod_protocols::snapshot::{Setup, WithColours, WithMarkers, money, stable_property};
 
-use crate::extremes::{Trial, World};
+use crate::extremes::{Trial, Wire, World};
 use crate::steered::{Stage, run_scripts};
 
 /// Prints what the short texts only count: the content of reports and of global states.
@@ -75,7 +74,7 @@ fn scripts_read_as_they_did() {
 fn snapshots<M>(options: &str) -> Trial<M>
 where
     M: Describe<Config = Setup, Command = Command<Pay>, Reply = Reply<u64, Account, Transfer>> + Clone,
-    M::Message: Fields,
+    M::Message: Wire,
 {
     let begin =
         |world: &mut World<M>, number: u64| _ = world.command(NodeId(1 + number % 3), Command::Snapshot);

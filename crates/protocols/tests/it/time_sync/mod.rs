@@ -3,12 +3,11 @@
 use std::time::Duration;
 
 use synod_machine::{Arguments, Describe, Mono, NodeId, parse};
-use synod_protocols::fields::Fields;
 use synod_protocols::time_sync::berkeley::{Berkeley, Event};
 use synod_protocols::time_sync::cristian::{Cristian, estimate};
 use synod_protocols::time_sync::ntp::{Offset, Reading, Timestamp};
 
-use crate::extremes::{Trial, World};
+use crate::extremes::{Trial, Wire, World};
 use crate::steered::{self, Outcome, Stage, boot, run_scripts};
 
 /// Nodes whose clocks the script sets.
@@ -73,7 +72,7 @@ fn scripts_read_as_they_did() {
 }
 
 /// Three nodes that synchronize by themselves. n2 and n3 begin 1 s and 2 s behind.
-fn trial<M: Describe<Message: Fields> + Clone>(
+fn trial<M: Describe<Message: Wire> + Clone>(
     options: &str,
     is_done: fn(&World<M>, Mono) -> bool,
 ) -> Trial<M> {

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use synod_machine::{Arguments, Mono, NodeId};
+use synod_protocols::data;
 use synod_protocols::replication::view_service::*;
 
 use crate::extremes::{Trial, World};
@@ -56,11 +57,13 @@ fn the_types_with_letters_need_no_annotations() {
     assert_eq!(format!("{:?}", [Read(Key('x')), Write(Key('x'), 7)]), "[read x, write x=7]");
 }
 
-fn trial(options: &str) -> Trial<Node> {
-    let write_and_read = |world: &mut World<Node>, number| {
+fn trial(options: &str) -> Trial<keyed::Node> {
+    use keyed::{Command, Node, Reply};
+    let write_and_read = |world: &mut World<Node>, number: u64| {
+        let (key, value) = (data::Key::new("x").unwrap(), data::Value::new(number.to_string()).unwrap());
         let first = world.machine(NodeId(1)).and_then(|service| service.view().servers.first().copied());
-        world.command(first.unwrap_or(NodeId(2)), Command::Write(Key('x'), number));
-        world.command(NodeId(2 + number % 3), Command::Read(Key('x')));
+        world.command(first.unwrap_or(NodeId(2)), Command::Write(key.clone(), value));
+        world.command(NodeId(2 + number % 3), Command::Read(key));
     };
     let are_written = |world: &World<Node>, since: Mono| {
         world

@@ -1,4 +1,4 @@
-//! The description of Chord: its options, texts and fields. A question and its answer share a
+//! The description of Chord: its options and texts. A question and its answer share a
 //! number, such as `#7`.
 //!
 //! The invariants hold only once all founders have started, which no set of machines shows. So
@@ -246,10 +246,3 @@ words! {
         Self::Leave => "leave";
     }
 }
-
-crate::fields!(Identifier: (number));
-crate::fields!(Call: (number));
-crate::fields!(Peer: { id, node });
-crate::fields!(Departure: { peer, predecessor });
-crate::fields!(Found: { key, owner, predecessor, hops, timeouts });
-crate::fields!(Advice: { from, successors, preceding });

@@ -1,14 +1,40 @@
 //! The fields of messages, so that a test can replace each number, name and list in them.
 //!
-//! A mechanism names the fields of its messages once, with `fields!`. Patterns are whole, so a
-//! field that is added later and not named does not compile.
+//! [`visit`] finds them through serde. A message with its own encoding, or with encrypted parts,
+//! names them with `fields!` instead. Patterns are whole, so a field that is added later and not
+//! named does not compile.
+
+mod tree;
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
+use core::ops::RangeFrom;
 use core::time::Duration;
 
 use bytes::Bytes;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use synod_machine::{Mono, NodeId, RequestId};
+
+use tree::Tree;
+
+/// The names that make a list of names longer.
+const FRESH_NAMES: RangeFrom<u64> = 1_000..;
+
+/// Replaces each integer of up to 64 bits, each name and each length in a value, in order, with
+/// what the visitor returns for it. An empty list can grow only if it is a list of names. The value
+/// stays as it is if the result cannot be decoded, because no peer could send that.
+pub fn visit<T: Serialize + DeserializeOwned>(value: &mut T, to: &mut dyn Visitor) {
+    let Ok(mut tree) = Tree::of(value) else { return };
+    let mut guessed = false;
+    tree.visit(to, &mut guessed);
+    if let Ok(bytes) = tree.encode()
+        && let Ok(altered) = postcard::from_bytes::<T>(&bytes)
+        && (!guessed || Tree::of(&altered) == Ok(tree))
+    {
+        *value = altered;
+    }
+}
 
 /// Visits every field of a value, and returns its replacement.
 pub trait Visitor {
@@ -68,7 +94,7 @@ macro_rules! numbers {
     };
 }
 
-numbers!(u8 u16 u32 u64 usize i8 i64);
+numbers!(u8 u16 u32 u64 usize i8 i16 i32 i64);
 
 impl Fields for bool {
     // Both values are plausible, so a receiver cannot detect a wrong one.
@@ -144,7 +170,7 @@ impl<T: Fields + Clone> Fields for Vec<T> {
 impl Fields for BTreeSet<NodeId> {
     fn visit(&mut self, to: &mut dyn Visitor) {
         let length = to.length(self.len());
-        let more = (1_000..).map(NodeId);
+        let more = FRESH_NAMES.map(NodeId);
         let members: Self = self.iter().copied().chain(more).take(length).collect();
         *self = members.into_iter().map(|node| to.name(node)).collect();
     }

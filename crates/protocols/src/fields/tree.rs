@@ -1,0 +1,210 @@
+//! A value as the tree of its fields: serde builds it, a visitor alters it, and postcard writes it.
+
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use bytes::Bytes;
+use postcard::{Error, Result};
+use serde::ser::{self, Serialize, SerializeTuple, Serializer};
+use synod_machine::NodeId;
+
+use super::{FRESH_NAMES, Fields, Visitor};
+
+/// Declares the tree, with a leaf for each type whose own [`Fields`] visits it.
+macro_rules! tree {
+    ($($leaf:ident($type:ty))*) => {
+        #[derive(Clone, PartialEq)]
+        pub(super) enum Tree {
+            /// The encoding of what no visitor sees, such as the variant of an enum.
+            Fixed(Vec<u8>),
+            List(Vec<Tree>),
+            Group(Vec<Tree>),
+            $($leaf($type),)*
+        }
+
+        impl Tree {
+            /// Sets `guessed` if it has filled an empty list, whose type it cannot know.
+            pub fn visit(&mut self, to: &mut dyn Visitor, guessed: &mut bool) {
+                match self {
+                    Tree::Fixed(_) => {}
+                    Tree::List(items) => visit_list(items, to, guessed),
+                    Tree::Group(parts) => parts.iter_mut().for_each(|part| part.visit(to, guessed)),
+                    $(Tree::$leaf(leaf) => leaf.visit(to),)*
+                }
+            }
+        }
+
+        impl Serialize for Tree {
+            fn serialize<S: Serializer>(&self, to: S) -> core::result::Result<S::Ok, S::Error> {
+                match self {
+                    Tree::Fixed(bytes) => without_length(bytes, to),
+                    Tree::List(items) => items.serialize(to),
+                    Tree::Group(parts) => without_length(parts, to),
+                    $(Tree::$leaf(leaf) => leaf.serialize(to),)*
+                }
+            }
+        }
+    };
+}
+
+tree! {
+    U8(u8) U16(u16) U32(u32) U64(u64) I8(i8) I16(i16) I32(i32) I64(i64)
+    Name(NodeId) Time(Duration) Bytes(Bytes)
+}
+
+impl Tree {
+    pub fn of(value: &(impl Serialize + ?Sized)) -> Result<Tree> {
+        value.serialize(Builder)
+    }
+
+    pub fn encode(&self) -> Result<Vec<u8>> {
+        postcard::to_allocvec(self)
+    }
+}
+
+fn visit_list(items: &mut Vec<Tree>, to: &mut dyn Visitor, guessed: &mut bool) {
+    let length = to.length(items.len());
+    *guessed |= items.is_empty() && length > 0;
+    *items = match items.first() {
+        // A set would drop repeated names.
+        Some(Tree::Name(_)) | None => {
+            items.drain(..).chain(FRESH_NAMES.map(NodeId).map(Tree::Name)).take(length).collect()
+        }
+        Some(_) => items.iter().cycle().take(length).cloned().collect(),
+    };
+    items.iter_mut().for_each(|item| item.visit(to, guessed));
+}
+
+fn without_length<S: Serializer>(parts: &[impl Serialize], to: S) -> core::result::Result<S::Ok, S::Error> {
+    let mut tuple = to.serialize_tuple(parts.len())?;
+    parts.iter().try_for_each(|part| tuple.serialize_element(part))?;
+    tuple.end()
+}
+
+fn fixed(value: impl Serialize) -> Result<Tree> {
+    postcard::to_allocvec(&value).map(Tree::Fixed)
+}
+
+struct Builder;
+
+/// The parts of a value so far, and what makes a tree of them.
+struct Parts(Vec<Tree>, fn(Vec<Tree>) -> Tree);
+
+fn variant(index: u32) -> Result<Parts> {
+    Ok(Parts([fixed(index)?].into(), Tree::Group))
+}
+
+fn map(parts: Vec<Tree>) -> Tree {
+    Tree::List(parts.chunks(2).map(|entry| Tree::Group(entry.into())).collect())
+}
+
+fn duration(parts: Vec<Tree>) -> Tree {
+    match parts[..] {
+        [Tree::U64(seconds), Tree::U32(nanos @ ..1_000_000_000)] => Tree::Time(Duration::new(seconds, nanos)),
+        _ => Tree::Group(parts),
+    }
+}
+
+macro_rules! methods {
+    ($output:ty: $($method:ident($($name:tt: $type:ty),*) => $result:expr;)*) => {
+        $(fn $method(self, $($name: $type),*) -> Result<$output> { $result })*
+    };
+}
+
+impl Serializer for Builder {
+    type Ok = Tree;
+    type Error = Error;
+    type SerializeSeq = Parts;
+    type SerializeTuple = Parts;
+    type SerializeTupleStruct = Parts;
+    type SerializeTupleVariant = Parts;
+    type SerializeMap = Parts;
+    type SerializeStruct = Parts;
+    type SerializeStructVariant = Parts;
+
+    methods! { Tree:
+        serialize_u8(number: u8) => Ok(Tree::U8(number));
+        serialize_u16(number: u16) => Ok(Tree::U16(number));
+        serialize_u32(number: u32) => Ok(Tree::U32(number));
+        serialize_u64(number: u64) => Ok(Tree::U64(number));
+        serialize_i8(number: i8) => Ok(Tree::I8(number));
+        serialize_i16(number: i16) => Ok(Tree::I16(number));
+        serialize_i32(number: i32) => Ok(Tree::I32(number));
+        serialize_i64(number: i64) => Ok(Tree::I64(number));
+        serialize_bytes(bytes: &[u8]) => Ok(Tree::Bytes(Bytes::copy_from_slice(bytes)));
+        serialize_str(text: &str) => Builder.serialize_bytes(text.as_bytes());
+        serialize_u128(number: u128) => fixed(number);
+        serialize_i128(number: i128) => fixed(number);
+        serialize_f32(number: f32) => fixed(number);
+        serialize_f64(number: f64) => fixed(number);
+        serialize_bool(value: bool) => fixed(value);
+        serialize_char(letter: char) => fixed(letter);
+        serialize_none() => fixed(None::<()>);
+        serialize_unit() => fixed(());
+        serialize_unit_struct(_: &str) => fixed(());
+        serialize_unit_variant(_: &str, index: u32, _: &str) => fixed(index);
+    }
+
+    methods! { Parts:
+        serialize_seq(_: Option<usize>) => Ok(Parts(Vec::new(), Tree::List));
+        serialize_map(_: Option<usize>) => Ok(Parts(Vec::new(), map));
+        serialize_tuple(_: usize) => Ok(Parts(Vec::new(), Tree::Group));
+        serialize_tuple_struct(_: &str, _: usize) => Ok(Parts(Vec::new(), Tree::Group));
+        serialize_struct(name: &str, _: usize) =>
+            Ok(Parts(Vec::new(), if name == "Duration" { duration } else { Tree::Group }));
+        serialize_tuple_variant(_: &str, index: u32, _: &str, _: usize) => variant(index);
+        serialize_struct_variant(_: &str, index: u32, _: &str, _: usize) => variant(index);
+    }
+
+    fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<Tree> {
+        Ok(Tree::Group([fixed(Some(()))?, Tree::of(value)?].into()))
+    }
+
+    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, name: &str, value: &T) -> Result<Tree> {
+        Ok(match Tree::of(value)? {
+            Tree::U64(number) if name == "NodeId" => Tree::Name(NodeId(number)),
+            other => other,
+        })
+    }
+
+    fn serialize_newtype_variant<T: Serialize + ?Sized>(
+        self,
+        _: &str,
+        index: u32,
+        _: &str,
+        value: &T,
+    ) -> Result<Tree> {
+        Ok(Tree::Group([fixed(index)?, Tree::of(value)?].into()))
+    }
+
+    fn is_human_readable(&self) -> bool {
+        false
+    }
+}
+
+macro_rules! parts {
+    ($($trait:ident: $($method:ident($($name:ty)?))+;)*) => {$(
+        impl ser::$trait for Parts {
+            type Ok = Tree;
+            type Error = Error;
+
+            $(fn $method<T: Serialize + ?Sized>(&mut self, $(_: $name,)? value: &T) -> Result<()> {
+                Tree::of(value).map(|part| self.0.push(part))
+            })+
+
+            fn end(self) -> Result<Tree> {
+                Ok(self.1(self.0))
+            }
+        }
+    )*};
+}
+
+parts! {
+    SerializeSeq: serialize_element();
+    SerializeTuple: serialize_element();
+    SerializeTupleStruct: serialize_field();
+    SerializeTupleVariant: serialize_field();
+    SerializeMap: serialize_key() serialize_value();
+    SerializeStruct: serialize_field(&str);
+    SerializeStructVariant: serialize_field(&str);
+}
