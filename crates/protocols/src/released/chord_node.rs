@@ -75,7 +75,7 @@ mirror! {
         Get { key: Identifier },
         Leave,
         Join,
-    }
+    }, else keyed::Command::FoundRing => Command::Join,
 
     /// The answer to a [`Command`], as [`keyed::Reply`].
     Reply = keyed::Reply {
@@ -86,7 +86,7 @@ mirror! {
         Joining,
         Unavailable,
         NotAMember,
-    }, else keyed::Reply::Full => Reply::Unavailable,
+    }, else keyed::Reply::Full | keyed::Reply::Founded => Reply::Unavailable,
 }
 
 /// A node, as [`keyed::Chord`].
@@ -233,28 +233,3 @@ words! {
         Self::NotAMember => "no member";
     }
 }
-
-crate::fields!(Question {
-    Neighbours {}
-    Route { key, joining }
-    Forward { origin, lookup, key, hops, timeouts }
-    Put { key, value }
-    Get { key }
-    Take { keys, after, leaving }
-});
-crate::fields!(Answer {
-    Neighbours { predecessor, successors }
-    Advice(advice)
-    Accepted {}
-    Stored {}
-    Value(value)
-    Taken {}
-    NotMine(nearer)
-    NotAMember { left }
-});
-crate::fields!(Message {
-    Ask { call, question }
-    Answer { call, answer }
-    Notify { peer, wants_keys }
-    Arrived { lookup, found }
-});

@@ -1,15 +1,14 @@
-//! The description of three-phase commit: its options, texts, fields and invariants.
+//! The description of three-phase commit: its options, texts and invariants.
 
 use alloc::format;
 use alloc::string::String;
 
-use synod_machine::{Arguments, BrokenInvariant, Describe, Observed, TextError, messages, words};
+use synod_machine::{Arguments, BrokenInvariant, Describe, Observed, TextError, messages, parse, words};
 
 use super::*;
+use crate::commit::Accounts;
 use crate::commit::common::describe as shared;
 use crate::commit::invariants::History;
-use crate::commit::{Accounts, Operation};
-use crate::fields;
 use crate::words::few;
 
 impl Describe for ThreePhase<Accounts> {
@@ -23,7 +22,14 @@ impl Describe for ThreePhase<Accounts> {
     }
 
     fn set_option(config: &mut Arc<Config>, name: &str, value: &str) -> Result<(), TextError> {
-        if name == "bug" { Arc::make_mut(config).flaws.set(value) } else { Err(TextError::Unknown) }
+        let config = Arc::make_mut(config);
+        match name {
+            "answers-within" => config.answers_within = parse(value)?,
+            "patience" => config.patience = parse(value)?,
+            "bug" => config.flaws.set(value)?,
+            _ => return Err(TextError::Unknown),
+        }
+        Ok(())
     }
 
     fn boot(config: &Arc<Config>, node: NodeId) -> Self {
@@ -80,14 +86,3 @@ words! {
         Self::Checkpoint(_) => "checkpoint";
     }
 }
-
-fields!(State { Wait {} Precommit {} Recovering {} });
-fields!(Body<Vec<Operation>> {
-    Prepare { work, participants }
-    Vote(vote)
-    Precommit {}
-    Ack {}
-    Decision(outcome)
-    Inquire {}
-    State(state)
-});

@@ -1,4 +1,4 @@
-//! The description of the two generals: their options, texts, fields and invariant.
+//! The description of the two generals: their options, texts and invariant.
 
 use alloc::format;
 use alloc::string::String;
@@ -26,7 +26,8 @@ impl Describe for General {
     /// `messages` resets the other options, so it comes first.
     fn set_option(protocol: &mut Protocol, name: &str, value: &str) -> Result<(), TextError> {
         match name {
-            "messages" => *protocol = Protocol::of(parse(value)?),
+            "messages" => *protocol = Protocol { dawn: protocol.dawn, ..Protocol::of(parse(value)?) },
+            "dawn" => protocol.dawn = parse(value)?,
             "first-needs" => protocol.first_needs = protocol.first_needs.min(parse(value)?),
             "second-needs" => protocol.second_needs = protocol.second_needs.min(parse(value)?),
             "messengers" => protocol.messengers = parse(value)?,
@@ -70,5 +71,3 @@ words! {
     Event { Self::Attacks => "attacks"; Self::Stays => "stays"; }
     Timer { Self::Dawn => "dawn"; }
 }
-
-crate::fields!(Message: { number });

@@ -1,4 +1,4 @@
-//! The description of the token ring: its options, texts, fields and invariants.
+//! The description of the token ring: its options, texts and invariants.
 
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -6,7 +6,6 @@ use alloc::string::{String, ToString};
 use synod_machine::*;
 
 use super::*;
-use crate::fields;
 use crate::mutex::describe as shared;
 use crate::words::few;
 
@@ -27,6 +26,8 @@ impl Describe for Process {
     fn set_option(config: &mut Config, name: &str, value: &str) -> Result<(), TextError> {
         match (name, value) {
             ("attempts", _) => config.attempts = parse(value)?,
+            ("delay-max", _) => config.delay_max = parse(value)?,
+            ("round-max", _) => config.round_max = parse(value)?,
             ("rest", _) => config.rest = parse(value)?,
             ("regeneration", "asked") => config.regeneration = Regeneration::Asked,
             ("regeneration", "unasked") => config.regeneration = Regeneration::Unasked,
@@ -79,7 +80,3 @@ words! {
     }
     Timer { Self::Join => "join"; Self::Missing => "missing"; Self::Retry => "retry"; Self::Pass => "pass"; }
 }
-
-fields!(Number: { count, by });
-fields!(Token: { number, hops, absent });
-fields!(Message { Token(token) Inquiry(number) Consent(number) Refusal { number, known } });

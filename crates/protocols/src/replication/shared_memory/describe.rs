@@ -1,4 +1,4 @@
-//! The description of shared memory: its options, texts and fields.
+//! The description of shared memory: its options and texts.
 
 use alloc::format;
 use alloc::string::String;
@@ -22,6 +22,7 @@ impl Describe for Replica {
                 config.level =
                     Level::ALL.into_iter().find(|level| level.name() == value).ok_or(TextError::Unknown)?;
             }
+            "exchange-every" => config.exchange_every = parse(value)?,
             "fast-writes" => config.fast_writes = parse(value)?,
             _ => return Err(TextError::Unknown),
         }
@@ -78,10 +79,3 @@ words! {
     Reply { Self::Value(value) => "{value}"; Self::Written => "written"; Self::Unavailable => "unavailable"; }
     Timer { Self::Exchange => "exchange"; Self::GiveUp(serial) => "give up {serial}"; }
 }
-
-crate::fields!(Key: (number));
-crate::fields!(Stamp: { counter, writer });
-crate::fields!(Version: { stamp, value });
-crate::fields!(Command { Read(key) Write(key, value) });
-crate::fields!(Body { Request(command) Order { origin, command } Update { key, value, seen } });
-crate::fields!(Message { Packet { number, body } Received(count) Mail { key, version } Copies(copies) });
