@@ -42,9 +42,7 @@ impl Record {
             return Some(Record::default());
         }
         let record = Record(postcard::from_bytes(bytes).ok()?);
-        let vector = record.0.context();
-        let is_sound = is_credible(vector) && record.0.iter().all(|(dot, _)| vector.contains(dot));
-        is_sound.then_some(record)
+        is_credible(record.vector()).then_some(record)
     }
 
     pub fn encode(&self) -> Bytes {
@@ -136,7 +134,7 @@ pub fn decode_context(context: &[u8]) -> Result<VersionVector<Actor>, Refusal> {
 }
 
 fn is_credible(vector: &VersionVector<Actor>) -> bool {
-    !vector.is_empty() && vector.iter().all(|(_, counter)| counter > 0 && counter < COUNTER_MAX)
+    !vector.is_empty() && vector.iter().all(|(_, counter)| counter < COUNTER_MAX)
 }
 
 fn encode(value: &impl Serialize, room_bytes: usize) -> Bytes {

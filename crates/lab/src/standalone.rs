@@ -41,6 +41,7 @@ fn agreement(name: &'static str) -> Option<Standalone> {
         "ben-or" => Standalone::of::<ben_or::Process>(name).examples(BIT, &["faults=1", "common-coin=7"]),
         "two-generals" => Standalone::of::<two_generals::General>(name)
             .preset(&[("dawn", "30s")])
+            .unanswered("attack")
             .examples(&["attack"], &["messages=3", "dawn=30s"]),
         "paxos" => Standalone::of::<paxos::Paxos<String>>(name).examples(
             &["propose blue", "learn"],
@@ -66,7 +67,7 @@ fn agreement(name: &'static str) -> Option<Standalone> {
 }
 
 fn exclusion(name: &'static str) -> Option<Standalone> {
-    Some(match name {
+    let standalone = match name {
         "central" => Standalone::of::<central::Process>(name).examples(MUTEX, &[]),
         "lamport-mutex" => Standalone::of::<lamport::Process>(name).examples(MUTEX, &[]),
         "token-ring" => Standalone::of::<token_ring::Process>(name)
@@ -76,7 +77,8 @@ fn exclusion(name: &'static str) -> Option<Standalone> {
             .examples(MUTEX, &["permissions=kept", "detector-delay=1s"]),
         "maekawa" => Standalone::of::<maekawa::Maekawa>(name).examples(MUTEX, &["coterie=grid"]),
         _ => return None,
-    })
+    };
+    Some(standalone.unanswered("leave"))
 }
 
 fn data(name: &'static str) -> Option<Standalone> {

@@ -171,5 +171,5 @@ fn the_stores_take_typed_keys_and_values() {
     stores_text::<view_service::keyed::Node>(&[("reads", "tail")], 1, 2);
     stores_text::<quorum::keyed::Quorum>(&[], 0, 1);
     stores_text::<gossip::epidemic::keyed::Site>(&[], 0, 1);
-    stores_text::<routing::chord::keyed::Chord>(&[], 0, 1);
+    stores_text::<routing::chord::keyed::Node>(&[("answer-timeout", "2s")], 0, 1);
 }
