@@ -21,6 +21,7 @@
 
 mod archives;
 mod backend;
+mod methods;
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};

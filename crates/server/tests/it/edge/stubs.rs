@@ -27,15 +27,6 @@ fn the_table_has_the_methods_of_the_protocol_files() {
     assert_eq!(RpcMethod::ALL.len(), described);
 }
 
-#[test]
-#[allow(deprecated)]
-fn the_released_methods_keep_their_numbers() {
-    use synod_api::Method;
-    assert_eq!((Method::Watch as usize, Method::ALL.len()), (5, 56));
-    assert_eq!(Method::from_path(b"/etcdserverpb.KV/Put"), Some(Method::Put));
-    assert_eq!(Method::from_path(RpcMethod::RangeStream.path().as_bytes()), None);
-}
-
 /// A service of another program, whose responses depend on the requests.
 struct Echo;
 
