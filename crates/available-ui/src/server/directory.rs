@@ -15,8 +15,6 @@ use serde::{Deserialize, Serialize};
 use synod_process::Failure;
 
 const FORMAT: u32 = 1;
-const RECORDS: &str = "records";
-const LOG: &str = "node";
 const IDENTITY: &str = "identity";
 const UNFINISHED_IDENTITY: &str = "identity.new";
 
@@ -67,23 +65,15 @@ impl Directory {
         let identity = serde_json::from_slice::<Identity>(&text).ok();
         let identity = identity.filter(|identity| identity.format == FORMAT && identity.replicas > 0);
         let damaged = || self.unusable(format!("`{IDENTITY}` is damaged, or is not of format {FORMAT}"));
-        // Either part alone would tell clients and peers that this node has records which it has
-        // lost. The log's folder is created before the engine, and is filled after it.
-        let has_log = fs::read_dir(self.log()).map(|mut files| files.next().is_some());
-        let missing = match has_log {
-            Err(_) => Some(LOG),
-            Ok(has_log) => (has_log && !self.records().join("CURRENT").exists()).then_some(RECORDS),
-        };
-        if let Some(folder) = missing {
+        // The log alone would tell peers that this node has records which it has lost.
+        if self.log().exists() && !self.records().join("CURRENT").exists() {
             let advice = "restore it, or empty the directory and start with --join";
-            return Err(self.unusable(format!("the folder `{folder}` is missing or incomplete; {advice}")));
+            return Err(self.unusable(format!("the folder `records` is missing or incomplete; {advice}")));
         }
         identity.ok_or_else(damaged).map(Some)
     }
 
     fn check_empty(&self) -> Result<(), Failure> {
-        // A first start that was interrupted may have left it. This fails unless it is empty.
-        let _ = fs::remove_dir(self.log());
         let entries = fs::read_dir(&self.path).map_err(|error| self.unusable(error))?;
         let mut names = entries.flatten().map(|entry| entry.file_name());
         match names.find(|name| name != UNFINISHED_IDENTITY && name != "lost+found") {
@@ -97,8 +87,6 @@ impl Directory {
 
     pub fn save(&self, identity: &Identity) -> Result<(), Failure> {
         let save = || {
-            fs::create_dir_all(self.log())?;
-            self.handle.sync_all()?;
             let mut file = File::create(self.path.join(UNFINISHED_IDENTITY))?;
             writeln!(file, "{}", serde_json::to_string(identity)?)?;
             file.sync_all()?;
@@ -110,11 +98,11 @@ impl Directory {
     }
 
     pub fn records(&self) -> PathBuf {
-        self.path.join(RECORDS)
+        self.path.join("records")
     }
 
     pub fn log(&self) -> PathBuf {
-        self.path.join(LOG)
+        self.path.join("node")
     }
 
     pub fn unusable(&self, problem: impl Display) -> Failure {

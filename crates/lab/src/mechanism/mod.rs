@@ -8,6 +8,7 @@ pub mod failure;
 pub mod gossip;
 pub mod kerberos;
 pub mod mutex;
+mod released;
 pub mod replication;
 pub mod routing;
 pub mod rpc;

@@ -4,12 +4,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use synod_machine::{Effect, Group, NodeId, RequestId};
-use synod_protocols::data::{Bounded, Key, Value};
-pub use synod_protocols::gossip::epidemic::keyed::Site;
 use synod_protocols::gossip::epidemic::{Command, Event, Reply};
 use synod_protocols::gossip::replica::Stamp;
 use synod_sim::{Clients, Plan, Step, Violation};
 
+use super::machine::{self, Key, Site, Value};
 use crate::entry::*;
 use crate::mechanism::shorthand::*;
 
@@ -78,13 +77,13 @@ impl Ensemble for Sites {
             return Ok(());
         }
         let site = *clients.draw.pick(&self.group.config.peers);
-        let key = text(clients.draw.below(KEYS));
+        let key = machine::key(clients.draw.below(KEYS));
         let is_scene = std::mem::take(&mut self.has_scene);
         let delete = !is_scene && self.delete_one_in > 0 && clients.draw.below(self.delete_one_in) == 0;
         let command = if delete {
             Command::Delete(key.clone())
         } else {
-            Command::Write(key.clone(), text(clients.draw.bits() % 1_000))
+            Command::Write(key.clone(), machine::value(clients.draw.bits() % 1_000))
         };
         let id = clients.send(0, site, command);
         self.asked.insert(id, key);
@@ -153,10 +152,6 @@ impl Ensemble for Sites {
             ("gossip.found by comparison", self.counts.repaired),
         ]
     }
-}
-
-fn text<const BYTES_MAX: usize>(number: u64) -> Bounded<BYTES_MAX> {
-    Bounded::new(number.to_string()).expect("a number is short")
 }
 
 /// All nodes are up by then.

@@ -9,16 +9,22 @@ use crate::entry::*;
 use crate::mechanism::shorthand::*;
 
 mod ensemble;
+mod machine;
 mod measure;
+mod released;
 pub mod rounds;
 
-use ensemble::{Site, Sites};
+use ensemble::Sites;
+use machine::Site;
 use measure::{DIRECTION, INTEREST, REMOVAL};
 
 /// The catalogue entry.
-pub struct Rumor;
+pub struct RumorMechanism;
 
-impl Mechanism for Rumor {
+#[allow(deprecated)]
+pub use released::Rumor;
+
+impl Mechanism for RumorMechanism {
     type Subject = EnsembleSubject<Sites>;
 
     const ABOUT: &'static About = &ABOUT;

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use synod_machine::{Effect, Group, NodeId, RequestId};
-use synod_protocols::data::{Key, Value};
-use synod_protocols::replication::view_service::keyed::{Command, Message, Node, Record, Reply, Setup};
-use synod_protocols::replication::view_service::{Arrangement, Config, Reads, View};
-use synod_sim::{ALL_STARTED, Clients, Step, Violation};
+use synod_protocols::replication::view_service::{self, Arrangement, Config, Reads, View};
+use synod_sim::{ALL_STARTED, Clients, Plan, Step, Violation};
 
-use super::registers::{Outcome, Registers, number};
+use super::machine::{self, Message, Node, Record, Reply};
+use super::registers::{Outcome, Registers};
+use crate::client_history::ClientHistory;
 use crate::entry::*;
 use crate::mechanism::shorthand::*;
 
@@ -26,6 +26,7 @@ const LAST_WRITES: u64 = 10;
 /// All nodes of a run with their clients.
 #[derive(Debug)]
 pub struct Servers {
+    config: Config,
     group: Group<Node>,
     pub(super) registers: Registers,
     keys: u64,
@@ -41,14 +42,31 @@ pub struct Servers {
 }
 
 impl Servers {
+    /// The ensemble of a run.
+    pub(super) fn of(plan: &Plan, settings: &Settings) -> Self {
+        let mut config = settings.config::<view_service::Node>(plan.nodes);
+        if settings.iter().any(|(name, value)| name == "reads" && value == "any") {
+            let reads = if plan.workload.is_multiple_of(3) { Reads::Everywhere } else { Reads::Tail };
+            config.arrangement = Arrangement::Chain { reads };
+        }
+        // In every other run, logs are so short that servers get all registers, and checkpoints replace
+        // records.
+        if plan.workload.is_multiple_of(2) {
+            (config.retained_max, config.records_max) = (5, 20);
+        }
+        let (clients, keys) = (settings.integer("clients"), settings.integer("keys"));
+        Servers::new(config, clients, keys, settings.duration("think"))
+    }
+
     /// Servers with clients that know the first view.
     pub(super) fn new(config: Config, clients: u64, keys: u64, think: Duration) -> Self {
         let first = View { number: 1, servers: config.servers.clone(), joining: None };
         let known =
             vec![[config.arrangement.answering(&first), first.servers.first().copied()]; clients as usize];
         let (group, registers) =
-            (Group::new(Setup::new(config, true)), Registers::new(clients, TIMEOUT, true));
+            (Group::new(machine::setup(config.clone())), Registers::new(clients, TIMEOUT, true));
         Servers {
+            config,
             group,
             registers,
             keys,
@@ -60,8 +78,12 @@ impl Servers {
         }
     }
 
+    pub(super) fn client_history(&mut self) -> Result<&mut ClientHistory, &'static str> {
+        Ok(&mut self.registers.history)
+    }
+
     fn reads_everywhere(&self) -> bool {
-        matches!(self.group.config.config.arrangement, Arrangement::Chain { reads } if reads != Reads::Tail)
+        matches!(self.config.arrangement, Arrangement::Chain { reads } if reads != Reads::Tail)
     }
 
     fn has_last_writes(&self) -> bool {
@@ -95,12 +117,9 @@ impl Ensemble for Servers {
         let known = self.known[client as usize][usize::from(is_write)]
             .filter(|_| is_write || !self.reads_everywhere());
         // The keys are x, y, z, a and so on.
-        let letter = Key::new(vec![b'a' + ((23 + key) % 26) as u8]).expect("a letter is short");
+        let letter = b'a' + ((23 + key) % 26) as u8;
         let operation = self.registers.next(client, key, is_write, now);
-        let command = match operation.value {
-            Some(value) => Command::Write(letter, Value::new(value.to_string()).expect("a number is short")),
-            None => Command::Read(letter),
-        };
+        let command = machine::command(letter, operation.value);
         self.registers.send(operation, known.unwrap_or(somewhere), command, clients);
         Ok(())
     }
@@ -114,7 +133,7 @@ impl Ensemble for Servers {
     ) -> Result<(), Violation> {
         let outcome = match &reply {
             Reply::Written(_) => Outcome::Written,
-            Reply::Value(value) => Outcome::Read(value.as_deref().map_or(0, number)),
+            Reply::Value(value) => Outcome::Read(machine::number(value)),
             _ => Outcome::Refused,
         };
         let now = clients.now().since_start();
@@ -134,7 +153,7 @@ impl Ensemble for Servers {
 
     fn observe(&mut self, nodes: &Nodes<'_, Self>, step: &Step<'_, Node>) -> Result<(), Violation> {
         let view = nodes.machine(step.node).map_or(0, |node| node.view().number);
-        let is_chain = matches!(self.group.config.config.arrangement, Arrangement::Chain { .. });
+        let is_chain = matches!(self.config.arrangement, Arrangement::Chain { .. });
         let violation = |broken: synod_machine::BrokenInvariant| {
             let property =
                 if is_chain && broken.property == "one primary" { "one tail" } else { broken.property };
@@ -163,8 +182,7 @@ impl Ensemble for Servers {
     /// Clients are answered, and all servers are back in the view with the same log.
     fn progressed(&mut self, nodes: &Nodes<'_, Self>, _: &[NodeId]) -> bool {
         let servers: Vec<_> = nodes.machines().filter_map(|(_, node)| node.server()).collect();
-        let (all, logs) =
-            (self.group.config.config.servers.len(), || servers.iter().map(|server| server.log().last()));
+        let (all, logs) = (self.config.servers.len(), || servers.iter().map(|server| server.log().last()));
         let is_complete = servers.len() == all
             && servers.iter().all(|server| server.place().is_some() && server.view().servers.len() == all);
         let so_far = (self.registers.written, self.registers.read);

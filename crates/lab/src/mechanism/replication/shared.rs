@@ -1,10 +1,9 @@
 //! The common parts of the entries of primary-backup and chain replication.
 
 use synod_machine::Machine;
-use synod_protocols::replication::view_service::{Arrangement, Node, Reads};
+use synod_protocols::replication::view_service::Node;
 use synod_sim::{Delay, DiskShape, NetworkShape, Plan, Swarm, Tolerance};
 
-use super::servers::Servers;
 use crate::entry::*;
 use crate::mechanism::shorthand::*;
 
@@ -38,13 +37,13 @@ macro_rules! mechanism {
             const ABOUT: &'static About = &$about;
 
             fn subject(&self, plan: &synod_sim::Plan, settings: &Settings) -> Self::Subject {
-                shared::subject(plan, settings)
+                EnsembleSubject::portable(super::servers::Servers::of(plan, settings))
             }
 
             fn client_history(
                 subject: &mut Self::Subject,
             ) -> Result<&mut crate::client_history::ClientHistory, &'static str> {
-                Ok(&mut subject.ensemble_mut().registers.history)
+                subject.ensemble_mut().client_history()
             }
 
             fn space(&self, settings: &Settings) -> synod_sim::Swarm {
@@ -63,21 +62,6 @@ macro_rules! mechanism {
     };
 }
 pub(super) use mechanism;
-
-pub(super) fn subject(plan: &Plan, settings: &Settings) -> EnsembleSubject<Servers> {
-    let mut config = settings.config::<Node>(plan.nodes);
-    if settings.iter().any(|(name, value)| name == "reads" && value == "any") {
-        let reads = if plan.workload.is_multiple_of(3) { Reads::Everywhere } else { Reads::Tail };
-        config.arrangement = Arrangement::Chain { reads };
-    }
-    // In every other run, logs are so short that servers get all registers, and checkpoints replace
-    // records.
-    if plan.workload.is_multiple_of(2) {
-        (config.retained_max, config.records_max) = (5, 20);
-    }
-    let (clients, keys) = (settings.integer("clients"), settings.integer("keys"));
-    EnsembleSubject::portable(Servers::new(config, clients, keys, settings.duration("think")))
-}
 
 /// All nodes return, because neither the view service nor the last server of a view can be
 /// replaced.

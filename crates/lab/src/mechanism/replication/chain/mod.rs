@@ -6,9 +6,12 @@ use super::{explore, measure, shared};
 use crate::entry::*;
 
 /// The catalogue entry.
-pub struct Chain;
+pub struct ChainMechanism;
 
-shared::mechanism!(Chain, ABOUT);
+#[allow(deprecated)]
+pub use super::released::Chain;
+
+shared::mechanism!(ChainMechanism, ABOUT);
 
 static ABOUT: About = About {
     name: "chain",

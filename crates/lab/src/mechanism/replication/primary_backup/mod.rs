@@ -6,9 +6,12 @@ use super::{explore, measure, shared};
 use crate::entry::*;
 
 /// The catalogue entry.
-pub struct PrimaryBackup;
+pub struct PrimaryBackupMechanism;
 
-shared::mechanism!(PrimaryBackup, ABOUT);
+#[allow(deprecated)]
+pub use super::released::PrimaryBackup;
+
+shared::mechanism!(PrimaryBackupMechanism, ABOUT);
 
 static ABOUT: About = About {
     name: "primary-backup",

@@ -5,11 +5,10 @@ use std::time::Duration;
 
 use synod_machine::{Group, NodeId, RequestId};
 use synod_protocols::clocks::{Dot, VersionVector};
-use synod_protocols::data::{Key, Value};
-use synod_protocols::replication::quorum::keyed::{Command, Quorum, Record, Reply, invariants};
 use synod_protocols::replication::quorum::{VersionedValue, Versions};
-use synod_sim::{ALL_STARTED, Clients, Violation};
+use synod_sim::{ALL_STARTED, Clients, Plan, Violation};
 
+use super::machine::{self, Command, Quorum, Record, Reply, invariants};
 use crate::client_history::ClientHistory;
 use crate::entry::*;
 use crate::mechanism::replication::registers::{Operation, Outcome, Registers, number};
@@ -57,6 +56,21 @@ struct Versioned {
 }
 
 impl Replicas {
+    /// The ensemble of a run, with these N, R and W.
+    pub(super) fn of(plan: &Plan, settings: &Settings, sizes: [u64; 3]) -> Self {
+        let (ring, mut config) = settings.config::<Quorum>(plan.nodes);
+        if settings.word("versions") == "any" && !plan.workload.is_multiple_of(2) {
+            config.versions = Versions::Vectors;
+        }
+        [config.copies, config.read, config.write] = sizes.map(|size| size as usize);
+        // In a third of the runs, the log is so short that it is compacted.
+        if plan.workload.is_multiple_of(3) {
+            config.records_max = 20;
+        }
+        let (keys, think) = (settings.integer("keys") as usize, settings.duration("think"));
+        Replicas::new(Group::new((ring, config)), keys, think)
+    }
+
     /// Replicas whose clients use `keys` keys.
     pub fn new(group: Group<Quorum>, keys: usize, think: Duration) -> Self {
         let registers = Registers::new(CLIENTS as u64, TIMEOUT, group.config.1.versions == Versions::Tags);
@@ -89,7 +103,7 @@ impl Replicas {
                     self.tally.add("quorum.siblings");
                 }
                 for (dot, value) in &known.complete[..session.complete] {
-                    invariants::not_stale(&name(key), reply, dot)
+                    machine::not_stale(key, reply, dot)
                         .map_err(|sentence| Violation::new("no stale read", [from], sentence))?;
                     if !values.iter().any(|read| number(read) == *value) && !known.replaced.contains(dot) {
                         let sentence = format!(
@@ -104,10 +118,6 @@ impl Replicas {
         }
         Ok(())
     }
-}
-
-fn name(key: u64) -> Key {
-    Key::new(format!("k{key}")).expect("a number is short")
 }
 
 impl Ensemble for Replicas {
@@ -133,14 +143,10 @@ impl Ensemble for Replicas {
         let operation = self.registers.next(client, key, draw.below(2) == 0 && self.healed.is_none(), now);
         let (known, session) = (&mut self.keys[key as usize], &mut self.sessions[client as usize]);
         session.complete = known.complete.len();
-        let command = operation.value.map_or(Command::Read { key: name(key) }, |value| {
+        let command = operation.value.map_or(Command::Read { key: machine::key(key) }, |value| {
             let seen = session.seen.get(&key).cloned().unwrap_or_default();
             known.replaced.merge(&seen);
-            Command::Write {
-                key: name(key),
-                value: Value::new(value.to_string()).expect("a number is short"),
-                seen,
-            }
+            Command::Write { key: machine::key(key), value: machine::value(value), seen }
         });
         self.registers.send(operation, session.redirected.take().unwrap_or(somewhere), command, clients);
         Ok(())
@@ -185,7 +191,7 @@ impl Ensemble for Replicas {
             (survivors.iter().filter_map(|node| nodes.machine(*node)), self.keys.len() as u64);
         self.healed.is_some_and(|before| self.registers.read > before + keys * 2)
             && machines.clone().count() == survivors.len()
-            && invariants::converged(machines, (0..keys).map(name)).is_ok()
+            && invariants::converged(machines, (0..keys).map(machine::key)).is_ok()
     }
 
     fn check_end(&mut self, _: &Nodes<'_, Self>) -> Result<(), Violation> {

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use synod_machine::{Group, Machine};
+use synod_machine::Machine;
 use synod_protocols::replication::quorum::keyed::Quorum as Node;
-use synod_protocols::replication::quorum::{SOURCE, Versions, cost};
+use synod_protocols::replication::quorum::{SOURCE, cost};
 use synod_sim::{Delay, DiskShape, Fault, FaultKind, NetworkShape, Plan, Swarm, Tolerance};
 
 use crate::client_history::ClientHistory;
@@ -14,30 +14,25 @@ use crate::mechanism::shorthand::*;
 mod delays;
 mod ensemble;
 mod explore;
+mod machine;
 mod measure;
+mod released;
 
 use ensemble::Replicas;
 
 /// The catalogue entry.
-pub struct Quorum;
+pub struct QuorumMechanism;
 
-impl Mechanism for Quorum {
+#[allow(deprecated)]
+pub use released::Quorum;
+
+impl Mechanism for QuorumMechanism {
     type Subject = EnsembleSubject<Replicas>;
 
     const ABOUT: &'static About = &ABOUT;
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
-        let (ring, mut config) = settings.config::<Node>(plan.nodes);
-        if settings.word("versions") == "any" && !plan.workload.is_multiple_of(2) {
-            config.versions = Versions::Vectors;
-        }
-        [config.copies, config.read, config.write] = sizes(settings, plan.nodes).map(|size| size as usize);
-        // In a third of the runs, the log is so short that it is compacted.
-        if plan.workload.is_multiple_of(3) {
-            config.records_max = 20;
-        }
-        let (keys, think) = (settings.integer("keys") as usize, settings.duration("think"));
-        EnsembleSubject::portable(Replicas::new(Group::new((ring, config)), keys, think))
+        EnsembleSubject::portable(Replicas::of(plan, settings, sizes(settings, plan.nodes)))
     }
 
     fn check_settings(&self, settings: &Settings, nodes: u64) -> Result<(), String> {

@@ -6,12 +6,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use synod_machine::{Effect, Group, Mono, NodeId, RequestId};
-use synod_protocols::data::Value;
 use synod_protocols::routing::chord::invariants::{Members, RingViolation};
-use synod_protocols::routing::chord::keyed::{Chord, Command, Key, Reply};
 use synod_protocols::routing::chord::{Event, Found, Identifier, LookupMode, Membership, Peer, Ring, Setup};
-use synod_sim::{ALL_STARTED, Clients, InputKind, Step, Violation};
+use synod_sim::{ALL_STARTED, Clients, InputKind, Plan, Step, Violation};
 
+use super::machine::{self, Chord, Command, Reply, put};
 use crate::entry::*;
 use crate::mechanism::shorthand::*;
 
@@ -35,7 +34,7 @@ pub struct ChordNodes {
     went: Mono,
 
     /// Whether the clients begin with one put and one get.
-    pub(super) has_scene: bool,
+    has_scene: bool,
     healed: bool,
     /// Founders that have not started yet. Properties are checked when all have.
     unfounded: BTreeSet<NodeId>,
@@ -78,6 +77,20 @@ const SCENE_GET: u64 = u64::MAX - 2;
 pub(super) const SCENE_LENGTH: Duration = ms(60);
 
 impl ChordNodes {
+    /// The ensemble of a run.
+    pub(super) fn of(plan: &Plan, settings: &Settings) -> Self {
+        let mut setup =
+            config_in_full::<Chord>(settings, plan.nodes, &format!("bits={BITS} founders=n1..n{FOUNDERS}"));
+        // The timeout is a round trip, and some more for clock drift.
+        let bound = plan.network.delay_bound.unwrap_or(plan.network.delay.most());
+        setup.config.answer_timeout = bound * 2 + bound / 10 + micros(100);
+        // The founders are up by then.
+        setup.config.join_after = ms(15);
+        let mut nodes = ChordNodes::new(setup);
+        nodes.has_scene = has_scene(plan);
+        nodes
+    }
+
     /// The nodes of a ring.
     pub fn new(setup: Setup) -> Self {
         let unfounded = setup.founders.iter().copied().collect();
@@ -125,7 +138,7 @@ impl ChordNodes {
     }
 
     fn members<'a>(nodes: &Nodes<'a, Self>) -> Members<'a> {
-        Members::of_keyed(nodes.machines().map(|(_, chord)| chord))
+        machine::members(nodes.machines().map(|(_, chord)| chord))
     }
 
     fn play_scene(&mut self, is_put: bool, clients: &mut Clients<Chord>) {
@@ -135,7 +148,7 @@ impl ChordNodes {
             (NodeId(4), put(key, 1), Asked::Put { key, value: 1 })
         } else {
             let least = self.keys.get(&key).map_or(0, |written| written.complete);
-            (NodeId(3), Command::Get { key: Key::At(key) }, Asked::Get { key, least })
+            (NodeId(3), Command::Get { key: machine::key(key) }, Asked::Get { key, least })
         };
         self.asked.insert(clients.send(node.0, node, command), asked);
     }
@@ -153,14 +166,14 @@ impl ChordNodes {
             1 | 2 => {
                 let key = Identifier(clients.draw.below(1 << BITS));
                 let manner = if draw == 1 { LookupMode::Iterative } else { LookupMode::Recursive };
-                (Command::Lookup { key: Key::At(key), manner }, Asked::Lookup)
+                (Command::Lookup { key: machine::key(key), manner }, Asked::Lookup)
             }
             _ if draw % 2 == 0 && !written.open => {
                 let value = written.begun + 1;
                 self.keys.insert(key, Written { begun: value, open: true, ..written });
                 (put(key, value), Asked::Put { key, value })
             }
-            _ => (Command::Get { key: Key::At(key) }, Asked::Get { key, least: written.complete }),
+            _ => (Command::Get { key: machine::key(key) }, Asked::Get { key, least: written.complete }),
         };
         let id = clients.send(node.0, node, command);
         self.asked.insert(id, asked);
@@ -225,11 +238,6 @@ impl ChordNodes {
         };
         Err(Violation::new("right owner", [from], sentence))
     }
-}
-
-/// Keys are positions, so that a diagram shows which node owns each.
-fn put(key: Identifier, value: u64) -> Command {
-    Command::Put { key: Key::At(key), value: Value::new(value.to_string()).expect("a number is short") }
 }
 
 impl Ensemble for ChordNodes {

@@ -14,33 +14,29 @@ use crate::mechanism::shorthand::*;
 mod churn;
 mod ensemble;
 
+mod machine;
 mod measure;
+mod released;
 mod tables;
 
 use ensemble::{BITS, ChordNodes, FOUNDERS, QUIET};
 
 /// The catalogue entry.
-pub struct Chord;
+pub struct ChordMechanism;
+
+#[allow(deprecated)]
+pub use released::Chord;
 
 /// The time by which all founders are up and know each other.
 const FOUNDED: Duration = ms(200);
 
-impl Mechanism for Chord {
+impl Mechanism for ChordMechanism {
     type Subject = EnsembleSubject<ChordNodes>;
 
     const ABOUT: &'static About = &ABOUT;
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
-        let mut setup =
-            config_in_full::<Node>(settings, plan.nodes, &format!("bits={BITS} founders=n1..n{FOUNDERS}"));
-        // The timeout is a round trip, and some more for clock drift.
-        let bound = plan.network.delay_bound.unwrap_or(plan.network.delay.most());
-        setup.config.answer_timeout = bound * 2 + bound / 10 + micros(100);
-        // The founders are up by then.
-        setup.config.join_after = ms(15);
-        let mut nodes = ChordNodes::new(setup);
-        nodes.has_scene = has_scene(plan);
-        EnsembleSubject::portable(nodes)
+        EnsembleSubject::portable(ChordNodes::of(plan, settings))
     }
 
     fn space(&self, settings: &Settings) -> Swarm {
