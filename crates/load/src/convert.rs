@@ -50,7 +50,7 @@ impl Call {
     }
 
     /// The method that takes the message.
-    pub fn method(&self) -> RpcMethod {
+    pub fn rpc_method(&self) -> RpcMethod {
         match self {
             Self::Put(_) => RpcMethod::Put,
             Self::Delete(_) => RpcMethod::DeleteRange,
@@ -82,7 +82,7 @@ impl Call {
     {
         let mut grpc = Grpc::new(transport).max_decoding_message_size(usize::MAX);
         grpc.ready().await.map_err(|error| Status::from_error(error.into()))?;
-        let (mut message, path) = (Vec::new(), PathAndQuery::from_static(self.method().path()));
+        let (mut message, path) = (Vec::new(), PathAndQuery::from_static(self.rpc_method().path()));
         self.encode(&mut message);
         Ok(grpc.unary(tonic::Request::new(message.into()), path, Encoded).await?.into_inner())
     }

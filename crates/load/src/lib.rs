@@ -8,6 +8,7 @@
 pub mod convert;
 mod generator;
 mod history;
+mod released;
 mod rng;
 pub mod value;
 mod workload;

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! identity   the node and its group, written once
+//! started    an empty file, which says that both folders were created
 //! records/   the engine
 //! node/      the log and the addresses of peers, which `synod_run` keeps
 //! ```
@@ -16,6 +17,7 @@ use synod_process::Failure;
 
 const FORMAT: u32 = 1;
 const IDENTITY: &str = "identity";
+const STARTED: &str = "started";
 const UNFINISHED_IDENTITY: &str = "identity.new";
 
 /// A directory that no other process uses while this exists.
@@ -65,10 +67,12 @@ impl Directory {
         let identity = serde_json::from_slice::<Identity>(&text).ok();
         let identity = identity.filter(|identity| identity.format == FORMAT && identity.replicas > 0);
         let damaged = || self.unusable(format!("`{IDENTITY}` is damaged, or is not of format {FORMAT}"));
-        // The log alone would tell peers that this node has records which it has lost.
-        if self.log().exists() && !self.records().join("CURRENT").exists() {
+        // Either part alone would tell others that this node has records which it has lost.
+        let parts = [("records", self.records().join("CURRENT")), ("node", self.log().join("owner"))];
+        let missing = parts.iter().find(|(_, file)| !file.exists());
+        if let Some((folder, _)) = missing.filter(|_| self.path.join(STARTED).exists()) {
             let advice = "restore it, or empty the directory and start with --join";
-            return Err(self.unusable(format!("the folder `records` is missing or incomplete; {advice}")));
+            return Err(self.unusable(format!("the folder `{folder}` is missing or incomplete; {advice}")));
         }
         identity.ok_or_else(damaged).map(Some)
     }
@@ -95,6 +99,11 @@ impl Directory {
             File::open(self.path.join(".."))?.sync_all()
         };
         save().map_err(|error| self.unusable(error))
+    }
+
+    pub fn mark_started(&self) -> Result<(), Failure> {
+        let created = File::create(self.path.join(STARTED)).and_then(|file| file.sync_all());
+        created.and_then(|()| self.handle.sync_all()).map_err(|error| self.unusable(error))
     }
 
     pub fn records(&self) -> PathBuf {

@@ -258,6 +258,7 @@ fn open(
     }
     let founders = if identity.is_founder { &[id][..] } else { &[] };
     let node = run.start_with_worker(Store::new(id, config, founders), replica).map_err(failure)?;
+    directory.mark_started()?;
     let signer = Signer::new(&identity.group, settings.secret.as_deref());
     Ok(Service::new(node, views, identity.group.clone(), signer, settings.listen.ip().is_loopback()))
 }

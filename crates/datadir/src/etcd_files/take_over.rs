@@ -91,7 +91,7 @@ pub enum TakeOverError {
         .0.display()
     )]
     Behind(PathBuf),
-    /// Never returned: etcd's files of an earlier take-over are renamed.
+    /// etcd has run again after a take-over that was all but finished, and has begun without data.
     #[error("{}: etcd's files were kept here before: remove or rename them", .0.display())]
     Kept(PathBuf),
     /// The database file has no log beside it.
@@ -209,15 +209,20 @@ impl<'a> TakeOver<'a> {
         if !has_data_of_etcd(self.data_dir) {
             return Ok(None);
         }
+        if identity::exists(&self.fresh) && self.kept.exists() {
+            return Err(TakeOverError::Kept(self.kept.clone()));
+        }
         self.wal_dir.as_ref().map_or(Ok(()), LogDirectory::check_unused)?;
         let Some((file, log)) = self.open(observer)? else {
             tracing::warn!(kept = %self.kept.display(), "etcd was stopped before it stored anything: beginning without data");
-            self.keep_files()?;
+            self.rename_earlier_files()?;
+            fs::rename(&self.member, &self.kept).map_err(file_error(&self.kept))?;
             self.wal_dir.as_ref().map_or(Ok(()), |wal_dir| wal_dir.set_aside(KEPT))?;
             return Ok(None);
         };
         let mut notes = Vec::new();
         let cluster = self.cluster(&file, &log, &mut notes)?;
+        self.rename_earlier_files()?;
         let restored = self.create(&file, &log, &cluster, observer, &mut notes).inspect_err(|error| {
             if !matches!(error, TakeOverError::Interrupted) {
                 // It may have filled the disk. The next attempt removes what is left.
@@ -230,13 +235,14 @@ impl<'a> TakeOver<'a> {
                     .to_owned(),
             );
         }
-        self.keep_files()?;
+        fs::rename(&self.member, &self.kept).map_err(file_error(&self.kept))?;
+        sync_directory(self.data_dir)?;
         self.move_in()?;
         taken(Some(restored.revision), notes)
     }
 
-    /// Renames etcd's `member`. The files of an earlier take-over get the next free number.
-    fn keep_files(&self) -> Result<(), RestoreError> {
+    /// Gives etcd's files of an earlier take-over the next free number.
+    fn rename_earlier_files(&self) -> Result<(), RestoreError> {
         let wal_dir = self.wal_dir.as_ref().map(|wal_dir| &*wal_dir.path);
         let folders = || [self.data_dir].into_iter().chain(wal_dir);
         let is_free = |name: &String| folders().all(|folder| !folder.join(name).exists());
@@ -245,10 +251,9 @@ impl<'a> TakeOver<'a> {
             let older = folder.join(&name);
             fs::rename(folder.join(KEPT), &older).map_err(file_error(&older))?;
             sync_directory(folder)?;
-            tracing::info!(path = %older.display(), "renamed etcd's files of an earlier take-over");
+            tracing::warn!(path = %older.display(), "renamed etcd's files of an earlier take-over");
         }
-        fs::rename(&self.member, &self.kept).map_err(file_error(&self.kept))?;
-        sync_directory(self.data_dir)
+        Ok(())
     }
 
     /// Opens the database file and reads the log. `None` if etcd has written nothing into them.

@@ -471,6 +471,15 @@ fn a_log_in_a_directory_of_its_own_is_read_and_the_new_one_is_made_there() {
 }
 
 #[test]
+fn an_etcd_that_ran_before_the_last_rename_does_not_replace_the_import() {
+    let etcd = Etcd::served(1);
+    take_over_etcd(etcd.write()).expect("taken over");
+    fs::rename(etcd.path("member"), etcd.path("member.from-etcd")).expect("as before the last step");
+    etcd.write();
+    assert!(matches!(take_over_etcd(etcd.directory.path()), Err(TakeOverError::Kept(_))));
+}
+
+#[test]
 fn the_files_of_earlier_take_overs_get_a_number() {
     let etcd = Etcd::served(1);
     etcd.write();

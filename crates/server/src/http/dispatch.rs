@@ -221,7 +221,7 @@ impl<B: MemberApi> Dispatch<B> {
         Box::pin(async move { encode(LeaseService(edge.await?).renew(decode(message)?).await) })
     }
 
-    fn byte_permit(&self, message: &Bytes) -> Result<Option<OwnedSemaphorePermit>, Status> {
+    pub fn byte_permit(&self, message: &Bytes) -> Result<Option<OwnedSemaphorePermit>, Status> {
         if message.len() < LARGE_REQUEST_BYTES {
             return Ok(None);
         }

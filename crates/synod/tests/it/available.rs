@@ -264,12 +264,8 @@ fn wrong_flags_and_directories_are_refused() {
     machine.fails(&serve_command(1, "--id n2"), 64, "found that of n1");
     machine.fails(&serve_command(1, "--replicas 5"), 64, "the group has 3");
     machine.fails(&serve_command(1, "--join 127.0.0.1:$METRICS"), 64, "another group");
-    machine.fails(&format!("mv n1/node .; {}", serve_command(1, "")), 64, "`node` is missing");
-    machine.fails(
-        &format!("mv node n1; rm -r n1/records; {}", serve_command(1, "")),
-        64,
-        "`records` is missing",
-    );
+    machine.fails(&format!("rm -r n1/node/*; {}", serve_command(1, "")), 64, "`node` is missing");
+    machine.fails(&format!("rm -r n1/records; {}", serve_command(1, "")), 64, "`records` is missing");
     machine.fails(&format!("synod available status {AT}"), 69, "Connection refused");
     machine.fails("synod available torture --dir bin", 64, "name a new directory");
     other.stop();

@@ -44,9 +44,9 @@ fn a_node_goes_on_while_its_output_is_blocked() {
         output.stdout == format!("{COMMANDS}\n").as_bytes()
     };
     assert!((0..=COMMANDS).any(has_all));
-    let lines = BufReader::new(running.0.stdout.as_mut().unwrap()).lines().take(COMMANDS);
-    let mut sums: Vec<usize> =
-        lines.map(|line| line.unwrap()["add 1 -> ".len()..].parse().unwrap()).collect();
+    let lines = BufReader::new(running.0.stdout.as_mut().unwrap()).lines();
+    let sums = lines.filter_map(|line| line.unwrap().strip_prefix("add 1 -> ")?.parse().ok());
+    let mut sums: Vec<usize> = sums.take(COMMANDS).collect();
     sums.sort_unstable();
     assert!(sums.into_iter().eq(1..=COMMANDS));
 }

@@ -33,7 +33,7 @@ impl Caller {
 
     /// Buffers a call. `None` if the connection allows no more streams now.
     pub fn send(&mut self, call: &Call) -> Option<StreamId> {
-        let method = call.method();
+        let method = call.rpc_method();
         let head = self.heads.entry(method as usize).or_insert_with(|| self.connection.head(method.path()));
         self.connection.http().call(head, true, |out| call.encode(out))
     }

@@ -80,7 +80,17 @@ impl<B: MemberApi> Calls<B> {
         credentials: Option<Credentials>,
     ) {
         let Some(credentials) = credentials else { return self.start_stream(http, stream, rpc, call, None) };
-        let caller = self.dispatch.identify(rpc.method, credentials);
+        // The request waits with the call, and finding the user may have to wait for a leader.
+        let permit = match &call {
+            StreamingCall::Range(request)
+            | StreamingCall::Record(request)
+            | StreamingCall::Observe { request, .. } => self.dispatch.byte_permit(request),
+            StreamingCall::Watch { .. } | StreamingCall::Snapshot(_) => Ok(None),
+        };
+        if let Err(status) = &permit {
+            return end(http, stream, rpc, status);
+        }
+        let caller = self.dispatch.identify(rpc.method, credentials).inspect(move |_| drop(permit));
         self.pending.push(Pending::other(caller.map(move |caller| Completed::Caller(stream, caller))));
         self.insert(stream, rpc, CallState::Identifying(call));
     }

@@ -25,8 +25,9 @@ fn a_large_request_is_refused_while_too_many_bytes_wait() {
         assert_eq!(put(world, 10_000).await, None);
         assert_eq!(put(world, 10_000).await, Some(Code::ResourceExhausted as u32));
         assert_eq!(put(world, 100).await, None, "a small request is not counted");
-        for path in ["/v3lockpb.Lock/Lock", "/v3electionpb.Election/Observe"] {
-            // In both requests the first field is the name.
+        for path in ["/v3lockpb.Lock/Lock", "/v3electionpb.Election/Observe", "/etcdserverpb.KV/RangeStream"]
+        {
+            // In each request the first field is the name or the key.
             let request = pb::PutRequest { key: vec![1; 10_000].into(), ..Default::default() };
             let stream = world.client.call(path);
             world.client.send(stream, &[request.encode_to_vec()], true);
