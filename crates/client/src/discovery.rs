@@ -89,7 +89,7 @@ mod tests {
         assert_eq!(discovered("", true), Ok((both, None)));
         assert_eq!(discovered("plain", true), Ok((vec!["http://n3.example.com:3".into()], None)));
         let message = discovered("other", true).expect_err("no records").message.expect("a reason");
-        assert!(message.contains("_etcd-client-ssl-other._tcp.example.com has no SRV records"), "{message}");
+        assert!(message.contains("_etcd-client-ssl-other._tcp.example.com. has no SRV records"), "{message}");
     }
 
     #[test]

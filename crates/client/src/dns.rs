@@ -217,7 +217,6 @@ mod tests {
     #[test]
     fn a_name_is_completed_by_the_search_list() {
         let records = vec![("_s._tcp.etcd.b.test", "completed.test", 1), ("_s._tcp.etcd", "plain.test", 1)];
-        let servers = vec![synod_fake::name_server(records)];
         for (resolv_conf, name, expected) in [
             ("search a.test . b.test.\r\noptions rotate ndots:5", "_s._tcp.etcd", Some("completed.test")),
             ("search b.test\noptions ndots:5", "_s._tcp.etcd.", Some("plain.test")),
@@ -226,7 +225,8 @@ mod tests {
             ("search test", "_s._tcp.etcd.b", Some("completed.test")),
             ("search b.test", "_s._tcp.other", None),
         ] {
-            let resolver = Resolver { servers: servers.clone(), ..Resolver::parse(resolv_conf) };
+            let servers = vec![synod_fake::name_server(records.clone())];
+            let resolver = Resolver { servers, ..Resolver::parse(resolv_conf) };
             let found = resolver.service(name).expect("the server answers");
             assert_eq!(found.first().map(|target| &*target.host), expected, "{resolv_conf}");
         }
