@@ -203,6 +203,13 @@ async fn each_method_is_for_whom_it_is() {
     let eve = log_in(address, "eve", "e").await;
     let ann = log_in(address, "ann", "a").await;
     let root = log_in(address, "root", "r").await;
+    // RangeStream has no route in the gateway.
+    let mut kv = cluster.kv(0).await;
+    for (caller, expected) in [None, Some(&eve), Some(&ann), Some(&root)].into_iter().zip(ANN) {
+        let request = caller.map_or(tonic::Request::new(get("a")), |token| with_token(get("a"), token));
+        let found = super::support::merged(kv.range_stream(request).await).await;
+        assert_eq!(found.as_ref().map_or_else(|status| status.message(), |_| OK), expected);
+    }
     let rows = [about_keys(), about_members(), about_users()].concat();
     for (method, path, body, expected) in &rows {
         for (caller, expected) in [None, Some(&eve), Some(&ann), Some(&root)].into_iter().zip(expected) {
@@ -218,7 +225,7 @@ async fn each_method_is_for_whom_it_is() {
     let methods = services.flat_map(|service| {
         service.methods().map(|method| format!("{}/{}", service.name(), method.name())).collect::<Vec<_>>()
     });
-    let tested: BTreeSet<&str> = rows.iter().map(|(method, ..)| *method).collect();
+    let tested: BTreeSet<&str> = rows.iter().map(|(method, ..)| *method).chain(["KV/RangeStream"]).collect();
     let untested: Vec<String> = methods.filter(|method| !tested.contains(&method[..])).collect();
     assert_eq!(untested, [""; 0], "these methods need a row with their permissions");
 }
