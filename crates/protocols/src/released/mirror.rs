@@ -2,12 +2,15 @@
 //! because programs import variants from an enum, and match all of them.
 
 /// Declares the enum, and its conversions to and from the new one. `else` converts the variant
-/// that only the new one has.
+/// that only the new one has, and `as` names the function that converts a field without `From`.
 macro_rules! mirror {
+    (@convert $field:ident) => { $field.into() };
+    (@convert $field:ident $with:ident) => { $with($field) };
     ($(
         $(#[$attribute:meta])*
         $name:ident = $new:ty {$(
-            $variant:ident $({ $($field:ident: $type:ty),+ })? $(($($place:ident: $placed:ty),+))?,
+            $variant:ident $({ $($field:ident: $type:ty $(as $with:ident)?),+ })?
+            $(($($place:ident: $placed:ty),+))?,
         )+} $(, else $pattern:pat => $value:expr,)?
     )+) => {$(
         $(#[$attribute])*
@@ -24,7 +27,8 @@ macro_rules! mirror {
                 fn from(old: $name) -> New {
                     match old {$(
                         $name::$variant $({ $($field),+ })? $(($($place),+))? =>
-                            New::$variant $({ $($field: $field.into()),+ })? $(($($place.into()),+))?,
+                            New::$variant $({ $($field: mirror!(@convert $field $($with)?)),+ })?
+                                $(($($place.into()),+))?,
                     )+}
                 }
             }
@@ -33,7 +37,8 @@ macro_rules! mirror {
                 fn from(new: New) -> $name {
                     match new {
                         $(New::$variant $({ $($field),+ })? $(($($place),+))? =>
-                            $name::$variant $({ $($field: $field.into()),+ })? $(($($place.into()),+))?,)+
+                            $name::$variant $({ $($field: mirror!(@convert $field $($with)?)),+ })?
+                                $(($($place.into()),+))?,)+
                         $($pattern => $value,)?
                     }
                 }

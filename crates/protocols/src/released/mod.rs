@@ -7,6 +7,7 @@ mod fields;
 mod mirror;
 pub mod quorum_node;
 pub mod view_node;
+pub mod view_server;
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;

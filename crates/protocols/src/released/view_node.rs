@@ -12,6 +12,7 @@ use synod_machine::{
 };
 
 use super::mirror::{mirror, same_kinds, same_words};
+use super::view_server::{Log, Server, Update, each};
 use crate::adapter::step_as;
 use crate::replication::view_service::keyed::invariants::{History, propagation};
 use crate::replication::view_service::keyed::{self, Datum, Setup};
@@ -20,13 +21,6 @@ use crate::replication::view_service::{Config, Lsn, Service, Tick, View};
 /// The name of a register, a letter as in the papers' examples.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Key(pub char);
-
-/// An update in the log.
-pub type Update = keyed::Update<Key, u64>;
-/// A server's log.
-pub type Log = keyed::Log<Key, u64>;
-/// A server.
-pub type Server = keyed::Server<Key, u64>;
 
 // Letters and numbers count towards no limit.
 impl Datum for Key {
@@ -56,9 +50,13 @@ mirror! {
         View { view: View, at: Option<Mono> },
         Follow { view: u64, committed: Lsn },
         Transfer {
-            view: u64, after: Lsn, registers: Option<BTreeMap<Key, u64>>, updates: Vec<Update>, committed: Lsn
+            view: u64,
+            after: Lsn,
+            registers: Option<BTreeMap<Key, u64>>,
+            updates: Vec<Update> as each,
+            committed: Lsn
         },
-        Replicate { view: u64, updates: Vec<Update>, committed: Lsn },
+        Replicate { view: u64, updates: Vec<Update> as each, committed: Lsn },
         Ack { view: u64, lsn: Lsn },
         Ready { view: u64, node: NodeId },
         Query { view: u64, request: RequestId, key: Key },
@@ -68,7 +66,7 @@ mirror! {
     #[derive(Serialize, Deserialize)]
     Record = keyed::Record<Key, u64> {
         View(view: View),
-        Updates { after: Lsn, updates: Vec<Update>, committed: Lsn },
+        Updates { after: Lsn, updates: Vec<Update> as each, committed: Lsn },
         Checkpoint(view: View, log: Log),
     }
 }
@@ -102,22 +100,14 @@ impl Message {
     }
 }
 
-impl Log {
-    /// The committed value of a register.
-    pub fn value(&self, key: Key) -> u64 {
-        self.registers().get(&key).copied().unwrap_or(0)
-    }
-
-    /// The last update of a register that is not committed.
-    pub fn pending(&self, key: Key) -> Option<&Update> {
-        self.pending_of(&key)
-    }
-}
-
-impl Server {
-    /// A server before its start.
-    pub fn new(me: NodeId, config: Config) -> Self {
-        Server::with(me, config, true)
+impl History {
+    /// A server has committed an update: it must be the one that was committed or acknowledged at
+    /// this position before.
+    ///
+    /// # Errors
+    /// `no lost write`
+    pub fn committed(&mut self, update: &Update) -> Result<(), BrokenInvariant> {
+        self.committed_at(update.lsn, update.request)
     }
 }
 
@@ -174,7 +164,7 @@ impl Machine for Node {
     fn step(&mut self, cx: &Context<'_>, input: Input<Self>, fx: &mut Effects<'_, Self>) {
         step_as::<keyed::Node<Key, u64>, Self>(input, fx, |input, fx| match self {
             Node::Service(service) => service.step(cx, input, fx),
-            Node::Server(server) => server.step(cx, input, fx),
+            Node::Server(server) => server.change(|server| server.step(cx, input, fx)),
         });
     }
 
@@ -188,7 +178,7 @@ impl Machine for Node {
 
     fn inspect(&self, view: &mut Inspection) {
         view.show("view", self.view());
-        self.server().inspect(|server| server.inspect(view));
+        self.server().inspect(|server| server.keyed().inspect(view));
     }
 }
 
@@ -225,11 +215,11 @@ impl Describe for Node {
     }
 
     fn role_letter(&self) -> char {
-        self.server().map_or('V', Server::role_letter)
+        self.server().map_or('V', |server| server.keyed().role_letter())
     }
 
     fn summary(&self) -> String {
-        self.server().map_or_else(|| format!("view {:?}", self.view()), Server::summary)
+        self.server().map_or_else(|| format!("view {:?}", self.view()), |server| server.keyed().summary())
     }
 
     fn observe(history: &mut History, _: NodeId, seen: Observed<'_, Self>) -> Result<(), BrokenInvariant> {
@@ -248,7 +238,7 @@ impl Describe for Node {
 pub fn update_propagation<'a>(
     nodes: impl Iterator<Item = (NodeId, &'a Node)> + Clone,
 ) -> Result<(), BrokenInvariant> {
-    propagation(nodes.filter_map(|(id, node)| Some((id, node.server()?))))
+    propagation(nodes.filter_map(|(id, node)| Some((id, node.server()?.keyed()))))
 }
 
 same_kinds!(Message = keyed::Message<Key, u64>);

@@ -108,7 +108,7 @@ impl Describe for Node {
 
     fn observe(history: &mut History, _: NodeId, seen: Observed<'_, Self>) -> Result<(), BrokenInvariant> {
         match seen {
-            Observed::Event(Event::Committed(update)) => history.committed(update),
+            Observed::Event(Event::Committed(update)) => history.committed_at(update.lsn, update.request),
             _ => Ok(()),
         }
     }

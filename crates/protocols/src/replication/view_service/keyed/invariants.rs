@@ -21,16 +21,15 @@ pub struct History {
 }
 
 impl History {
-    /// A server has committed an update: it must be the one that was committed or acknowledged at
-    /// this position before.
+    /// A server has committed the update of `request` at `lsn`: it must be the one that was
+    /// committed or acknowledged at this position before.
     ///
     /// # Errors
     /// `no lost write`
-    pub fn committed<K, V>(&mut self, update: &Update<K, V>) -> Result<(), BrokenInvariant> {
-        let Update { lsn, request, .. } = *update;
+    pub fn committed_at(&mut self, lsn: Lsn, request: RequestId) -> Result<(), BrokenInvariant> {
         let lost = self.committed.insert(lsn, request).filter(|before| *before != request);
         let lost = lost.or_else(|| self.acknowledged_beside(lsn, request));
-        lost.map_or(Ok(()), |request| Err(lost_write(update.lsn, request, update.request)))
+        lost.map_or(Ok(()), |lost| Err(lost_write(lsn, lost, request)))
     }
 
     /// An update was acknowledged to its client with this position.

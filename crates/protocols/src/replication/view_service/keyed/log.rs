@@ -170,6 +170,11 @@ impl<K: Datum, V: Datum> Log<K, V> {
         committed
     }
 
+    /// The updates that are still in the log, in order.
+    pub(crate) fn updates(&self) -> impl Iterator<Item = &Update<K, V>> {
+        self.updates.values()
+    }
+
     /// The last update of a register that is not committed.
     pub(crate) fn pending_of(&self, key: &K) -> Option<&Update<K, V>> {
         let mut pending = self.updates.range(self.committed.next()..).rev().map(|(_, update)| update);
