@@ -28,6 +28,14 @@ const SOURCES: &[&str] = &[
 /// The methods that came after the release of their service. Programs implement its trait without
 /// them, so they have a default body and no type of their own.
 const ADDED_LATER: &[&str] = &["RangeStream"];
+/// The fields that came after the release of their message, which programs build field by field.
+/// They are in the descriptors, and in Rust in the module `later`. Each stands last in its message,
+/// because comments belong to fields by their position.
+const LATER_FIELDS: &[(&str, &str)] = &[
+    ("SnapshotResponse", "version"),
+    ("StatusResponse", "storageVersion"),
+    ("StatusResponse", "downgradeInfo"),
+];
 /// Where the sources are, from the repository's root.
 const PROTO: &str = "crates/api/proto";
 /// Where the result is.
@@ -49,7 +57,11 @@ fn main() -> anyhow::Result<()> {
 /// Writes a file for each package, the table, and the descriptors, which the JSON gateway reads.
 fn generate(proto: &Path, folder: &Path) -> anyhow::Result<()> {
     let mut descriptors = protox::compile(SOURCES, [proto])?;
-    let with_comments = descriptors.clone();
+    let mut with_comments = descriptors.clone();
+    for message in with_comments.file.iter_mut().flat_map(|file| &mut file.message_type) {
+        let name = message.name().to_owned();
+        message.field.retain(|field| !LATER_FIELDS.contains(&(&name, field.name())));
+    }
     descriptors.file.iter_mut().for_each(|file| file.source_code_info = None);
     fs::write(folder.join("descriptors.bin"), descriptors.encode_to_vec())?;
     let (rows, table) = mpsc::channel();

@@ -1,5 +1,5 @@
-//! The messages and methods of the etcd v3 API, compatible with etcd 3.5 field by field, and
-//! `RangeStream` of etcd 3.7.
+//! The messages and methods of the etcd v3 API, compatible with etcd 3.7 field by field. Three
+//! fields are apart from their messages, in [`later`].
 //!
 //! `cargo xtask generate` writes `generated/` from the files in `proto/`: the messages of each
 //! package, and one table of all methods. The macro `rpcs!` turns the table into [`RpcMethod`],
@@ -7,6 +7,7 @@
 //!
 //! `bytes` fields are [`Bytes`](prost::bytes::Bytes): slices of the buffer that a message came in.
 
+pub mod later;
 pub mod observers;
 mod released;
 mod rpcs;

@@ -74,9 +74,13 @@ pub use summary::Summary;
 macro_rules! call {
     ($client:expr, $repeat:ident, $service:ident.$method:ident($request:expr)) => {
         async {
-            let request = &$request;
-            let send = async |channel| $crate::$service(channel).$method(Clone::clone(request)).await;
-            $client.call($crate::Repeat::$repeat, send).await
+            let (client, request) = (&$client, &$request);
+            client.check_size(request)?;
+            let send = async |channel| {
+                let mut stub = $crate::$service(channel).max_decoding_message_size(client.answer_bytes_max());
+                stub.$method(Clone::clone(request)).await
+            };
+            client.call($crate::Repeat::$repeat, send).await
         }
     };
 }
@@ -116,6 +120,10 @@ pub struct Options {
     pub keepalive_timeout: Duration,
     /// The user, for servers with authentication.
     pub user: Option<User>,
+    /// The size of the largest request that is sent. By default the server decides.
+    pub request_bytes_max: Option<usize>,
+    /// The size of the largest answer that is accepted, in the place of 2 GiB.
+    pub answer_bytes_max: Option<usize>,
 }
 
 /// The default timeout for an answer.
@@ -140,6 +148,8 @@ impl Options {
             keepalive_time: Duration::from_secs(10),
             keepalive_timeout: Duration::from_secs(6),
             user: None,
+            request_bytes_max: None,
+            answer_bytes_max: None,
         }
     }
 }
@@ -160,6 +170,8 @@ pub struct Client {
     command_timeout: Option<Duration>,
     user: Option<User>,
     waits_for_server: bool,
+    request_bytes_max: usize,
+    answer_bytes_max: usize,
 }
 
 impl Client {
@@ -170,6 +182,8 @@ impl Client {
             command_timeout: options.command_timeout,
             user: options.user.clone(),
             waits_for_server: options.waits_for_server,
+            request_bytes_max: options.request_bytes_max.unwrap_or(usize::MAX),
+            answer_bytes_max: options.answer_bytes_max.unwrap_or(ANSWER_BYTES_MAX),
         })
     }
 
@@ -189,6 +203,23 @@ impl Client {
     /// The number of endpoints.
     pub fn endpoints(&self) -> usize {
         self.endpoints.len()
+    }
+
+    /// The size of the largest answer that is accepted.
+    pub fn answer_bytes_max(&self) -> usize {
+        self.answer_bytes_max
+    }
+
+    /// Refuses a request that is too large. tonic would notice that only after it has begun to
+    /// send, when the outcome of a write counts as unknown.
+    pub fn check_size(&self, request: &impl prost::Message) -> Result<(), Failure> {
+        let (bytes, max) = (request.encoded_len(), self.request_bytes_max);
+        if bytes <= max {
+            return Ok(());
+        }
+        Err(Failure::refused(format!(
+            "the request has {bytes} bytes and the limit is {max}; raise --max-request-bytes"
+        )))
     }
 
     /// Sends a request to the first healthy endpoint.
@@ -336,6 +367,8 @@ fn unknown_outcome(reason: String) -> Failure {
 pub fn failure_of(status: &Status) -> Failure {
     if is_lost_connection(status) || status.code() == Code::DeadlineExceeded {
         Failure::unreachable(reason(status))
+    } else if status.code() == Code::OutOfRange && status.message().contains("message length too large") {
+        Failure::refused(format!("{}; raise --max-recv-bytes, or ask for less", reason(status)))
     } else {
         Failure::refused(reason(status))
     }

@@ -19,25 +19,40 @@ pub type Channel = InterceptedService<transport::Channel, Token>;
 /// A function that sends a request.
 pub type Attempt<'a> = dyn Fn(Channel) -> LocalBoxFuture<'a, Result<(), Status>> + 'a;
 
-/// A user with a password.
+/// A user with a password or a token.
 #[derive(Clone)]
 pub struct User {
-    name: String,
-    password: String,
+    proof: Proof,
     /// The token of the last login. A server spends some 100 ms on checking a password.
     last_token: Arc<Mutex<Option<Token>>>,
 }
 
+#[derive(Clone)]
+enum Proof {
+    Password(AuthenticateRequest),
+    Token(String),
+}
+
 impl fmt::Debug for User {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("User").field("name", &self.name).finish_non_exhaustive()
+        let mut user = f.debug_struct("User");
+        if let Proof::Password(login) = &self.proof {
+            user.field("name", &login.name);
+        }
+        user.finish_non_exhaustive()
     }
 }
 
 impl User {
     /// A user who has not logged in yet.
     pub fn new(name: impl Into<String>, password: impl Into<String>) -> Self {
-        User { name: name.into(), password: password.into(), last_token: Arc::default() }
+        let login = AuthenticateRequest { name: name.into(), password: password.into() };
+        User { proof: Proof::Password(login), last_token: Arc::default() }
+    }
+
+    /// A user who has a token from elsewhere, and never logs in.
+    pub fn with_token(token: impl Into<String>) -> Self {
+        User { proof: Proof::Token(token.into()), last_token: Arc::default() }
     }
 
     fn last_token(&self) -> MutexGuard<'_, Option<Token>> {
@@ -46,7 +61,10 @@ impl User {
 
     /// A token; `None` if authentication is disabled.
     pub async fn token(&self, channel: transport::Channel) -> Result<Option<String>, Status> {
-        let request = AuthenticateRequest { name: self.name.clone(), password: self.password.clone() };
+        let request = match &self.proof {
+            Proof::Password(login) => login.clone(),
+            Proof::Token(token) => return Ok(Some(token.clone())),
+        };
         match AuthClient::new(channel).authenticate(request).await {
             Ok(response) => Ok(Some(response.into_inner().token)),
             Err(status) if status.message() == errors::AUTH_NOT_ENABLED => Ok(None),

@@ -1,6 +1,7 @@
 //! Asks a member for its status and its list of members, in a way that needs no user.
 
 use synod_api::etcdserverpb::{MemberListRequest, MemberListResponse, StatusRequest, StatusResponse};
+use synod_api::later::{FullStatus, StatusClient};
 use synod_api::observers::{ListRequest, ListResponse};
 use synod_api::summary::{Link, Release, SummaryClient, SummaryRequest, SummaryResponse};
 use synod_process::Failure;
@@ -64,14 +65,14 @@ impl Client {
         }
     }
 
-    /// The status of a member, also for a client without a user.
-    pub async fn status(&self) -> Result<StatusResponse, Failure> {
+    /// The status of a member, also for a client without a user. That one gets no later fields.
+    pub async fn status(&self) -> Result<FullStatus, Failure> {
         match self
-            .call(Repeat::Allowed, async |channel| maintenance(channel).status(StatusRequest {}).await)
+            .call(Repeat::Allowed, async |channel| StatusClient::new(channel).status(StatusRequest {}).await)
             .await
         {
             Err(failure) if is_for_users(&failure) => {
-                Ok(self.call(Repeat::Allowed, Summary::ask).await?.status)
+                Ok(self.call(Repeat::Allowed, Summary::ask).await?.status.into())
             }
             status => status,
         }

@@ -10,7 +10,7 @@ mod program;
 
 pub use global::{GlobalOptions, hide_unused};
 pub(crate) use go_flags::{parse_script_line, parse_switch};
-pub use program::{ETCD_VERSION, Program};
+pub use program::{API_VERSION, ETCD_VERSION, Program};
 
 /// The layout of every help text: the examples come before the usage and the options.
 pub const TEMPLATE: &str =

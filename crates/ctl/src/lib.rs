@@ -10,6 +10,6 @@ mod format;
 mod key_range;
 
 pub use commands::{
-    Context, alarm, auth, bench, block_on, check, compact, defrag, del, elect, endpoint, get, lease, lock,
-    make_mirror, member, move_leader, put, role, shard, snapshot, status, txn, user, watch,
+    Context, alarm, auth, bench, block_on, check, compact, defrag, del, downgrade, elect, endpoint, get,
+    lease, lock, make_mirror, member, move_leader, put, role, shard, snapshot, status, txn, user, watch,
 };

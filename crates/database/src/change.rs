@@ -8,6 +8,7 @@ use synod_storage::mvcc::{LeaseId, Operation};
 use crate::auth::{Caller, UserChange};
 use crate::codec::{Codec, decode};
 use crate::decided::Decided;
+use crate::membership::LEARNERS_MAX;
 use crate::shard_map::ShardChange;
 use crate::{Attributes, Level, MemberChange, MembershipChange, VoteChange};
 
@@ -66,6 +67,16 @@ pub enum Change {
     Publish(Attributes),
     /// A change of the members.
     Membership(Option<Caller>, MembershipChange),
+    /// The addition of a learner, with a limit in the place of [`LEARNERS_MAX`]. The limit is in
+    /// the log because members may be configured differently, and must all decide alike.
+    FurtherLearner {
+        /// The caller, who needs the role root.
+        caller: Caller,
+        /// The addition.
+        change: MembershipChange,
+        /// The most learners that the cluster may have afterwards.
+        learners_max: u32,
+    },
     /// A change of which members vote.
     Votes(Caller, VoteChange),
     /// A change of the cluster's own state: alarms and comparisons.
@@ -95,6 +106,7 @@ impl Change {
             Change::Membership(Some(_), _) | Change::Cluster(Some(_), _) => Level::CALLERS,
             Change::Votes(..) => Level::OBSERVERS,
             Change::Shards(..) | Change::Decided(..) | Change::Compared { .. } => Level::SHARDS,
+            Change::FurtherLearner { .. } => Level::LEARNERS,
         }
     }
 
@@ -109,7 +121,18 @@ impl Change {
 
     /// The change of the members, if it is one.
     pub fn membership(&self) -> Option<&MembershipChange> {
-        if let Change::Membership(_, change) = self { Some(change) } else { None }
+        match self {
+            Change::Membership(_, change) | Change::FurtherLearner { change, .. } => Some(change),
+            _ => None,
+        }
+    }
+
+    /// The most learners that the cluster may have after this change of the members.
+    pub(crate) fn learners_max(&self) -> usize {
+        match self {
+            Change::FurtherLearner { learners_max, .. } => *learners_max as usize,
+            _ => LEARNERS_MAX,
+        }
     }
 
     /// The form of a change of members or alarms before [`Level::CALLERS`].
@@ -170,6 +193,9 @@ impl Change {
             Change::Decided(caller, decided) => tagged(caller, 16, decided, out),
             Change::Votes(caller, change) => tagged(caller, 17, change, out),
             Change::Compared { caller, at, sums } => tagged(caller, 20, &(*at, sums.clone()), out),
+            Change::FurtherLearner { caller, change, learners_max } => {
+                tagged(caller, 21, &(*learners_max, change.clone()), out)
+            }
         }
     }
 
@@ -191,6 +217,10 @@ impl Change {
                     16 => Change::Decided(caller, Codec::from_bytes(body)?),
                     17 => Change::Votes(caller, Codec::from_bytes(body)?),
                     20 => Codec::from_bytes(body).map(|(at, sums)| Change::Compared { caller, at, sums })?,
+                    21 => {
+                        let (learners_max, change) = Codec::from_bytes(body)?;
+                        Change::FurtherLearner { caller, change, learners_max }
+                    }
                     _ => Change::Users(caller, Codec::from_bytes(bytes)?),
                 }
             }

@@ -21,7 +21,8 @@
 //!    never answers, and must be removable.
 //! 4. The first such entry raises the cluster's level. The level is in every replica's store and in
 //!    its snapshots. Before that, any member can return to an older program. After it, an older
-//!    program refuses the store at its start.
+//!    program refuses the store at its start. The exception is an entry that leaves nothing new in
+//!    the store: the addition of a further learner.
 //! 5. A program that finds an entry, a snapshot or a store of a higher level than its own stops
 //!    with a message that explains this. Nothing is lost: the newer program can continue.
 //!
@@ -56,10 +57,20 @@ impl Level {
     pub const OBSERVERS: Level = Level(7);
     /// A keyspace that is divided into shards.
     pub const SHARDS: Level = Level(8);
-    /// Probes between the members' failure detectors. No entry and no store has this level.
+    /// Probes between the members' failure detectors. No store has this level.
     pub const PROBES: Level = Level(9);
+    /// The addition of a learner beside another one. It came with the probes.
+    pub(crate) const LEARNERS: Level = Level::PROBES;
     /// The highest that this program reads.
     pub const NEWEST: Level = Level::PROBES;
+
+    /// The level that a cluster has at least after an entry of this level.
+    ///
+    /// Older programs read a list with several learners. And a cluster at [`Level::SHARDS`] or
+    /// above is treated as one that may be divided.
+    pub(crate) fn lasting(self) -> Level {
+        if self == Level::LEARNERS { Level::FIRST } else { self }
+    }
 }
 
 impl Default for Level {

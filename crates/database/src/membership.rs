@@ -34,7 +34,7 @@ use crate::codec::{Codec, decode, record, urls, variants};
 pub const VOTERS_MAX: usize = 5;
 /// The most members, learners included. Consensus has the same limit.
 pub const MEMBERS_MAX: usize = 64;
-/// The most learners, as in etcd.
+/// The most learners, as in etcd, unless their addition names another limit.
 pub const LEARNERS_MAX: usize = 1;
 /// The most peer URLs of a member.
 pub const PEER_URLS_MAX: usize = urls::MAX;
@@ -189,6 +189,7 @@ impl MemberList {
         version: Index,
         change: MembershipChange,
         level: Level,
+        learners_max: usize,
         has_started: impl Fn(NodeId) -> bool,
     ) -> Result<MemberList, MembershipRefusal> {
         let MembershipChange { founders, observed, action } = change;
@@ -196,7 +197,7 @@ impl MemberList {
         // If observers wait for a free vote, the leader gives it to the first that has the log.
         let observes =
             level >= Level::OBSERVERS && (list.voters().count() >= VOTERS_MAX || !list.observers.is_empty());
-        list.check(&action, &observed, observes, has_started)?;
+        list.check(&action, &observed, observes, learners_max, has_started)?;
         match action {
             MembershipAction::Add(id, member) => {
                 list.observers.extend((observes && !member.is_learner).then_some(id));
@@ -234,6 +235,7 @@ impl MemberList {
         action: &MembershipAction,
         observed: &Observed,
         observes: bool,
+        learners_max: usize,
         has_started: impl Fn(NodeId) -> bool,
     ) -> Result<(), MembershipRefusal> {
         let voters = || self.voters();
@@ -252,7 +254,7 @@ impl MemberList {
                 require(!is_known, MembershipRefusal::IdExists)?;
                 self.check_urls(*id, &member.peer_urls)?;
                 let learners = self.members.values().filter(|member| member.is_learner).count();
-                require(!member.is_learner || learners < LEARNERS_MAX, MembershipRefusal::TooManyLearners)?;
+                require(!member.is_learner || learners < learners_max, MembershipRefusal::TooManyLearners)?;
                 require(self.members.len() < MEMBERS_MAX, MembershipRefusal::TooManyMembers)
             }
             MembershipAction::Remove(id) => {
@@ -326,7 +328,8 @@ mod tests {
             let change = MembershipChange { founders: BTreeMap::new(), observed, action };
             let version = self.list.version.next();
             let has_started = |id: NodeId| self.started.contains(&id.0);
-            self.list = MemberList::changed(Some(&self.list), version, change, Level::MEMBERS, has_started)?;
+            self.list =
+                MemberList::changed(Some(&self.list), version, change, Level::MEMBERS, 1, has_started)?;
             assert_eq!(MemberList::from_bytes(self.list.to_bytes()).as_ref(), Some(&self.list));
             Ok(())
         }
@@ -342,7 +345,8 @@ mod tests {
         let observed = Observed { in_touch: ids(&[1]), in_sync: ids(&[1]) };
         let action = Add(NodeId(2), member(2, false));
         let change = MembershipChange { founders, observed, action };
-        let list = MemberList::changed(None, Index(7), change, Level::MEMBERS, |id| id == NodeId(1)).unwrap();
+        let list =
+            MemberList::changed(None, Index(7), change, Level::MEMBERS, 1, |id| id == NodeId(1)).unwrap();
         assert_eq!((list.version, list.configuration().voters), (Index(7), ids(&[1, 2])));
     }
 

@@ -20,7 +20,7 @@ use synod_member::config::urls::Url;
 use synod_member::serving::{exit_on_panic, notify, raise_file_limit, self_signed};
 use synod_process::{Exit, Failure, Signals, note};
 use synod_server::tls::{ClientRestrictions, ServerFiles};
-use synod_transport::{CipherSuites, Reloadable, common_name};
+use synod_transport::{Reloadable, common_name};
 
 use super::forwarding::{self, Members, accept_each};
 use arguments::Arguments;
@@ -33,8 +33,8 @@ const RETRY_DELAY: Duration = Duration::from_secs(10);
 /// Passes calls on until the process ends.
 pub fn run(context: &Context, command: &Command) -> Result<Exit, Failure> {
     let Command::Start(arguments) = command;
-    arguments.check()?;
     let mut options = context.global.client_options(context.program)?;
+    arguments.check(&options)?;
     options.insecure_transport &= !options.skip_verification;
     if let Some(path) = &options.certificate {
         refuse_common_name(path)?;
@@ -90,8 +90,7 @@ fn refuse_common_name(path: &Path) -> Result<(), Failure> {
 
 /// The TLS configuration towards clients, if there is one.
 fn client_tls(arguments: &Arguments) -> Result<Option<Arc<Reloadable<ServerConfig>>>, Failure> {
-    let suites = CipherSuites::choose(&arguments.cipher_suites(), true, true);
-    suites.map_err(|problem| Failure::usage(format!("--listen-cipher-suites: {problem}")))?.use_everywhere();
+    arguments.cipher_suites()?.use_everywhere();
     let given = |path: &Option<String>| path.clone().filter(|path| !path.is_empty()).map(Into::into);
     let trusted_ca_file = given(&arguments.trusted_ca_file);
     let (cert_file, key_file) = match (given(&arguments.cert_file), given(&arguments.key_file)) {

@@ -50,6 +50,7 @@ use tokio::sync::mpsc;
 use crate::metrics::Metrics;
 use crate::proto::inspect::RecordRequest;
 use crate::proto::shards::{ListRequest, ListResponse};
+use crate::version::EtcdVersion;
 
 pub use crate::figures::{Identity, Position, Status};
 pub use synod_database::auth::Caller;
@@ -167,6 +168,11 @@ pub trait MemberApi: Send + Sync + 'static {
     /// A hash of all keys up to `revision`; 0 or less for the newest. Members with the same
     /// compacted revision have the same hash.
     fn hash_kv(&self, revision: Revision) -> impl Future<Output = Result<HashKv, RequestError>> + Send;
+
+    /// The version of etcd that the member reports.
+    fn etcd_version(&self) -> EtcdVersion {
+        EtcdVersion::default()
+    }
 
     /// The ids of the members that answer all requests and have no vote, ascending.
     fn observers(&self) -> Vec<u64> {

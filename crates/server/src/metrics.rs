@@ -10,6 +10,7 @@ mod clients;
 mod exposition;
 mod node;
 mod process;
+mod requests;
 mod rpc;
 mod snapshots;
 
@@ -30,6 +31,8 @@ use synod_transport::Counts;
 
 use applies::ApplyDurations;
 pub use exposition::CONTENT_TYPE;
+use requests::RequestDurations;
+pub(crate) use requests::RequestType;
 pub use rpc::{Rpc, RpcCounters, RpcMetrics};
 pub(crate) use snapshots::SnapshotMetrics;
 
@@ -59,6 +62,7 @@ macro_rules! metrics {
             /// The health of the member's parts.
             pub health: Health,
             pub(crate) apply_durations: Arc<ApplyDurations>,
+            pub(crate) request_durations: Arc<RequestDurations>,
             pub(crate) snapshots_sent: SnapshotMetrics,
             pub(crate) snapshots_received: SnapshotMetrics,
             $($(#[doc = $doc])* pub $field: $kind,)*
@@ -70,6 +74,7 @@ macro_rules! metrics {
                 let mut registry = Registry::default();
                 let rpc = RpcMetrics::register(&mut registry);
                 let apply_durations = collect(&mut registry, ApplyDurations::default());
+                let request_durations = collect(&mut registry, RequestDurations::default());
                 let snapshots_sent = SnapshotMetrics::register(&mut registry, "send", "To");
                 let snapshots_received = SnapshotMetrics::register(&mut registry, "receive", "From");
                 $(
@@ -78,7 +83,10 @@ macro_rules! metrics {
                     $(register(&mut registry, $alias, help, $field.clone());)*
                 )*
                 let (registry, health) = (Mutex::new(registry), Health::default());
-                Metrics { registry, rpc, health, apply_durations, snapshots_sent, snapshots_received, $($field),* }
+                Metrics {
+                    registry, rpc, health, apply_durations, request_durations, snapshots_sent,
+                    snapshots_received, $($field),*
+                }
             }
         }
     };
@@ -142,12 +150,18 @@ metrics! {
     health_success: Gauge = "etcd_server_health_success";
     /// Health probes that found the member unwell.
     health_failures: Gauge = "etcd_server_health_failures";
-    /// The version whose behaviour is kept.
+    /// The version of etcd that this member reports.
     server_version: Family<[(&'static str, &'static str); 1], Gauge> = "etcd_server_version";
     /// The cluster's version.
     cluster_version: Family<[(&'static str, &'static str); 1], Gauge> = "etcd_cluster_version";
     /// This program's own version.
     synod_version: Family<[(&'static str, &'static str); 1], Gauge> = "synod_version";
+    /// Whether Synod does what each feature gate of etcd enables.
+    features: Family<[(&'static str, &'static str); 2], Gauge> = "etcd_server_feature_enabled";
+    /// The alarms that are raised.
+    alarms: Family<[(&'static str, String); 2], Gauge> = "etcd_debugging_server_alarms";
+    /// 1 for each member of the cluster, and 0 for each former one.
+    known_peers: Family<[(&'static str, String); 2], Gauge> = "etcd_network_known_peers";
     /// This member's identity.
     server_id: Family<[(&'static str, String); 1], Gauge> = "etcd_server_id";
     /// Seconds of each fsync of the log.

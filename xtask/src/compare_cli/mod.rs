@@ -111,7 +111,7 @@ fn normalized(mut output: Output, lease: Option<&str>, step: &Step) -> Output {
             *text = text.replace(lease, "LEASE").replace(&decimal, "LEASE");
         }
     }
-    // Under its own name `synod` also prints this field of later versions.
+    // `synod` also prints this field of later versions.
     output.stdout =
         without_number_after(&output.stdout, ",\"hash_revision\":").replace(",\"hash_revision\":", "");
     if step.words.contains(&"timetolive") {

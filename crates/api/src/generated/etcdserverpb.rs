@@ -888,6 +888,14 @@ pub struct StatusResponse {
     #[prost(int64, tag = "12")]
     pub db_size_quota: i64,
 }
+/// Whether a cluster of etcd is going back to an older version.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DowngradeInfo {
+    #[prost(bool, tag = "1")]
+    pub enabled: bool,
+    #[prost(string, tag = "2")]
+    pub target_version: ::prost::alloc::string::String,
+}
 /// A part of the response to a RangeStream call.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RangeStreamResponse {

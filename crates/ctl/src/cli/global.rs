@@ -11,7 +11,7 @@ use synod_process::go_syntax::duration;
 use super::go_flags::parse_switch;
 use super::password;
 use super::program::Program;
-use crate::format::{Format, Style};
+use crate::format::{Columns, Format, Style};
 
 /// etcd's servers disconnect clients that ping more often. Go's clients raise shorter times to it
 /// too.
@@ -20,7 +20,7 @@ const KEEPALIVE_TIME_MIN: Duration = Duration::from_secs(10);
 const KEEPALIVE_TIMEOUT_OF_ZERO: Duration = Duration::from_secs(20);
 
 /// The commands that connect to no cluster, and whether they have a use for the output flags.
-const LOCAL_COMMANDS: [(&str, bool); 10] = [
+const LOCAL_COMMANDS: [(&str, bool); 11] = [
     ("available", false),
     ("lab", false),
     ("node", false),
@@ -29,6 +29,7 @@ const LOCAL_COMMANDS: [(&str, bool); 10] = [
     ("man", false),
     ("version", false),
     ("check", false),
+    ("hashkv", true),
     ("snapshot restore", true),
     ("snapshot status", true),
 ];
@@ -51,7 +52,7 @@ pub fn hide_unused(command: clap::Command, name: &str) -> clap::Command {
 
 /// Options of every command that connects to a cluster. In clap they share one namespace with the
 /// options of the commands, so `key`, which is also the name of an argument, has a prefix here.
-/// The ids of discovery are those of the same flags of `serve`, which replace them in its manual.
+/// Flags that `serve` has too have the same ids as there, so that its manual replaces them.
 #[derive(Clone, Debug, clap::Args)]
 #[command(next_help_heading = "Connection")]
 pub struct GlobalOptions {
@@ -86,6 +87,15 @@ pub struct GlobalOptions {
     /// Password of the user. With this flag, all of --user is the name
     #[arg(long, global = true, value_name = "PASSWORD", hide_short_help = true)]
     password: Option<String>,
+    /// Send this token instead of logging in
+    #[arg(long, global = true, value_name = "TOKEN", hide_short_help = true)]
+    auth_jwt_token: Option<String>,
+    /// Refuse to send a request that is larger. 0 leaves the limit to the server
+    #[arg(id = "max-request-bytes", long, global = true, value_name = "BYTES", hide_short_help = true)]
+    max_request_bytes: Option<usize>,
+    /// Refuse a response that is larger. 0 means 2 GiB
+    #[arg(long, global = true, value_name = "BYTES", hide_short_help = true)]
+    max_recv_bytes: Option<usize>,
     /// Do not verify the servers' certificates. Use this only for tests
     #[arg(long, global = true, hide_short_help = true)]
     insecure_skip_tls_verify: bool,
@@ -122,19 +132,25 @@ pub struct GlobalOptions {
     /// Print keys and values in hexadecimal, such as \x6b\x65\x79
     #[arg(long, global = true, help_heading = "Output", hide_short_help = true)]
     hex: bool,
+    /// Print the columns of this version of etcd's tools: 3.5 or 3.7
+    #[arg(long, global = true, value_name = "VERSION", help_heading = "Output", hide_short_help = true)]
+    #[arg(value_enum, default_value = "3.5", hide_possible_values = true)]
+    columns: Columns,
 }
 
 impl GlobalOptions {
     /// The options for the client, before [`Self::discovery`] is applied. Prompts for the user's
     /// password if it is missing.
     pub fn client_options(&self, program: Program) -> Result<client::Options, Failure> {
-        let user = password::user(self.user.as_deref(), self.password.as_deref(), "Password: ")?;
+        let user = self.user()?;
         let is_etcdctl = program.is_etcds_tool();
         // etcdctl connects in the background, unless it has to log in first.
         let has_dial_timeout = !self.dial_timeout.is_zero() && (user.is_some() || !is_etcdctl);
         let command_timeout = self.command_timeout.unwrap_or(client::COMMAND_TIMEOUT);
         Ok(client::Options {
             user,
+            request_bytes_max: self.max_request_bytes.filter(|bytes| *bytes > 0),
+            answer_bytes_max: self.max_recv_bytes.filter(|bytes| *bytes > 0),
             endpoints: self.endpoints.clone(),
             authorities: self.cacert.clone(),
             certificate: self.cert.clone(),
@@ -153,6 +169,21 @@ impl GlobalOptions {
         })
     }
 
+    fn user(&self) -> Result<Option<client::User>, Failure> {
+        match self.auth_jwt_token.as_deref().map(str::trim).filter(|token| !token.is_empty()) {
+            None => password::user(self.user.as_deref(), self.password.as_deref(), "Password: "),
+            Some(_) if self.has_user() => {
+                Err(Failure::usage("--auth-jwt-token and --user cannot be set at the same time, choose one"))
+            }
+            Some(token) if token.bytes().all(|byte| byte.is_ascii_graphic() || byte == b' ') => {
+                Ok(Some(client::User::with_token(token)))
+            }
+            Some(_) => {
+                Err(Failure::usage("--auth-jwt-token: expected a token of printable ASCII characters"))
+            }
+        }
+    }
+
     /// Where to look for the endpoints, if a domain is given. The default of `--insecure-discovery`
     /// depends on the command.
     pub fn discovery(&self, is_insecure_by_default: bool) -> Option<Discovery<'_>> {
@@ -169,6 +200,6 @@ impl GlobalOptions {
     }
 
     pub(crate) fn style(&self) -> Style {
-        Style { is_hexadecimal: self.hex, values_only: false }
+        Style { is_hexadecimal: self.hex, values_only: false, columns: self.columns }
     }
 }

@@ -7,13 +7,27 @@ use std::path::Path;
 use super::go_flags::HELP;
 
 /// The etcd version whose behaviour Synod has.
-pub const ETCD_VERSION: &str = "3.5.16";
+pub const ETCD_VERSION: &str = "3.7.1";
+/// Its first two numbers.
+pub const API_VERSION: &str = "3.7";
 
 /// The commands that etcdctl lacks. They are never abbreviated, so that the abbreviations of
 /// etcdctl stay unique.
-const BEYOND_ETCDCTL: [&str; 11] =
-    ["dev", "serve", "status", "shard", "gateway", "grpc-proxy", "bench", "available", "lab", "node", "man"];
-const OF_ETCDUTL: [&str; 5] = ["snapshot", "defrag", "completions", "version", HELP];
+const BEYOND_ETCDCTL: [&str; 12] = [
+    "dev",
+    "serve",
+    "status",
+    "shard",
+    "gateway",
+    "grpc-proxy",
+    "bench",
+    "available",
+    "lab",
+    "node",
+    "man",
+    "hashkv",
+];
+const OF_ETCDUTL: [&str; 6] = ["snapshot", "defrag", "hashkv", "completions", "version", HELP];
 
 const API_2: &str =
     "it belongs to the etcd v2 API, which Synod does not have; use `get`, `put`, `del` and `watch`";
@@ -65,8 +79,7 @@ impl Program {
 
     /// The output of `version` in etcdctl and etcdutl.
     pub fn version(self) -> String {
-        let (api, _) = ETCD_VERSION.rsplit_once('.').unwrap_or_default();
-        format!("{} version: {ETCD_VERSION}\nAPI version: {api}", self.name())
+        format!("{} version: {ETCD_VERSION}\nAPI version: {API_VERSION}", self.name())
     }
 
     /// Why a command of some version of etcd's programs is missing, and what to use instead.
@@ -76,10 +89,7 @@ impl Program {
             "migrate" => {
                 "it converts etcd's files; a Synod member converts its files by itself when it starts"
             }
-            "downgrade" => {
-                "it changes the format of etcd's files; to go back to etcd, restore a snapshot with etcd's \
-             tools"
-            }
+            "options" => "it lists the flags that etcdctl hides; `help COMMAND` shows all of them",
             "cluster-health" => "it belongs to the etcd v2 API; use `endpoint health --cluster`",
             "ls" | "mk" | "mkdir" | "rm" | "rmdir" | "set" | "setdir" | "update" | "updatedir"
             | "exec-watch" => API_2,

@@ -82,11 +82,7 @@ async fn hash(context: &Context, client: &Client, revision: i64) -> Result<Exit,
     let request = HashKvRequest { revision };
     let answers = ask_all(client, async |one| call!(one, Allowed, maintenance.hash_kv(request)).await);
     let mut missing = Missing::default();
-    let mut answers = missing.keep_answers("get the hash of endpoint", answers.await);
-    if context.is_etcds_tool() {
-        // etcdctl 3.5 does not know this field.
-        answers.iter_mut().for_each(|(_, hash)| hash.hash_revision = 0);
-    }
+    let answers = missing.keep_answers("get the hash of endpoint", answers.await);
     context.printer().print(&EndpointHashes(answers))?;
     Ok(missing.exit(client))
 }

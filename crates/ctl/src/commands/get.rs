@@ -1,9 +1,10 @@
 //! `synod get`: reads a key, a range or a prefix; sorted, limited, or at an old revision.
 
-use synod_api::etcdserverpb::RangeRequest;
 use synod_api::etcdserverpb::range_request::{SortOrder, SortTarget};
-use synod_client::call;
+use synod_api::etcdserverpb::{RangeRequest, RangeResponse};
+use synod_client::{self as client, Client, Repeat, call};
 use synod_process::{Exit, Failure};
+use tonic::Response;
 
 use super::{Context, block_on};
 use crate::format::Format;
@@ -51,6 +52,9 @@ pub struct Arguments {
     #[arg(long, default_value = "l", value_parser = ["l", "s"])]
     #[arg(hide_possible_values = true, value_name = "l|s")]
     consistency: String,
+    /// Receive the keys in several messages, with the call RangeStream of etcd 3.7
+    #[arg(long, hide_short_help = true)]
+    stream: bool,
     /// Return only keys that were created at or after this revision
     #[arg(
         long,
@@ -118,7 +122,27 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     }
     printer.style.values_only = arguments.print_value_only;
     let client = context.client()?;
+    if arguments.stream {
+        return printer.finish(&block_on(read_stream(&client, &request))?);
+    }
     printer.finish(&block_on(call!(client, Allowed, kv.range(request)))?)
+}
+
+/// Joins the messages of a stream. Only the last one has the header and the count.
+async fn read_stream(client: &Client, request: &RangeRequest) -> Result<RangeResponse, Failure> {
+    client.check_size(request)?;
+    let read = async |channel| {
+        let mut stub = client::kv(channel).max_decoding_message_size(client.answer_bytes_max());
+        let mut messages = stub.range_stream(request.clone()).await?.into_inner();
+        let mut whole = RangeResponse::default();
+        while let Some(message) = messages.message().await? {
+            let mut part = message.range_response.unwrap_or_default();
+            whole.kvs.append(&mut part.kvs);
+            whole = RangeResponse { kvs: whole.kvs, ..part };
+        }
+        Ok(Response::new(whole))
+    };
+    client.call(Repeat::Allowed, read).await
 }
 
 impl Arguments {

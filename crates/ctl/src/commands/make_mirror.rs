@@ -31,8 +31,6 @@ Examples:
 const REPORT_INTERVAL: Duration = Duration::from_secs(30);
 /// Keys that are read at once.
 const PAGE_KEYS_MAX: i64 = 1_000;
-/// Operations in a transaction, which no server refuses by default.
-const OPERATIONS_MAX: usize = 128;
 /// Bytes of keys and values in a transaction, beyond which it gets no more operations.
 const TXN_BYTES_MAX: usize = 512 * 1024;
 
@@ -51,6 +49,13 @@ pub struct Arguments {
     /// Remove the prefix from the keys at the destination
     #[arg(long)]
     no_dest_prefix: bool,
+    /// Copy only the changes from this revision on. 0 and 1 copy the present keys first
+    #[arg(long, default_value_t = 0, value_name = "REVISION", hide_default_value = true)]
+    #[arg(value_parser = clap::value_parser!(i64).range(0..))]
+    rev: i64,
+    /// The most operations in one transaction at the destination. 0 means no limit
+    #[arg(long, default_value_t = 128, value_name = "N")]
+    max_txn_ops: usize,
     /// CA certificates for verifying the destination (PEM)
     #[arg(long, value_name = "FILE")]
     dest_cacert: Option<PathBuf>,
@@ -92,10 +97,17 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
         server_name: None,
         ..context.client_options()?
     })?;
-    let mirror = Mirror { source, destination, names: Names::new(arguments), written: AtomicU64::new(0) };
+    let operations_max = if arguments.max_txn_ops == 0 { usize::MAX } else { arguments.max_txn_ops };
+    let mirror = Mirror {
+        source,
+        destination,
+        names: Names::new(arguments),
+        operations_max,
+        written: AtomicU64::new(0),
+    };
     block_on(async {
         tokio::select! {
-            result = mirror.run() => result,
+            result = mirror.run(arguments.rev) => result,
             failure = report(context, &mirror.written) => Err(failure),
         }
     })
@@ -138,19 +150,23 @@ struct Mirror {
     source: Client,
     destination: Client,
     names: Names,
+    operations_max: usize,
     written: AtomicU64,
 }
 
 impl Mirror {
-    async fn run(&self) -> Result<Exit, Failure> {
+    async fn run(&self, mut start_revision: i64) -> Result<Exit, Failure> {
         let range = KeyRange::from_arguments(&self.names.prefix, None, true, false)?;
-        let revision = self.copy(&range).await?;
-        let written = self.written.load(Ordering::Relaxed);
-        note!("Copied {written} keys as of revision {revision}; copying later changes");
+        if start_revision <= 1 {
+            let revision = self.copy(&range).await?;
+            let written = self.written.load(Ordering::Relaxed);
+            note!("Copied {written} keys as of revision {revision}; copying later changes");
+            start_revision = revision + 1;
+        }
         let mut changes = Session::new(WatchCreateRequest {
             key: range.start,
             range_end: range.end,
-            start_revision: revision + 1,
+            start_revision,
             ..WatchCreateRequest::default()
         });
         changes
@@ -208,7 +224,7 @@ impl Mirror {
     }
 
     async fn add(&self, batch: &mut Batch, (operation, bytes): (RequestOp, usize)) -> Result<(), Failure> {
-        if batch.operations.len() == OPERATIONS_MAX || batch.bytes + bytes > TXN_BYTES_MAX {
+        if batch.operations.len() == self.operations_max || batch.bytes + bytes > TXN_BYTES_MAX {
             self.write(batch).await?;
         }
         batch.operations.push(operation);

@@ -37,7 +37,13 @@ pub struct Arguments {
 enum Action {
     /// List the members
     #[command(before_help = LIST_EXAMPLES)]
-    List,
+    List {
+        /// "l" (linearizable) lists the newest members. "s" (serializable) gives the member's own
+        /// list, which needs no leader
+        #[arg(long, default_value = "l", value_parser = ["l", "s"])]
+        #[arg(hide_possible_values = true, value_name = "l|s")]
+        consistency: String,
+    },
     /// Add a member, and print the variables to start it with
     #[command(before_help = ADD_EXAMPLES)]
     Add {
@@ -84,7 +90,7 @@ pub(crate) fn parse_member(text: &str) -> Result<u64, String> {
 /// Prints the members, or changes them and prints the result.
 pub fn run(context: &Context, arguments: Arguments) -> Result<Exit, Failure> {
     let mut printer = context.printer();
-    if !matches!(arguments.action, Action::List) {
+    if !matches!(arguments.action, Action::List { .. }) {
         // A wrong format must be refused before the members are changed.
         context.printer_without_table()?;
         if printer.format == Format::Fields {
@@ -99,8 +105,8 @@ pub fn run(context: &Context, arguments: Arguments) -> Result<Exit, Failure> {
         }};
     }
     match arguments.action {
-        Action::List => {
-            let members = block_on(client.members(true))?;
+        Action::List { consistency } => {
+            let members = block_on(client.members(consistency == "l"))?;
             if members.members.iter().all(|member| member.peer_ur_ls.is_empty()) {
                 note!("Note: without --user, the list has no peer URLs and may be out of date");
             }

@@ -7,6 +7,7 @@ pub mod check;
 pub mod compact;
 pub mod defrag;
 pub mod del;
+pub mod downgrade;
 pub mod elect;
 pub mod endpoint;
 pub mod get;

@@ -1,5 +1,5 @@
 //! `synod snapshot save`, which saves a member's store to a file, and the output of
-//! `synod snapshot status`.
+//! `synod snapshot status` and `synod hashkv`.
 
 use std::cell::Cell;
 use std::fs::{self, File};
@@ -14,7 +14,7 @@ use synod_process::{Exit, Failure, size};
 use tonic::metadata::MetadataValue;
 
 use super::{Context, block_on};
-pub use crate::format::cluster::SnapshotStatus;
+pub use crate::format::cluster::{FileHash, SnapshotStatus};
 
 /// The file to write, and its format.
 #[derive(Debug, clap::Args)]
@@ -37,6 +37,11 @@ enum Form {
 /// Prints the description of a file in the selected format.
 pub fn print_status(context: &Context, status: &SnapshotStatus) -> Result<(), Failure> {
     context.printer().print(status)
+}
+
+/// Prints the hash of a file in the selected format.
+pub fn print_hash(context: &Context, hash: &FileHash) -> Result<(), Failure> {
+    context.printer().print(hash)
 }
 
 /// Saves the snapshot of the first endpoint that answers. A failure leaves no file behind.

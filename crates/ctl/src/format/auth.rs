@@ -73,7 +73,11 @@ impl RolePermissions<'_> {
             for Permission { key, range_end, .. } in permissions {
                 let shown = if range_end.is_empty() { key.to_vec() } else { shown_range(key, range_end) };
                 let prefix = [b" (prefix ", &key[..], b")"].concat();
-                out.bytes(&[b"\t", &shown, if prefix_end(key) == *range_end { &prefix } else { b"" }])?;
+                out.bytes(&[
+                    b"\t",
+                    &shown,
+                    if !key.is_empty() && prefix_end(key) == *range_end { &prefix } else { b"" },
+                ])?;
             }
         }
         Ok(())

@@ -3,16 +3,17 @@
 use std::time::Duration;
 
 use synod_api::etcdserverpb::{
-    AlarmMember, AlarmResponse, HashKvResponse, Member, MemberAddResponse, MemberListResponse,
-    ResponseHeader, StatusResponse,
+    AlarmMember, AlarmResponse, DowngradeResponse, HashKvResponse, Member, MemberAddResponse,
+    MemberListResponse, ResponseHeader,
 };
+use synod_api::later::FullStatus;
 use synod_client::json::{self, Object};
 use synod_client::table::Table;
 use synod_process::go_syntax::duration;
 use synod_process::size;
 
 use super::fields::Fields;
-use super::{Answer, Format, Printer, Written};
+use super::{Answer, Columns, Format, Printer, Written};
 
 /// The cells of a table's row.
 macro_rules! row {
@@ -146,24 +147,64 @@ fn endpoint_json(endpoint: &str, name: &str, answer: Object) -> String {
 
 /// The endpoints that answered, with their status.
 #[derive(Debug)]
-pub struct EndpointStatuses(pub Vec<(String, StatusResponse)>);
+pub struct EndpointStatuses(pub Vec<(String, FullStatus)>);
+
+impl EndpointStatuses {
+    fn table(&self, columns: Columns) -> Table {
+        let row = |(endpoint, FullStatus { message: status, later, .. }): &(String, FullStatus)| {
+            let id = status.header.map_or(0, |header| header.member_id);
+            let about = row![endpoint, format!("{id:x}"), status.version];
+            let role = row![status.leader == id, status.is_learner];
+            let log = row![
+                status.raft_term,
+                status.raft_index,
+                status.raft_applied_index,
+                status.errors.join(", ")
+            ];
+            if columns == Columns::Old {
+                return [about, row![size(status.db_size)], role, log].concat();
+            }
+            let used_percent = status.db_size_in_use.saturating_mul(100).checked_div(status.db_size);
+            let unused = format!("{}%", used_percent.map_or(0, |used| 100_i64.saturating_sub(used)));
+            let sizes =
+                row![size(status.db_size), size(status.db_size_in_use), unused, size(status.db_size_quota)];
+            let downgrade = later.downgrade_info.clone().unwrap_or_default();
+            [
+                about,
+                row![later.storage_version],
+                sizes,
+                role,
+                log,
+                row![downgrade.target_version, downgrade.enabled],
+            ]
+            .concat()
+        };
+        let headings = match columns {
+            Columns::Old => {
+                "endpoint,ID,version,db size,is leader,is learner,raft term,raft index,raft applied index,errors"
+            }
+            Columns::New => {
+                "endpoint,ID,version,storage version,db size,in use,percentage not in use,quota,is leader,\
+                 is learner,raft term,raft index,raft applied index,errors,downgrade target version,\
+                 downgrade enabled"
+            }
+        };
+        Table::new(headings, self.0.iter().map(row))
+    }
+}
 
 impl Answer for EndpointStatuses {
     fn write(&self, out: &mut Printer<'_>) -> Written {
-        let row = |(endpoint, status): &(String, StatusResponse)| {
-            let id = status.header.map_or(0, |header| header.member_id);
-            let about = row![endpoint, format!("{id:x}"), status.version, size(status.db_size)];
-            let log = row![status.raft_term, status.raft_index, status.raft_applied_index];
-            [about, row![status.leader == id, status.is_learner], log, row![status.errors.join(", ")]]
-                .concat()
-        };
-        let headings =
-            "endpoint,ID,version,db size,is leader,is learner,raft term,raft index,raft applied index,errors";
         match out.format {
             Format::Fields => out.fields(Fields::new().each(&self.0, |all, (endpoint, status)| {
+                let FullStatus { message: status, later, .. } = status;
+                let downgrade = later.downgrade_info.clone().unwrap_or_default();
                 all.header(status.header)
                     .quoted("Version", &status.version)
+                    .quoted("StorageVersion", &later.storage_version)
                     .value("DBSize", status.db_size)
+                    .value("DBSizeInUse", status.db_size_in_use)
+                    .value("DBSizeQuota", status.db_size_quota)
                     .value("Leader", status.leader)
                     .value("IsLearner", status.is_learner)
                     .value("RaftIndex", status.raft_index)
@@ -171,9 +212,18 @@ impl Answer for EndpointStatuses {
                     .value("RaftAppliedIndex", status.raft_applied_index)
                     .value("Errors", format!("[{}]", status.errors.join(" ")))
                     .quoted("Endpoint", endpoint)
+                    .quoted("DowngradeTargetVersion", downgrade.target_version)
+                    .value("DowngradeEnabled", downgrade.enabled)
                     .gap()
             })),
             Format::Json => out.line(json::list(self.0.iter().map(|(endpoint, status)| {
+                let FullStatus { message: status, later, .. } = status;
+                let downgrade = later.downgrade_info.as_ref().map(|info| {
+                    Object::new()
+                        .switch("enabled", info.enabled)
+                        .text("targetVersion", &info.target_version)
+                        .finish()
+                });
                 let fields = Object::with_header(status.header)
                     .text("version", &status.version)
                     .number("dbSize", status.db_size)
@@ -183,10 +233,13 @@ impl Answer for EndpointStatuses {
                     .number("raftAppliedIndex", status.raft_applied_index)
                     .texts("errors", &status.errors)
                     .number("dbSizeInUse", status.db_size_in_use)
-                    .switch("isLearner", status.is_learner);
+                    .switch("isLearner", status.is_learner)
+                    .text("storageVersion", &later.storage_version)
+                    .number("dbSizeQuota", status.db_size_quota)
+                    .object("downgradeInfo", downgrade);
                 endpoint_json(endpoint, "Status", fields)
             }))),
-            _ => out.table(&Table::new(headings, self.0.iter().map(row))),
+            _ => out.table(&self.table(out.style.columns)),
         }
     }
 }
@@ -243,10 +296,10 @@ pub struct EndpointHashes(pub Vec<(String, HashKvResponse)>);
 
 impl Answer for EndpointHashes {
     fn write(&self, out: &mut Printer<'_>) -> Written {
-        let rows = self.0.iter().map(|(endpoint, hash)| row![endpoint, hash.hash]);
         match out.format {
             Format::Fields => out.fields(Fields::new().each(&self.0, |all, (endpoint, hash)| {
-                all.header(hash.header).quoted("Endpoint", endpoint).value("Hash", hash.hash).gap()
+                let all = all.header(hash.header).quoted("Endpoint", endpoint).value("Hash", hash.hash);
+                all.value("HashRevision", hash.hash_revision).gap()
             })),
             Format::Json => out.line(json::list(self.0.iter().map(|(endpoint, hash)| {
                 let fields = Object::with_header(hash.header)
@@ -255,38 +308,107 @@ impl Answer for EndpointHashes {
                     .number("hash_revision", hash.hash_revision);
                 endpoint_json(endpoint, "HashKV", fields)
             }))),
-            _ => out.table(&Table::new("endpoint,hash", rows)),
+            _ if out.style.columns == Columns::Old => {
+                let rows = self.0.iter().map(|(endpoint, hash)| row![endpoint, hash.hash]);
+                out.table(&Table::new("endpoint,hash", rows))
+            }
+            _ => {
+                let rows =
+                    self.0.iter().map(|(endpoint, hash)| row![endpoint, hash.hash, hash.hash_revision]);
+                out.table(&Table::new("endpoint,hash,hash_revision", rows))
+            }
         }
     }
 }
 
 /// What `snapshot status` prints of a file.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct SnapshotStatus {
     /// A CRC-32C of the content.
     pub hash: u32,
     /// The newest revision.
     pub revision: i64,
-    /// The number of entries: versions of keys, deletions, leases and others.
-    pub entries: u64,
+    /// The number of keys, or of entries if that is not known.
+    pub keys: u64,
     /// The length without the checksum at the end.
     pub bytes: u64,
+    /// The storage version; empty unless etcd 3.6 or a later one has written the file.
+    pub version: String,
 }
 
 impl Answer for SnapshotStatus {
     fn write(&self, out: &mut Printer<'_>) -> Written {
-        let Self { hash, revision, entries, bytes } = *self;
-        let row = row![format!("{hash:x}"), revision, entries, size(bytes as i64)];
+        let Self { hash, revision, keys, bytes, ref version } = *self;
+        let row = row![format!("{hash:x}"), revision, keys, size(bytes as i64)];
         match out.format {
             Format::Fields => {
                 let state = Fields::new().value("Hash", hash).value("Revision", revision);
-                out.fields(state.value("Keys", entries).value("Size", bytes))
+                out.fields(state.value("Keys", keys).value("Size", bytes).value("Version", version))
             }
             Format::Json => {
                 let state = Object::new().number_always("hash", hash).number_always("revision", revision);
-                out.json(state.number_always("totalKey", entries).number_always("totalSize", bytes))
+                let sizes = state.number_always("totalKey", keys).number_always("totalSize", bytes);
+                out.json(sizes.raw("version", &json::string(version)))
             }
-            _ => out.table(&Table::new("Hash,Revision,Total Keys,Total Size", [row])),
+            _ if out.style.columns == Columns::Old => {
+                out.table(&Table::new("Hash,Revision,Total Keys,Total Size", [row]))
+            }
+            _ => out.table(&Table::new(
+                "Hash,Revision,Total Keys,Total Size,Version",
+                [[row, row![version]].concat()],
+            )),
+        }
+    }
+}
+
+/// What `hashkv` prints of a file.
+#[derive(Clone, Copy, Debug)]
+pub struct FileHash {
+    /// The hash of all versions of all keys.
+    pub hash: u32,
+    /// The newest revision in the hash.
+    pub revision: i64,
+    /// The compacted revision; -1 if there is none.
+    pub compacted: i64,
+}
+
+impl Answer for FileHash {
+    fn write(&self, out: &mut Printer<'_>) -> Written {
+        let Self { hash, revision, compacted } = *self;
+        match out.format {
+            Format::Fields => {
+                let hashed = Fields::new().value("Hash", hash).value("Hash revision", revision);
+                out.fields(hashed.value("Compact revision", compacted))
+            }
+            Format::Json => {
+                let hashed =
+                    Object::new().number_always("hash", hash).number_always("hashRevision", revision);
+                out.json(hashed.number_always("compactRevision", compacted))
+            }
+            _ => out
+                .table(&Table::new("hash,hash revision,compact revision", [row![hash, revision, compacted]])),
+        }
+    }
+}
+
+/// A step of a downgrade that has succeeded.
+#[derive(Debug)]
+pub struct Downgraded {
+    /// The name of the command.
+    pub step: &'static str,
+    pub answer: DowngradeResponse,
+}
+
+impl Answer for Downgraded {
+    fn write(&self, out: &mut Printer<'_>) -> Written {
+        let DowngradeResponse { header, ref version } = self.answer;
+        match out.format {
+            Format::Simple => {
+                out.line(format_args!("Downgrade {} success, cluster version {version}", self.step))
+            }
+            Format::Fields => out.fields(Fields::new().header(header).quoted("Version", version)),
+            Format::Json => out.json(Object::with_header(header).text("version", version)),
+            _ => out.message(&self.answer),
         }
     }
 }

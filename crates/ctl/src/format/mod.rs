@@ -4,6 +4,8 @@
 //! Scripts parse the output, so etcdctl's quirks are kept: in JSON a transaction's answers are
 //! below `Response` and a lease's header is not nested, zero values are omitted, and only members
 //! and endpoints have tables. If `etcdctl` 3.4 and 3.5 differ, the output is that of 3.5.
+//! Later versions add fields and columns. Fields have names, so they are always written. Scripts
+//! count columns, so those are chosen ([`Columns`]).
 //!
 //! Each answer implements [`Answer`] in a file for its topic. The formats themselves are in
 //! [`fields`], and in `json` and `table` of `synod_client`.
@@ -42,6 +44,18 @@ pub enum Format {
     Protobuf,
 }
 
+/// The version of etcd's tools whose columns the simple format and tables have.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
+pub enum Columns {
+    /// Those of etcd 3.5.
+    #[default]
+    #[value(name = "3.5")]
+    Old,
+    /// Those of etcd 3.7.
+    #[value(name = "3.7")]
+    New,
+}
+
 /// Options of the simple format.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Style {
@@ -49,6 +63,8 @@ pub struct Style {
     pub is_hexadecimal: bool,
     /// Omit the keys.
     pub values_only: bool,
+    /// The columns for endpoints and snapshots.
+    pub columns: Columns,
 }
 
 type Written = Result<(), Failure>;

@@ -235,6 +235,11 @@ fn members() {
     );
 }
 
+fn with_new_columns(answer: &impl Answer) -> String {
+    let style = Style { columns: Columns::New, ..Style::default() };
+    String::from_utf8(bytes(answer, Format::Simple, style)).expect("text")
+}
+
 #[test]
 fn endpoints() {
     let status = StatusResponse {
@@ -248,7 +253,7 @@ fn endpoints() {
         db_size_in_use: 4096,
         ..StatusResponse::default()
     };
-    let statuses = EndpointStatuses(vec![("127.0.0.1:23790".into(), status)]);
+    let statuses = EndpointStatuses(vec![("127.0.0.1:23790".into(), status.into())]);
     assert_eq!(
         written(&statuses, Format::Simple),
         "127.0.0.1:23790, 7, 3.5.16, 20 kB, true, false, 2, 38, 37, \n"
@@ -261,9 +266,13 @@ fn endpoints() {
              \"dbSizeInUse\":4096}}}}]\n"
         )
     );
-    assert!(
-        written(&statuses, Format::Fields)
-            .ends_with("\"Errors\" : []\n\"Endpoint\" : \"127.0.0.1:23790\"\n\n")
+    assert!(written(&statuses, Format::Fields).ends_with(
+        "\"Errors\" : []\n\"Endpoint\" : \"127.0.0.1:23790\"\n\"DowngradeTargetVersion\" : \"\"\n\
+         \"DowngradeEnabled\" : false\n\n"
+    ));
+    assert_eq!(
+        with_new_columns(&statuses),
+        "127.0.0.1:23790, 7, 3.5.16, , 20 kB, 4.1 kB, 80%, 0 B, true, false, 2, 38, 37, , , false\n"
     );
     let healths = EndpointHealths(vec![EndpointHealth {
         endpoint: "127.0.0.1:23790".into(),
@@ -287,6 +296,7 @@ fn endpoints() {
     let hash = HashKvResponse { header: header(5), hash: 1_105_756, compact_revision: -1, hash_revision: 5 };
     let hashes = EndpointHashes(vec![("127.0.0.1:23790".into(), hash)]);
     assert_eq!(written(&hashes, Format::Simple), "127.0.0.1:23790, 1105756\n");
+    assert_eq!(with_new_columns(&hashes), "127.0.0.1:23790, 1105756, 5\n");
     assert!(written(&hashes, Format::Table).contains("|    ENDPOINT     |  HASH   |\n"));
 }
 
@@ -338,12 +348,20 @@ fn changes_and_lists_are_encoded_as_their_messages() {
 
 #[test]
 fn snapshots() {
-    let status = SnapshotStatus { hash: 0x9583_9b50, revision: 3_512, entries: 115_969, bytes: 29_184_000 };
+    let status = SnapshotStatus {
+        hash: 0x9583_9b50,
+        revision: 3_512,
+        keys: 115_969,
+        bytes: 29_184_000,
+        version: "3.6.0".into(),
+    };
+    assert_eq!(with_new_columns(&status), "95839b50, 3512, 115969, 29 MB, 3.6.0\n");
     assert_eq!(written(&status, Format::Simple), "95839b50, 3512, 115969, 29 MB\n");
-    let json = r#"{"hash":2508430160,"revision":3512,"totalKey":115969,"totalSize":29184000}"#;
+    let json =
+        r#"{"hash":2508430160,"revision":3512,"totalKey":115969,"totalSize":29184000,"version":"3.6.0"}"#;
     assert_eq!(written(&status, Format::Json), format!("{json}\n"));
     let fields = "\"Hash\" : 2508430160\n\"Revision\" : 3512\n\"Keys\" : 115969\n\"Size\" : 29184000\n";
-    assert_eq!(written(&status, Format::Fields), fields);
+    assert_eq!(written(&status, Format::Fields), format!("{fields}\"Version\" : 3.6.0\n"));
     let table = written(&status, Format::Table);
     assert!(table.contains("|   HASH   | REVISION | TOTAL KEYS | TOTAL SIZE |\n"), "{table}");
     assert!(table.contains("| 95839b50 |     3512 |     115969 |      29 MB |\n"), "{table}");

@@ -156,7 +156,9 @@ fn proposed(change: &Change) -> impl Display + '_ {
         Change::LeaseCheckpoint(leases) => write!(f, "record the time of {} leases", leases.len()),
         Change::Users(_, change) => write!(f, "{}", user_change(change)),
         Change::Publish(attributes) => write!(f, "publish {}", attributes.member),
-        Change::Membership(_, change) => write!(f, "{}", membership_change(change)),
+        Change::Membership(_, change) | Change::FurtherLearner { change, .. } => {
+            write!(f, "{}", membership_change(change))
+        }
         Change::Votes(_, VoteChange::Begin) => f.write_str("allow observers"),
         Change::Votes(_, VoteChange::Limit { voters, .. }) => write!(f, "limit the votes to {voters:?}"),
         Change::Votes(_, VoteChange::Move { from, to, .. }) => {

@@ -121,7 +121,10 @@ impl From<change::Change> for Change {
             New::Cluster(None, change) => Self::Member(change),
             New::Membership(None, change) => Self::Membership(change),
             New::Cluster(Some(caller), change) => Self::Auth(caller, AuthChange::Alarm(change)),
-            New::Membership(Some(caller), change) => Self::Auth(caller, AuthChange::Membership(change)),
+            // The released form has no place for the limit.
+            New::Membership(Some(caller), change) | New::FurtherLearner { caller, change, .. } => {
+                Self::Auth(caller, AuthChange::Membership(change))
+            }
             New::Users(caller, change) => Self::Auth(caller, change.into()),
             New::Decided(caller, decided) => Self::Auth(caller, AuthChange::Decided(decided)),
             New::Votes(caller, change) => Self::Auth(caller, AuthChange::Votes(change)),

@@ -99,8 +99,8 @@ fn apply_command<K: Kv>(
         exit_with(too_new(&format!("the entry at {index}"), level));
     }
     let envelope = Envelope::decode(bytes).expect("a committed entry holds an envelope");
-    if level > state.cluster.own.level {
-        state.cluster.own.level = level;
+    if level.lasting() > state.cluster.own.level {
+        state.cluster.own.level = level.lasting();
         // Persist soon, so that an older program refuses the store at its start.
         base.persistence.entries = state.config.persist_entries;
     }

@@ -122,12 +122,22 @@ pub(super) fn check<K: Kv>(
 fn map_after<K: Kv>(state: &State<K>, entries: &[&Entry], members: &BTreeSet<NodeId>) -> ShardMap {
     let (mut map, mut list) = (state.map.clone(), state.cluster.list().cloned());
     for (index, envelope) in entries.iter().filter_map(|it| Some((it.index, Envelope::of(it)?))) {
+        let learners_max = envelope.change.learners_max();
         match envelope.change {
             Change::Shards(_, change) => _ = map.change(index, change, members),
             // A member that is about to be removed gives its shards up, although it still runs.
-            Change::Membership(_, change) if map.is_divided() && map.check(&change.action).is_ok() => {
+            Change::Membership(_, change) | Change::FurtherLearner { change, .. }
+                if map.is_divided() && map.check(&change.action).is_ok() =>
+            {
                 let has_started = |id| state.cluster.attributes().contains_key(&id);
-                let after = MemberList::changed(list.as_ref(), index, change, Level::SHARDS, has_started);
+                let after = MemberList::changed(
+                    list.as_ref(),
+                    index,
+                    change,
+                    Level::SHARDS,
+                    learners_max,
+                    has_started,
+                );
                 if let Ok(after) = after {
                     map.follow_members(index, list.insert(after));
                 }

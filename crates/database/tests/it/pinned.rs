@@ -46,7 +46,7 @@ pub fn writes() -> [(Write, Bytes); 2] {
     ]
 }
 
-pub fn envelopes() -> [(Envelope, Bytes); 12] {
+pub fn envelopes() -> [(Envelope, Bytes); 13] {
     let (caller, revoke) = (|| Caller::Nobody, || Operation::LeaseRevoke { id: 7 });
     let removal = || MembershipChange {
         founders: [].into(),
@@ -55,6 +55,7 @@ pub fn envelopes() -> [(Envelope, Bytes); 12] {
     };
     let attributes = Attributes { member: PEER, home: 5, name: "a".into(), client_urls: Vec::new() };
     let compared = Change::Compared { caller: caller(), at: raft::Index(5), sums: vec![(6, 7)] };
+    let learner = Change::FurtherLearner { caller: caller(), change: removal(), learners_max: 3 };
     // The level and the kind, and what follows the identity and the floor.
     [
         (Change::Store(revoke()), "1 0", "1 5 e"),
@@ -69,6 +70,7 @@ pub fn envelopes() -> [(Envelope, Bytes); 12] {
         (Change::Shards(caller(), ShardChange::Settle(Settlement::default())), "8 1f", "1 f 1 0:8 0:4 0:8"),
         (Change::Votes(caller(), VoteChange::Begin), "7 1f", "1 11 0"),
         (compared, "8 1f", "1 14 5:8 1:4 6:4 7:8"),
+        (learner, "9 1f", "1 15 3:4 0:4 0:4 0:4 1 2:8"),
     ]
     .map(|(change, kind, body)| {
         (Envelope::new((ME, 2, 4), 3, change), hex(&format!("{kind} 1:8 2:8 4:8 3:8 {body}")))

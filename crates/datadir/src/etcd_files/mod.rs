@@ -36,7 +36,7 @@ pub use export::{ExportError, export, export_changes};
 pub(crate) use import::EtcdFile;
 pub use import::{ImportProgress, RestoreOptions};
 pub(super) use replay::warn_of_log;
-pub use status::snapshot_status;
+pub use status::{SnapshotSummary, snapshot_status, snapshot_summary};
 pub use take_over::{
     TakeOverError, TakeOverOptions, TakenOver, has_data_of_etcd, members_of_etcd, take_over_etcd,
     take_over_etcd_with,

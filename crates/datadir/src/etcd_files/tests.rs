@@ -283,6 +283,15 @@ fn the_status_is_that_of_etcds_tools() {
     assert_eq!((status.revision, status.entries, status.bytes), (9, 3, file.len() as u64 - 32));
 }
 
+#[test]
+fn a_summary_counts_the_keys_that_exist_and_names_the_storage_version() {
+    let version = ("meta", STORAGE_VERSION.into(), "3.6.0".into());
+    let changes = [put(2, "a", 1, "1"), put(3, "a", 2, "2"), put(4, "b", 1, "1"), deletion(5, "b")];
+    let file = on_disk(&snapshot(&[&changes[..], &[("key", revision(9), vec![]), version]].concat()));
+    let summary = snapshot_summary(file.path()).unwrap();
+    assert_eq!((summary.keys, summary.status.revision, &*summary.version), (Some(1), 9, "3.6.0"));
+}
+
 proptest! {
     #[test]
     fn revisions_come_back(main: i64, sub: i64, deleted: bool) {

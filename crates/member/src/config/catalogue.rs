@@ -1,4 +1,4 @@
-//! Every flag of etcd 3.4 to 3.6: supported, ignored with a note, or refused with a reason.
+//! Every flag of etcd 3.4 to 3.7: supported, ignored with a note, or refused with a reason.
 //!
 //! A flag that is not supported may be given a neutral value, which requests nothing: unit files
 //! contain `--proxy=off`. A flag has the name that etcd 3.5 gives it, and may have aliases.
@@ -6,6 +6,7 @@
 mod refused;
 
 use synod_process::go_syntax::{duration, parse_bool, parse_integer, trim_quotes};
+use synod_server::api::ETCD_VERSION;
 
 pub use super::settings::Kind;
 pub(crate) use super::settings::Name;
@@ -51,7 +52,6 @@ const ALIASES: &[(&str, &str)] = &[
     ("distributed-tracing-service-name", "experimental-distributed-tracing-service-name"),
     ("downgrade-check-time", "experimental-downgrade-check-time"),
     ("enable-distributed-tracing", "experimental-enable-distributed-tracing"),
-    ("max-learners", "experimental-max-learners"),
     ("memory-mlock", "experimental-memory-mlock"),
     ("peer-skip-client-san-verification", "experimental-peer-skip-client-san-verification"),
     ("snapshot-catchup-entries", "experimental-snapshot-catchup-entries"),
@@ -59,6 +59,7 @@ const ALIASES: &[(&str, &str)] = &[
     ("warning-unary-request-duration", "experimental-warning-unary-request-duration"),
     ("watch-progress-notify-interval", "experimental-watch-progress-notify-interval"),
     ("experimental-backend-bbolt-freelist-type", "backend-bbolt-freelist-type"),
+    ("experimental-max-learners", "max-learners"),
     ("experimental-snapshot-catch-up-entries", "experimental-snapshot-catchup-entries"),
 ];
 
@@ -210,6 +211,11 @@ const MEMBER: &[Flag] = &[
     value("listen-peer-urls", "http://localhost:2380", "The URLs to listen on for other members."),
     value("advertise-client-urls", "http://localhost:2379", "The URLs at which clients reach this member."),
     switch("socket-reuse-port", "Let other processes listen on the same ports (SO_REUSEPORT)."),
+    value(
+        "reported-etcd-version",
+        ETCD_VERSION,
+        "The version of etcd that clients are told, if they demand another one. It changes no behaviour.",
+    ),
     switch("version", "Print the version and exit."),
 ];
 
@@ -261,6 +267,11 @@ const CLUSTER: &[Flag] = &[
         "replace-voter-after",
         "5m",
         "If the leader does not hear from a voter for this long, an observer takes its place.",
+    ),
+    value(
+        "max-learners",
+        "1",
+        "The most learners that the cluster may have when this member is asked to add one.",
     ),
     value("snapshot-count", "100000", "The number of committed log entries between two snapshots."),
     value(

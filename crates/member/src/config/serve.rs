@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use synod_process::go_syntax::{duration, split_list, trim_quotes};
+use synod_process::go_syntax::{duration, parse_bool, split_list, trim_quotes};
 use synod_process::log::{Log, LogOutput, Rotation};
+use synod_server::api::{EtcdVersion, feature_gates};
 pub(crate) use synod_server::engine::AutoCompaction;
 use synod_transport::CipherSuites;
 use tracing::Level;
@@ -104,6 +105,10 @@ pub struct ServeConfig {
     pub(crate) retained_entries: usize,
     /// The silence after which a voter gives its vote to an observer.
     pub(crate) replace_voter_after: Duration,
+    /// The most learners after an addition through this member.
+    pub(crate) learners_max: u32,
+    /// The version of etcd that clients are told.
+    pub(crate) etcd_version: EtcdVersion,
     /// Size limit of the store, if there is one.
     pub(crate) quota_bytes: Option<u64>,
     pub(crate) request_bytes_max: u32,
@@ -134,6 +139,7 @@ impl ServeConfig {
         let notes = settings.iter().filter_map(|setting| catalogue::check(setting).transpose());
         let mut read = Reader { settings, notes: notes.collect::<Result<_, _>>()? };
         read.note_wrappings();
+        read.check_feature_gates()?;
         let name = read.name()?;
         let token = read.setting("initial-cluster-token").value;
         let listen_client_urls = read.listen_urls("listen-client-urls")?;
@@ -165,6 +171,8 @@ impl ServeConfig {
                 "a number of entries, such as 5000",
             )?,
             replace_voter_after: read.duration_or_default("replace-voter-after")?,
+            learners_max: read.number("max-learners", "a number of learners, such as 3")?,
+            etcd_version: read.etcd_version()?,
             quota_bytes: read.quota()?,
             request_bytes_max: read.request_bytes_max()?,
             transaction_operations_max: read.number_or_default("max-txn-ops", "a number, such as 128")?,
@@ -243,6 +251,31 @@ impl Reader<'_> {
                 setting.value
             )
         }));
+    }
+
+    /// No gate has an effect. But as with etcd, a mistake in the list is not passed over.
+    fn check_feature_gates(&self) -> Result<(), ConfigError> {
+        let setting = self.setting("feature-gates");
+        let known = || feature_gates().chain(["AllAlpha", "AllBeta"]);
+        for gate in split_list(&setting.value) {
+            let Some((name, _)) =
+                gate.split_once('=').filter(|(_, value)| parse_bool(value.trim()).is_some())
+            else {
+                return Err(setting.expected("NAME=true or NAME=false, separated by commas"));
+            };
+            let name = name.trim();
+            if known().all(|known| known != name) {
+                let advice = catalogue::nearest_of(name, known())
+                    .map_or_else(|| "remove it".to_owned(), |nearest| format!("did you mean {nearest}?"));
+                return Err(setting.refused(format_args!("{name:?} is not a feature gate of etcd; {advice}")));
+            }
+        }
+        Ok(())
+    }
+
+    fn etcd_version(&self) -> Result<EtcdVersion, ConfigError> {
+        let setting = self.setting("reported-etcd-version");
+        setting.value.parse().map_err(|expected| setting.expected(expected))
     }
 
     fn name(&self) -> Result<String, ConfigError> {

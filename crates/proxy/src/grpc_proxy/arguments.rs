@@ -7,6 +7,7 @@ use std::time::Duration;
 use synod_member::config::urls::Url;
 use synod_process::go_syntax::{duration, split_list};
 use synod_process::{Failure, note};
+use synod_transport::CipherSuites;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -18,6 +19,8 @@ Examples:
         --metrics-addr https://0.0.0.0:9979 --trusted-ca-file monitors.pem \\
         --cert-file metrics.pem --key-file metrics.key
 ";
+
+const TLS_VERSIONS: [&str; 2] = ["TLS1.2", "TLS1.3"];
 
 /// As in etcd, the only command is `start`.
 #[derive(Debug, clap::Subcommand)]
@@ -53,6 +56,12 @@ pub struct Arguments {
     /// The allowed TLS 1.2 cipher suites, separated by commas
     #[arg(long, value_name = "NAMES")]
     listen_cipher_suites: Vec<String>,
+    /// The oldest TLS version to accept: TLS1.2 or TLS1.3
+    #[arg(long, value_name = "VERSION", value_parser = TLS_VERSIONS, hide_possible_values = true)]
+    tls_min_version: Option<String>,
+    /// The newest TLS version to accept: TLS1.2 or TLS1.3
+    #[arg(long, value_name = "VERSION", value_parser = TLS_VERSIONS, hide_possible_values = true)]
+    tls_max_version: Option<String>,
     /// Create a self-signed server certificate
     #[arg(long)]
     pub(crate) auto_tls: bool,
@@ -95,18 +104,18 @@ struct Unsupported {
     #[arg(long, hide = true)]
     max_concurrent_streams: Option<String>,
     #[arg(long, hide = true)]
-    max_recv_bytes: Option<String>,
-    #[arg(long, hide = true)]
     max_send_bytes: Option<String>,
     #[arg(long, hide = true)]
     permit_without_stream: bool,
     #[arg(long, hide = true)]
     enable_pprof: bool,
+    #[arg(long, hide = true)]
+    experimental_enable_grpc_logging: bool,
 }
 
 impl Arguments {
     /// Refuses the flags that would change answers, and notes those that have no effect.
-    pub fn check(&self) -> Result<(), Failure> {
+    pub fn check(&self, options: &synod_client::Options) -> Result<(), Failure> {
         let flags = &self.unsupported;
         let is_set = |value: &Option<String>| value.as_ref().is_some_and(|value| !value.is_empty());
         let refused = [
@@ -128,10 +137,11 @@ impl Arguments {
             ("--grpc-keepalive-min-time", is_set(&flags.grpc_keepalive_min_time)),
             ("--grpc-keepalive-timeout", is_set(&flags.grpc_keepalive_timeout)),
             ("--max-concurrent-streams", is_set(&flags.max_concurrent_streams)),
-            ("--max-recv-bytes", is_set(&flags.max_recv_bytes)),
+            ("--max-recv-bytes", options.answer_bytes_max.is_some()),
             ("--max-send-bytes", is_set(&flags.max_send_bytes)),
             ("--permit-without-stream", flags.permit_without_stream),
             ("--enable-pprof", flags.enable_pprof),
+            ("--experimental-enable-grpc-logging", flags.experimental_enable_grpc_logging),
         ];
         for (flag, _) in ignored.iter().filter(|(_, is_given)| *is_given) {
             note!("Note: {flag} is ignored; the settings of the members apply");
@@ -144,7 +154,14 @@ impl Arguments {
         url.transpose().map_err(|problem| Failure::usage(format!("--metrics-addr: {problem}")))
     }
 
-    pub fn cipher_suites(&self) -> Vec<String> {
-        self.listen_cipher_suites.iter().flat_map(|names| split_list(names)).map(str::to_owned).collect()
+    pub fn cipher_suites(&self) -> Result<CipherSuites, Failure> {
+        let has_tls12 = self.tls_min_version.as_deref() != Some("TLS1.3");
+        let has_tls13 = self.tls_max_version.as_deref() != Some("TLS1.2");
+        if !has_tls12 && !has_tls13 {
+            return Err(Failure::usage("--tls-max-version: expected at least --tls-min-version"));
+        }
+        let names = self.listen_cipher_suites.iter().flat_map(|names| split_list(names)).map(str::to_owned);
+        CipherSuites::choose(&names.collect::<Vec<_>>(), has_tls12, has_tls13)
+            .map_err(|problem| Failure::usage(format!("--listen-cipher-suites: {problem}")))
     }
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use synod_database::auth::{Access, AuthError, AuthState, Caller, UserChange};
+use synod_database::auth::{Access, AuthError, AuthState, Caller, ROOT, UserChange};
 use synod_storage::mvcc::KeyRange;
 use tonic::Status;
 
@@ -120,6 +120,12 @@ impl<B: MemberApi> AuthService<B> {
         };
         let (header, state) = self.users_for(has_role).await?;
         let role = state.role(&request.role).ok_or_else(|| auth_error_status(AuthError::RoleNotFound))?;
+        if request.role == ROOT {
+            // It may do everything, whatever was granted to it.
+            let perm_type = permission::Type::Readwrite.into();
+            let all = Permission { perm_type, key: Bytes::new(), range_end: Bytes::from_static(b"\0") };
+            return Ok(pb::AuthRoleGetResponse { header, perm: vec![all] });
+        }
         let permissions = role.permissions.iter().map(|((key, end), access)| Permission {
             perm_type: permission_type(*access).into(),
             key: key.clone(),

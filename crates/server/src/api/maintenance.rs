@@ -3,14 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use synod_api::later::FullStatus;
 use tonic::Status;
 
 use super::edge::Edge;
 use super::errors;
-use super::{ETCD_CLUSTER_VERSION, ETCD_VERSION};
 use crate::member_api::{Alarm, AlarmKind, Consistency, MemberApi};
 use crate::metrics::signed;
 use crate::proto::etcdserverpb as pb;
+use crate::version::EtcdVersion;
 
 /// Each member checks requests against the alarms that it has applied, and the others apply an
 /// alarm a moment after the member that got the request. The response waits this long, so that the
@@ -38,7 +39,7 @@ impl<B: MemberApi> MaintenanceService<B> {
         problems.extend(stalled.iter().map(|complaint| format!("stalled: {complaint}")));
         Ok(pb::StatusResponse {
             header: self.0.header(position.revision),
-            version: ETCD_VERSION.to_owned(),
+            version: self.0.backend.etcd_version().as_str().to_owned(),
             db_size: signed(status.store_bytes),
             leader: position.leader.unwrap_or(0),
             raft_index: status.committed_index,
@@ -49,6 +50,16 @@ impl<B: MemberApi> MaintenanceService<B> {
             is_learner: position.is_learner,
             db_size_quota: signed(status.quota_bytes),
         })
+    }
+
+    /// The status with the fields of etcd 3.6, if the member reports that version or a later one.
+    pub(crate) async fn full_status(&self) -> Result<FullStatus, Status> {
+        let mut status = FullStatus::from(self.status(pb::StatusRequest {}).await?);
+        if let Some(version) = self.0.backend.etcd_version().storage() {
+            status.later.storage_version = version;
+            status.later.downgrade_info = Some(pb::DowngradeInfo::default());
+        }
+        Ok(status)
     }
 
     /// A hash of the whole store.
@@ -137,10 +148,11 @@ impl<B: MemberApi> MaintenanceService<B> {
     /// to an older program without one.
     pub async fn downgrade(&self, request: pb::DowngradeRequest) -> Result<pb::DowngradeResponse, Status> {
         use pb::downgrade_request::DowngradeAction;
+        let current = self.0.backend.etcd_version();
         match DowngradeAction::try_from(request.action) {
-            Ok(DowngradeAction::Validate) => check_downgrade(&request.version)?,
+            Ok(DowngradeAction::Validate) => check_downgrade(current, &request.version)?,
             Ok(DowngradeAction::Enable) => {
-                check_downgrade(&request.version)?;
+                check_downgrade(current, &request.version)?;
                 return Err(Status::failed_precondition(
                     "synod: no downgrade is needed: start the members with the older program, one at a time",
                 ));
@@ -148,12 +160,12 @@ impl<B: MemberApi> MaintenanceService<B> {
             Ok(DowngradeAction::Cancel) => return Err(errors::NO_DOWNGRADE_IN_PROGRESS.status()),
             Err(_) => return Err(Status::unknown("etcdserver: unknown method")),
         }
-        Ok(pb::DowngradeResponse { header: self.0.header_now(), version: ETCD_CLUSTER_VERSION.to_owned() })
+        Ok(pb::DowngradeResponse { header: self.0.header_now(), version: current.series().to_owned() })
     }
 }
 
 /// A cluster can go back by one minor version.
-fn check_downgrade(target: &str) -> Result<(), Status> {
+fn check_downgrade(current: EtcdVersion, target: &str) -> Result<(), Status> {
     let minor = |version: &str| {
         let numbers = version.split(['-', '+']).next()?.split('.').map(str::parse::<u32>);
         match numbers.collect::<Result<Vec<_>, _>>().ok()?[..] {
@@ -161,10 +173,9 @@ fn check_downgrade(target: &str) -> Result<(), Status> {
             _ => None,
         }
     };
-    let (major, current) = minor(ETCD_CLUSTER_VERSION).unwrap_or_default();
     match minor(target) {
         None => Err(errors::WRONG_DOWNGRADE_VERSION_FORMAT.status()),
-        Some((found, minor)) if found == major && minor.checked_add(1) == Some(current) => Ok(()),
+        Some((3, minor)) if minor.checked_add(1) == Some(current.minor()) => Ok(()),
         Some(_) => Err(errors::INVALID_DOWNGRADE_TARGET_VERSION.status()),
     }
 }

@@ -41,4 +41,4 @@ pub use shards::ShardsService;
 
 #[allow(deprecated)]
 pub use crate::released::api::{Observer, large_range, pieces};
-pub use crate::version::{ETCD_CLUSTER_VERSION, ETCD_VERSION, VERSION};
+pub use crate::version::{ETCD_CLUSTER_VERSION, ETCD_VERSION, EtcdVersion, VERSION, feature_gates};

@@ -213,6 +213,10 @@ impl<B: MemberApi> Session<B> {
     /// The client id of a new watch, or why it is refused.
     fn admit(&mut self, request: &pb::WatchCreateRequest) -> Result<WatchId, Cow<'static, str>> {
         let (key, end) = (&request.key, &request.range_end);
+        // Such a client has lost its revision, and must read the keys again.
+        if request.start_revision < 0 {
+            return Err(errors::COMPACTED.text.into());
+        }
         if let Some(refusal) = &self.refusal {
             return Err(refusal.clone().into());
         }

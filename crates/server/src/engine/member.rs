@@ -161,11 +161,12 @@ impl Member {
         (node_config.votes, node_config.recovers) = (votes, is_recovering);
         let node = Node::new(node_config, opened.boot);
         founding::note_founding(&config, &opened.membership, &saved)?;
-        let members = Members::new(&config, opened.membership, &saved);
+        let members = Members::new(&config, opened.membership, &saved, options.learners_max.unwrap_or(1));
         let records = records_of(&log);
         let lives = LivesFile::begin(config.data_dir.join("member"), opened.lives, records)?;
         let (shards, freshness) = (Shards::new(zone), Freshness::new(opened.may_be_behind || is_recovering));
-        let shared = Arc::new(Shared::new(views, metrics, members, shards, lives, freshness));
+        let shared =
+            Arc::new(Shared::new(views, metrics, members, shards, lives, freshness, options.etcd_version));
         shared.store.set_size_bytes(replica.quota_bytes());
         let reporter = Reporter::new(&replica, &shared);
         shared.recovery.set_recovering(is_recovering);

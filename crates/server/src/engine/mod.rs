@@ -53,8 +53,9 @@ mod watchdog;
 
 pub use synod_database::Restored;
 pub use synod_datadir::etcd_files::{
-    ImportProgress, RestoreOptions, TakeOverError, TakeOverOptions, TakenOver, has_data_of_etcd,
-    members_of_etcd, snapshot_status, take_over_etcd, take_over_etcd_with,
+    ImportProgress, RestoreOptions, SnapshotSummary, TakeOverError, TakeOverOptions, TakenOver,
+    has_data_of_etcd, members_of_etcd, snapshot_status, snapshot_summary, take_over_etcd,
+    take_over_etcd_with,
 };
 pub use synod_datadir::membership::{KnownMember, Membership};
 pub use synod_datadir::set_aside::set_diverged_aside;
@@ -66,7 +67,7 @@ pub use synod_datadir::{
 };
 
 pub use auth::{AuthOptions, Jwt, JwtError, JwtFiles};
-pub use handle::MemberHandle;
+pub use handle::{MemberHandle, hash_file};
 pub use join::{JoinError, check_founder, join, rejoin, serving_member, survivors};
 pub use member::Member;
 pub use options::MemberOptions;

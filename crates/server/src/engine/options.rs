@@ -3,6 +3,8 @@
 use synod_database::VoteConfig;
 use synod_transport::{ListenOptions, TlsOptions};
 
+use crate::version::EtcdVersion;
+
 /// Settings of a member beyond [`MemberConfig`](super::MemberConfig). Begin with the default.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
@@ -17,4 +19,8 @@ pub struct MemberOptions {
     pub votes: VoteConfig,
     /// The member's zone, such as a rack; empty for none. Replicas are spread over the zones.
     pub zone: String,
+    /// The most learners after an addition that this member is asked for; `None` for one.
+    pub learners_max: Option<u32>,
+    /// The version of etcd that the member reports.
+    pub etcd_version: EtcdVersion,
 }

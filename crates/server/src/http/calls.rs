@@ -34,6 +34,7 @@ use super::plain::Responder;
 use crate::api::range_pieces::RangeMessage;
 use crate::api::watch::{Encoded, Session};
 use crate::api::{Edge, HealthService, errors, requires_leader};
+use crate::http::plain::without_scheme;
 use crate::member_api::{Credentials, MemberApi, SnapshotFormat};
 
 /// The time for the calls that are under way when the member begins to send its clients away.
@@ -350,7 +351,7 @@ impl<B: MemberApi> Calls<B> {
     /// under another name than gRPC clients do.
     fn credentials(&self, request: &Request) -> Credentials {
         let token = request.field("token").or_else(|| request.field("authorization"));
-        match token {
+        match token.map(without_scheme) {
             Some(token) => Credentials { token: Some(Bytes::copy_from_slice(token)), common_name: None },
             None => self.credentials.clone(),
         }

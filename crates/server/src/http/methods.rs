@@ -2,7 +2,7 @@
 //!
 //! A test demands a row for every [`RpcMethod`]. The callers matter while authentication is
 //! enabled; permissions for keys are checked later, where the keys are read or changed. The rules
-//! are those of etcd 3.7.1, except that only root may ask whether authentication is enabled.
+//! are those of etcd 3.7.1.
 
 use std::sync::Arc;
 
@@ -10,8 +10,8 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use prost::Message;
 use synod_api::RpcMethod;
+use synod_api::etcdserverpb::AlarmRequest;
 use synod_api::etcdserverpb::alarm_request::AlarmAction;
-use synod_api::etcdserverpb::{AlarmRequest, StatusRequest};
 use synod_api::summary::SummaryRequest;
 use tonic::Status;
 
@@ -141,7 +141,7 @@ table! {
 
     AuthEnable: Root, ["auth/enable"], unary!(AuthService.auth_enable);
     AuthDisable: Root, ["auth/disable"], unary!(AuthService.auth_disable);
-    AuthStatus: Root, ["auth/status"], unary!(AuthService.auth_status);
+    AuthStatus: Anybody, ["auth/status"], unary!(AuthService.auth_status);
     Authenticate: Anybody, ["auth/authenticate"], unary!(AuthService.authenticate);
     UserAdd: Root, ["auth/user/add"], unary!(AuthService.user_add);
     // The service lets users other than root read only their own entry.
@@ -298,7 +298,7 @@ fn status<B: MemberApi>(edge: Arc<Edge<B>>, message: Bytes) -> ResponseFuture {
         if decode::<SummaryRequest>(message)?.summary {
             encode(ClusterService(edge).summary().await)
         } else {
-            encode(MaintenanceService(edge).status(StatusRequest {}).await)
+            encode(MaintenanceService(edge).full_status().await)
         }
     })
 }

@@ -29,6 +29,11 @@ pub fn gateway_route(path: &str) -> Option<&str> {
     path.strip_prefix("/v3/").or_else(|| path.strip_prefix("/v3beta/"))
 }
 
+/// A token without the word `Bearer`, which many HTTP clients put before it.
+pub fn without_scheme(token: &[u8]) -> &[u8] {
+    token.strip_prefix(b"Bearer ").unwrap_or(token)
+}
+
 /// A response in plain text.
 pub fn text(status: StatusCode, text: impl Into<Bytes>) -> Response<Body> {
     let mut response = Response::new(Full::new(text.into()).boxed_unsync());
@@ -37,7 +42,7 @@ pub fn text(status: StatusCode, text: impl Into<Bytes>) -> Response<Body> {
 }
 
 /// A successful response.
-pub fn document(content_type: &'static str, body: String) -> Response<Body> {
+pub fn document(content_type: &'static str, body: impl Into<Bytes>) -> Response<Body> {
     with_header(text(StatusCode::OK, body), header::CONTENT_TYPE, content_type)
 }
 

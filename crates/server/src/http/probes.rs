@@ -1,4 +1,4 @@
-//! Health probes, version and metrics over plain HTTP, as in etcd 3.5: `/health`, `/livez`,
+//! Health probes, version and metrics over plain HTTP, as in etcd: `/health`, `/livez`,
 //! `/readyz`, `/version`, `/metrics`.
 //!
 //! `/health` and `/readyz` do a linearizable read, with a timeout; `/livez` and `serializable=true`
@@ -7,13 +7,17 @@
 //! `/health`, but not `/livez`: a restart does not repair it. Unlike in etcd it fails `/readyz`
 //! only on the members that refuse clients because of it, so that a load balancer keeps the others.
 
-use ::http::{Method, Response, StatusCode, Uri};
+use std::io::Write as _;
+
+use ::http::{HeaderMap, Method, Response, StatusCode, Uri, header};
+use flate2::Compression;
+use flate2::write::GzEncoder;
 use serde_json::json;
 use tokio::time::timeout;
 use tonic::Status;
 
-use super::plain::{self, Body, text};
-use crate::api::{ETCD_CLUSTER_VERSION, ETCD_VERSION, Edge, VERSION, errors};
+use super::plain::{self, Body, PlainCall, text};
+use crate::api::{Edge, EtcdVersion, VERSION, errors};
 use crate::member_api::{Alarm, AlarmKind, Consistency, MemberApi};
 use crate::metrics::{CONTENT_TYPE, Metrics};
 
@@ -78,7 +82,8 @@ impl Check {
     }
 }
 
-pub async fn respond<B: MemberApi>(edge: &Edge<B>, method: &Method, uri: &Uri) -> Response<Body> {
+pub async fn respond<B: MemberApi>(edge: &Edge<B>, call: &PlainCall) -> Response<Body> {
+    let PlainCall { method, uri, headers } = call;
     let path = uri.path();
     let probe = path.split('/').nth(1).unwrap_or("");
     if !matches!(probe, "health" | "livez" | "readyz" | "version" | "metrics") {
@@ -89,8 +94,8 @@ pub async fn respond<B: MemberApi>(edge: &Edge<B>, method: &Method, uri: &Uri) -
     }
     match path {
         "/health" => health(edge, uri).await,
-        "/version" => plain::document("application/json", version()),
-        "/metrics" => metrics(edge).await,
+        "/version" => plain::document("application/json", version(edge.backend.etcd_version())),
+        "/metrics" => metrics(edge, headers).await,
         _ => match path.strip_prefix("/livez") {
             Some(rest) => checks(edge, "livez", Check::LIVE, rest, uri).await,
             None => {
@@ -178,7 +183,7 @@ fn count_check(metrics: &Metrics, probe: &'static str, check: Check, has_passed:
     }
 }
 
-async fn metrics<B: MemberApi>(edge: &Edge<B>) -> Response<Body> {
+async fn metrics<B: MemberApi>(edge: &Edge<B>, headers: &HeaderMap) -> Response<Body> {
     let status = timeout(edge.limits.probe_timeout, edge.backend.status()).await.ok().and_then(Result::ok);
     edge.backend.measure(&edge.metrics);
     // While a part is stalled the last count stays: the disk may hang.
@@ -187,12 +192,40 @@ async fn metrics<B: MemberApi>(edge: &Edge<B>) -> Response<Body> {
     {
         edge.metrics.keys.set(keys);
     }
-    edge.metrics.observe(edge.backend.identity(), edge.backend.position(), status.as_ref());
-    plain::document(CONTENT_TYPE, edge.metrics.expose())
+    let (identity, position) = (edge.backend.identity(), edge.backend.position());
+    edge.metrics.observe_as(edge.backend.etcd_version(), identity, position, status.as_ref());
+    let exposition = edge.metrics.expose();
+    let response = if accepts_gzip(headers) {
+        plain::with_header(plain::document(CONTENT_TYPE, gzip(&exposition)), header::CONTENT_ENCODING, "gzip")
+    } else {
+        plain::document(CONTENT_TYPE, exposition)
+    };
+    plain::with_header(response, header::VARY, "Accept-Encoding")
 }
 
-fn version() -> String {
-    json!({ "etcdserver": ETCD_VERSION, "etcdcluster": ETCD_CLUSTER_VERSION, "synod": VERSION }).to_string()
+/// Whether `Accept-Encoding` names gzip, and not with the weight 0.
+fn accepts_gzip(headers: &HeaderMap) -> bool {
+    let fields = headers.get_all(header::ACCEPT_ENCODING).iter().filter_map(|field| field.to_str().ok());
+    fields.flat_map(|field| field.split(',')).any(|item| {
+        let mut parts = item.split(';').map(str::trim);
+        let is_refusal = |part: &str| part.strip_prefix("q=").is_some_and(|weight| weight.parse() == Ok(0.0));
+        parts.next().is_some_and(|name| name.eq_ignore_ascii_case("gzip")) && !parts.any(is_refusal)
+    })
+}
+
+/// The fastest level, because clients wait for this thread.
+fn gzip(text: &str) -> Vec<u8> {
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
+    encoder.write_all(text.as_bytes()).and_then(|()| encoder.finish()).expect("a vector takes all")
+}
+
+fn version(etcd: EtcdVersion) -> String {
+    let mut versions = json!({ "etcdserver": etcd.as_str(), "etcdcluster": etcd.cluster() });
+    if let Some(storage) = etcd.storage() {
+        versions["storage"] = storage.into();
+    }
+    versions["synod"] = VERSION.into();
+    versions.to_string()
 }
 
 /// Fails while a part of the member is stalled.

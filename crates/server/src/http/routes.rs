@@ -43,7 +43,7 @@ async fn route<B: MemberApi>(gateway: &Gateway<B>, call: &PlainCall, input: Inpu
         path if path == "/v2" || path.starts_with("/v2/") => text(StatusCode::NOT_FOUND, NO_API_2),
         "/debug/vars" if call.method != Method::GET => plain::expected_get(),
         "/debug/vars" => debug_vars(edge.backend.as_ref()),
-        _ => probes::respond(edge, &call.method, &call.uri).await,
+        _ => probes::respond(edge, call).await,
     }
 }
 

@@ -3,20 +3,32 @@
 use super::{Metrics, process, signed};
 use crate::figures::{Identity, Position, Status};
 use crate::proto::summary::Link;
-use crate::version::{ETCD_CLUSTER_VERSION, ETCD_VERSION, VERSION};
+use crate::version::{EtcdVersion, FEATURE_GATES, VERSION};
 
 impl Metrics {
     /// Updates the metrics that mirror the node's state.
     pub fn observe(&self, identity: Identity, position: Position, status: Option<&Status>) {
+        self.observe_as(EtcdVersion::default(), identity, position, status);
+    }
+
+    /// The same, for a member that reports this version.
+    pub(crate) fn observe_as(
+        &self,
+        version: EtcdVersion,
+        identity: Identity,
+        position: Position,
+        status: Option<&Status>,
+    ) {
         self.has_leader.set(i64::from(position.leader.is_some()));
         self.is_leader.set(i64::from(position.leader == Some(identity.member_id)));
         self.is_learner.set(i64::from(position.is_learner));
         self.revision.set(position.revision);
-        self.server_version.get_or_create(&[("server_version", ETCD_VERSION)]).set(1);
-        self.cluster_version
-            .get_or_create(&[("cluster_version", ETCD_CLUSTER_VERSION.trim_end_matches(".0"))])
-            .set(1);
+        self.server_version.get_or_create(&[("server_version", version.as_str())]).set(1);
+        self.cluster_version.get_or_create(&[("cluster_version", version.series())]).set(1);
         self.synod_version.get_or_create(&[("version", VERSION)]).set(1);
+        for (name, stage, is_enabled) in FEATURE_GATES {
+            self.features.get_or_create(&[("name", name), ("stage", stage)]).set(i64::from(is_enabled));
+        }
         self.server_id.get_or_create(&[("server_id", format!("{:x}", identity.member_id))]).set(1);
         if let Some(status) = status {
             self.proposals_committed.set(signed(status.committed_index));

@@ -132,7 +132,7 @@ fn keys_and_values_need_not_be_text() {
 
 #[test]
 fn missing_commands_are_refused_with_the_reason() {
-    for line in ["etcdutl backup --data-dir d", "synod migrate", "etcdctl downgrade enable", "etcdctl ls /"] {
+    for line in ["etcdutl backup --data-dir d", "synod migrate", "etcdctl options", "etcdctl ls /"] {
         let refusal = parse(words(line), |_| None).expect_err(line);
         assert!(refusal.error.to_string().contains("is not supported: it "), "{line}");
     }

@@ -10,6 +10,8 @@ use synod_process::progress::show_time;
 use synod_process::{Exit, Failure};
 use synod_server::engine::defragment_offline;
 
+use super::file_lock::LockTimeout;
+
 const EXAMPLES: &str = "\
 Examples:
   synod defrag --cluster
@@ -26,10 +28,13 @@ pub struct Arguments {
     /// Defragment the data directory of a stopped member, without connecting to a cluster
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
+    #[command(flatten)]
+    lock: LockTimeout,
 }
 
 pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     if let Some(data_dir) = &arguments.data_dir {
+        arguments.lock.wait(&data_dir.join("member/wal/LOCK"))?;
         return offline(data_dir);
     }
     if context.program == Program::Etcdutl {

@@ -32,7 +32,7 @@ impl ExitCodes {
             Command::Watch(_) => (BAD_ARGUMENTS, INTERRUPTED),
             Command::Lease(arguments) if !arguments.is_change() => (BAD_ARGUMENTS, BAD_CONNECTION),
             Command::Snapshot(snapshot::Command::Save(_)) => (INTERRUPTED, INTERRUPTED),
-            Command::Snapshot(_) | Command::Defrag(_) => (ERROR, ERROR),
+            Command::Snapshot(_) | Command::Defrag(_) | Command::Hashkv(_) => (ERROR, ERROR),
             _ => (BAD_ARGUMENTS, ERROR),
         };
         let logs_in = has_user && !matches!(command, Command::Snapshot(_));

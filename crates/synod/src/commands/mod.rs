@@ -6,6 +6,8 @@ mod completions;
 mod defrag;
 mod dev;
 pub mod exit_codes;
+mod file_lock;
+mod hashkv;
 mod man;
 mod serve;
 mod snapshot;
@@ -17,8 +19,8 @@ use rustix::process::umask;
 use synod_ctl::cli::go_flags::HELP;
 use synod_ctl::cli::{ETCD_VERSION, GlobalOptions, Program, TEMPLATE};
 use synod_ctl::{
-    Context, alarm, auth, bench, compact, del, elect, endpoint, get, lease, lock, make_mirror, member,
-    move_leader, put, role, shard, status, txn, user, watch,
+    Context, alarm, auth, bench, compact, del, downgrade, elect, endpoint, get, lease, lock, make_mirror,
+    member, move_leader, put, role, shard, status, txn, user, watch,
 };
 #[cfg(feature = "lab")]
 use synod_lab_ui as lab;
@@ -119,6 +121,11 @@ pub enum Command {
     /// Save a backup of the data, or restore a cluster from one
     #[command(subcommand)]
     Snapshot(snapshot::Command),
+    /// Show the hash of the keys in a snapshot
+    Hashkv(hashkv::Arguments),
+    /// Return a cluster of etcd to its previous version
+    #[command(subcommand)]
+    Downgrade(downgrade::Command),
     /// List, add, update, promote or remove members
     Member(member::Arguments),
     /// Divide the keys among the members, so that the cluster holds more data
@@ -180,7 +187,7 @@ fn run_in(context: Context, command: Command) -> Result<Exit, Failure> {
     if context.global.debug {
         log::start_simply(tracing::Level::DEBUG);
     }
-    if matches!(command, Command::Dev(_) | Command::Serve(_) | Command::Snapshot(_)) {
+    if matches!(command, Command::Dev(_) | Command::Serve(_) | Command::Snapshot(_) | Command::Hashkv(_)) {
         // Their files contain all keys and values. Only the owner may read them, as with etcd.
         umask(Mode::RWXG | Mode::RWXO);
     }
@@ -205,6 +212,8 @@ fn run_in(context: Context, command: Command) -> Result<Exit, Failure> {
         Command::Role(command) => role::run(&context, &command),
         Command::Auth(command) => auth::run(&context, &command),
         Command::Snapshot(command) => snapshot::run(&context, &command),
+        Command::Hashkv(arguments) => hashkv::run(&context, &arguments),
+        Command::Downgrade(command) => downgrade::run(&context, command),
         Command::Member(arguments) => member::run(&context, arguments),
         Command::Shard(arguments) => shard::run(&context, &arguments),
         Command::Gateway(command) => gateway::run(&context, &command),

@@ -163,7 +163,11 @@ fn start(config: ServeConfig) -> Result<Exit, Failure> {
             }
             Stop::LostData if shutdown.is_requested() => Ok(Exit::Fine),
             Stop::LostData => Err(recovery::restart()),
-            Stop::Failed(..) if is_removed(&config) => Ok(end_removed(&config)),
+            Stop::Failed(..) if is_removed(&config) => {
+                // Clients retry after "server stopped", but not all do after a broken connection.
+                serving::stop(members).await;
+                Ok(end_removed(&config))
+            }
             Stop::Failed(name, reason) => {
                 Err(Failure::internal(format!("member {name} has failed and stops: {reason}")))
             }

@@ -9,7 +9,9 @@ use synod_ctl::Context;
 use synod_ctl::cli::example;
 use synod_ctl::snapshot::{SaveArguments, SnapshotStatus, print_status, save};
 use synod_process::{Exit, Failure};
-use synod_server::engine::snapshot_status;
+use synod_server::engine::{SnapshotSummary, snapshot_summary};
+
+use super::file_lock::LockTimeout;
 
 const SAVE_EXAMPLES: &str = "\
 Examples:
@@ -47,7 +49,7 @@ pub enum Command {
     /// Save the data of a running member to a file
     #[command(before_help = SAVE_EXAMPLES)]
     Save(SaveArguments),
-    /// Show the hash, revision, number of entries and size of a snapshot
+    /// Show the hash, revision, number of keys and size of a snapshot
     #[command(before_help = example("snapshot status /backup/monday -w table"))]
     Status(StatusArguments),
     /// Create the data directory of one member of a new cluster from a snapshot
@@ -65,25 +67,31 @@ pub enum Command {
 pub struct StatusArguments {
     /// The file that `synod snapshot save` or `etcdctl snapshot save` wrote
     file: PathBuf,
+    #[command(flatten)]
+    lock: LockTimeout,
 }
 
 pub fn run(context: &Context, command: &Command) -> Result<Exit, Failure> {
     match command {
         Command::Save(arguments) => save(context, arguments),
-        Command::Status(arguments) => status(context, &arguments.file),
+        Command::Status(arguments) => status(context, arguments),
         Command::Restore(arguments) => restore::run(arguments, context.is_etcds_tool()),
     }
 }
 
-fn status(context: &Context, path: &Path) -> Result<Exit, Failure> {
-    let read = snapshot_status(&database_file(path)).map_err(|error| Failure::usage(error.to_string()))?;
+fn status(context: &Context, arguments: &StatusArguments) -> Result<Exit, Failure> {
+    let path = database_file(&arguments.file);
+    arguments.lock.wait(&path)?;
+    let SnapshotSummary { status: read, keys, version, .. } =
+        snapshot_summary(&path).map_err(|error| Failure::usage(error.to_string()))?;
+    let keys = keys.unwrap_or(read.entries);
     let status =
-        SnapshotStatus { hash: read.hash, revision: read.revision, entries: read.entries, bytes: read.bytes };
+        SnapshotStatus { hash: read.hash, revision: read.revision, keys, bytes: read.bytes, version };
     print_status(context, &status)?;
     Ok(Exit::Fine)
 }
 
 /// The file itself, or the database file of a data directory.
-fn database_file(path: &Path) -> PathBuf {
+pub fn database_file(path: &Path) -> PathBuf {
     if path.is_dir() { path.join("member/snap/db") } else { path.to_owned() }
 }

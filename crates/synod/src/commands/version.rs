@@ -3,7 +3,7 @@
 
 use std::io::Write as _;
 
-use synod_ctl::cli::{ETCD_VERSION, Program, example};
+use synod_ctl::cli::{API_VERSION, ETCD_VERSION, Program, example};
 use synod_database::Level;
 use synod_process::{Exit, Failure};
 
@@ -15,7 +15,8 @@ pub fn run(_: &Arguments) -> Result<Exit, Failure> {
     let (version, level) = (env!("CARGO_PKG_VERSION"), Level::NEWEST.0);
     writeln!(
         std::io::stdout(),
-        "synod version: {version}\netcd behaviour: {ETCD_VERSION}\nAPI version: 3.5\nformat level: {level}"
+        "synod version: {version}\netcd behaviour: {ETCD_VERSION}\nAPI version: {API_VERSION}\n\
+         format level: {level}"
     )?;
     Ok(Exit::Fine)
 }

@@ -15,8 +15,8 @@ const ENABLE_USERS: &str = "synod user add root:r; synod user add ann:a; synod a
 #[test]
 fn a_link_has_the_version_and_the_help_of_its_namesake() {
     let site = Machine::new();
-    assert_eq!(site.ok("etcdctl version"), "etcdctl version: 3.5.16\nAPI version: 3.5\n");
-    assert_eq!(site.ok("etcdutl version"), "etcdutl version: 3.5.16\nAPI version: 3.5\n");
+    assert_eq!(site.ok("etcdctl version"), "etcdctl version: 3.7.1\nAPI version: 3.7\n");
+    assert_eq!(site.ok("etcdutl version"), "etcdutl version: 3.7.1\nAPI version: 3.7\n");
     assert!(site.ok("etcdctl").contains("make-mirror"));
     assert!(!site.ok("etcdutl help").contains("make-mirror"));
     assert!(site.ok("synod help make-mirror").contains("--dest-user"));
@@ -82,9 +82,73 @@ fn messages_are_those_of_etcdctl() {
     site.ok("synod role grant r read '' --from-key");
     let revoked = site.ok("synod role revoke r '' --from-key");
     assert_eq!(revoked, "Permission of range [, <open ended> is revoked from role r\n");
-    let has_revision =
-        |program| site.ok(&format!("{program} endpoint hashkv -w json")).contains("hash_revision");
-    assert_eq!(["synod", "etcdctl"].map(has_revision), [true, false]);
+    assert!(site.ok("etcdctl endpoint hashkv -w json").contains("hash_revision"));
+}
+
+#[test]
+fn the_flags_and_commands_of_etcdctl_3_7_work() {
+    let site = Machine::new();
+    let _member = start(&site);
+    site.ok("for key in a b c; do head -c 700000 /dev/zero | etcdctl put $key; done");
+    site.fails("etcdctl put d 123456789 --max-request-bytes 9", 1, "raise --max-request-bytes");
+    site.fails("etcdctl get a z --max-recv-bytes 1500000", 1, "raise --max-recv-bytes");
+    site.fails("etcdctl watch a --rev 2 --max-recv-bytes 1000 >/dev/null", 5, "raise --max-recv-bytes");
+    let streamed = site.ok("etcdctl get a z --stream --max-recv-bytes 1500000 -w protobuf | cksum");
+    assert_eq!(streamed, site.ok("etcdctl get a z -w protobuf | cksum"));
+    let status = site.ok("etcdctl endpoint status -w json");
+    assert!(status.contains(r#""storageVersion":"3.7.0","dbSizeQuota":2147483648"#), "{status}");
+    assert!(site.ok("ETCDCTL_COLUMNS=3.7 etcdctl endpoint status").contains(", 0%, 2.1 GB, true, "));
+    site.fails("etcdctl downgrade enable 3.6", 1, "no downgrade is needed");
+
+    site.ok("synod role add root");
+    let all = "\t[, <open ended>\n";
+    assert_eq!(site.ok("etcdctl role get root"), format!("Role root\nKV Read:\n{all}KV Write:\n{all}"));
+    site.ok(ENABLE_USERS);
+    let login = site.http("CLIENT", "POST /v3/auth/authenticate", r#"{"name":"root","password":"r"}"#);
+    let token = login.split(r#""token":""#).nth(1).and_then(|rest| rest.split('"').next()).expect("a token");
+    let as_root = format!("etcdctl --auth-jwt-token {token}");
+    site.fails("etcdctl get a --auth-jwt-token wrong", 1, "invalid auth token");
+    site.fails(&format!("{as_root} get a --user ann:a"), 128, "choose one");
+    // The second member never starts, so there is no majority.
+    site.ok(&format!("{as_root} member add b --peer-urls http://127.0.0.1:$PEER2"));
+    assert_eq!(site.ok(&format!("{as_root} member list --consistency s")).lines().count(), 2);
+}
+
+#[test]
+fn etcdutl_hashes_a_snapshot_as_its_member_does_and_waits_for_a_lock() {
+    let site = Machine::new();
+    let _member = start(&site);
+    site.ok("synod put a 1; synod put a 2; synod put b 1; synod del b; synod put c 1; synod compact 3");
+    site.ok("etcdctl snapshot save theirs; synod snapshot save ours");
+    for (flag, revision) in [("", 6), ("--rev 4", 4)] {
+        let of_member = site.ok(&format!("synod endpoint hashkv {flag}"));
+        let hash = of_member.trim().rsplit(' ').next().expect("a hash");
+        for file in ["theirs", "ours"] {
+            assert_eq!(site.ok(&format!("etcdutl hashkv {file} {flag}")), format!("{hash}, {revision}, 3\n"));
+        }
+    }
+    site.fails("etcdutl hashkv ours --rev 9", 1, "revision");
+    site.fails("etcdutl hashkv ca.crt", 1, "expected a snapshot");
+    site.fails("etcdutl --timeout 1ms defrag --data-dir $DATA", 1, "is still locked after 1ms");
+    let file = std::fs::File::open(site.path("theirs")).expect("it was saved");
+    file.lock().expect("a lock");
+    for command in ["hashkv", "snapshot status", "snapshot restore"] {
+        site.fails(&format!("etcdutl {command} theirs --timeout 1ms"), 1, "is still locked after 1ms");
+    }
+    file.unlock().expect("it is locked");
+    site.ok("etcdutl snapshot status theirs --timeout 0");
+}
+
+#[test]
+fn a_mirror_begins_at_a_revision_and_limits_its_transactions() {
+    let (source, destination) = (Machine::new(), Machine::new());
+    let _members = [start(&source), destination.serve("", "--max-txn-ops 1")];
+    source.ok(r"synod put early 1; printf '\nput a 1\nput b 1\n\n\n' | synod txn");
+    let mut watch = destination.start("exec synod watch --prefix '' --rev 1");
+    let _mirror =
+        source.start(&format!("exec synod make-mirror --rev 3 --max-txn-ops 1 {}", destination.endpoint()));
+    watch.wait_for_words("PUT\na\n1\nPUT\nb\n1\n");
+    assert_eq!(destination.ok("synod get early"), "");
 }
 
 #[test]
@@ -138,6 +202,7 @@ fn a_proxy_refuses_a_common_name_and_flags_that_would_change_answers() {
     let site = Machine::new();
     for (flags, reason) in [
         ("--cert member.crt", "cert has non empty Common Name"),
+        ("--tls-min-version TLS1.3 --tls-max-version TLS1.2", "expected at least --tls-min-version"),
         ("--namespace a/", "--namespace is not supported"),
         ("--trusted-ca-file ca.crt", "needs both --cert-file and --key-file"),
     ] {

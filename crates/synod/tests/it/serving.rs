@@ -72,6 +72,22 @@ fn bench_gives_all_endpoints_equal_shares_in_round_robin() {
 }
 
 #[test]
+fn a_member_reports_the_version_that_it_is_told_to() {
+    let machine = Machine::new();
+    let _member = machine.serve("", "--reported-etcd-version 3.5.33");
+    let version = machine.http("CLIENT", "GET /version", "");
+    let parts = [r#""etcdserver":"3.5.33""#, r#""etcdcluster":"3.5.0""#, "storage"];
+    assert_eq!(parts.map(|part| version.contains(part)), [true, true, false], "{version}");
+    let status = machine.ok("synod endpoint status -w json");
+    assert!(status.contains(r#""version":"3.5.33""#) && !status.contains("storageVersion"), "{status}");
+    assert!(machine.http("CLIENT", "GET /metrics", "").contains(r#"{server_version="3.5.33"} 1"#));
+    assert_eq!(
+        machine.ok("synod downgrade validate 3.4"),
+        "Downgrade validate success, cluster version 3.5\n"
+    );
+}
+
+#[test]
 fn a_snapshot_in_etcds_format_makes_a_member() {
     let machine = Machine::new();
     let _member = machine.serve("", "");
@@ -79,7 +95,7 @@ fn a_snapshot_in_etcds_format_makes_a_member() {
     machine
         .ok("synod put k v; mkdir -p old/member/snap; synod snapshot save --format=etcd old/member/snap/db");
     let status = machine.ok("synod snapshot status old/member/snap/db -w json");
-    assert!(status.contains(r#""revision":2,"totalKey":"#), "{status}");
+    assert!(status.contains(r#""revision":2,"totalKey":1,"#), "{status}");
     let restored = machine.ok("synod snapshot restore old --skip-hash-check --data-dir new");
     assert!(restored.contains("is at revision 2 as a member of a new cluster: default."), "{restored}");
 }
@@ -223,9 +239,7 @@ fn the_program_and_its_member_name_the_same_release() {
     let (version, level) = (env!("CARGO_PKG_VERSION"), synod_database::Level::NEWEST.0);
     assert_eq!(
         machine.ok("synod version"),
-        format!(
-            "synod version: {version}\netcd behaviour: 3.5.16\nAPI version: 3.5\nformat level: {level}\n"
-        )
+        format!("synod version: {version}\netcd behaviour: 3.7.1\nAPI version: 3.7\nformat level: {level}\n")
     );
     let status = machine.ok("synod status --json");
     assert!(status.contains(&format!(r#""synod_version":"{version}","format_level":{level}"#)), "{status}");

@@ -253,5 +253,5 @@ fn the_last_error_is_json_too() {
 #[test]
 fn a_link_named_etcd_has_etcds_version() {
     let version = Machine::new().ok("etcd --version");
-    assert!(version.starts_with("etcd Version: 3.5.16\n") && version.contains("Synod"), "{version}");
+    assert!(version.starts_with("etcd Version: 3.7.1\n") && version.contains("Synod"), "{version}");
 }

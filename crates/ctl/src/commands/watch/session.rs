@@ -100,7 +100,7 @@ impl Session {
             .expect("a new queue has room for one");
         let mut request = tonic::Request::new(ReceiverStream::new(queue));
         request.metadata_mut().insert("hasleader", MetadataValue::from_static("true"));
-        let mut stub = client::watch(channel);
+        let mut stub = client::watch(channel).max_decoding_message_size(client.answer_bytes_max());
         // A healthy server confirms the watch at once. After that it may be silent for days.
         let opening = async {
             let mut answers = stub.watch(request).await?.into_inner();

@@ -238,7 +238,8 @@ impl Consensus {
         let mut others = self.raft.configuration().members().filter(|member| *member != self.me);
         others.find(|member| {
             // A lost member never answers, and must be removable.
-            let counts = !matches!(level, Level::MEMBERS | Level::CALLERS) || fx.peers.is_connected(*member);
+            let counts = !matches!(level, Level::MEMBERS | Level::CALLERS | Level::LEARNERS)
+                || fx.peers.is_connected(*member);
             counts && !fx.peers.reads(*member, level)
         })
     }

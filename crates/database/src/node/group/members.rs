@@ -156,7 +156,7 @@ impl Members {
     fn conclude(&self, consensus: &mut Consensus, inquiry: Inquiry, observed: Observed, fx: &Fx<'_, '_>) {
         let preparation = votes::preparation(consensus, self.listed.as_ref(), &inquiry.action, &observed, fx);
         let mut envelope = inquiry.envelope;
-        if let Change::Membership(_, change) = &mut envelope.change {
+        if let Change::Membership(_, change) | Change::FurtherLearner { change, .. } = &mut envelope.change {
             change.observed = observed;
         }
         let request = if envelope.origin == consensus.me {

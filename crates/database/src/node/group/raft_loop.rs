@@ -129,7 +129,7 @@ impl Group {
     fn handle_committed(&mut self, entries: &[raft::Entry]) {
         self.consensus.commit(entries);
         for bytes in entries.iter().filter_map(command_of) {
-            self.consensus.raise_level(Envelope::peek_level(bytes));
+            self.consensus.raise_level(Envelope::peek_level(bytes).lasting());
             match Envelope::peek_name(bytes) {
                 Some((origin, boot, sequence)) if origin == self.consensus.me => {
                     self.check_own_change(boot, sequence)

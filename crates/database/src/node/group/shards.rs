@@ -124,5 +124,5 @@ fn may_change_map(consensus: &Consensus) -> bool {
         || !consensus.inputs.is_empty()
         || consensus
             .unapplied_changes()
-            .any(|change| matches!(change, Change::Membership(..) | Change::Shards(..)))
+            .any(|change| change.membership().is_some() || matches!(change, Change::Shards(..)))
 }

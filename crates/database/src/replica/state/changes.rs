@@ -25,12 +25,14 @@ impl<K: Kv> State<K> {
     pub fn change(&mut self, index: Index, origin: NodeId, change: Change, batch: &mut Batch) -> Reply {
         if let Change::Membership(Some(caller), _)
         | Change::Cluster(Some(caller), _)
+        | Change::FurtherLearner { caller, .. }
         | Change::Votes(caller, _)
         | Change::Shards(caller, _) = &change
             && let Err(error) = self.auth.rights(caller).and_then(|rights| rights.all())
         {
             return Reply::Denied(error);
         }
+        let learners_max = change.learners_max();
         let State { store, cluster, map, point, .. } = self;
         match change {
             Change::Store(operation) => {
@@ -47,7 +49,9 @@ impl<K: Kv> State<K> {
                     .map_or_else(Reply::Denied, |()| Reply::Completed);
             }
             Change::Users(caller, change) => return self.change_users(&caller, change, &mut batch.applied),
-            Change::Membership(_, change) => return self.change_members(index, change),
+            Change::Membership(_, change) | Change::FurtherLearner { change, .. } => {
+                return self.change_members(index, change, learners_max);
+            }
             Change::Shards(_, change) => return self.change_shards(index, change),
             Change::LeaseCheckpoint(leases) => self.checkpoint_leases(leases, &mut batch.applied),
             Change::Publish(attributes) => cluster.publish(store, attributes),
@@ -138,13 +142,13 @@ impl<K: Kv> State<K> {
     }
 
     /// Changes the members, and the shards with them. A removal that could lose keys is refused.
-    fn change_members(&mut self, index: Index, change: MembershipChange) -> Reply {
+    fn change_members(&mut self, index: Index, change: MembershipChange, learners_max: usize) -> Reply {
         if let Err(error) = self.map.check(&change.action) {
             return Reply::ShardError(error);
         }
         let is_promotion = matches!(change.action, MembershipAction::Promote(_));
         let before = self.map.positions();
-        let changed = self.cluster.change_list(&mut self.store, index, change);
+        let changed = self.cluster.change_list(&mut self.store, index, change, learners_max);
         self.tally.promotions += u64::from(is_promotion && changed.is_ok());
         if let Some(list) = self.cluster.list().filter(|_| changed.is_ok() && self.map.is_divided())
             && self.map.follow_members(index, list)

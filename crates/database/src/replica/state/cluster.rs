@@ -77,6 +77,7 @@ impl Cluster {
         store: &mut Store<K>,
         index: Index,
         change: MembershipChange,
+        learners_max: usize,
     ) -> Result<(), MembershipRefusal> {
         // Older programs must compute the same list, so this applies only once no older program is
         // left.
@@ -87,7 +88,8 @@ impl Cluster {
             list.readmit(*id, member.clone());
         }
         let has_started = |id| self.attributes.contains_key(&id);
-        let list = MemberList::changed(self.list(), index, change, self.own.level, has_started)?;
+        let list =
+            MemberList::changed(self.list(), index, change, self.own.level, learners_max, has_started)?;
         // No member would lower the alarms of a removed member.
         let alarms = self.own.alarms.len();
         self.own.alarms.retain(|alarm| !list.is_former(alarm.member));

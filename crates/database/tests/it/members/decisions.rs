@@ -122,3 +122,29 @@ fn a_removed_member_raises_no_alarm() {
     assert_eq!(world.ask(leader, Command::Propose(Change::Cluster(None, raise))), Some(Reply::Completed));
     assert!(world.replica(leader).cluster().alarms.is_empty());
 }
+
+fn further_learner(id: u64, learners_max: u32) -> Command {
+    let change = of_founders(MembershipAction::Add(NodeId(id), member(id, true)));
+    Command::Propose(Change::FurtherLearner { caller: Caller::Nobody, change, learners_max })
+}
+
+// Guarantee (recovery): All members apply the limit of learners that an addition names.
+#[test]
+fn further_learners_are_added_up_to_their_limit_and_leave_the_level_alone() {
+    let mut world = published(10);
+    let (leader, [through, _]) = world.roles();
+    FOUNDERS.into_iter().for_each(|node| world.hears_level(node, Level::NEWEST));
+    world.change_surely(MembershipAction::Add(NodeId(4), member(4, true)));
+    assert_eq!(world.ask(through, further_learner(5, 2)), Some(Reply::Membership(Ok(()))));
+    assert_eq!(world.ask(leader, further_learner(6, 2)), Some(refused(MembershipRefusal::TooManyLearners)));
+    world.run(1_000);
+    for node in FOUNDERS {
+        assert_eq!(world.group(node).raft().configuration().learners, [NodeId(4), NodeId(5)].into());
+        assert_eq!(world.replica(node).member_list().unwrap().members.len(), 5);
+        assert_eq!(world.replica(node).cluster().level, Level::MEMBERS);
+    }
+    // An older member would refuse the learner where the others add it.
+    world.hears_level(through, Level::SHARDS);
+    let answer = world.ask(through, further_learner(6, 3));
+    assert!(matches!(answer, Some(Reply::Refused(Refusal::Outdated(_)))), "{answer:?}");
+}

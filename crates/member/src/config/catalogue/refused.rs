@@ -1,4 +1,4 @@
-//! The flags of etcd 3.4 to 3.6 that are not supported, with their neutral values and the reasons.
+//! The flags of etcd 3.4 to 3.7 that are not supported, with their neutral values and the reasons.
 //!
 //! A neutral value requests nothing; etcd's default is always one. Other values are refused if the
 //! member would lack a behaviour that its operator relies on. Where they only tune a part that
@@ -70,7 +70,6 @@ pub const FLAGS: &[RefusedFlag] = &[
     ignored(value("discovery-cacert", "", DISCOVERY)),
     ignored(value("discovery-user", "", DISCOVERY)),
     ignored(value("discovery-password", "", DISCOVERY)),
-    ignored(value("experimental-max-learners", "1", "a cluster can have only one learner at a time")),
     ignored(value("force-new-cluster-bump-amount", "0", "use `synod snapshot restore --bump-revision`")),
     ignored(switch("next-cluster-version-compatible", "false", DOWNGRADE)),
     ignored(switch("strict-reconfig-check", "true", "changes that would lose the quorum are always refused")),

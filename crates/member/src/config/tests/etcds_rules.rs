@@ -114,3 +114,16 @@ fn the_value_of_a_flag_is_no_question() {
         assert_eq!(question(&arguments), expected, "{words}");
     }
 }
+
+#[test]
+fn gates_versions_and_limits_of_learners_are_checked() {
+    assert!(from_flags(&["--feature-gates=AllAlpha=true, PriorityRequest = false,"]).is_ok());
+    assert_refused(&[
+        ("--feature-gates=InitialCorruptChek=true", "did you mean InitialCorruptCheck?"),
+        ("--feature-gates=AllBeta=true,Colour=true", "\"Colour\" is not a feature gate of etcd; remove it"),
+        ("--feature-gates=InitialCorruptCheck", "expected NAME=true or NAME=false"),
+        ("--feature-gates=InitialCorruptCheck=perhaps", "expected NAME=true or NAME=false"),
+        ("--reported-etcd-version=3.7", "expected a version of etcd 3 with three numbers"),
+        ("--max-learners=-1", "expected a number of learners"),
+    ]);
+}

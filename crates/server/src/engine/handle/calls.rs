@@ -1,7 +1,9 @@
-//! Follows a client's request to its end, for the list of slow requests and for a recording.
+//! Follows a client's request to its end, for the metrics, the list of slow requests and a
+//! recording.
 //!
-//! A request that is neither slow nor recorded costs two readings of the clock and a reference to
-//! its key. A serializable read of one key costs not even that, and is not measured.
+//! A request that is neither slow nor recorded costs two or three readings of the clock, a
+//! reference to its key and a few atomic additions. A serializable read of one key costs not even
+//! that, and is not measured.
 
 use std::ops::Deref;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -18,14 +20,17 @@ use synod_storage::mvcc::{
 use crate::engine::inspect::{SlowRequest, Stage, Words, counted, shorten};
 use crate::engine::state::Shared;
 use crate::member_api::{Applied, Consistency, RangeView, RequestError};
+use crate::metrics::RequestType;
 
 /// The characters of a key that the list of slow requests shows.
 const KEY_CHARACTERS_MAX: usize = 128;
+/// The outcome of a request that has succeeded.
+const ANSWERED: &str = "answered";
 
 /// A request in progress. If it is dropped before its end, its client has abandoned it.
 pub struct Call<S: Deref<Target = Shared>> {
     shared: S,
-    kind: &'static str,
+    request: RequestType,
     key: Bytes,
     /// `None` if the request is not measured, or has ended.
     began: Option<Instant>,
@@ -39,36 +44,36 @@ enum Progress {
     /// The id is known once the core has answered.
     Change(Option<RequestId>),
     /// A linearizable read waits until it is allowed.
-    Confirming { is_single: bool },
+    Confirming,
     /// The store is being read, since this time.
-    Reading { since: Instant, is_single: bool },
+    Reading { since: Instant },
 }
 
 impl<S: Deref<Target = Shared>> Call<S> {
     /// A request of the member itself, which is not followed.
     pub fn ignored(shared: S) -> Self {
         let progress = Progress::Change(None);
-        Call { shared, kind: "", key: Bytes::new(), began: None, progress, recorded: None }
+        Call { shared, request: RequestType::Range, key: Bytes::new(), began: None, progress, recorded: None }
     }
 
     pub fn change(shared: S, operation: &Operation) -> Self {
-        let (kind, key) = match operation {
-            Operation::Put(put) => ("put", put.key.clone()),
-            Operation::Delete(delete) => ("delete", delete.range.key.clone()),
-            Operation::Txn(txn) => ("txn", first_key(txn)),
-            Operation::Compact { .. } => ("compact", Bytes::new()),
-            Operation::LeaseGrant { .. } => ("lease grant", Bytes::new()),
-            Operation::LeaseRevoke { .. } => ("lease revoke", Bytes::new()),
+        let (request, key) = match operation {
+            Operation::Put(put) => (RequestType::Put, put.key.clone()),
+            Operation::Delete(delete) => (RequestType::DeleteRange, delete.range.key.clone()),
+            Operation::Txn(txn) => (RequestType::Txn, first_key(txn)),
+            Operation::Compact { .. } => (RequestType::Compaction, Bytes::new()),
+            Operation::LeaseGrant { .. } => (RequestType::LeaseGrant, Bytes::new()),
+            Operation::LeaseRevoke { .. } => (RequestType::LeaseRevoke, Bytes::new()),
         };
-        let recorded = shared.recorder.request(kind, &|words| words.operation(operation));
-        Call { shared, kind, key, began: Some(Instant::now()), progress: Progress::Change(None), recorded }
+        let recorded = shared.recorder.request(kind(request), &|words| words.operation(operation));
+        Call { shared, request, key, began: Some(Instant::now()), progress: Progress::Change(None), recorded }
     }
 
     pub fn range(shared: S, range: &KeyRange, consistency: Consistency) -> Self {
         let mut call = Call::ignored(shared);
         call.recorded = call.shared.recorder.request("range", &|_| Words::range(range));
         if consistency == Consistency::Linearizable || !range.is_single() {
-            call.begin_read("range", range.key.clone(), consistency, range.is_single());
+            call.begin_read(RequestType::Range, range.key.clone(), consistency);
         }
         call
     }
@@ -76,16 +81,16 @@ impl<S: Deref<Target = Shared>> Call<S> {
     pub fn read_txn(shared: S, txn: &TxnRequest, consistency: Consistency) -> Self {
         let mut call = Call::ignored(shared);
         call.recorded = call.shared.recorder.request("txn", &|words| words.txn(txn));
-        call.begin_read("txn", first_key(txn), consistency, false);
+        call.begin_read(RequestType::ReadonlyTxn, first_key(txn), consistency);
         call
     }
 
-    fn begin_read(&mut self, kind: &'static str, key: Bytes, consistency: Consistency, is_single: bool) {
+    fn begin_read(&mut self, request: RequestType, key: Bytes, consistency: Consistency) {
         let began = Instant::now();
-        (self.kind, self.key, self.began) = (kind, key, Some(began));
+        (self.request, self.key, self.began) = (request, key, Some(began));
         self.progress = match consistency {
-            Consistency::Linearizable => Progress::Confirming { is_single },
-            Consistency::Serializable => Progress::Reading { since: began, is_single },
+            Consistency::Linearizable => Progress::Confirming,
+            Consistency::Serializable => Progress::Reading { since: began },
         };
     }
 
@@ -96,8 +101,8 @@ impl<S: Deref<Target = Shared>> Call<S> {
 
     /// Notes that a read has its view of the store.
     pub fn has_view(&mut self) {
-        if let Progress::Confirming { is_single } = self.progress {
-            self.progress = Progress::Reading { since: Instant::now(), is_single };
+        if let Progress::Confirming = self.progress {
+            self.progress = Progress::Reading { since: Instant::now() };
         }
     }
 
@@ -106,7 +111,7 @@ impl<S: Deref<Target = Shared>> Call<S> {
             Ok(Applied { revision, outcome }) => {
                 let keys =
                     if let Outcome::Delete(delete) = outcome { Some(delete.deleted as u64) } else { None };
-                self.end("answered", keys, &|| match outcome {
+                self.end(ANSWERED, keys, &|| match outcome {
                     Outcome::Txn(txn) if !txn.succeeded => {
                         format!("a comparison failed, revision {revision}")
                     }
@@ -120,7 +125,7 @@ impl<S: Deref<Target = Shared>> Call<S> {
     /// `result` has the revision, and the number of keys if it is known.
     pub fn end_read(&mut self, result: Result<(Revision, Option<u64>), &RequestError>) {
         match result {
-            Ok((revision, keys)) => self.end("answered", keys, &|| {
+            Ok((revision, keys)) => self.end(ANSWERED, keys, &|| {
                 format!("{}, revision {revision}", keys.map_or("ok".to_owned(), |keys| counted(keys, "key")))
             }),
             Err(error) => self.end("failed", None, &|| error.to_string()),
@@ -146,11 +151,11 @@ impl<S: Deref<Target = Shared>> Call<S> {
             self.shared.recorder.answer(id, outcome, text());
         }
         let Some(began) = self.began.take() else { return };
-        let ended = match self.progress {
-            // Looking up one key is not worth a third reading of the clock.
-            Progress::Reading { since, is_single: true } => since,
-            _ => Instant::now(),
-        };
+        let (ended, durations) = (Instant::now(), &self.shared.metrics.request_durations);
+        durations.observe(self.request, outcome == ANSWERED, ended - began);
+        if let (RequestType::Range, Progress::Reading { since }) = (self.request, self.progress) {
+            durations.observe_range(outcome == ANSWERED, ended - since);
+        }
         if self.shared.inspection.slow.admits(ended - began, ended) {
             self.keep_as_slow(began, ended, outcome, keys);
         }
@@ -161,14 +166,14 @@ impl<S: Deref<Target = Shared>> Call<S> {
         let inspection = &self.shared.inspection;
         let stages = match self.progress {
             Progress::Change(id) => inspection.timeline.of_change(began, ended, id.map(|id| id.0)),
-            Progress::Confirming { .. } => inspection.timeline.of_read(began, ended),
-            Progress::Reading { since, .. } => {
+            Progress::Confirming => inspection.timeline.of_read(began, ended),
+            Progress::Reading { since } => {
                 let mut stages = inspection.timeline.of_read(began, since);
                 stages.extend((ended > since).then_some((Stage::Read, ended - since)));
                 stages
             }
         };
-        let (kind, key) = (self.kind, shorten(&self.key, KEY_CHARACTERS_MAX));
+        let (kind, key) = (kind(self.request), shorten(&self.key, KEY_CHARACTERS_MAX));
         inspection.slow.add(SlowRequest { kind, key, ended, took: ended - began, outcome, keys, stages });
     }
 }
@@ -178,6 +183,19 @@ impl<S: Deref<Target = Shared>> Drop for Call<S> {
         if self.began.is_some() || self.recorded.is_some() {
             self.end("abandoned", None, &String::new);
         }
+    }
+}
+
+/// The name of a request in the list of slow requests and in a recording.
+fn kind(request: RequestType) -> &'static str {
+    match request {
+        RequestType::Put => "put",
+        RequestType::DeleteRange => "delete",
+        RequestType::Txn | RequestType::ReadonlyTxn => "txn",
+        RequestType::Range => "range",
+        RequestType::Compaction => "compact",
+        RequestType::LeaseGrant => "lease grant",
+        RequestType::LeaseRevoke => "lease revoke",
     }
 }
 

@@ -6,14 +6,15 @@ use std::time::Duration;
 use synod_database::change::Change;
 use synod_database::node::{Command, Reply};
 use synod_database::raft::Term;
-use synod_database::{MembershipAction, MembershipChange, Observed, Survivor};
+use synod_database::{MembershipAction, MembershipChange, MembershipRefusal, Observed, Survivor};
 use synod_datadir::membership::{KnownMember, Membership};
 use synod_datadir::peer_url;
 use synod_machine::NodeId;
 
 use super::{MemberHandle, unexpected_reply};
 use crate::engine::state::members::Members;
-use crate::member_api::{Consistency, Member, RequestError};
+use crate::member_api::{Consistency, Member, MemberApi as _, RequestError};
+use crate::metrics::Metrics;
 
 /// How long a change of the members waits for consensus to have them, too.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -26,12 +27,42 @@ impl MemberHandle {
         // the caller is checked here as well, with the present users.
         self.wait_for(Consistency::Linearizable).await?;
         self.shared.auth.state().rights(&self.caller)?.all()?;
+        let me = NodeId(self.config.member_id);
+        if action == MembershipAction::Remove(me) {
+            // The others stop talking to a removed member, so it may never see its removal applied.
+            tokio::select! {
+                changed = self.carry_out(action) => changed?,
+                () = self.removed() => {}
+            }
+            let mut members = self.shared.members.state().all(&self.config);
+            members.retain(|member| member.id != me.0);
+            return Ok(members);
+        }
+        self.carry_out(action).await?;
+        Ok(self.shared.members.state().all(&self.config))
+    }
+
+    /// Changes the list, and waits a while for consensus to follow.
+    async fn carry_out(&self, action: MembershipAction) -> Result<(), RequestError> {
+        let learners_max = self.shared.members.learners_max;
+        if learners_max == 0 && matches!(&action, MembershipAction::Add(_, member) if member.is_learner) {
+            return Err(MembershipRefusal::TooManyLearners.into());
+        }
         // A member that is added may be needed for the majority before it is started.
         let waits = !matches!(action, MembershipAction::Add(..));
         let has_list = self.shared.members.state().list.is_some();
         let founders = if has_list { BTreeMap::new() } else { self.config.listed() };
         let change = MembershipChange { founders, observed: Observed::default(), action };
-        match self.command(Command::Propose(Change::Membership(Some(self.caller.clone()), change))).await? {
+        let caller = self.caller.clone();
+        let mut reply =
+            self.command(Command::Propose(Change::Membership(Some(caller.clone()), change.clone()))).await?;
+        // Older members cannot read a limit, so it is named only where it makes a difference.
+        if learners_max > 1 && reply == Reply::Membership(Err(MembershipRefusal::TooManyLearners)) {
+            reply = self
+                .command(Command::Propose(Change::FurtherLearner { caller, change, learners_max }))
+                .await?;
+        }
+        match reply {
             Reply::Membership(changed) => changed?,
             _ => return Err(unexpected_reply()),
         }
@@ -41,7 +72,29 @@ impl MemberHandle {
             // The list decides, and consensus follows it in any case.
             let _ = tokio::time::timeout(SETTLE_TIMEOUT, settled).await;
         }
-        Ok(self.shared.members.state().all(&self.config))
+        Ok(())
+    }
+
+    /// Resolves when a peer has reported that this member was removed.
+    async fn removed(&self) {
+        // This fails without a sender only, and `self` holds it.
+        let _ = self.shared.members.removal_reported.subscribe().wait_for(|reported| *reported).await;
+    }
+
+    /// Updates the metrics that have a series for each member or alarm.
+    pub(super) fn measure_members(&self, metrics: &Metrics) {
+        let (state, hex) = (self.shared.members.state(), |id: u64| format!("{id:x}"));
+        let present = state.all(&self.config).into_iter().map(|member| (member.id, 1));
+        let removed = state.list.iter().flat_map(|list| list.removed.union(&list.lost)).map(|id| (id.0, 0));
+        for (id, is_known) in present.chain(removed) {
+            let link = [("Local", hex(self.config.member_id)), ("Remote", hex(id))];
+            metrics.known_peers.get_or_create(&link).set(is_known);
+        }
+        metrics.alarms.clear();
+        for alarm in self.alarms() {
+            let labels = [("alarm_type", alarm.kind.to_string()), ("server_id", hex(alarm.member_id))];
+            metrics.alarms.get_or_create(&labels).set(1);
+        }
     }
 
     /// Members without certificates can reach another one only at a URL without TLS. A member that

@@ -42,6 +42,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use self::calls::{Call, MeasuredRange};
 use self::gather::GatheredRange;
+pub use self::snapshots::hash_file;
 pub use self::sums::answer_questions;
 use super::auth::AuthOptions;
 use super::background;
@@ -58,6 +59,7 @@ use crate::member_api::{
 use crate::metrics::{Metrics, signed};
 use crate::proto::inspect::RecordRequest;
 use crate::proto::shards::{ListRequest, ListResponse};
+use crate::version::EtcdVersion;
 
 /// The least size that the status reports.
 const EMPTY_STORE_BYTES: u64 = 4_096;
@@ -540,6 +542,7 @@ impl MemberApi for MemberHandle {
             metrics.observe_peers(self.config.member_id, &transport.counts());
         }
         metrics.observe_links(&self.links());
+        self.measure_members(metrics);
     }
 
     fn links(&self) -> Vec<crate::proto::summary::Link> {
@@ -588,6 +591,10 @@ impl MemberApi for MemberHandle {
             }
             result => result.map(drop),
         }
+    }
+
+    fn etcd_version(&self) -> EtcdVersion {
+        self.shared.etcd_version
     }
 
     fn observers(&self) -> Vec<u64> {

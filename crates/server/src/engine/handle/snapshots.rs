@@ -1,13 +1,26 @@
-//! Takes a snapshot while the member serves.
+//! Takes a snapshot while the member serves, and hashes one that was saved.
+
+use std::path::Path;
 
 use bytes::Bytes;
 use synod_database::held_keys_of;
 use synod_datadir::etcd_files::{ExportError, export, export_changes};
-use synod_datadir::{StoreView, snapshot_file};
+use synod_datadir::{RestoreError, StoreView, snapshot_file};
+use synod_storage::mvcc::{Revision, RevisionHash};
 
-use super::MemberHandle;
 use super::pages::Pages;
-use crate::member_api::{RequestError, SnapshotFormat};
+use super::{MemberHandle, fold};
+use crate::member_api::{HashKv, RequestError, SnapshotFormat};
+
+/// The hash of the keys in a snapshot or in a file of etcd, up to `revision` (0 for the newest), as
+/// a member would give it. The file is unpacked in the directory for temporary files.
+///
+/// # Errors
+/// When the file cannot be restored there, or does not have the revision.
+pub fn hash_file(path: &Path, revision: Revision) -> Result<HashKv, RestoreError> {
+    let (newest, RevisionHash { hash, compacted, revision }) = synod_datadir::hash_file(path, revision)?;
+    Ok(HashKv { hash: fold(hash), revision: newest, hash_revision: revision, compacted })
+}
 
 /// Passes a snapshot of all keys as of a view to `write`, piece by piece, until that returns
 /// `false`. It blocks.

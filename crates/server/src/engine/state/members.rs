@@ -21,6 +21,8 @@ use crate::member_api::Member;
 pub struct Members {
     /// The first members of the cluster, which voted before the log had any configuration.
     pub founders: Vec<u64>,
+    /// The most learners after an addition through this member.
+    pub learners_max: u32,
     peers: Mutex<Peers>,
     pub state: watch::Sender<Arc<MembersState>>,
     /// A peer has reported that this member was removed.
@@ -46,12 +48,13 @@ pub struct MembersState {
 
 impl Members {
     /// The members at a start, as the data directory and its log `saved` know them.
-    pub fn new(config: &MemberConfig, known: Membership, saved: &[Write]) -> Members {
+    pub fn new(config: &MemberConfig, known: Membership, saved: &[Write], learners_max: u32) -> Members {
         let members = if known.index == 0 { Membership::of(config).members } else { known.members };
         let members = members.into_iter().map(|member| (NodeId(member.id), member.peer_urls)).collect();
         let roster = Roster::new(raft::Index(known.index), members);
         Members {
             founders: known.founders,
+            learners_max,
             peers: Mutex::new(Peers::at_start(NodeId(config.member_id), roster, saved)),
             state: watch::Sender::default(),
             removal_reported: watch::Sender::default(),

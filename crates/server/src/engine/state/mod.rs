@@ -47,6 +47,7 @@ use super::auth::Auth;
 use super::inspect::Inspection;
 use super::inspect::recorder::Recorder;
 use crate::metrics::Metrics;
+use crate::version::EtcdVersion;
 
 /// The load is light up to this many waiting clients: there is nothing to batch.
 const LIGHT_LOAD_CLIENTS_MAX: usize = 4;
@@ -67,6 +68,7 @@ pub struct Shared {
     engine_lags: AtomicBool,
     pub clients: Clients,
     pub metrics: Arc<Metrics>,
+    pub etcd_version: EtcdVersion,
     pub store: PublishedStore,
     pub alarms: Alarms,
     pub auth: Auth,
@@ -135,6 +137,7 @@ impl Shared {
         shards: Shards,
         lives: LivesFile,
         freshness: Freshness,
+        etcd_version: EtcdVersion,
     ) -> Shared {
         Shared {
             core: Combiner::default(),
@@ -145,6 +148,7 @@ impl Shared {
             engine_lags: AtomicBool::new(false),
             clients: Clients::default(),
             metrics,
+            etcd_version,
             store: PublishedStore::new(views),
             alarms: Alarms::default(),
             auth: Auth::default(),

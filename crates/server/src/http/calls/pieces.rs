@@ -3,6 +3,7 @@
 //! made when the client has read enough of those before.
 
 use bytes::Bytes;
+use synod_api::later::{Extended, SnapshotFields};
 use synod_grpc::{Code as ResetCode, Connection, StreamId};
 use tonic::{Code, Status};
 
@@ -67,7 +68,10 @@ impl<B: MemberApi> Calls<B> {
             (Some(CallState::SendingSnapshot), Some(Ok(blob))) => {
                 // The size of the rest is not known, and clients read to the end.
                 let header = self.dispatch.edge.header_now();
-                let response = pb::SnapshotResponse { header, remaining_bytes: 0, blob };
+                let mut response: Extended<_, SnapshotFields> =
+                    pb::SnapshotResponse { header, remaining_bytes: 0, blob }.into();
+                response.later.version =
+                    self.dispatch.edge.backend.etcd_version().storage().unwrap_or_default();
                 self.count_sent(send_message(http, stream, &response));
             }
             (Some(CallState::SendingSnapshot | CallState::StreamingRange { .. }), Some(Err(error))) => {

@@ -11,6 +11,8 @@ use synod_grpc::head::parse_timeout;
 use tokio::time::Instant;
 use tonic::Status;
 
+use crate::http::plain::without_scheme;
+
 /// The fields that can hold a token. The first that is present counts.
 const TOKEN_FIELDS: [&str; 3] = ["grpc-metadata-token", "authorization", "grpc-metadata-authorization"];
 
@@ -26,7 +28,7 @@ impl Metadata {
     pub fn read(headers: &HeaderMap) -> Metadata {
         let token = TOKEN_FIELDS.iter().find_map(|name| headers.get(*name));
         Metadata {
-            token: token.map(|token| Bytes::copy_from_slice(token.as_bytes())),
+            token: token.map(|token| Bytes::copy_from_slice(without_scheme(token.as_bytes()))),
             requires_leader: headers.get("grpc-metadata-hasleader").is_some_and(|value| value == "true"),
         }
     }

@@ -167,7 +167,7 @@ fn about_users() -> Vec<Row> {
         (root(errors::ROLE_NOT_FOUND.text), root(errors::PERMISSION_NOT_GIVEN.text));
     vec![
         ("Auth/AuthEnable", "auth/enable", json!({}), ROOT),
-        ("Auth/AuthStatus", "auth/status", json!({}), ROOT),
+        ("Auth/AuthStatus", "auth/status", json!({}), OPEN),
         ("Auth/Authenticate", "auth/authenticate", json!({ "name": "eve", "password": "e" }), OPEN),
         ("Auth/UserAdd", "auth/user/add", json!({ "name": "new" }), ROOT),
         ("Auth/UserGet", "auth/user/get", json!({ "name": "ann" }), ANN),

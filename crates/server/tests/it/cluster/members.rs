@@ -251,3 +251,49 @@ async fn one_member_goes_on_alone_after_the_majority_was_lost_and_others_join_it
     cluster.restart(other).await;
     assert_eq!(cluster.config(other).members.len(), 3);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_limit_of_learners_is_that_of_the_member_that_is_asked() {
+    let mut cluster = Cluster::down(3);
+    for (member, limit) in [Some(0), None, Some(2)].into_iter().enumerate() {
+        cluster.learners_max = limit;
+        cluster.restart(member).await;
+    }
+    let slot = cluster.add_slot();
+    let request = pb::MemberAddRequest { peer_ur_ls: cluster.peer_urls(slot), is_learner: true };
+    let assert_full = async |cluster: &Cluster, through| {
+        let mut client = cluster.membership(through).await;
+        let is_full = |status| is(&status, errors::TOO_MANY_LEARNERS);
+        wait_until("a refusal", async || client.member_add(request.clone()).await.is_err_and(is_full)).await;
+    };
+    assert_full(&cluster, 0).await;
+    add(&mut cluster, 1, true).await;
+    assert_full(&cluster, 1).await;
+    add(&mut cluster, 2, true).await;
+    assert_full(&cluster, 2).await;
+    for member in 0..3 {
+        assert_eq!(members(&cluster, member).await.iter().filter(|member| member.is_learner).count(), 2);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_follower_that_is_asked_to_remove_itself_answers_before_it_ends() {
+    let cluster = Cluster::start(3).await;
+    let leader = cluster.leader().await;
+    let has_names = async || members(&cluster, leader).await.iter().all(|member| !member.name.is_empty());
+    wait_until("members that have started", has_names).await;
+    for follower in (0..3).filter(|member| *member != leader) {
+        let (id, mut client) = (id_of(&cluster, follower), cluster.membership(follower).await);
+        let removal = async || client.member_remove(pb::MemberRemoveRequest { id }).await.ok();
+        tokio::select! {
+            biased;
+            left = wait_for("a removal", removal) => {
+                assert!(left.into_inner().members.iter().all(|member| member.id != id));
+            }
+            reason = cluster.running(follower).failure() => panic!("no answer before the end: {reason}"),
+        }
+        let series =
+            format!(r#"etcd_network_known_peers{{Local="{:x}",Remote="{id:x}"}}"#, id_of(&cluster, leader));
+        wait_until("a former peer", async || cluster.figure(leader, &series).await == 0.0).await;
+    }
+}

@@ -2,7 +2,7 @@
 
 mod alarms;
 mod answers;
-mod auth;
+pub mod auth;
 mod backups;
 mod etcd_files;
 mod inspect;

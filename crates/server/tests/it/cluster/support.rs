@@ -54,6 +54,8 @@ pub struct Cluster {
     pub log_entries: Option<u16>,
     /// When votes move, from the next start on.
     pub votes: VoteConfig,
+    /// The limit of learners, from the next start on.
+    pub learners_max: Option<u32>,
 }
 
 impl Cluster {
@@ -89,6 +91,7 @@ impl Cluster {
             auth,
             log_entries: None,
             votes: VoteConfig::default(),
+            learners_max: None,
         }
     }
 
@@ -187,6 +190,7 @@ impl Cluster {
             };
             let mut member_options = MemberOptions::default();
             member_options.votes = self.votes;
+            member_options.learners_max = self.learners_max;
             member_options.retained_entries_max = self.log_entries.map(usize::from);
             match Running::start_with_options(options, member_options, Vec::new(), Metrics::new()).await {
                 Ok(running) => Some(running),

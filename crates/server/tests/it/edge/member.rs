@@ -8,6 +8,7 @@ use synod_server::proto::health::{HealthCheckRequest, health_client::HealthClien
 use tonic::Request;
 
 use super::*;
+use crate::cluster::auth::post;
 
 #[tokio::test]
 async fn members_and_status_are_reported() {
@@ -20,7 +21,7 @@ async fn members_and_status_are_reported() {
     assert_refused(cluster.member_add(pb::MemberAddRequest::default()).await, errors::BAD_MEMBER_URLS);
     let mut maintenance = MaintenanceClient::new(channel);
     let status = ok(maintenance.status(pb::StatusRequest {})).await;
-    assert_eq!(status.version, "3.5.16");
+    assert_eq!(status.version, "3.7.1");
     let pb::ResponseHeader { member_id: leader, raft_term, .. } = server.header(1);
     assert_eq!((status.leader, status.raft_term, status.db_size_quota), (leader, raft_term, 1 << 31));
     assert!(status.errors.is_empty() && status.db_size > 0, "{status:?}");
@@ -41,6 +42,26 @@ async fn members_and_status_are_reported() {
 }
 
 #[tokio::test]
+async fn the_status_and_snapshots_have_the_fields_of_etcd_3_6() {
+    let server = Server::start().await;
+    let status = post(server.address, None, "maintenance/status", &json!({})).await;
+    assert_eq!((&status["storageVersion"], &status["downgradeInfo"]), (&json!("3.7.0"), &json!({})));
+    let piece = post(server.address, None, "maintenance/snapshot", &json!({})).await;
+    assert_eq!(piece["result"]["version"], "3.7.0");
+}
+
+#[tokio::test]
+async fn the_role_root_has_all_keys_and_a_token_may_name_its_scheme() {
+    let server = Server::start().await;
+    let token = format!("Bearer {}", server.enable_auth().await);
+    let role = post(server.address, Some(&token), "auth/role/get", &json!({ "role": "root" })).await;
+    assert_eq!(role["perm"], json!([{ "permType": "READWRITE", "range_end": "AA==" }]), "{role}");
+    let mut request = Request::new(get("a"));
+    request.metadata_mut().insert("authorization", token.parse().unwrap());
+    server.kv().await.range(request).await.unwrap();
+}
+
+#[tokio::test]
 async fn a_downgrade_is_validated_and_never_begins() {
     use pb::downgrade_request::DowngradeAction;
     let server = Server::start().await;
@@ -49,9 +70,9 @@ async fn a_downgrade_is_validated_and_never_begins() {
         action: action.into(),
         version: version.to_owned(),
     };
-    for target in ["3.4", "3.4.0", "3.4.5", "3.4.0-pre"] {
+    for target in ["3.6", "3.6.0", "3.6.5", "3.6.0-pre"] {
         let valid = maintenance.downgrade(ask(DowngradeAction::Validate, target)).await.unwrap();
-        assert_eq!(valid.into_inner().version, "3.5.0", "{target}");
+        assert_eq!(valid.into_inner().version, "3.7", "{target}");
         let begun = maintenance.downgrade(ask(DowngradeAction::Enable, target)).await.unwrap_err();
         assert_eq!(begun.code(), Code::FailedPrecondition);
         assert!(begun.message().starts_with("synod: no downgrade is needed"), "{begun}");
@@ -61,7 +82,7 @@ async fn a_downgrade_is_validated_and_never_begins() {
             let answer = maintenance.downgrade(ask(action, target)).await;
             assert_refused(answer, errors::WRONG_DOWNGRADE_VERSION_FORMAT);
         }
-        for target in ["3.3", "3.5", "3.5.16", "3.6", "2.4"] {
+        for target in ["3.5", "3.7", "3.7.1", "3.8", "2.6"] {
             let answer = maintenance.downgrade(ask(action, target)).await;
             assert_refused(answer, errors::INVALID_DOWNGRADE_TARGET_VERSION);
         }

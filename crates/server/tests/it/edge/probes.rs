@@ -34,6 +34,8 @@ async fn health_says_why_it_is_bad() {
     server.handle().set_alarm(Alarm { member_id: 3, kind: AlarmKind::NoSpace }, true).await.unwrap();
     let (code, _, body) = ask("GET /health").await;
     assert_eq!((code, body.trim()), (503, r#"{"health":"false","reason":"ALARM NOSPACE"}"#));
+    let alarm = r#"etcd_debugging_server_alarms{alarm_type="NOSPACE",server_id="3"}"#;
+    assert_eq!(figure_in(&ask("GET /metrics").await.2, alarm), 1.0);
     server.lose_leader().await;
     let (code, _, body) = ask("GET /health?exclude=NOSPACE").await;
     assert_eq!((code, body.trim()), (503, r#"{"health":"false","reason":"RAFT NO LEADER"}"#));
@@ -69,8 +71,9 @@ async fn versions_are_etcds_beside_our_own() {
     assert_eq!(code, 200);
     assert!(head.contains("content-type: application/json"));
     let expected = json!({
-        "etcdserver": "3.5.16",
-        "etcdcluster": "3.5.0",
+        "etcdserver": "3.7.1",
+        "etcdcluster": "3.7.0",
+    "storage": "3.7.0",
         "synod": env!("CARGO_PKG_VERSION"),
     });
     assert_eq!(serde_json::from_str::<Value>(&body).unwrap(), expected);
@@ -83,6 +86,8 @@ async fn metrics_have_etcds_names_and_count_calls_by_code() {
     let mut kv = server.kv().await;
     kv.put(put("a", "v")).await.unwrap();
     kv.put(put("", "v")).await.unwrap_err();
+    kv.range(get("a")).await.unwrap();
+    kv.range(pb::RangeRequest { revision: 9, ..get("a") }).await.unwrap_err();
     let (code, head, body) = request(server.address, "GET /metrics").await;
     assert_eq!(code, 200);
     assert!(head.contains("content-type: text/plain; version=0.0.4"));
@@ -94,7 +99,13 @@ async fn metrics_have_etcds_names_and_count_calls_by_code() {
     has("etcd_server_quota_backend_bytes 2147483648");
     has("etcd_debugging_mvcc_current_revision 2");
     has("etcd_debugging_mvcc_keys_total 1");
-    has(r#"etcd_server_version{server_version="3.5.16"} 1"#);
+    has(r#"etcd_server_version{server_version="3.7.1"} 1"#);
+    has(r#"etcd_cluster_version{cluster_version="3.7"} 1"#);
+    has(r#"etcd_server_feature_enabled{name="LeaseCheckpoint",stage="ALPHA"} 1"#);
+    has(r#"etcd_network_known_peers{Local="1",Remote="1"} 1"#);
+    has(r#"etcd_server_request_duration_seconds_bucket{success="true",type="Put",le="+Inf"} 1"#);
+    has(r#"etcd_server_request_duration_seconds_count{success="false",type="Range"} 1"#);
+    has(r#"etcd_server_range_duration_seconds_count{success="true"} 1"#);
     let rpc = r#"grpc_method="Put",grpc_service="etcdserverpb.KV",grpc_type="unary"}"#;
     has(&format!("grpc_server_started_total{{{rpc} 2"));
     has(&format!(r#"grpc_server_handled_total{{grpc_code="OK",{rpc} 1"#));
@@ -119,4 +130,25 @@ async fn metrics_have_etcds_names_and_count_calls_by_code() {
     assert!(value("process_resident_memory_bytes") > 1_000_000.0);
     assert!(value("etcd_network_client_grpc_received_bytes_total") > 0.0);
     assert!(value("process_start_time_seconds") > 1.6e9);
+}
+
+#[tokio::test]
+async fn metrics_are_compressed_for_a_client_that_accepts_gzip() {
+    let server = Server::start().await;
+    for (accepted, is_compressed) in [("br, GZIP;q=0.5", true), ("gzip; q=0.0", false), ("identity", false)] {
+        let mut stream = TcpStream::connect(server.address).await.unwrap();
+        let request = format!("GET /metrics HTTP/1.0\r\nHost: x\r\nAccept-Encoding: {accepted}\r\n\r\n");
+        stream.write_all(request.as_bytes()).await.unwrap();
+        let mut answer = Vec::new();
+        soon(stream.read_to_end(&mut answer)).await.unwrap();
+        let (head, body) = answer.split_at(answer.windows(4).position(|it| it == b"\r\n\r\n").unwrap() + 4);
+        let head = String::from_utf8_lossy(head).to_lowercase();
+        assert_eq!(head.contains("content-encoding: gzip"), is_compressed, "{accepted}: {head}");
+        let text = if is_compressed {
+            std::io::read_to_string(flate2::read::GzDecoder::new(body))
+        } else {
+            std::io::read_to_string(body)
+        };
+        assert_eq!(figure_in(&text.unwrap(), "etcd_server_has_leader"), 1.0);
+    }
 }

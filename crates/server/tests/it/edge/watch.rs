@@ -218,6 +218,14 @@ async fn a_compacted_start_is_created_then_canceled_with_the_compacted_revision(
 }
 
 #[tokio::test]
+async fn a_negative_start_is_refused_as_compacted() {
+    let mut watching = Watching::start().await;
+    watching.create(pb::WatchCreateRequest { start_revision: -1, ..on("a") }).await;
+    assert_eq!(refusal(&watching.next().await), "etcdserver: mvcc: required revision has been compacted");
+    assert_eq!(watching.created(on("a")).await, 0, "the stream goes on");
+}
+
+#[tokio::test]
 async fn filters_leave_out_puts_or_deletions() {
     let mut watching = Watching::start().await;
     let filtered = |filter: FilterType| pb::WatchCreateRequest { filters: vec![filter.into()], ..on("a") };

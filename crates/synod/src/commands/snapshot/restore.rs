@@ -12,6 +12,7 @@ use synod_process::{Exit, Failure, note};
 use synod_server::engine::{RestorePlan, has_data_of_etcd};
 
 use super::database_file;
+use crate::commands::file_lock::LockTimeout;
 
 /// The variables that concern a restore. A container's others must not stop it.
 const VARIABLES: &[&str] = &[
@@ -65,6 +66,8 @@ pub struct Arguments {
     /// Has no effect; it is accepted for compatibility with etcdutl
     #[arg(long, value_name = "BYTES")]
     initial_memory_map_size: Option<u64>,
+    #[command(flatten)]
+    lock: LockTimeout,
     /// Other flags of the member, as for `synod serve`
     #[arg(allow_hyphen_values = true, trailing_var_arg = true, value_name = "FLAGS")]
     flags: Vec<String>,
@@ -86,7 +89,9 @@ pub fn run(arguments: &Arguments, is_etcds_tool: bool) -> Result<Exit, Failure> 
         )));
     }
     plan.wal_dir.clone_from(&config.wal_dir);
-    let (restored, notes) = serving::restore(config, &database_file(&arguments.file), &plan)?;
+    let path = database_file(&arguments.file);
+    arguments.lock.wait(&path)?;
+    let (restored, notes) = serving::restore(config, &path, &plan)?;
     notes.iter().for_each(|message| note!("Note: {message}"));
     if !is_etcds_tool {
         let members: Vec<&str> = config.initial_cluster.iter().map(|member| &*member.name).collect();
