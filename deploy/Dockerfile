@@ -1,4 +1,6 @@
 # docker build --tag synod:0.1.3 --file deploy/Dockerfile .
+# docker run --volume synod:/var/lib/synod --publish 127.0.0.1:2379:2379 synod:0.1.3 \
+#   serve --listen-client-urls http://0.0.0.0:2379 --advertise-client-urls http://127.0.0.1:2379
 FROM rust:1.95-bookworm AS build
 WORKDIR /synod
 COPY Cargo.toml Cargo.lock ./
@@ -8,5 +10,8 @@ RUN cargo build --release --locked --no-default-features
 
 FROM debian:bookworm-slim
 COPY --from=build /synod/target/release/synod /usr/bin/synod
+# The default data directory is in the working directory. A new volume gets this owner too.
+RUN install -d -o 65532 -g 65532 /var/lib/synod
+WORKDIR /var/lib/synod
 USER 65532:65532
 ENTRYPOINT ["synod"]

@@ -10,6 +10,8 @@
 #
 #   kubectl set env statefulset/synod ETCD_INITIAL_CLUSTER_STATE=existing
 #
+# This file leaves that variable out, so that applying it again does not undo the command.
+#
 # A member that has lost its disk copies the data from the others, and has no vote until it has caught up.
 apiVersion: v1
 kind: Service
@@ -112,8 +114,6 @@ spec:
               value: "synod-0=http://synod-0.$(PEERS):2380,\
                 synod-1=http://synod-1.$(PEERS):2380,\
                 synod-2=http://synod-2.$(PEERS):2380"
-            - name: ETCD_INITIAL_CLUSTER_STATE
-              value: new
             - name: ETCD_LISTEN_METRICS_URLS
               value: http://0.0.0.0:2381
             # For TLS, use https in all URLs above except the last, and mount a certificate. It must

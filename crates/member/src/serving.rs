@@ -1,6 +1,7 @@
 //! Runs members in this process until it receives a signal to stop.
 
 mod etcd_peers;
+mod expiry;
 mod file_limit;
 mod force;
 pub mod local;
@@ -34,6 +35,7 @@ use tokio::runtime::Runtime;
 use crate::config::certificates::TlsFiles;
 use crate::config::serve::ServeConfig;
 use crate::config::urls::Url;
+use file_limit::Share;
 pub use file_limit::raise_limit as raise_file_limit;
 pub use force::{check_forced, force_new_cluster};
 pub use restore::restore;
@@ -74,13 +76,19 @@ pub struct Threads {
 
 impl Threads {
     /// For `here` members in this process, of a cluster with `members`.
-    pub fn new(here: usize, members: usize) -> Result<Threads, Failure> {
+    pub fn new(here: usize, members: usize) -> Threads {
         let cores = std::thread::available_parallelism().unwrap_or(NonZeroUsize::MIN);
-        let wanted = std::env::var_os(THREADS_VARIABLE).map(|text| {
-            let invalid = format!("{THREADS_VARIABLE}={} is not a positive number", text.display());
-            text.to_string_lossy().parse().map_err(|_| Failure::usage(invalid))
+        let wanted = std::env::var_os(THREADS_VARIABLE).and_then(|text| {
+            let wanted = text.to_string_lossy().parse().ok();
+            if wanted.is_none() {
+                tracing::warn!(
+                    "{THREADS_VARIABLE}={} is ignored: expected a positive number",
+                    text.display()
+                );
+            }
+            wanted
         });
-        Ok(Threads::of(here, members, cores, wanted.transpose()?))
+        Threads::of(here, members, cores, wanted)
     }
 
     fn of(here: usize, members: usize, cores: NonZeroUsize, wanted: Option<NonZeroUsize>) -> Threads {
@@ -128,13 +136,13 @@ pub async fn start_with(
         wal_dir::link(&config.data_dir, directory)?;
     }
     let mut options = options(config)?;
-    options.edge.threads = threads.member;
-    let connections_max = options.edge.limits.connections_max;
-    options.edge.limits.connections_max =
-        file_limit::connections_max(connections_max, file_limit::raise_limit(), threads.here)?;
+    let wanted = Share { connections: options.edge.limits.connections_max, threads: threads.member };
+    let share = wanted.within(file_limit::raise_limit(), threads.here)?;
+    (options.edge.limits.connections_max, options.edge.threads) = (share.connections, share.threads);
     let metrics = Metrics::new();
     let help = "Lines of the log that were dropped, because an output was blocked or failed";
     metrics.register("synod_log_dropped_lines", help, log::dropped_lines());
+    expiry::watch(config, &metrics);
     if config.has_extensive_metrics {
         metrics.measure_rpcs();
     }
@@ -231,21 +239,33 @@ pub fn join(config: &ServeConfig) -> Result<(), Failure> {
         member.peer_tls.as_ref().map(|files| (files, &tls)),
         is_own,
     );
-    let joined = runtime_to_ask()?.block_on(joining);
-    if matches!(joined, Err(JoinError::StartedBefore { .. })) && recovery::rejoin(config)? {
-        return Ok(());
+    let runtime = runtime_to_ask()?;
+    match runtime.block_on(joining) {
+        Ok(()) => Ok(()),
+        Err(JoinError::StartedBefore { .. }) if recovery::rejoin(config)? => Ok(()),
+        Err(error) => Err(runtime.block_on(explain_join(config, &others, &error))),
     }
-    joined.map_err(|error| {
-        // A service manager tries again after this exit code: the others may be starting too.
-        let is_transient = matches!(error, JoinError::Unreachable(_)) && !others.is_empty();
-        let failure: fn(String) -> Failure = if is_transient { Failure::unreachable } else { Failure::usage };
-        failure(format!(
-            "{}: {error}. If this member had data in {}, check that its disk is mounted. To create a \
-             cluster, use --initial-cluster-state=new",
-            config.name,
-            config.data_dir.display()
-        ))
-    })
+}
+
+/// Adds advice to the error of a join. `others` are the peer URLs that were asked.
+async fn explain_join(config: &ServeConfig, others: &[String], error: &JoinError) -> Failure {
+    // A service manager tries again after this exit code: the others may be starting too.
+    let is_transient = matches!(error, JoinError::Unreachable(_)) && !others.is_empty();
+    if is_transient && let Some(url) = etcd_peers::find(config, others).await {
+        return Failure::usage(format!(
+            "{}: the member at {url} is an etcd, and etcd and Synod cannot be mixed in one cluster. If you \
+             have added this member there, remove it with `etcdctl member remove`. Move all members at \
+             once, with `etcdctl snapshot save` and `synod snapshot restore`: docs/from-etcd.md has the steps",
+            config.name
+        ));
+    }
+    let failure: fn(String) -> Failure = if is_transient { Failure::unreachable } else { Failure::usage };
+    failure(format!(
+        "{}: {error}. If this member had data in {}, check that its disk is mounted. To create a \
+         cluster, use --initial-cluster-state=new",
+        config.name,
+        config.data_dir.display()
+    ))
 }
 
 /// Whether a member has the peer URLs that this one advertises.
@@ -358,6 +378,7 @@ pub fn server_tls(files: &TlsFiles) -> Result<Arc<Reloadable<ServerConfig>>, Fai
 /// The TLS settings that are not part of [`PeerTlsFiles`].
 fn peer_options(config: &ServeConfig) -> Result<TlsOptions, Failure> {
     let mut options = TlsOptions::default();
+    options.checks_dialer_host = !config.skips_dialer_host;
     if let Some(files) = &config.peer_tls {
         options.client_pair.clone_from(&files.client_pair);
         options.crl_file.clone_from(&files.revocation_list);
@@ -404,6 +425,14 @@ pub async fn stop(members: Vec<(String, Running)>) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_hosts_of_dialers_are_checked_unless_a_flag_says_otherwise() {
+        let checks = |flags: &[String]| {
+            peer_options(&crate::config::load_flags(flags, []).unwrap().config).unwrap().checks_dialer_host
+        };
+        assert!(checks(&[]) && !checks(&["--peer-skip-client-san-verification".to_owned()]));
+    }
 
     #[test]
     fn a_member_alone_reads_with_all_cores_and_others_with_half() {

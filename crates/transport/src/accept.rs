@@ -2,15 +2,18 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use rustls_pki_types::CertificateDer;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
 use tracing::{debug, warn};
 
+use crate::dialer_host::{OtherHost, check_dialer};
 use crate::greeting::{self, read_greeting, write_message};
 use crate::hello::{Answer, HELLO_BYTES, Hello, HelloError, MAGIC_HELLO, Refusal, SIDE_VERSION};
 use crate::introduction;
@@ -27,11 +30,20 @@ use crate::tls_errors::explain_tls;
 const ACCEPT_RETRY: Duration = Duration::from_millis(50);
 /// Failed handshakes are logged at most this often, whatever the error: strangers can choose it.
 const LOG_INTERVAL: Duration = Duration::from_secs(5);
+/// How the requests begin that an etcd sends to its peers, in HTTP for paths below `/raft`.
+const REQUESTS_OF_ETCD: [[u8; 8]; 2] = [*b"GET /raf", *b"POST /ra"];
 
 #[derive(Debug, thiserror::Error)]
 enum HandshakeError {
     #[error("TLS handshake: {}", explain_tls(.0))]
     TlsHandshake(io::Error),
+    #[error("{0}")]
+    OtherHost(#[from] OtherHost),
+    #[error(
+        "the peer is an etcd, and etcd and Synod cannot be mixed in one cluster: move all members at once, \
+         as docs/from-etcd.md describes"
+    )]
+    Etcd,
     #[error("handshake: {0}")]
     Io(#[from] io::Error),
     #[error("handshake: {0}")]
@@ -87,18 +99,23 @@ pub(crate) enum Listener {
 }
 
 impl Listener {
-    /// The next connection, and its origin for the log.
-    async fn accept(&self) -> io::Result<(Stream, String)> {
+    async fn accept(&self, is_plain: bool) -> io::Result<Incoming> {
         match self {
             Listener::Tcp(socket) => {
                 let (tcp, mut remote) = socket.accept().await?;
                 // It fails only if the connection is lost already, which the handshake reports.
                 let _ = tcp.set_nodelay(true);
                 remote.set_ip(remote.ip().to_canonical());
-                Ok((Box::new(tcp), remote.to_string()))
+                Ok(Incoming {
+                    stream: Box::new(tcp),
+                    remote: remote.to_string(),
+                    origin: Some(remote.ip()),
+                    is_plain,
+                })
             }
             Listener::File(socket) => {
-                Ok((Box::new(socket.accept().await?), socket.path().display().to_string()))
+                let stream = Box::new(socket.accept().await?);
+                Ok(Incoming { stream, remote: socket.path().display().to_string(), origin: None, is_plain })
             }
         }
     }
@@ -107,7 +124,10 @@ impl Listener {
 /// An accepted connection before its handshake.
 struct Incoming {
     stream: Stream,
+    /// Where it comes from, for the log.
     remote: String,
+    /// `None` for a Unix domain socket.
+    origin: Option<IpAddr>,
     is_plain: bool,
 }
 
@@ -132,10 +152,8 @@ pub(crate) async fn accept_all(
     is_plain: bool,
 ) {
     loop {
-        match listener.accept().await {
-            Ok((stream, remote)) => {
-                start_handshake(&shared, &handshakes, Incoming { stream, remote, is_plain })
-            }
+        match listener.accept(is_plain).await {
+            Ok(incoming) => start_handshake(&shared, &handshakes, incoming),
             Err(error) => {
                 shared.accept_counters.errors.add(1);
                 if let Some(suppressed) = handshakes.admit_log() {
@@ -165,10 +183,10 @@ fn start_handshake(shared: &Arc<Shared>, handshakes: &Arc<Handshakes>, incoming:
 }
 
 async fn serve(shared: Arc<Shared>, handshakes: Arc<Handshakes>, incoming: Incoming, id: u64) {
-    let Incoming { stream, remote, is_plain } = incoming;
+    let remote = incoming.remote.clone();
     let limit = shared.config.timeouts.handshake;
     // Anybody can begin a handshake, so a panic in it ends only its connection.
-    let outcome = match timeout(limit, catch_panic(shake_hands(&shared, stream, is_plain))).await {
+    let outcome = match timeout(limit, catch_panic(shake_hands(&shared, incoming))).await {
         Ok(ended) => ended.unwrap_or_else(|panic| Err(HandshakeError::Panic(panic))),
         Err(_) => Err(HandshakeError::Timeout(limit)),
     };
@@ -202,15 +220,23 @@ async fn serve(shared: Arc<Shared>, handshakes: Arc<Handshakes>, incoming: Incom
     }
 }
 
-async fn shake_hands(shared: &Shared, stream: Stream, is_plain: bool) -> Result<Accepted, HandshakeError> {
-    let mut stream: Stream = match shared.tls().filter(|_| !is_plain) {
-        None => stream,
+async fn shake_hands(shared: &Shared, incoming: Incoming) -> Result<Accepted, HandshakeError> {
+    let (mut stream, certificate): (Stream, _) = match shared.tls().filter(|_| !incoming.is_plain) {
+        None => (incoming.stream, None),
         Some(tls) => {
-            let stream = tls.acceptor.accept(stream).await.map_err(HandshakeError::TlsHandshake)?;
-            Box::new(stream)
+            let stream = tls.acceptor.accept(incoming.stream).await.map_err(HandshakeError::TlsHandshake)?;
+            let chain = stream.get_ref().1.peer_certificates().filter(|_| tls.checks_dialer_host);
+            let certificate = chain.and_then(<[_]>::first).cloned();
+            (Box::new(stream), certificate)
         }
     };
-    let Some((hello, purpose)) = read_hello(&mut stream).await? else {
+    let opening = read_hello(&mut stream).await?;
+    // A removed member has no address here any more. It is refused anyway, and must learn why.
+    let is_removed = opening.is_some_and(|(hello, _)| is_removed(shared, hello.from));
+    if let Some((certificate, origin)) = certificate.zip(incoming.origin).filter(|_| !is_removed) {
+        check_host(shared, &certificate, origin).await?;
+    }
+    let Some((hello, purpose)) = opening else {
         introduction::answer(&mut stream, &shared.config.introduction).await?;
         return Ok(Accepted::Answered);
     };
@@ -231,6 +257,22 @@ async fn shake_hands(shared: &Shared, stream: Stream, is_plain: bool) -> Result<
         Ok((peer, admitted)) => Ok(Accepted::Lane { stream, peer, admitted, is_express: false }),
         Err(refusal) => refuse(hello, refusal, stream).await,
     }
+}
+
+async fn check_host(
+    shared: &Shared,
+    certificate: &CertificateDer<'_>,
+    origin: IpAddr,
+) -> Result<(), OtherHost> {
+    let addresses: Vec<_> = {
+        let peers = shared.peers.read().unwrap_or_else(PoisonError::into_inner);
+        peers.values().flat_map(|link| link.peer.addresses.borrow().clone()).collect()
+    };
+    check_dialer(certificate, origin, &addresses).await
+}
+
+fn is_removed(shared: &Shared, member: u64) -> bool {
+    shared.removed.read().unwrap_or_else(PoisonError::into_inner).contains(&member)
 }
 
 /// Closes a connection whose refusal has been written.
@@ -304,6 +346,9 @@ async fn read_hello(stream: &mut Stream) -> Result<Option<(Hello, Option<Purpose
     if *magic == introduction::MAGIC_QUESTION {
         return Ok(None);
     }
+    if REQUESTS_OF_ETCD.contains(magic) {
+        return Err(HandshakeError::Etcd);
+    }
     let (magic, purpose) = (*magic, Purpose::of(*magic));
     if magic != MAGIC_HELLO && purpose.is_none() {
         return Err(HelloError::Magic.into());
@@ -321,7 +366,7 @@ fn judge(shared: &Shared, hello: &Hello) -> Result<u16, Refusal> {
     if hello.to != shared.config.member {
         return Err(Refusal::WrongMember);
     }
-    if shared.removed.read().unwrap_or_else(PoisonError::into_inner).contains(&hello.from) {
+    if is_removed(shared, hello.from) {
         return Err(Refusal::Removed);
     }
     Ok(version)

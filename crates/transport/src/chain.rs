@@ -1,26 +1,36 @@
 //! Verifies the chain from a certificate to a trusted authority by Go's rules, which are etcd's.
 //!
-//! webpki finds the chains, and checks signatures, dates, name constraints and the path lengths of
-//! intermediate authorities. Go differs in these points, which are checked here:
+//! Chains are found here, by the names of their issuers. webpki verifies each link: the encoding,
+//! critical extensions and dates of a certificate, and its issuer's signature. It does not get the
+//! whole chain, because Go differs from it in these points:
 //!
 //! - Of a trusted certificate webpki takes only name, key and name constraints. Go also checks its
-//!   dates, its path length, its purposes, and that it is an authority.
+//!   dates, its path length, its purposes, its critical extensions, and that it is an authority.
 //! - An issuer with key usages must have `keyCertSign`.
 //! - `anyExtendedKeyUsage` allows every purpose.
 //! - A trusted certificate is accepted for a server or client without an issuer.
+//! - A chain may have more than six intermediate authorities.
+//! - Name constraints have [other rules](crate::name_constraints).
 
-use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Duration;
 
 use rustls::{CertificateError, Error, ExtendedKeyPurpose, OtherError, RootCertStore};
-use rustls_pki_types::{CertificateDer, SignatureVerificationAlgorithm, UnixTime};
-use webpki::{EndEntityCert, ExtendedKeyUsageValidator, KeyPurposeIdIter, VerifiedPath};
+use rustls_pki_types::{CertificateDer, SignatureVerificationAlgorithm, TrustAnchor, UnixTime};
+use webpki::{EndEntityCert, ExtendedKeyUsageValidator, KeyPurposeIdIter};
 use x509_parser::certificate::{Validity, X509Certificate};
 use x509_parser::time::ASN1Time;
 use x509_parser::x509::X509Version;
 
+use crate::name_constraints::{COMPARISONS_MAX, check_names};
 use crate::stand_in::{OverOriginal, parse, stand_in};
+
+/// The most signatures that are verified for one certificate, as in Go. It bounds a chain's length.
+const SIGNATURES_MAX: usize = 100;
+/// The most issuers that are tried. A few certificates of one name form very many chains.
+const STEPS_MAX: usize = 1_000;
+/// The extensions below 2.5.29 that Go knows, so that a trusted certificate may mark them critical.
+const KNOWN_EXTENSIONS: [u8; 10] = [15, 17, 19, 30, 31, 32, 33, 36, 37, 54];
 
 /// The trusted certificates.
 #[derive(Debug)]
@@ -58,75 +68,172 @@ impl TrustAnchors {
         algorithms: &[&dyn SignatureVerificationAlgorithm],
         now: UnixTime,
     ) -> Result<(), Error> {
-        let copy = stand_in(certificate);
-        let end_entity = EndEntityCert::try_from(&copy).map_err(refusal)?;
-        let (original, parsed_copy) = (parse(certificate)?, parse(&copy)?);
+        EndEntityCert::try_from(&stand_in(certificate)).map_err(refusal)?;
+        let own = Parsed::of(certificate)?;
+        check_dates(own.fields.validity(), now)?;
         if self.certificates.iter().any(|trusted| trusted == certificate) {
-            check_dates(original.validity(), now)?;
-            return check_purpose(&original, purpose);
+            return check_purpose(&own.fields, purpose);
         }
-        let signed = (parsed_copy.tbs_certificate.as_ref(), original.tbs_certificate.as_ref());
-        let over_original = |&algorithm| OverOriginal { algorithm, stand_in: signed.0, original: signed.1 };
-        let algorithms: Vec<_> = algorithms.iter().map(over_original).collect();
-        let algorithms: Vec<&dyn SignatureVerificationAlgorithm> =
-            algorithms.iter().map(|algorithm| algorithm as _).collect();
-        // The refusal of a complete chain says more than webpki's errors about other attempts.
-        let own_refusal = Cell::new(None);
-        let check = |path: &VerifiedPath<'_>| {
-            self.check_path(&original, path, purpose, now).map_err(|error| {
-                own_refusal.set(Some(error));
-                webpki::Error::UnknownIssuer
-            })
-        };
-        let roots = &self.roots.roots;
-        let verified = end_entity.verify_for_usage(
-            &algorithms,
-            roots,
-            intermediates,
+        let intermediates: Vec<_> = intermediates.iter().filter_map(|der| Parsed::of(der).ok()).collect();
+        let mut search = Search {
+            anchors: self,
+            intermediates: &intermediates,
+            purpose,
+            algorithms,
             now,
-            AnyPurpose,
-            None,
-            Some(&check),
-        );
-        verified.map(drop).map_err(|error| own_refusal.take().unwrap_or_else(|| refusal(error)))
+            steps_left: STEPS_MAX,
+            signatures_left: SIGNATURES_MAX,
+            comparisons_left: COMPARISONS_MAX,
+            refusal: CertificateError::UnknownIssuer.into(),
+        };
+        if search.complete(&mut vec![&own]) { Ok(()) } else { Err(search.refusal) }
     }
 
-    /// Does Go's further checks on a chain that webpki accepts.
-    fn check_path(
-        &self,
-        end_entity: &X509Certificate<'_>,
-        path: &VerifiedPath<'_>,
-        purpose: &ExtendedKeyPurpose,
-        now: UnixTime,
-    ) -> Result<(), Error> {
-        // A renewed authority may equal the old one in name and key, so this compares addresses.
-        let index = self.roots.roots.iter().position(|root| std::ptr::eq(root, path.anchor()));
-        let anchor = &self.certificates[index.ok_or(CertificateError::UnknownIssuer)?];
-        let issuers =
-            path.intermediate_certificates().map(|issuer| issuer.der()).chain([anchor.as_ref().into()]);
-        check_purpose(end_entity, purpose)?;
-        for (intermediates_below, issuer) in issuers.enumerate() {
-            let issuer = parse(&issuer)?;
+    /// The trusted certificates with the name of a certificate's issuer.
+    fn issuers_of(&self, certificate: &Parsed<'_>) -> Vec<Parsed<'_>> {
+        let name = certificate.fields.issuer().as_raw();
+        // An anchor has its name without the header. Only these few are parsed.
+        let anchors = self.roots.roots.iter().zip(&self.certificates);
+        let likely = anchors.filter(|(anchor, _)| name.ends_with(&anchor.subject));
+        likely
+            .filter_map(|(_, der)| Parsed::of(der).ok())
+            .filter(|issuer| issuer.is_named_by(certificate))
+            .collect()
+    }
+}
+
+/// A certificate with its fields.
+struct Parsed<'a> {
+    der: &'a CertificateDer<'a>,
+    fields: X509Certificate<'a>,
+}
+
+impl<'a> Parsed<'a> {
+    fn of(der: &'a CertificateDer<'a>) -> Result<Parsed<'a>, Error> {
+        Ok(Parsed { der, fields: parse(der)? })
+    }
+
+    fn is_named_by(&self, issued: &Parsed<'_>) -> bool {
+        self.fields.subject().as_raw() == issued.fields.issuer().as_raw()
+    }
+
+    fn has_same_owner(&self, other: &Parsed<'_>) -> bool {
+        self.fields.subject().as_raw() == other.fields.subject().as_raw()
+            && self.fields.public_key().raw == other.fields.public_key().raw
+    }
+}
+
+/// The search for a valid chain of one certificate.
+struct Search<'a> {
+    anchors: &'a TrustAnchors,
+    intermediates: &'a [Parsed<'a>],
+    purpose: &'a ExtendedKeyPurpose,
+    algorithms: &'a [&'a dyn SignatureVerificationAlgorithm],
+    now: UnixTime,
+    steps_left: usize,
+    signatures_left: usize,
+    comparisons_left: usize,
+    /// The best explanation so far of why there is no chain.
+    refusal: Error,
+}
+
+impl<'a> Search<'a> {
+    /// Whether a chain can be continued to a valid one. It begins with the server or client.
+    fn complete(&mut self, chain: &mut Vec<&'a Parsed<'a>>) -> bool {
+        let last = chain[chain.len() - 1];
+        for anchor in self.anchors.issuers_of(last) {
+            match self.check(&[chain.as_slice(), &[&anchor]].concat()) {
+                Ok(()) => return true,
+                Err(error) if rank(&error) > rank(&self.refusal) => self.refusal = error,
+                Err(_) => {}
+            }
+        }
+        for issuer in self.intermediates.iter().filter(|issuer| issuer.is_named_by(last)) {
+            if self.steps_left == 0 || self.signatures_left <= chain.len() {
+                break;
+            }
+            self.steps_left -= 1;
+            if chain.iter().any(|earlier| earlier.has_same_owner(issuer)) {
+                continue;
+            }
+            chain.push(issuer);
+            if self.complete(chain) {
+                return true;
+            }
+            chain.pop();
+        }
+        false
+    }
+
+    /// Checks a chain that ends with a trusted certificate.
+    fn check(&mut self, chain: &[&Parsed<'_>]) -> Result<(), Error> {
+        // From the top, so that no key is used before a trusted authority has vouched for it.
+        for link in chain.windows(2).rev() {
+            self.check_link(link[0], link[1])?;
+        }
+        let chain: Vec<&X509Certificate<'_>> = chain.iter().map(|certificate| &certificate.fields).collect();
+        let is_version_1 = chain[0].version() == X509Version::V1;
+        check_purpose(chain[0], self.purpose)?;
+        for (at, issuer) in chain.iter().enumerate().skip(1) {
+            if at + 1 < chain.len() && (!issuer.is_ca() || issuer.version() != X509Version::V3) {
+                return Err(refusal(webpki::Error::EndEntityUsedAsCa));
+            }
             // Version 1 has no names that an authority's constraints could be checked against.
-            let evades_constraints =
-                end_entity.version() == X509Version::V1 && !matches!(issuer.name_constraints(), Ok(None));
-            if !may_sign(&issuer) || evades_constraints {
+            let evades_constraints = is_version_1 && !matches!(issuer.name_constraints(), Ok(None));
+            if !may_sign(issuer) || evades_constraints {
                 return Err(CertificateError::UnknownIssuer.into());
             }
             let constraints = issuer.basic_constraints().ok().flatten();
             let length_max = constraints.and_then(|constraints| constraints.value.path_len_constraint);
-            if length_max.is_some_and(|length_max| intermediates_below > length_max as usize) {
+            if length_max.is_some_and(|length_max| at - 1 > length_max as usize) {
                 return Err(refusal(webpki::Error::PathLenConstraintViolated));
             }
             // For version 1 callers expect the plain error about dates.
-            check_dates(issuer.validity(), now).map_err(|error| match end_entity.version() {
-                X509Version::V1 => error,
-                _ => authority_not_valid(&issuer).into(),
-            })?;
-            check_purpose(&issuer, purpose)?;
+            check_dates(issuer.validity(), self.now)
+                .map_err(|error| if is_version_1 { error } else { authority_not_valid(issuer).into() })?;
+            check_purpose(issuer, self.purpose)?;
+            check_critical_extensions(issuer)?;
+            check_names(issuer, &chain[..at], &mut self.comparisons_left)?;
         }
         Ok(())
     }
+
+    /// Lets webpki verify a certificate as that of a server, whose only authority is `issuer`.
+    fn check_link(&mut self, certificate: &Parsed<'_>, issuer: &Parsed<'_>) -> Result<(), Error> {
+        let exceeded = || refusal(webpki::Error::MaximumSignatureChecksExceeded);
+        self.signatures_left = self.signatures_left.checked_sub(1).ok_or_else(exceeded)?;
+        let anchor = webpki::anchor_from_trusted_cert(issuer.der).map_err(refusal)?;
+        let anchors = [TrustAnchor { name_constraints: None, ..anchor }];
+        let copy = stand_in(certificate.der);
+        let parsed_copy = parse(&copy)?;
+        let (stand_in, original) =
+            (parsed_copy.tbs_certificate.as_ref(), certificate.fields.tbs_certificate.as_ref());
+        let algorithms: Vec<_> =
+            self.algorithms.iter().map(|&algorithm| OverOriginal { algorithm, stand_in, original }).collect();
+        let algorithms: Vec<&dyn SignatureVerificationAlgorithm> =
+            algorithms.iter().map(|algorithm| algorithm as _).collect();
+        let end_entity = EndEntityCert::try_from(&copy).map_err(refusal)?;
+        let verified =
+            end_entity.verify_for_usage(&algorithms, &anchors, &[], self.now, AnyPurpose, None, None);
+        verified.map(drop).map_err(refusal)
+    }
+}
+
+/// How much a refusal says. A wrong signature may only mean that two authorities have one name.
+fn rank(refusal: &Error) -> u8 {
+    match refusal {
+        Error::InvalidCertificate(CertificateError::UnknownIssuer) => 0,
+        Error::InvalidCertificate(CertificateError::BadSignature) => 1,
+        _ => 2,
+    }
+}
+
+fn check_critical_extensions(issuer: &X509Certificate<'_>) -> Result<(), Error> {
+    let is_known = |oid: &[u8]| matches!(oid, [0x55, 29, number] if KNOWN_EXTENSIONS.contains(number));
+    if issuer.extensions().iter().any(|extension| extension.critical && !is_known(extension.oid.as_bytes())) {
+        return Err(refusal(webpki::Error::UnsupportedCriticalExtension));
+    }
+    Ok(())
 }
 
 /// Leaves the purposes to [`check_purpose`].

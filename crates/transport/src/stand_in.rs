@@ -6,7 +6,8 @@
 //! - `openssl x509 -req` makes certificates of version 1.
 //!
 //! A stand-in is a copy that differs in this one field. webpki does all its checks on the copy,
-//! except that the issuer's signature is verified over the original ([`OverOriginal`]).
+//! except that the issuer's signature is verified over the original ([`OverOriginal`]). It sees
+//! intermediate authorities in the same way, as it gets one link of a chain at a time.
 
 use rustls::{CertificateError, Error};
 use rustls_pki_types::{

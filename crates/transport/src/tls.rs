@@ -21,6 +21,7 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use crate::authorities::{Authorities, client_identity, server_identity};
 use crate::cipher_suites::provider;
+use crate::dialer_host::passes_everywhere;
 use crate::reloadable::Reloadable;
 use crate::restrictions::{Restrictions, Revoked};
 use crate::resumption::{disable_client_resumption, disable_server_resumption};
@@ -76,6 +77,11 @@ pub struct TlsOptions {
     pub crl_file: Option<PathBuf>,
     /// The addresses of [`Config::listen`](crate::Config::listen) without TLS.
     pub plain_listeners: BTreeSet<SocketAddr>,
+    /// Whether a dialer is refused if its certificate names hosts, but neither its own nor a peer's
+    /// (the opposite of `--peer-skip-client-san-verification`). A node whose `client_pair` is for
+    /// other hosts than its main certificate does not check: its peers are likely to have such
+    /// certificates too.
+    pub checks_dialer_host: bool,
 }
 
 /// An invalid TLS configuration, or a peer's certificate that is not allowed.
@@ -121,6 +127,7 @@ pub enum TlsError {
 pub(crate) struct Tls {
     pub(crate) acceptor: TlsAcceptor,
     pub(crate) connector: TlsConnector,
+    pub(crate) checks_dialer_host: bool,
 }
 
 impl Tls {
@@ -131,7 +138,17 @@ impl Tls {
         let all = all.into_iter().chain(others);
         let watched = all.filter(|path| !path.as_os_str().is_empty()).cloned().collect();
         let (files, options) = (files.clone(), options.clone());
-        Reloadable::read(watched, move || Tls::load(&files, &options))
+        Reloadable::read(watched, move || {
+            let tls = Tls::load(&files, &options)?;
+            if options.checks_dialer_host && !tls.checks_dialer_host {
+                tracing::warn!(
+                    "the hosts in the certificates of incoming peers are not checked, because \
+                     --peer-client-cert-file lacks hosts of --peer-cert-file. Add them, or set \
+                     --peer-skip-client-san-verification"
+                );
+            }
+            Ok(tls)
+        })
     }
 
     pub(crate) fn load(files: &TlsFiles, options: &TlsOptions) -> Result<Tls, TlsError> {
@@ -165,7 +182,14 @@ impl Tls {
         let authorities = authorities.as_ref();
         let acceptor = server_config(files, authorities, restrictions.clone())?;
         let connector = client_config(&dialing, authorities, restrictions)?;
-        Ok(Tls { acceptor: Arc::new(acceptor).into(), connector: Arc::new(connector).into() })
+        let chain = |files: &TlsFiles| read_certificates(&files.cert_file, "a certificate chain");
+        let checks_dialer_host =
+            options.checks_dialer_host && passes_everywhere(&chain(&dialing)?[0], &chain(files)?[0]);
+        Ok(Tls {
+            acceptor: Arc::new(acceptor).into(),
+            connector: Arc::new(connector).into(),
+            checks_dialer_host,
+        })
     }
 }
 

@@ -5,6 +5,7 @@ use std::io;
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage};
 
 use crate::chain::AuthorityNotValid;
+use crate::name_constraints::NameConstraintViolation;
 use crate::restrictions::COMMON_NAME;
 
 /// The library's error text, followed by advice, if there is any. Alerts have the names that etcd's
@@ -18,7 +19,7 @@ pub fn explain_tls(error: &io::Error) -> String {
         },
         // The library would print the fields, not the sentence.
         Some(Error::InvalidCertificate(CertificateError::Other(other)))
-            if other.0.is::<AuthorityNotValid>() =>
+            if other.0.is::<AuthorityNotValid>() || other.0.is::<NameConstraintViolation>() =>
         {
             format!("invalid peer certificate: {}", other.0)
         }

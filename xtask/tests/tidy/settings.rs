@@ -62,3 +62,20 @@ fn unknown_settings_are_found() {
         assert_eq!(of(wrong), 1, "{wrong}");
     }
 }
+
+fn deployed(path: &str) -> String {
+    std::fs::read_to_string(root().join(FOLDER).join(path)).expect("the file is there")
+}
+
+#[test]
+fn applying_the_manifest_again_keeps_a_cluster_marked_as_existing() {
+    assert!(!deployed("kubernetes/synod.yaml").contains("name: ETCD_INITIAL_CLUSTER_STATE"));
+}
+
+#[test]
+fn the_user_of_the_image_owns_its_working_directory() {
+    let image = deployed("Dockerfile");
+    let last = |word| image.lines().rev().find_map(|line| line.strip_prefix(word)).expect(word);
+    let (user, group) = last("USER ").split_once(':').expect("a user and a group");
+    assert!(image.contains(&format!("install -d -o {user} -g {group} {}\n", last("WORKDIR "))));
+}

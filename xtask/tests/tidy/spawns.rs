@@ -65,6 +65,7 @@ const KNOWN: &[(&str, usize, &str)] = &[
     ("console/src/listen.rs", 1, "the process exits"),
     ("console/src/recording/mod.rs", 2, "the recording ends"),
     ("member/src/serving.rs", 2, "the process exits"),
+    ("member/src/serving/expiry.rs", 1, "the log has no more warnings of an expiry, and the metric stays"),
     ("member/src/serving/local.rs", 1, "the crashed member is started again"),
     ("process/src/log/queue.rs", 1, "one line is dropped"),
     ("process/src/log/rotating_file.rs", 1, "the next rotation tidies up"),

@@ -129,9 +129,10 @@ impl EtcdFile {
     /// Keeps etcd and other importers away from the file while this value exists.
     pub(super) fn lock(&self) -> Result<(), RestoreError> {
         match self.file.try_lock() {
-            Err(TryLockError::WouldBlock) => {
-                Err(file_error(&self.path)(io::Error::other("another process uses it: stop that")))
-            }
+            Err(TryLockError::WouldBlock) => Err(file_error(&self.path)(io::Error::new(
+                io::ErrorKind::WouldBlock,
+                "another process uses it: stop that",
+            ))),
             _ => Ok(()),
         }
     }

@@ -6,6 +6,7 @@
 //! records so far. Files are allocated ahead of need, so their ends are zeros.
 
 use std::fs;
+use std::ops::Range;
 use std::path::Path;
 
 use bytes::Bytes;
@@ -112,7 +113,7 @@ impl EtcdLog {
             if observer(ImportProgress::default()).is_break() {
                 return Err(interrupted(path));
             }
-            log.read_file(path, applied)?;
+            log.read_file(path, applied, Some(path) == files.last())?;
         }
         match log.member_id {
             0 => Err(damaged(directory, "it does not name its member")),
@@ -130,7 +131,7 @@ impl EtcdLog {
         self.requests.iter().filter(move |(at, _)| *at > index).map(|(_, request)| request)
     }
 
-    fn read_file(&mut self, path: &Path, applied: u64) -> Result<(), RestoreError> {
+    fn read_file(&mut self, path: &Path, applied: u64, is_last: bool) -> Result<(), RestoreError> {
         let file = Bytes::from(fs::read(path).map_err(file_error(path))?);
         let mut checksum = 0;
         let mut rest = file.clone();
@@ -152,6 +153,14 @@ impl EtcdLog {
                 // A write that was cut off leaves the zeros of the file from some sector on.
                 let last_sector = (at + 7 + length as usize) / SECTOR_BYTES * SECTOR_BYTES;
                 if file[last_sector.max(at + 8)..].iter().all(|byte| *byte == 0) {
+                    break;
+                }
+                // A disk may also lose any sector of a write, and keep later ones. That cannot be
+                // the cause if etcd has applied a later entry, which it syncs first.
+                let reaches_applied =
+                    self.snapshots.iter().map(|mark| mark.index).fold(self.last, u64::max) >= applied;
+                if is_last && reaches_applied && has_blank_sector(&file, at + 8..file.len() - rest.len()) {
+                    tracing::warn!(path = %path.display(), at, "ignored a torn write at the end of etcd's log");
                     break;
                 }
                 return Err(broken("does not fit its checksum"));
@@ -197,7 +206,17 @@ impl EtcdLog {
     }
 }
 
+/// Whether a part of a file has only zeros in one of the sectors that it touches.
+fn has_blank_sector(file: &[u8], part: Range<usize>) -> bool {
+    let (first, others) =
+        file[part.clone()].split_at(part.len().min(SECTOR_BYTES - part.start % SECTOR_BYTES));
+    [first].into_iter().chain(others.chunks(SECTOR_BYTES)).any(|sector| sector.iter().all(|byte| *byte == 0))
+}
+
 fn damaged(path: &Path, found: &str) -> RestoreError {
-    let text = format!("etcd's log is damaged: {found}");
+    let text = format!(
+        "etcd's log is damaged: {found}. Check the disk, and use another member's data or a backup. To go on \
+         without the last writes, run `synod snapshot restore` on member/snap/db with a new --data-dir"
+    );
     file_error(path)(std::io::Error::new(std::io::ErrorKind::InvalidData, text))
 }

@@ -35,6 +35,8 @@ use crate::{checked_file, identity, new_member, placeholder};
 const FRESH: &str = "member.from-etcd";
 /// Where etcd's files are afterwards, in the data directory and in that of the log.
 const KEPT: &str = "member.etcd";
+/// A directory that exists for a moment, to find out whether etcd's can be renamed.
+const PROBE: &str = "member.probe";
 /// The file in [`FRESH`] that says which database file is being imported.
 const SOURCE: &str = "source";
 
@@ -120,6 +122,13 @@ pub enum TakeOverError {
     /// The files cannot be read, or the member cannot be made.
     #[error(transparent)]
     Restore(RestoreError),
+    /// etcd's directory cannot make room for the new one.
+    #[error(
+        "{} is a mount point or part of a container's image, so it cannot be renamed to make room for Synod's files. \
+         Put it into a directory on a volume, as `member`, and give that directory as --data-dir",
+        .0.display()
+    )]
+    Immovable(PathBuf),
 }
 
 impl From<RestoreError> for TakeOverError {
@@ -181,6 +190,28 @@ pub fn members_of_etcd(
     Ok(Some(Membership::of(&take_over.config(&log, &cluster))))
 }
 
+/// Fails if `rename` could not move etcd's directory, which is the last step of a take-over.
+///
+/// It is renamed onto a directory that is not empty. That always fails, so a crash cannot leave it
+/// under another name. But Linux reports a mount point or a lower layer of an overlay first.
+pub(super) fn check_movable(
+    member: &Path,
+    rename: impl Fn(&Path, &Path) -> io::Result<()>,
+) -> Result<(), TakeOverError> {
+    let probe = member.with_file_name(PROBE);
+    let content = probe.join(PROBE);
+    fs::create_dir_all(&content).map_err(file_error(&probe))?;
+    // A file system that breaks the rule must not cost the data.
+    let renamed = rename(member, &probe).and_then(|()| rename(&probe, member));
+    let _ = fs::remove_dir(&content).and_then(|()| fs::remove_dir(&probe));
+    match renamed.map_err(|error| error.kind()) {
+        Err(io::ErrorKind::ResourceBusy | io::ErrorKind::CrossesDevices) => {
+            Err(TakeOverError::Immovable(member.to_owned()))
+        }
+        _ => Ok(()),
+    }
+}
+
 /// The directories of a take-over.
 struct TakeOver<'a> {
     data_dir: &'a Path,
@@ -213,6 +244,7 @@ impl<'a> TakeOver<'a> {
             return Err(TakeOverError::Kept(self.kept.clone()));
         }
         self.wal_dir.as_ref().map_or(Ok(()), LogDirectory::check_unused)?;
+        check_movable(&self.member, |from, to| fs::rename(from, to))?;
         let Some((file, log)) = self.open(observer)? else {
             tracing::warn!(kept = %self.kept.display(), "etcd was stopped before it stored anything: beginning without data");
             self.rename_earlier_files()?;

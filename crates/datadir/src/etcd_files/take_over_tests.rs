@@ -23,6 +23,7 @@ use super::request::{
     Attributes, CONFIGURATION, Change, ClusterRequest, DatabaseRequest, Entry, Header, MemberChange,
     Published, V2Request,
 };
+use super::take_over::check_movable;
 use super::tests::{Entry as Stored, put, snapshot, users};
 use super::{
     EtcdFile, RestoreOptions, TakeOverError, TakeOverOptions, TakenOver, has_data_of_etcd, members_of_etcd,
@@ -553,4 +554,48 @@ fn a_damaged_log_is_refused_and_a_torn_one_is_not() {
     etcd.put_file(&name, &torn);
     take_over_etcd(etcd.directory.path()).expect("taken over");
     assert_eq!(etcd.keys(), ["a=one", "b=two"]);
+}
+
+// Guarantee (configuration): An import drops etcd's last write if a power failure has lost any
+// sector of it.
+#[test]
+fn a_blank_sector_is_a_torn_write_only_at_the_end_of_the_log() {
+    let with_blank_sector = |change: fn(&mut Etcd)| {
+        let mut etcd = Etcd::served(1);
+        etcd.request("", write("torn", &"v".repeat(2_000)));
+        etcd.request("", write("after", "in the same write"));
+        change(&mut etcd);
+        etcd.write();
+        let mut file = etcd.log_file();
+        file[1_024..1_536].fill(0);
+        etcd.put_file(&format!("member/wal/{SEGMENT}"), &file);
+        etcd
+    };
+    let torn = with_blank_sector(|_| {});
+    take_over_etcd(torn.directory.path()).expect("taken over");
+    assert_eq!(torn.keys(), ["a=one", "b=two"]);
+    let is_applied: fn(&mut Etcd) = |etcd| etcd.applied += 1;
+    let has_next_file: fn(&mut Etcd) =
+        |etcd| etcd.put_file("member/wal/0000000000000001-0000000000000007.wal", &[]);
+    for change in [is_applied, has_next_file] {
+        let refusal = with_blank_sector(change).refusal().to_string();
+        assert!(
+            refusal.contains("etcd's log is damaged") && refusal.contains("snapshot restore"),
+            "{refusal}"
+        );
+    }
+}
+
+#[test]
+fn a_directory_that_cannot_be_renamed_is_refused_and_the_check_leaves_nothing() {
+    use rustix::io::Errno;
+    let etcd = Etcd::served(1);
+    let member = etcd.write().join("member");
+    for errno in [Errno::BUSY, Errno::XDEV] {
+        let checked = check_movable(&member, |_, _| Err(errno.into()));
+        assert!(matches!(checked, Err(TakeOverError::Immovable(_))), "{checked:?}");
+    }
+    check_movable(&member, |from, to| fs::rename(from, to)).expect("an ordinary directory");
+    assert_eq!(fs::read_dir(&etcd.directory).expect("readable").count(), 1);
+    assert!(has_data_of_etcd(etcd.directory.path()));
 }

@@ -353,6 +353,10 @@ const SECURITY: &[Flag] = &[
     value("peer-cert-allowed-cn", "", "Accept only peer certificates with one of these common names."),
     value("peer-cert-allowed-hostname", "", "Accept only peer certificates for one of these host names."),
     switch(
+        "experimental-peer-skip-client-san-verification",
+        "Accept an incoming peer whose certificate is only for other hosts than its own and the members'.",
+    ),
+    switch(
         "peer-auto-tls",
         "Create a self-signed peer certificate if --peer-cert-file is not set. Traffic is then \
          encrypted, but peers are not authenticated.",

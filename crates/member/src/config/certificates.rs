@@ -101,6 +101,15 @@ impl Reader<'_> {
     ) -> Result<Option<TlsFiles>, ConfigError> {
         let Names { certificate, authorities, authentication, .. } = names;
         let secure = listeners.iter().find(|(_, urls)| urls.iter().any(|url| url.is_tls));
+        // Unlike the certificate for peers, that for clients has no use without an https URL.
+        let is_idle = secure.is_none() && names.client_pair.is_none();
+        if is_idle && self.path(certificate).is_some() != self.path(names.private_key).is_some() {
+            self.notes.push(format!(
+                "--{certificate} and --{} need each other. The one that is given is ignored, since no URL is https",
+                names.private_key
+            ));
+            return Ok(None);
+        }
         let mut trusted_authorities = self.path(authorities);
         let mut require_certificate = self.switch(authentication)? || trusted_authorities.is_some();
         let Some((certificate_file, key_file, self_signed_years)) =

@@ -122,6 +122,8 @@ pub struct ServeConfig {
     pub client_tls: Option<TlsFiles>,
     /// Certificates for members. Present if a peer URL is `https`.
     pub peer_tls: Option<TlsFiles>,
+    /// Whether the certificate of an incoming peer may be for any host.
+    pub(crate) skips_dialer_host: bool,
     pub(crate) auth: AuthConfig,
     /// The cipher suites for clients and members.
     pub cipher_suites: CipherSuites,
@@ -175,7 +177,7 @@ impl ServeConfig {
             etcd_version: read.etcd_version()?,
             quota_bytes: read.quota()?,
             request_bytes_max: read.request_bytes_max()?,
-            transaction_operations_max: read.number_or_default("max-txn-ops", "a number, such as 128")?,
+            transaction_operations_max: read.transaction_operations_max()?,
             streams_max: Some(read.number_or_default("max-concurrent-streams", "a number, such as 1000")?)
                 .filter(|streams| *streams < u32::MAX),
             reuse_port: read.switch("socket-reuse-port")?,
@@ -185,6 +187,7 @@ impl ServeConfig {
             web: read.web(&web_urls, &listen_client_urls, client_tls.as_ref())?,
             client_tls,
             peer_tls: read.peer_tls(&data_dir, &listen_peer_urls)?,
+            skips_dialer_host: read.switch("experimental-peer-skip-client-san-verification")?,
             cors: read.names("cors"),
             host_whitelist: read.names("host-whitelist"),
             accepts_local_names: false,
@@ -397,6 +400,12 @@ impl Reader<'_> {
         Ok(allowed.min(REQUEST_BYTES_MAX - REQUEST_HEADERS_BYTES))
     }
 
+    fn transaction_operations_max(&self) -> Result<u32, ConfigError> {
+        let operations: u64 = self.number_or_default("max-txn-ops", "a number, such as 128")?;
+        // No request is large enough for more.
+        Ok(u32::try_from(operations).unwrap_or(u32::MAX))
+    }
+
     /// A period without a unit is in hours.
     fn auto_compaction(&mut self) -> Result<AutoCompaction, ConfigError> {
         let mode = self.setting("auto-compaction-mode");
@@ -427,10 +436,14 @@ impl Reader<'_> {
         Ok(if is_zero { AutoCompaction::Off } else { compaction })
     }
 
-    fn progress_interval(&self) -> Result<Duration, ConfigError> {
-        Ok(self
-            .duration_or_default("experimental-watch-progress-notify-interval")?
-            .max(PROGRESS_INTERVAL_MIN))
+    fn progress_interval(&mut self) -> Result<Duration, ConfigError> {
+        const NAME: &str = "experimental-watch-progress-notify-interval";
+        let setting = self.setting(NAME);
+        if setting.value.strip_prefix('-').is_some_and(|time| duration::parse(time).is_ok()) {
+            self.notes.push(format!("{} is negative, so the default is used", setting.origin_name()));
+            return Ok(duration::parse(catalogue::default_of(NAME)).expect("it is a duration"));
+        }
+        Ok(self.duration_or_default(NAME)?.max(PROGRESS_INTERVAL_MIN))
     }
 
     /// A duration, of which 0 stands for the default.
@@ -457,7 +470,7 @@ impl Reader<'_> {
                 // systemd copies the standard error of a service to its journal.
                 "default" | "stderr" | "/dev/stderr" | "systemd/journal" => LogOutput::Stderr,
                 "stdout" | "/dev/stdout" => LogOutput::Stdout,
-                file => LogOutput::File(PathBuf::from(file)),
+                file => LogOutput::File(PathBuf::from(file.strip_prefix("file://").unwrap_or(file))),
             })
             .collect();
         outputs.dedup();

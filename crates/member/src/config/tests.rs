@@ -119,6 +119,7 @@ const EFFECTS: &[Effect] = &[
         |c| clients(c).allowed_host_names == ["h"] && clients(c).allowed_common_names == ["n"],
     ),
     ("auto-tls=true listen-metrics-urls=https://[::]:1", |c| clients(c).self_signed_years == Some(1)),
+    ("experimental-peer-skip-client-san-verification=true", |c| c.skips_dialer_host),
     ("peer-auto-tls=true", |c| peers(c).certificate.ends_with("fixtures/peer/cert.pem")),
     ("peer-auto-tls=true self-signed-cert-validity=3", |c| peers(c).self_signed_years == Some(3)),
     ("peer-cert-file=c peer-key-file=k", |c| peers(c).certificate == *"c" && peers(c).private_key == *"k"),
@@ -236,7 +237,7 @@ fn wrong_values_are_named_with_what_was_expected() {
         ("--initial-cluster-state=old", "new or existing"),
         ("--name=a,b", "without commas"),
         ("--name=../x", "plain file name"),
-        ("--cert-file=c", "--cert-file: needs --key-file too"),
+        ("--cert-file=c --listen-metrics-urls=https://[::1]:1", "--cert-file: needs --key-file too"),
         ("--peer-key-file=k", "--peer-key-file: needs --peer-cert-file too"),
         (
             "--client-cert-auth --cert-file=c --key-file=k --listen-metrics-urls=https://[::1]:1",

@@ -1,4 +1,4 @@
-//! Finds out whether the other members of a cluster serve, if they run etcd.
+//! Finds out whether the other members of a cluster run etcd, and whether they serve.
 //!
 //! They are asked at their peer URLs, because only those accept this member's certificate. There
 //! `/members` names the cluster. Since etcd 3.5, `/downgrade/enabled` makes a linearizable read, so
@@ -24,8 +24,20 @@ struct Running<'m> {
     id: u64,
 }
 
+/// The first of these peer URLs at which an etcd answers, whatever its cluster.
+pub async fn find<'u>(config: &ServeConfig, urls: &'u [String]) -> Option<&'u String> {
+    let options = options(config);
+    let answers = join_all(urls.iter().map(|url| members(&options, url))).await;
+    urls.iter().zip(answers).find_map(|(url, answer)| answer.and(Some(url)))
+}
+
 /// The peer URL of another member that has a leader, or that can elect one with those that run.
 pub async fn serving(config: &ServeConfig, member: &MemberConfig) -> Option<String> {
+    let others = member.members.iter().filter(|other| other.id != member.member_id);
+    find_serving(&options(config), member.cluster_id, others).await
+}
+
+fn options(config: &ServeConfig) -> Options {
     let mut options = Options::to::<String>([]);
     // Nothing secret is sent, and a false answer can only prevent the start.
     options.skip_verification = true;
@@ -33,12 +45,7 @@ pub async fn serving(config: &ServeConfig, member: &MemberConfig) -> Option<Stri
         let own = (files.certificate.clone(), files.private_key.clone());
         (options.certificate, options.private_key) = Some(files.client_pair.clone().unwrap_or(own)).unzip();
     }
-    find_serving(
-        &options,
-        member.cluster_id,
-        member.members.iter().filter(|other| other.id != member.member_id),
-    )
-    .await
+    options
 }
 
 async fn find_serving(
@@ -57,28 +64,37 @@ async fn find_serving(
 }
 
 async fn ask<'m>(options: &Options, cluster_id: u64, id: u64, url: &'m str) -> Option<Running<'m>> {
-    let endpoint =
-        Endpoint::all(&Options { endpoints: vec![url.to_owned()], ..options.clone() }).ok()?.pop()?;
-    let get = async |path| {
-        let mut response = Vec::new();
-        // etcd often keeps the connection for seconds after its response, so only the bytes count.
-        let _ = tokio::time::timeout(PATIENCE, client::get(&endpoint, path, &mut response)).await;
-        let response = String::from_utf8(response).ok()?;
-        (response.split(' ').nth(1) == Some("200")).then_some(response)
-    };
-    let response = get("/members").await?;
-    let (head, body) = response.split_once("\r\n\r\n")?;
-    let own_cluster = format!("x-etcd-cluster-id: {cluster_id:x}");
-    head.lines().find(|line| line.eq_ignore_ascii_case(&own_cluster))?;
-    let members: Vec<serde_json::Value> = serde_json::from_str(body).ok()?;
+    let (_, members) = members(options, url).await.filter(|(cluster, _)| *cluster == cluster_id)?;
     let voters = members.iter().filter(|member| member["isLearner"] != true);
     let voters = voters.filter_map(|member| member["id"].as_u64()).collect();
-    Some(Running { url, has_leader: get("/downgrade/enabled").await.is_some(), voters, id })
+    Some(Running { url, has_leader: get(options, url, "/downgrade/enabled").await.is_some(), voters, id })
+}
+
+/// The id and the members of an etcd's cluster.
+async fn members(options: &Options, url: &str) -> Option<(u64, Vec<serde_json::Value>)> {
+    let response = get(options, url, "/members").await?;
+    let (head, body) = response.split_once("\r\n\r\n")?;
+    let mut headers = head.lines().filter_map(|line| line.split_once(": "));
+    let (_, cluster) = headers.find(|(name, _)| name.eq_ignore_ascii_case("x-etcd-cluster-id"))?;
+    Some((u64::from_str_radix(cluster, 16).ok()?, serde_json::from_str(body).ok()?))
+}
+
+/// The whole response, if its status is 200.
+async fn get(options: &Options, url: &str, path: &str) -> Option<String> {
+    let endpoint =
+        Endpoint::all(&Options { endpoints: vec![url.to_owned()], ..options.clone() }).ok()?.pop()?;
+    let mut response = Vec::new();
+    // etcd often keeps the connection for seconds after its response, so only the bytes count.
+    let _ = tokio::time::timeout(PATIENCE, client::get(&endpoint, path, &mut response)).await;
+    let response = String::from_utf8(response).ok()?;
+    (response.split(' ').nth(1) == Some("200")).then_some(response)
 }
 
 #[cfg(test)]
 mod tests {
     use synod_fake as fake;
+    use synod_process::Exit;
+    use synod_server::engine::JoinError;
     use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 
     use super::*;
@@ -101,6 +117,24 @@ mod tests {
             }
         });
         PeerMember { id, name: String::new(), urls: vec![format!("http://{address}")], addresses: Vec::new() }
+    }
+
+    // Guarantee (configuration): A member that is added to a cluster of etcd says that the two
+    // cannot be mixed.
+    #[tokio::test]
+    async fn a_join_that_meets_an_etcd_says_so_and_is_not_repeated() {
+        let config = crate::config::load_flags(&[], []).unwrap().config;
+        let error = JoinError::Unreachable("no answer".to_owned());
+        let other = format!("http://{}", fake::answering(b"HTTP/1.0 200 OK\r\n\r\n[]").await);
+        let urls = [other, etcd(2, true).await.urls.remove(0)];
+        let failure = crate::serving::explain_join(&config, &urls, &error).await;
+        let message = failure.message.unwrap();
+        assert!(
+            message.contains(&format!("{} is an etcd", urls[1])) && !message.contains("=new"),
+            "{message}"
+        );
+        assert_eq!(failure.exit, Exit::Usage);
+        assert_eq!(crate::serving::explain_join(&config, &urls[..1], &error).await.exit, Exit::Unreachable);
     }
 
     #[tokio::test]

@@ -3,12 +3,13 @@
 //! That may take minutes. Meanwhile the progress goes to the log and to the service manager, with a
 //! request for more time, and a signal interrupts the work so that the next start continues it.
 
+use std::io::ErrorKind;
 use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
 use synod_process::{Exit, Failure, size};
 use synod_server::engine::{
-    ImportProgress, TakeOverError, TakeOverOptions, members_of_etcd, take_over_etcd_with,
+    ImportProgress, RestoreError, TakeOverError, TakeOverOptions, members_of_etcd, take_over_etcd_with,
 };
 
 use super::shutdown::Shutdown;
@@ -30,8 +31,7 @@ pub fn take_over_etcd(config: &ServeConfig) -> Result<bool, Failure> {
     options.force_new_cluster = config.force_new_cluster;
     options.quota_bytes = config.quota_bytes.unwrap_or(0);
     if config.force_new_cluster {
-        let etcd =
-            members_of_etcd(&config.data_dir, &options).map_err(|error| Failure::usage(error.to_string()))?;
+        let etcd = members_of_etcd(&config.data_dir, &options).map_err(failure)?;
         etcd.map_or(Ok(()), |etcd| force::check_take_over(config, &etcd))?;
     }
     let (mut shutdown, mut reported) = (None, None::<Instant>);
@@ -46,13 +46,7 @@ pub fn take_over_etcd(config: &ServeConfig) -> Result<bool, Failure> {
         let must_stop = shutdown.as_ref().is_ok_and(Shutdown::is_requested);
         if must_stop { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     });
-    let taken = taken.map_err(|error| match error {
-        TakeOverError::Interrupted => {
-            tracing::info!("{error}");
-            Failure { exit: Exit::Fine, message: None }
-        }
-        error => Failure::usage(error.to_string()),
-    })?;
+    let taken = taken.map_err(failure)?;
     if reported.is_some() {
         notify::status("");
     }
@@ -65,6 +59,29 @@ pub fn take_over_etcd(config: &ServeConfig) -> Result<bool, Failure> {
          them when you no longer need them"
     );
     Ok(true)
+}
+
+/// After a failure of the system, such as a full disk, a service manager must try again. A refusal
+/// of the data would only be repeated.
+fn failure(error: TakeOverError) -> Failure {
+    let may_pass = match &error {
+        TakeOverError::Interrupted => {
+            tracing::info!("{error}");
+            return Failure { exit: Exit::Fine, message: None };
+        }
+        TakeOverError::Restore(RestoreError::File { source, .. }) => {
+            source.raw_os_error().is_some() || source.kind() == ErrorKind::WouldBlock
+        }
+        TakeOverError::Restore(
+            RestoreError::Engine(_) | RestoreError::Log(_) | RestoreError::Directory(_),
+        ) => true,
+        _ => false,
+    };
+    if may_pass {
+        Failure::internal(format!("cannot take over the data of etcd: {error}"))
+    } else {
+        Failure::usage(error.to_string())
+    }
 }
 
 fn report(progress: ImportProgress) {
@@ -82,10 +99,23 @@ fn report(progress: ImportProgress) {
 
 #[cfg(test)]
 mod tests {
-    use synod_process::Exit;
+    use synod_server::engine::StartError;
 
     use super::*;
     use crate::config;
+
+    #[test]
+    fn a_full_disk_ends_with_a_code_after_which_the_start_is_repeated() {
+        let (path, full) = (std::path::PathBuf::new, || std::io::Error::from(rustix::io::Errno::NOSPC));
+        for error in [
+            RestoreError::File { path: path(), source: full() },
+            StartError::Directory { path: path(), source: full() }.into(),
+        ] {
+            assert_eq!(failure(error.into()).exit, Exit::Internal);
+        }
+        let damaged = RestoreError::File { path: path(), source: ErrorKind::InvalidData.into() };
+        assert_eq!(failure(damaged.into()).exit, Exit::Usage);
+    }
 
     // Guarantee (configuration): Damaged etcd data is rejected and left untouched.
     #[test]

@@ -11,8 +11,9 @@ use synod_process::Failure;
 /// Links the log of a new member to `wal_dir`, and checks that an old one's is there.
 pub fn link(data_dir: &Path, wal_dir: &Path) -> Result<(), Failure> {
     let link = data_dir.join("member").join("wal");
+    // The disk may be full, or not mounted yet, so a service manager must try again.
     let failed = |path: &Path, error: &io::Error| {
-        Failure::usage(format!("--wal-dir {}: {}: {error}", wal_dir.display(), path.display()))
+        Failure::internal(format!("--wal-dir {}: {}: {error}", wal_dir.display(), path.display()))
     };
     let wanted = std::path::absolute(wal_dir).map_err(|error| failed(wal_dir, &error))?;
     let found = match fs::symlink_metadata(&link) {
@@ -99,6 +100,7 @@ mod tests {
 
         fs::remove_dir_all(&other).expect("a disk that is not mounted");
         assert!(refusal(&other).contains("No such file"), "{}", refusal(&other));
+        assert_eq!(link(&data, &other).expect_err("refused").exit, synod_process::Exit::Internal);
         let fresh = folder.path().join("fresh");
         let told = link(&fresh, &one).expect_err("another member's log is in it").message;
         assert!(told.as_ref().is_some_and(|told| told.contains("expected an empty directory")), "{told:?}");

@@ -83,7 +83,7 @@ fn start(config: DevConfig, listen: SocketAddr) -> Result<Exit, Failure> {
     // The members' log lines about starting are not useful here.
     log::start_simply(tracing::Level::ERROR);
     let began = Instant::now();
-    let threads = serving::Threads::new(config.members.len(), config.members.len())?;
+    let threads = serving::Threads::new(config.members.len(), config.members.len());
     serving::run(threads, async |shutdown| {
         let mut members = tokio::select! {
             started = serving::start_all(&config.members, threads) => started?,

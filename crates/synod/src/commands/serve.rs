@@ -116,7 +116,7 @@ fn end_removed(config: &ServeConfig) -> Exit {
 
 /// Serves until the process receives a signal to stop.
 fn start(config: ServeConfig) -> Result<Exit, Failure> {
-    let threads = serving::Threads::new(1, config.initial_cluster.len())?;
+    let threads = serving::Threads::new(1, config.initial_cluster.len());
     serving::run(threads, async |shutdown| {
         let name = config.name.clone();
         let port = config.web.as_ref().map(|web| Port::of_member(&config, web)).transpose()?;

@@ -51,8 +51,10 @@ setups! {
     kubeadm_starts_a_member: "kubeadm.sh",
     kubeadm_starts_a_member_with_flags_of_3_6: "kubeadm-3.6.sh",
     kubermatic_starts_a_member: "kubermatic.sh",
+    milvus_starts_a_member: "milvus.sh",
     openshift_starts_a_member: "openshift.sh",
     openshift_with_two_nodes_starts_a_member: "openshift-two-nodes.sh",
+    patroni_starts_a_member: "patroni.sh",
     rke2_starts_a_member: "rke2.sh",
     talos_starts_a_member: "talos.sh",
 }
@@ -200,6 +202,24 @@ fn members_share_ports_on_request() {
     let mut members = ["a", "b"].map(|name| machine.start(&serve(name, PLAIN, PEER, "--socket-reuse-port")));
     members.iter_mut().for_each(Member::wait_until_ready);
     machine.fails(&serve("c", PLAIN, PEER, ""), 70, "cannot listen on");
+}
+
+#[test]
+fn an_invalid_number_of_threads_is_ignored_and_certificates_are_watched() {
+    let machine = Machine::new();
+    let member = machine.serve("export TOKIO_WORKER_THREADS=0", PEER_TLS);
+    assert!(member.log().contains("TOKIO_WORKER_THREADS=0 is ignored"), "{}", member.log());
+    let metrics = machine.http("CLIENT", "GET /metrics", "");
+    assert!(metrics.contains(r#"synod_certificate_expiry_timestamp_seconds{flag="peer-cert-file"}"#));
+}
+
+#[test]
+fn a_peer_that_is_an_etcd_is_named_in_the_log() {
+    let machine = Machine::new();
+    let mut member = machine.serve("", "");
+    let mut etcd = TcpStream::connect(("127.0.0.1", machine.port("PEER"))).expect("it listens");
+    etcd.write_all(b"GET /raft/probing HTTP/1.1\r\n\r\n").expect("it reads");
+    member.wait_for_words("the peer is an etcd");
 }
 
 #[test]

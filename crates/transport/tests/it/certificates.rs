@@ -19,6 +19,7 @@ use x509_parser::certificate::X509Certificate;
 use x509_parser::prelude::FromDer as _;
 
 mod chains;
+mod verdicts;
 
 const HOST: &str = "127.0.0.1";
 

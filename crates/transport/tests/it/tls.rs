@@ -253,6 +253,68 @@ fn a_node_may_dial_with_another_certificate() {
     client.until_up(1);
 }
 
+/// Node 1, which checks the hosts in the certificates of dialers.
+fn checking(pki: &Pki) -> Config {
+    let mut config = with(1, pki.files("one"));
+    config.tls_options.checks_dialer_host = true;
+    config
+}
+
+/// Whether node 1 answers a dialer from 127.0.0.1 with a certificate for these hosts.
+fn is_answered(runtime: &Runtime, node: &Node, pki: &Pki, hosts: &[&str]) -> bool {
+    let (tls, options) = (pki.issue(&pki.ca, "dialer", hosts, 1), TlsOptions::default());
+    runtime
+        .block_on(ask_introduction(&node.address.into(), Some((&tls, &options)), &Timeouts::default()))
+        .is_ok()
+}
+
+// Guarantee (tls): A member rejects an incoming peer whose certificate is only for other hosts.
+#[test]
+fn a_dialers_certificate_must_be_for_its_address_or_for_a_peer() {
+    let (runtime, pki) = (runtime(), Pki::new());
+    let elsewhere = with(2, pki.issue(&pki.ca, "two", &["127.0.0.9"], 1));
+    assert_refused(checking(&pki), elsewhere.clone(), "");
+    let (_server, client) = dial(&runtime, with(1, pki.files("one")), elsewhere);
+    client.until_up(1);
+
+    let node = Node::start(&runtime, checking(&pki));
+    for (hosts, is_admitted) in [
+        (&[][..], true),
+        (&["127.0.0.9", LOOPBACK], true),
+        (&["localhost"], true),
+        (&["127.0.0.9"], false),
+        (&["*.localhost"], false),
+    ] {
+        assert_eq!(is_answered(&runtime, &node, &pki, hosts), is_admitted, "{hosts:?}");
+    }
+    // A peer's connections may come from another address, as they do through a detour.
+    let port = node.address.port();
+    node.transport.set_peers([peer(2, ([127, 0, 0, 9], port).into())]);
+    assert!(is_answered(&runtime, &node, &pki, &["127.0.0.9"]));
+    assert!(!is_answered(&runtime, &node, &pki, &["127.0.0.8"]));
+}
+
+#[test]
+fn a_node_that_dials_with_a_certificate_for_other_hosts_allows_that_to_its_peers() {
+    let (runtime, pki) = (runtime(), Pki::new());
+    for (own, is_admitted) in [(&["127.0.0.8"][..], true), (&["127.0.0.8", LOOPBACK], false), (&[], false)] {
+        let (mut config, own) = (checking(&pki), pki.issue(&pki.ca, "own", own, 1));
+        config.tls_options.client_pair = Some((own.cert_file, own.key_file));
+        assert_eq!(is_answered(&runtime, &Node::start(&runtime, config), &pki, &["127.0.0.9"]), is_admitted);
+    }
+}
+
+#[test]
+fn a_removed_member_learns_of_its_removal_whatever_its_host() {
+    let (runtime, pki) = (runtime(), Pki::new());
+    let server = Node::start(&runtime, checking(&pki));
+    server.transport.set_removed([2]);
+    let client = Node::start(&runtime, with(2, pki.issue(&pki.ca, "two", &["127.0.0.9"], 1)));
+    client.transport.set_peers([peer(1, server.address)]);
+    let error = until("a failure", || client.counts(1).last_error);
+    assert!(error.contains("removed"), "{error}");
+}
+
 /// This lets a cluster switch to TLS member by member.
 #[test]
 fn members_with_and_without_tls_reach_each_other() {

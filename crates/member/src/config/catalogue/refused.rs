@@ -86,11 +86,6 @@ pub const FLAGS: &[RefusedFlag] = &[
     // Security.
     ignored(value("client-cert-file", "", OWN_CLIENT)),
     ignored(value("client-key-file", "", OWN_CLIENT)),
-    ignored(switch(
-        "experimental-peer-skip-client-san-verification",
-        "false",
-        "Synod checks host names only on outgoing connections",
-    )),
     // Observation.
     ignored(switch("enable-pprof", "false", "Synod is not a Go program; use perf to profile it")),
     ignored(value("log-output", "default", "use --log-outputs")),

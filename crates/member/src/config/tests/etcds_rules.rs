@@ -28,6 +28,8 @@ fn values_without_a_meaning_are_noted() {
         (&["--auto-compaction-mode=revision", "--auto-compaction-retention=1h"], "nothing is compacted"),
         (&["--feature-gates=InitialCorruptCheck=true"], "--feature-gates has no effect"),
         (&["--corrupt-check-time", "1h"], "--corrupt-check-time has no effect"),
+        (&["--key-file=k"], "need each other"),
+        (&["--watch-progress-notify-interval=-1s"], "is negative"),
         (&["--debug"], "use --log-level=debug"),
         (&["--peer-election-timeout=5"], "etcd ignores it too"),
     ] {
@@ -35,6 +37,14 @@ fn values_without_a_meaning_are_noted() {
         assert_eq!(Ok(loaded.config), from_flags(&[]));
         assert!(loaded.notes[0].contains(note), "{:?}", loaded.notes);
     }
+}
+
+#[test]
+fn unusual_forms_that_etcd_takes_have_their_meaning() {
+    let config =
+        from_flags(&["--max-txn-ops=99999999999", "--log-outputs=file:///var/log/x"]).expect("valid");
+    assert_eq!(config.transaction_operations_max, u32::MAX);
+    assert_eq!(config.log.outputs, [LogOutput::File("/var/log/x".into())]);
 }
 
 #[test]
