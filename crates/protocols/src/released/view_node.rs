@@ -12,28 +12,11 @@ use synod_machine::{
 };
 
 use super::mirror::{mirror, same_kinds, same_words};
-use super::view_server::{Log, Server, Update, each};
+use super::view_server::{Key, Log, Server, Update, each};
 use crate::adapter::step_as;
 use crate::replication::view_service::keyed::invariants::{History, propagation};
-use crate::replication::view_service::keyed::{self, Datum, Setup};
+use crate::replication::view_service::keyed::{self, Setup};
 use crate::replication::view_service::{Config, Lsn, Service, Tick, View};
-
-/// The name of a register, a letter as in the papers' examples.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct Key(pub char);
-
-// Letters and numbers count towards no limit.
-impl Datum for Key {
-    fn weight(&self) -> usize {
-        0
-    }
-}
-
-impl Datum for u64 {
-    fn weight(&self) -> usize {
-        0
-    }
-}
 
 mirror! {
     /// A request to a node, as [`keyed::Command`].

@@ -10,12 +10,29 @@ use serde::{Deserialize, Serialize};
 use synod_machine::{NodeId, RequestId};
 
 use super::mirror::same_words;
-use super::view_node::Key;
-use crate::replication::view_service::{Config, Lsn, Place, View, keyed};
+use crate::replication::view_service::keyed::{self, Datum};
+use crate::replication::view_service::{Config, Lsn, Place, View};
 
 type KeyedUpdate = keyed::Update<Key, u64>;
 type KeyedLog = keyed::Log<Key, u64>;
 type KeyedServer = keyed::Server<Key, u64>;
+
+/// The name of a register, a letter as in the papers' examples.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct Key(pub char);
+
+// Letters and numbers count towards no limit.
+impl Datum for Key {
+    fn weight(&self) -> usize {
+        0
+    }
+}
+
+impl Datum for u64 {
+    fn weight(&self) -> usize {
+        0
+    }
+}
 
 /// An update in the log.
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]

@@ -74,5 +74,5 @@ pub use keyed::invariants;
 pub use keyed::service::Service;
 pub use types::*;
 
-pub use crate::released::view_node::{Command, Event, Key, Message, Node, Record, Reply};
-pub use crate::released::view_server::{Log, Server, Update};
+pub use crate::released::view_node::{Command, Event, Message, Node, Record, Reply};
+pub use crate::released::view_server::{Key, Log, Server, Update};
