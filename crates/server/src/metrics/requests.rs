@@ -95,7 +95,7 @@ impl<const FIRST_MICROS: u64, const BOUNDS: usize> Series<FIRST_MICROS, BOUNDS> 
     }
 
     fn buckets(&self) -> Vec<(f64, u64)> {
-        let bounds = (0..BOUNDS).map(|bucket| (FIRST_MICROS << bucket) as f64 / 1e6).chain([f64::MAX]);
+        let bounds = (0..BOUNDS).map(|bucket| (FIRST_MICROS << bucket) as f64 / 1e6).chain([f64::INFINITY]);
         let counts = self.counts.iter().chain([&self.beyond]).map(|count| count.load(Ordering::Relaxed));
         bounds.zip(counts).collect()
     }
@@ -117,6 +117,6 @@ mod tests {
         for micros in [0, 1_000, 1_001, 2_000, 2_001, 4_000, 4_001, 9_000_000] {
             series.observe(Duration::from_micros(micros));
         }
-        assert_eq!(series.buckets(), [(0.001, 2), (0.002, 2), (0.004, 2), (f64::MAX, 2)]);
+        assert_eq!(series.buckets(), [(0.001, 2), (0.002, 2), (0.004, 2), (f64::INFINITY, 2)]);
     }
 }

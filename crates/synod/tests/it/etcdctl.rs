@@ -129,7 +129,7 @@ fn etcdutl_hashes_a_snapshot_as_its_member_does_and_waits_for_a_lock() {
     }
     site.fails("etcdutl hashkv ours --rev 9", 1, "revision");
     site.fails("etcdutl hashkv ca.crt", 1, "expected a snapshot");
-    site.fails("etcdutl --timeout 1ms defrag --data-dir $DATA", 1, "is still locked after 1ms");
+    site.fails("etcdutl --timeout 1ms defrag --data-dir a.etcd", 1, "is still locked after 1ms");
     let file = std::fs::File::open(site.path("theirs")).expect("it was saved");
     file.lock().expect("a lock");
     for command in ["hashkv", "snapshot status", "snapshot restore"] {

@@ -257,6 +257,7 @@ fn a_node_may_dial_with_another_certificate() {
 fn checking(pki: &Pki) -> Config {
     let mut config = with(1, pki.files("one"));
     config.tls_options.checks_dialer_host = true;
+    config.introduction = synod_transport::Introduction::new(|| "one".into());
     config
 }
 

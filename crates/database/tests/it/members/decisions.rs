@@ -144,6 +144,7 @@ fn further_learners_are_added_up_to_their_limit_and_leave_the_level_alone() {
         assert_eq!(world.replica(node).cluster().level, Level::MEMBERS);
     }
     // An older member would refuse the learner where the others add it.
+    world.cluster.step(through, Input::Link { peer: leader, up: true });
     world.hears_level(through, Level::SHARDS);
     let answer = world.ask(through, further_learner(6, 3));
     assert!(matches!(answer, Some(Reply::Refused(Refusal::Outdated(_)))), "{answer:?}");

@@ -158,7 +158,10 @@ fn the_released_types_have_the_pinned_bytes() {
         let write = Write::from(write);
         assert_eq!((wire::record_of(&write), wire::decode_write(bytes.clone())), (bytes, Some(write)));
     }
-    for (envelope, bytes) in pinned::envelopes() {
+    // No release has had the changes of later levels.
+    for (envelope, bytes) in
+        pinned::envelopes().into_iter().filter(|(it, _)| it.change.level() <= synod_database::Level::SHARDS)
+    {
         let change::Envelope { origin, boot, sequence, floor, change, .. } = envelope;
         assert_eq!(
             proposal::Envelope { origin, boot, sequence, floor, change: change.into() }.encode(),

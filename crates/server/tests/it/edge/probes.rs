@@ -124,6 +124,9 @@ async fn metrics_have_etcds_names_and_count_calls_by_code() {
             "scripts look for labels in the order of Go's client, sorted: {line}"
         );
     }
+    let series = |part| body.lines().filter(|line| line.contains(part)).count();
+    let sums = series("_sum ") + series("_sum{");
+    assert_eq!(series(r#"le="+Inf""#), sums, "a quantile needs the last bucket of its histogram");
     let value = |name| figure_in(&body, name);
     assert!(value("etcd_mvcc_db_total_size_in_bytes") > 0.0);
     assert!(value("etcd_disk_wal_fsync_duration_seconds_count") > 0.0);
