@@ -143,6 +143,11 @@ impl PeerLevels {
         self.asked.remove(&peer);
     }
 
+    /// Whether a connected peer has not reported the level of this program.
+    pub fn has_older(&self) -> bool {
+        self.connected.iter().any(|peer| !self.reads(*peer, Level::NEWEST))
+    }
+
     /// Whether a peer has reported that it reads only lower levels.
     pub fn reads_less(&self, peer: NodeId, level: Level) -> bool {
         self.levels.get(&peer).is_some_and(|read| *read < level)

@@ -27,7 +27,12 @@ pub(crate) fn clear(directory: &Path) -> Result<(), RestoreError> {
 
 /// Opens the engine of the member that is made in the directory `fresh`.
 pub(crate) fn open_engine(fresh: &Path) -> Result<FjallKv, KvError> {
-    FjallKv::open(&fresh.join("store"), FjallOptions::default())
+    let engine = FjallKv::open(&fresh.join("store"), FjallOptions::default())?;
+    // An import that is continued keeps its format.
+    if engine.size_bytes() == 0 {
+        engine.views().separate_values()?;
+    }
+    Ok(engine)
 }
 
 /// Counts the store of a new member, so that it starts with its exact size. Returns

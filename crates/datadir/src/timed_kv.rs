@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use synod_storage::Progress;
-use synod_storage::kv::{Batch, Direction, Entry, FjallKv, Kv, KvError, Reader, Space, Span};
+use synod_storage::kv::{Batch, Direction, Entry, FjallKv, Head, Kv, KvError, Layout, Reader, Space, Span};
 use synod_storage::mvcc::View;
 
 /// The storage engine of the replica.
@@ -56,6 +56,19 @@ impl Reader for TimedKv {
         direction: Direction,
     ) -> impl Iterator<Item = Result<Entry, KvError>> {
         self.engine.scan(space, span, direction)
+    }
+
+    fn get_head(&self, space: Space, key: &[u8]) -> Result<Option<Head>, KvError> {
+        self.engine.get_head(space, key)
+    }
+
+    fn scan_heads(
+        &self,
+        space: Space,
+        span: Span,
+        direction: Direction,
+    ) -> impl Iterator<Item = Result<(Bytes, Head), KvError>> {
+        self.engine.scan_heads(space, span, direction)
     }
 
     fn scan_uncached(&self, space: Space, span: Span) -> impl Iterator<Item = Result<Entry, KvError>> {
@@ -117,6 +130,10 @@ impl Kv for TimedKv {
 
     fn size_bytes(&self) -> u64 {
         self.engine.size_bytes()
+    }
+
+    fn set_layout(&mut self, layout: Layout) {
+        self.engine.set_layout(layout);
     }
 }
 

@@ -152,6 +152,7 @@ pub async fn start_with(
     member.peer_sockets = sockets::for_peers(config);
     member.votes.replace_after = config.replace_voter_after;
     member.learners_max = Some(config.learners_max);
+    member.store_format = config.store_format;
     member.etcd_version = config.etcd_version;
     member.retained_entries_max = Some(config.retained_entries);
     let mut listeners = sockets::for_clients(config)?;

@@ -210,6 +210,10 @@ metrics! {
     engine_bytes: Gauge = "synod_store_disk_bytes";
     /// Estimated bytes of those that a defragmentation would leave.
     engine_live_bytes: Gauge = "synod_store_disk_live_bytes";
+    /// The format of the store's files: 3 or 4.
+    store_format: Gauge = "synod_store_format";
+    /// Whether values of the format before are still being moved.
+    store_converting: Gauge = "synod_store_converting";
     /// Ranges read in this member's store, also by transactions and their comparisons.
     ranges: Counter = "etcd_mvcc_range" | "etcd_debugging_mvcc_range";
     /// Puts applied to this member's store, also in transactions.

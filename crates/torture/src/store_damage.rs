@@ -35,6 +35,7 @@ enum Role {
     Pointer,
     Version,
     Table,
+    Values,
     Other,
 }
 
@@ -44,6 +45,7 @@ impl Role {
             _ if version_number(file).is_some() => Self::Version,
             _ if file.extension().is_some_and(|extension| extension == "jnl") => Self::Journal,
             _ if file.parent().is_some_and(|parent| parent.ends_with("tables")) => Self::Table,
+            _ if file.parent().is_some_and(|parent| parent.ends_with("values")) => Self::Values,
             "current" => Self::Pointer,
             _ => Self::Other,
         }

@@ -1,4 +1,5 @@
-//! A member's own decisions about alarms, comparisons of replicas, and the votes of founders.
+//! A member's own decisions about alarms, comparisons of replicas, the votes of founders, and the
+//! format of its store.
 //!
 //! # Problem
 //! Some changes have no client. A member must notice that its store is full or has room again,
@@ -21,6 +22,8 @@
 //! - A corrupt member ends its watches and hands over leadership, since followers that lag get the
 //!   leader's store. Its votes and its log are sound, so it stays in consensus.
 //! - The leader of more than [`VOTERS_MAX`] founders limits their votes, and keeps its own.
+//! - A store of an older format is converted once no peer has run an older version for a while,
+//!   because the member cannot return to that version afterwards.
 //! - After a start the store may be far behind. So its size is no reason to raise or lower the
 //!   alarm until a linearizable read has succeeded.
 
@@ -48,6 +51,8 @@ pub use crate::quota::Usage;
 
 /// The pause before a command that has failed is repeated.
 const RETRY_AFTER: Duration = Duration::from_millis(100);
+/// The same for a conversion of the store, which fails for lack of space.
+const CONVERT_AGAIN_AFTER: Duration = Duration::from_secs(600);
 
 /// The settings of a member's maintenance. Begin with the default.
 #[derive(Clone, Debug)]
@@ -69,6 +74,9 @@ pub struct MaintenanceConfig {
     /// The founders whose votes are to be limited, in the order in which they keep them. Empty if
     /// an older program has founded the cluster: its voters keep their votes.
     pub founders: Vec<(NodeId, ListedMember)>,
+    /// How long the member runs without a peer of an older version before it converts its store.
+    /// `None` if there is nothing to convert.
+    pub convert_after: Option<Duration>,
 }
 
 impl Default for MaintenanceConfig {
@@ -80,6 +88,7 @@ impl Default for MaintenanceConfig {
             comparing_share: 200,
             is_upgraded: false,
             founders: Vec::new(),
+            convert_after: None,
         }
     }
 }
@@ -95,6 +104,9 @@ pub enum Action {
     Hash(HashJob),
     /// End the watch streams of all clients, so that they go to other members.
     EndWatches,
+    /// Begin to convert the store to the newest format, and report a failure to
+    /// [`Maintenance::conversion_failed`].
+    ConvertStore,
 }
 
 /// The purpose of a command. At most one command of each purpose is under way.
@@ -141,6 +153,9 @@ pub struct Maintenance {
     was_corrupt: bool,
     /// The number of attempts to hand over, which go to the voters in turn.
     handovers: usize,
+    /// When the store is converted; `None` if that has begun, or is not needed.
+    convert_at: Option<Mono>,
+    has_older_peer: bool,
 }
 
 /// The commands under way, and the outputs of the present step.
@@ -157,6 +172,8 @@ impl Maintenance {
     /// The maintenance of a member that starts with this replica.
     pub fn new(config: MaintenanceConfig, now: Mono, facts: &Facts, usage: Usage) -> Maintenance {
         Maintenance {
+            convert_at: config.convert_after.map(|wait| now + wait),
+            has_older_peer: false,
             config,
             requests: Requests::default(),
             comparisons: Comparisons::new(now, facts, usage),
@@ -187,6 +204,7 @@ impl Maintenance {
         if leads {
             self.review_votes(facts);
         }
+        self.review_format();
         std::mem::take(&mut self.requests.actions)
     }
 
@@ -227,6 +245,31 @@ impl Maintenance {
     /// Changes [`MaintenanceConfig::compare_every`].
     pub fn set_compare_every(&mut self, every: Option<Duration>) {
         self.config.compare_every = every;
+    }
+
+    /// Tells whether a peer runs an older version (`Node::has_older_peer`). Call it before a step.
+    pub fn set_has_older_peer(&mut self, has_older_peer: bool) {
+        self.has_older_peer = has_older_peer;
+    }
+
+    /// The conversion of the store could not begin.
+    pub fn conversion_failed(&mut self, now: Mono) {
+        self.convert_at = Some(now + CONVERT_AGAIN_AFTER);
+    }
+
+    fn review_format(&mut self) {
+        let (Some(at), Some(wait)) = (&mut self.convert_at, self.config.convert_after) else { return };
+        let now = self.requests.now;
+        if self.has_older_peer {
+            *at = (*at).max(now + wait);
+        }
+        if *at <= now {
+            self.convert_at = None;
+            self.requests.actions.push(Action::ConvertStore);
+        } else {
+            // Peers come and go without any change of the facts.
+            self.requests.wake_at(now + self.config.check_every);
+        }
     }
 
     fn review_space(&mut self, facts: &Facts, usage: Usage) {

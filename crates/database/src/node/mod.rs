@@ -104,6 +104,11 @@ impl Node {
         self.group.leases.len()
     }
 
+    /// Whether a connected peer runs an older version, or has not told its version yet.
+    pub fn has_older_peer(&self) -> bool {
+        self.peers.has_older()
+    }
+
     /// Whether the list of members has this node as an observer.
     pub fn is_observer(&self) -> bool {
         self.group.members.votes.is_observer(self.id())

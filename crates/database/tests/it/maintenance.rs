@@ -231,3 +231,27 @@ fn the_leader_of_many_founders_keeps_its_own_vote() {
     };
     assert_eq!(*voters, [1, 4, 5, 6, 7].map(NodeId).into());
 }
+
+// Guarantee (node): A member converts its store only after a wait without peers of older versions.
+#[test]
+fn the_store_is_converted_once_no_older_peer_has_been_seen_for_a_while() {
+    let waiting = |seconds| {
+        changed(MaintenanceConfig::default(), |it| {
+            (it.convert_after, it.compare_every) = (Some(Duration::from_secs(seconds)), Some(Duration::ZERO));
+        })
+    };
+    let mut member = Member::new(3, waiting(100));
+    member.maintenance.set_has_older_peer(true);
+    assert_eq!(member.step_after(500), []);
+    member.maintenance.set_has_older_peer(false);
+    assert_eq!(member.step_after(99), []);
+    assert_eq!(member.step_after(1), [Action::ConvertStore]);
+    assert_eq!(member.step_after(1_000), []);
+    member.maintenance.conversion_failed(member.now);
+    assert_eq!(member.step_after(599), []);
+    assert_eq!(member.step_after(1), [Action::ConvertStore]);
+
+    let mut ordered = Member::new(3, waiting(0));
+    ordered.maintenance.set_has_older_peer(true);
+    assert_eq!(ordered.step_after(0), [Action::ConvertStore]);
+}

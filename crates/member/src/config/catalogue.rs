@@ -288,6 +288,12 @@ const LIMITS: &[Flag] = &[
         "The limit for keys, history and leases, in bytes. 0 means 2 GiB, and a negative number means no limit.",
     ),
     value(
+        "store-format",
+        "auto",
+        "4 converts the store to its newest format at once, and 3 never does. With auto, a new store has format 4, \
+         and an old one gets it a day after the cluster's upgrade.",
+    ),
+    value(
         "max-request-bytes",
         "1572864",
         "The size limit of a request, in bytes. It can be at most 16777216.",

@@ -8,6 +8,7 @@ use synod_process::go_syntax::{duration, parse_bool, split_list, trim_quotes};
 use synod_process::log::{Log, LogOutput, Rotation};
 use synod_server::api::{EtcdVersion, feature_gates};
 pub(crate) use synod_server::engine::AutoCompaction;
+use synod_server::engine::StoreFormat;
 use synod_transport::CipherSuites;
 use tracing::Level;
 
@@ -109,6 +110,8 @@ pub struct ServeConfig {
     pub(crate) learners_max: u32,
     /// The version of etcd that clients are told.
     pub(crate) etcd_version: EtcdVersion,
+    /// When the store gets its newest format.
+    pub(crate) store_format: StoreFormat,
     /// Size limit of the store, if there is one.
     pub(crate) quota_bytes: Option<u64>,
     pub(crate) request_bytes_max: u32,
@@ -141,7 +144,7 @@ impl ServeConfig {
         let notes = settings.iter().filter_map(|setting| catalogue::check(setting).transpose());
         let mut read = Reader { settings, notes: notes.collect::<Result<_, _>>()? };
         read.note_wrappings();
-        read.check_feature_gates()?;
+        read.note_feature_gates();
         let name = read.name()?;
         let token = read.setting("initial-cluster-token").value;
         let listen_client_urls = read.listen_urls("listen-client-urls")?;
@@ -175,6 +178,7 @@ impl ServeConfig {
             replace_voter_after: read.duration_or_default("replace-voter-after")?,
             learners_max: read.number("max-learners", "a number of learners, such as 3")?,
             etcd_version: read.etcd_version()?,
+            store_format: read.store_format()?,
             quota_bytes: read.quota()?,
             request_bytes_max: read.request_bytes_max()?,
             transaction_operations_max: read.transaction_operations_max()?,
@@ -256,24 +260,34 @@ impl Reader<'_> {
         }));
     }
 
-    /// No gate has an effect. But as with etcd, a mistake in the list is not passed over.
-    fn check_feature_gates(&self) -> Result<(), ConfigError> {
+    /// No gate has an effect, so a mistake in the list is no reason to stay down.
+    fn note_feature_gates(&mut self) {
         let setting = self.setting("feature-gates");
         let known = || feature_gates().chain(["AllAlpha", "AllBeta"]);
         for gate in split_list(&setting.value) {
-            let Some((name, _)) =
-                gate.split_once('=').filter(|(_, value)| parse_bool(value.trim()).is_some())
-            else {
-                return Err(setting.expected("NAME=true or NAME=false, separated by commas"));
-            };
+            let (name, value) = gate.split_once('=').unwrap_or((gate, ""));
             let name = name.trim();
-            if known().all(|known| known != name) {
+            let problem = if parse_bool(value.trim()).is_none() {
+                format!("expected NAME=true or NAME=false, found {gate:?}")
+            } else if known().all(|known| known != name) {
                 let advice = catalogue::nearest_of(name, known())
                     .map_or_else(|| "remove it".to_owned(), |nearest| format!("did you mean {nearest}?"));
-                return Err(setting.refused(format_args!("{name:?} is not a feature gate of etcd; {advice}")));
-            }
+                format!("{name:?} is not a feature gate of etcd; {advice}")
+            } else {
+                continue;
+            };
+            self.notes.push(format!("{}: {problem}", setting.origin_name()));
         }
-        Ok(())
+    }
+
+    fn store_format(&self) -> Result<StoreFormat, ConfigError> {
+        let setting = self.setting("store-format");
+        match setting.value.as_str() {
+            "auto" => Ok(StoreFormat::Automatic),
+            "3" => Ok(StoreFormat::Kept),
+            "4" => Ok(StoreFormat::Newest),
+            _ => Err(setting.expected("auto, 3 or 4")),
+        }
     }
 
     fn etcd_version(&self) -> Result<EtcdVersion, ConfigError> {

@@ -11,8 +11,8 @@ use synod_process::Failure;
 
 /// Standard streams, runtimes, and files that are open for a moment only.
 const PROCESS_FILES: u64 = 64;
-/// A member's files besides its clients' connections: tables of the store, segments of the log, and
-/// connections with peers.
+/// A member's files besides its clients' connections: tables and values of the store, segments of
+/// the log, and connections with peers.
 const MEMBER_FILES: u64 = 448;
 /// The files of each further thread for connections, whose runtime has a poller and wakers.
 const THREAD_FILES: u64 = 4;

@@ -30,7 +30,7 @@ use super::state::inputs::CoreInput;
 use super::state::members::Members;
 use super::state::shards::Shards;
 use super::tasks::admission::{self, Admission};
-use super::tasks::{leader_log, maintenance, members, recovery};
+use super::tasks::{leader_log, maintenance, members, recovery, store_format};
 use super::threads::apply::{Applier, Reporter};
 use super::threads::core::Core;
 use super::threads::disk::Disk;
@@ -156,6 +156,8 @@ impl Member {
         let commit_seconds = metrics.backend_commit_seconds.clone();
         let opened = synod_datadir::open(&config, move |took| commit_seconds.observe(took.as_secs_f64()))?;
         let DataDir { id: directory_id, log, saved, replica, views, commit_progress, .. } = opened;
+        let convert_after =
+            store_format::at_start(&views, options.store_format, replica.point().index.0 == 0);
         let is_recovering = opened.lives.guard.condition != Condition::Sound;
         let mut node_config = node_config(&config, retained_entries_max)?;
         (node_config.votes, node_config.recovers) = (votes, is_recovering);
@@ -186,7 +188,7 @@ impl Member {
         let segment_progress = Arc::clone(log.preparation());
         member.start_threads(node, saved, log, replica, reporter)?;
         member.start_watchdog([segment_progress, commit_progress], runtime)?;
-        member.start_tasks(directory_id, tls, runtime);
+        member.start_tasks(directory_id, tls, convert_after, runtime);
         if opened.may_be_behind && !is_recovering {
             tracing::info!("{}", freshness::BEHIND);
         }
@@ -245,12 +247,18 @@ impl Member {
         Ok(())
     }
 
-    fn start_tasks(&self, directory_id: u64, tls: TlsOptions, runtime: &Handle) {
+    fn start_tasks(
+        &self,
+        directory_id: u64,
+        tls: TlsOptions,
+        convert_after: Option<Duration>,
+        runtime: &Handle,
+    ) {
         let (failure, shared) = (self.transport.failure(), Arc::clone(&self.shared));
         self.spawn_task("watching the transport", failure.map(move |reason| shared.fail(reason)), runtime);
         self.spawn_task("checking the founder", join::watch_founder(self.handle(), tls), runtime);
         self.spawn_task("publishing the member", publish(self.handle(), directory_id), runtime);
-        self.spawn_task("doing maintenance", maintenance::run(self.handle()), runtime);
+        self.spawn_task("doing maintenance", maintenance::run(self.handle(), convert_after), runtime);
         self.spawn_task("following the members", members::run(self.handle()), runtime);
         self.spawn_task("hashing shards", answer_questions(self.handle()), runtime);
         self.spawn_task("noting progress", admission::note_progress(self.handle()), runtime);

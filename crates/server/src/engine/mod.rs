@@ -70,7 +70,7 @@ pub use auth::{AuthOptions, Jwt, JwtError, JwtFiles};
 pub use handle::{MemberHandle, hash_file};
 pub use join::{JoinError, check_founder, join, rejoin, serving_member, survivors};
 pub use member::Member;
-pub use options::MemberOptions;
+pub use options::{MemberOptions, StoreFormat};
 pub use tasks::compactor::{AutoCompaction, auto_compact};
 pub use tasks::maintenance::COMPARE_EVERY;
 

@@ -23,4 +23,20 @@ pub struct MemberOptions {
     pub learners_max: Option<u32>,
     /// The version of etcd that the member reports.
     pub etcd_version: EtcdVersion,
+    /// When the store gets its newest format.
+    pub store_format: StoreFormat,
+}
+
+/// When a store gets format 4, which keeps large values apart from their keys. Versions before
+/// 0.1.3 cannot open it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum StoreFormat {
+    /// A new store has it. Another gets it after a day without a peer of an older version.
+    #[default]
+    Automatic,
+    /// A new store has format 3, and none is converted.
+    Kept,
+    /// The store gets it at once.
+    Newest,
 }

@@ -23,6 +23,11 @@ impl Memtable {
         }
     }
 
+    /// Sets the value of a key.
+    pub fn insert(&mut self, space: Space, key: Bytes, value: Bytes) {
+        self.spaces[space as usize].insert(key, Some(value));
+    }
+
     /// The change of a key, if there is one: a value, or `None` for a removal.
     pub fn get(&self, space: Space, key: &[u8]) -> Option<&Option<Bytes>> {
         self.spaces[space as usize].get(key)

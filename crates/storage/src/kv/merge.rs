@@ -4,18 +4,18 @@ use std::{cmp::Ordering, iter::Peekable};
 
 use bytes::Bytes;
 
-use super::{Direction, Entry, KvError};
+use super::{Direction, KvError};
 
 /// The entries of `base` with `changes` applied: a change replaces the entry of its key, and `None`
 /// removes it. Both must be in the order of `direction`. Ignore what follows an error of `base`.
-pub fn merged<B, C>(
+pub fn merged<B, C, V>(
     base: B,
     changes: C,
     direction: Direction,
-) -> impl Iterator<Item = Result<Entry, KvError>> + use<B, C>
+) -> impl Iterator<Item = Result<(Bytes, V), KvError>> + use<B, C, V>
 where
-    B: Iterator<Item = Result<Entry, KvError>>,
-    C: Iterator<Item = (Bytes, Option<Bytes>)>,
+    B: Iterator<Item = Result<(Bytes, V), KvError>>,
+    C: Iterator<Item = (Bytes, Option<V>)>,
 {
     Merged { base: base.peekable(), changes: changes.peekable(), direction }
 }
@@ -26,12 +26,12 @@ struct Merged<B: Iterator, C: Iterator> {
     direction: Direction,
 }
 
-impl<B, C> Iterator for Merged<B, C>
+impl<B, C, V> Iterator for Merged<B, C>
 where
-    B: Iterator<Item = Result<Entry, KvError>>,
-    C: Iterator<Item = (Bytes, Option<Bytes>)>,
+    B: Iterator<Item = Result<(Bytes, V), KvError>>,
+    C: Iterator<Item = (Bytes, Option<V>)>,
 {
-    type Item = Result<Entry, KvError>;
+    type Item = Result<(Bytes, V), KvError>;
 
     fn next(&mut self) -> Option<Self::Item> {
         loop {

@@ -21,6 +21,7 @@
 //! Concurrent writers (one thread applies), transactions across batches, expiring keys.
 
 mod count_cache;
+mod heads;
 mod memory;
 mod merge;
 mod tree;
@@ -37,6 +38,10 @@ use bytes::Bytes;
 pub use self::fjall::Job;
 #[cfg(feature = "disk")]
 pub use self::fjall::{EngineTrouble, FjallKv, FjallOptions, FjallViews, lower_priority};
+pub use self::heads::Head;
+pub(crate) use self::heads::HeadReader;
+#[doc(hidden)]
+pub use self::heads::{Layout, Split, TailName};
 pub(crate) use self::merge::merged;
 pub use self::tree::successor;
 pub use self::{
@@ -256,7 +261,12 @@ pub trait Reader {
     /// The value under `key`, possibly without its end if it is long. For callers that need only
     /// the beginning.
     fn get_beginning(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, KvError> {
-        self.get(space, key)
+        Ok(self.get_head(space, key)?.map(|head| head.bytes))
+    }
+
+    /// The value under `key`, without the part that the engine keeps apart from the keys.
+    fn get_head(&self, space: Space, key: &[u8]) -> Result<Option<Head>, KvError> {
+        Ok(self.get(space, key)?.map(Head::from))
     }
 
     /// The entries of `span` in order. They are read as the iterator advances. It ends after the
@@ -267,6 +277,16 @@ pub trait Reader {
         span: Span,
         direction: Direction,
     ) -> impl Iterator<Item = Result<Entry, KvError>>;
+
+    /// A scan with values as [`Reader::get_head`] gives them.
+    fn scan_heads(
+        &self,
+        space: Space,
+        span: Span,
+        direction: Direction,
+    ) -> impl Iterator<Item = Result<(Bytes, Head), KvError>> {
+        self.scan(space, span, direction).map(|entry| entry.map(|(key, value)| (key, value.into())))
+    }
 
     /// A forward scan that is not expected to be repeated, so engines do not cache what it reads.
     fn scan_uncached(&self, space: Space, span: Span) -> impl Iterator<Item = Result<Entry, KvError>> {
@@ -279,10 +299,10 @@ pub trait Reader {
         self.scan_uncached(space, span)
     }
 
-    /// Counts the keys of `span`. Engines that can do this without reading values override it.
+    /// Counts the keys of `span`.
     fn count(&self, space: Space, span: Span) -> Result<u64, KvError> {
         let mut count = 0;
-        for entry in self.scan(space, span, Direction::Forward) {
+        for entry in self.scan_heads(space, span, Direction::Forward) {
             entry?;
             count += 1;
         }
@@ -327,6 +347,10 @@ pub trait Kv: Reader + Sized {
 
     /// The approximate size of the content on disk or in memory.
     fn size_bytes(&self) -> u64;
+
+    /// Tells the engine where values may be divided. [`Store`](crate::mvcc::Store) calls this.
+    #[doc(hidden)]
+    fn set_layout(&mut self, _layout: Layout) {}
 }
 
 /// New content that is written beside the present one, see [`Kv::stage`].

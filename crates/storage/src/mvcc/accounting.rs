@@ -10,7 +10,7 @@ use super::{
     record::{LoggedChange, Version, VersionPointer, damaged},
     state::State,
 };
-use crate::kv::{Entry, Reader, Space, Span, successor};
+use crate::kv::{Direction, Head, Reader, Space, Span, successor};
 
 /// What a version or a deletion counts beside its key and value. etcd needs at least 36 bytes.
 const VERSION_BYTES: i64 = 32;
@@ -34,7 +34,8 @@ pub(super) fn deletion_bytes(key: &[u8]) -> i64 {
 
 /// What the version in a change counts; 0 if it has none.
 pub(super) fn logged_version_bytes(change: &LoggedChange) -> Result<i64, StoreError> {
-    change.version.clone().map_or(Ok(0), |version| encoded_bytes(&change.key, Space::Log, version))
+    let Some(version) = change.version.clone() else { return Ok(0) };
+    Ok(encoded_bytes(&change.key, Space::Log, version)? + change.omitted_bytes as i64)
 }
 
 /// What the superseded version of `key` at `pointer` counts; 0 if it was removed.
@@ -44,10 +45,14 @@ pub(super) fn superseded_bytes(
     pointer: VersionPointer,
 ) -> Result<i64, StoreError> {
     let (space, at) = (if pointer.in_past { Space::Past } else { Space::Log }, pointer.position.key());
-    match reader.get(space, &at)? {
+    match reader.get_head(space, &at)? {
         None => Ok(0),
-        Some(version) if pointer.in_past => encoded_bytes(key, space, version),
-        Some(change) => logged_version_bytes(&LoggedChange::decode((at, change)).map_err(damaged(space))?),
+        Some(head) if pointer.in_past => {
+            Ok(encoded_bytes(key, space, head.bytes)? + head.omitted_bytes as i64)
+        }
+        Some(change) => {
+            logged_version_bytes(&LoggedChange::decode_head((at, change)).map_err(damaged(space))?)
+        }
     }
 }
 
@@ -120,10 +125,12 @@ fn count(
 ) -> Result<i64, StoreError> {
     let (mut sum, mut entries, mut read) = (0, 0, 0);
     while let Some(&space) = SPACES.get(cursor.spaces) {
-        for entry in snapshot.scan_uncached(space, Span { start: cursor.next.clone(), end: None }) {
-            let (key, value) = entry?;
-            let stored = key.len() + value.len();
-            let bytes = entry_bytes(snapshot, state, space, (key.clone(), value))?;
+        for entry in
+            snapshot.scan_heads(space, Span { start: cursor.next.clone(), end: None }, Direction::Forward)
+        {
+            let (key, head) = entry?;
+            let stored = key.len() + head.bytes.len();
+            let bytes = entry_bytes(snapshot, state, space, (key.clone(), head))?;
             // A small change may have led to a large version in `Past`.
             (sum, entries, read) = (sum + bytes, entries + 1, read + stored.max(bytes as usize));
             if entries >= entries_max || read >= STEP_BYTES_MAX {
@@ -137,17 +144,23 @@ fn count(
 }
 
 /// What an entry adds. A version that is in `Current` and in the `Log` is counted in the `Log`.
-fn entry_bytes(reader: &impl Reader, state: &State, space: Space, entry: Entry) -> Result<i64, StoreError> {
+fn entry_bytes(
+    reader: &impl Reader,
+    state: &State,
+    space: Space,
+    entry: (Bytes, Head),
+) -> Result<i64, StoreError> {
     match space {
         Space::Current => {
-            let (key, version) = (entry.0, Version::decode_current(entry.1).map_err(damaged(space))?);
+            let (key, head) = entry;
+            let version = Version::decode_current(head.bytes).map_err(damaged(space))?;
             // A span that is being cleared loses its changes before its newest versions.
             let is_logged = !state.pointer_to(&version).in_past
                 && reader.get_beginning(Space::Log, &version.position.key())?.is_some();
-            Ok(if is_logged { 0 } else { version_bytes(&key, &version) })
+            Ok(if is_logged { 0 } else { version_bytes(&key, &version) + head.omitted_bytes as i64 })
         }
         Space::Log => {
-            let change = LoggedChange::decode(entry).map_err(damaged(space))?;
+            let change = LoggedChange::decode_head(entry).map_err(damaged(space))?;
             let own =
                 if change.deleted { deletion_bytes(&change.key) } else { logged_version_bytes(&change)? };
             match change.previous.filter(|pointer| pointer.in_past) {

@@ -9,9 +9,9 @@ use bytes::Bytes;
 use super::{
     KeyValue, Revision, StoreError, View,
     record::{LoggedChange, Position, Version, damaged},
-    versions::superseded_version,
+    versions::{superseded_version, written_version},
 };
-use crate::kv::{Reader, Space, Span};
+use crate::kv::{Direction, Reader, Space, Span};
 
 /// One change of one key, in etcd's terms.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -60,9 +60,9 @@ impl<S: Reader> View<S> {
         mut visit: impl FnMut(&[u8], Position, Option<&Version>) -> Result<(), E>,
     ) -> Result<(), E> {
         let changes = LoggedChange::span(Position { main: compacted, sub: 0 }, self.state.revision + 1);
-        for entry in self.snapshot.scan_uncached(Space::Log, changes) {
+        for entry in self.snapshot.scan_heads(Space::Log, changes, Direction::Forward) {
             let change =
-                LoggedChange::decode(entry.map_err(StoreError::from)?).map_err(damaged(Space::Log))?;
+                LoggedChange::decode_head(entry.map_err(StoreError::from)?).map_err(damaged(Space::Log))?;
             if !span.contains(&change.key) {
                 continue;
             }
@@ -70,9 +70,8 @@ impl<S: Reader> View<S> {
             if position.main <= revision {
                 if change.deleted {
                     visit(&change.key, position, None)?;
-                } else if let Some(value) = &change.version {
-                    let version = Version::decode_current(value.clone()).map_err(damaged(Space::Log))?;
-                    visit(&change.key, position, Some(&version))?;
+                } else if change.version.is_some() {
+                    visit(&change.key, position, Some(&written_version(&self.snapshot, &change)?))?;
                 }
             }
             // All other superseded versions are read with the change that wrote them.

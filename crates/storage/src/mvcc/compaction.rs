@@ -88,11 +88,11 @@ impl<K: Kv> Store<K> {
         changes_max: usize,
     ) -> Result<(Vec<LoggedChange>, usize), StoreError> {
         let (mut changes, mut bytes, mut is_full) = (Vec::new(), 0, false);
-        for entry in self.overlay.scan(Space::Log, span, Direction::Forward) {
+        for entry in self.overlay.scan_heads(Space::Log, span, Direction::Forward) {
             let entry = entry?;
             is_full = changes.len() >= changes_max || bytes >= SWEPT_BYTES_MAX;
-            bytes += entry.1.len();
-            changes.push(LoggedChange::decode(entry).map_err(damaged(Space::Log))?);
+            bytes += entry.1.bytes.len();
+            changes.push(LoggedChange::decode_head(entry).map_err(damaged(Space::Log))?);
             if is_full {
                 break;
             }

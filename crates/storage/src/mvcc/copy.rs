@@ -226,15 +226,15 @@ impl<S: Reader> View<S> {
         mut visit: impl FnMut(&[u8], Position, Option<&Version>),
     ) -> Result<Option<Place>, StoreError> {
         let mut bytes = 0;
-        for entry in self.snapshot.scan_uncached(Space::Log, changes) {
-            let change = LoggedChange::decode(entry?).map_err(damaged(Space::Log))?;
+        for entry in self.snapshot.scan_heads(Space::Log, changes, Direction::Forward) {
+            let change = LoggedChange::decode_head(entry?).map_err(damaged(Space::Log))?;
             if span.contains(&change.key) {
                 let version = (!change.deleted).then(|| written_version(&self.snapshot, &change));
                 let version = version.transpose()?;
                 bytes += ENTRY_BYTES + change.key.len() + version.as_ref().map_or(0, |it| it.value.len());
                 visit(&change.key, change.position, version.as_ref());
             } else {
-                let size = ENTRY_BYTES + change.key.len() + change.version.map_or(0, |it| it.len());
+                let size = ENTRY_BYTES + change.key.len() + change.version_length();
                 bytes += size / SKIPPED_FRACTION;
             }
             if bytes >= bytes_max {

@@ -72,8 +72,9 @@ impl<S: Reader> View<S> {
                 return Ok(page);
             }
             let (mut bytes, mut previous) = (0, Position { main: from.revision, sub: 0 });
-            for (read, entry) in self.snapshot.scan(Space::Log, logged, Direction::Forward).enumerate() {
-                let change = LoggedChange::decode(entry?).map_err(damaged(Space::Log))?;
+            for (read, entry) in self.snapshot.scan_heads(Space::Log, logged, Direction::Forward).enumerate()
+            {
+                let change = LoggedChange::decode_head(entry?).map_err(damaged(Space::Log))?;
                 let Position { main, sub } = change.position;
                 if bytes >= bytes_max.max(1) || read >= CHANGES_MAX {
                     // A copy may have the key of a deletion in the log key where its source has

@@ -31,7 +31,7 @@ use super::{
     state::{State, Window},
     versions::{expand_key, newest_version, newest_without_value, supersede},
 };
-use crate::kv::{Direction, Entry, Reader, Space, Span};
+use crate::kv::{Direction, Entry, HeadReader, Reader, Space, Span};
 
 /// An operation while it is executed.
 pub(super) struct Execution<'a, K> {
@@ -441,6 +441,13 @@ pub(super) fn compare_holds<R: Reader>(reader: &R, compare: &Compare) -> Result<
         };
         return Ok(holds_for(compare, version.as_ref()));
     }
+    match compare.target {
+        CompareTarget::Value(_) => holds_for_all(reader, compare),
+        _ => holds_for_all(&HeadReader(reader), compare),
+    }
+}
+
+fn holds_for_all(reader: &impl Reader, compare: &Compare) -> Result<bool, StoreError> {
     let mut any = false;
     for entry in reader.scan(Space::Current, compare.range.span(), Direction::Forward) {
         let version = Version::decode_current(entry?.1).map_err(damaged(Space::Current))?;

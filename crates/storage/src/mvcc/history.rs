@@ -64,8 +64,8 @@ impl<S: Reader> View<S> {
         }
         let (mut bytes, mut changes, mut at) = (0, 0, from);
         let span = LoggedChange::span(Position { main: from, sub: 0 }, end);
-        for entry in self.snapshot.scan(Space::Log, span, Direction::Forward) {
-            let change = LoggedChange::decode(entry?).map_err(damaged(Space::Log))?;
+        for entry in self.snapshot.scan_heads(Space::Log, span, Direction::Forward) {
+            let change = LoggedChange::decode_head(entry?).map_err(damaged(Space::Log))?;
             let full = page.events.len() >= limits.events_max
                 || bytes >= limits.bytes_max
                 || changes >= limits.changes_max;

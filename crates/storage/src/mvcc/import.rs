@@ -31,7 +31,7 @@ use super::{
     range_tombstones::RangeTombstones,
     record::{
         Lease, LoggedChange, Position, Version, VersionPointer, attachment_key, damaged, lease_key, meta_key,
-        milestone_key, split_lease_key,
+        milestone_key, split, split_lease_key,
     },
     snapshot::Installer,
     state::{REVISION_MAX, STATE_KEY, State},
@@ -118,7 +118,8 @@ impl<K: Kv> Importer<InPlace<K>> {
     ///
     /// # Errors
     /// When the engine fails or has a complete store, or there is no such revision.
-    pub fn in_place(engine: K, compacted: Revision) -> Result<Self, StoreError> {
+    pub fn in_place(mut engine: K, compacted: Revision) -> Result<Self, StoreError> {
+        engine.set_layout(split);
         let mut importer = Importer::new(InPlace(engine), compacted)?;
         let Some(progress) = importer.overlay.get(Space::Meta, &PROGRESS_KEY)? else {
             return match importer.overlay.get(Space::Meta, &STATE_KEY)? {

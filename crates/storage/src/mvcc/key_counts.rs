@@ -152,7 +152,7 @@ impl KeyCounts {
         let next = self.blocks.range(successor(fence)..).next().map(|(fence, _)| fence.clone());
         let span = Span { start: fence.clone(), end: next };
         let mut blocks = vec![(fence.clone(), 0)];
-        for entry in overlay.live().scan(Space::Current, span, Direction::Forward) {
+        for entry in overlay.live().scan_heads(Space::Current, span, Direction::Forward) {
             let (key, _) = entry?;
             match blocks.last_mut() {
                 Some((_, count)) if (*count as usize) < self.block_keys_max / 2 => *count += 1,

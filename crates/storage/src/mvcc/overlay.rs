@@ -15,7 +15,7 @@ use super::{
     range_tombstones::{LiveReader, RangeTombstones},
     version_cache::VersionCache,
 };
-use crate::kv::{Batch, Direction, Entry, KvError, Reader, Space, Span, merged};
+use crate::kv::{Batch, Direction, Entry, Head, KvError, Reader, Space, Span, merged};
 
 type Changes = BTreeMap<Bytes, Option<Bytes>>;
 
@@ -99,9 +99,11 @@ impl<K> Overlay<K> {
     where
         K: Reader,
     {
+        let copy = |value: Bytes| Bytes::copy_from_slice(&value);
         match self.known(Space::Current, key, with_value) {
             Some(known) => Ok(known),
-            None => Ok(self.engine.get(Space::Current, key)?.map(|value| Bytes::copy_from_slice(&value))),
+            None if with_value => Ok(self.engine.get(Space::Current, key)?.map(copy)),
+            None => Ok(self.engine.get_beginning(Space::Current, key)?.map(copy)),
         }
     }
 
@@ -150,13 +152,43 @@ impl<K: Reader> Reader for Overlay<K> {
         self.known(space, key, false).map_or_else(|| self.engine.get_beginning(space, key), Ok)
     }
 
+    fn get_head(&self, space: Space, key: &[u8]) -> Result<Option<Head>, KvError> {
+        let known = self.known(space, key, true);
+        known.map_or_else(|| self.engine.get_head(space, key), |known| Ok(known.map(Head::from)))
+    }
+
     fn scan(
         &self,
         space: Space,
         span: Span,
         direction: Direction,
     ) -> impl Iterator<Item = Result<Entry, KvError>> {
-        let engine = self.engine.scan(space, span.clone(), direction);
+        merged(
+            self.engine.scan(space, span.clone(), direction),
+            self.changed(space, &span, direction),
+            direction,
+        )
+    }
+
+    fn scan_heads(
+        &self,
+        space: Space,
+        span: Span,
+        direction: Direction,
+    ) -> impl Iterator<Item = Result<(Bytes, Head), KvError>> {
+        let changed = self.changed(space, &span, direction).map(|(key, value)| (key, value.map(Head::from)));
+        merged(self.engine.scan_heads(space, span, direction), changed, direction)
+    }
+}
+
+impl<K> Overlay<K> {
+    /// The changes of a span, in order.
+    fn changed<'a>(
+        &'a self,
+        space: Space,
+        span: &Span,
+        direction: Direction,
+    ) -> impl Iterator<Item = (Bytes, Option<Bytes>)> + use<'a, K> {
         let start = Bound::Included(&span.start[..]);
         let end = span.end.as_ref().map_or(Bound::Unbounded, |end| Bound::Excluded(&end[..]));
         // A `BTreeMap` panics on a range that ends before it starts.
@@ -166,8 +198,7 @@ impl<K: Reader> Reader for Overlay<K> {
             Direction::Forward => changes.next(),
             Direction::Backward => changes.next_back(),
         });
-        let changed = changed.map(|(key, value)| (key.clone(), value.clone()));
-        merged(engine, changed, direction)
+        changed.map(|(key, value)| (key.clone(), value.clone()))
     }
 }
 

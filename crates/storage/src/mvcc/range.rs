@@ -117,6 +117,11 @@ impl RangeRequest {
         !has_filters(self) && (self.sort_order == SortOrder::None || self.sort_target == SortTarget::Key)
     }
 
+    /// Whether the answer depends on values.
+    pub(super) fn needs_values(&self) -> bool {
+        !self.count_only && (!self.keys_only || self.sort_target == SortTarget::Value)
+    }
+
     /// The request whose answers for the parts of the range suffice for [`Self::answer_from`].
     pub fn for_part(&self) -> RangeRequest {
         RangeRequest {
@@ -146,7 +151,11 @@ pub(super) fn range<R: Reader>(
     window: Window,
     request: &RangeRequest,
 ) -> Result<RangeResponse, StoreError> {
-    let response = answer(reader, window, request)?;
+    let response = if request.needs_values() {
+        answer(reader, window, request)
+    } else {
+        reader.without_values(|reader| answer(reader, window, request))
+    }?;
     match response.kvs.iter().find(|kv| kv.mod_revision > window.newest) {
         None => Ok(response),
         Some(newer) => Err(StoreError::Engine(format!(

@@ -25,7 +25,7 @@ use super::{
     state::Window,
     versions::count_by_walk,
 };
-use crate::kv::{Reader, Space, Span};
+use crate::kv::{Direction, Reader, Space, Span};
 
 /// The number of keys in `span` at `revision`, which must be in the window.
 pub(super) fn count_at<R: Reader>(
@@ -71,7 +71,7 @@ fn count_uncached<R: Reader>(
             return Ok(count);
         }
     }
-    count_by_walk(reader, span, revision)
+    reader.without_values(|reader| count_by_walk(reader, span, revision))
 }
 
 /// Derives the count at `revision` from the `newest` count. `None` if a walk would read less.
@@ -88,11 +88,11 @@ fn undo_changes<R: Reader>(
     }
     let since = LoggedChange::span(Position { main: revision + 1, sub: 0 }, window.newest + 1);
     let (mut created, mut deleted) = (0, 0);
-    for (entry, read) in reader.scan_uncached(Space::Log, since).zip(1..) {
+    for (entry, read) in reader.scan_heads(Space::Log, since, Direction::Forward).zip(1..) {
         if read > newest {
             return Ok(None);
         }
-        let change = LoggedChange::decode(entry?).map_err(damaged(Space::Log))?;
+        let change = LoggedChange::decode_head(entry?).map_err(damaged(Space::Log))?;
         if span.contains(&change.key) {
             created += u64::from(change.previous.is_none());
             deleted += u64::from(change.deleted);

@@ -16,6 +16,7 @@ use bytes::Bytes;
 use super::{
     KeyValue, RangeRequest, RangeResponse, Revision, SortOrder, SortTarget, StoreError, View,
     range::has_filters,
+    range_tombstones::LiveReader,
     record::{Version, damaged},
     versions::versions_at,
 };
@@ -109,12 +110,29 @@ impl<S: Reader> View<S> {
         if span.is_empty() || request.count_only {
             return Ok(RangePage { kvs: Vec::new(), next: None });
         }
-        if revision < window.newest {
-            let live = self.live();
-            fill_page(versions_at(&live, &span, revision, Direction::Forward), request, cursor, bytes_max)
+        let old = (revision < window.newest).then_some(revision);
+        if request.needs_values() {
+            read_page(&self.live(), span, old, request, cursor, bytes_max)
         } else {
-            fill_page(newest(&self.live(), span, cursor), request, cursor, bytes_max)
+            self.live().without_values(|live| read_page(live, span, old, request, cursor, bytes_max))
         }
+    }
+}
+
+/// A page at the `old` revision, or at the newest.
+fn read_page<R: Reader>(
+    live: &LiveReader<'_, R>,
+    span: Span,
+    old: Option<Revision>,
+    request: &RangeRequest,
+    cursor: &RangeCursor,
+    bytes_max: usize,
+) -> Result<RangePage, StoreError> {
+    match old {
+        Some(revision) => {
+            fill_page(versions_at(live, &span, revision, Direction::Forward), request, cursor, bytes_max)
+        }
+        None => fill_page(newest(live, span, cursor), request, cursor, bytes_max),
     }
 }
 

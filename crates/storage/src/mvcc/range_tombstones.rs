@@ -48,7 +48,7 @@ use super::{
     encoding::{DecodeError, Decoder, put_span},
     record::{Position, Version, split_lease_key},
 };
-use crate::kv::{Direction, Entry, KvError, Reader, Space, Span};
+use crate::kv::{Direction, Entry, Head, HeadReader, KvError, Reader, Space, Span};
 
 /// At this number of tombstones, the oldest is expanded before another one is added.
 pub(super) const RANGE_TOMBSTONES_MAX: usize = 16;
@@ -142,6 +142,11 @@ pub(super) struct LiveReader<'r, R> {
 }
 
 impl<R: Reader> LiveReader<'_, R> {
+    /// Calls `read` with a reader whose versions may lack their values.
+    pub fn without_values<T>(&self, read: impl FnOnce(&LiveReader<'_, HeadReader<'_, R>>) -> T) -> T {
+        read(&LiveReader { inner: &HeadReader(self.inner), tombstones: self.tombstones })
+    }
+
     fn live_entries(
         &self,
         space: Space,
@@ -192,6 +197,20 @@ impl<R: Reader> Reader for LiveReader<'_, R> {
         direction: Direction,
     ) -> impl Iterator<Item = Result<Entry, KvError>> {
         self.live_entries(space, self.inner.scan(space, span, direction))
+    }
+
+    fn scan_heads(
+        &self,
+        space: Space,
+        span: Span,
+        direction: Direction,
+    ) -> impl Iterator<Item = Result<(Bytes, Head), KvError>> {
+        self.inner.scan_heads(space, span, direction).filter_map(move |entry| {
+            let live = |(key, head): (Bytes, Head)| {
+                Ok(self.is_live(space, &key, &head.bytes)?.then_some((key, head)))
+            };
+            entry.and_then(live).transpose()
+        })
     }
 
     fn scan_uncached(&self, space: Space, span: Span) -> impl Iterator<Item = Result<Entry, KvError>> {

@@ -19,6 +19,9 @@
 //! versions are found by following pointers back from there or from a milestone (`versions.rs`).
 //! Nothing has to be rebuilt at start.
 //!
+//! A user's value is at the end of each entry that has it. So an engine can keep one copy of it for
+//! all of them ([`split`]), and the rest of an entry can be decoded without it.
+//!
 //! Numbers in keys are big-endian, so that they sort. A user key inside a longer key is escaped: a
 //! zero byte becomes `00 ff`, and the end is `00 01`. So no encoded key is a prefix of another, and
 //! encoded keys sort like the plain ones.
@@ -33,7 +36,7 @@ use super::{
     arena::Arena,
     encoding::{DecodeError, Decoder, put_bytes, put_signed, put_varint},
 };
-use crate::kv::{Entry, Space, Span};
+use crate::kv::{Entry, Head, Space, Span, Split};
 
 /// Longest user key, in bytes. Even if escaping doubles it, it fits into an engine's key with its
 /// revision.
@@ -260,6 +263,8 @@ pub(super) struct LoggedChange {
     pub key: Bytes,
     /// The new version, encoded as in `Current`; none for a deletion and for a key's first version.
     pub version: Option<Bytes>,
+    /// The bytes that `version` lacks at its end, if only the head of the entry was read.
+    pub omitted_bytes: usize,
     /// The entry's key in the `Log`.
     pub log_key: Bytes,
 }
@@ -359,9 +364,31 @@ impl LoggedChange {
             milestone: matches!(kind, KIND_DELETE | KIND_REPLACE_WITH_MILESTONE),
             key: if expanded_key.is_empty() { key } else { expanded_key },
             version,
+            omitted_bytes: 0,
             log_key,
         })
     }
+
+    pub fn decode_head((log_key, head): (Bytes, Head)) -> Result<Self, DecodeError> {
+        Ok(Self { omitted_bytes: head.omitted_bytes, ..Self::decode((log_key, head.bytes))? })
+    }
+
+    /// The length of the whole encoded version; 0 without one.
+    pub fn version_length(&self) -> usize {
+        self.version.as_ref().map_or(0, Bytes::len) + self.omitted_bytes
+    }
+}
+
+/// The store's [`Layout`](crate::kv::Layout): the tail of an entry is the user's value, and its name
+/// is the position of the version.
+pub(super) fn split(space: Space, key: &Bytes, entry: &Bytes) -> Option<Split> {
+    let encoded = match space {
+        Space::Log => LoggedChange::decode((key.clone(), entry.clone())).ok()?.version?,
+        Space::Current | Space::Past => entry.clone(),
+        _ => return None,
+    };
+    let version = Version::decode_current(encoded).ok()?;
+    Some(Split { head_bytes: entry.len() - version.value.len(), name: version.position.encode() })
 }
 
 /// Lease ids sort as signed numbers.

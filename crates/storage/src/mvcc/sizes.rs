@@ -7,7 +7,7 @@
 use bytes::Bytes;
 
 use super::{StoreError, View, key_counts::blocks};
-use crate::kv::{Reader, Space, Span};
+use crate::kv::{Direction, Reader, Space, Span};
 
 /// The most groups of blocks that are sampled.
 const GROUPS_MAX: usize = 256;
@@ -60,15 +60,15 @@ impl<S: Reader> View<S> {
                 continue;
             }
             let is_small = size.bytes <= piece / TOLERANCE_FRACTION;
-            for entry in live.scan_uncached(Space::Current, block) {
-                let (key, value) = entry?;
+            for entry in live.scan_heads(Space::Current, block, Direction::Forward) {
+                let (key, head) = entry?;
                 if is_small || at >= next_cut(&cuts) {
                     cuts.push(Bytes::copy_from_slice(&key));
                 }
                 if next_cut(&cuts) >= end {
                     break;
                 }
-                at += (key.len() + value.len()) as u64;
+                at += (key.len() + head.bytes.len() + head.omitted_bytes) as u64;
             }
         }
         Ok(cuts)

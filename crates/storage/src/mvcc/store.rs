@@ -29,7 +29,7 @@ use super::{
     key_counts::{KeyCounts, count},
     overlay::Overlay,
     range_tombstones::{RANGE_TOMBSTONES_MAX, RangeTombstone, RangeTombstones},
-    record::{Lease, Position, damaged, lease_key, meta_key},
+    record::{Lease, Position, damaged, lease_key, meta_key, split},
     state::{STATE_KEY, State, load_state},
 };
 use crate::kv::{Kv, Reader, Space, Span};
@@ -97,7 +97,8 @@ pub const RANGE_TOMBSTONE_KEYS_MIN: u64 = 4_096;
 impl<K: Kv> Store<K> {
     /// Opens the store in the engine, or an empty one. It reads one count for about a thousand
     /// keys.
-    pub fn open(engine: K) -> Result<Self, StoreError> {
+    pub fn open(mut engine: K) -> Result<Self, StoreError> {
+        engine.set_layout(split);
         let (state, tombstones) = load_state(&engine)?;
         let mut overlay = Overlay::new(engine);
         overlay.tombstones = tombstones.clone();

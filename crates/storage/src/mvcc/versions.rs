@@ -36,7 +36,7 @@ use super::{
     },
     state::State,
 };
-use crate::kv::{Direction, Entry, KvError, Reader, Space, Span};
+use crate::kv::{Direction, Entry, HeadReader, KvError, Reader, Space, Span};
 
 /// The end of the error for a pointer that leads to nothing.
 const IS_MISSING: &str = ", is missing";
@@ -110,13 +110,14 @@ pub(super) fn superseded_version<R: Reader>(
 
 /// The version that a put wrote.
 pub(super) fn written_version<R: Reader>(reader: &R, change: &LoggedChange) -> Result<Version, StoreError> {
-    if let Some(value) = &change.version {
-        return decode_current(value.clone());
-    }
-    let newest = newest_version(reader, &change.key)?;
-    match newest.filter(|version| version.position == change.position) {
-        Some(version) => Ok(version),
-        None => superseded_version(reader, VersionPointer { position: change.position, in_past: true }),
+    let position = change.position;
+    match &change.version {
+        Some(value) if change.omitted_bytes == 0 => decode_current(value.clone()),
+        Some(_) => superseded_version(reader, VersionPointer { position, in_past: false }),
+        None => match newest_version(reader, &change.key)?.filter(|version| version.position == position) {
+            Some(version) => Ok(version),
+            None => superseded_version(reader, VersionPointer { position, in_past: true }),
+        },
     }
 }
 
@@ -248,7 +249,7 @@ fn find_version<R: Reader>(
     if newest.create_revision > revision {
         return Ok(None);
     }
-    follow_pointers(reader, read_change(reader, newest.position)?.previous, revision)
+    follow_pointers(reader, read_change(&HeadReader(reader), newest.position)?.previous, revision)
 }
 
 /// Follows pointers from a version after `revision` to the one at `revision`.
@@ -263,7 +264,8 @@ fn follow_pointers<R: Reader>(
         }
         // A version in `Past` is the key's first one: the other reason to be there is that it was
         // compacted, and then it is not after `revision`.
-        pointer = if before.in_past { None } else { read_change(reader, before.position)?.previous };
+        pointer =
+            if before.in_past { None } else { read_change(&HeadReader(reader), before.position)?.previous };
         // In a damaged history the pointers may form a circle, which must not hang the reader.
         if pointer.is_some_and(|next| next.position >= before.position) {
             return Err(missing("predecessor of the version", before.position));

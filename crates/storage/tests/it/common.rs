@@ -39,6 +39,25 @@ pub fn quick_directory() -> tempfile::TempDir {
     tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap()
 }
 
+/// Copies the directory of an engine, as a crash would leave it.
+#[cfg(feature = "disk")]
+pub fn copy(from: &std::path::Path, to: &std::path::Path) {
+    use std::fs;
+    fs::create_dir_all(to).unwrap();
+    for entry in fs::read_dir(from).unwrap() {
+        let (path, target) = (entry.as_ref().unwrap().path(), to.join(entry.unwrap().file_name()));
+        if path.is_dir() {
+            copy(&path, &target);
+        } else if path.extension().is_some_and(|extension| extension == "jnl") {
+            // The journal is 64 MiB of zeros, which the engine never writes.
+            fs::File::create(&target).unwrap().set_len(path.metadata().unwrap().len()).unwrap();
+        } else if fs::copy(&path, &target).is_err() {
+            // A compaction in the background has just removed it. No file names it any more.
+            assert!(!path.exists(), "{} cannot be copied", path.display());
+        }
+    }
+}
+
 pub fn put(key: impl Into<Bytes>, value: impl Into<Bytes>) -> PutRequest {
     PutRequest { key: key.into(), value: value.into(), ..PutRequest::default() }
 }

@@ -11,7 +11,7 @@ use std::{
 use bytes::Bytes;
 use synod_storage::kv::{Batch, Direction, FjallKv, FjallOptions, Kv, KvError, Reader, Space, Span};
 
-use crate::common::quick_directory;
+use crate::common::{copy, quick_directory};
 
 const BATCHES: u8 = 5;
 /// The number of bytes that are damaged in each file, one at a time.
@@ -56,22 +56,6 @@ fn batches(kv: &FjallKv) -> Result<u8, KvError> {
     assert_eq!(found, keys(Space::Log, 0)?, "a batch was torn");
     assert!(found.iter().copied().eq(0..found.len() as u8), "expected the first batches, found {found:?}");
     Ok(found.len() as u8)
-}
-
-fn copy(from: &Path, to: &Path) {
-    fs::create_dir_all(to).unwrap();
-    for entry in fs::read_dir(from).unwrap() {
-        let (path, target) = (entry.as_ref().unwrap().path(), to.join(entry.unwrap().file_name()));
-        if path.is_dir() {
-            copy(&path, &target);
-        } else if path.extension().is_some_and(|extension| extension == "jnl") {
-            // The journal is 64 MiB of zeros, which the engine never writes.
-            fs::File::create(&target).unwrap().set_len(path.metadata().unwrap().len()).unwrap();
-        } else if fs::copy(&path, &target).is_err() {
-            // A compaction in the background has just removed it. No file names it any more.
-            assert!(!path.exists(), "{} cannot be copied", path.display());
-        }
-    }
 }
 
 /// All files below a directory, with their relative paths.

@@ -127,12 +127,19 @@ fn the_value_of_a_flag_is_no_question() {
 
 #[test]
 fn gates_versions_and_limits_of_learners_are_checked() {
-    assert!(from_flags(&["--feature-gates=AllAlpha=true, PriorityRequest = false,"]).is_ok());
+    let notes =
+        |gates: &str| from_all(&[&format!("--feature-gates={gates}")], &[]).expect("valid").notes.join("\n");
+    assert_eq!(notes("AllAlpha=true, PriorityRequest = false,").lines().count(), 1);
+    for (gates, expected) in [
+        ("InitialCorruptChek=true", "did you mean InitialCorruptCheck?"),
+        ("AllBeta=true,Colour=true", "\"Colour\" is not a feature gate of etcd; remove it"),
+        ("InitialCorruptCheck", "expected NAME=true or NAME=false"),
+        ("InitialCorruptCheck=perhaps", "expected NAME=true or NAME=false"),
+    ] {
+        assert!(notes(gates).contains(expected), "{}", notes(gates));
+    }
     assert_refused(&[
-        ("--feature-gates=InitialCorruptChek=true", "did you mean InitialCorruptCheck?"),
-        ("--feature-gates=AllBeta=true,Colour=true", "\"Colour\" is not a feature gate of etcd; remove it"),
-        ("--feature-gates=InitialCorruptCheck", "expected NAME=true or NAME=false"),
-        ("--feature-gates=InitialCorruptCheck=perhaps", "expected NAME=true or NAME=false"),
+        ("--store-format=5", "expected auto, 3 or 4"),
         ("--reported-etcd-version=3.7", "expected a version of etcd 3 with three numbers"),
         ("--max-learners=-1", "expected a number of learners"),
     ]);

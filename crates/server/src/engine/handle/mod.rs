@@ -535,6 +535,8 @@ impl MemberApi for MemberHandle {
         metrics.compact_revision.set(if compacted == 0 { -1 } else { compacted });
         metrics.engine_bytes.set(signed(self.shared.store.views.size_bytes()));
         metrics.engine_live_bytes.set(signed(self.shared.store.views.live_bytes()));
+        metrics.store_format.set(if self.shared.store.views.separates_values() { 4 } else { 3 });
+        metrics.store_converting.set(i64::from(self.shared.store.views.is_converting()));
         metrics.auth_revision.set(signed(self.shared.auth.state().version().revision));
         metrics.log_kept.set(signed(self.shared.raft_status().kept_entries));
         metrics.pending_events.set(signed(self.shared.watch_backlogs.total()));

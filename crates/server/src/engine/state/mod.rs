@@ -112,6 +112,8 @@ pub struct RaftStatus {
     pub applied: u64,
     /// Whether consensus has this member without a vote: as a learner or as an observer.
     pub lacks_vote: bool,
+    /// Whether a connected peer runs an older version.
+    pub has_older_peer: bool,
     /// The last committed entry.
     pub last_committed: raft::EntryId,
     /// The last entry of the log.

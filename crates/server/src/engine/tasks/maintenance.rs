@@ -1,6 +1,6 @@
 //! Drives the member's [maintenance](synod_database::maintenance), which decides about alarms,
-//! comparisons and the votes of founders. This task gives it the published state and the time,
-//! passes its commands to the core, hashes on a thread of its own, and logs the alarms.
+//! comparisons, the votes of founders and the store's format. This task gives it the published state
+//! and the time, passes its commands to the core, hashes on a thread of its own, and logs the alarms.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,6 +15,7 @@ use synod_datadir::founding;
 use synod_machine::{Mono, NodeId};
 use tokio::time::{Instant, sleep_until};
 
+use super::store_format;
 use crate::engine::background;
 use crate::engine::handle::MemberHandle;
 use crate::engine::state::clients::ClientResponse;
@@ -26,13 +27,15 @@ pub const COMPARE_EVERY: Duration = synod_database::maintenance::COMPARE_EVERY;
 enum Ended {
     Request(Purpose, bool),
     Hash(Option<Hashes>),
+    Conversion(bool),
 }
 
 /// The member's task, which runs until it stops. Call this before the member serves clients: the
 /// maintenance begins with the store as the start has found it.
-pub fn run(handle: MemberHandle) -> impl Future<Output = ()> {
+pub fn run(handle: MemberHandle, convert_after: Option<Duration>) -> impl Future<Output = ()> {
     let mut config = MaintenanceConfig::default();
     config.is_upgraded = handle.shared.lives.record().is_upgraded;
+    config.convert_after = convert_after;
     config.founders = founding::founders_to_limit(&handle.config);
     let maintenance =
         Maintenance::new(config, Mono::ZERO, &handle.shared.alarms.facts(), handle.shared.store.usage());
@@ -54,6 +57,7 @@ async fn drive(handle: MemberHandle, mut maintenance: Maintenance) {
         let facts = Arc::clone(&changes.borrow_and_update());
         log_changes(&handle, std::mem::replace(&mut logged, Arc::clone(&facts)).cluster(), facts.cluster());
         maintenance.set_compare_every(*interval.borrow_and_update());
+        maintenance.set_has_older_peer(shared.raft_status().has_older_peer);
         let leader = leaders.borrow_and_update().map(NodeId);
         for action in maintenance.step(now(), &facts, shared.store.usage(), leader) {
             match action {
@@ -62,6 +66,11 @@ async fn drive(handle: MemberHandle, mut maintenance: Maintenance) {
                 }
                 Action::Hash(job) => under_way.push(hash(&handle, job).map(Ended::Hash).boxed()),
                 Action::EndWatches => shared.clients.end_watches(),
+                Action::ConvertStore => {
+                    under_way.push(
+                        store_format::convert(shared.store.views.clone()).map(Ended::Conversion).boxed(),
+                    );
+                }
                 other => panic!("expected an action that this server knows, found {other:?}"),
             }
         }
@@ -73,6 +82,8 @@ async fn drive(handle: MemberHandle, mut maintenance: Maintenance) {
             Some(ended) = under_way.next() => match ended {
                 Ended::Request(purpose, has_succeeded) => maintenance.answered(now(), purpose, has_succeeded),
                 Ended::Hash(hashes) => maintenance.hashed(now(), hashes),
+                Ended::Conversion(true) => {}
+                Ended::Conversion(false) => maintenance.conversion_failed(now()),
             },
             _ = changes.changed() => {}
             _ = interval.changed() => {}

@@ -6,4 +6,5 @@ pub mod leader_log;
 pub mod maintenance;
 pub mod members;
 pub mod recovery;
+pub mod store_format;
 pub mod votes;

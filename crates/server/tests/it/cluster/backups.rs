@@ -151,9 +151,9 @@ async fn a_restore_with_a_higher_revision_compacts_the_history_and_defragmenting
         assert_eq!(fs::read_link(config.data_dir.join("member/wal")).ok(), plan.wal_dir);
 
         let store = config.data_dir.join("member/store");
-        let before = table_bytes(&store);
+        let before = content_bytes(&store);
         defragment_offline(&config.data_dir).unwrap();
-        assert!(table_bytes(&store) < before / 2, "{} of {before} bytes are left", table_bytes(&store));
+        assert!(content_bytes(&store) < before / 2, "{} of {before} bytes are left", content_bytes(&store));
 
         new.restart(0).await;
         new.leader().await;
@@ -168,11 +168,15 @@ async fn a_restore_with_a_higher_revision_compacts_the_history_and_defragmenting
     }
 }
 
-/// The size of the engine's tables below a path.
-fn table_bytes(path: &Path) -> u64 {
+/// The size of the engine's tables and values below a path.
+fn content_bytes(path: &Path) -> u64 {
     match fs::read_dir(path) {
-        Ok(entries) => entries.map(|entry| table_bytes(&entry.unwrap().path())).sum(),
-        Err(_) if path.parent().is_some_and(|folder| folder.ends_with("tables")) => {
+        Ok(entries) => entries.map(|entry| content_bytes(&entry.unwrap().path())).sum(),
+        Err(_)
+            if path
+                .parent()
+                .is_some_and(|folder| folder.ends_with("tables") || folder.ends_with("values")) =>
+        {
             path.metadata().unwrap().len()
         }
         Err(_) => 0,

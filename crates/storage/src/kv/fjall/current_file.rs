@@ -15,8 +15,10 @@ use super::{
 pub const CURRENT: &str = "CURRENT";
 /// The name of a generation's directory, before its number.
 pub const GENERATION_PREFIX: &str = "generation-";
-/// The format of a generation. Others are refused.
-const FORMAT: &str = "format 3";
+/// The format with all values in the tables.
+const FORMAT_WHOLE: &str = "format 3";
+/// The format with value files. Older programs refuse it, and quote this text.
+const FORMAT_SEPARATED: &str = "format 4, for Synod 0.1.3 or later";
 
 /// The content of `CURRENT`.
 pub enum Current {
@@ -24,8 +26,8 @@ pub enum Current {
     Missing,
     /// The first generation was being created.
     Creating,
-    /// The number of the live generation.
-    Generation(u64),
+    /// The live generation.
+    Generation { number: u64, separates_values: bool },
 }
 
 pub fn read_current(directory: &Path) -> Result<Current, KvError> {
@@ -37,15 +39,20 @@ pub fn read_current(directory: &Path) -> Result<Current, KvError> {
     if text == "creating\n" {
         return Ok(Current::Creating);
     }
-    let number = text.strip_prefix("generation ").and_then(|rest| rest.strip_suffix('\n'));
-    let number = number.and_then(|rest| rest.strip_suffix(FORMAT)?.strip_suffix(' '));
-    let unknown = || damage(&path, format!("expected `generation`, a number and `{FORMAT}`, found {text:?}"));
-    number.and_then(|number| number.parse().ok()).map(Current::Generation).ok_or_else(unknown)
+    let parse = || {
+        let (number, format) = text.strip_prefix("generation ")?.strip_suffix('\n')?.split_once(' ')?;
+        let separates_values =
+            [FORMAT_WHOLE, FORMAT_SEPARATED].iter().position(|known| *known == format)? == 1;
+        Some(Current::Generation { number: number.parse().ok()?, separates_values })
+    };
+    let expected = format!("expected `generation`, a number and `{FORMAT_WHOLE}` or `{FORMAT_SEPARATED}`");
+    parse().ok_or_else(|| damage(&path, format!("{expected}, found {text:?}")))
 }
 
-/// Names the live generation, atomically and durably.
-pub fn point_to(directory: &Path, number: u64) -> Result<(), KvError> {
-    write_current(directory, &format!("generation {number} {FORMAT}\n"))
+/// Names the live generation and its format, atomically and durably.
+pub fn point_to(directory: &Path, number: u64, separates_values: bool) -> Result<(), KvError> {
+    let format = if separates_values { FORMAT_SEPARATED } else { FORMAT_WHOLE };
+    write_current(directory, &format!("generation {number} {format}\n"))
 }
 
 /// Records that the first generation is being created.

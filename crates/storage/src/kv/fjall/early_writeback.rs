@@ -21,7 +21,8 @@ use std::{
 
 use rustix::fs::{Advice, fadvise};
 
-const PIECE_BYTES: usize = 512 << 10;
+/// Writeback begins after this many bytes.
+pub const PIECE_BYTES: usize = 512 << 10;
 /// The number of newest tables that are written out. A flush and a compaction each write one table
 /// at a time.
 const NEWEST: usize = 4;
@@ -102,11 +103,17 @@ impl Tables {
 fn begin_writing(table: &Path, begun: u64) -> io::Result<u64> {
     let file = File::open(table)?;
     let length = file.metadata()?.len().max(begun);
-    // In spite of its name, this advice makes the kernel write dirty pages, and does not drop them.
-    if let Some(new) = NonZeroU64::new(length - begun) {
-        fadvise(&file, begun, Some(new), Advice::DontNeed)?;
-    }
+    begin_writing_range(&file, begun, length - begun)?;
     Ok(length)
+}
+
+/// Makes the kernel begin to write a part of a file.
+pub fn begin_writing_range(file: &File, offset: u64, bytes: u64) -> io::Result<()> {
+    // In spite of its name, this advice makes the kernel write dirty pages, and does not drop them.
+    if let Some(bytes) = NonZeroU64::new(bytes) {
+        fadvise(file, offset, Some(bytes), Advice::DontNeed)?;
+    }
+    Ok(())
 }
 
 fn highest_number(folder: &Path) -> io::Result<u64> {

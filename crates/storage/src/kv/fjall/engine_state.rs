@@ -74,14 +74,22 @@ struct Status {
     flush_requested: u64,
     /// The number of batches that survive a crash.
     durable: u64,
-    /// Full compactions that were requested and finished, and the result of the last one.
-    compactions_requested: u64,
-    compactions_finished: u64,
-    compaction_result: Option<KvError>,
+    /// The requests to each job to free all dead space.
+    requests: [Requests; 2],
     troubles: [Option<Trouble>; 2],
+    /// That of the collector, for which nobody waits.
+    collector_trouble: Option<Trouble>,
     failure: Option<KvError>,
     /// Whether waiting for an operation ends at its first failure.
     is_closing: bool,
+}
+
+#[derive(Default)]
+struct Requests {
+    made: u64,
+    finished: u64,
+    /// The failure of the last one.
+    error: Option<KvError>,
 }
 
 struct Trouble {
@@ -175,16 +183,23 @@ impl EngineState {
         self.wait_or_fail(|_, status| status.durable >= number)
     }
 
-    /// Merges all tables, with everything written so far, and waits for it.
-    pub fn compact_fully(&self) -> Result<(), KvError> {
+    /// Collects all dead values and merges all tables, with everything written so far, and waits
+    /// for it.
+    pub fn defragment(&self) -> Result<(), KvError> {
         let number = self.request_flush();
         self.wait(|_, status| status.durable >= number)?;
-        let requested = self.change(|status| {
-            status.compactions_requested += 1;
-            status.compactions_requested
+        // The merge may free space even if there was too little to move values.
+        let collected = self.request(Job::Flush);
+        self.request(Job::Compact).and(collected)
+    }
+
+    fn request(&self, job: Job) -> Result<(), KvError> {
+        let number = self.change(|status| {
+            status.requests[job as usize].made += 1;
+            status.requests[job as usize].made
         });
-        self.wait(|_, status| status.compactions_finished >= requested)?;
-        self.status().compaction_result.clone().map_or(Ok(()), Err)
+        self.wait(|_, status| status.requests[job as usize].finished >= number)?;
+        self.status().requests[job as usize].error.clone().map_or(Ok(()), Err)
     }
 
     /// Makes each wait for an operation end at its first failure.
@@ -287,6 +302,19 @@ impl EngineState {
         drop((old, frozen));
     }
 
+    /// Replaces the visible tables by others with the same content, which the collector has written.
+    pub fn install_rewritten(&self, tables: Arc<Tables>) {
+        let old = std::mem::replace(&mut self.visible_mut().snapshot.tables, tables);
+        // The compactor has another table to merge.
+        self.notify();
+        drop(old);
+    }
+
+    /// The visible tables. For the flusher they have the newest content on disk.
+    pub fn tables(&self) -> Arc<Tables> {
+        Arc::clone(&self.visible().snapshot.tables)
+    }
+
     /// The size of the visible tables and memtables in bytes.
     pub fn size_bytes(&self) -> u64 {
         self.with_snapshot(FjallSnapshot::bytes)
@@ -331,20 +359,6 @@ impl EngineState {
         };
         drop(old);
     }
-
-    /// The number of a full compaction that was requested and is not finished.
-    pub fn requested_full_compaction(&self) -> Option<u64> {
-        let status = self.status();
-        Some(status.compactions_requested).filter(|requested| *requested > status.compactions_finished)
-    }
-
-    /// Finishes full compactions up to number `requested`.
-    pub fn finish_full_compaction(&self, requested: u64, result: Result<(), KvError>) {
-        self.change(|status| {
-            status.compactions_finished = requested;
-            status.compaction_result = result.err();
-        });
-    }
 }
 
 /// Recording and reporting failures.
@@ -360,18 +374,27 @@ impl EngineState {
             EngineTrouble { doing, cause, since }
         };
         let failed = status.failure.as_ref().map(|failure| of(failure, Duration::ZERO));
-        let tried = || status.troubles.iter().flatten().next();
+        let tried = || status.troubles.iter().chain([&status.collector_trouble]).flatten().next();
         failed.or_else(|| tried().map(|trouble| of(&trouble.error, trouble.began.elapsed())))
     }
 
     /// Records the result of a job.
     pub fn record_result(&self, job: Job, result: &Result<(), KvError>) {
-        let has_trouble = self.status().troubles[job as usize].is_some();
+        self.record(|status| &mut status.troubles[job as usize], result);
+    }
+
+    /// Records the result of a round of the collector.
+    pub fn record_round(&self, result: &Result<(), KvError>) {
+        self.record(|status| &mut status.collector_trouble, result);
+    }
+
+    fn record(&self, place: impl Fn(&mut Status) -> &mut Option<Trouble>, result: &Result<(), KvError>) {
+        let has_trouble = place(&mut self.status()).is_some();
         if !has_trouble && result.is_ok() {
             return;
         }
         self.change(|status| {
-            let trouble = &mut status.troubles[job as usize];
+            let trouble = place(status);
             let began = trouble.as_ref().map_or_else(Instant::now, |trouble| trouble.began);
             *trouble = result.clone().err().map(|error| Trouble { error, began });
         });
@@ -385,6 +408,20 @@ impl EngineState {
 
 /// The methods of the background threads.
 impl EngineState {
+    /// The number of an unfinished request that this job free all dead space.
+    pub fn requested(&self, job: Job) -> Option<u64> {
+        let requests = &self.status().requests[job as usize];
+        Some(requests.made).filter(|made| *made > requests.finished)
+    }
+
+    /// Finishes the requests up to number `requested`.
+    pub fn finish_request(&self, job: Job, requested: u64, result: Result<(), KvError>) {
+        self.change(|status| {
+            let requests = &mut status.requests[job as usize];
+            (requests.finished, requests.error) = (requested, result.err());
+        });
+    }
+
     /// The number of changes of the status.
     pub fn changes(&self) -> u64 {
         self.status().changes
@@ -424,7 +461,7 @@ impl EngineState {
         };
         self.change(|status| {
             status.durable = written;
-            status.troubles = Default::default();
+            (status.troubles, status.collector_trouble) = Default::default();
         });
         drop(old);
     }

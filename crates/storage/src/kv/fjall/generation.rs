@@ -40,9 +40,11 @@ use super::{
     compaction_filter::{FilterFactory, WriteControl},
     current_file::{replace_file, sync_directory},
     errors::{database_error, failed, failure, tree_error},
+    format::Format,
     memtable::Memtable,
     panics::catch_panic,
     tree_format::{CONTENT, KEYSPACES, TREE_POINTER, encode_pointer},
+    value_set::ValueSet,
 };
 
 /// The number of first-level tables that are merged at once into the second level. The second level
@@ -64,6 +66,8 @@ const RESERVE_BYTES: u64 = 256 << 20;
 const OPEN_FILES_MAX: usize = 64;
 /// The key of the size of the live data. It is behind all spaces, so scans do not reach it.
 const LIVE_BYTES_KEY: [u8; 1] = [Space::COUNT as u8];
+/// The key of the ledger of value files (`value_set.rs`).
+const LEDGER_KEY: [u8; 1] = [Space::COUNT as u8 + 1];
 /// Stands for a missing size of the live data.
 const UNKNOWN: u64 = u64::MAX;
 
@@ -87,12 +91,14 @@ pub struct Generation {
     /// The size of a full memtable, and of the tables that a compaction writes.
     table_bytes: u64,
     is_merging_all: AtomicBool,
+    format: Arc<Format>,
+    values: ValueSet,
 }
 
 impl Generation {
     /// Opens or creates it. It is retired until [`Generation::retire`] changes that. The files of
     /// an existing one must have been checked (`recovery_check.rs`).
-    pub fn open(path: PathBuf, options: &FjallOptions) -> Result<Arc<Self>, KvError> {
+    pub fn open(path: PathBuf, options: &FjallOptions, format: &Arc<Format>) -> Result<Arc<Self>, KvError> {
         let control = Arc::new(WriteControl::default());
         let filters = Arc::new(FilterFactory(Arc::clone(&control)));
         let table_bytes = options.layer_bytes;
@@ -121,7 +127,14 @@ impl Generation {
             0 => Some(0),
             _ => read_live_bytes(&open.1.tree).ok().flatten(),
         };
+        let unread =
+            |error| tree_error(format!("reading the list of value files of {}", path.display()), error);
+        let ledger = format.separates_values().then(|| open.1.tree.get(LEDGER_KEY, SeqNo::MAX));
+        let values = ValueSet::open(&path, ledger.transpose().map_err(unread)?.flatten().as_deref())?;
+        values.ledger().is_converted |= format.separates_values() && open.1.tree.table_count() == 0;
         Ok(Arc::new(Self {
+            format: Arc::clone(format),
+            values,
             open: Some(open),
             path,
             retired: AtomicBool::new(true),
@@ -151,13 +164,38 @@ impl Generation {
         self.tree().current_version().id()
     }
 
-    /// Writes a memtable as an SSTable, durably and atomically. It adds `growth` bytes of live
-    /// data.
+    /// The sequence number of the newest entry.
+    pub fn newest(&self) -> Option<SeqNo> {
+        self.tree().get_highest_persisted_seqno()
+    }
+
+    /// Whether `newest` is still the newest entry, also after a crash.
+    pub fn is_settled_at(&self, newest: Option<SeqNo>) -> bool {
+        !self.has_leftovers.load(Ordering::Relaxed) && self.newest() == newest
+    }
+
+    pub fn format(&self) -> &Format {
+        &self.format
+    }
+
+    pub fn values(&self) -> &ValueSet {
+        &self.values
+    }
+
+    /// Writes a memtable as an SSTable, durably and atomically, with the `ledger` of value files. It
+    /// adds `growth` bytes of live data.
     ///
-    /// Content that is written in key order sets `writes_live_bytes` for the last flush only: that
-    /// key is behind all others, and tables that do not overlap need no compaction.
-    pub fn flush(&self, memtable: &Memtable, growth: i64, writes_live_bytes: bool) -> Result<(), KvError> {
-        if memtable.entries() == 0 {
+    /// Content that is written in key order sets `is_last` and has a ledger for the last flush only.
+    /// The keys of the size and of the ledger are behind all others, and tables that do not overlap
+    /// need no compaction.
+    pub fn flush(
+        &self,
+        memtable: &Memtable,
+        growth: i64,
+        is_last: bool,
+        ledger: Option<&[u8]>,
+    ) -> Result<(), KvError> {
+        if memtable.entries() == 0 && ledger.is_none() {
             return Ok(());
         }
 
@@ -173,8 +211,11 @@ impl Generation {
                     None => run.write_tombstone(key)?,
                 }
             }
-            if writes_live_bytes {
+            if is_last {
                 run.write(LIVE_BYTES_KEY, live_bytes.to_le_bytes())?;
+            }
+            if let Some(ledger) = ledger {
+                run.write(LEDGER_KEY, ledger)?;
             }
             run.finish()
         })?;
@@ -204,7 +245,7 @@ impl Generation {
         let upper = (0..last).filter_map(|level| tree.level_table_count(level)).sum::<usize>();
         let before = self.live_bytes();
         if upper > 0 || tree.tombstone_count() > 0 {
-            self.check_room(before.unwrap_or(UNKNOWN).min(tree.disk_space()))?;
+            self.check_room("merging all tables", before.unwrap_or(UNKNOWN).min(tree.disk_space()))?;
             self.is_merging_all.store(true, Ordering::Relaxed);
             let merged =
                 self.write("merging all tables", |tree| tree.major_compact(self.table_bytes, SeqNo::MAX));
@@ -221,8 +262,8 @@ impl Generation {
         Ok(())
     }
 
-    /// Refuses a merge that could fill the disk: the log needs space, too.
-    fn check_room(&self, needed: u64) -> Result<(), KvError> {
+    /// Refuses work that could fill the disk: the log needs space, too.
+    pub fn check_room(&self, doing: &str, needed: u64) -> Result<(), KvError> {
         let free = self.free_bytes()?;
         if free > needed {
             return Ok(());
@@ -230,7 +271,7 @@ impl Generation {
         let (needed, free) = (needed >> 20, free >> 20);
         let cause =
             format!("it takes about {needed} MiB more, and {free} MiB are free; free some, and try again");
-        Err(failure(format!("merging all tables of {}", self.path.display()), cause))
+        Err(failure(format!("{doing} of {}", self.path.display()), cause))
     }
 
     /// Whether merging all tables is worthwhile once the live data has grown by `growth` bytes, and
@@ -266,7 +307,7 @@ impl Generation {
         Some(self.live_bytes.load(Ordering::Relaxed)).filter(|bytes| *bytes != UNKNOWN)
     }
 
-    fn free_bytes(&self) -> Result<u64, KvError> {
+    pub fn free_bytes(&self) -> Result<u64, KvError> {
         let room = rustix::fs::statvfs(&self.path).map_err(io::Error::from);
         let room = room.map_err(failed("measuring the free space of", &self.path))?;
         Ok(room.f_bavail.saturating_mul(room.f_frsize))

@@ -1,7 +1,8 @@
 //! The flusher and the compactor.
 //!
 //! Each has its own thread, so that no write waits for a compaction. Tests run them step by step in
-//! the order that they want.
+//! the order that they want. The flusher also runs the collector of dead values (`collector.rs`),
+//! one step after each flush and whenever there is nothing to flush.
 //!
 //! A failed job is tried again, with increasing pauses. Meanwhile changes stay in memory, and
 //! [`EngineTrouble`](super::EngineTrouble) reports the failure: a disk that was full for a moment
@@ -12,15 +13,16 @@ use std::{
     panic::{AssertUnwindSafe, catch_unwind},
     sync::Arc,
     thread::{self, JoinHandle},
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use super::{
     KvError,
+    collector::{Collector, REMOVED_FILES_MAX},
     engine_state::{EngineState, Job, ManualJob},
     errors::failure,
     generation::Generation,
-    priority,
+    priority, separation,
     tables::Tables,
 };
 
@@ -51,13 +53,29 @@ struct BackgroundJob {
     checked_at: u64,
     /// Nothing has changed for [`CHECK_INTERVAL`]. Until then each flush checks for dead data.
     is_idle: bool,
+    collector: Collector,
+    /// The request that the collector's round is for.
+    request: Option<u64>,
+    /// When the last round failed.
+    failed_at: Option<Instant>,
 }
 
 impl BackgroundJob {
     /// Creates a job. Memtables are flushed when they have `flushed_at` bytes.
     fn new(job: Job, generation: &Arc<Generation>, flushed_at: u64) -> Self {
         let generation = Arc::clone(generation);
-        Self { job, generation, flushed_at, pause: Duration::ZERO, checked_at: 0, is_idle: false }
+        let (pause, collector) = (Duration::ZERO, Collector::new(flushed_at));
+        Self {
+            job,
+            generation,
+            flushed_at,
+            pause,
+            checked_at: 0,
+            is_idle: false,
+            collector,
+            request: None,
+            failed_at: None,
+        }
     }
 
     /// Does the next piece of work, if there is any.
@@ -98,15 +116,50 @@ impl BackgroundJob {
         if self.generation.has_compaction_backlog() {
             return Next::Wait;
         }
-        let Some(frozen) = state.freeze(self.flushed_at) else { return self.flush_if_worthwhile(state) };
-        let result = self.generation.flush(&frozen.memtable, frozen.tables.growth(&frozen.memtable), true);
+        let Some(frozen) = state.freeze(self.flushed_at) else {
+            return if self.collect(state) { Next::Continue } else { self.flush_if_worthwhile(state) };
+        };
+        let result = separation::flush(&frozen.tables, &frozen.memtable, self.collector.victims(), true);
         if result.is_ok() {
             state.install_flushed(frozen, Tables::of(&self.generation));
         }
-        self.finish_step(state, &result)
+        let next = self.finish_step(state, &result);
+        if result.is_ok() {
+            self.collect(state);
+        }
+        next
     }
 
-    /// Requests a flush of a small memtable, if its changes make a full compaction worthwhile.
+    /// Runs a step of the collector, if it has work. Returns whether it had.
+    fn collect(&mut self, state: &EngineState) -> bool {
+        let requested = state.requested(Job::Flush);
+        let may_begin =
+            self.collector.is_idle() && self.failed_at.is_none_or(|at| at.elapsed() >= CHECK_INTERVAL);
+        if requested != self.request || (may_begin && self.collector.is_due(&state.tables(), 0)) {
+            self.request = requested;
+            self.collector.begin(state.tables(), requested.is_some());
+        }
+        if self.collector.is_idle() {
+            // Snapshots have kept these files beyond their round. The next round reports a failure.
+            return self
+                .generation
+                .values()
+                .remove_obsolete(REMOVED_FILES_MAX)
+                .is_ok_and(|removed| removed > 0);
+        }
+        let result = self.collector.step(state);
+        if self.collector.is_idle() {
+            self.failed_at = result.is_err().then(Instant::now);
+            // The caller of a request gets the error, and decides whether to try again.
+            if self.request.is_none() || result.is_ok() {
+                state.record_round(&result);
+            }
+            self.request.take().inspect(|requested| state.finish_request(Job::Flush, *requested, result));
+        }
+        true
+    }
+
+    /// Requests a flush of a small memtable, if its changes make it worthwhile to free dead space.
     fn flush_if_worthwhile(&mut self, state: &EngineState) -> Next {
         let written = state.written();
         if !self.is_idle || written == self.checked_at {
@@ -114,7 +167,11 @@ impl BackgroundJob {
         }
         self.checked_at = written;
         let snapshot = state.snapshot();
-        if !self.generation.is_full_merge_worthwhile(snapshot.tables.growth(&snapshot.memtable)) {
+        let effect = snapshot.tables.effect(&snapshot.memtable);
+        // The memtable's large values will not be in the tables, so the growth may be too high.
+        if !self.generation.is_full_merge_worthwhile(effect.growth)
+            && !self.collector.is_due(&snapshot.tables, effect.released)
+        {
             return Next::Wait;
         }
         state.request_flush();
@@ -124,7 +181,7 @@ impl BackgroundJob {
     fn compact(&mut self, state: &EngineState) -> Next {
         state.install_compacted(&self.generation);
         let before = self.generation.version();
-        let requested = state.requested_full_compaction();
+        let requested = state.requested(Job::Compact);
         let is_full = requested.is_some() || self.generation.is_full_merge_worthwhile(0);
         let result = if is_full { self.generation.compact_fully() } else { self.generation.compact() };
         state.install_compacted(&self.generation);
@@ -138,7 +195,7 @@ impl BackgroundJob {
             if result.is_ok() {
                 self.finish_step(state, &result);
             }
-            state.finish_full_compaction(requested, result);
+            state.finish_request(Job::Compact, requested, result);
             return Next::Continue;
         }
         match self.finish_step(state, &result) {

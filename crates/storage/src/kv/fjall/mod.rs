@@ -30,8 +30,9 @@
 //!
 //! # Files
 //! ```text
-//! <directory>/CURRENT            names the live generation
-//! <directory>/generation-<n>/    one fjall database
+//! <directory>/CURRENT                     names the live generation and the format
+//! <directory>/generation-<n>/             one fjall database
+//! <directory>/generation-<n>/values/<n>   large values, in format 4 (`separation.rs`)
 //! ```
 //! A snapshot from another replica, which replaces the whole store, is written to a new generation.
 //! [`Kv::switch`] makes it durable, then renames a new `CURRENT` into place, then releases the old
@@ -76,22 +77,31 @@
 //! disk: 98 against 272 MiB. Resident memory: 144 against 75 MiB. Applying is the bottleneck of a
 //! database, and disk space costs money.
 
+mod collector;
 mod compaction_filter;
 mod current_file;
 mod early_writeback;
 mod engine_state;
 mod errors;
+mod format;
 mod generation;
 mod jobs;
+mod liveness;
 mod panics;
 mod priority;
 mod recovery_check;
+mod retries;
 mod scan_cache;
+mod separation;
 mod snapshot;
 mod tables;
 mod tree_format;
+mod value_file;
+mod value_pointer;
+mod value_set;
 
 use std::{
+    collections::BTreeSet,
     fs,
     path::{Path, PathBuf},
     sync::Arc,
@@ -101,27 +111,31 @@ use bytes::Bytes;
 
 use self::{
     current_file::{
-        CURRENT, Current, GENERATION_PREFIX, generation_path, generations, point_to, point_to_none,
-        read_current, remove_generations, sync_directory,
+        CURRENT, Current, GENERATION_PREFIX, generation_path, generations, point_to_none, read_current,
+        remove_generations, sync_directory,
     },
     engine_state::EngineState,
     errors::{damage, failed, failure},
+    format::Format,
     generation::Generation,
     jobs::BackgroundThreads,
     recovery_check::check_and_repair,
-    snapshot::FjallSnapshot,
+    snapshot::{FjallSnapshot, Lookup},
+    tables::Tables,
 };
 pub use self::{
     engine_state::{EngineTrouble, Job},
     priority::lower_priority,
 };
 use super::{
-    Batch, Direction, Entry, Kv, KvError, Reader, Space, Span, Staging, memtable, merged, tree::successor,
+    Batch, Direction, Entry, Head, Kv, KvError, Layout, Reader, Space, Span, Split, Staging, TailName,
+    memtable, merged, tree::successor,
 };
 
 /// The memtable may grow to this multiple of [`FjallOptions::layer_bytes`] while the one before it
 /// is flushed. Then the writer waits.
 const MEMTABLES_MAX: u64 = 6;
+const FIRST_GENERATION: u64 = 1;
 
 /// The options of the engine.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -145,6 +159,7 @@ pub struct FjallKv {
     /// Dropped before the rest, which its threads use.
     background: BackgroundThreads,
     state: Arc<EngineState>,
+    format: Arc<Format>,
     /// The number of the newest generation, live or staged.
     newest: u64,
     manual: bool,
@@ -169,7 +184,41 @@ impl FjallViews {
     /// # Errors
     /// When the engine cannot be read or written, or there is not enough space for the copy.
     pub fn defragment(&self) -> Result<(), KvError> {
-        self.state.compact_fully()
+        self.state.defragment()
+    }
+
+    /// Changes the directory to format 4, which keeps large values once and apart from their keys.
+    /// The values that it has by now are moved in the background, while reads and writes continue.
+    /// Versions before 0.1.3 cannot open the directory afterwards.
+    ///
+    /// # Errors
+    /// When the engine has content and no [`Store`](crate::mvcc::Store) has opened it, the disk has
+    /// no room for a copy of the data, or the directory cannot be written. The engine stays usable.
+    pub fn separate_values(&self) -> Result<(), KvError> {
+        let tables = self.state.tables();
+        let (generation, format) = (tables.generation(), tables.generation().format());
+        if format.separates_values() {
+            return Ok(());
+        }
+        // Values of another owner might look like pointers.
+        if format.layout().is_none() && self.size_bytes() > 0 {
+            return Err(failure("separating values", "expected an engine that is empty or has a store"));
+        }
+        self.state.durable()?;
+        generation.check_room("converting the values", tables.live_bytes())?;
+        format.begin_separating()?;
+        self.state.notify();
+        Ok(())
+    }
+
+    /// Whether the directory has format 4.
+    pub fn separates_values(&self) -> bool {
+        self.state.tables().generation().format().separates_values()
+    }
+
+    /// Whether it has format 4, and values of the format before may still have to be moved.
+    pub fn is_converting(&self) -> bool {
+        self.separates_values() && !self.state.tables().generation().values().ledger().is_converted
     }
 
     /// The approximate size of the content on disk and in memory.
@@ -221,25 +270,31 @@ impl FjallKv {
 
     fn open_with(directory: &Path, options: FjallOptions, manual: bool) -> Result<Self, KvError> {
         fs::create_dir_all(directory).map_err(failed("creating", directory))?;
-        let (newest, live) = match read_current(directory)? {
-            Current::Generation(number) => {
+        let current = read_current(directory)?;
+        let (newest, separates_values) = match current {
+            Current::Generation { number, separates_values } => (number, separates_values),
+            Current::Creating | Current::Missing => (FIRST_GENERATION, false),
+        };
+        let format = Arc::new(Format::new(directory, newest, separates_values));
+        let live = match current {
+            Current::Generation { number, .. } => {
                 let path = generation_path(directory, number);
                 // Checked before anything is removed: the other generations may be all there is.
                 if !path.is_dir() {
                     return Err(damage(&path, format!("{CURRENT} names it, and it does not exist")));
                 }
                 check_and_repair(&path)?;
-                let live = Generation::open(path, &options)?;
+                let live = Generation::open(path, &options, &format)?;
                 // This comes first, or an error below would remove its files.
                 live.retire(false);
                 // A `CURRENT` whose sync has failed could still go back to another generation.
                 sync_directory(directory)?;
                 remove_generations(directory, Some(number))?;
-                (number, live)
+                live
             }
             Current::Creating => {
                 remove_generations(directory, None)?;
-                create_first(directory, &options)?
+                create_first(directory, &options, &format)?
             }
             Current::Missing => {
                 if let Some(number) = generations(directory)?.first() {
@@ -249,17 +304,22 @@ impl FjallKv {
                         format!("{found}; restore it, or remove the directory"),
                     ));
                 }
-                create_first(directory, &options)?
+                create_first(directory, &options, &format)?
             }
         };
         let state = Arc::new(EngineState::new(FjallSnapshot::of(&live)));
         let background = BackgroundThreads::start(&state, &live, options.layer_bytes, manual)?;
-        Ok(Self { directory: directory.to_owned(), options, background, state, newest, manual })
+        Ok(Self { directory: directory.to_owned(), options, background, state, format, newest, manual })
     }
 
     /// Takes snapshots on other threads.
     pub fn views(&self) -> FjallViews {
         FjallViews { state: Arc::clone(&self.state) }
+    }
+
+    /// The lock is released before a file is read.
+    fn look_up(&self, space: Space, key: &[u8]) -> Lookup<Arc<Tables>> {
+        self.state.with_snapshot(|visible| visible.look_up(space, key).map_err(Arc::clone))
     }
 }
 
@@ -298,7 +358,7 @@ impl Kv for FjallKv {
     fn stage(&mut self) -> Result<FjallStaging, KvError> {
         self.newest += 1;
         let path = generation_path(&self.directory, self.newest);
-        let generation = Generation::open(path, &self.options)?;
+        let generation = Generation::open(path, &self.options, &self.format)?;
         let view = FjallSnapshot::of(&generation);
         Ok(FjallStaging { generation, view, number: self.newest, layer_bytes: self.options.layer_bytes })
     }
@@ -306,7 +366,7 @@ impl Kv for FjallKv {
     fn switch(&mut self, mut staged: FjallStaging) -> Result<(), KvError> {
         staged.flush(true)?;
         sync_directory(&self.directory)?;
-        make_live(&self.directory, staged.number, &staged.generation)?;
+        make_live(staged.number, &staged.generation)?;
         self.state.with_snapshot(|visible| visible.tables.generation().retire(true));
         self.background.stop();
         self.state.replace(staged.view);
@@ -318,16 +378,30 @@ impl Kv for FjallKv {
     fn size_bytes(&self) -> u64 {
         self.state.size_bytes()
     }
+
+    fn set_layout(&mut self, layout: Layout) {
+        self.format.set_layout(layout);
+        // The collector may have waited for it.
+        self.state.notify();
+    }
 }
 
 impl Reader for FjallKv {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, KvError> {
-        let changed = self.state.with_snapshot(|visible| match visible.changed(space, key) {
-            Some(changed) => Ok(changed.clone()),
-            None => Err(Arc::clone(&visible.tables)),
-        });
-        // The lock is released before a file is read.
-        changed.or_else(|tables| tables.get(space, key))
+        snapshot::get(self.look_up(space, key), space, key)
+    }
+
+    fn get_head(&self, space: Space, key: &[u8]) -> Result<Option<Head>, KvError> {
+        snapshot::get_head(self.look_up(space, key), space, key)
+    }
+
+    fn scan_heads(
+        &self,
+        space: Space,
+        span: Span,
+        direction: Direction,
+    ) -> impl Iterator<Item = Result<(Bytes, Head), KvError>> {
+        self.state.snapshot().heads(space, span, direction)
     }
 
     fn scan(
@@ -355,7 +429,7 @@ pub struct FjallStaging {
 impl FjallStaging {
     fn flush(&mut self, is_last: bool) -> Result<(), KvError> {
         let FjallSnapshot { memtable, tables, .. } = &self.view;
-        self.generation.flush(memtable, tables.growth(memtable), is_last)?;
+        separation::flush(tables, memtable, &BTreeSet::new(), is_last)?;
         self.view = FjallSnapshot::of(&self.generation);
         Ok(())
     }
@@ -389,25 +463,28 @@ impl Reader for FjallStaging {
     }
 }
 
-fn create_first(directory: &Path, options: &FjallOptions) -> Result<(u64, Arc<Generation>), KvError> {
-    const FIRST: u64 = 1;
+fn create_first(
+    directory: &Path,
+    options: &FjallOptions,
+    format: &Arc<Format>,
+) -> Result<Arc<Generation>, KvError> {
     point_to_none(directory)?;
-    let generation = Generation::open(generation_path(directory, FIRST), options)?;
+    let generation = Generation::open(generation_path(directory, FIRST_GENERATION), options, format)?;
     sync_directory(directory)?;
-    make_live(directory, FIRST, &generation)?;
-    Ok((FIRST, generation))
+    make_live(FIRST_GENERATION, &generation)?;
+    Ok(generation)
 }
 
 /// Makes `CURRENT` name a generation. After a failure it may name that one or the one before, so
 /// both keep their files. The next opening removes the other.
-fn make_live(directory: &Path, number: u64, generation: &Generation) -> Result<(), KvError> {
+fn make_live(number: u64, generation: &Generation) -> Result<(), KvError> {
     generation.retire(false);
-    point_to(directory, number)
+    generation.format().make_live(number)
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{tables::Tables, *};
+    use super::{current_file::point_to, *};
 
     fn open(directory: &Path) -> Result<FjallKv, KvError> {
         FjallKv::open(directory, FjallOptions::default())
@@ -476,7 +553,7 @@ mod tests {
         kv.write(put("a", "2")).unwrap();
         let generation = Arc::clone(before.tables.generation());
         let frozen = kv.state.freeze(0).expect("something was written");
-        generation.flush(&frozen.memtable, 0, true).unwrap();
+        generation.flush(&frozen.memtable, 0, true, None).unwrap();
         // The compactor may do this at any time.
         kv.state.install_compacted(&generation);
         assert_eq!(kv.snapshot().tables.newest(), before.tables.newest(), "it is not shown yet");
@@ -624,7 +701,7 @@ mod tests {
         drop(kv);
         assert_eq!(generations(directory.path()).unwrap(), [1, 2]);
         fs::remove_dir(obstacle).unwrap();
-        point_to(directory.path(), 2).unwrap();
+        point_to(directory.path(), 2, false).unwrap();
         assert_eq!(value(&open(directory.path()).unwrap(), "new"), Some("1".into()));
         assert_eq!(generations(directory.path()).unwrap(), [2]);
     }

@@ -71,7 +71,7 @@ mod tests {
     use std::{env, fs, process::Command};
 
     use super::*;
-    use crate::kv::fjall::{FjallOptions, Generation};
+    use crate::kv::fjall::{FjallOptions, Format, Generation};
 
     #[test]
     fn a_panic_becomes_an_error_with_path_and_message() {
@@ -83,13 +83,14 @@ mod tests {
     #[test]
     fn a_panic_that_aborts_the_process_is_explained_first() {
         const GENERATION: &str = "GENERATION_THAT_ABORTS";
+        let format = Format::new(Path::new("unused"), 1, false).into();
         if let Some(path) = env::var_os(GENERATION) {
-            let error = Generation::open(path.into(), &FjallOptions::default()).err();
+            let error = Generation::open(path.into(), &FjallOptions::default(), &format).err();
             panic!("expected an abort, found {:?}", error.map(|_| "an error"));
         }
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("generation");
-        Generation::open(path.clone(), &FjallOptions::default()).unwrap().retire(false);
+        Generation::open(path.clone(), &FjallOptions::default(), &format).unwrap().retire(false);
         fs::create_dir(path.join("keyspaces/1/tables/folder")).unwrap();
         let output = Command::new("sh")
             .args(["-c", r#"ulimit -c 0; exec "$0" "$@""#])

@@ -5,8 +5,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::{
-    Direction, Entry, KvError, Reader, Space, Span, generation::Generation, memtable::Memtable, merged,
+    Direction, Entry, Head, KvError, Reader, Space, Span,
+    generation::Generation,
+    memtable::Memtable,
+    merged,
     tables::Tables,
+    value_pointer::{Stored, escape},
 };
 
 /// A snapshot. It keeps its files and memtables.
@@ -28,10 +32,10 @@ impl FjallSnapshot {
         self.tables.bytes() + flushing + self.memtable.bytes()
     }
 
-    /// The change of a key in the memtables, if there is one.
-    pub fn changed(&self, space: Space, key: &[u8]) -> Option<&Option<Bytes>> {
+    /// Looks for a key in the memtables.
+    pub fn look_up(&self, space: Space, key: &[u8]) -> Lookup<&Arc<Tables>> {
         let flushing = || self.flushing.as_ref().and_then(|memtable| memtable.get(space, key));
-        self.memtable.get(space, key).or_else(flushing)
+        self.memtable.get(space, key).or_else(flushing).cloned().ok_or(&self.tables)
     }
 
     /// A scan, which keeps what it needs of `self`.
@@ -41,11 +45,23 @@ impl FjallSnapshot {
         span: Span,
         direction: Direction,
     ) -> impl Iterator<Item = Result<Entry, KvError>> + use<> {
-        let is_listed = space == Space::Current && direction == Direction::Forward;
-        let cached = is_listed.then(|| self.tables.cached_scan(space, span.clone()));
-        let uncached = (!is_listed).then(|| self.tables.scan(space, span.clone(), direction));
-        let tables = cached.into_iter().flatten().chain(uncached.into_iter().flatten());
-        self.with_changes(tables, space, span, direction)
+        let (has_pointers, tables) = (self.tables.has_pointers(space), Arc::clone(&self.tables));
+        let entries = self.stored_entries(space, span, direction, has_pointers);
+        entries.map(move |entry| whole(&tables, has_pointers, entry))
+    }
+
+    /// The same without the tails that are in value files.
+    pub fn heads(
+        &self,
+        space: Space,
+        span: Span,
+        direction: Direction,
+    ) -> impl Iterator<Item = Result<(Bytes, Head), KvError>> + use<> {
+        let has_pointers = self.tables.has_pointers(space);
+        self.stored_entries(space, span, direction, has_pointers).map(move |entry| {
+            let (key, entry) = entry?;
+            Ok((key, decode(has_pointers, entry)?.into_head()))
+        })
     }
 
     /// A forward scan that does not use the cache.
@@ -54,33 +70,92 @@ impl FjallSnapshot {
         space: Space,
         span: Span,
     ) -> impl Iterator<Item = Result<Entry, KvError>> + use<> {
-        let tables = self.tables.scan(space, span.clone(), Direction::Forward);
-        self.with_changes(tables, space, span, Direction::Forward)
+        let (has_pointers, tables) = (self.tables.has_pointers(space), Arc::clone(&self.tables));
+        let beneath = self.tables.scan(space, span.clone(), Direction::Forward);
+        let entries = self.with_changes(beneath, space, span, Direction::Forward, has_pointers);
+        entries.map(move |entry| whole(&tables, has_pointers, entry))
     }
 
-    /// Merges the entries of the tables with the changes in the memtables.
+    /// A scan of entries in the form that the tables have.
+    fn stored_entries(
+        &self,
+        space: Space,
+        span: Span,
+        direction: Direction,
+        has_pointers: bool,
+    ) -> impl Iterator<Item = Result<Entry, KvError>> + use<> {
+        let is_listed = space == Space::Current && direction == Direction::Forward;
+        let cached = is_listed.then(|| self.tables.cached_scan(space, span.clone()));
+        let uncached = (!is_listed).then(|| self.tables.scan(space, span.clone(), direction));
+        let tables = cached.into_iter().flatten().chain(uncached.into_iter().flatten());
+        self.with_changes(tables, space, span, direction, has_pointers)
+    }
+
+    /// Merges the entries of the tables with the changes in the memtables. This comes before the
+    /// tails are read, so that none is read for an entry that a change replaces.
     fn with_changes<I>(
         &self,
         tables: I,
         space: Space,
         span: Span,
         direction: Direction,
+        has_pointers: bool,
     ) -> impl Iterator<Item = Result<Entry, KvError>> + use<I>
     where
         I: Iterator<Item = Result<Entry, KvError>>,
     {
-        let changes = |memtable: &Memtable| memtable.changes(space, span.clone(), direction);
+        let stored = move |(key, value): (Bytes, Option<Bytes>)| {
+            (key, if has_pointers { value.map(escape) } else { value })
+        };
+        let changes = |memtable: &Memtable| memtable.changes(space, span.clone(), direction).map(stored);
         let flushing = self.flushing.as_ref().map(changes).into_iter().flatten();
         merged(merged(tables, flushing, direction), changes(&self.memtable), direction)
     }
 }
 
+/// The result of looking for a key in the memtables: its change, or the tables to look into.
+pub type Lookup<T> = Result<Option<Bytes>, T>;
+
+/// Completes a lookup with the whole value.
+pub fn get(lookup: Lookup<impl AsRef<Tables>>, space: Space, key: &[u8]) -> Result<Option<Bytes>, KvError> {
+    lookup.or_else(|tables| {
+        let tables = tables.as_ref();
+        stored(tables, space, key)?.map(|stored| tables.whole(stored)).transpose()
+    })
+}
+
+/// Completes a lookup with the head of the value.
+pub fn get_head(
+    lookup: Lookup<impl AsRef<Tables>>,
+    space: Space,
+    key: &[u8],
+) -> Result<Option<Head>, KvError> {
+    match lookup {
+        Ok(changed) => Ok(changed.map(Head::from)),
+        Err(tables) => Ok(stored(tables.as_ref(), space, key)?.map(Stored::into_head)),
+    }
+}
+
+fn stored(tables: &Tables, space: Space, key: &[u8]) -> Result<Option<Stored>, KvError> {
+    tables.get(space, key)?.map(|entry| decode(tables.has_pointers(space), entry)).transpose()
+}
+
+fn whole(tables: &Tables, has_pointers: bool, entry: Result<Entry, KvError>) -> Result<Entry, KvError> {
+    let (key, entry) = entry?;
+    Ok((key, tables.whole(decode(has_pointers, entry)?)?))
+}
+
+fn decode(has_pointers: bool, entry: Bytes) -> Result<Stored, KvError> {
+    if has_pointers { Stored::decode(entry) } else { Ok(Stored::whole(entry)) }
+}
+
 impl Reader for FjallSnapshot {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, KvError> {
-        match self.changed(space, key) {
-            Some(changed) => Ok(changed.clone()),
-            None => self.tables.get(space, key),
-        }
+        get(self.look_up(space, key), space, key)
+    }
+
+    fn get_head(&self, space: Space, key: &[u8]) -> Result<Option<Head>, KvError> {
+        get_head(self.look_up(space, key), space, key)
     }
 
     fn scan(
@@ -90,6 +165,15 @@ impl Reader for FjallSnapshot {
         direction: Direction,
     ) -> impl Iterator<Item = Result<Entry, KvError>> {
         self.entries(space, span, direction)
+    }
+
+    fn scan_heads(
+        &self,
+        space: Space,
+        span: Span,
+        direction: Direction,
+    ) -> impl Iterator<Item = Result<(Bytes, Head), KvError>> {
+        self.heads(space, span, direction)
     }
 
     fn scan_uncached(&self, space: Space, span: Span) -> impl Iterator<Item = Result<Entry, KvError>> {

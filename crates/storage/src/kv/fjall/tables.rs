@@ -7,26 +7,28 @@
 //! tables are taken once and read directly. These parts of lsm-tree are not documented: its version
 //! is pinned, and only this file reads the content with them.
 
-use std::{ops::Bound, sync::Arc, thread, time::Duration};
+use std::{ops::Bound, sync::Arc};
 
 use bytes::Bytes;
 use lsm_tree::{AbstractTree as _, InternalValue, SeqNo, UserValue, table::filter::standard_bloom};
 
 use super::{
     Direction, Entry, KvError, Space, Span,
-    errors::tree_error,
+    errors::{damaged, tree_error},
     generation::{Generation, prefixed},
     memtable::Memtable,
+    retries::Retries,
     scan_cache::{CachedScan, ScanCache},
     successor,
+    value_pointer::Stored,
+    value_set::{Files, bytes_of},
 };
+
+/// The spaces whose entries may have their tails in value files.
+pub const SEPARATED_SPACES: [Space; 3] = [Space::Log, Space::Current, Space::Past];
 
 /// Keys up to this length get the number of their space without an allocation.
 const SHORT_KEY_BYTES: usize = 127;
-/// The most retries of a read while the process has too many open files. The pauses between them
-/// double.
-const RETRIES_MAX: u32 = 10;
-const FIRST_PAUSE: Duration = Duration::from_millis(5);
 /// The number of keys that a flush looks up to estimate how much data becomes dead.
 const SAMPLES_MAX: u64 = 1_024;
 
@@ -36,7 +38,10 @@ type RawScan = Box<dyn DoubleEndedIterator<Item = lsm_tree::Result<InternalValue
 /// The tables of a version. They keep their files on disk.
 pub struct Tables {
     version: u64,
-    bytes: u64,
+    table_bytes: u64,
+    /// The value files that the tables may point to, and their size.
+    files: Arc<Files>,
+    file_bytes: u64,
     /// The numbers of the tables, which the generation does not remove while these exist.
     _ids: Arc<[u64]>,
     newest: Option<SeqNo>,
@@ -47,12 +52,24 @@ pub struct Tables {
     generation: Arc<Generation>,
 }
 
+/// What the flush of a memtable does to the data beneath it, in bytes.
+#[derive(Clone, Copy, Default)]
+pub struct Effect {
+    /// The size of the new entries without that of the replaced ones.
+    pub growth: i64,
+    /// The size of the tails that the replaced entries point to.
+    pub released: u64,
+}
+
 impl Tables {
     /// The current tables of `generation`.
     pub fn of(generation: &Arc<Generation>) -> Arc<Self> {
         // The lock is taken first, so that none of these files is removed as a leftover before it
         // is registered.
         let (mut readers, tree) = (generation.readers(), generation.tree());
+        // A file is listed before a table points to it, and until none does. So the list has all
+        // files of any version that is read while it cannot change.
+        let ledger = generation.values().ledger();
         // Both must be of the same version.
         let (tables, to_scan) = loop {
             let tables = tree.current_version();
@@ -61,12 +78,16 @@ impl Tables {
                 break (tables, to_scan);
             }
         };
+        let files = Arc::clone(&ledger.files);
+        drop(ledger);
         let ids: Arc<[u64]> = tables.iter_tables().map(|table| table.id()).collect();
         readers.retain(|reader| reader.strong_count() > 0);
         readers.push(Arc::downgrade(&ids));
         Arc::new(Self {
             version: tables.id(),
-            bytes: tables.iter_tables().map(|table| table.metadata.file_size).sum(),
+            file_bytes: bytes_of(&files),
+            files,
+            table_bytes: tables.iter_tables().map(|table| table.metadata.file_size).sum(),
             _ids: ids,
             newest: tables.iter_tables().map(|table| table.get_highest_seqno()).max(),
             get: Box::new(move |key| {
@@ -93,27 +114,57 @@ impl Tables {
         self.version
     }
 
-    /// Their size on disk in bytes.
+    /// Their size on disk in bytes, with the value files.
     pub fn bytes(&self) -> u64 {
-        self.bytes
+        self.table_bytes + self.file_bytes
     }
 
     /// Their size without dead data, as far as that is known.
     pub fn live_bytes(&self) -> u64 {
-        self.generation.live_bytes().map_or(self.bytes, |live| live.min(self.bytes))
+        let tables = self.generation.live_bytes().map_or(self.table_bytes, |live| live.min(self.table_bytes));
+        tables + self.file_bytes.saturating_sub(self.generation.values().ledger().dead_bytes)
     }
 
-    /// Estimates how many bytes of live data the changes of `memtable` add to these tables: the
-    /// size of the new entries without that of the replaced ones. Computed from a sample.
-    pub fn growth(&self, memtable: &Memtable) -> i64 {
+    pub fn files(&self) -> &Files {
+        &self.files
+    }
+
+    /// Estimates from a sample what the entries of `memtable` do to these tables.
+    pub fn effect(&self, memtable: &Memtable) -> Effect {
         let every = memtable.entries().div_ceil(SAMPLES_MAX).max(1);
-        let sampled = memtable.every(every as usize).map(|(space, key, value)| {
+        let mut effect = Effect::default();
+        for (space, key, value) in memtable.every(every as usize) {
             let bytes = |value: &Bytes| (key.len() + value.len()) as i64;
-            // A read error does not matter here. Readers that need the entry report it.
-            let replaced = self.get_without_retries(space, &key).ok().flatten();
-            value.as_ref().map_or(0, bytes) - replaced.as_ref().map_or(0, bytes)
-        });
-        every.cast_signed() * sampled.sum::<i64>()
+            let replaced = self.peek(space, &key);
+            effect.growth +=
+                every.cast_signed() * (value.as_ref().map_or(0, bytes) - replaced.as_ref().map_or(0, bytes));
+            let tail = replaced
+                .filter(|_| self.has_pointers(space))
+                .and_then(|entry| Stored::decode(entry).ok()?.tail);
+            effect.released += every * tail.map_or(0, |pointer| u64::from(pointer.stored_bytes));
+        }
+        effect
+    }
+
+    /// Whether the entries of a space have the form of `value_pointer.rs`.
+    pub fn has_pointers(&self, space: Space) -> bool {
+        SEPARATED_SPACES.contains(&space) && self.generation.format().separates_values()
+    }
+
+    /// The whole value of an entry.
+    pub fn whole(&self, stored: Stored) -> Result<Bytes, KvError> {
+        let Some(pointer) = stored.tail else { return Ok(stored.head) };
+        let folder = &self.generation.values().folder;
+        if !self.files.contains_key(&pointer.file) {
+            let evidence = "expected it in the list of value files, since a table points to it";
+            return Err(damaged(&folder.file_path(pointer.file), evidence));
+        }
+        folder.read(&stored.head, &pointer)
+    }
+
+    /// An entry as [`Tables::get`] gives it, for callers that can do without it after an error.
+    pub fn peek(&self, space: Space, key: &[u8]) -> Option<Bytes> {
+        self.get_without_retries(space, key).ok().flatten()
     }
 
     /// The sequence number of their newest entry. It grows with each flush.
@@ -126,11 +177,12 @@ impl Tables {
         &self.generation
     }
 
+    /// An entry as the tables have it, which may be a pointer. The same goes for scans.
     pub fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, KvError> {
         let mut retries = Retries::default();
         loop {
             match self.get_without_retries(space, key) {
-                Err(error) if retries.should_retry(&error) => {}
+                Err(error) if should_retry(&mut retries, &error) => {}
                 Err(error) => return Err(tree_error(format!("reading space {}", space.name()), error)),
                 Ok(found) => return Ok(found),
             }
@@ -223,7 +275,7 @@ impl Iterator for Scan {
                     self.last = Some(key.clone());
                     return Some(Ok((key, found.value.into())));
                 }
-                Some(Err(error)) if self.retries.should_retry(&error) => self.seek(),
+                Some(Err(error)) if should_retry(&mut self.retries, &error) => self.seek(),
                 Some(Err(error)) => {
                     self.found = None;
                     return Some(Err(tree_error(format!("scanning space {}", self.space.name()), error)));
@@ -237,22 +289,6 @@ impl Iterator for Scan {
     }
 }
 
-/// Counts the retries of a read while the process has too many open files. Many new connections can
-/// cause that, and it passes: it must not end a member.
-#[derive(Default)]
-struct Retries(u32);
-
-impl Retries {
-    /// Waits and returns true if the read should be retried.
-    fn should_retry(&mut self, error: &lsm_tree::Error) -> bool {
-        let lsm_tree::Error::Io(error) = error else { return false };
-        let is_short_of_files =
-            error.raw_os_error().is_some_and(|code| code == libc::EMFILE || code == libc::ENFILE);
-        if !is_short_of_files || self.0 >= RETRIES_MAX {
-            return false;
-        }
-        thread::sleep(FIRST_PAUSE * 2_u32.pow(self.0));
-        self.0 += 1;
-        true
-    }
+fn should_retry(retries: &mut Retries, error: &lsm_tree::Error) -> bool {
+    matches!(error, lsm_tree::Error::Io(error) if retries.should_retry(error))
 }

@@ -21,7 +21,9 @@ fn range(random: &mut Random) -> KeyRange {
 
 fn put(random: &mut Random) -> PutRequest {
     let bytes = if random.one_in(4) { random.below(3_000) } else { random.below(40) };
-    common::put(key(random), random.bytes(bytes))
+    // Some values can be compressed.
+    let value = if random.one_in(3) { random.bytes(bytes / 4).repeat(4).into() } else { random.bytes(bytes) };
+    common::put(key(random), value)
 }
 
 /// A random operation on a store at `revision`.

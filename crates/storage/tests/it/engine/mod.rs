@@ -11,4 +11,5 @@ mod history;
 mod limits;
 mod model;
 mod room;
+mod values;
 mod views;

@@ -1,10 +1,14 @@
 //! The store on disk gives the same answers as the store in memory.
 //!
 //! Both apply the same operations. A seed decides what happens in between: steps of the flusher and
-//! the compactor, reads of old views, copies in chunks, defragmentation, restarts, and files that
-//! cannot be written or opened.
+//! the compactor, reads of old views, copies in chunks, defragmentation, restarts, files that
+//! cannot be written or opened, and the conversion to format 4.
 
-use std::{collections::BTreeSet, env, ffi::OsString, fs, path::Path};
+use std::{
+    collections::BTreeSet,
+    env, fs,
+    path::{Path, PathBuf},
+};
 
 use bytes::Bytes;
 use synod_storage::{
@@ -35,7 +39,13 @@ fn the_store_on_disk_is_the_store_in_memory() {
     let first: u64 = number("ENGINE_SEED").unwrap_or_default();
     for seed in first..first + number("ENGINE_CASES").unwrap_or(CASES) {
         let mut case = Case::new(seed);
-        for _ in 0..STEPS {
+        // A third of the stores have format 4 from the beginning, and a sixth never get it.
+        let converts_at = case.random.below(STEPS * 2).saturating_sub(STEPS * 2 / 3);
+        for step in 0..STEPS {
+            if step == converts_at {
+                case.record("convert");
+                case.disk().engine().views().separate_values().expect("there is room");
+            }
             case.step();
         }
         case.end();
@@ -160,6 +170,9 @@ impl Case {
         let copy = self.random.one_in(6).then(|| {
             let directory = tempfile::tempdir().expect("a directory");
             let mut store = open(directory.path(), &self.options);
+            if self.random.one_in(2) {
+                store.engine().views().separate_values().expect("there is room");
+            }
             let installer = store.begin_install().expect("there is room for a copy");
             Transfer { store, installer, directory }
         });
@@ -233,6 +246,10 @@ impl Case {
         }
         sweep(self.disk(), 100);
         compare(&self.disk().view(), &self.memory.view(), &mut self.random);
+        sweep(&mut self.memory, 100);
+        while self.disk().count_step(100).expect("the engine works") == Sweep::Unfinished {}
+        while self.memory.count_step(100).expect("the engine works") == Sweep::Unfinished {}
+        assert_eq!(self.disk().quota_bytes(), self.memory.quota_bytes());
         self.held.clear();
         // After all failures no files are left that the next start would remove.
         self.apply();
@@ -273,18 +290,26 @@ fn compare(disk: &DiskView, memory: &MemoryView, random: &mut Random) {
     let revision = oldest + random.below((memory.revision() - oldest + 1) as u64) as Revision;
     for range in [KeyRange::prefix(prefix), KeyRange::all()] {
         for revision in [0, revision] {
-            let request = RangeRequest { revision, ..reading(range.clone()) };
+            let (keys_only, count_only) = (random.one_in(3), random.one_in(6));
+            let request = RangeRequest { revision, keys_only, count_only, ..reading(range.clone()) };
             assert_eq!(disk.range(&request), memory.range(&request), "{request:?}");
         }
     }
+    let events = |page: Result<HistoryPage, _>| page.expect("the history can be read").events;
+    let (all, limits) = (KeyRange::all(), HistoryLimits::default());
+    let found = events(disk.history(&all, revision, true, limits));
+    // A page ends before a deletion that is not expanded yet, and only one store is swept.
+    let expected = events(memory.history(&all, revision, true, limits));
+    assert!(found.iter().zip(&expected).all(|(found, expected)| found == expected), "from {revision}");
     assert_eq!(disk.hash_kv(revision), memory.hash_kv(revision));
     assert_eq!(disk.hash(), memory.hash());
 }
 
-/// The files of the content's SSTables.
-fn tables(directory: &Path) -> BTreeSet<OsString> {
+/// The files of the content's SSTables and values.
+fn tables(directory: &Path) -> BTreeSet<PathBuf> {
     let entries = fs::read_dir(directory).expect("it can be read").filter_map(Result::ok);
     let generation = entries.map(|entry| entry.path()).find(|path| path.is_dir()).expect("a generation");
     let files = fs::read_dir(generation.join("keyspaces/1/tables")).expect("it has tables");
-    files.map(|file| file.expect("a file").file_name()).collect()
+    let values = fs::read_dir(generation.join("values")).into_iter().flatten();
+    files.chain(values).map(|file| file.expect("a file").path()).collect()
 }

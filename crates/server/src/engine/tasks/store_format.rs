@@ -1,0 +1,57 @@
+//! Gives the store its newest format, and logs the course of a conversion. The member's
+//! [maintenance](synod_database::maintenance) decides when that begins.
+
+use std::time::Duration;
+
+use synod_storage::kv::FjallViews;
+
+use crate::engine::background;
+use crate::engine::options::StoreFormat;
+
+/// The time in which an upgrade can be taken back.
+const CONVERT_AFTER: Duration = Duration::from_secs(24 * 60 * 60);
+/// How often the end of a conversion is looked for.
+const CHECK_EVERY: Duration = Duration::from_millis(200);
+
+/// Gives a store that `is_new` its format. Returns the wait before a conversion, if one is due.
+pub fn at_start(views: &FjallViews, format: StoreFormat, is_new: bool) -> Option<Duration> {
+    match (format, views.separates_values()) {
+        // A restart has interrupted it. The engine goes on by itself, and its end is logged.
+        (_, true) if views.is_converting() => Some(Duration::ZERO),
+        (StoreFormat::Kept, true) => {
+            tracing::warn!("--store-format=3 has no effect, because the store already has format 4");
+            None
+        }
+        (StoreFormat::Kept, false) | (_, true) => None,
+        // After a failure it is tried again as a conversion, which reports the cause.
+        _ if is_new => views.separate_values().err().map(|_| Duration::ZERO),
+        (StoreFormat::Newest, false) => Some(Duration::ZERO),
+        (StoreFormat::Automatic, false) => {
+            tracing::info!(
+                "the store has format 3. It is converted to format 4 after a day in which no member has run an \
+                 older version; --store-format changes that"
+            );
+            Some(CONVERT_AFTER)
+        }
+    }
+}
+
+/// Converts the store. Returns false if that cannot begin.
+pub async fn convert(views: FjallViews) -> bool {
+    let engine = views.clone();
+    let begun = match background::run("synod-convert", move || engine.separate_values()).await {
+        Ok(Some(begun)) => begun.map_err(|error| error.to_string()),
+        Ok(None) => Err("its thread has panicked".to_owned()),
+        Err(error) => Err(error.to_string()),
+    };
+    if let Err(error) = &begun {
+        tracing::warn!(error, "cannot convert the store to format 4 now; trying again in ten minutes");
+        return false;
+    }
+    tracing::info!("converting the store to format 4, which versions before 0.1.3 cannot open");
+    while views.is_converting() {
+        tokio::time::sleep(CHECK_EVERY).await;
+    }
+    tracing::info!("converted the store to format 4");
+    true
+}

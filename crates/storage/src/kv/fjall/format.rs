@@ -1,0 +1,61 @@
+//! The format of an engine, which all its generations share, and the file `CURRENT` that names it.
+
+use std::{
+    path::{Path, PathBuf},
+    sync::{
+        Mutex, OnceLock, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
+};
+
+use super::{KvError, Layout, current_file::point_to};
+
+/// The format of an engine.
+pub struct Format {
+    directory: PathBuf,
+    /// The generation that `CURRENT` names. The lock is held while the file is written.
+    live: Mutex<u64>,
+    /// Whether `CURRENT` says format 4, durably.
+    separates_values: AtomicBool,
+    layout: OnceLock<Layout>,
+}
+
+impl Format {
+    pub fn new(directory: &Path, live: u64, separates_values: bool) -> Self {
+        Self {
+            directory: directory.to_owned(),
+            live: Mutex::new(live),
+            separates_values: AtomicBool::new(separates_values),
+            layout: OnceLock::new(),
+        }
+    }
+
+    /// Whether tables may have pointers to values.
+    pub fn separates_values(&self) -> bool {
+        self.separates_values.load(Ordering::Acquire)
+    }
+
+    /// The owner's layout. Without one, flushes leave values whole.
+    pub fn layout(&self) -> Option<Layout> {
+        self.layout.get().copied()
+    }
+
+    pub fn set_layout(&self, layout: Layout) {
+        self.layout.get_or_init(|| layout);
+    }
+
+    /// Makes `CURRENT` name a generation.
+    pub fn make_live(&self, number: u64) -> Result<(), KvError> {
+        let mut live = self.live.lock().unwrap_or_else(PoisonError::into_inner);
+        *live = number;
+        point_to(&self.directory, number, self.separates_values())
+    }
+
+    /// Changes to format 4. Older programs refuse the directory before it has its first pointer.
+    pub fn begin_separating(&self) -> Result<(), KvError> {
+        let live = self.live.lock().unwrap_or_else(PoisonError::into_inner);
+        point_to(&self.directory, *live, true)?;
+        self.separates_values.store(true, Ordering::Release);
+        Ok(())
+    }
+}

@@ -1,0 +1,176 @@
+//! Finds out how much of each value file is in use, and chooses the files to empty.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use bytes::Bytes;
+
+use super::{
+    Direction, KvError, Space, Span, successor,
+    tables::{SEPARATED_SPACES, Tables},
+    value_pointer::{Pointer, Stored},
+};
+
+/// With this many small files, they are merged.
+pub const SMALL_FILES_MAX: usize = 128;
+/// A file is small below this fraction of a memtable.
+const SMALL_FRACTION: u64 = 16;
+
+/// A position in the entries that may have pointers.
+#[derive(Clone, Default)]
+pub struct Cursor {
+    /// The number of spaces that are done.
+    spaces: usize,
+    /// The first key of the next space that is not visited.
+    next: Bytes,
+}
+
+impl Cursor {
+    /// Visits the next entries of `tables` until `visit` returns false. Returns whether it has
+    /// reached the end.
+    pub fn advance(
+        &mut self,
+        tables: &Arc<Tables>,
+        mut visit: impl FnMut(Space, &Bytes, Stored) -> Result<bool, KvError>,
+    ) -> Result<bool, KvError> {
+        while let Some(&space) = SEPARATED_SPACES.get(self.spaces) {
+            for entry in tables.scan(space, Span { start: self.next.clone(), end: None }, Direction::Forward)
+            {
+                let (key, entry) = entry?;
+                if !visit(space, &key, Stored::decode(entry)?)? {
+                    self.next = successor(&key);
+                    return Ok(false);
+                }
+            }
+            *self = Self { spaces: self.spaces + 1, next: Bytes::new() };
+        }
+        Ok(true)
+    }
+}
+
+/// Reads all pointers of one version of the tables, in steps.
+///
+/// A flush only copies pointers that the tables have, or makes them for a new file. So a tail
+/// without a pointer in this version has none in any later one.
+pub struct LivenessScan {
+    tables: Arc<Tables>,
+    cursor: Cursor,
+    marks: BTreeMap<u64, Marks>,
+}
+
+/// The tails of a file that have a pointer.
+#[derive(Default)]
+struct Marks {
+    /// A bit for each ordinal, so that a shared tail counts once.
+    seen: Vec<u64>,
+    live_bytes: u64,
+}
+
+/// A file, as a scan has found it.
+#[derive(Clone, Copy, Debug)]
+pub struct Usage {
+    pub file: u64,
+    pub bytes: u64,
+    pub live_bytes: u64,
+}
+
+impl LivenessScan {
+    pub fn of(tables: Arc<Tables>) -> Self {
+        Self { tables, cursor: Cursor::default(), marks: BTreeMap::new() }
+    }
+
+    /// Reads up to `entries_max` entries. After the last one, returns the usage of every file.
+    pub fn advance(&mut self, entries_max: usize) -> Result<Option<Vec<Usage>>, KvError> {
+        let mut entries = 0;
+        let is_done = self.tables.files().is_empty()
+            || self.cursor.advance(&self.tables, |_, _, stored| {
+                stored.tail.inspect(|pointer| self.marks.entry(pointer.file).or_default().mark(pointer));
+                entries += 1;
+                Ok(entries < entries_max)
+            })?;
+        let usage = |(&file, bytes): (&u64, &Arc<u64>)| {
+            let (bytes, live_bytes) = (**bytes, self.marks.get(&file).map_or(0, |marks| marks.live_bytes));
+            assert!(
+                live_bytes <= bytes,
+                "expected at most {bytes} bytes in value file {file}, found {live_bytes}"
+            );
+            Usage { file, bytes, live_bytes }
+        };
+        Ok(is_done.then(|| self.tables.files().iter().map(usage).collect()))
+    }
+}
+
+impl Marks {
+    fn mark(&mut self, pointer: &Pointer) {
+        let (word, bit) = (pointer.ordinal as usize / 64, 1 << (pointer.ordinal % 64));
+        self.seen.resize(self.seen.len().max(word + 1), 0);
+        if self.seen[word] & bit == 0 {
+            self.seen[word] |= bit;
+            self.live_bytes += u64::from(pointer.stored_bytes);
+        }
+    }
+}
+
+impl Usage {
+    pub fn dead_bytes(&self) -> u64 {
+        self.bytes - self.live_bytes
+    }
+}
+
+/// Whether a file of this length is small beside memtables of `layer_bytes`.
+pub fn is_small(bytes: u64, layer_bytes: u64) -> bool {
+    bytes < layer_bytes / SMALL_FRACTION
+}
+
+/// The files whose live tails should move, together at most `room_bytes`. If `is_thorough`, these
+/// are all files with dead tails.
+///
+/// Otherwise only files that are at least half dead are chosen, so that a move writes less than it
+/// frees. Waiting makes them emptier, so dead tails may take half as much space as live ones.
+pub fn choose_victims(
+    files: &[Usage],
+    is_thorough: bool,
+    layer_bytes: u64,
+    mut room_bytes: u64,
+) -> BTreeSet<u64> {
+    let mut files = files.to_vec();
+    files.sort_by_key(|usage| u128::from(usage.live_bytes) * 1_000 / u128::from(usage.bytes.max(1)));
+    let allowed = files.iter().map(|usage| usage.live_bytes).sum::<u64>() / 2 + 2 * layer_bytes;
+    let mut dead: u64 = files.iter().map(Usage::dead_bytes).sum();
+    let merges_small =
+        files.iter().filter(|usage| is_small(usage.bytes, layer_bytes)).count() >= SMALL_FILES_MAX;
+    let mut victims = BTreeSet::new();
+    for usage in files {
+        let pays = dead > allowed && usage.dead_bytes() >= usage.live_bytes;
+        let is_wanted = pays
+            || (is_thorough && usage.dead_bytes() > 0)
+            || (merges_small && is_small(usage.bytes, layer_bytes));
+        if is_wanted && usage.live_bytes <= room_bytes {
+            (room_bytes, dead) = (room_bytes - usage.live_bytes, dead - usage.dead_bytes());
+            victims.insert(usage.file);
+        }
+    }
+    victims
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn chosen(live: &[u64], is_thorough: bool, room_bytes: u64) -> Vec<u64> {
+        let files: Vec<Usage> =
+            live.iter().zip(0..).map(|(&live_bytes, file)| Usage { file, bytes: 100, live_bytes }).collect();
+        choose_victims(&files, is_thorough, 0, room_bytes).into_iter().collect()
+    }
+
+    #[test]
+    fn the_emptiest_files_are_chosen_until_little_is_dead() {
+        assert_eq!(chosen(&[40, 10, 100, 100, 20], false, 1_000), [1, 4]);
+        assert_eq!(chosen(&[100, 100, 10], false, 1_000), [0; 0], "little is dead");
+        assert_eq!(chosen(&[60, 60, 60], false, 1_000), [0; 0], "a move would write more than it frees");
+        assert_eq!(chosen(&[99, 100, 10], true, 1_000), [0, 2]);
+        assert_eq!(chosen(&[99, 100, 10], true, 100), [2], "the other does not fit");
+    }
+}

@@ -1,0 +1,172 @@
+//! Keeps large values apart from their keys, once each, and compressed where that pays.
+//!
+//! # Problem
+//! A table is rewritten by every merge that overlaps it, with all its values. And the store writes
+//! a value into up to three entries during its life: the change in `Log`, the newest version in
+//! `Current`, and a superseded one in `Past`. With values of some kilobytes, as Kubernetes has
+//! them, nearly all work of the engine would be copying.
+//!
+//! # How it works
+//! This follows Lu et al., "WiscKey: Separating Keys from Values in SSD-conscious Storage" (FAST
+//! 2016). The owner's [`Layout`] divides a value into a short *head* and a *tail*. A flush writes
+//! the long tails to a new value file (`value_file.rs`). The table gets the head and a pointer
+//! (`value_pointer.rs`). Memtables have whole values.
+//!
+//! The layout also gives each tail a name, and entries with one name share one copy of their tail.
+//! A flush looks for that copy in the file that it writes, in the entry of `Log` that has the name
+//! as its key, and in the entries of `Current` that it replaces. It compares the bytes, so a wrong
+//! name only costs space.
+//!
+//! Nothing counts the pointers to a tail. The collector finds the files that are no longer worth
+//! keeping (`collector.rs`).
+//!
+//! # Formats
+//! In format 3 all values are in the tables. Format 4 allows pointers as well, so the conversion is
+//! a change of `CURRENT`, after which the collector moves the old values in steps. A store is
+//! complete and valid between any two steps.
+//!
+//! # Cost
+//! Reading a large value that is not in a memtable takes a system call. Its bytes are cached by the
+//! operating system, not by the engine. A flush with large values has two more syncs.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+
+use super::{
+    Direction, KvError, Layout, Space, Span, Split, TailName,
+    memtable::Memtable,
+    tables::{SEPARATED_SPACES, Tables},
+    value_file::Writer,
+    value_pointer::{Pointer, Stored, escape, needs_escape},
+};
+
+/// Shorter tails stay in the tables, where a scan reads several with one block.
+const TAIL_BYTES_MIN: usize = 1 << 10;
+
+/// Writes a memtable on top of `tables`, which must be the newest, durably and atomically. No entry
+/// gets a pointer into the files `victims`. `is_last` is as for `Generation::flush`.
+pub fn flush(
+    tables: &Tables,
+    memtable: &Memtable,
+    victims: &BTreeSet<u64>,
+    is_last: bool,
+) -> Result<(), KvError> {
+    let generation = tables.generation();
+    if !generation.format().separates_values() {
+        return generation.flush(memtable, tables.effect(memtable).growth, is_last, None);
+    }
+    let values = generation.values();
+    let number = values.next_number()?;
+    let mut separator = Separator {
+        tables,
+        memtable,
+        victims,
+        writer: Writer::new(&values.folder, number),
+        written: BTreeMap::new(),
+        replaced: None,
+    };
+    let stored = separator.separate(generation.format().layout())?;
+    let written = separator.writer.finish()?;
+    written.inspect(|bytes| values.ledger().add(number, *bytes));
+    let effect = tables.effect(&stored);
+    let ledger = is_last.then(|| values.ledger().encode(effect.released));
+    let before = generation.newest();
+    let result = generation.flush(&stored, effect.growth, is_last, ledger.as_deref());
+    if result.is_ok() {
+        values.ledger().mark_durable(effect.released);
+    } else if generation.is_settled_at(before) {
+        // Each attempt on a full disk would leave another file.
+        values.ledger().discard(number);
+        let _ = values.remove_obsolete(usize::MAX);
+    } else {
+        // A crash may still bring the table back, so the file is left to a scan.
+        values.ledger().released_bytes += written.unwrap_or(0);
+    }
+    result
+}
+
+/// Where a whole value is divided, if its tail belongs in a value file.
+pub fn long_tail(layout: Layout, space: Space, key: &Bytes, value: &Bytes) -> Option<Split> {
+    let split = (value.len() >= TAIL_BYTES_MIN).then(|| layout(space, key, value))??;
+    (TAIL_BYTES_MIN..=u32::MAX as usize)
+        .contains(&value.len().checked_sub(split.head_bytes)?)
+        .then_some(split)
+}
+
+struct Separator<'a> {
+    tables: &'a Tables,
+    memtable: &'a Memtable,
+    victims: &'a BTreeSet<u64>,
+    writer: Writer<'a>,
+    /// The tails that have a place by now.
+    written: BTreeMap<TailName, (Bytes, Pointer)>,
+    /// The tails of the entries of `Current` that the memtable replaces, once they are looked up.
+    replaced: Option<BTreeMap<TailName, Pointer>>,
+}
+
+impl Separator<'_> {
+    /// The memtable with the entries that the table gets.
+    fn separate(&mut self, layout: Option<Layout>) -> Result<Memtable, KvError> {
+        let mut stored = self.memtable.clone();
+        for space in SEPARATED_SPACES {
+            for (key, value) in self.memtable.changes(space, Span::ALL, Direction::Forward) {
+                let Some(value) = value else { continue };
+                if let Some(layout) = layout
+                    && let Some(Split { head_bytes, name }) = long_tail(layout, space, &key, &value)
+                {
+                    let pointer = self.place(layout, space, name, value.slice(head_bytes..))?;
+                    stored.insert(space, key, pointer.encode(&value[..head_bytes]));
+                } else if needs_escape(&value) {
+                    stored.insert(space, key, escape(value));
+                }
+            }
+        }
+        Ok(stored)
+    }
+
+    /// Finds a copy of a tail, or writes one.
+    fn place(
+        &mut self,
+        layout: Layout,
+        space: Space,
+        name: TailName,
+        tail: Bytes,
+    ) -> Result<Pointer, KvError> {
+        if let Some((_, pointer)) = self.written.get(&name).filter(|(written, _)| *written == tail) {
+            return Ok(*pointer);
+        }
+        let candidate = match space {
+            Space::Current => self.stored(Space::Log, &name).and_then(|stored| stored.tail),
+            Space::Past => self.replaced(layout).get(&name).copied(),
+            _ => None,
+        };
+        let is_usable = |pointer: &Pointer| {
+            let copy = || self.tables.whole(Stored { head: Bytes::new(), tail: Some(*pointer) });
+            !self.victims.contains(&pointer.file) && copy().is_ok_and(|copy| copy == tail)
+        };
+        let pointer = match candidate.filter(is_usable) {
+            Some(pointer) => pointer,
+            None => self.writer.append(&tail)?,
+        };
+        self.written.insert(name, (tail, pointer));
+        Ok(pointer)
+    }
+
+    fn replaced(&mut self, layout: Layout) -> &BTreeMap<TailName, Pointer> {
+        let replaced = self.replaced.take().unwrap_or_else(|| {
+            let named = |(key, _): (Bytes, _)| {
+                let stored = self.stored(Space::Current, &key)?;
+                Some((layout(Space::Current, &key, &stored.head)?.name, stored.tail?))
+            };
+            self.memtable.changes(Space::Current, Span::ALL, Direction::Forward).filter_map(named).collect()
+        });
+        self.replaced.insert(replaced)
+    }
+
+    /// An entry of the tables. If it cannot be read, the tail is written again, and the readers that
+    /// need the entry report the error.
+    fn stored(&self, space: Space, key: &[u8]) -> Option<Stored> {
+        self.tables.peek(space, key).and_then(|entry| Stored::decode(entry).ok())
+    }
+}

@@ -1,0 +1,173 @@
+//! The value files of a generation, and the ledger that lists them.
+//!
+//! The ledger is an entry of the tree, so a flush changes it atomically with the pointers. A file
+//! is durable before a ledger lists it, and is removed only after a durable ledger has left it out.
+//! So no crash explains a listed file that is missing, and a file that is not listed is a leftover.
+//!
+//! ```text
+//! ledger = converted (1) · released bytes (8) · dead bytes (8) · { file (8) · its bytes (8) }
+//! ```
+
+use std::{
+    collections::BTreeMap,
+    fs,
+    path::Path,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+
+use bytes::{Buf as _, BufMut as _};
+
+use super::{
+    KvError,
+    current_file::sync_directory,
+    errors::{damaged, failed, unreadable},
+    value_file::Folder,
+};
+
+/// The name of the directory in a generation.
+const VALUES: &str = "values";
+const LEDGER_HEAD_BYTES: usize = 17;
+const LEDGER_FILE_BYTES: usize = 16;
+
+/// The length of each file, by its number. A file stays on disk while a clone of its length exists.
+pub type Files = BTreeMap<u64, Arc<u64>>;
+
+/// The value files of a generation.
+pub struct ValueSet {
+    pub folder: Folder,
+    ledger: Mutex<Ledger>,
+}
+
+/// What the next flush records. Only the thread that flushes changes it.
+#[derive(Default)]
+pub struct Ledger {
+    /// Every file that the newest tables may point to.
+    pub files: Arc<Files>,
+    /// Whether the tables have no large value of the format before.
+    pub is_converted: bool,
+    /// An estimate of the bytes that have lost a pointer since the last scan. They may still have
+    /// another.
+    pub released_bytes: u64,
+    /// The bytes that had no pointer at the last scan.
+    pub dead_bytes: u64,
+    /// Files without pointers, which the durable ledger may still list.
+    unlisted: Files,
+    /// Files that only old snapshots need.
+    obsolete: Files,
+    next_number: u64,
+    has_folder: bool,
+}
+
+impl ValueSet {
+    /// Checks the files that `encoded` lists, and then removes the others.
+    pub fn open(generation: &Path, encoded: Option<&[u8]>) -> Result<Self, KvError> {
+        let folder = Folder::new(generation.join(VALUES));
+        let unknown = || damaged(generation, "expected a list of value files, found other bytes");
+        let mut ledger = encoded.map_or(Some(Ledger::default()), Ledger::decode).ok_or_else(unknown)?;
+        for (number, expected) in ledger.files.iter() {
+            let path = folder.file_path(*number);
+            let found = fs::metadata(&path).map_err(unreadable(&path))?.len();
+            if found != **expected {
+                return Err(damaged(&path, format!("expected {expected} bytes, found {found}")));
+            }
+        }
+        for number in numbers_in(folder.path())? {
+            ledger.next_number = ledger.next_number.max(number.saturating_add(1));
+            if !ledger.files.contains_key(&number) {
+                folder.remove(number).map_err(failed("removing", &folder.file_path(number)))?;
+            }
+        }
+        Ok(Self { folder, ledger: Mutex::new(ledger) })
+    }
+
+    /// The lock is held for moments only.
+    pub fn ledger(&self) -> MutexGuard<'_, Ledger> {
+        self.ledger.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The number for a new file, whose directory is durable.
+    pub fn next_number(&self) -> Result<u64, KvError> {
+        if !self.ledger().has_folder {
+            let path = self.folder.path();
+            fs::create_dir_all(path).map_err(failed("creating", path))?;
+            path.parent().map_or(Ok(()), sync_directory)?;
+        }
+        let mut ledger = self.ledger();
+        (ledger.has_folder, ledger.next_number) = (true, ledger.next_number + 1);
+        Ok(ledger.next_number - 1)
+    }
+
+    /// Removes up to `files_max` files that nothing needs any more. Returns how many.
+    ///
+    /// Readers do not remove them, because that takes milliseconds for each file.
+    pub fn remove_obsolete(&self, files_max: usize) -> Result<usize, KvError> {
+        let unused = |(number, bytes): (&u64, &Arc<u64>)| (Arc::strong_count(bytes) == 1).then_some(*number);
+        let numbers: Vec<u64> = self.ledger().obsolete.iter().filter_map(unused).take(files_max).collect();
+        for number in &numbers {
+            self.folder.remove(*number).map_err(failed("removing", &self.folder.file_path(*number)))?;
+            self.ledger().obsolete.remove(number);
+        }
+        Ok(numbers.len())
+    }
+}
+
+impl Ledger {
+    /// Adds a durable file, before any table points to it.
+    pub fn add(&mut self, number: u64, bytes: u64) {
+        Arc::make_mut(&mut self.files).insert(number, Arc::new(bytes));
+    }
+
+    /// Takes back a file that no durable ledger has listed.
+    pub fn discard(&mut self, number: u64) {
+        self.obsolete.extend(Arc::make_mut(&mut self.files).remove_entry(&number));
+    }
+
+    /// Leaves out a file to which no entry points any more.
+    pub fn unlist(&mut self, number: u64) {
+        self.unlisted.extend(Arc::make_mut(&mut self.files).remove_entry(&number));
+    }
+
+    /// The binary form, after `released_bytes` more have lost a pointer.
+    pub fn encode(&self, released_bytes: u64) -> Vec<u8> {
+        let mut out = Vec::with_capacity(LEDGER_HEAD_BYTES + LEDGER_FILE_BYTES * self.files.len());
+        out.put_u8(u8::from(self.is_converted));
+        let files = self.files.iter().flat_map(|(number, bytes)| [*number, **bytes]);
+        let sums = [self.released_bytes + released_bytes, self.dead_bytes];
+        sums.into_iter().chain(files).for_each(|number| out.put_u64_le(number));
+        out
+    }
+
+    /// Records that the result of [`Ledger::encode`] is durable.
+    pub fn mark_durable(&mut self, released_bytes: u64) {
+        self.released_bytes += released_bytes;
+        self.obsolete.append(&mut self.unlisted);
+    }
+
+    fn decode(mut bytes: &[u8]) -> Option<Self> {
+        let is_converted = bytes.try_get_u8().ok()? == 1;
+        let (released_bytes, dead_bytes) = (bytes.try_get_u64_le().ok()?, bytes.try_get_u64_le().ok()?);
+        let mut ledger = Self { is_converted, released_bytes, dead_bytes, ..Self::default() };
+        while !bytes.is_empty() {
+            ledger.add(bytes.try_get_u64_le().ok()?, bytes.try_get_u64_le().ok()?);
+        }
+        Some(ledger)
+    }
+}
+
+/// The total length of the files.
+pub fn bytes_of(files: &Files) -> u64 {
+    files.values().map(|bytes| **bytes).sum()
+}
+
+/// The numbers of the files in a directory. Other names are left alone.
+fn numbers_in(folder: &Path) -> Result<Vec<u64>, KvError> {
+    if !folder.try_exists().map_err(unreadable(folder))? {
+        return Ok(Vec::new());
+    }
+    let mut numbers = Vec::new();
+    for entry in fs::read_dir(folder).map_err(failed("listing", folder))? {
+        let name = entry.map_err(failed("listing", folder))?.file_name();
+        numbers.extend(name.to_str().and_then(|name| name.parse::<u64>().ok()));
+    }
+    Ok(numbers)
+}

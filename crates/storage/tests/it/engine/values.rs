@@ -1,0 +1,177 @@
+//! Large values apart from their keys: their space, their files, and the conversion to them.
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
+
+use bytes::Bytes;
+use synod_storage::{
+    kv::{FjallKv, FjallOptions, Job, KvError},
+    mvcc::*,
+};
+
+use super::room::bytes_of;
+use crate::common::{self, Random, apply, copy, quick_directory, reading, sweep};
+
+const KEYS: u64 = 40;
+const VALUE_BYTES: u64 = 10_000;
+/// No conversion of these stores takes more steps.
+const STEPS_MAX: usize = 200;
+
+fn try_open(directory: &Path) -> Result<FjallKv, KvError> {
+    FjallKv::open_without_threads(directory, FjallOptions { layer_bytes: 64 << 10, cache_bytes: 1 << 20 })
+}
+
+fn open(directory: &Path) -> Store<FjallKv> {
+    Store::open(try_open(directory).unwrap()).unwrap()
+}
+
+fn open_separated(directory: &Path) -> Store<FjallKv> {
+    let store = open(directory);
+    store.engine().views().separate_values().unwrap();
+    store
+}
+
+/// Gives every key a new value, durably.
+fn overwrite(store: &mut Store<FjallKv>, mut value: impl FnMut() -> Bytes) {
+    for key in 0..KEYS {
+        apply(store, &Operation::Put(common::put(format!("k{key:02}"), value()))).outcome.unwrap();
+    }
+    store.persist().unwrap();
+}
+
+fn compact(store: &mut Store<FjallKv>) {
+    apply(store, &Operation::Compact { revision: store.revision() }).outcome.unwrap();
+    sweep(store, 1_000);
+}
+
+fn value_files(directory: &Path) -> Vec<PathBuf> {
+    let files = fs::read_dir(directory.join("generation-1/values")).into_iter().flatten();
+    let mut files: Vec<_> = files.map(|file| file.unwrap().path()).collect();
+    files.sort();
+    files
+}
+
+fn value_bytes(directory: &Path) -> u64 {
+    value_files(directory).iter().map(|file| file.metadata().unwrap().len()).sum()
+}
+
+// Guarantee (store): A large value is written once, whichever entries have it during its life.
+#[test]
+fn each_version_is_written_once_and_stays_out_of_the_tables() {
+    let (directory, mut random) = (quick_directory(), Random(1));
+    let mut store = open_separated(directory.path());
+    // The first versions move to `Past`. The others are in `Log` and in `Current`.
+    for versions in 1..=3 {
+        overwrite(&mut store, || random.bytes(VALUE_BYTES));
+        assert_eq!(value_bytes(directory.path()), versions * KEYS * VALUE_BYTES);
+    }
+    assert!(bytes_of(directory.path()) < value_bytes(directory.path()) + KEYS * VALUE_BYTES / 2);
+    compact(&mut store);
+    store.engine().views().defragment().unwrap();
+    let left = value_bytes(directory.path());
+    assert!(left <= (KEYS + 1) * VALUE_BYTES, "{left} bytes are left");
+}
+
+// Guarantee (store): Large values are compressed where that saves space.
+#[test]
+fn repetitive_values_are_compressed() {
+    let (directory, mut random) = (quick_directory(), Random(2));
+    let mut store = open_separated(directory.path());
+    let value = Bytes::from(random.bytes(VALUE_BYTES / 10).repeat(10));
+    overwrite(&mut store, || value.clone());
+    assert!(value_bytes(directory.path()) < KEYS * VALUE_BYTES / 5);
+    drop(store);
+    let found = open(directory.path()).view().range(&reading(KeyRange::all())).unwrap().kvs;
+    assert!(found.len() as u64 == KEYS && found.iter().all(|kv| kv.value == value));
+}
+
+// Guarantee (store): Lists without values, counts and compactions read no large value.
+#[test]
+fn what_needs_no_values_works_while_their_files_are_garbled() {
+    let (directory, mut random) = (quick_directory(), Random(3));
+    let mut store = open_separated(directory.path());
+    (0..2).for_each(|_| overwrite(&mut store, || random.bytes(VALUE_BYTES)));
+    drop(store);
+    for file in value_files(directory.path()) {
+        fs::write(&file, random.bytes(file.metadata().unwrap().len())).unwrap();
+    }
+    let mut store = open(directory.path());
+    for revision in [0, 1 + KEYS as Revision] {
+        let all = RangeRequest { revision, ..reading(KeyRange::all()) };
+        let keys = store.view().range(&RangeRequest { keys_only: true, ..all.clone() }).unwrap();
+        assert_eq!((keys.count as u64, keys.kvs.len() as u64), (KEYS, KEYS));
+        let error = store.view().range(&all).unwrap_err().to_string();
+        assert!(error.contains("generation-1/values/") && error.contains("checksum"), "{error}");
+    }
+    compact(&mut store);
+}
+
+// Guarantee (store): A store with a missing or shortened value file does not open, and names it.
+#[test]
+fn a_missing_or_short_value_file_is_refused_and_a_leftover_is_removed() {
+    let (directory, mut random) = (quick_directory(), Random(4));
+    overwrite(&mut open_separated(directory.path()), || random.bytes(VALUE_BYTES));
+    let files = value_files(directory.path());
+    let (file, whole) = (&files[0], fs::read(&files[0]).unwrap());
+    let refusal = || try_open(directory.path()).map(drop).unwrap_err().to_string();
+    fs::write(file, &whole[1..]).unwrap();
+    assert!(refusal().contains(file.to_str().unwrap()), "{}", refusal());
+    fs::remove_file(file).unwrap();
+    assert!(refusal().contains(file.to_str().unwrap()), "{}", refusal());
+    fs::write(file, whole).unwrap();
+    fs::write(file.with_file_name("999"), "a flush that a crash has cut off").unwrap();
+    open(directory.path()).view().hash().unwrap();
+    assert_eq!(value_files(directory.path()), files);
+}
+
+/// Runs the background jobs until the store is converted, and calls `after` each step.
+fn convert(store: &Store<FjallKv>, mut after: impl FnMut()) {
+    let views = store.engine().views();
+    views.separate_values().unwrap();
+    for step in 0.. {
+        after();
+        if !views.is_converting() {
+            return;
+        }
+        assert!(step < STEPS_MAX, "expected the end of the conversion");
+        store.engine().step(Job::Flush);
+        store.engine().step(Job::Compact);
+    }
+}
+
+// Guarantee (store): A crash at any step of the conversion to format 4 loses nothing, and the next
+// start completes it.
+#[test]
+fn a_crash_at_each_step_of_the_conversion_loses_nothing() {
+    let (directory, mut random) = (quick_directory(), Random(5));
+    let mut store = open(directory.path());
+    overwrite(&mut store, || random.bytes(VALUE_BYTES));
+    compact(&mut store);
+    (0..2).for_each(|_| overwrite(&mut store, || random.bytes(VALUE_BYTES)));
+    let (expected, mut crashes) = (store.view().hash().unwrap(), Vec::new());
+    let crash = || {
+        crashes.push(quick_directory());
+        copy(directory.path(), crashes.last().unwrap().path());
+    };
+    convert(&store, crash);
+    assert!(crashes.len() > 10, "expected a conversion in many steps, found {}", crashes.len());
+    for (step, crashed) in crashes.iter().enumerate() {
+        // Within a step, the value file is written before the table that points to it.
+        let next = crashes.get(step + 1).map_or_else(Vec::new, |next| value_files(next.path()));
+        let values = crashed.path().join("generation-1/values");
+        for file in next.iter().filter(|file| !values.join(file.file_name().unwrap()).exists()) {
+            let bytes = fs::read(file).unwrap();
+            fs::create_dir_all(&values).unwrap();
+            fs::write(values.join(file.file_name().unwrap()), &bytes[..bytes.len() >> (step % 2)]).unwrap();
+        }
+        let store = open(crashed.path());
+        assert_eq!(store.view().hash(), Ok(expected), "after step {step}");
+        convert(&store, || {});
+        store.engine().views().defragment().unwrap();
+        assert_eq!(store.view().hash(), Ok(expected), "converted after step {step}");
+        assert_eq!(value_bytes(crashed.path()), 3 * KEYS * VALUE_BYTES, "after step {step}");
+        assert!(store.size_bytes() < 4 * KEYS * VALUE_BYTES, "the tables keep values after step {step}");
+    }
+}
