@@ -25,6 +25,7 @@ mod log_directory;
 pub mod membership;
 mod new_member;
 mod open;
+pub mod padding;
 pub mod peer_url;
 mod placeholder;
 pub mod requests;

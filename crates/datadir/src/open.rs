@@ -23,7 +23,7 @@ use crate::lives::LivesRecord;
 use crate::membership::Membership;
 use crate::set_aside::set_diverged_aside;
 use crate::timed_kv::{Engine, TimedKv};
-use crate::{identity, panic_text, placeholder};
+use crate::{identity, padding, panic_text, placeholder};
 
 /// An open data directory.
 pub struct DataDir {
@@ -145,7 +145,9 @@ fn open_log(
     let mut saved = Vec::new();
     for record in recovered {
         let (number, bytes) = record?;
-        saved.push(Write::decode(bytes).ok_or(StartError::Record { record: number.0 })?);
+        saved.push(
+            padding::unpad(bytes).and_then(Write::decode).ok_or(StartError::Record { record: number.0 })?,
+        );
     }
     Ok((id, log, saved))
 }

@@ -209,11 +209,10 @@ impl Log {
         if payloads.is_empty() {
             return Ok(first..first);
         }
-        let limit = self.active().segment_bytes as usize - END_RESERVE_BYTES;
-        if self.tail.end() + MARK_FRAME_BYTES + bytes > limit {
+        if !self.fits(bytes) {
             self.roll()?;
         }
-        if self.tail.waiting_bytes() == 0 && self.marked_to < self.durable_to {
+        if self.owes_mark() {
             self.push_mark(FrameKind::Mark);
         }
         let segment_first = self.active().first;
@@ -226,6 +225,15 @@ impl Log {
             self.write()?;
         }
         Ok(first..self.next)
+    }
+
+    /// The bytes that stay free in the last block if frames of `bytes` are appended now. The next
+    /// sync writes that block again, unless a longer record fills it. `None` if the segment has no
+    /// room for that.
+    #[must_use]
+    pub fn room_in_block(&self, bytes: usize) -> Option<usize> {
+        let end = self.tail.end() + usize::from(self.owes_mark()) * MARK_FRAME_BYTES + bytes;
+        Some(end.next_multiple_of(BLOCK_BYTES) - end).filter(|room| self.fits(bytes + room))
     }
 
     /// Makes all records durable with one `fdatasync`. Returns the number of the next record.
@@ -331,6 +339,16 @@ impl Log {
 
     fn active(&self) -> &SegmentHeader {
         self.segments.back().expect("a log always has an active segment")
+    }
+
+    /// Whether the active segment has room for frames of this size.
+    fn fits(&self, bytes: usize) -> bool {
+        self.tail.end() + MARK_FRAME_BYTES + bytes <= self.active().segment_bytes as usize - END_RESERVE_BYTES
+    }
+
+    /// Whether the next append begins with a mark.
+    fn owes_mark(&self) -> bool {
+        self.tail.waiting_bytes() == 0 && self.marked_to < self.durable_to
     }
 
     fn batch_bytes<P: AsRef<[u8]>>(&self, payloads: &[P]) -> Result<usize, LogError> {

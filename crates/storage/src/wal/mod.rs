@@ -104,7 +104,8 @@
 //! given the address of each page: otherwise 32 KB and their sync took a tenth longer, and 280 KB a
 //! quarter. The last partial block is written again with what follows it. That costs no more than
 //! padding every write to whole blocks or sectors, which would give a small record sixteen times
-//! its space. So nothing is padded. `benches/log_ratio.rs` measures the log beside the raw file.
+//! its space. So the log pads nothing, and its owner may pad large records
+//! ([`Log::room_in_block`]). `benches/log_ratio.rs` measures the log beside the raw file.
 //!
 //! # Left out
 //!

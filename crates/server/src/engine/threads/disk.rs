@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use synod_datadir::records_of;
+use synod_datadir::{padding, records_of};
 use synod_machine::Ticket;
 use synod_storage::wal::format::frame_bytes;
 use synod_storage::wal::{Log, LogError, RecordNumber};
@@ -26,6 +26,8 @@ pub struct Disk {
     log: Log,
     shared: Arc<Shared>,
     settle_at: Option<Instant>,
+    /// Whether records may be padded, because no older version opens the store any more.
+    may_pad: bool,
     /// Once set, nothing more is written.
     failure: Option<LogError>,
 }
@@ -37,21 +39,25 @@ pub fn is_quick(writes: &[Bytes]) -> bool {
 
 impl Disk {
     pub fn new(log: Log, shared: Arc<Shared>) -> Disk {
-        Disk { log, shared, settle_at: None, failure: None }
+        Disk { log, shared, settle_at: None, may_pad: false, failure: None }
     }
 
     fn write(&mut self, works: &mut VecDeque<DiskWork>) -> Result<(), LogError> {
         let mut forget = None;
         let mut last = None;
         let woke = Instant::now();
-        for work in works.drain(..) {
+        self.may_pad = self.may_pad || self.shared.store.views.separates_values();
+        while let Some(work) = works.pop_front() {
             match work {
-                DiskWork::Append { first, writes } => {
+                DiskWork::Append { first, mut writes } => {
                     assert_eq!(self.log.next_number().0, first.0, "a ticket is its record's number");
-                    append(&mut self.log, &writes)?;
-                    self.shared.disk.progress().step();
                     let bytes: usize = writes.iter().map(|write| frame_bytes(write.len())).sum();
                     self.shared.metrics.wal_write_bytes.inc_by(signed(bytes as u64));
+                    if self.may_pad && works.is_empty() {
+                        padding::pad(&self.log, &mut writes);
+                    }
+                    append(&mut self.log, &writes)?;
+                    self.shared.disk.progress().step();
                     last = Some(Ticket(self.log.next_number().0 - 1));
                 }
                 DiskWork::Forget { before } => forget = Some(before),

@@ -1,0 +1,86 @@
+//! Pads records of the log to the end of a block.
+//!
+//! A sync writes whole blocks, so it writes the last block of the sync before it again. With
+//! records of 2 kB that is more than half of all bytes. Padding prevents it, at the price of space
+//! in the log. Versions before 0.1.3 refuse a padded record, so only a member whose store they
+//! refuse too writes one.
+//!
+//! ```text
+//! padded record = ff · length of the write (4, little-endian) · write · zeros
+//! ```
+
+use bytes::{Buf as _, BufMut as _, Bytes};
+use synod_storage::wal::Log;
+use synod_storage::wal::format::{FRAME_HEADER_BYTES, frame_bytes};
+
+/// No write begins with it, because its first byte is its version.
+const TAG: u8 = 0xff;
+const HEAD_BYTES: usize = 5;
+/// A longer write is not worth a copy.
+const WRITE_BYTES_MAX: usize = 64 << 10;
+
+/// Pads the last of the `writes` that are about to be appended and synced, if as many bytes again
+/// would not fit into its block. So padding at most doubles their size.
+pub fn pad(log: &Log, writes: &mut [Bytes]) {
+    let bytes = writes.iter().map(|write| frame_bytes(write.len())).sum();
+    let room = log.room_in_block(bytes).filter(|room| (HEAD_BYTES..bytes).contains(room));
+    let last = writes.last_mut().filter(|last| last.len() <= WRITE_BYTES_MAX);
+    let (Some(room), Some(last)) = (room, last) else { return };
+    let length = frame_bytes(last.len()) - FRAME_HEADER_BYTES + room;
+    let mut padded = Vec::with_capacity(length);
+    padded.put_u8(TAG);
+    padded.put_u32_le(last.len() as u32);
+    padded.extend_from_slice(last);
+    padded.resize(length, 0);
+    *last = padded.into();
+}
+
+/// The write in a record, which may be padded. `None` if the record is malformed.
+pub(crate) fn unpad(mut record: Bytes) -> Option<Bytes> {
+    if record.first() != Some(&TAG) {
+        return Some(record);
+    }
+    record.advance(1);
+    let length = record.try_get_u32_le().ok()? as usize;
+    (length <= record.len()).then(|| record.slice(..length))
+}
+
+#[cfg(test)]
+mod tests {
+    use synod_storage::wal::LogOptions;
+    use synod_storage::wal::format::BLOCK_BYTES;
+
+    use super::*;
+
+    // Guarantee (store): A sync of large records does not write the block before them again.
+    #[test]
+    fn large_writes_end_with_a_block_and_all_come_back_unchanged() {
+        let directory = tempfile::tempdir().unwrap();
+        let options = || LogOptions { segment_bytes: 16 * BLOCK_BYTES, ..LogOptions::default() };
+        let (mut log, _) = Log::open(directory.path(), options()).unwrap();
+        let (mut written, mut padded) = (Vec::new(), 0);
+        for length in (1..9_000).step_by(173) {
+            let mut writes = [Bytes::from(vec![1; 9]), Bytes::from(vec![2; length])];
+            written.extend(writes.clone());
+            pad(&log, &mut writes);
+            log.append(&writes).unwrap();
+            assert!(writes[1].len() < 2 * length + 100, "{length} bytes became {}", writes[1].len());
+            if writes[1].len() > length {
+                assert_eq!(log.room_in_block(0), Some(0), "after {length} bytes");
+                padded += 1;
+            }
+            log.sync().unwrap();
+        }
+        assert!(padded > 30, "only {padded} were padded");
+        drop(log);
+        let (_, recovered) = Log::open(directory.path(), options()).unwrap();
+        assert!(recovered.map(|record| unpad(record.unwrap().1).unwrap()).eq(written));
+    }
+
+    #[test]
+    fn a_length_beyond_the_record_is_refused() {
+        for record in [&b"\xff"[..], b"\xff\x02\0\0\0a"] {
+            assert_eq!(unpad(Bytes::from_static(record)), None);
+        }
+    }
+}
