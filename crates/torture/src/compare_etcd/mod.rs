@@ -11,6 +11,7 @@
 
 mod check_perf;
 mod failover;
+mod large_objects;
 mod larger_than_memory;
 mod log;
 mod memory;
@@ -66,6 +67,11 @@ pub struct CompareEtcd {
     /// size and connections; takes five minutes
     #[arg(long, conflicts_with_all = ["larger", "check_perf", "whole", "only"])]
     ten_times: bool,
+    /// Measure only Synod, while 8 GB of objects are rewritten for so many minutes in a member with
+    /// 1 GiB of memory; needs 40 GB of disk
+    #[arg(long, value_name = "MINUTES", conflicts_with_all = ["larger", "check_perf", "whole", "only", "ten_times"])]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..))]
+    churn: Option<u32>,
     /// Measure everything, the rows of --larger and --check-perf too; takes most of an hour a round
     #[arg(long, conflicts_with_all = ["larger", "check_perf", "only"])]
     whole: bool,
@@ -79,6 +85,10 @@ impl CompareEtcd {
         let synod = Program::find(ServerKind::Synod, self.synod.clone())?;
         if self.ten_times {
             print!("{}", ten_times::measure(&synod).await?);
+            return Ok(());
+        }
+        if let Some(minutes) = self.churn {
+            print!("{}", large_objects::churn(&synod, u64::from(minutes) * 60).await?);
             return Ok(());
         }
         let etcd =
@@ -108,6 +118,11 @@ impl CompareEtcd {
                     million::measure(program, &generator, &mut table).await?;
                 }
             }
+            for load in large_objects::LOADS.iter().filter(|load| is_usual && self.wants(load.name)) {
+                for program in each(load.name.into()) {
+                    large_objects::measure(load, program, &generator, &mut table).await?;
+                }
+            }
             for load in &loads {
                 each(format!("check perf {load}"))
                     .try_for_each(|one| check_perf::measure(one, load, &mut table))?;
@@ -124,7 +139,9 @@ impl CompareEtcd {
         }
         print!("{}", if self.markdown { table.markdown() } else { table.text() });
         if !self.whole {
-            eprintln!("--check-perf, --larger and --ten-times measure more, and --whole compares everything");
+            eprintln!(
+                "--check-perf, --churn, --larger and --ten-times measure more, and --whole compares everything"
+            );
         }
         Ok(())
     }

@@ -94,6 +94,12 @@ impl Server {
         self.of_each("stat", |stat| Some(ticks_of(stat)? / TICKS_PER_SECOND))
     }
 
+    /// The bytes that all members have written to their disks.
+    pub fn written(&self) -> anyhow::Result<f64> {
+        let bytes = |io: &str| io.lines().find_map(|line| line.strip_prefix("write_bytes: "))?.parse().ok();
+        Ok(self.of_each("io", bytes)?.iter().sum())
+    }
+
     /// The resident memory of the largest member, in bytes.
     pub fn resident(&self) -> anyhow::Result<f64> {
         self.memory("VmRSS:")

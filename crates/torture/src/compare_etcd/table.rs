@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 use anyhow::Context as _;
 use synod_harness::ServerKind;
 
-/// A quantity that is measured. The targets of the first four are ratios to etcd's figure, and the
+/// A quantity that is measured. The targets of the first five are ratios to etcd's figure, and the
 /// others are limits for Synod's own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Figure {
@@ -18,6 +18,8 @@ pub enum Figure {
     P99,
     /// CPU time of all members per answer, in microseconds.
     Cpu,
+    /// Bytes that all members write to their disks per answer.
+    Written,
     Seconds,
     /// CPU time of all members, as a share of one core.
     CpuShare,
@@ -55,6 +57,7 @@ impl Figure {
             Self::P50 => ("p50, ms", 1.0, 2),
             Self::P99 => ("p99, ms", 1.0, 1),
             Self::Cpu => ("CPU, us", 1.0, 0),
+            Self::Written => ("written, kB", 1e-3, 1),
             Self::Seconds => ("time, s", 1.0, 2),
             Self::CpuShare => ("of a core, %", 100.0, 2),
             Self::Resident => ("resident, MB", 1e-6, 0),
@@ -75,8 +78,11 @@ impl Figure {
     }
 
     fn verdict(self, target: f64, ours: f64, ratio: Option<f64>) -> String {
-        let (found, shown) =
-            if self <= Self::Cpu { (ratio, format!("{target:.2}")) } else { (Some(ours), self.show(target)) };
+        let (found, shown) = if self <= Self::Written {
+            (ratio, format!("{target:.2}"))
+        } else {
+            (Some(ours), self.show(target))
+        };
         let (sign, is_reached) = match self {
             Self::Rate => (">=", found.map(|found| found >= target)),
             _ => ("<=", found.map(|found| found <= target)),
@@ -135,7 +141,7 @@ impl Table {
                 .to_owned();
         for row in &self.0 {
             let (name, cells) = (row.name.as_str(), row.cells());
-            if cells.len() != LOAD_FIGURES {
+            if cells.len() != LOAD_FIGURES || cells[0][0] != Figure::Rate.name() {
                 for (index, cell) in cells.iter().enumerate() {
                     let _ =
                         writeln!(others, "| {} | {} |", if index == 0 { name } else { "" }, cell.join(" | "));
