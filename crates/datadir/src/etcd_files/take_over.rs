@@ -65,7 +65,8 @@ pub struct TakenOver {
     pub notes: Vec<String>,
 }
 
-/// Why the data of an etcd is not taken over. The directory is as it was.
+/// Why the data of an etcd is not taken over. etcd's files are unchanged, but those of an earlier
+/// take-over may have got a number.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum TakeOverError {
@@ -94,7 +95,12 @@ pub enum TakeOverError {
     )]
     Behind(PathBuf),
     /// etcd has run again after a take-over that was all but finished, and has begun without data.
-    #[error("{}: etcd's files were kept here before: remove or rename them", .0.display())]
+    #[error(
+        "etcd has run after a take-over that was almost finished, and has begun without data. Your data is in {} and in \
+         {FRESH} beside it: keep both. Move `member` out of the data directory, and etcd's new log out of --wal-dir, and \
+         start Synod again",
+        .0.display()
+    )]
     Kept(PathBuf),
     /// The database file has no log beside it.
     #[error(

@@ -478,6 +478,10 @@ fn an_etcd_that_ran_before_the_last_rename_does_not_replace_the_import() {
     fs::rename(etcd.path("member"), etcd.path("member.from-etcd")).expect("as before the last step");
     etcd.write();
     assert!(matches!(take_over_etcd(etcd.directory.path()), Err(TakeOverError::Kept(_))));
+    // The advice of the error.
+    fs::remove_dir_all(etcd.path("member")).expect("moved away");
+    take_over_etcd(etcd.directory.path()).expect("finished");
+    assert_eq!(etcd.keys(), ["a=one", "b=two"]);
 }
 
 #[test]

@@ -131,13 +131,22 @@ impl Log {
     /// Replaces everything after `after`, which is not committed, by these updates. Returns whether
     /// they fit.
     pub fn replace_after(&mut self, after: Lsn, updates: &[Update]) -> bool {
-        self.change(|log| log.replace_after(after, &each(updates.to_vec())))
+        let fits = self.keyed.replace_after(after, &each(updates.to_vec()));
+        if fits {
+            self.updates.split_off(&after.next());
+            self.updates.extend(updates.iter().map(|update| (update.lsn, update.clone())));
+        }
+        fits
     }
 
     /// Commits the updates up to `lsn`, and returns those that were not committed before. Of the
     /// committed ones, `retained_max` stay in the log, and all after `needed`.
     pub fn commit(&mut self, lsn: Lsn, needed: Lsn, retained_max: u64) -> Vec<Update> {
-        each(self.change(|log| log.commit(lsn, needed, retained_max)))
+        let committed = self.keyed.commit(lsn, needed, retained_max);
+        while self.updates.len() > self.keyed.len() {
+            self.updates.pop_first();
+        }
+        each(committed)
     }
 
     /// The committed value of a register.
@@ -148,12 +157,6 @@ impl Log {
     /// The last update of a register that is not committed.
     pub fn pending(&self, key: Key) -> Option<&Update> {
         self.get(self.keyed.pending_of(&key)?.lsn)
-    }
-
-    fn change<T>(&mut self, change: impl FnOnce(&mut KeyedLog) -> T) -> T {
-        let result = change(&mut self.keyed);
-        *self = core::mem::take(&mut self.keyed).into();
-        result
     }
 }
 

@@ -15,8 +15,8 @@ use super::registers;
 use crate::entry::*;
 use crate::mechanism::released::released_entry;
 
-released_entry!(Chain: ChainMechanism, Servers, Servers::of, Servers::client_history);
-released_entry!(PrimaryBackup: PrimaryBackupMechanism, Servers, Servers::of, Servers::client_history);
+released_entry!(Chain: ChainMechanism, Servers, Servers::of, Servers::checked_history);
+released_entry!(PrimaryBackup: PrimaryBackupMechanism, Servers, Servers::of, Servers::checked_history);
 
 mod machine {
     use synod_protocols::replication::view_service::{Command, Config, Key};

@@ -78,8 +78,14 @@ impl Servers {
         }
     }
 
-    pub(super) fn client_history(&mut self) -> Result<&mut ClientHistory, &'static str> {
-        Ok(&mut self.registers.history)
+    /// The clients' history.
+    pub fn client_history(&mut self) -> &mut ClientHistory {
+        &mut self.registers.history
+    }
+
+    /// The same, in the form that a mechanism gives it.
+    pub(super) fn checked_history(&mut self) -> Result<&mut ClientHistory, &'static str> {
+        Ok(self.client_history())
     }
 
     fn reads_everywhere(&self) -> bool {

@@ -43,7 +43,7 @@ macro_rules! mechanism {
             fn client_history(
                 subject: &mut Self::Subject,
             ) -> Result<&mut crate::client_history::ClientHistory, &'static str> {
-                subject.ensemble_mut().client_history()
+                subject.ensemble_mut().checked_history()
             }
 
             fn space(&self, settings: &Settings) -> synod_sim::Swarm {

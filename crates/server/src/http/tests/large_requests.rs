@@ -39,3 +39,24 @@ fn a_large_request_is_refused_while_too_many_bytes_wait() {
         assert_eq!(put(world, 10_000).await, None);
     });
 }
+
+#[test]
+fn a_stream_that_waits_for_its_user_counts_too() {
+    within(Windows::Wide, usize::MAX, async |world| {
+        world.socket.make_room(usize::MAX);
+        world.member.is_guarded.store(true, std::sync::atomic::Ordering::Relaxed);
+        let permits = &world.dispatch.byte_permits;
+        permits.forget_permits(permits.available_permits() - 15_000);
+        for expected in [None, Some(Code::ResourceExhausted as u32)] {
+            let request = pb::RangeRequest { key: vec![1; 10_000].into(), ..Default::default() };
+            let stream = world.client.call("/etcdserverpb.KV/RangeStream");
+            world.client.send(stream, &[request.encode_to_vec()], true);
+            world.rest().await;
+            assert_eq!(world.client.streams[&stream].status, expected);
+        }
+        // Without an answer the user is not found, and the call ends.
+        world.member.asked.lock().unwrap().clear();
+        world.rest().await;
+        assert_eq!(world.dispatch.byte_permits.available_permits(), 15_000);
+    });
+}

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 
 use bytes::Bytes;
+use synod_database::auth::Caller;
 use synod_storage::kv::{MemoryKv, MemorySnapshot};
 use synod_storage::mvcc::{
     Event, EventKind, Events, KeyRange, KeyValue, LeaseId, Operation, Outcome, PutRequest, PutResponse,
@@ -13,9 +14,9 @@ use synod_storage::mvcc::{
 use tokio::sync::{mpsc, oneshot};
 
 use crate::member_api::{
-    Applied, Consistency, HashKv, Identity, LeaseTimeToLive, Member, MemberApi, Pieces, Position, RangeView,
-    Read, RequestError, STREAM_OUTPUTS_MAX, SnapshotFormat, Status, WatchControl, WatchControls, WatchId,
-    WatchOutput, WatchStream,
+    Applied, Consistency, Credentials, HashKv, Identity, LeaseTimeToLive, Member, MemberApi, Need, Pieces,
+    Position, RangeView, Read, RequestError, STREAM_OUTPUTS_MAX, SnapshotFormat, Status, WatchControl,
+    WatchControls, WatchId, WatchOutput, WatchStream,
 };
 
 #[derive(Default)]
@@ -24,6 +25,8 @@ pub struct Scripted {
     pub asked: Mutex<VecDeque<oneshot::Sender<()>>>,
     /// From now on it responds at once.
     pub is_prompt: AtomicBool,
+    /// Whether calls wait for their user.
+    pub is_guarded: AtomicBool,
     /// Watch streams in the order in which they were opened.
     pub watches: Mutex<Vec<Watches>>,
     /// Snapshots in the order of their requests.
@@ -131,6 +134,14 @@ impl MemberApi for Scripted {
 
     fn position(&self) -> Position {
         Position { revision: 1, term: 1, leader: Some(1), is_learner: false }
+    }
+
+    fn is_guarded(&self) -> bool {
+        self.is_guarded.load(Ordering::Relaxed)
+    }
+
+    async fn identify(&self, _credentials: Credentials, _need: Need) -> Result<Caller, RequestError> {
+        self.answer().await.map(|()| Caller::Nobody)
     }
 
     fn hold(&self) {

@@ -15,6 +15,14 @@ use crate::mechanism::released::released_entry;
 
 released_entry!(Quorum: QuorumMechanism, Replicas, replicas, Replicas::client_history);
 
+impl Replicas {
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to client_history")]
+    pub fn chronicle(&mut self) -> Result<&mut crate::client_history::ClientHistory, &'static str> {
+        self.client_history()
+    }
+}
+
 fn replicas(plan: &Plan, settings: &Settings) -> Replicas {
     Replicas::of(plan, settings, sizes(settings, plan.nodes))
 }
