@@ -214,6 +214,8 @@ metrics! {
     store_format: Gauge = "synod_store_format";
     /// Whether values of the format before are still being moved.
     store_converting: Gauge = "synod_store_converting";
+    /// Whether the store fails to free the space of dead values, or to convert its values.
+    store_collector_failing: Gauge = "synod_store_collector_failing";
     /// Ranges read in this member's store, also by transactions and their comparisons.
     ranges: Counter = "etcd_mvcc_range" | "etcd_debugging_mvcc_range";
     /// Puts applied to this member's store, also in transactions.

@@ -156,8 +156,10 @@ impl Member {
         let commit_seconds = metrics.backend_commit_seconds.clone();
         let opened = synod_datadir::open(&config, move |took| commit_seconds.observe(took.as_secs_f64()))?;
         let DataDir { id: directory_id, log, saved, replica, views, commit_progress, .. } = opened;
-        let convert_after =
-            store_format::at_start(&views, options.store_format, replica.point().index.0 == 0);
+        // The store of an older version may be empty too, if all its entries are still in the log.
+        let is_new =
+            replica.point().index.0 == 0 && !saved.iter().any(|write| matches!(write, Write::Boot { .. }));
+        let convert_after = store_format::at_start(&views, options.store_format, is_new);
         let is_recovering = opened.lives.guard.condition != Condition::Sound;
         let mut node_config = node_config(&config, retained_entries_max)?;
         (node_config.votes, node_config.recovers) = (votes, is_recovering);

@@ -145,6 +145,8 @@ pub struct Watchdog {
     parts: Parts,
     /// What the node was told last.
     is_unfit: bool,
+    /// Whether the store's collector failed at the last check.
+    collector_fails: bool,
 }
 
 impl Watchdog {
@@ -180,7 +182,7 @@ impl Watchdog {
             Part::new("io", "a thread that serves sockets has not answered", long, responses)
                 .fatal_after(FATAL_AFTER),
         ]);
-        Watchdog { handle, parts, is_unfit: false }
+        Watchdog { handle, parts, is_unfit: false, collector_fails: false }
     }
 
     /// Runs until the sender is dropped.
@@ -215,6 +217,22 @@ impl Watchdog {
         }
         // This comes last: a program that embeds the member may write its log to the stalled disk.
         log_changes(&before, &complaints);
+        self.check_collector();
+    }
+
+    /// No request waits for the collector, so its failure is no complaint.
+    fn check_collector(&mut self) {
+        let trouble = self.handle.shared.store.views.collector_trouble();
+        self.handle.shared.metrics.store_collector_failing.set(i64::from(trouble.is_some()));
+        match (std::mem::replace(&mut self.collector_fails, trouble.is_some()), trouble) {
+            (false, Some(trouble)) => tracing::warn!(
+                "the store cannot move or remove values, and keeps trying: {}: {}",
+                trouble.doing,
+                trouble.cause
+            ),
+            (true, None) => tracing::info!("the store moves and removes values again"),
+            _ => {}
+        }
     }
 }
 

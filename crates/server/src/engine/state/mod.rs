@@ -13,7 +13,7 @@ pub mod members;
 pub mod questions;
 pub mod recovery;
 pub mod shards;
-mod store;
+pub mod store;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

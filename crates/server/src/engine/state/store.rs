@@ -31,7 +31,7 @@ pub struct PublishedStore {
     compacted: AtomicI64,
     size_bytes: AtomicU64,
     /// The newest view, with the value of `published` before it was taken.
-    view: RwLock<Option<(u64, HeldView)>>,
+    view: Arc<RwLock<Option<(u64, HeldView)>>>,
     /// Counts at old revisions, which all views with these held keys share. A count is derived from
     /// that of a wider range, whose other keys may be gone after a move.
     count_cache: RwLock<(Option<Arc<SpanSet>>, Arc<CountCache>)>,
@@ -48,7 +48,7 @@ impl PublishedStore {
             revision: AtomicI64::new(0),
             compacted: AtomicI64::new(0),
             size_bytes: AtomicU64::new(0),
-            view: RwLock::default(),
+            view: Arc::default(),
             count_cache: RwLock::default(),
             view_dropped_at: Mutex::default(),
         }
@@ -120,16 +120,22 @@ impl PublishedStore {
         permit: OwnedSemaphorePermit,
         metrics: Arc<Metrics>,
     ) -> impl FnOnce() -> Result<(), KvError> + use<> {
-        let views = self.views.clone();
+        let (views, view) = (self.views.clone(), Arc::clone(&self.view));
         move || {
             let began = Instant::now();
             metrics.defragmenting.set(1);
             let result = views.defragment();
+            drop_view(&view);
             metrics.defragmenting.set(0);
             metrics.defrag_seconds.observe(began.elapsed().as_secs_f64());
             drop(permit);
             result
         }
+    }
+
+    /// Drops the newest view, which keeps the files that the engine has replaced without a write.
+    pub fn release_files(&self) {
+        drop_view(&self.view);
     }
 
     /// Drops the newest view if it is outdated, since it keeps memory and files. Does so once per
@@ -145,4 +151,10 @@ impl PublishedStore {
         newest.take_if(|newest| newest.0 < self.published.load(Ordering::Acquire));
         Ok(())
     }
+}
+
+fn drop_view(view: &RwLock<Option<(u64, HeldView)>>) {
+    let taken = view.write().unwrap_or_else(PoisonError::into_inner).take();
+    // Removing its files takes time, so the lock is released first.
+    drop(taken);
 }

@@ -7,6 +7,7 @@ use synod_storage::kv::FjallViews;
 
 use crate::engine::background;
 use crate::engine::options::StoreFormat;
+use crate::engine::state::store::PublishedStore;
 
 /// The time in which an upgrade can be taken back.
 const CONVERT_AFTER: Duration = Duration::from_secs(24 * 60 * 60);
@@ -37,8 +38,8 @@ pub fn at_start(views: &FjallViews, format: StoreFormat, is_new: bool) -> Option
 }
 
 /// Converts the store. Returns false if that cannot begin.
-pub async fn convert(views: FjallViews) -> bool {
-    let engine = views.clone();
+pub async fn convert(store: &PublishedStore) -> bool {
+    let engine = store.views.clone();
     let begun = match background::run("synod-convert", move || engine.separate_values()).await {
         Ok(Some(begun)) => begun.map_err(|error| error.to_string()),
         Ok(None) => Err("its thread has panicked".to_owned()),
@@ -49,8 +50,9 @@ pub async fn convert(views: FjallViews) -> bool {
         return false;
     }
     tracing::info!("converting the store to format 4, which versions before 0.1.3 cannot open");
-    while views.is_converting() {
+    while store.views.is_converting() {
         tokio::time::sleep(CHECK_EVERY).await;
+        store.release_files();
     }
     tracing::info!("converted the store to format 4");
     true

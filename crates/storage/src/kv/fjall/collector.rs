@@ -45,6 +45,8 @@ const STEP_TIME_MAX: Duration = Duration::from_millis(200);
 pub const REMOVED_FILES_MAX: usize = 16;
 /// No values are moved with less free space than this many memtables. The log needs space, too.
 const RESERVE_MEMTABLES: u64 = 8;
+/// The same for a conversion, which frees nothing until the tables are merged.
+const CONVERSION_RESERVE_MEMTABLES: u64 = 32;
 
 /// The collector of a generation.
 pub struct Collector {
@@ -99,7 +101,7 @@ impl Collector {
         self.is_thorough = is_thorough;
         self.phase = if !can_collect(&tables) {
             Phase::Remove
-        } else if is_unconverted(&tables) && self.check_room(&tables).is_ok() {
+        } else if is_unconverted(&tables) && (tables.bytes() == 0 || self.check_room(&tables).is_ok()) {
             Phase::Convert(Cursor::default())
         } else {
             // Without room for a conversion, the scan may make some.
@@ -175,7 +177,9 @@ impl Collector {
     /// value. Returns whether it has reached the end.
     fn move_values(&self, state: &EngineState, cursor: &mut Cursor, converts: bool) -> Result<bool, KvError> {
         let tables = state.tables();
-        self.check_room(&tables)?;
+        if tables.bytes() > 0 {
+            self.check_room(&tables)?;
+        }
         let layout = tables.generation().format().layout().filter(|_| converts);
         let (mut moved, mut entries, began) = (Memtable::default(), 0, Instant::now());
         let is_done = cursor.advance(&tables, |space, key, stored| {
@@ -205,7 +209,9 @@ impl Collector {
     }
 
     fn check_room(&self, tables: &Tables) -> Result<(), KvError> {
-        tables.generation().check_room("moving the values", RESERVE_MEMTABLES * self.layer_bytes)
+        let converts = is_unconverted(tables) && self.victims.is_empty();
+        let reserve = if converts { CONVERSION_RESERVE_MEMTABLES } else { RESERVE_MEMTABLES };
+        tables.generation().check_room("moving the values", reserve * self.layer_bytes)
     }
 
     fn count_small(&self, tables: &Tables) -> usize {
@@ -214,6 +220,15 @@ impl Collector {
 
     fn entries_max(&self) -> usize {
         (self.layer_bytes / BYTES_PER_ENTRY) as usize
+    }
+}
+
+/// The free space with which a conversion may begin: for a copy of the data, for its growth
+/// meanwhile, and for the log.
+pub fn room_to_convert(tables: &Tables) -> u64 {
+    match tables.live_bytes() {
+        0 => 0,
+        live => live + live / 4 + 2 * CONVERSION_RESERVE_MEMTABLES * tables.generation().table_bytes(),
     }
 }
 

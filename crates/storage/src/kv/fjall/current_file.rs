@@ -17,7 +17,7 @@ pub const CURRENT: &str = "CURRENT";
 pub const GENERATION_PREFIX: &str = "generation-";
 /// The format with all values in the tables.
 const FORMAT_WHOLE: &str = "format 3";
-/// The format with value files. Older programs refuse it, and quote this text.
+/// The format with value files. Older programs refuse it, and their error quotes this text.
 const FORMAT_SEPARATED: &str = "format 4, for Synod 0.1.3 or later";
 
 /// The content of `CURRENT`.

@@ -361,21 +361,32 @@ impl EngineState {
     }
 }
 
+impl Trouble {
+    fn describe(&self) -> EngineTrouble {
+        describe(&self.error, self.began.elapsed())
+    }
+}
+
+fn describe(error: &KvError, since: Duration) -> EngineTrouble {
+    let (doing, cause) = match error.clone() {
+        KvError::Failed { doing, cause } => (doing, cause),
+        KvError::Damaged { what, cause } => (what, cause),
+    };
+    EngineTrouble { doing, cause, since }
+}
+
 /// Recording and reporting failures.
 impl EngineState {
     /// An operation that fails and is retried, or the failure that has ended the engine.
     pub fn trouble(&self) -> Option<EngineTrouble> {
         let status = self.status();
-        let of = |error: &KvError, since| {
-            let (doing, cause) = match error.clone() {
-                KvError::Failed { doing, cause } => (doing, cause),
-                KvError::Damaged { what, cause } => (what, cause),
-            };
-            EngineTrouble { doing, cause, since }
-        };
-        let failed = status.failure.as_ref().map(|failure| of(failure, Duration::ZERO));
-        let tried = || status.troubles.iter().chain([&status.collector_trouble]).flatten().next();
-        failed.or_else(|| tried().map(|trouble| of(&trouble.error, trouble.began.elapsed())))
+        let failed = status.failure.as_ref().map(|failure| describe(failure, Duration::ZERO));
+        failed.or_else(|| status.troubles.iter().flatten().next().map(Trouble::describe))
+    }
+
+    /// The failure of the collector's last round.
+    pub fn collector_trouble(&self) -> Option<EngineTrouble> {
+        self.status().collector_trouble.as_ref().map(Trouble::describe)
     }
 
     /// Records the result of a job.

@@ -174,6 +174,11 @@ impl Generation {
         !self.has_leftovers.load(Ordering::Relaxed) && self.newest() == newest
     }
 
+    /// The size of a full memtable.
+    pub fn table_bytes(&self) -> u64 {
+        self.table_bytes
+    }
+
     pub fn format(&self) -> &Format {
         &self.format
     }

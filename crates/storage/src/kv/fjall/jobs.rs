@@ -58,6 +58,8 @@ struct BackgroundJob {
     request: Option<u64>,
     /// When the last round failed.
     failed_at: Option<Instant>,
+    /// The pause after that. An engine without threads has none.
+    round_pause: Duration,
 }
 
 impl BackgroundJob {
@@ -75,6 +77,7 @@ impl BackgroundJob {
             collector,
             request: None,
             failed_at: None,
+            round_pause: Duration::ZERO,
         }
     }
 
@@ -96,6 +99,7 @@ impl BackgroundJob {
 
     fn run(mut self, state: &EngineState) {
         priority::lower_priority();
+        self.round_pause = CHECK_INTERVAL;
         let generation = Arc::clone(&self.generation);
         while !generation.is_interrupted() {
             let seen = state.changes();
@@ -134,8 +138,10 @@ impl BackgroundJob {
     fn collect(&mut self, state: &EngineState) -> bool {
         let requested = state.requested(Job::Flush);
         let may_begin =
-            self.collector.is_idle() && self.failed_at.is_none_or(|at| at.elapsed() >= CHECK_INTERVAL);
-        if requested != self.request || (may_begin && self.collector.is_due(&state.tables(), 0)) {
+            self.collector.is_idle() && self.failed_at.is_none_or(|at| at.elapsed() >= self.round_pause);
+        // A failed round may have used up its own cause.
+        let is_due = || self.failed_at.is_some() || self.collector.is_due(&state.tables(), 0);
+        if requested != self.request || (may_begin && is_due()) {
             self.request = requested;
             self.collector.begin(state.tables(), requested.is_some());
         }

@@ -205,7 +205,7 @@ impl FjallViews {
             return Err(failure("separating values", "expected an engine that is empty or has a store"));
         }
         self.state.durable()?;
-        generation.check_room("converting the values", tables.live_bytes())?;
+        generation.check_room("converting the values", collector::room_to_convert(&tables))?;
         format.begin_separating()?;
         self.state.notify();
         Ok(())
@@ -218,7 +218,7 @@ impl FjallViews {
 
     /// Whether it has format 4, and values of the format before may still have to be moved.
     pub fn is_converting(&self) -> bool {
-        self.separates_values() && !self.state.tables().generation().values().ledger().is_converted
+        self.separates_values() && !self.state.tables().is_converted()
     }
 
     /// The approximate size of the content on disk and in memory.
@@ -240,6 +240,12 @@ impl FjallViews {
     /// there is neither.
     pub fn trouble(&self) -> Option<EngineTrouble> {
         self.state.trouble()
+    }
+
+    /// Why the space of dead values is not freed, or a conversion does not advance. That is tried
+    /// again, and reads and writes continue meanwhile.
+    pub fn collector_trouble(&self) -> Option<EngineTrouble> {
+        self.state.collector_trouble()
     }
 
     /// Announces that the engine will be closed. Then a wait for a flush or compaction ends at its

@@ -75,12 +75,15 @@ pub fn flush(
     let result = generation.flush(&stored, effect.growth, is_last, ledger.as_deref());
     if result.is_ok() {
         values.ledger().mark_durable(effect.released);
-    } else if generation.is_settled_at(before) {
+        return result;
+    }
+    values.ledger().note_failure(number, before);
+    if generation.is_settled_at(before) {
         // Each attempt on a full disk would leave another file.
-        values.ledger().discard(number);
+        values.ledger().discard_failed(before);
         let _ = values.remove_obsolete(usize::MAX);
     } else {
-        // A crash may still bring the table back, so the file is left to a scan.
+        // A crash may still bring the table back. The file is left to a later attempt, or a scan.
         values.ledger().released_bytes += written.unwrap_or(0);
     }
     result

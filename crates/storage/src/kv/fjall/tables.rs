@@ -42,6 +42,9 @@ pub struct Tables {
     /// The value files that the tables may point to, and their size.
     files: Arc<Files>,
     file_bytes: u64,
+    /// Copies from the ledger, whose lock may be held during a sync.
+    dead_file_bytes: u64,
+    is_converted: bool,
     /// The numbers of the tables, which the generation does not remove while these exist.
     _ids: Arc<[u64]>,
     newest: Option<SeqNo>,
@@ -78,7 +81,8 @@ impl Tables {
                 break (tables, to_scan);
             }
         };
-        let files = Arc::clone(&ledger.files);
+        let (files, dead_file_bytes, is_converted) =
+            (Arc::clone(&ledger.files), ledger.dead_bytes, ledger.is_converted);
         drop(ledger);
         let ids: Arc<[u64]> = tables.iter_tables().map(|table| table.id()).collect();
         readers.retain(|reader| reader.strong_count() > 0);
@@ -87,6 +91,8 @@ impl Tables {
             version: tables.id(),
             file_bytes: bytes_of(&files),
             files,
+            dead_file_bytes,
+            is_converted,
             table_bytes: tables.iter_tables().map(|table| table.metadata.file_size).sum(),
             _ids: ids,
             newest: tables.iter_tables().map(|table| table.get_highest_seqno()).max(),
@@ -122,7 +128,12 @@ impl Tables {
     /// Their size without dead data, as far as that is known.
     pub fn live_bytes(&self) -> u64 {
         let tables = self.generation.live_bytes().map_or(self.table_bytes, |live| live.min(self.table_bytes));
-        tables + self.file_bytes.saturating_sub(self.generation.values().ledger().dead_bytes)
+        tables + self.file_bytes.saturating_sub(self.dead_file_bytes)
+    }
+
+    /// Whether they have no large value of the format before.
+    pub fn is_converted(&self) -> bool {
+        self.is_converted
     }
 
     pub fn files(&self) -> &Files {

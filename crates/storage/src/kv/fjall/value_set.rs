@@ -16,6 +16,7 @@ use std::{
 };
 
 use bytes::{Buf as _, BufMut as _};
+use lsm_tree::SeqNo;
 
 use super::{
     KvError,
@@ -54,6 +55,9 @@ pub struct Ledger {
     unlisted: Files,
     /// Files that only old snapshots need.
     obsolete: Files,
+    /// The files of the flushes that have failed since the last good one, each with the newest entry
+    /// before it.
+    failed: Vec<(u64, Option<SeqNo>)>,
     next_number: u64,
     has_folder: bool,
 }
@@ -80,7 +84,7 @@ impl ValueSet {
         Ok(Self { folder, ledger: Mutex::new(ledger) })
     }
 
-    /// The lock is held for moments only.
+    /// Its holder may wait for a sync of the tree, so only background work takes the lock.
     pub fn ledger(&self) -> MutexGuard<'_, Ledger> {
         self.ledger.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -117,9 +121,17 @@ impl Ledger {
         Arc::make_mut(&mut self.files).insert(number, Arc::new(bytes));
     }
 
-    /// Takes back a file that no durable ledger has listed.
-    pub fn discard(&mut self, number: u64) {
-        self.obsolete.extend(Arc::make_mut(&mut self.files).remove_entry(&number));
+    /// Notes that the flush with this file has failed, on top of the entry `newest`.
+    pub fn note_failure(&mut self, number: u64, newest: Option<SeqNo>) {
+        self.failed.push((number, newest));
+    }
+
+    /// Takes back the files of the flushes that have failed on top of `newest`, which must still be
+    /// the newest entry after a crash. No durable ledger has listed them then.
+    pub fn discard_failed(&mut self, newest: Option<SeqNo>) {
+        for (number, _) in self.failed.extract_if(.., |(_, before)| *before == newest) {
+            self.obsolete.extend(Arc::make_mut(&mut self.files).remove_entry(&number));
+        }
     }
 
     /// Leaves out a file to which no entry points any more.
@@ -141,6 +153,7 @@ impl Ledger {
     pub fn mark_durable(&mut self, released_bytes: u64) {
         self.released_bytes += released_bytes;
         self.obsolete.append(&mut self.unlisted);
+        self.failed.clear();
     }
 
     fn decode(mut bytes: &[u8]) -> Option<Self> {

@@ -11,7 +11,10 @@ use synod_storage::{
     mvcc::*,
 };
 
-use super::room::bytes_of;
+use super::{
+    limits::{Limit, is_own_process},
+    room::bytes_of,
+};
 use crate::common::{self, Random, apply, copy, quick_directory, reading, sweep};
 
 const KEYS: u64 = 40;
@@ -174,4 +177,30 @@ fn a_crash_at_each_step_of_the_conversion_loses_nothing() {
         assert_eq!(value_bytes(crashed.path()), 3 * KEYS * VALUE_BYTES, "after step {step}");
         assert!(store.size_bytes() < 4 * KEYS * VALUE_BYTES, "the tables keep values after step {step}");
     }
+}
+
+// Guarantee (store): A failed round of the collector is repeated, and is no failure of the engine.
+#[test]
+fn a_conversion_goes_on_after_a_failure_at_any_step() {
+    if !is_own_process() {
+        return;
+    }
+    let (mut random, mut failures) = (Random(6), 0);
+    for failing_step in 0..12 {
+        let directory = quick_directory();
+        let mut store = open(directory.path());
+        overwrite(&mut store, || random.bytes(VALUE_BYTES));
+        let (engine, views) = (store.engine(), store.engine().views());
+        views.separate_values().unwrap();
+        for step in 0..30 {
+            let limited = (step == failing_step).then(|| Limit::FileBytes(1).set());
+            engine.step(Job::Flush);
+            drop(limited);
+            failures += usize::from(step == failing_step && views.collector_trouble().is_some());
+            assert_eq!(views.trouble(), None);
+            engine.step(Job::Compact);
+        }
+        assert_eq!((views.collector_trouble(), views.is_converting()), (None, false), "step {failing_step}");
+    }
+    assert!(failures > 5, "only {failures} steps have failed");
 }
