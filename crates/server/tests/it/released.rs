@@ -30,13 +30,15 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use pb::lease_client::LeaseClient;
 use pb::maintenance_client::MaintenanceClient;
-use synod_server::engine::{AutoCompaction, MemberConfig, PeerMember, restore};
+use synod_server::engine::{AutoCompaction, MemberConfig, MemberOptions, PeerMember, StoreFormat, restore};
 use synod_server::http::Options;
+use synod_server::member_api::MemberApi as _;
+use synod_server::metrics::Metrics;
 use synod_server::proto::etcdserverpb as pb;
 use synod_server::serve::{Running, ServeOptions};
 use tonic::transport::{Channel, Endpoint};
 
-use crate::cluster::support::{Cluster, Kv, ok, put, soon};
+use crate::cluster::support::{Cluster, Kv, ok, put, soon, wait_until};
 
 /// The ids that follow from the member's flags.
 const CLUSTER: u64 = 13_702_702_186_807_247_128;
@@ -77,14 +79,36 @@ fn config(free: &Cluster) -> MemberConfig {
     MemberConfig { cluster_id: CLUSTER, member_id: MEMBER, members, ..config }
 }
 
+/// The formats of three starts. The second converts the store, and the third reads the result.
+const FORMATS: [(StoreFormat, u8); 3] =
+    [(StoreFormat::Automatic, 3), (StoreFormat::Newest, 4), (StoreFormat::Automatic, 4)];
+
 async fn start(config: &MemberConfig) -> (Running, Channel) {
+    start_as(config, StoreFormat::Automatic).await
+}
+
+/// Waits until the member's store has this format, and is not being converted.
+async fn has_format(running: &Running, format: u8) {
+    let metrics = Metrics::new();
+    let lines = [format!("\nsynod_store_format {format}\n"), "\nsynod_store_converting 0\n".to_owned()];
+    let has_lines = async || {
+        running.handle().measure(&metrics);
+        lines.iter().all(|line| metrics.expose().contains(line))
+    };
+    wait_until("the store's format", has_lines).await;
+}
+
+async fn start_as(config: &MemberConfig, format: StoreFormat) -> (Running, Channel) {
+    let mut member = MemberOptions::default();
+    member.store_format = format;
     let options = ServeOptions {
         member: config.clone(),
         clients: vec![("127.0.0.1:0".parse().expect("an address"), None)],
         edge: Options::default(),
         auto_compaction: AutoCompaction::Off,
     };
-    let running = Running::start(options).await.expect("it opens what a released version stored");
+    let running = Running::start_with_options(options, member, Vec::new(), Metrics::new()).await;
+    let running = running.expect("it opens what a released version stored");
     let endpoint = Endpoint::from_shared(format!("http://{}", running.addresses()[0])).expect("a URL");
     let channel = soon(endpoint.connect()).await.expect("it listens");
     (running, channel)
@@ -128,7 +152,7 @@ async fn is_whole(channel: &Channel) {
 }
 
 // Guarantee (store): The data directory of every released version can be opened, read at any
-// revision, and written.
+// revision, written, and converted.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_data_of_every_released_version_are_read_and_go_on() {
     for version in versions() {
@@ -141,10 +165,13 @@ async fn the_data_of_every_released_version_are_read_and_go_on() {
         assert_eq!(answer.header.map(|header| header.revision), Some(NEWEST + 1), "revisions go on");
         running.stop().await;
         // The directory can be opened again after this version has changed it.
-        let (running, channel) = start(&config).await;
-        assert_eq!(all(&channel, 0).await.remove("/new").as_deref(), Some(&b"v"[..]));
-        assert_eq!(all(&channel, NEWEST).await, expected(NEWEST));
-        running.stop().await;
+        for (format, expected_format) in FORMATS {
+            let (running, channel) = start_as(&config, format).await;
+            has_format(&running, expected_format).await;
+            assert_eq!(all(&channel, 0).await.remove("/new").as_deref(), Some(&b"v"[..]));
+            assert_eq!(all(&channel, NEWEST).await, expected(NEWEST));
+            running.stop().await;
+        }
     }
 }
 

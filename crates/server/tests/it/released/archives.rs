@@ -22,7 +22,7 @@ use pb::auth_client::AuthClient;
 use pb::lease_client::LeaseClient;
 use pb::maintenance_client::MaintenanceClient;
 use serde_json::Value;
-use synod_server::engine::{MemberConfig, Membership, PeerMember, restore};
+use synod_server::engine::{MemberConfig, Membership, PeerMember, StoreFormat, restore};
 use synod_server::proto::shards::{ListRequest, shards_client::ShardsClient};
 use synod_server::proto::{etcdserverpb as pb, mvccpb};
 use synod_server::serve::Running;
@@ -30,7 +30,7 @@ use tempfile::TempDir;
 use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
 
-use super::start;
+use super::{FORMATS, has_format, start_as};
 use crate::cluster::support::{Cluster, Kv, get, put, soon, wait_for};
 
 /// Each archive, and the number of its members.
@@ -166,8 +166,8 @@ async fn answer<T>(mut call: impl AsyncFnMut() -> Result<Response<T>, Status>) -
 }
 
 /// Starts the members, and waits until each is up to date.
-async fn start_all(configs: &[MemberConfig]) -> Vec<(Running, Channel)> {
-    let members = futures_util::future::join_all(configs.iter().map(start)).await;
+async fn start_all(configs: &[MemberConfig], format: StoreFormat) -> Vec<(Running, Channel)> {
+    let members = futures_util::future::join_all(configs.iter().map(|config| start_as(config, format))).await;
     for (running, _) in &members {
         soon(running.handle().ready()).await;
     }
@@ -182,17 +182,17 @@ async fn every_member_gives_the_answers_of_the_released_version_and_goes_on() {
         let (archive, free) = (Archive::unpack(name), Cluster::down(size));
         let configs = archive.configs(&free);
         assert_eq!(configs.len(), size);
-        // The second start reads what this version has written.
-        for is_first in [true, false] {
-            let members = start_all(&configs).await;
-            for ((_, channel), config) in members.iter().zip(&configs) {
+        for (start, (format, expected_format)) in FORMATS.into_iter().enumerate() {
+            let members = start_all(&configs, format).await;
+            for ((running, channel), config) in members.iter().zip(&configs) {
+                has_format(running, expected_format).await;
                 archive.is_whole_at(channel).await;
                 if size > 1 {
                     archive.has_shards_at(channel, config).await;
                 }
             }
             let kv = Kv::new(members[0].1.clone());
-            if is_first {
+            if start == 0 {
                 answer(async || kv.clone().put(put("new", "v")).await).await;
             }
             let new = answer(async || kv.clone().range(get("new")).await).await.kvs;
@@ -209,7 +209,7 @@ async fn a_restored_snapshot_gives_the_answers_of_the_released_version() {
         let config = free.config(0);
         let restored = restore(&config, &archive.0.path().join("snapshot")).expect("it is restored");
         assert_eq!(restored.revision, archive.revision());
-        let (running, channel) = start_all(&[config]).await.remove(0);
+        let (running, channel) = start_all(&[config], StoreFormat::Automatic).await.remove(0);
         archive.is_whole_at(&channel).await;
         running.stop().await;
     }
