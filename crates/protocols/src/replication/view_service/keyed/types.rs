@@ -23,6 +23,7 @@ impl<const BYTES_MAX: usize> Datum for Bounded<BYTES_MAX> {
 
 /// An update in the log.
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct Update<K = Key, V = Value> {
     /// Its position.
     pub lsn: Lsn,
@@ -32,6 +33,13 @@ pub struct Update<K = Key, V = Value> {
     pub key: K,
     /// Its new value.
     pub value: V,
+}
+
+impl<K, V> Update<K, V> {
+    /// The update at this position, by which a request sets a register.
+    pub fn new(lsn: Lsn, request: RequestId, key: K, value: V) -> Self {
+        Update { lsn, request, key, value }
+    }
 }
 
 /// A request to a node.
