@@ -167,7 +167,8 @@ impl Case {
     fn hold(&mut self) {
         self.record("hold a view");
         let (disk, memory) = (self.disk().view(), self.memory.view());
-        let copy = self.random.one_in(6).then(|| {
+        // A store that has applied nothing has no state yet, and nobody copies it.
+        let copy = (self.random.one_in(6) && !self.log.is_empty()).then(|| {
             let directory = tempfile::tempdir().expect("a directory");
             let mut store = open(directory.path(), &self.options);
             if self.random.one_in(2) {
