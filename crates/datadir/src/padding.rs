@@ -1,9 +1,9 @@
 //! Pads records of the log to the end of a block.
 //!
-//! A sync writes whole blocks, so it writes the last block of the sync before it again. With
-//! records of 2 kB that is more than half of all bytes. Padding prevents it, at the price of space
-//! in the log. Versions before 0.1.3 refuse a padded record, so only a member whose store they
-//! refuse too writes one.
+//! A sync writes whole blocks, so it writes the last block of the sync before it again. Padding
+//! prevents that, at the price of space in the log. At a steady load of 2 kB values it saves a
+//! quarter of the bytes that the log writes. Versions before 0.1.3 refuse a padded record, so only
+//! a member whose store they refuse too writes one.
 //!
 //! ```text
 //! padded record = ff · length of the write (4, little-endian) · write · zeros

@@ -17,8 +17,8 @@
 //! as its key, and in the entries of `Current` that it replaces. It compares the bytes, so a wrong
 //! name only costs space.
 //!
-//! Nothing counts the pointers to a tail. The collector finds the files that are no longer worth
-//! keeping (`collector.rs`).
+//! Nothing counts the pointers to a tail. The collector finds the files that hold mostly dead tails
+//! (`collector.rs`).
 //!
 //! # Formats
 //! In format 3 all values are in the tables. Format 4 allows pointers as well, so the conversion is
