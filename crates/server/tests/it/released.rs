@@ -21,6 +21,7 @@
 
 mod archives;
 mod backend;
+mod formats;
 mod methods;
 
 use std::collections::BTreeMap;

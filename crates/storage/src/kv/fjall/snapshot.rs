@@ -10,7 +10,7 @@ use super::{
     memtable::Memtable,
     merged,
     tables::Tables,
-    value_pointer::{Stored, escape},
+    value_pointer::{Stored, escape, needs_escape},
 };
 
 /// A snapshot. It keeps its files and memtables.
@@ -140,9 +140,15 @@ fn stored(tables: &Tables, space: Space, key: &[u8]) -> Result<Option<Stored>, K
     tables.get(space, key)?.map(|entry| decode(tables.has_pointers(space), entry)).transpose()
 }
 
+/// A list passes every entry through here, so a plain one is not taken apart.
+#[inline]
 fn whole(tables: &Tables, has_pointers: bool, entry: Result<Entry, KvError>) -> Result<Entry, KvError> {
-    let (key, entry) = entry?;
-    Ok((key, tables.whole(decode(has_pointers, entry)?)?))
+    match entry {
+        Ok((key, entry)) if has_pointers && needs_escape(&entry) => {
+            Ok((key, tables.whole(Stored::decode(entry)?)?))
+        }
+        plain => plain,
+    }
 }
 
 fn decode(has_pointers: bool, entry: Bytes) -> Result<Stored, KvError> {

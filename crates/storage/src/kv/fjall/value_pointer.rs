@@ -88,11 +88,13 @@ impl Stored {
 }
 
 /// Whether a whole value would be taken for a pointer.
+#[inline]
 pub fn needs_escape(value: &[u8]) -> bool {
     value.first() == Some(&TAG)
 }
 
 /// The entry for a whole value.
+#[inline]
 pub fn escape(value: Bytes) -> Bytes {
     if needs_escape(&value) { [&[TAG, ESCAPED], &value[..]].concat().into() } else { value }
 }

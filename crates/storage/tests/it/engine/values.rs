@@ -204,3 +204,22 @@ fn a_conversion_goes_on_after_a_failure_at_any_step() {
     }
     assert!(failures > 5, "only {failures} steps have failed");
 }
+
+// Guarantee (store): A conversion does not begin on a disk that it could fill.
+#[test]
+fn a_conversion_without_room_is_refused_and_changes_nothing() {
+    let (directory, mut random) = (quick_directory(), Random(7));
+    let mut store = open(directory.path());
+    overwrite(&mut store, || random.bytes(VALUE_BYTES));
+    let expected = store.view().hash();
+    drop(store);
+    // The reserve is counted in memtables, and no disk has room for these.
+    let options = FjallOptions { layer_bytes: 1 << 45, ..FjallOptions::default() };
+    let store = Store::open(FjallKv::open_without_threads(directory.path(), options).unwrap()).unwrap();
+    let error = store.engine().views().separate_values().unwrap_err().to_string();
+    assert!(error.contains("MiB are free; free some, and try again"), "{error}");
+    drop(store);
+    let store = open(directory.path());
+    assert!(!store.engine().views().separates_values());
+    assert_eq!(store.view().hash(), expected);
+}
