@@ -121,8 +121,14 @@ fn measure_database(synod: &str, results: &mut Results) -> Outcome<()> {
         let rate = result["per_second"].as_f64().filter(|_| result["errors"] == 0);
         Ok(rate.ok_or_else(|| format!("expected a rate, found {output:?}"))? as u64 * seconds)
     };
-    // The first load fills the store. It may begin before there is a leader.
-    bench(64).or_else(|_| bench(64))?;
+    let began = std::time::Instant::now();
+    while !command(format!("endpoint health --endpoints {}", clients.join(",")))?.output()?.status.success() {
+        if began.elapsed().as_secs() > 60 {
+            return Err("expected a healthy cluster within a minute, found none".into());
+        }
+    }
+    // The first load fills the store.
+    bench(64)?;
     nodes.measure(results.entry("database".to_owned()).or_default(), |_, in_flight| bench(in_flight))
 }
 
