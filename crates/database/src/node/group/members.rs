@@ -108,7 +108,8 @@ impl Members {
     }
 
     /// Makes consensus adopt the members of the list. A removed voter stays while the others lack a
-    /// majority without it: one of them may have failed since the removal was accepted.
+    /// majority without it: one of them may have failed since the removal was accepted, or may be
+    /// receiving a snapshot.
     pub fn configure(&mut self, cx: &Context<'_>, consensus: &mut Consensus, fx: &mut Fx<'_, '_>) {
         self.awaits_majority = false;
         self.review_votes(cx, consensus, fx);
@@ -116,8 +117,11 @@ impl Members {
             return;
         }
         let (Some(listed), Some(peers)) = (&self.listed, consensus.raft.progress()) else { return };
+        let takes_entries = |peer: &Progress| {
+            is_in_touch(cx, fx.config, peer) && !matches!(peer.mode, raft::Mode::Snapshot(_))
+        };
         // Neither this node nor one that consensus has yet to add is among the peers.
-        let counts = |id: &&NodeId| peers.get(id).is_none_or(|peer| is_in_touch(cx, fx.config, peer));
+        let counts = |id: &&NodeId| peers.get(id).is_none_or(takes_entries);
         let has_majority = listed.voters.iter().filter(counts).count() > listed.voters.len() / 2;
         let drops_voter = !consensus.raft.configuration().voters.is_subset(&listed.voters);
         if drops_voter && !has_majority && !fx.config.flaws.silence_counts_as_absence {
