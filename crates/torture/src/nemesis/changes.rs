@@ -134,7 +134,8 @@ impl Nemesis {
     /// Removes a member. It must end by itself, and refuse to start again.
     async fn remove(&mut self, one: usize) -> anyhow::Result<()> {
         self.leave(one);
-        let is_down = self.rng.percent(25);
+        // The fault before may have killed it, and nobody starts a member that has left.
+        let is_down = self.rng.percent(25) || self.cluster.members[one].process.is_none();
         if is_down {
             // It learns of its removal when it is back.
             self.cluster.members[one].kill();
