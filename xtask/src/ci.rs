@@ -73,6 +73,7 @@ const STEPS: &[Step] = &[
     step("small", 4, "cargo clippy -p synod --no-default-features -- -D warnings", "the lab is optional"),
     step("simulate", 4, "synod lab hunt database --runs 200", "simulated faults reveal no bug"),
     step("live", 4, "xtask live --program <synod>", "every mechanism runs as real processes"),
+    step("services", 4, "xtask services --program <synod>", "chrony and MIT Kerberos agree with ours"),
     step("released", 1, "xtask released --commands-only --program <synod>", "all released flags exist"),
     step("interop", 8, "xtask interop --short --program <synod>", "public etcd clients work"),
     step("shards", 4, "xtask interop --short --shards --suites none --program <synod>", "also on ten shards"),

@@ -24,6 +24,7 @@ mod mermaid;
 mod model_tests;
 mod new_cluster;
 mod released;
+mod services;
 
 /// Commands for the developers of Synod
 #[derive(Parser)]
@@ -50,6 +51,7 @@ enum Command {
     Released(released::Released),
     /// Measure how many more puts and gets six and nine members can take than three
     Scale(Forwarded),
+    Services(services::Services),
     /// Inject faults into a real cluster under load, and check what its clients saw
     Torture(Forwarded),
     /// Upgrade a released cluster under load, one member at a time
@@ -82,6 +84,7 @@ fn main() -> anyhow::Result<()> {
         Command::NewCluster(command) => command.run(),
         Command::Picture(command) => command.run(),
         Command::Released(command) => command.run(),
+        Command::Services(command) => command.run(),
         Command::CompareEtcd(_)
         | Command::CompareFaults(_)
         | Command::Scale(_)

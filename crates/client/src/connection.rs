@@ -53,7 +53,7 @@ impl Dialer {
         if let Some(user) = &self.user {
             let log_in = async || {
                 let channel = endpoint.connect().await.map_err(failed)?;
-                user.token(channel).await.map_err(|status| failure_of(&status))
+                user.token(channel, endpoint).await.map_err(|status| failure_of(&status))
             };
             self.token.get_or_try_init(log_in).await?;
         }

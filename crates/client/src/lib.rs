@@ -22,6 +22,7 @@ pub mod health;
 mod http1;
 mod http2_check;
 pub mod json;
+mod kerberos;
 mod login;
 mod metrics;
 mod precise_sleep;
@@ -164,7 +165,7 @@ pub enum Repeat {
 }
 
 /// A client of the endpoints of one cluster.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Client {
     endpoints: Vec<Endpoint>,
     command_timeout: Option<Duration>,
@@ -308,7 +309,7 @@ impl Client {
                         names.push(self.endpoints[index].name());
                         another.as_mut().reset(now + patience / self.endpoints.len() as u32);
                         wants_another = false;
-                        let answer = login::call(channel, self.user.as_ref(), send);
+                        let answer = login::call(channel, &self.endpoints[index], self.user.as_ref(), send);
                         sent.push(async move { (index, answer.await) });
                     }
                     None if sent.is_empty() => return Err(self.nobody(&connecting)),
@@ -336,7 +337,9 @@ impl Client {
     pub async fn connect(&self, first: usize) -> Result<(usize, Channel), Failure> {
         let mut connecting = HappyEyeballs::new(&self.endpoints, first);
         let Some((index, channel)) = connecting.next().await else { return Err(self.nobody(&connecting)) };
-        let channel = self.within_command_timeout(login::log_in(channel, self.user.as_ref())).await?;
+        let channel = self
+            .within_command_timeout(login::log_in(channel, &self.endpoints[index], self.user.as_ref()))
+            .await?;
         Ok((index, channel.map_err(|status| failure_of(&status))?))
     }
 

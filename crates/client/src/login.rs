@@ -1,4 +1,4 @@
-//! The client's user: a password is exchanged for a token, which all calls carry.
+//! The client's user: a password or a ticket is exchanged for a token, which all calls carry.
 
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -11,7 +11,7 @@ use tonic::service::Interceptor;
 use tonic::service::interceptor::InterceptedService;
 use tonic::{Code, Request, Status, transport};
 
-use crate::errors;
+use crate::{Endpoint, errors, kerberos};
 
 /// A connection whose calls carry the user's token.
 pub type Channel = InterceptedService<transport::Channel, Token>;
@@ -19,7 +19,7 @@ pub type Channel = InterceptedService<transport::Channel, Token>;
 /// A function that sends a request.
 pub type Attempt<'a> = dyn Fn(Channel) -> LocalBoxFuture<'a, Result<(), Status>> + 'a;
 
-/// A user with a password or a token.
+/// A user with a password, a token or Kerberos tickets.
 #[derive(Clone)]
 pub struct User {
     proof: Proof,
@@ -31,6 +31,8 @@ pub struct User {
 enum Proof {
     Password(AuthenticateRequest),
     Token(String),
+    /// The members' principal, if it does not follow from their host names.
+    Tickets(Option<String>),
 }
 
 impl fmt::Debug for User {
@@ -55,15 +57,31 @@ impl User {
         User { proof: Proof::Token(token.into()), last_token: Arc::default() }
     }
 
+    /// The user of the tickets that `kinit` has saved. `service` is the members' principal, by
+    /// default `HTTP/HOST`.
+    pub fn with_tickets(service: Option<String>) -> Self {
+        User { proof: Proof::Tickets(service), last_token: Arc::default() }
+    }
+
     fn last_token(&self) -> MutexGuard<'_, Option<Token>> {
         self.last_token.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// A token; `None` if authentication is disabled.
-    pub async fn token(&self, channel: transport::Channel) -> Result<Option<String>, Status> {
+    pub async fn token(
+        &self,
+        channel: transport::Channel,
+        endpoint: &Endpoint,
+    ) -> Result<Option<String>, Status> {
         let request = match &self.proof {
             Proof::Password(login) => login.clone(),
             Proof::Token(token) => return Ok(Some(token.clone())),
+            Proof::Tickets(service) => {
+                let host =
+                    endpoint.authority().rsplit_once(':').map_or(endpoint.authority(), |(host, _)| host);
+                let offer = kerberos::offer(service.as_deref(), host.trim_matches(['[', ']'])).await;
+                AuthenticateRequest { name: String::new(), password: offer.map_err(Status::unauthenticated)? }
+            }
         };
         match AuthClient::new(channel).authenticate(request).await {
             Ok(response) => Ok(Some(response.into_inner().token)),
@@ -94,9 +112,13 @@ pub fn with_token(channel: transport::Channel, token: MetadataValue<Ascii>) -> C
 }
 
 /// Logs in on a new connection.
-pub async fn log_in(channel: transport::Channel, user: Option<&User>) -> Result<Channel, Status> {
+pub async fn log_in(
+    channel: transport::Channel,
+    endpoint: &Endpoint,
+    user: Option<&User>,
+) -> Result<Channel, Status> {
     let Some(user) = user else { return Ok(InterceptedService::new(channel, Token(None))) };
-    let token = user.token(channel.clone()).await?.map(|token| token.parse()).transpose();
+    let token = user.token(channel.clone(), endpoint).await?.map(|token| token.parse()).transpose();
     let token = Token(token.map_err(|_| Status::internal("the server's token is not valid text"))?);
     *user.last_token() = Some(token.clone());
     Ok(InterceptedService::new(channel, token))
@@ -110,6 +132,7 @@ pub fn is_cured_by_login(error: &str) -> bool {
 /// Sends a request with the last token, and logs in if there is none or the server refuses it.
 pub async fn call(
     channel: transport::Channel,
+    endpoint: &Endpoint,
     user: Option<&User>,
     send: &Attempt<'_>,
 ) -> Result<(), Status> {
@@ -119,5 +142,5 @@ pub async fn call(
             answer => return answer,
         }
     }
-    send(log_in(channel, user).await?).await
+    send(log_in(channel, endpoint, user).await?).await
 }

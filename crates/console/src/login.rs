@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use serde_json::json;
 use synod_server::api::errors::AUTH_FAILED;
-use synod_server::member_api::{Caller, Credentials, MemberApi as _, Need, RequestError};
+use synod_server::member_api::{Caller, Credentials, MemberApi as _, Need, Negotiated, RequestError};
 use synod_web::{Admission, Answer, Error, Reply, Request, Routes};
 use tokio::time::timeout;
 use tonic::Status;
@@ -97,6 +97,28 @@ impl Login {
             Err(status) => Err(of_status(status)),
         }
     }
+
+    /// Logs in with the Kerberos ticket that a browser sends after the status 401.
+    async fn negotiate(&self, request: &Request) -> Result<Reply, Error> {
+        let backend = self.0.best_local()?;
+        if !backend.takes_tickets() {
+            return Err(Error::new(404, "this member has no --kerberos-keytab"));
+        }
+        let Some(offer) = request.token.as_ref().filter(|field| Negotiated::is_offer(field)) else {
+            let advice = "the browser has sent no ticket; run kinit, and allow Kerberos for this site";
+            return Err(Error::new(401, advice).with("challenge", Negotiated::SCHEME));
+        };
+        if backend.position().leader.is_none() {
+            return Err(no_leader());
+        }
+        match backend.negotiate(offer).await.map_err(Status::from) {
+            Ok(login) => Ok(Reply::json(json!({ "user": login.user })).with_token(Some(login.token))),
+            Err(status) if status.code() == tonic::Code::Unauthenticated => {
+                Err(Error::new(401, status.message().trim_start_matches("synod: ")))
+            }
+            Err(status) => Err(of_status(status)),
+        }
+    }
 }
 
 impl Routes for Login {
@@ -105,9 +127,14 @@ impl Routes for Login {
             match request.route() {
                 ("GET", path) if path.len() == 1 => {
                     let user = Visitor::of(&request, &self.0).await.ok().and_then(|visitor| visitor.name);
-                    Ok(Reply::json(json!({ "user": user, "open": self.0.local.is_open() })))
+                    let mut answer = json!({ "user": user, "open": self.0.local.is_open() });
+                    if self.0.local.backends().iter().any(|backend| backend.takes_tickets()) {
+                        answer["kerberos"] = true.into();
+                    }
+                    Ok(Reply::json(answer))
                 }
                 ("POST", path) if path.len() == 1 => self.log_in(&request).await,
+                ("POST", path) if path[1..] == ["negotiate"] => self.negotiate(&request).await,
                 ("DELETE", path) if path.len() == 1 => Ok(Reply::json(json!({})).with_token(None)),
                 _ => Err(request.unknown()),
             }
@@ -118,7 +145,7 @@ impl Routes for Login {
         let request = request.clone();
         Box::pin(async move {
             match request.route().1[..] {
-                ["login"] => Ok(()),
+                ["login"] | ["login", "negotiate"] => Ok(()),
                 // These routes know the permissions of other users. All others are root's: among
                 // the runs are recordings, which name the keys of every client.
                 ["cluster" | "members" | "keys" | "key", ..] => {

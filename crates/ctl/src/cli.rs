@@ -5,7 +5,7 @@
 
 mod global;
 pub mod go_flags;
-pub(crate) mod password;
+pub mod password;
 mod program;
 
 pub use global::{GlobalOptions, hide_unused};

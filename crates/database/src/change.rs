@@ -5,7 +5,7 @@ use synod_machine::NodeId;
 use synod_raft::{Entry, Index, Payload};
 use synod_storage::mvcc::{LeaseId, Operation};
 
-use crate::auth::{Caller, UserChange};
+use crate::auth::{Caller, TicketLogin, UserChange};
 use crate::codec::{Codec, decode};
 use crate::decided::Decided;
 use crate::membership::LEARNERS_MAX;
@@ -92,6 +92,8 @@ pub enum Change {
         /// The ranks of shards, each with [`View::span_sum`](synod_storage::mvcc::View::span_sum).
         sums: Vec<(u32, u64)>,
     },
+    /// A login with a Kerberos ticket.
+    TicketLogin(Box<TicketLogin>),
 }
 
 impl Change {
@@ -107,6 +109,7 @@ impl Change {
             Change::Votes(..) => Level::OBSERVERS,
             Change::Shards(..) | Change::Decided(..) | Change::Compared { .. } => Level::SHARDS,
             Change::FurtherLearner { .. } => Level::LEARNERS,
+            Change::TicketLogin(_) => Level::TICKETS,
         }
     }
 
@@ -178,6 +181,7 @@ impl Change {
             Change::Cluster(None, change) => plain(2, change, out),
             Change::Membership(None, change) => plain(4, change, out),
             Change::LeaseCheckpoint(leases) => plain(5, leases, out),
+            Change::TicketLogin(login) => plain(6, login, out),
             Change::Guarded(caller, operation) => {
                 caller.encode(out);
                 operation.encode_into(out);
@@ -206,6 +210,7 @@ impl Change {
             2 => Change::Cluster(None, Codec::from_bytes(bytes)?),
             4 => Change::Membership(None, Codec::from_bytes(bytes)?),
             5 => Change::LeaseCheckpoint(Codec::from_bytes(bytes)?),
+            6 => Change::TicketLogin(Codec::from_bytes(bytes)?),
             GUARDED => Change::Guarded(decode(&mut bytes)?, Operation::decode(bytes).ok()?),
             BY_CALLER => {
                 let caller = decode(&mut bytes)?;

@@ -18,11 +18,12 @@
 //! 3. A leader accepts a change into its log only if the cluster has reached its level, or if every
 //!    member has reported that it reads it. Until then, the proposer behaves like a program of the
 //!    level before. A change of the members waits only for those that are connected: a lost member
-//!    never answers, and must be removable.
+//!    never answers, and must be removable. A login with a ticket also waits for those that were
+//!    last known to be older.
 //! 4. The first such entry raises the cluster's level. The level is in every replica's store and in
 //!    its snapshots. Before that, any member can return to an older program. After it, an older
-//!    program refuses the store at its start. The exception is an entry that leaves nothing new in
-//!    the store: the addition of a further learner.
+//!    program refuses the store at its start. The exceptions are entries that leave nothing in
+//!    the store that an older program must read: a further learner, and a login with a ticket.
 //! 5. A program that finds an entry, a snapshot or a store of a higher level than its own stops
 //!    with a message that explains this. Nothing is lost: the newer program can continue.
 //!
@@ -61,15 +62,17 @@ impl Level {
     pub const PROBES: Level = Level(9);
     /// The addition of a learner beside another one. It came with the probes.
     pub(crate) const LEARNERS: Level = Level::PROBES;
+    /// Logins with Kerberos tickets. No store has this level.
+    pub const TICKETS: Level = Level(10);
     /// The highest that this program reads.
-    pub const NEWEST: Level = Level::PROBES;
+    pub const NEWEST: Level = Level::TICKETS;
 
     /// The level that a cluster has at least after an entry of this level.
     ///
-    /// Older programs read a list with several learners. And a cluster at [`Level::SHARDS`] or
-    /// above is treated as one that may be divided.
+    /// Older programs read a list with several learners, and carry the replay cache along unread.
+    /// And a cluster at [`Level::SHARDS`] or above is treated as one that may be divided.
     pub(crate) fn lasting(self) -> Level {
-        if self == Level::LEARNERS { Level::FIRST } else { self }
+        if matches!(self, Level::LEARNERS | Level::TICKETS) { Level::FIRST } else { self }
     }
 }
 

@@ -23,7 +23,8 @@ use rustls::ServerConfig;
 use rustls::pki_types::ServerName;
 use synod_process::{Exit, Failure, log};
 use synod_server::engine::{
-    AuthOptions, JoinError, Jwt, KnownMember, MemberConfig, MemberOptions, PeerMember,
+    AuthOptions, JoinError, Jwt, Kerberos, KerberosError, KnownMember, MemberConfig, MemberOptions,
+    PeerMember,
 };
 use synod_server::http::Listener;
 use synod_server::metrics::Metrics;
@@ -153,6 +154,7 @@ pub async fn start_with(
     member.votes.replace_after = config.replace_voter_after;
     member.learners_max = Some(config.learners_max);
     member.store_format = config.store_format;
+    member.kerberos = kerberos(config)?;
     member.etcd_version = config.etcd_version;
     member.retained_entries_max = Some(config.retained_entries);
     let mut listeners = sockets::for_clients(config)?;
@@ -287,6 +289,15 @@ pub(crate) fn auth_options(config: &ServeConfig) -> Result<AuthOptions, Failure>
         bcrypt_cost: config.auth.bcrypt_cost,
         certificate_users: config.auth.certificate_users,
     })
+}
+
+fn kerberos(config: &ServeConfig) -> Result<Option<Arc<Kerberos>>, Failure> {
+    let loaded = config.auth.keytab.as_ref().map(|keytab| Kerberos::load(keytab, &config.auth.principals));
+    let failed = |error| match error {
+        KerberosError::Rule(_) => Failure::usage(format!("--kerberos-users: {error}")),
+        _ => Failure::usage(format!("--kerberos-keytab {error}")),
+    };
+    Ok(loaded.transpose().map_err(failed)?.map(Arc::new))
 }
 
 fn options(config: &ServeConfig) -> Result<ServeOptions, Failure> {

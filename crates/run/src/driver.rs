@@ -4,17 +4,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use rand_xoshiro::Xoshiro256PlusPlus;
-use rand_xoshiro::rand_core::{Rng, SeedableRng};
-use synod_machine::{Action, Choices, Context, Input, Mono, Output, RequestId, Runner, Ticket, Wall};
+use synod_machine::{Action, Context, Input, Mono, Output, RequestId, Runner, Ticket, Wall};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
 
 use crate::disk;
+use crate::draw::Draw;
 use crate::encoding::{Portable, VALUE_BYTES_MAX, decode, encode};
 use crate::links::{Arrival, Links};
 use crate::monitor::Warning;
-use crate::packet::random;
 
 /// No commands or messages are taken while more bytes wait for the disk, or more jobs are open.
 const UNSYNCED_BYTES_MAX: usize = 32 << 20;
@@ -65,18 +63,6 @@ pub(crate) struct Driver<M: Portable> {
     sweep_at: usize,
 }
 
-struct Draw(Xoshiro256PlusPlus);
-
-impl Choices for Draw {
-    fn choose(&mut self, _: &'static str, options: u32) -> u32 {
-        (self.0.next_u64() % u64::from(options)) as u32
-    }
-
-    fn entropy(&mut self) -> u64 {
-        u64::from_le_bytes(random())
-    }
-}
-
 impl<M: Portable> Driver<M> {
     pub(crate) fn new(
         machine: M,
@@ -90,7 +76,7 @@ impl<M: Portable> Driver<M> {
             out,
             start,
             wall_error,
-            draw: Draw(Xoshiro256PlusPlus::from_seed(random())),
+            draw: Draw::new(),
             batch: Vec::new(),
             new_jobs: Vec::new(),
             unsynced_bytes: 0,
@@ -222,8 +208,7 @@ impl<M: Portable> Driver<M> {
                 }
             }
             Action::Arm(timer, least, most) => {
-                let share = f64::from(self.draw.0.next_u32()) / 2_f64.powi(33);
-                let delay = least.saturating_add((most - least).mul_f64(share).saturating_mul(2));
+                let delay = self.draw.delay(least, most);
                 self.runner.arm(timer, self.now() + delay);
             }
             Action::Disarmed(_) => {}

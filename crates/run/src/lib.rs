@@ -40,6 +40,12 @@
 //! lacks. It saves learned addresses in its data directory. They never replace configured ones, and
 //! it asks again for one that has not answered for two seconds.
 //!
+//! # The protocols of others
+//!
+//! A machine that speaks a standard protocol has other programs as its peers, so it cannot use these
+//! links. A [`Stepper`] gives it clocks, timers and random numbers, and leaves its messages to the
+//! caller. [`Datagrams`] is a UDP socket for such a server, and a [`Recording`] saves its steps.
+//!
 //! # What is left out
 //!
 //! No real network has a bound on its delay, so a machine that needs one keeps its guarantees only
@@ -47,7 +53,9 @@
 //! system's, with the error bound that [`Config::wall_error`] states.
 
 mod config;
+mod datagrams;
 mod disk;
+mod draw;
 mod driver;
 mod encoding;
 mod error;
@@ -56,11 +64,16 @@ mod monitor;
 mod node;
 mod packet;
 mod receiver;
+mod recording;
+mod stepper;
 mod streams;
 
 pub use config::Config;
+pub use datagrams::{Datagram, Datagrams};
 pub use encoding::Portable;
 pub use error::Error;
 pub use monitor::Warning;
 pub use node::Node;
 pub use receiver::Receiver;
+pub use recording::Recording;
+pub use stepper::Stepper;

@@ -324,6 +324,16 @@ pub trait MemberApi: Send + Sync + 'static {
         async { Err(AuthError::NotEnabled.into()) }
     }
 
+    /// Whether clients can log in with Kerberos tickets.
+    fn takes_tickets(&self) -> bool {
+        false
+    }
+
+    /// Exchanges a Kerberos ticket for a token. `offer` is the value of an `Authorization` field.
+    fn negotiate(&self, offer: &str) -> impl Future<Output = Result<Negotiated, RequestError>> + Send {
+        async { Err(AuthError::NotEnabled.into()) }
+    }
+
     /// Checks that reads work. It needs no permission, and ignores alarms.
     fn probe(&self, consistency: Consistency) -> impl Future<Output = Result<(), RequestError>> + Send {
         async move {
@@ -415,6 +425,31 @@ impl<S: Reader + Send + Sync> RangeView for Arc<View<S>> {
         View::range_page(self, request, cursor, bytes_max)
     }
 }
+
+/// A login with a Kerberos ticket (RFC 4559).
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Negotiated {
+    /// The user that the ticket's principal stands for.
+    pub user: String,
+    /// A token, as from [`MemberApi::log_in`].
+    pub token: String,
+    /// The value of `WWW-Authenticate` that proves the member to the client.
+    pub reply: String,
+}
+
+impl Negotiated {
+    /// The name of the scheme in HTTP.
+    pub const SCHEME: &str = "Negotiate";
+
+    /// Whether the value of an `Authorization` field has this scheme.
+    pub fn is_offer(field: &str) -> bool {
+        field.split_once(' ').is_some_and(|(scheme, _)| scheme.eq_ignore_ascii_case(Self::SCHEME))
+    }
+}
+
+/// The beginning of the text of a [`RequestError::Refused`] that is about a ticket.
+pub(crate) const TICKET_REFUSED: &str = "synod: the Kerberos login is refused";
 
 /// A client's proof of its user. A token takes precedence over a certificate.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

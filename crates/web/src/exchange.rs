@@ -50,7 +50,8 @@ pub struct Request {
     pub query: Vec<(String, String)>,
     /// The body.
     pub body: Bytes,
-    /// The token that [`Reply::with_token`] put into the visitor's cookie.
+    /// The token that [`Reply::with_token`] put into the visitor's cookie. For the route
+    /// `login/negotiate` it is the value of `Authorization`.
     pub token: Option<String>,
 }
 
@@ -165,7 +166,8 @@ pub struct Error {
     pub status: u16,
     /// A sentence for the visitor.
     pub message: String,
-    /// Further fields, such as the position of a mistake.
+    /// Further fields, such as the position of a mistake. One named `challenge` is also sent as
+    /// `WWW-Authenticate`.
     pub fields: Vec<(&'static str, Value)>,
 }
 

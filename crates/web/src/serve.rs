@@ -25,6 +25,11 @@ use crate::exchange::Content;
 use crate::guard::{self, Guard};
 use crate::{Error, Reply, Request, Site, assets};
 
+/// The route that gets the field `Authorization` in the place of the cookie.
+const NEGOTIATE: [&str; 2] = ["login", "negotiate"];
+/// The field of an error that is also sent as `WWW-Authenticate`.
+const CHALLENGE: &str = "challenge";
+
 /// The most open connections. Further ones wait in the listener's queue.
 const CONNECTIONS_MAX: usize = 64;
 /// The most API requests that are worked on at a time. Further ones wait.
@@ -141,7 +146,12 @@ impl Server {
     async fn call(&self, head: &Parts, body: Incoming) -> Result<Reply, Error> {
         let target = head.uri.path_and_query().map_or("", |target| target.as_str());
         let mut request = Request::new(head.method.clone(), target);
-        request.token = self.guard.token(&head.headers);
+        request.token = match request.path == NEGOTIATE {
+            true => {
+                head.headers.get(header::AUTHORIZATION).and_then(|it| it.to_str().ok()).map(str::to_owned)
+            }
+            false => self.guard.token(&head.headers),
+        };
         let routes = request.path.first().and_then(|name| self.site.routes_at(name));
         let routes = routes.ok_or_else(|| request.unknown())?;
         let (bytes_max, time_max) = (routes.body_bytes_max(), routes.time_max());
@@ -221,10 +231,13 @@ fn file(head: &Parts, name: &str) -> Option<Response> {
 
 fn failure(error: Error) -> Response {
     let mut body = json!({ "error": error.message });
+    let challenge = error.fields.iter().find(|(name, _)| *name == CHALLENGE);
+    let challenge = challenge.and_then(|(_, value)| HeaderValue::from_str(value.as_str()?).ok());
     for (name, value) in error.fields {
         body[name] = value;
     }
     let mut response = json(&body);
+    response.headers_mut().extend(challenge.map(|challenge| (header::WWW_AUTHENTICATE, challenge)));
     *response.status_mut() = StatusCode::from_u16(error.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     response
 }

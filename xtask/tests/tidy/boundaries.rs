@@ -13,7 +13,8 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("machine", &[]),
     ("raft", &["machine"]),
     ("estimators", &["machine"]),
-    ("protocols", &["machine", "raft", "estimators"]),
+    ("kerberos", &["machine"]),
+    ("protocols", &["machine", "raft", "estimators", "kerberos"]),
     ("sim", &["machine"]),
     ("run", &["machine", "storage"]),
     ("live", &["machine", "sim", "run"]),
@@ -33,11 +34,24 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("datadir", &["machine", "storage", "transport", "api", "database"]),
     (
         "server",
-        &["machine", "raft", "estimators", "storage", "transport", "grpc", "api", "database", "datadir"],
+        &[
+            "machine",
+            "raft",
+            "estimators",
+            "storage",
+            "transport",
+            "grpc",
+            "api",
+            "database",
+            "datadir",
+            "kerberos",
+        ],
     ),
     ("lab", &["machine", "raft", "estimators", "protocols", "sim", "check", "storage", "database"]),
     ("process", &[]),
-    ("client", &["process", "api", "grpc", "transport"]),
+    ("client", &["process", "api", "grpc", "transport", "kerberos"]),
+    ("ntp", &["process", "machine", "protocols", "run"]),
+    ("kdc", &["process", "machine", "kerberos", "run", "api", "client", "ctl", "member"]),
     ("ctl", &["process", "client", "api", "grpc", "check", "load", "database"]),
     ("member", &["process", "client", "transport", "server"]),
     ("proxy", &["process", "client", "ctl", "member", "transport", "server"]),
@@ -57,6 +71,8 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "check-ui",
             "lab-ui",
             "available-ui",
+            "ntp",
+            "kdc",
             "database",
             "server",
             "web",
@@ -66,7 +82,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
 ];
 /// Crates that also build without the standard library. The compiler then proves that they reach no
 /// clock, disk or network.
-const WITHOUT_STD: &[&str] = &["machine", "raft", "estimators", "protocols"];
+const WITHOUT_STD: &[&str] = &["machine", "raft", "estimators", "kerberos", "protocols"];
 /// The crate that cannot take the workspace's lints, because they forbid `unsafe`.
 const WITH_OWN_LINTS: &str = "lrpc";
 /// The only file that may have `unsafe`.

@@ -12,6 +12,8 @@ const PURE: &[&str] = &[
     "crates/raft/src/",
     "crates/estimators/src/",
     "crates/protocols/src/",
+    "crates/kerberos/src/",
+    "crates/ntp/src/machine/",
     "crates/database/src/",
     "crates/available/src/",
     "crates/storage/src/mvcc/",

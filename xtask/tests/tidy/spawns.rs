@@ -6,7 +6,7 @@
 
 use crate::source::{Finding, Source};
 
-/// The code of `serve`, `dev`, `gateway`, `grpc-proxy` and the available store's server.
+/// The code of `serve`, `dev`, `gateway`, `grpc-proxy`, `ntp`, `kdc` and the available store.
 const SERVING: &[&str] = &[
     "crates/transport/src/",
     "crates/server/src/",
@@ -20,6 +20,8 @@ const SERVING: &[&str] = &[
     "crates/lab-ui/src/routes/",
     "crates/proxy/src/",
     "crates/available-ui/src/server/",
+    "crates/ntp/src/",
+    "crates/kdc/src/",
     "crates/synod/src/commands/serve.rs",
     "crates/synod/src/commands/dev.rs",
 ];
@@ -34,6 +36,7 @@ const KNOWN: &[(&str, usize, &str)] = &[
     ("server/src/api/range_pieces.rs", 1, "the client's stream is reset"),
     ("server/src/engine/auth/passwords.rs", 1, "the request fails"),
     ("server/src/engine/background.rs", 2, "the request fails"),
+    ("server/src/engine/handle/auth.rs", 1, "the login fails"),
     ("server/src/engine/handle/description.rs", 1, "the keys are counted again for the next request"),
     ("server/src/engine/handle/mod.rs", 2, "the request fails"),
     ("server/src/engine/handle/sums.rs", 1, "the member that asked gives up on the answer"),

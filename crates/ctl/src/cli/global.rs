@@ -6,13 +6,14 @@ use std::time::Duration;
 
 use synod_client::{self as client, Discovery};
 use synod_process::Failure;
-use synod_process::go_syntax::duration;
+use synod_process::go_syntax::{duration, parse_bool};
 
 use super::go_flags::parse_switch;
 use super::password;
 use super::program::Program;
 use crate::format::{Columns, Format, Style};
 
+const ENDPOINT: &str = "127.0.0.1:2379";
 /// etcd's servers disconnect clients that ping more often. Go's clients raise shorter times to it
 /// too.
 const KEEPALIVE_TIME_MIN: Duration = Duration::from_secs(10);
@@ -20,7 +21,8 @@ const KEEPALIVE_TIME_MIN: Duration = Duration::from_secs(10);
 const KEEPALIVE_TIMEOUT_OF_ZERO: Duration = Duration::from_secs(20);
 
 /// The commands that connect to no cluster, and whether they have a use for the output flags.
-const LOCAL_COMMANDS: [(&str, bool); 11] = [
+const LOCAL_COMMANDS: [(&str, bool); 12] = [
+    ("ntp", false),
     ("available", false),
     ("lab", false),
     ("node", false),
@@ -56,9 +58,8 @@ pub fn hide_unused(command: clap::Command, name: &str) -> clap::Command {
 #[derive(Clone, Debug, clap::Args)]
 #[command(next_help_heading = "Connection")]
 pub struct GlobalOptions {
-    /// Addresses of the members, which are tried in turn
-    #[arg(long, global = true, value_name = "HOST:PORT")]
-    #[arg(value_delimiter = ',', default_value = "127.0.0.1:2379")]
+    /// Addresses of the members, which are tried in turn [default: 127.0.0.1:2379]
+    #[arg(long, global = true, value_name = "HOST:PORT", value_delimiter = ',')]
     endpoints: Vec<String>,
     /// Look up the endpoints in the DNS SRV records of this domain
     #[arg(id = "discovery-srv", short = 'd', long, global = true, value_name = "DOMAIN")]
@@ -87,6 +88,11 @@ pub struct GlobalOptions {
     /// Password of the user. With this flag, all of --user is the name
     #[arg(long, global = true, value_name = "PASSWORD", hide_short_help = true)]
     password: Option<String>,
+    /// Log in with the Kerberos tickets of kinit. The members are HTTP/HOST, unless this names
+    /// their principal
+    #[arg(long, global = true, value_name = "SERVICE", num_args = 0..=1, require_equals = true)]
+    #[arg(default_missing_value = "true", hide_short_help = true)]
+    kerberos: Option<String>,
     /// Send this token instead of logging in
     #[arg(long, global = true, value_name = "TOKEN", hide_short_help = true)]
     auth_jwt_token: Option<String>,
@@ -151,7 +157,7 @@ impl GlobalOptions {
             user,
             request_bytes_max: self.max_request_bytes.filter(|bytes| *bytes > 0),
             answer_bytes_max: self.max_recv_bytes.filter(|bytes| *bytes > 0),
-            endpoints: self.endpoints.clone(),
+            endpoints: if self.has_endpoints() { self.endpoints.clone() } else { vec![ENDPOINT.to_owned()] },
             authorities: self.cacert.clone(),
             certificate: self.cert.clone(),
             private_key: self.key.clone(),
@@ -170,6 +176,19 @@ impl GlobalOptions {
     }
 
     fn user(&self) -> Result<Option<client::User>, Failure> {
+        // The variable is a switch too.
+        if let Some(service) =
+            self.kerberos.as_deref().filter(|it| !it.is_empty() && parse_bool(it) != Some(false))
+        {
+            if self.has_user() || self.auth_jwt_token.is_some() {
+                return Err(Failure::usage(
+                    "--kerberos cannot be set with --user or --auth-jwt-token, choose one",
+                ));
+            }
+            return Ok(Some(client::User::with_tickets(
+                parse_bool(service).is_none().then(|| service.to_owned()),
+            )));
+        }
         match self.auth_jwt_token.as_deref().map(str::trim).filter(|token| !token.is_empty()) {
             None => password::user(self.user.as_deref(), self.password.as_deref(), "Password: "),
             Some(_) if self.has_user() => {
@@ -192,6 +211,11 @@ impl GlobalOptions {
             name: self.discovery_srv_name.as_deref().unwrap_or_default(),
             is_insecure: self.insecure_discovery.unwrap_or(is_insecure_by_default),
         })
+    }
+
+    /// Whether `--endpoints` or its variable is given.
+    pub fn has_endpoints(&self) -> bool {
+        !self.endpoints.is_empty()
     }
 
     /// Whether `--user` is given and not empty.

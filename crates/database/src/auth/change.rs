@@ -195,7 +195,7 @@ impl AuthState {
     }
 
     /// The password may have changed while it was checked.
-    fn log_in(&self, token: Bytes, user: String, checked: u64) -> Result<Login, AuthError> {
+    pub(crate) fn log_in(&self, token: Bytes, user: String, checked: u64) -> Result<Login, AuthError> {
         if !self.version.enabled {
             return Err(AuthError::NotEnabled);
         }

@@ -17,10 +17,12 @@
 //! A client exchanges its password for a token, and may use that at any member. So a login is an
 //! entry of the log too ([`UserChange::Login`]). The tokens are not part of the state: each member
 //! forgets those that are not used for long ([`Login`]), and a client then logs in again. A token
-//! is invalid once its user's password has changed ([`AuthState::accepts`]).
+//! is invalid once its user's password has changed ([`AuthState::accepts`]). A login with a Kerberos
+//! ticket also uses up its authenticator ([`TicketLogin`]).
 
 mod change;
 mod ranges;
+mod replays;
 mod rights;
 #[cfg(test)]
 mod tests;
@@ -32,6 +34,8 @@ use synod_storage::kv::Reader;
 use synod_storage::mvcc::{KeyRange, StoreError, View};
 
 pub use change::UserChange;
+pub(crate) use replays::Replays;
+pub use replays::TicketLogin;
 pub use rights::Rights;
 
 #[allow(deprecated)]
@@ -198,6 +202,8 @@ pub enum AuthError {
     #[deprecated(note = "only the adapters of released types return this; see `node::Reply::ShardError`")]
     #[error(transparent)]
     Shards(crate::shard_map::ShardError),
+    #[error("the authenticator is a replay, or older than the replay cache")]
+    Replay,
 }
 
 record!(AuthState { version, logins_since, users, roles, allowed as skipped });

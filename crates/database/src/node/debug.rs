@@ -155,6 +155,7 @@ fn proposed(change: &Change) -> impl Display + '_ {
         Change::Decided(_, decided) => write!(f, "decided {}", operation(&decided.operation)),
         Change::LeaseCheckpoint(leases) => write!(f, "record the time of {} leases", leases.len()),
         Change::Users(_, change) => write!(f, "{}", user_change(change)),
+        Change::TicketLogin(login) => write!(f, "log in {} with a ticket", login.user),
         Change::Publish(attributes) => write!(f, "publish {}", attributes.member),
         Change::Membership(_, change) | Change::FurtherLearner { change, .. } => {
             write!(f, "{}", membership_change(change))

@@ -126,6 +126,12 @@ impl From<change::Change> for Change {
                 Self::Auth(caller, AuthChange::Membership(change))
             }
             New::Users(caller, change) => Self::Auth(caller, change.into()),
+            // The released form has no place for the authenticator.
+            New::TicketLogin(login) => {
+                let crate::auth::TicketLogin { token, user, checked, .. } = *login;
+                let login = AuthChange::Login { token: token.unwrap_or_default(), user, checked };
+                Self::Auth(Caller::Member, login)
+            }
             New::Decided(caller, decided) => Self::Auth(caller, AuthChange::Decided(decided)),
             New::Votes(caller, change) => Self::Auth(caller, AuthChange::Votes(change)),
             New::Shards(caller, change) => Self::Auth(caller, AuthChange::Shards(change)),

@@ -1,6 +1,6 @@
 //! Users and roles in a replica: a change is checked when it is applied.
 
-use synod_database::auth::{Access, AuthError, Caller, UserChange};
+use synod_database::auth::{Access, AuthError, Caller, TicketLogin, UserChange};
 
 use synod_machine::{NodeId, Output};
 use synod_storage::kv::MemoryKv;
@@ -111,4 +111,25 @@ fn logins_are_told_to_every_member() {
     let Some(Done::Applied(applied)) = out.done.first() else { panic!("found {:?}", out.done) };
     let [login] = &applied.logins[..] else { panic!("found {:?}", applied.logins) };
     assert_eq!((&login.token[..], &login.user[..], login.revision), (&b"t"[..], "ann", checked));
+}
+
+fn ticket(principal: &str, second: u64) -> Change {
+    let authenticator = (principal, std::time::Duration::from_secs(second), u128::from(second).to_le_bytes());
+    Change::TicketLogin(TicketLogin::new(Some("t".into()), "ann".to_owned(), u64::MAX, authenticator).into())
+}
+
+// Guarantee (users): A snapshot has the replay cache, and a principal's fast clock locks no other out.
+#[test]
+fn a_replay_is_refused_after_a_snapshot_and_a_flood_of_another_principal() {
+    let (mut log, mut other) = (Log::new(), Log::new());
+    log.apply(users());
+    assert_eq!(log.apply([ticket("ann@R", 1), ticket("ann@R", 1)]), [Ok(()), Err(AuthError::Replay)]);
+    assert!(log.apply((100..2_100).map(|second| ticket("fast@R", second))).iter().all(Result::is_ok));
+    for (point, chunk) in chunks(&mut log.replica) {
+        work(&mut other.replica, Job::Snapshot(raft::Job::Install { from: ME, point, chunk }));
+    }
+    other.index = log.index;
+    let found = other.apply([ticket("ann@R", 1), ticket("fast@R", 100), ticket("ann@R", 2)]);
+    assert_eq!(found, [Err(AuthError::Replay), Err(AuthError::Replay), Ok(())]);
+    assert_eq!(other.replica.cluster().level, Level::AUTH);
 }

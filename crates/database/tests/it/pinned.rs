@@ -46,7 +46,7 @@ pub fn writes() -> [(Write, Bytes); 2] {
     ]
 }
 
-pub fn envelopes() -> [(Envelope, Bytes); 13] {
+pub fn envelopes() -> [(Envelope, Bytes); 14] {
     let (caller, revoke) = (|| Caller::Nobody, || Operation::LeaseRevoke { id: 7 });
     let removal = || MembershipChange {
         founders: [].into(),
@@ -56,6 +56,8 @@ pub fn envelopes() -> [(Envelope, Bytes); 13] {
     let attributes = Attributes { member: PEER, home: 5, name: "a".into(), client_urls: Vec::new() };
     let compared = Change::Compared { caller: caller(), at: raft::Index(5), sums: vec![(6, 7)] };
     let learner = Change::FurtherLearner { caller: caller(), change: removal(), learners_max: 3 };
+    let authenticator = ("a@R", std::time::Duration::from_nanos(6), [0; 16]);
+    let login = synod_database::auth::TicketLogin::new(Some("t".into()), "a".into(), 5, authenticator);
     // The level and the kind, and what follows the identity and the floor.
     [
         (Change::Store(revoke()), "1 0", "1 5 e"),
@@ -71,6 +73,7 @@ pub fn envelopes() -> [(Envelope, Bytes); 13] {
         (Change::Votes(caller(), VoteChange::Begin), "7 1f", "1 11 0"),
         (compared, "8 1f", "1 14 5:8 1:4 6:4 7:8"),
         (learner, "9 1f", "1 15 3:4 0:4 0:4 0:4 1 2:8"),
+        (Change::TicketLogin(login.into()), "a 6", "1 1:4 74 1:4 61 5:8 5f 6:8 0:8 0:8"),
     ]
     .map(|(change, kind, body)| {
         (Envelope::new((ME, 2, 4), 3, change), hex(&format!("{kind} 1:8 2:8 4:8 3:8 {body}")))

@@ -1,4 +1,4 @@
-//! The settings of authentication: `--auth-token`, `--auth-token-ttl`, `--bcrypt-cost`.
+//! The settings of authentication: tokens, passwords, certificates and Kerberos tickets.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -20,6 +20,10 @@ pub struct AuthConfig {
     pub bcrypt_cost: u32,
     /// The common name of a client's certificate is its user.
     pub certificate_users: bool,
+    /// The keys for logins with Kerberos tickets.
+    pub keytab: Option<PathBuf>,
+    /// The rules from principals to users.
+    pub principals: Vec<String>,
 }
 
 /// Parses `--auth-token`. As in etcd an empty option counts as not given, and an unknown one is

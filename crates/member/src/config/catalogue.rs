@@ -338,6 +338,17 @@ const SECURITY: &[Flag] = &[
     ),
     value("auth-token", "simple", "The type of login tokens: simple, or jwt followed by its options."),
     value("auth-token-ttl", "300", "Seconds after which an unused simple token expires."),
+    value(
+        "kerberos-keytab",
+        "",
+        "A key table with the keys of HTTP/HOST, so that clients can log in with Kerberos tickets.",
+    ),
+    value(
+        "kerberos-users",
+        "*=*",
+        "Rules from principals to users, such as */admin=root. The first that matches decides. A principal without \
+         a realm is in that of the key table.",
+    ),
     value("bcrypt-cost", "10", "The cost of hashing a password, from 4 to 31. Each step doubles the time."),
     value("client-crl-file", "", "A list of revoked client certificates (PEM or DER)."),
     value("client-cert-allowed-hostname", "", "Accept only client certificates for one of these host names."),

@@ -520,6 +520,8 @@ impl Reader<'_> {
             token_ttl: Duration::from_secs(seconds),
             bcrypt_cost,
             certificate_users: self.switch("client-cert-auth")?,
+            keytab: self.path("kerberos-keytab"),
+            principals: self.list("kerberos-users"),
         })
     }
 

@@ -77,6 +77,8 @@ const EFFECTS: &[Effect] = &[
     ("experimental-max-learners=3", |c| c.learners_max == 3),
     ("reported-etcd-version=3.6.14", |c| c.etcd_version.as_str() == "3.6.14"),
     ("store-format=3", |c| c.store_format == synod_server::engine::StoreFormat::Kept),
+    ("kerberos-keytab=k", |c| c.auth.keytab == Some("k".into())),
+    ("kerberos-users=a=b,*=*", |c| c.auth.principals == ["a=b", "*=*"]),
     ("snapshot-count=7", |c| c.snapshot_entries == 7),
     ("replace-voter-after=7s", |c| c.replace_voter_after.as_secs() == 7),
     ("experimental-snapshot-catchup-entries=7", |c| c.retained_entries == 7),

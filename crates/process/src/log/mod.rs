@@ -139,8 +139,12 @@ pub fn print(text: &str) -> Result<(), Failure> {
 /// Starts the log at the configured level. `RUST_LOG`, such as `info,synod_server=debug`, overrides
 /// the level.
 pub fn start(log: &Log) -> Result<(), Failure> {
+    start_with(log, Targets::new())
+}
+
+fn start_with(log: &Log, exceptions: Targets) -> Result<(), Failure> {
     let of_variable = std::env::var("RUST_LOG").ok().and_then(|text| text.parse().ok());
-    let filter = of_variable.unwrap_or_else(|| Targets::new().with_default(log.level));
+    let filter = of_variable.unwrap_or_else(|| exceptions.with_default(log.level));
     let (mut outputs, mut files) = (Vec::new(), Vec::new());
     for output in &log.outputs {
         match output {
@@ -175,6 +179,13 @@ pub fn start(log: &Log) -> Result<(), Failure> {
 pub fn start_simply(level: Level) {
     let log = Log { level, is_json: false, outputs: vec![LogOutput::Stderr], rotation: None };
     start(&log).expect("standard error needs not be opened");
+}
+
+/// As [`start_simply`], with the news of one crate, and only the errors of the others.
+pub fn start_for(target: &str) {
+    let log = Log { level: Level::ERROR, is_json: false, outputs: vec![LogOutput::Stderr], rotation: None };
+    start_with(&log, Targets::new().with_target(target, Level::INFO))
+        .expect("standard error needs not be opened");
 }
 
 fn stdout() -> Result<&'static Queue, Failure> {

@@ -13,7 +13,7 @@ use tonic::Status;
 
 use super::edge::Edge;
 use super::errors::{self, auth_error_status};
-use crate::member_api::MemberApi;
+use crate::member_api::{MemberApi, Negotiated};
 use crate::proto::authpb::{Permission, permission};
 use crate::proto::etcdserverpb as pb;
 
@@ -59,12 +59,17 @@ impl<B: MemberApi> AuthService<B> {
         Ok(pb::AuthStatusResponse { header, enabled: version.enabled, auth_revision: version.revision })
     }
 
-    /// Exchanges a password for a token.
+    /// Exchanges a password for a token. Without a name, the password may be the value of
+    /// `Authorization` with a Kerberos ticket.
     pub async fn authenticate(
         &self,
         request: pb::AuthenticateRequest,
     ) -> Result<pb::AuthenticateResponse, Status> {
-        let token = self.0.backend.log_in(request.name, request.password).await?;
+        let pb::AuthenticateRequest { name, password } = request;
+        let token = match name.is_empty() && Negotiated::is_offer(&password) {
+            true => self.0.backend.negotiate(&password).await?.token,
+            false => self.0.backend.log_in(name, password).await?,
+        };
         Ok(pb::AuthenticateResponse { header: self.0.header_now(), token })
     }
 

@@ -180,6 +180,9 @@ impl From<RequestError> for Status {
             RequestError::Store(error) => return store_status(error),
             RequestError::Auth(error) => return auth_error_status(error),
             RequestError::Shards(error) => return shard_status(error),
+            RequestError::Refused(text) if text.starts_with(crate::member_api::TICKET_REFUSED) => {
+                return Status::unauthenticated(text);
+            }
             RequestError::Refused(text) => return Status::unknown(text),
             RequestError::Unsupported(what) => return unsupported(what),
             RequestError::Internal(text) => return Status::unknown(format!("synod: {text}")),

@@ -171,6 +171,9 @@ impl Member {
         let (shards, freshness) = (Shards::new(zone), Freshness::new(opened.may_be_behind || is_recovering));
         let shared =
             Arc::new(Shared::new(views, metrics, members, shards, lives, freshness, options.etcd_version));
+        if let Some(kerberos) = options.kerberos {
+            shared.auth.kerberos.get_or_init(|| kerberos);
+        }
         shared.store.set_size_bytes(replica.quota_bytes());
         let reporter = Reporter::new(&replica, &shared);
         shared.recovery.set_recovering(is_recovering);

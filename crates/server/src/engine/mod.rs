@@ -66,7 +66,7 @@ pub use synod_datadir::{
     restore_as, restore_with,
 };
 
-pub use auth::{AuthOptions, Jwt, JwtError, JwtFiles};
+pub use auth::{AuthOptions, Jwt, JwtError, JwtFiles, Kerberos, KerberosError};
 pub use handle::{MemberHandle, hash_file};
 pub use join::{JoinError, check_founder, join, rejoin, serving_member, survivors};
 pub use member::Member;

@@ -1,8 +1,11 @@
 //! The settings of a member that only matter while it runs.
 
+use std::sync::Arc;
+
 use synod_database::VoteConfig;
 use synod_transport::{ListenOptions, TlsOptions};
 
+use super::auth::Kerberos;
 use crate::version::EtcdVersion;
 
 /// Settings of a member beyond [`MemberConfig`](super::MemberConfig). Begin with the default.
@@ -25,6 +28,8 @@ pub struct MemberOptions {
     pub etcd_version: EtcdVersion,
     /// When the store gets its newest format.
     pub store_format: StoreFormat,
+    /// The keys and rules for logins with Kerberos tickets; `None` for no such logins.
+    pub kerberos: Option<Arc<Kerberos>>,
 }
 
 /// When a store gets format 4, which keeps large values apart from their keys. Versions before

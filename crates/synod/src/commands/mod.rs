@@ -150,6 +150,14 @@ pub enum Command {
     #[cfg(feature = "available")]
     #[command(subcommand)]
     Available(synod_available_ui::Command),
+    /// Ask NTP servers for the time, or serve it
+    #[cfg(feature = "ntp")]
+    #[command(subcommand)]
+    Ntp(synod_ntp::Command),
+    /// Run a Kerberos key distribution centre, and manage its principals
+    #[cfg(feature = "kdc")]
+    #[command(subcommand)]
+    Kdc(synod_kdc::Command),
     /// Run and break distributed algorithms, and the database, in a simulator
     #[cfg(feature = "lab")]
     Lab(lab::Arguments),
@@ -157,6 +165,8 @@ pub enum Command {
     #[cfg(not(feature = "lab"))]
     #[command(hide = true, disable_help_flag = true, alias = "node")]
     #[cfg_attr(not(feature = "available"), command(alias = "available"))]
+    #[cfg_attr(not(feature = "ntp"), command(alias = "ntp"))]
+    #[cfg_attr(not(feature = "kdc"), command(alias = "kdc"))]
     Lab {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<std::ffi::OsString>,
@@ -223,6 +233,13 @@ fn run_in(context: Context, command: Command) -> Result<Exit, Failure> {
         Command::Check(arguments) => check::run(&context, &arguments),
         #[cfg(feature = "available")]
         Command::Available(command) => synod_available_ui::run(command),
+        #[cfg(feature = "ntp")]
+        Command::Ntp(command) => synod_ntp::run(command),
+        #[cfg(feature = "kdc")]
+        Command::Kdc(command) => {
+            umask(Mode::RWXG | Mode::RWXO);
+            synod_kdc::run(&context, command)
+        }
         #[cfg(feature = "lab")]
         Command::Lab(arguments) => lab::run(&arguments),
         #[cfg(feature = "lab")]

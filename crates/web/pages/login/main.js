@@ -30,8 +30,19 @@ $("#login").addEventListener("submit", async (event) => {
   submit.disabled = false;
 });
 
+$("#kerberos").addEventListener("click", async () => {
+  try {
+    await send("POST", "login/negotiate");
+    location.replace(destination());
+  } catch (error) {
+    fill($("#problem"), explain(error)).hidden = false;
+  }
+});
+
 await shell(null);
-if ((await get("login")).open) {
+const { open, kerberos } = await get("login");
+$("#kerberos").hidden = !kerberos;
+if (open) {
   fill($("#why"), "This cluster has no users, so its pages need no login.");
   $("#login").hidden = true;
 }

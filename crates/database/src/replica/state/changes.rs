@@ -9,9 +9,9 @@ use synod_storage::kv::Kv;
 use synod_storage::mvcc::{LeaseId, Operation, Outcome};
 
 use super::{State, expect_engine, seconds};
-use crate::auth::{AuthError, Caller, META_STATE, META_VERSION, UserChange};
+use crate::auth::{AuthError, Caller, META_STATE, META_VERSION, Replays, TicketLogin, UserChange};
 use crate::change::Change;
-use crate::codec::Codec;
+use crate::codec::{Codec, decode_stored};
 use crate::decided::leases_of;
 use crate::node::{Applied, Reply};
 use crate::replica::batch::Batch;
@@ -49,6 +49,11 @@ impl<K: Kv> State<K> {
                     .map_or_else(Reply::Denied, |()| Reply::Completed);
             }
             Change::Users(caller, change) => return self.change_users(&caller, change, &mut batch.applied),
+            Change::TicketLogin(login) => {
+                return self
+                    .log_in(*login, &mut batch.applied)
+                    .map_or_else(Reply::Denied, |()| Reply::Completed);
+            }
             Change::Membership(_, change) | Change::FurtherLearner { change, .. } => {
                 return self.change_members(index, change, learners_max);
             }
@@ -139,6 +144,19 @@ impl<K: Kv> State<K> {
             self.store.set_meta(META_STATE, Some(self.auth.to_bytes()));
         }
         Reply::Completed
+    }
+
+    fn log_in(&mut self, login: TicketLogin, applied: &mut Applied) -> Result<(), AuthError> {
+        let accepted =
+            self.auth.log_in(login.token.clone().unwrap_or_default(), login.user.clone(), login.checked)?;
+        let name = login.record();
+        let stored = self.store.meta(&name).and_then(|stored| decode_stored(stored, "authenticators"));
+        let mut replays: Replays = expect_engine(stored).unwrap_or_default();
+        replays.admit(&login)?;
+        self.store.set_meta(&name, Some(replays.to_bytes()));
+
+        applied.logins.extend(login.token.map(|_| accepted));
+        Ok(())
     }
 
     /// Changes the members, and the shards with them. A removal that could lose keys is refused.

@@ -1,6 +1,7 @@
 //! A change of the members is judged by fresh answers, and by its caller's present rights.
 
 use synod_database::auth::{AuthError, Caller, ROOT, UserChange};
+use synod_database::raft;
 
 use super::*;
 
@@ -66,6 +67,29 @@ fn a_removed_voter_stays_while_the_others_have_no_majority() {
     world.start(failed);
     world.cluster.step(leader, Input::Link { peer: failed, up: true });
     world.settle(&[leader, failed].into());
+}
+
+#[test]
+fn a_removed_voter_stays_while_another_receives_a_snapshot() {
+    let mut world = published(6);
+    let (leader, [removed, behind]) = world.roles();
+    world.crash(behind);
+    (0..30).for_each(|key| world.put(leader, key.to_string()));
+    world.start(behind);
+    // The transfer is slow: the member answers heartbeats, and no chunk arrives.
+    let stall = |world: &mut World| {
+        let until = world.cluster.now + Duration::from_secs(3);
+        while world.cluster.now < until && world.cluster.advance() {
+            let is_chunk = |it: &Message| matches!(it, Message::Raft(raft::Message::Snapshot { .. }));
+            world.cluster.network.retain(|it| !is_chunk(&it.message));
+        }
+    };
+    stall(&mut world);
+    let request = world.cluster.command(leader, removal(Caller::Nobody, removed));
+    stall(&mut world);
+    assert_eq!(world.cluster.reply(request), Some(&Reply::Membership(Ok(()))));
+    assert!(world.group(leader).raft().configuration().voters.contains(&removed));
+    world.settle(&[leader, behind].into());
 }
 
 // Guarantee (recovery): A membership or alarm change takes effect only if its user is root at the
@@ -148,4 +172,21 @@ fn further_learners_are_added_up_to_their_limit_and_leave_the_level_alone() {
     world.hears_level(through, Level::SHARDS);
     let answer = world.ask(through, further_learner(6, 3));
     assert!(matches!(answer, Some(Reply::Refused(Refusal::Outdated(_)))), "{answer:?}");
+}
+
+// Guarantee (users): No login with a ticket enters the log while a member is known to be older.
+#[test]
+fn a_login_with_a_ticket_waits_for_an_older_member_that_is_away() {
+    let mut world = published(10);
+    let (leader, [older, other]) = world.roles();
+    let authenticator = ("ann@R", std::time::Duration::from_secs(1), [0; 16]);
+    let login = synod_database::auth::TicketLogin::new(None, "ann".to_owned(), 1, authenticator);
+    for (level, is_refused) in [(Level::PROBES, true), (Level::TICKETS, false)] {
+        for (from, level) in [(older, level), (other, Level::NEWEST)] {
+            world.cluster.step(leader, Input::Receive { from, message: reads(level) });
+        }
+        world.cluster.step(leader, Input::Link { peer: older, up: false });
+        let answer = world.ask(leader, Command::Propose(Change::TicketLogin(login.clone().into())));
+        assert_eq!(matches!(answer, Some(Reply::Refused(Refusal::Outdated(_)))), is_refused, "{answer:?}");
+    }
 }

@@ -5,10 +5,13 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use synod_kerberos::{Refusal, verify};
+
+use super::symbolic::{Symbolic, error_code, general_usage, plain_ticket};
 use super::{Authenticator, ErrorCode, Key, Principal, Sealed, Seen, Stamp, Ticket, Usage};
 
 /// The largest difference between two clocks that the standard recommends (RFC 4120, section 8.2).
-pub const SKEW: Duration = Duration::from_secs(300);
+pub const SKEW: Duration = synod_kerberos::SKEW;
 
 /// The highest number of authenticators in a replay cache. When it is full new ones are refused,
 /// because no old one may be forgotten.
@@ -88,44 +91,35 @@ impl Acceptor {
         authenticator: &Sealed<Authenticator>,
         usage: Usage,
     ) -> Result<Accepted, ErrorCode> {
-        if ticket.key_version().is_some_and(|version| version != self.key_version) {
-            return Err(ErrorCode::BadKeyVersion);
-        }
-        let ticket = ticket.open(self.key(), Usage::Ticket).map_err(|_| ErrorCode::BadIntegrity)?;
-        if ticket.server != self.me {
-            return Err(ErrorCode::NotUs);
-        }
-        let authenticator = authenticator.open(ticket.session, usage).map_err(|_| ErrorCode::BadIntegrity)?;
-        if authenticator.client != ticket.client {
-            return Err(ErrorCode::BadMatch);
-        }
-        if authenticator.time.apart(now) > self.skew {
-            return Err(ErrorCode::Skew);
-        }
-        self.remember(now, Seen { time: authenticator.time, client: authenticator.client })?;
-        if ticket.start > now.plus(self.skew) {
-            return Err(ErrorCode::TicketNotYetValid);
-        }
-        if now > ticket.end.plus(self.skew) {
-            return Err(ErrorCode::TicketExpired);
-        }
-        Ok(Accepted { ticket: ticket.clone(), authenticator: authenticator.clone() })
+        let (server, keys) = (self.me, [(self.key_version, self.key())]);
+        let (usage, clock) = (general_usage(usage), (now.since_epoch(), self.skew));
+        let remember = &mut |authenticator: &_| self.remember(now, authenticator).map(drop);
+        let verified = verify::<Symbolic>((&server, &keys), (ticket, authenticator), usage, clock, remember);
+        let (ticket, proof) = verified.map_err(error_code)?;
+        let authenticator =
+            Authenticator { client: proof.client, time: Stamp::at(proof.time), request: proof.checksum };
+        Ok(Accepted { ticket: plain_ticket(&ticket), authenticator })
     }
 
-    fn remember(&mut self, now: Stamp, seen: Seen) -> Result<(), ErrorCode> {
+    pub(super) fn remember(
+        &mut self,
+        now: Stamp,
+        authenticator: &synod_kerberos::Authenticator<Symbolic>,
+    ) -> Result<Seen, Refusal> {
+        let seen = Seen { time: Stamp::at(authenticator.time), client: authenticator.client };
         if self.cache == ReplayCache::None {
-            return Ok(());
+            return Ok(seen);
         }
         // Older ones would be refused because of their time.
         self.seen.retain(|old| old.time.plus(self.skew) >= now);
         if self.forgotten.is_some_and(|forgotten| seen.time <= forgotten) || self.seen.contains(&seen) {
-            return Err(ErrorCode::Repeat);
+            return Err(Refusal::Repeat);
         }
         if self.seen.len() >= SEEN_MAX {
-            return Err(ErrorCode::Generic);
+            return Err(Refusal::Generic);
         }
         self.seen.insert(seen);
-        Ok(())
+        Ok(seen)
     }
 
     /// Restores the replay cache at a start. `saved` has the earlier writes, if there are any.

@@ -36,6 +36,10 @@
 //! The network may contain an [`Adversary`]: all packets go through it, and addresses prove
 //! nothing.
 //!
+//! The decisions of the key distribution centre and the check of a ticket are those of the crate
+//! `synod-kerberos`, with a symbolic cipher (`symbolic.rs`). `synod kdc` and the database run the
+//! same code with AES.
+//!
 //! # What is guaranteed
 //!
 //! - *Agreement*: a service accepts a client only by an authenticator that this client made for it.
@@ -88,6 +92,7 @@ mod describe;
 mod encryption;
 pub mod invariants;
 mod servers;
+mod symbolic;
 mod types;
 
 use synod_machine::{Context, Effects, Input, Machine, Needs, Never, View};

@@ -4,12 +4,14 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use synod_kerberos::{Account, Credentials, Issued, Request};
 use synod_machine::{Context, Effects, Input, Machine, Needs, Never, Ticket as WriteTicket, View};
 
 use super::acceptor::{Accepted, Acceptor, ReplayCache};
+use super::symbolic::{Symbolic, TYPE, error_code};
 use super::{
-    Address, Body, Command, ErrorCode, Event, KdcPart, Key, Packet, Principal, Reply, Sealed, Seen, Stamp,
-    TICKET_GRANTING, TgsBody, Ticket, Timer, Usage, Write, send_packet,
+    Address, Body, Command, Event, Key, Packet, Principal, Reply, Sealed, Seen, Stamp, TICKET_GRANTING,
+    TgsBody, Timer, Usage, Write, send_packet,
 };
 
 /// Number of written authenticators after which the log is replaced by the current replay cache.
@@ -69,8 +71,9 @@ pub struct Entry {
 /// The key distribution centre (KDC): authentication service and ticket-granting service.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Kdc {
-    principals: BTreeMap<Principal, Entry>,
-    lifetime_max: Duration,
+    principals: usize,
+    /// It takes all decisions. This machine adds addresses, and a replay cache.
+    nested: synod_kerberos::Kdc<Symbolic>,
     wire: Option<Address>,
     granting: Acceptor,
     log: Log,
@@ -85,101 +88,51 @@ impl Kdc {
         granting: Acceptor,
         wire: Option<Address>,
     ) -> Self {
-        Kdc { principals, lifetime_max, wire, granting, log: Log::default() }
-    }
-
-    fn key(&self, owner: Principal) -> Option<Key> {
-        if owner == TICKET_GRANTING {
-            return Some(self.granting.key());
-        }
-        self.principals.get(&owner).map(|entry| Key::LongTerm { owner, version: entry.key_version })
+        let account = |owner, Entry { key_version: version, requires_proof }| {
+            let mut account =
+                Account::new([(version, Key::LongTerm { owner, version })].into(), lifetime_max);
+            account.requires_proof = requires_proof;
+            account
+        };
+        let mut accounts: BTreeMap<_, _> =
+            principals.iter().map(|(name, it)| (*name, account(*name, *it))).collect();
+        let own = account(granting.me, Entry { key_version: granting.key_version, requires_proof: true });
+        accounts.extend([(granting.me, own.clone()), (TICKET_GRANTING, own)]);
+        let nested = synod_kerberos::Kdc::new(granting.me, granting.skew, accounts);
+        Kdc { principals: principals.len(), nested, wire, granting, log: Log::default() }
     }
 
     fn on_packet(&mut self, cx: &Context<'_>, packet: Packet, fx: &mut Effects<'_, Self>) {
         let (now, wire, to) = (Stamp::now(cx), self.wire, packet.source);
-        let answered = match packet.body {
+        let (credentials, signed) = match packet.body {
             Body::AsRequest { client, server, till, nonce, proof } => {
-                let body = TgsBody { server, till, nonce };
-                self.first_ticket(now, client, body, proof, fx).map(|body| (body, WriteTicket(0)))
+                (Credentials::Client(client, proof), TgsBody { server, till, nonce })
             }
             Body::TgsRequest { .. } if !self.log.ready => return fx.note("kerberos.not_ready", 1),
-            Body::TgsRequest { ticket, authenticator, body } => self
-                .granting
-                .accept(now, &ticket, &authenticator, Usage::TgsAuthenticator)
-                .and_then(|accepted| self.service_ticket(now, &accepted, body, fx)),
+            Body::TgsRequest { ticket, authenticator, body } => {
+                (Credentials::Ticket(ticket, authenticator), body)
+            }
             _ => return fx.note("kerberos.nonsense", 1),
         };
-        match answered {
-            Ok((body, after)) => fx.hold(after, |fx| send_packet(wire, cx.me, to, body, fx)),
-            Err(code) => {
-                fx.emit(Event::Refused(code));
-                send_packet(wire, cx.me, to, Body::Error(code), fx);
+        let TgsBody { server, till, nonce } = signed;
+        let body = synod_kerberos::Body::new(server, till.since_epoch(), [TYPE].into(), nonce, signed);
+        let (request, mut seen) = (Request::new(credentials, body), None);
+        let remember = &mut |shown: &_| self.granting.remember(now, shown).map(|new| seen = Some(new));
+        match self.nested.answer(now.since_epoch(), &request, &mut || fx.entropy(), remember) {
+            Ok(Issued { client, ticket, part, .. }) => {
+                let (body, after) = match seen {
+                    None => (Body::AsReply { client, ticket, part }, WriteTicket(0)),
+                    Some(seen) => {
+                        (Body::TgsReply { client, ticket, part }, self.log.accepted(&self.granting, seen, fx))
+                    }
+                };
+                fx.hold(after, |fx| send_packet(wire, cx.me, to, body, fx));
+            }
+            Err(refusal) => {
+                fx.emit(Event::Refused(error_code(refusal)));
+                send_packet(wire, cx.me, to, Body::Error(error_code(refusal)), fx);
             }
         }
-    }
-
-    /// Answers an AS request (RFC 4120, sections 3.1.2 and 3.1.3).
-    fn first_ticket(
-        &self,
-        now: Stamp,
-        client: Principal,
-        body: TgsBody,
-        proof: Option<Sealed<Stamp>>,
-        fx: &mut Effects<'_, Self>,
-    ) -> Result<Body, ErrorCode> {
-        let entry = self.principals.get(&client).ok_or(ErrorCode::ClientUnknown)?;
-        let key = Key::LongTerm { owner: client, version: entry.key_version };
-        match proof {
-            None if entry.requires_proof => return Err(ErrorCode::ProofRequired),
-            None => {}
-            Some(proof) => {
-                let time = proof.open(key, Usage::PreAuthentication).map_err(|_| ErrorCode::ProofFailed)?;
-                if time.apart(now) > self.granting.skew {
-                    return Err(ErrorCode::Skew);
-                }
-            }
-        }
-        let (ticket, part) = self.grant(now, client, body, now.plus(self.lifetime_max), fx)?;
-        Ok(Body::AsReply { client, ticket, part: Sealed::seal(key, Usage::AsReply, part) })
-    }
-
-    /// Answers a TGS request (RFC 4120, sections 3.3.2 and 3.3.3).
-    fn service_ticket(
-        &mut self,
-        now: Stamp,
-        accepted: &Accepted,
-        body: TgsBody,
-        fx: &mut Effects<'_, Self>,
-    ) -> Result<(Body, WriteTicket), ErrorCode> {
-        let Accepted { ticket: first, authenticator } = accepted;
-        if authenticator.request != Some(body) {
-            return Err(ErrorCode::Modified);
-        }
-        let client = first.client;
-        let seen = Seen { time: authenticator.time, client };
-        let (ticket, part) = self.grant(now, client, body, first.end.min(now.plus(self.lifetime_max)), fx)?;
-        let part = Sealed::seal(first.session, Usage::TgsReply, part);
-        let after = self.log.accepted(&self.granting, seen, fx);
-        Ok((Body::TgsReply { client, ticket, part }, after))
-    }
-
-    fn grant(
-        &self,
-        now: Stamp,
-        client: Principal,
-        body: TgsBody,
-        end_most: Stamp,
-        fx: &mut Effects<'_, Self>,
-    ) -> Result<(Sealed<Ticket>, KdcPart), ErrorCode> {
-        let TgsBody { server, till, nonce } = body;
-        let key = self.key(server).ok_or(ErrorCode::ServerUnknown)?;
-        let end = till.min(end_most);
-        if end <= now {
-            return Err(ErrorCode::NeverValid);
-        }
-        let session = Key::Session(fx.entropy());
-        let ticket = Ticket { client, server, session, start: now, end };
-        Ok((Sealed::seal(key, Usage::Ticket, ticket), KdcPart { session, server, nonce, end }))
     }
 }
 
@@ -206,7 +159,7 @@ impl Machine for Kdc {
     }
 
     fn inspect(&self, view: &mut View) {
-        view.show("principals", self.principals.len());
+        view.show("principals", self.principals);
         view.show("authenticators remembered", self.granting.remembered());
     }
 }

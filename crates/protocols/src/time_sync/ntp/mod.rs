@@ -83,8 +83,8 @@
 //!
 //! # What is left out
 //!
-//! Symmetric and broadcast modes, authentication, leap seconds, kiss codes, interleaved mode,
-//! setting the hardware clock, and the 48-byte packet format.
+//! Symmetric, broadcast and interleaved modes, and setting the hardware clock. The packet format,
+//! keys, kiss codes and leap seconds belong to `synod ntp`, which runs this machine on the wire.
 //!
 //! # Example
 //!
@@ -136,7 +136,7 @@ pub use synod_estimators::ntp::{
 pub use types::*;
 
 use discipline::{Discipline, Outcome};
-use selection::{Candidate, cluster, combine, correctness, truechimers};
+use selection::{Candidate, cluster, combine, correctness, overlapping, truechimers};
 
 /// This file, for programs that print the text above.
 pub const SOURCE: &str = include_str!("mod.rs");
@@ -151,6 +151,8 @@ pub struct Ntp {
     associations: BTreeMap<NodeId, Association>,
     /// The offset that is added to the wall clock at the start.
     initial: Offset,
+    /// See [`Ntp::for_own_clock`].
+    has_own_clock: bool,
     /// The hardware time is the monotonic time plus this.
     epoch: Timestamp,
     clock: SoftwareClock,
@@ -198,6 +200,7 @@ impl Ntp {
             is_primary,
             associations: servers.into_iter().map(|node| (node, Association::new(&config))).collect(),
             initial: Offset::ZERO,
+            has_own_clock: false,
             epoch: zero,
             clock: SoftwareClock::new(zero, 0.0),
             discipline: Discipline::new(false, zero, &config),
@@ -213,6 +216,19 @@ impl Ntp {
     #[must_use]
     pub fn starting_at(mut self, offset: Offset) -> Self {
         self.initial = offset;
+        self
+    }
+
+    /// Suits a clock that only this node's clients read, and that may be wrong by any amount.
+    ///
+    /// - The first offset is stepped, whatever its size, as soon as most of the servers that answer
+    ///   have ended their bursts and agree.
+    /// - Servers agree by the rule of [`selection::overlapping`], and the successor of a server is
+    ///   followed at once.
+    /// - An offset that contradicts the stated error is no spike, and gives [`Event::Panicked`].
+    #[must_use]
+    pub fn for_own_clock(mut self) -> Self {
+        self.has_own_clock = true;
         self
     }
 
@@ -376,7 +392,8 @@ impl Ntp {
     /// Selects the servers to use, and adjusts the clock if there is a new sample.
     fn select(&mut self, hardware: Timestamp, is_new: bool, fx: &mut Fx) {
         let is_first = self.system.stratum >= STRATUM_MAX;
-        if is_first && self.associations.values().any(|a| a.is_reachable() && a.is_in_burst()) {
+        let bursts = self.associations.values().filter(|a| a.is_reachable() && a.is_in_burst()).count();
+        if is_first && bursts > 0 && (!self.has_own_clock || 2 * bursts >= self.voters()) {
             return;
         }
         let (survivors, correct) = self.survivors(hardware);
@@ -399,7 +416,7 @@ impl Ntp {
             .get(&followed.node)
             .and_then(Association::filtered)
             .is_some_and(|filtered| filtered.at > self.system.updated);
-        if is_new && is_newer {
+        if (is_new && is_newer) || (self.has_own_clock && self.system.follows != Some(followed.node)) {
             self.adjust_clock(&survivors, &followed, correct, hardware, fx);
         }
         let has_majority = is_kept || self.system.follows == Some(followed.node);
@@ -407,6 +424,15 @@ impl Ntp {
             fx.emit(Event::Holdover);
         }
         self.system.has_majority = has_majority;
+    }
+
+    fn is_waiting_for_step(&self) -> bool {
+        self.has_own_clock && self.system.follows.is_none()
+    }
+
+    /// The number of servers that give the time.
+    fn voters(&self) -> usize {
+        self.associations.values().filter(|a| a.is_reachable() && a.stratum() < STRATUM_MAX).count()
     }
 
     /// The candidates whose offsets are averaged, the best first, and the range of the true time
@@ -437,7 +463,12 @@ impl Ntp {
             let correct = correctness(&nearest).unwrap_or_default();
             return (nearest, correct);
         }
-        let chimers = truechimers(&candidates, self.config.distance_max.as_secs_f64());
+        let select = if self.has_own_clock { overlapping } else { truechimers };
+        let mut chimers = select(&candidates, self.config.distance_max.as_secs_f64());
+        // The first server with enough samples would be a majority by itself.
+        if self.is_waiting_for_step() && 2 * chimers.len() <= self.voters() {
+            chimers.clear();
+        }
         (cluster(chimers, self.config.survivors_min), correctness(&candidates).unwrap_or_default())
     }
 
@@ -451,9 +482,17 @@ impl Ntp {
     ) {
         let before = self.clock.correction(hardware);
         let combined = combine(survivors, followed);
-        let outcome = self.discipline.update(combined.offset, hardware, &mut self.clock, &self.config);
+        let (mut config, error) = (self.config.clone(), self.error(hardware));
+        let is_contradicted = self.has_own_clock && (correct.0 > error || correct.1 < -error);
+        if self.is_waiting_for_step() {
+            (config.step_threshold, config.panic_threshold) = (Duration::ZERO, Duration::MAX);
+        }
+        let outcome = self.discipline.update(combined.offset, hardware, &mut self.clock, &config);
         match outcome {
             Outcome::Panic => return fx.emit(Event::Panicked(Offset::from_seconds(combined.offset))),
+            Outcome::Ignored if is_contradicted => {
+                return fx.emit(Event::Panicked(Offset::from_seconds(combined.offset)));
+            }
             Outcome::Ignored => return fx.note("ntp spikes ignored", 1),
             Outcome::Slewed => fx.note("ntp slews", 1),
             Outcome::Stepped(seconds) => fx.emit(Event::Stepped(Offset::from_seconds(seconds))),

@@ -116,8 +116,21 @@ fn shared(edges: &[(f64, i32)], wanted: usize) -> Option<(f64, f64, usize)> {
 /// stratum, then by distance.
 pub fn truechimers(candidates: &[Candidate], distance_max: f64) -> Vec<Candidate> {
     let Some(Intersection { low, high, .. }) = intersection(candidates) else { return Vec::new() };
-    let mut chimers: Vec<Candidate> =
-        candidates.iter().filter(|c| (low..=high).contains(&c.offset)).copied().collect();
+    best_first(
+        candidates.iter().filter(|c| (low..=high).contains(&c.offset)).copied().collect(),
+        distance_max,
+    )
+}
+
+/// As [`truechimers`], but a candidate only needs a point in the range of [`correctness`]. The RFC's
+/// rule rejects a correct but distant server beside a near one, whose interval is much narrower.
+pub fn overlapping(candidates: &[Candidate], distance_max: f64) -> Vec<Candidate> {
+    let Some((low, high)) = correctness(candidates) else { return Vec::new() };
+    let overlaps = |c: &&Candidate| c.offset - c.distance <= high && c.offset + c.distance >= low;
+    best_first(candidates.iter().filter(overlaps).copied().collect(), distance_max)
+}
+
+fn best_first(mut chimers: Vec<Candidate>, distance_max: f64) -> Vec<Candidate> {
     let metric = |c: &Candidate| distance_max * f64::from(c.stratum) + c.distance;
     chimers.sort_by(|one, other| metric(one).total_cmp(&metric(other)));
     chimers

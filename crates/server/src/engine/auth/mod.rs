@@ -16,11 +16,12 @@
 //! again. A signed token names its user ([`jwt`]).
 
 mod jwt;
+mod kerberos;
 mod passwords;
 pub mod tokens;
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, OnceLock, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
 use synod_database::Applied;
@@ -34,6 +35,7 @@ use passwords::Passwords;
 use tokens::Tokens;
 
 pub use jwt::{Jwt, JwtError, JwtFiles};
+pub use kerberos::{Kerberos, KerberosError};
 
 /// etcd's default, which it also uses in place of an invalid cost.
 pub const BCRYPT_COST: u32 = 10;
@@ -71,6 +73,8 @@ pub struct Auth {
     state: RwLock<Arc<AuthState>>,
     pub tokens: Tokens,
     pub passwords: Passwords,
+    /// It is set at the start, if the member takes tickets.
+    pub kerberos: OnceLock<Arc<Kerberos>>,
 }
 
 impl Auth {

@@ -1,7 +1,8 @@
 //! Identifies the clients of a member, logs them in, and checks their rights.
 
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;
-use synod_database::auth::{AuthError, Caller, Login, Rights, UserChange};
+use synod_database::auth::{AuthError, Caller, Login, Rights, TicketLogin, UserChange};
 use synod_database::change::Change;
 use synod_database::node::Command;
 use synod_datadir::StoreView;
@@ -10,9 +11,11 @@ use synod_storage::mvcc::KeyRange;
 use super::MemberHandle;
 use crate::engine::auth::{BCRYPT_COST, tokens};
 use crate::engine::state::freshness::BEHIND;
-use crate::member_api::{Consistency, Credentials, Need, RequestError};
+use crate::member_api::{Consistency, Credentials, Need, Negotiated, RequestError, TICKET_REFUSED};
 
 const BCRYPT_COSTS: std::ops::RangeInclusive<u32> = 4..=31;
+const LEVEL_WAIT: std::time::Duration = std::time::Duration::from_millis(250);
+const LEVEL_WAITS_MAX: u32 = 6;
 
 impl MemberHandle {
     /// Checks the caller's permissions, with the users and roles in a view.
@@ -160,6 +163,59 @@ impl MemberHandle {
         let login = UserChange::Login { token: token.clone().into(), user: name, checked };
         self.propose_users(Change::Users(Caller::Member, login)).await?;
         Ok(token)
+    }
+
+    /// Checks a Kerberos ticket, and returns a token.
+    pub(crate) async fn log_in_with_ticket(&self, offer: &str) -> Result<Negotiated, RequestError> {
+        let refused = |reason: &str| {
+            tracing::info!("refused a Kerberos login: {reason}");
+            RequestError::Refused(format!("{TICKET_REFUSED}: {reason}"))
+        };
+        self.wait_for(Consistency::Linearizable).await?;
+        let version = self.shared.auth.state().version();
+        if !version.enabled {
+            return Err(AuthError::NotEnabled.into());
+        }
+        let kerberos = self.shared.auth.kerberos.get().cloned();
+        let kerberos = kerberos.ok_or_else(|| refused("this member has no --kerberos-keytab"))?;
+        let offer = offer.split_once(' ').and_then(|(_, token)| BASE64_STANDARD.decode(token.trim()).ok());
+        let offer = offer.ok_or_else(|| refused("expected a token in base64"))?;
+        let accepted = tokio::task::spawn_blocking(move || kerberos.accept(&offer)).await;
+        let accepted = accepted.map_err(|error| RequestError::Internal(error.to_string()))?;
+        let (user, accepted) = accepted.map_err(|reason| refused(&reason))?;
+        let token = match &self.auth.jwt {
+            Some(jwt) => {
+                jwt.sign(&user, version.revision).map_err(|error| RequestError::Refused(error.to_string()))?
+            }
+            None => tokens::random()?,
+        };
+        let shared = self.auth.jwt.is_none().then(|| token.clone().into());
+        let client = accepted.client.to_string();
+        let login = TicketLogin::new(
+            shared,
+            user.clone(),
+            version.revision,
+            (&client, accepted.time, accepted.digest),
+        );
+        let propose = || self.command(Command::Propose(Change::TicketLogin(login.clone().into())));
+        let mut result = propose().await;
+        // A peer that has just connected counts as older, until it has reported its level.
+        for _ in 0..LEVEL_WAITS_MAX {
+            if matches!(result, Err(RequestError::Outdated(_))) {
+                tokio::time::sleep(LEVEL_WAIT).await;
+                result = propose().await;
+            }
+        }
+        result.map_err(|error| match error {
+            RequestError::Outdated(member) => refused(&format!("member {member} runs an older version")),
+            RequestError::Auth(AuthError::WrongPassword) => {
+                refused(&format!("{client} stands for {user:?}, which is no user"))
+            }
+            RequestError::Auth(error @ AuthError::Replay) => refused(&error.to_string()),
+            error => error,
+        })?;
+        let reply = format!("{} {}", Negotiated::SCHEME, BASE64_STANDARD.encode(accepted.reply));
+        Ok(Negotiated { user, token, reply: reply.trim_end().to_owned() })
     }
 
     /// Hashes a password for [`UserChange`].

@@ -653,6 +653,14 @@ impl MemberApi for MemberHandle {
         self.log_in_client(name, password).await
     }
 
+    fn takes_tickets(&self) -> bool {
+        self.shared.auth.kerberos.get().is_some()
+    }
+
+    async fn negotiate(&self, offer: &str) -> Result<crate::member_api::Negotiated, RequestError> {
+        self.log_in_with_ticket(offer).await
+    }
+
     async fn probe(&self, consistency: Consistency) -> Result<(), RequestError> {
         self.shared.metrics.ranges.inc();
         self.wait_for(consistency).await?;

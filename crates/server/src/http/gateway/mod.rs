@@ -12,6 +12,7 @@ mod call;
 mod exchange;
 mod json;
 mod metadata;
+mod negotiate;
 mod requests;
 pub mod websocket;
 
@@ -62,6 +63,9 @@ impl<B: MemberApi> Gateway<B> {
             Answer::refusal(&Status::unimplemented("Method Not Allowed"), false)
         } else {
             match metadata::deadline(headers, Instant::now()) {
+                Ok(deadline) if self.dispatch.edge.backend.takes_tickets() => {
+                    return Box::pin(self.negotiate(uri.path(), headers, deadline, input)).await;
+                }
                 Ok(deadline) => self.call(uri.path(), Metadata::read(headers), deadline, input).await,
                 Err(status) => Answer::refusal(&status, false),
             }

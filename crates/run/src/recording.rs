@@ -1,0 +1,184 @@
+//! [`Recording`]: the steps of one real node as a trace, with a lane for each of its peers.
+
+use std::fmt;
+use std::fs::File;
+use std::hash::Hasher as _;
+use std::io::{self, Write as _};
+use std::marker::PhantomData;
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::Path;
+
+use synod_machine::{
+    Context, Data, Effect, Effects, Fate, Fingerprint, Input, Kinds, Machine, Mono, Needs, Never, NodeId,
+    SendId, TraceHeader, TraceInput, TraceStep, TraceWriter, View,
+};
+
+/// A recording takes no more steps when it has this many bytes.
+const BYTES_MAX: usize = 16 << 20;
+/// Further peers share one lane.
+const LANES_MAX: usize = 12;
+const IN_MEMORY: &str = "a string takes every line";
+
+/// The trace of a [`Stepper`](crate::Stepper), which the Run page opens. It has the `Debug` texts
+/// of messages and commands, so these must leave out all secrets.
+pub struct Recording {
+    file: File,
+    machine: String,
+    /// The name of each lane. Their ids begin with [`Recording::ME`].
+    lanes: Vec<String>,
+    lines: TraceWriter<String>,
+    steps: u64,
+    sends: u64,
+}
+
+impl Recording {
+    pub(crate) const ME: NodeId = NodeId(1);
+
+    /// Creates the file, which is empty until [`Recording::finish`]. The node's lane is `me`.
+    ///
+    /// # Errors
+    /// When the file cannot be created.
+    pub fn create(path: &Path, machine: &str, me: &str) -> io::Result<Recording> {
+        Ok(Recording {
+            file: File::options().write(true).create(true).truncate(true).mode(0o600).open(path)?,
+            machine: machine.to_owned(),
+            lanes: vec![me.to_owned()],
+            lines: TraceWriter::without_header(String::new()),
+            steps: 0,
+            sends: 0,
+        })
+    }
+
+    /// Adds the lane of a known peer. The ids begin with 2.
+    pub fn add_lane(&mut self, name: &str) -> NodeId {
+        self.lanes.push(name.to_owned());
+        NodeId(self.lanes.len() as u64)
+    }
+
+    /// The lane of a stranger, which is added at its first message.
+    pub fn lane(&mut self, name: &str) -> NodeId {
+        let known = |name: &str| self.lanes.iter().rposition(|lane| lane == name);
+        let name = if known(name).is_none() && self.lanes.len() >= LANES_MAX { "others" } else { name };
+        match known(name) {
+            Some(index) => NodeId(index as u64 + 1),
+            None => self.add_lane(name),
+        }
+    }
+
+    /// Writes the trace.
+    ///
+    /// # Errors
+    /// When the file cannot be written.
+    pub fn finish(mut self) -> io::Result<()> {
+        let names: Vec<_> = (1..).map(NodeId).zip(self.lanes.iter().map(String::as_str)).collect();
+        let nodes: Vec<_> = names.iter().map(|(node, _)| *node).collect();
+        let header =
+            TraceHeader { machine: &self.machine, nodes: &nodes, names: &names, ..Default::default() };
+        let mut trace = TraceWriter::begin_with(String::new(), &header).expect(IN_MEMORY);
+        let me = &self.lanes[0];
+        let remark = format!(
+            "Only {me} was recorded. The other lanes show what it sent and received, at its own times. \
+             Whether a message arrived there is not known."
+        );
+        trace.remark(&remark).expect(IN_MEMORY);
+        let lines = self.lines.sink();
+        if lines.len() >= BYTES_MAX {
+            trace.remark(&format!("The recording ended at {} MiB.", BYTES_MAX >> 20)).expect(IN_MEMORY);
+        }
+        let mut fingerprint = Fingerprint::default();
+        fingerprint.write(lines.as_bytes());
+        trace.sink().push_str(lines);
+        self.file.write_all(trace.end(self.steps, fingerprint.finish()).expect(IN_MEMORY).as_bytes())
+    }
+
+    /// Describes an input before a step consumes it; `None` if the recording is full.
+    pub(crate) fn input<M: Machine<Message: Kinds>>(&mut self, now: Mono, input: &Input<M>) -> Option<Cause> {
+        if self.lines.sink().len() >= BYTES_MAX {
+            return None;
+        }
+        let mut send = None;
+        if let Input::Receive { from, message } = input {
+            send = Some(SendId(self.sends));
+            let effects = [Effect::Send { to: Self::ME, message: message.clone(), after: None }];
+            let input = TraceInput::of::<Peer<M::Message>>(&Input::Fire(Unrecorded), None);
+            self.write::<Peer<M::Message>>(*from, now, &Cause { input, send: None }, &effects, None);
+        }
+        Some(Cause { input: TraceInput::of(input, send), send })
+    }
+
+    pub(crate) fn step<M>(&mut self, now: Mono, cause: &Cause, machine: &M, effects: &[Effect<M>])
+    where
+        M: Machine<Message: Kinds>,
+    {
+        let (mut state, first_send) = (View::default(), self.sends);
+        machine.inspect(&mut state);
+        self.write(Self::ME, now, cause, effects, Some(state));
+        for ((from, message), send) in sends(effects).zip((first_send..).map(SendId).map(Some)) {
+            let input = Input::<Peer<M::Message>>::Receive { from: Self::ME, message: message.clone() };
+            let cause = Cause { input: TraceInput::of(&input, send), send };
+            self.write::<Peer<M::Message>>(from, now, &cause, &[], None);
+        }
+    }
+
+    fn write<M: Machine<Message: Kinds>>(
+        &mut self,
+        node: NodeId,
+        time: Mono,
+        Cause { input, send }: &Cause,
+        effects: &[Effect<M>],
+        state: Option<View>,
+    ) {
+        let kinds: &Vec<_> = &sends(effects).map(|(_, message)| message.kind()).collect();
+        let (number, first_send, role, stamp) = (self.steps, SendId(self.sends), None, None);
+        let step = TraceStep { number, node, time, input, effects, first_send, kinds, role, state, stamp };
+        self.lines.step(step).expect(IN_MEMORY);
+        if let Some(send) = send {
+            self.lines.fate(*send, time, &Fate::Delivered(number)).expect(IN_MEMORY);
+        }
+        self.steps += 1;
+        self.sends += kinds.len() as u64;
+    }
+}
+
+/// An input, and the message that it delivers.
+pub(crate) struct Cause {
+    input: TraceInput,
+    send: Option<SendId>,
+}
+
+fn sends<M: Machine>(effects: &[Effect<M>]) -> impl Iterator<Item = (NodeId, &M::Message)> {
+    effects.iter().filter_map(|effect| match effect {
+        Effect::Send { to, message, .. } => Some((*to, message)),
+        _ => None,
+    })
+}
+
+/// Stands for another program in the trace. It is never stepped.
+struct Peer<Message>(PhantomData<Message>);
+
+/// The cause of a peer's message.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+struct Unrecorded;
+
+impl fmt::Debug for Unrecorded {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("not recorded")
+    }
+}
+
+impl<Message: Data> Machine for Peer<Message> {
+    type Message = Message;
+    type Timer = Unrecorded;
+    type Command = Never;
+    type Reply = Never;
+    type Event = Never;
+    type Write = Never;
+    type Job = Never;
+    type Done = Never;
+
+    const NEEDS: Needs = Needs::NONE;
+
+    fn step(&mut self, _: &Context<'_>, _: Input<Self>, _: &mut Effects<'_, Self>) {}
+
+    fn inspect(&self, _: &mut View) {}
+}

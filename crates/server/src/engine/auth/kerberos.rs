@@ -1,0 +1,140 @@
+//! Checks the Kerberos tickets of clients, and finds the users that their principals stand for.
+
+use std::fs::File;
+use std::io::Read as _;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+
+use std::time::SystemTime;
+
+use ring::rand::{SystemRandom, generate};
+use synod_kerberos::wire::Name;
+use synod_kerberos::wire::keytab::{self, Entry};
+use synod_kerberos::wire::negotiate::{Accepted, Offer};
+
+/// The first component of the principals whose tickets are taken. A host's key table has others too.
+const SERVICE: &str = "HTTP";
+const KEYTAB_BYTES_MAX: u64 = 1 << 20;
+/// In a pattern it matches one component, and in a user it stands for that component.
+const ANY: &str = "*";
+
+/// The settings of logins with Kerberos tickets.
+#[derive(Debug)]
+pub struct Kerberos {
+    keytab: PathBuf,
+    /// Patterns of principals with their users. A pattern without a realm has that of the service.
+    rules: Vec<(Name, String)>,
+}
+
+/// Why [`Kerberos::load`] has failed.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum KerberosError {
+    /// The key table cannot be used.
+    #[error("{}: {}", .0.display(), .1)]
+    Keytab(PathBuf, String),
+    /// A rule is malformed.
+    #[error("expected rules such as *@EXAMPLE.COM=* or */admin=root, found {0:?}")]
+    Rule(String),
+}
+
+impl Kerberos {
+    /// Reads a key table in MIT's format. It is read again for each login.
+    ///
+    /// Each rule has the form `PRINCIPAL=USER`, and the first that matches decides. One component of
+    /// the principal may be `*`, which the user may repeat.
+    ///
+    /// # Errors
+    /// When a rule is malformed, or the file is not private or has no key of an `HTTP` service.
+    pub fn load(keytab: &Path, rules: &[String]) -> Result<Kerberos, KerberosError> {
+        let rules =
+            rules.iter().map(|rule| parse_rule(rule).ok_or_else(|| KerberosError::Rule(rule.clone())));
+        let rules = rules.collect::<Result<_, _>>()?;
+        read(keytab).map(|_| Kerberos { keytab: keytab.to_owned(), rules })
+    }
+
+    /// Checks a client's token, and returns its user. The error is a sentence for the client.
+    ///
+    /// It reads a file, so it may block.
+    pub(crate) fn accept(&self, token: &[u8]) -> Result<(String, Accepted), String> {
+        let offer = Offer::decode(token).map_err(|_| "expected a Kerberos ticket, found another token")?;
+        let entries =
+            read(&self.keytab).inspect_err(|error| tracing::warn!("cannot use the key table {error}"));
+        let (service, entries) =
+            (offer.service(), entries.map_err(|_| "this member cannot use its key table")?);
+        let own = entries.iter().filter(|entry| entry.name == *service);
+        let keys: Vec<_> = own.map(|entry| (entry.version, entry.key.clone())).collect();
+        if keys.is_empty() {
+            return Err(format!("the ticket is for {service}, and this member has no key of that service"));
+        }
+        let system = SystemRandom::new();
+        let mut random =
+            || u64::from_le_bytes(generate(&system).expect("the system gives random bytes").expose());
+        let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+        let accepted = offer.accept(&keys, now, &mut random).map_err(|refusal| refusal.to_string())?;
+        let user = self.rules.iter().find_map(|rule| apply(rule, &accepted.client, service.realm()));
+        Ok((user.ok_or_else(|| format!("no rule gives {} a user", accepted.client))?, accepted))
+    }
+}
+
+fn read(path: &Path) -> Result<Vec<Entry>, KerberosError> {
+    let wrong = |problem: &dyn std::fmt::Display| KerberosError::Keytab(path.to_owned(), problem.to_string());
+    let (file, mut bytes) = (File::open(path).map_err(|error| wrong(&error))?, Vec::new());
+    if file.metadata().map_err(|error| wrong(&error))?.mode() & 0o006 != 0 {
+        return Err(wrong(&"every user could forge tickets with these keys; run chmod o-rw on the file"));
+    }
+    file.take(KEYTAB_BYTES_MAX + 1).read_to_end(&mut bytes).map_err(|error| wrong(&error))?;
+    let decoded = keytab::decode(&bytes).filter(|_| bytes.len() as u64 <= KEYTAB_BYTES_MAX);
+    let (mut entries, _) = decoded.ok_or_else(|| wrong(&"expected a key table of at most 1 MiB"))?;
+    entries.retain(|entry| entry.name.components()[0] == SERVICE);
+    Some(entries)
+        .filter(|entries| !entries.is_empty())
+        .ok_or_else(|| wrong(&"expected an AES key of HTTP/HOST"))
+}
+
+fn parse_rule(rule: &str) -> Option<(Name, String)> {
+    let (pattern, user) = rule.rsplit_once('=')?;
+    let (pattern, user) = (Name::parse(pattern.trim(), "").ok()?, user.trim());
+    let mut wildcards = pattern.components().iter().filter(|part| part.contains(ANY));
+    let is_clear = match (wildcards.next(), wildcards.next()) {
+        (None, _) => !user.contains(ANY),
+        (Some(only), more) => only == ANY && more.is_none(),
+    };
+    (is_clear && !user.is_empty() && !pattern.realm().contains(ANY)).then(|| (pattern, user.to_owned()))
+}
+
+fn apply((pattern, user): &(Name, String), client: &Name, own_realm: &str) -> Option<String> {
+    let realm = if pattern.realm().is_empty() { own_realm } else { pattern.realm() };
+    let mut pairs = pattern.components().iter().zip(client.components());
+    let matches = client.realm() == realm
+        && client.components().len() == pattern.components().len()
+        && pairs.clone().all(|(wanted, found)| wanted == ANY || wanted == found);
+    let any = pairs.find(|(wanted, _)| *wanted == ANY).map_or("", |(_, found)| found);
+    matches.then(|| user.replace(ANY, any))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    // Guarantee (users): A principal of another realm, or with more components, is not the user of the
+    // same name.
+    #[test]
+    fn a_rule_matches_whole_components_of_one_realm() {
+        for (rule, client, expected) in [
+            ("*=*", "ann@OWN", Some("ann")),
+            ("*=*", "root@OTHER", None),
+            ("*=*", "root/admin@OWN", None),
+            (" */admin = root ", "ann/admin@OWN", Some("root")),
+            ("*/admin=root", r"ann\/admin@OWN", None),
+            ("*@OTHER=guest-*", "ann@OTHER", Some("guest-ann")),
+            ("ann=root", "anna@OWN", None),
+        ] {
+            let user = apply(&parse_rule(rule).unwrap(), &Name::parse(client, "").unwrap(), "OWN");
+            assert_eq!(user.as_deref(), expected, "{rule} {client}");
+        }
+        for rule in ["ann", "ann=", "=root", "a*=root", "*/*=*", "ann=*", "*@*=*"] {
+            assert_eq!(parse_rule(rule), None, "{rule}");
+        }
+    }
+}

@@ -1,0 +1,78 @@
+//! `Authorization: Negotiate` (RFC 4559): a request with a Kerberos ticket logs in, and then runs
+//! with the token of that login.
+
+use ::http::{HeaderMap, HeaderValue, Response, StatusCode, header};
+use serde_json::json;
+use synod_api::RpcMethod;
+use tokio::time::{Instant, timeout_at};
+use tonic::{Code, Status};
+
+use super::metadata::Metadata;
+use super::{Answer, Gateway, find, unary_error};
+use crate::api::errors::{AUTH_NOT_ENABLED, USER_EMPTY, deadline_exceeded};
+use crate::http::plain::{Body, Input};
+use crate::member_api::{MemberApi, Negotiated};
+
+impl<B: MemberApi> Gateway<B> {
+    /// Answers a request at a member that takes tickets.
+    pub(super) async fn negotiate(
+        &self,
+        path: &str,
+        headers: &HeaderMap,
+        deadline: Option<Instant>,
+        input: Input,
+    ) -> Response<Body> {
+        let (mut metadata, method) = (Metadata::read(headers), find(path));
+        // A browser shows its user's ticket for the pages of any site.
+        if method.is_none() || headers.contains_key(header::ORIGIN) {
+            return self.call(path, metadata, deadline, input).await.into_response();
+        }
+        let field = headers.get(header::AUTHORIZATION).and_then(|field| field.to_str().ok());
+        let login = match field.filter(|field| Negotiated::is_offer(field)) {
+            Some(offer) => Some(self.log_in(offer, deadline).await),
+            None => None,
+        };
+        let is_login = method == Some(RpcMethod::Authenticate);
+        let (answer, challenge) = match login {
+            Some(Ok(login)) if is_login => (
+                Answer::Whole(StatusCode::OK, json!({ "token": login.token }).to_string()),
+                Some(login.reply),
+            ),
+            Some(Ok(login)) => {
+                metadata.token = Some(login.token.into());
+                (self.call(path, metadata, deadline, input).await, Some(login.reply))
+            }
+            Some(Err(status)) if status.code() == Code::Unauthenticated => {
+                (Answer::refusal(&status, false), None)
+            }
+            // Without users, a request needs no login.
+            Some(Err(status)) if is_login || status.message() != AUTH_NOT_ENABLED.text => {
+                (Answer::refusal(&status, false), None)
+            }
+            Some(Err(_)) | None => match self.call(path, metadata, deadline, input).await {
+                // Many clients show their ticket only after this status.
+                Answer::Whole(_, error) if lacks_user(&error) => {
+                    (Answer::Whole(StatusCode::UNAUTHORIZED, error), Some(Negotiated::SCHEME.to_owned()))
+                }
+                answer => (answer, None),
+            },
+        };
+        let mut response = answer.into_response();
+        if let Some(challenge) = challenge.and_then(|challenge| HeaderValue::try_from(challenge).ok()) {
+            response.headers_mut().insert(header::WWW_AUTHENTICATE, challenge);
+        }
+        response
+    }
+
+    async fn log_in(&self, offer: &str, deadline: Option<Instant>) -> Result<Negotiated, Status> {
+        let login = self.dispatch.edge.backend.negotiate(offer);
+        Ok(match deadline {
+            Some(deadline) => timeout_at(deadline, login).await.map_err(|_| deadline_exceeded())?,
+            None => login.await,
+        }?)
+    }
+}
+
+fn lacks_user(error: &str) -> bool {
+    error == unary_error(&USER_EMPTY.status()) || error == super::stream_error(&USER_EMPTY.status())
+}

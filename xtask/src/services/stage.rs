@@ -1,0 +1,149 @@
+//! [`Stage`]: the directory and the processes of one check.
+
+use std::fs::{self, File};
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, bail, ensure};
+use synod_harness::Process;
+use tempfile::TempDir;
+
+const PATIENCE: Duration = Duration::from_secs(30);
+const LOOK_AGAIN: Duration = Duration::from_millis(20);
+
+/// A temporary directory in which lines of the shell run, with `synod` in their `PATH`.
+pub struct Stage(TempDir);
+
+/// A free port of the loopback address.
+pub fn port() -> anyhow::Result<u16> {
+    // An even port may be in use for UDP, as the claim of its block.
+    Ok(synod_testing::free_ports(2)?[1])
+}
+
+impl Stage {
+    pub fn new(program: &Path) -> anyhow::Result<Stage> {
+        let stage = Stage(TempDir::new()?);
+        fs::create_dir(stage.path("bin"))?;
+        std::os::unix::fs::symlink(program, stage.path("bin/synod"))?;
+        Ok(stage)
+    }
+
+    pub fn path(&self, name: &str) -> PathBuf {
+        self.0.path().join(name)
+    }
+
+    /// Writes a private file.
+    pub fn write(&self, name: &str, text: &str) -> anyhow::Result<()> {
+        fs::write(self.path(name), text)?;
+        Ok(fs::set_permissions(self.path(name), fs::Permissions::from_mode(0o600))?)
+    }
+
+    pub fn read(&self, name: &str) -> String {
+        String::from_utf8_lossy(&fs::read(self.path(name)).unwrap_or_default()).into_owned()
+    }
+
+    /// None of the user's settings may point a program at a real realm, cluster or proxy.
+    fn shell(&self, line: &str) -> Command {
+        let mut shell = Command::new("sh");
+        shell.args(["-c", line]).current_dir(&self.0).stdin(Stdio::null()).env_clear();
+        let path = std::env::var("PATH").unwrap_or_default();
+        shell.env("PATH", format!("{}:{path}:/usr/sbin", self.path("bin").display()));
+        let files =
+            [("KRB5_CONFIG", "krb5.conf"), ("KRB5_KDC_PROFILE", "kdc.conf"), ("KRB5CCNAME", "tickets")];
+        shell.envs(
+            files
+                .into_iter()
+                .chain([("KRB5RCACHEDIR", ""), ("HOME", "")])
+                .map(|(name, file)| (name, self.path(file))),
+        );
+        shell
+    }
+
+    /// Runs a line, and returns its exit code and both its outputs.
+    pub fn try_run(&self, line: &str) -> anyhow::Result<(i32, String)> {
+        let mut shell = self.shell("exec timeout 60 sh -c \"$0\" 2>&1");
+        let output = shell.arg(line).output().with_context(|| format!("cannot run `{line}`"))?;
+        Ok((output.status.code().unwrap_or(-1), String::from_utf8_lossy(&output.stdout).into_owned()))
+    }
+
+    /// Runs a line that must succeed, and must print `expected`.
+    pub fn run(&self, line: &str, expected: &str) -> anyhow::Result<String> {
+        let (code, output) = self.try_run(line)?;
+        ensure!(
+            code == 0 && output.contains(expected),
+            "`{line}`: expected {expected:?}, found code {code} and {output}"
+        );
+        Ok(output)
+    }
+
+    /// Runs a line that must fail, and must print `expected`.
+    pub fn fails(&self, line: &str, expected: &str) -> anyhow::Result<()> {
+        let (code, output) = self.try_run(line)?;
+        ensure!(
+            code != 0 && output.contains(expected),
+            "`{line}`: expected the error {expected:?}, found code {code} and {output}"
+        );
+        Ok(())
+    }
+
+    /// Starts a server whose output goes to `NAME.log`, and waits until that has `ready`.
+    pub fn start(&self, name: &str, line: &str, ready: &str) -> anyhow::Result<Process> {
+        let file = format!("{name}.log");
+        let log = File::create(self.path(&file))?;
+        let mut process =
+            Process::spawn(self.shell(&format!("exec {line}")).stdout(log.try_clone()?).stderr(log))?;
+        until(&format!("{ready:?} from `{line}`"), || {
+            ensure!(process.exit_status().is_none(), "`{line}` has ended");
+            Ok(self.read(&file).contains(ready))
+        })?;
+        Ok(process)
+    }
+
+    /// Repeats a line until it prints `expected`.
+    pub fn eventually(&self, line: &str, expected: &str) -> anyhow::Result<()> {
+        let mut last = String::new();
+        let result = until(&format!("{expected:?} from `{line}`"), || {
+            last = self.try_run(line)?.1;
+            Ok(last.contains(expected))
+        });
+        result.context(last)
+    }
+
+    pub fn log_tails(&self) -> String {
+        let names = fs::read_dir(&self.0)
+            .into_iter()
+            .flatten()
+            .flatten()
+            .filter_map(|it| it.file_name().into_string().ok());
+        let tail = |name: String| {
+            let log = self.read(&name);
+            let lines: Vec<_> = log.lines().collect();
+            format!("--- {name}\n{}\n", lines[lines.len().saturating_sub(8)..].join("\n"))
+        };
+        names.filter(|name| name.ends_with(".log")).map(tail).collect()
+    }
+}
+
+pub fn until(what: &str, mut holds: impl FnMut() -> anyhow::Result<bool>) -> anyhow::Result<()> {
+    let began = Instant::now();
+    while !holds()? {
+        if began.elapsed() > PATIENCE {
+            bail!("waited in vain for {what}");
+        }
+        std::thread::sleep(LOOK_AGAIN);
+    }
+    Ok(())
+}
+
+/// Stops a server with SIGTERM, which must end it well.
+pub fn stop(mut process: Process) -> anyhow::Result<()> {
+    process.signal(synod_harness::Signal::TERM)?;
+    until("a server to stop", || Ok(process.exit_status().is_some()))?;
+    ensure!(
+        process.exit_status().is_some_and(|status| status.success()),
+        "a server has stopped with an error"
+    );
+    Ok(())
+}

@@ -1,0 +1,122 @@
+//! Logins at the database with the tickets of `synod kdc` and of MIT's `krb5kdc`.
+
+use anyhow::Context as _;
+use synod_harness::Process;
+
+use super::kdc::{self, PASSWORD, REALM, kinit};
+use super::stage::{Stage, port};
+
+const PUT: &str = r#"/v3/kv/put -d '{"key":"YXBwL2s=","value":"dg=="}'"#;
+const CURL: &str = "curl -sS -w ' %{http_code}'";
+
+/// Starts MIT's server with the principals of [`kdc::realm`].
+pub fn mit(stage: &Stage) -> anyhow::Result<(Process, u16)> {
+    let (port, folder) = (port()?, stage.path("").display().to_string());
+    kdc::configure(stage, &[port], "")?;
+    stage.write(
+        "kdc.conf",
+        &format!(
+            "[realms]\n{REALM} = {{\nkdc_listen = 127.0.0.1:{port}\nkdc_tcp_listen = 127.0.0.1:{port}\n\
+             database_name = {folder}principals\nkey_stash_file = {folder}stash\ndefault_principal_flags = +preauth\n\
+             disable_last_success = true\ndisable_lockout = true\n}}\n[logging]\ndefault = FILE:{folder}mit-file.log\n"
+        ),
+    )?;
+    stage.run("kdb5_util create -s -P master", "")?;
+    for command in [
+        &format!("addprinc -pw {PASSWORD} ann"),
+        "addprinc -randkey HTTP/localhost",
+        "ktadd -k keytab HTTP/localhost",
+    ] {
+        stage.run(&format!("kadmin.local -p root {command}"), "")?;
+    }
+    let process = stage.start("mit", "krb5kdc -n", "starting")?;
+    stage.eventually(&format!("{} && echo ready", kinit("ann")), "ready")?;
+    Ok((process, port))
+}
+
+pub fn of_synod(stage: &Stage) -> anyhow::Result<String> {
+    let _server = kdc::realm(stage, "")?;
+    check(stage, "")
+}
+
+pub fn of_mit(stage: &Stage) -> anyhow::Result<String> {
+    let _server = mit(stage)?;
+    stage.write("jwt.key", "a secret that signs the tokens of this check")?;
+    check(stage, "--auth-token jwt,sign-method=HS256,priv-key=jwt.key")
+}
+
+fn check(stage: &Stage, flags: &str) -> anyhow::Result<String> {
+    let ports = synod_testing::free_ports(9)?;
+    let (clients, peers, pages) = (&ports[..3], &ports[3..6], &ports[6..]);
+    let peer = |index: usize| format!("http://127.0.0.1:{}", peers[index]);
+    let start = |index: usize| {
+        let line = format!(
+            "synod serve --name n{index} --listen-client-urls http://127.0.0.1:{0} --advertise-client-urls \
+             http://127.0.0.1:{0} --listen-peer-urls {1} --initial-advertise-peer-urls {1} --initial-cluster \
+             n0={2},n1={3},n2={4} --web-listen http://127.0.0.1:{5} --bcrypt-cost 4 --kerberos-keytab keytab {flags}",
+            clients[index],
+            peer(index),
+            peer(0),
+            peer(1),
+            peer(2),
+            pages[index]
+        );
+        stage.start(&format!("n{index}"), &line, "")
+    };
+    let start_all = || {
+        let members = (0..3).map(start).collect::<Result<Vec<_>, _>>()?;
+        let healthy = |port| stage.eventually(&format!("{CURL} http://localhost:{port}/health"), " 200");
+        clients.iter().try_for_each(healthy).map(|()| members)
+    };
+    let members = start_all()?;
+    let (synod, gateway) =
+        (format!("synod --endpoints 127.0.0.1:{}", clients[0]), format!("http://localhost:{}", clients[1]));
+    let negotiate = format!("{CURL} --negotiate -u :");
+    stage.fails(&format!("kdestroy; {synod} --kerberos get k"), "run kinit")?;
+    stage.run(&format!("{} && {synod} --kerberos put k v", kinit("ann")), "OK")?;
+    stage.run(&format!("{negotiate} {gateway}{PUT}"), " 200")?;
+    for command in [
+        "user add root:r",
+        "role add app",
+        "role grant-permission app readwrite app/ --prefix",
+        "auth enable",
+    ] {
+        stage.run(&format!("{synod} {command}"), "")?;
+    }
+    stage.fails(&format!("{synod} --kerberos get app/k"), "which is no user")?;
+    stage.run(&format!("{synod} --user root:r user add ann --no-password && {synod} --user root:r user grant-role ann app"), "")?;
+
+    // The first command fetches its own ticket, and the last finds the one of curl in the cache.
+    stage.run(&format!("{} && {synod} --kerberos put app/k v", kinit("ann")), "OK")?;
+    stage.run(&format!("{CURL} {gateway}{PUT}"), " 401")?;
+    stage.run(
+        &format!("{negotiate} -H 'Origin: http://elsewhere.test' {gateway}{PUT}"),
+        "invalid auth token",
+    )?;
+    let told = stage.run(&format!("{negotiate} -v {gateway}{PUT}"), " 200")?;
+    told.to_lowercase().find("www-authenticate: negotiate o").context("expected the member's proof")?;
+    stage.fails(&format!("{synod} --kerberos put other v"), "permission denied")?;
+    let login = stage.run(&format!("{negotiate} -X POST {gateway}/v3/auth/authenticate"), " 200")?;
+    let token = login.split('"').nth(3).context("expected a token")?;
+    stage.run(&format!("{CURL} -H 'Authorization: {token}' http://localhost:{}{PUT}", clients[2]), " 200")?;
+    let site = format!("http://localhost:{}", pages[2]);
+    stage
+        .run(&format!("{negotiate} -c jar -H 'Origin: {site}' -X POST {site}/api/login/negotiate"), " 200")?;
+    stage.run(&format!("{CURL} -b jar {site}/api/login"), r#""user":"ann""#)?;
+
+    let sent = told.lines().filter_map(|line| line.trim().strip_prefix("> Authorization: ")).next_back();
+    let sent = sent.context("expected that curl shows its ticket")?;
+    let replay = || {
+        let line = |port| format!("{CURL} -H 'Authorization: {sent}' http://localhost:{port}{PUT}");
+        clients.iter().try_for_each(|port| stage.run(&line(port), "is a replay").map(drop))
+    };
+    replay()?;
+    drop(members);
+    let mut members = start_all()?;
+    replay()?;
+    members.pop();
+    stage.eventually(&format!("{synod} --kerberos put app/k v"), "OK")?;
+    let skewed = format!("faketime -f +10m {negotiate} {gateway}{PUT}");
+    stage.run(&skewed, "the clocks are too far apart")?;
+    Ok("the gateway, the pages and --kerberos; no replay at any member, also after a restart".to_owned())
+}
