@@ -27,7 +27,7 @@ const SOURCES: &[&str] = &[
 ];
 /// The methods that came after the release of their service. Programs implement its trait without
 /// them, so they have a default body and no type of their own.
-const ADDED_LATER: &[&str] = &["RangeStream"];
+const ADDED_LATER: &[&str] = &["RangeStream", "Sample", "Auto", "Abandon"];
 /// The fields that came after the release of their message, which programs build field by field.
 /// They are in the descriptors, and in Rust in the module `later`. Each stands last in its message,
 /// because comments belong to fields by their position.

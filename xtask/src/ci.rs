@@ -68,7 +68,7 @@ const PROGRAM: &str = "<synod>";
 
 const STEPS: &[Step] = &[
     step("format", 1, "cargo fmt --all --check", "the code is formatted"),
-    step("test", 45, "cargo test --workspace", "all tests pass, including the tidy rules"),
+    step("test", 41, "cargo test --workspace", "all tests pass, including the tidy rules"),
     step("lint", 9, "cargo clippy --workspace --all-targets -- -D warnings", "clippy has no warnings"),
     step("small", 4, "cargo clippy -p synod --no-default-features -- -D warnings", "the lab is optional"),
     step("simulate", 4, "synod lab hunt database --runs 200", "simulated faults reveal no bug"),

@@ -39,6 +39,34 @@ pub struct SummaryResponse {
     /// The release of Synod that it runs.
     #[prost(message, optional, tag = "1003")]
     pub release: Option<Release>,
+    /// Its view of the replicas, if the keyspace is divided.
+    #[prost(message, optional, tag = "1004")]
+    pub outlook: Option<Outlook>,
+}
+
+/// A member's view of the replicas of a divided keyspace, and of the planner.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+#[non_exhaustive]
+pub struct Outlook {
+    /// The mode of the planner: `off`, `repair` or `on`.
+    #[prost(string, tag = "1")]
+    pub auto: String,
+    /// The planner's next step as a command, if the member leads and there is one.
+    #[prost(string, tag = "2")]
+    pub next_step: String,
+    /// The time until that step is due, in seconds.
+    #[prost(uint64, tag = "3")]
+    pub next_step_seconds: u64,
+    /// The ids of the members in touch that are behind, or that lack a shard of theirs.
+    #[prost(uint64, repeated, tag = "4")]
+    pub behind: Vec<u64>,
+    /// Whether the member reaches no replica of a shard that the leader reaches.
+    #[prost(bool, tag = "5")]
+    pub is_cut_off: bool,
+    /// The number of votes in one zone, if the loss of that zone leaves no majority of the votes.
+    /// It is 0 with fewer than three zones.
+    #[prost(uint32, tag = "6")]
+    pub votes_in_one_zone: u32,
 }
 
 /// A release of Synod. The version in a status is that of the etcd which the member behaves like.

@@ -3,7 +3,7 @@
 use synod_api::etcdserverpb::{MemberListRequest, MemberListResponse, StatusRequest, StatusResponse};
 use synod_api::later::{FullStatus, StatusClient};
 use synod_api::observers::{ListRequest, ListResponse};
-use synod_api::summary::{Link, Release, SummaryClient, SummaryRequest, SummaryResponse};
+use synod_api::summary::{Link, Outlook, Release, SummaryClient, SummaryRequest, SummaryResponse};
 use synod_process::Failure;
 use tonic::{Response, Status};
 
@@ -21,16 +21,18 @@ pub struct Summary {
     pub(crate) links: Vec<Link>,
     /// `None` for etcd and for Synod before 0.1.3.
     pub(crate) release: Option<Release>,
+    /// `None` while the keyspace is whole, and for earlier versions.
+    pub(crate) outlook: Option<Outlook>,
 }
 
 impl Summary {
     /// Asks in one request, and in two more if the server has no summaries.
     pub async fn ask(channel: Channel) -> Result<Response<Summary>, Status> {
         let response = SummaryClient::new(channel.clone()).summary(SummaryRequest::WANTED).await?;
-        if let SummaryResponse { status: Some(status), list: Some(list), links, release, .. } =
+        if let SummaryResponse { status: Some(status), list: Some(list), links, release, outlook, .. } =
             response.into_inner()
         {
-            return Ok(Response::new(Summary { status, list: Ok(list), links, release }));
+            return Ok(Response::new(Summary { status, list: Ok(list), links, release, outlook }));
         }
         // etcd and earlier versions have no summary.
         let (mut maintenance, mut observers) = (maintenance(channel.clone()), observers(channel));
@@ -42,6 +44,7 @@ impl Summary {
             list: list.map(Response::into_inner),
             links: Vec::new(),
             release: None,
+            outlook: None,
         }))
     }
 

@@ -148,6 +148,15 @@ impl Survey {
         self.peers.iter().filter(move |peer| self.shard_at(peer.member.id, rank).is_some_and(|own| own.held))
     }
 
+    /// Whether no running member has the keys of a shard, as far as the answers show.
+    pub fn is_lost(&self, rank: usize) -> bool {
+        let shard = &self.map.shards[rank];
+        let seen = || self.peers.iter().filter_map(|peer| self.shard_at(peer.member.id, rank));
+        let runs = |id: &u64| self.is_up(*id) || seen().any(|shard| shard.in_touch.contains(id));
+        let may_hold = |id: &u64| runs(id) && self.shard_at(*id, rank).is_none_or(|own| own.held);
+        self.map.divided && !shard.replicas.iter().chain(&shard.target).any(may_hold)
+    }
+
     /// The median of the holders' figures, which differ in what each has compacted so far.
     pub fn figures(&self, rank: usize) -> Option<Figures> {
         let mut all: Vec<&Shard> =

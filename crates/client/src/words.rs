@@ -62,6 +62,13 @@ pub fn percent(part: u64, whole: u64) -> u64 {
     (u128::from(part) * 100 / u128::from(whole.max(1))).min(99) as u64
 }
 
+/// The keys from a first one up to an end, which is empty if there is none: `from /a/ to /b/`.
+pub fn range((start, end): &(bytes::Bytes, bytes::Bytes)) -> String {
+    let named =
+        |bound: &[u8], otherwise: &str| if bound.is_empty() { otherwise.to_owned() } else { key(bound) };
+    format!("from {} to {}", named(start, "the first key"), named(end, "the last key"))
+}
+
 /// A key as it is typed, or in quotes if it has spaces or characters that need an escape.
 pub fn key(key: &[u8]) -> String {
     let quoted = quote(key);

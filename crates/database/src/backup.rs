@@ -5,7 +5,7 @@
 //! of each shard up to that member's revision, in the pages that new replicas get. The driver
 //! fetches them with [`Job::BackupPage`](crate::node::Job::BackupPage).
 //!
-//! A page may be about less than the span that was asked for, because it never crosses the end of a
+//! A page may be about less than the span that was asked for, if it cannot cross the end of a
 //! shard. The rest of the span then continues from the same cursor. So shards may be split and
 //! moved while a snapshot is taken, and a reader needs no map to see that no key is missing.
 

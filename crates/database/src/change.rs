@@ -107,6 +107,7 @@ impl Change {
             Change::LeaseCheckpoint(_) => Level::LEASE_CHECKPOINTS,
             Change::Membership(Some(_), _) | Change::Cluster(Some(_), _) => Level::CALLERS,
             Change::Votes(..) => Level::OBSERVERS,
+            Change::Shards(_, ShardChange::Auto(_) | ShardChange::Abandon(_)) => Level::PLANNER,
             Change::Shards(..) | Change::Decided(..) | Change::Compared { .. } => Level::SHARDS,
             Change::FurtherLearner { .. } => Level::LEARNERS,
             Change::TicketLogin(_) => Level::TICKETS,
@@ -157,6 +158,7 @@ impl Change {
                     && decided.is_outdated_by(caller, writer, &later.operation, Some(&later.decision))
             }
             Change::Users(_, change) => !matches!(change, UserChange::Login { .. }),
+            Change::Shards(_, change) => matches!(change, ShardChange::Abandon(_)),
             _ => false,
         }
     }

@@ -62,6 +62,12 @@ pub enum ShardFlaw {
     WatchFollowsFastestPart,
     /// A member is removed on the word of replicas that have been silent since.
     AbsentReplicasCount,
+    /// Changes are taken however far the replicas of their shards are behind.
+    WritersOutrunReplicas,
+    /// The planner goes by the number of shards, and not by their bytes.
+    PlannerCountsShards,
+    /// The planner moves a shard to an emptier member even if that member becomes the fuller one.
+    PlannerOvershoots,
 }
 
 /// A known bug of the maintenance. Tests switch one on and require the simulator to find it.

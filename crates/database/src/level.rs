@@ -18,8 +18,8 @@
 //! 3. A leader accepts a change into its log only if the cluster has reached its level, or if every
 //!    member has reported that it reads it. Until then, the proposer behaves like a program of the
 //!    level before. A change of the members waits only for those that are connected: a lost member
-//!    never answers, and must be removable. A login with a ticket also waits for those that were
-//!    last known to be older.
+//!    never answers, and must be removable. The same holds for [`Level::PLANNER`]. A login with a
+//!    ticket also waits for those that were last known to be older.
 //! 4. The first such entry raises the cluster's level. The level is in every replica's store and in
 //!    its snapshots. Before that, any member can return to an older program. After it, an older
 //!    program refuses the store at its start. The exceptions are entries that leave nothing in
@@ -64,8 +64,10 @@ impl Level {
     pub(crate) const LEARNERS: Level = Level::PROBES;
     /// Logins with Kerberos tickets. No store has this level.
     pub const TICKETS: Level = Level(10);
+    /// The mode of the planner, and shards that are given up.
+    pub const PLANNER: Level = Level(11);
     /// The highest that this program reads.
-    pub const NEWEST: Level = Level::TICKETS;
+    pub const NEWEST: Level = Level::PLANNER;
 
     /// The level that a cluster has at least after an entry of this level.
     ///

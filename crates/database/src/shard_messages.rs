@@ -1,17 +1,23 @@
 //! The messages between the replicas of a divided keyspace.
+//!
+//! A program below [`Level::PLANNER`](crate::Level::PLANNER) ignores a frame from the first message
+//! on that it does not know. So [`ShardMessage::Load`] and [`ShardMessage::Busy`] travel alone, and
+//! only a member that has sent its load gets [`Request::Narrowed`] and [`Request::CopyParts`].
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use bytes::Bytes;
+use synod_machine::NodeId;
 use synod_raft::Index;
 use synod_storage::kv::Span;
 use synod_storage::mvcc::{
     CopyCursor, Event, EventCursor, EventKind, EventPage, KEY_BYTES_MAX, KeyRange, KeyValue, LeaseId,
-    RangeResponse, Revision,
+    RangeRequest, RangeResponse, Revision, SortOrder, SortTarget,
 };
 
 use crate::codec::{Codec, record, variants};
-use crate::shard_map::{Report, SpanSet};
+use crate::shard_map::{Report, ShardLoad, SpanSet};
 
 /// The most bytes of messages that [are quick](ShardMessages::are_quick).
 const QUICK_BYTES_MAX: usize = 16 << 10;
@@ -41,6 +47,29 @@ pub(crate) enum ShardMessage {
     Report(Report),
     /// Keep the history from this revision on for a while: a snapshot is being taken.
     Pin(Revision),
+    Load(LoadReport),
+    /// From a node whose replica is too busy with a long job to send its report.
+    Busy,
+}
+
+/// A member's room and load, which it sends to all others from time to time.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct LoadReport {
+    /// As [`Report::number`].
+    pub number: (u64, u64),
+    /// The plan to which the ranks refer.
+    pub planned: Index,
+    pub zone: String,
+    /// 0 for none.
+    pub quota_bytes: u64,
+    /// Whether it is too full to copy shards.
+    pub lacks_room: bool,
+    /// The members from which it has heard lately.
+    pub in_touch: BTreeSet<NodeId>,
+    /// Whether it reaches no replica of a shard that the leader reaches.
+    pub is_cut_off: bool,
+    /// The shards that it holds and has counted, by rank.
+    pub shards: Vec<(u32, ShardLoad)>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,6 +87,11 @@ pub(crate) enum Request {
     CopySize { span: Span },
     /// Answered by [`Response::Events`] or [`Response::Compacted`].
     Events(EventsRequest),
+    /// The first keys of a request's range, narrowed down by its filters, order and limit. Answered by
+    /// [`Response::Narrowed`] or [`Response::Compacted`].
+    Narrowed { request: RangeRequest, counts: bool },
+    /// As [`Request::Copy`], with only the keys of `parts`.
+    CopyParts { span: Span, parts: SpanSet, cursor: CopyCursor, until: Revision },
 }
 
 /// Asks for the first keys of a span, or for the last ones.
@@ -96,7 +130,12 @@ pub(crate) enum Response {
         is_last: bool,
     },
     Copy(Bytes),
-    /// An estimate of the bytes of a span.
+    /// The keys of a page that the answer may need, and the last key of the page if more follow.
+    Narrowed {
+        page: RangeResponse,
+        last: Option<Bytes>,
+    },
+    /// The bytes of a span; 0 if they are not counted yet.
     CopySize(u64),
     Events(EventPage),
     /// A piece of an encoded response that is too large for one message.
@@ -114,6 +153,8 @@ variants!(ShardMessage {
     1 => Response { call, response },
     2 => Report(report),
     15 => Pin(revision),
+    16 => Load(report),
+    17 => Busy,
 });
 variants!(Request {
     0 => Page(request),
@@ -122,6 +163,8 @@ variants!(Request {
     10 => Copy { span, cursor, until },
     11 => CopySize { span },
     20 => Events(request),
+    30 => Narrowed { request, counts },
+    31 => CopyParts { span, parts, cursor, until },
 });
 variants!(Response {
     0 => Lacking,
@@ -132,7 +175,24 @@ variants!(Response {
     11 => CopySize(bytes),
     20 => Events(page),
     21 => Piece { response, offset, bytes, is_last },
+    30 => Narrowed { page, last },
 });
+record!(LoadReport { number, planned, zone, quota_bytes, lacks_room, in_touch, is_cut_off, shards });
+record!(RangeRequest {
+    range,
+    limit,
+    revision,
+    sort_order,
+    sort_target,
+    keys_only,
+    count_only,
+    min_mod_revision,
+    max_mod_revision,
+    min_create_revision,
+    max_create_revision,
+});
+variants!(SortOrder { 0 => None, 1 => Ascend, 2 => Descend });
+variants!(SortTarget { 0 => Key, 1 => Version, 2 => Create, 3 => Mod, 4 => Value });
 record!(EventPage { events, next });
 record!(EventCursor { revision, within });
 variants!(EventKind { 0 => Put, 1 => Delete });
@@ -141,6 +201,12 @@ record!(EventsRequest { spans, from, to, prev_kv, bytes_max });
 record!(PageRequest { span, revision, limit, keys_only, backward, counts });
 record!(RangeResponse { kvs, more, count });
 record!(KeyValue { key, value, create_revision, mod_revision, version, lease });
+
+impl ShardMessage {
+    fn is_report(&self) -> bool {
+        matches!(self, ShardMessage::Report(_) | ShardMessage::Load(_) | ShardMessage::Busy)
+    }
+}
 
 impl ShardMessages {
     /// Their size in bytes.
@@ -159,7 +225,7 @@ impl ShardMessages {
             ShardMessage::Response { response, .. } => {
                 matches!(response, Response::Page(_) | Response::Result { .. })
             }
-            message => matches!(message, ShardMessage::Report(_)),
+            message => message.is_report(),
         };
         self.0.len() <= QUICK_BYTES_MAX && self.decode().all(is_quick)
     }
@@ -178,7 +244,7 @@ impl ShardMessages {
 
 impl fmt::Debug for ShardMessages {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut others = self.decode().filter(|message| !matches!(message, ShardMessage::Report(_)));
+        let mut others = self.decode().filter(|message| !message.is_report());
         let text = match others.next() {
             Some(ShardMessage::Request { request, .. }) => request.text(),
             Some(ShardMessage::Response { response, .. }) => response.text(),
@@ -198,6 +264,7 @@ impl Request {
         let short = |span: &Span| span.shortened(KEY_BYTES_MAX);
         match &mut self {
             Request::Page(page) => page.span = short(&page.span),
+            Request::Narrowed { request, .. } => request.range = short(&request.range.span()).into(),
             Request::Events(events) => events.spans = events.spans.spans().iter().map(short).collect(),
             _ => {}
         }
@@ -209,7 +276,8 @@ impl Request {
             Request::Page(PageRequest { revision, .. }) => format!("keys at {revision}?"),
             Request::LeaseKeys { lease, .. } => format!("keys of lease {lease:x}?"),
             Request::Result { entry, .. } => format!("result of {entry:?}?"),
-            Request::Copy { until, .. } => format!("copy up to {until}?"),
+            Request::Narrowed { request, .. } => format!("some keys at {}?", request.revision),
+            Request::Copy { until, .. } | Request::CopyParts { until, .. } => format!("copy up to {until}?"),
             Request::CopySize { .. } => "size of the copy?".to_owned(),
             Request::Events(EventsRequest { from, .. }) => format!("events from {}?", from.revision),
         }
@@ -220,7 +288,7 @@ impl Response {
     /// The approximate size, in bytes.
     pub fn bytes(&self) -> usize {
         match self {
-            Response::Page(page) => page.kvs.iter().map(bytes_of).sum(),
+            Response::Page(page) | Response::Narrowed { page, .. } => page.kvs.iter().map(bytes_of).sum(),
             Response::Copy(bytes) | Response::Result { bytes, .. } => bytes.len(),
             Response::Events(page) => page
                 .events
@@ -236,11 +304,13 @@ impl Response {
         match self {
             Response::Lacking => "not held".to_owned(),
             Response::Compacted(revision) => format!("compacted at {revision}"),
-            Response::Page(page) if page.kvs.len() == 1 => "1 key".to_owned(),
-            Response::Page(page) => format!("{} keys", page.kvs.len()),
+            Response::Page(page) | Response::Narrowed { page, .. } if page.kvs.len() == 1 => {
+                "1 key".to_owned()
+            }
+            Response::Page(page) | Response::Narrowed { page, .. } => format!("{} keys", page.kvs.len()),
             Response::Result { .. } => "result".to_owned(),
             Response::Copy(page) => format!("{} bytes of a copy", page.len()),
-            Response::CopySize(bytes) => format!("about {bytes} bytes"),
+            Response::CopySize(bytes) => format!("{bytes} bytes"),
             Response::Events(page) => format!("{} events", page.events.len()),
             Response::Piece { bytes, .. } => format!("{} bytes of a response", bytes.len()),
         }

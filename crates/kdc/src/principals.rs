@@ -129,7 +129,7 @@ impl Add {
 }
 
 #[derive(Debug, clap::Args)]
-#[command(before_help = CHANGE_EXAMPLES)]
+#[command(before_help = CHANGE_EXAMPLES, override_usage = "synod kdc change [OPTIONS] <NAME>")]
 #[command(group = clap::ArgGroup::new("secret").args(["new_password", "random_key"]))]
 #[command(group = clap::ArgGroup::new("change").required(true).multiple(true).args([
     "new_password", "random_key", "service", "lifetime", "renewable", "disable", "enable",

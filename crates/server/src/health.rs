@@ -14,11 +14,15 @@ use tokio::sync::watch;
 /// A watchdog that has not reported for this long is dead itself.
 const WATCHDOG_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// Why a member of a divided keyspace is not ready.
+pub(crate) const CUT_OFF: &str = "this member reaches no replica of a shard that the leader reaches";
+
 /// The health of a member's parts.
 #[derive(Debug)]
 pub struct Health {
     last: Mutex<Report>,
     is_restoring_shards: AtomicBool,
+    is_cut_off: AtomicBool,
     /// Whether the member sends its clients away. Each call reads the flag; connections wait.
     shedding: (AtomicBool, watch::Sender<bool>),
     /// The threads for client connections that were started beside the member's own runtime.
@@ -47,6 +51,7 @@ impl Default for Health {
         Health {
             last,
             is_restoring_shards: AtomicBool::new(false),
+            is_cut_off: AtomicBool::new(false),
             shedding: Default::default(),
             io_threads: Mutex::default(),
         }
@@ -77,6 +82,15 @@ impl Health {
 
     pub(crate) fn set_restoring_shards(&self, is_restoring: bool) {
         self.is_restoring_shards.store(is_restoring, Ordering::Release);
+    }
+
+    /// See [`Replica::is_cut_off`](synod_database::replica::Replica::is_cut_off).
+    pub(crate) fn is_cut_off(&self) -> bool {
+        self.is_cut_off.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn set_cut_off(&self, is_cut_off: bool) {
+        self.is_cut_off.store(is_cut_off, Ordering::Release);
     }
 
     /// See [`Node::sheds_clients`](synod_database::node::Node::sheds_clients).

@@ -198,6 +198,20 @@ pub trait MemberApi: Send + Sync + 'static {
         Err(RequestError::Unsupported("a copy of the store"))
     }
 
+    /// As [`MemberApi::snapshot`], without the keys of some shards. These are named by their ranks in
+    /// the map of the plan `planned`.
+    ///
+    /// # Errors
+    /// Also when there has been another plan.
+    fn snapshot_without(
+        &self,
+        format: SnapshotFormat,
+        planned: u64,
+        ranks: &[usize],
+    ) -> Result<Pieces, RequestError> {
+        Err(RequestError::Unsupported("a copy of some shards"))
+    }
+
     /// Returns the space of removed data to the file system, and resolves when that is done.
     fn defragment(&self) -> impl Future<Output = Result<(), RequestError>> + Send {
         async { Err(RequestError::Unsupported("defragmentation")) }
@@ -242,6 +256,42 @@ pub trait MemberApi: Send + Sync + 'static {
         pieces: usize,
     ) -> impl Future<Output = Result<Vec<Bytes>, RequestError>> + Send {
         async { Err(RequestError::Unsupported("cutting a range")) }
+    }
+
+    /// The keys at the `pieces - 1` places that divide the bytes of a span evenly, with repetitions.
+    ///
+    /// # Errors
+    /// As [`MemberApi::cut_keys`].
+    fn sample_keys(
+        &self,
+        span: Span,
+        pieces: usize,
+    ) -> impl Future<Output = Result<Vec<Bytes>, RequestError>> + Send {
+        async { Err(RequestError::Unsupported("a sample of a range")) }
+    }
+
+    /// Sets the mode of the planner if one is given, and returns the mode.
+    fn auto_mode(
+        &self,
+        mode: Option<shard_map::AutoMode>,
+    ) -> impl Future<Output = Result<shard_map::AutoMode, RequestError>> + Send {
+        async { Err(RequestError::Unsupported("a planner for shards")) }
+    }
+
+    /// Gives up a shard, and resolves once this member has applied that.
+    ///
+    /// # Errors
+    /// [`ShardError::NotLost`](shard_map::ShardError::NotLost) if a member in touch holds it.
+    fn abandon_shard(
+        &self,
+        order: shard_map::Abandonment,
+    ) -> impl Future<Output = Result<(), RequestError>> + Send {
+        async { Err(RequestError::Unsupported("giving up a shard")) }
+    }
+
+    /// This member's view of the replicas and of the planner; `None` while the keyspace is whole.
+    fn outlook(&self) -> Option<crate::proto::summary::Outlook> {
+        None
     }
 
     /// Proposes a plan for the shards, and resolves once this member has applied it.

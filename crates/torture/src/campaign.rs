@@ -111,9 +111,9 @@ impl Campaign {
     }
 
     /// Divides the keyspace in the next window, and changes its shards from then on.
-    pub fn begin_shards(&mut self) {
+    pub fn begin_shards(&mut self, has_planner: bool) {
         let shards = Shards::new(&self.nemesis.cluster.members[0].program, self.shared.clone());
-        self.nemesis.reshaper = Some(Reshaper::new(shards, self.shared.clone()));
+        self.nemesis.reshaper = Some(Reshaper::new(shards, self.shared.clone(), has_planner));
     }
 
     /// Runs all windows, or those that begin before `stop` is set. The error lists every violation.

@@ -1,9 +1,11 @@
 //! An operator who splits, merges and moves shards all the time, whatever faults there are.
 //!
 //! The boundaries lie among the keys of all clients, so that their ranges, transactions, watches
-//! and leases span several shards. A change does not wait for the copies of the one before.
+//! and leases span several shards. A change does not wait for the copies of the one before. With
+//! `--planner` the operator rests for most of the time, and the cluster's own planner acts.
 
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use synod_load::Rng;
 use tokio::sync::{Mutex, OwnedMutexGuard};
@@ -18,6 +20,11 @@ const SHARDS_MIN: usize = 4;
 const SHARDS_MAX: usize = 10;
 /// The longest pause between two changes, in milliseconds.
 const PAUSE_MAX_MS: u64 = 800;
+/// Beside the planner, the operator acts in the first seconds of each period.
+const ACTS_FOR: Duration = Duration::from_secs(10);
+const PERIOD: Duration = Duration::from_secs(300);
+/// How often a pause tries to turn the planner off.
+const ATTEMPTS_MAX: usize = 6;
 /// Spreads the present shards over the present members.
 pub const REBALANCE: &str = "rebalance --keep-boundaries";
 
@@ -25,35 +32,57 @@ pub const REBALANCE: &str = "rebalance --keep-boundaries";
 pub struct Reshaper {
     pub shards: Shards,
     shared: Shared,
-    /// Locked during a change.
-    turn: Arc<Mutex<()>>,
+    /// Locked during a change. It says whether the cluster has the mode of this run.
+    turn: Arc<Mutex<bool>>,
+    /// When the run began, if the planner is on.
+    planner_since: Option<Instant>,
 }
 
 impl Reshaper {
-    pub fn new(shards: Shards, shared: Shared) -> Self {
-        Self { shards, shared, turn: Arc::default() }
+    pub fn new(shards: Shards, shared: Shared, has_planner: bool) -> Self {
+        Self { shards, shared, turn: Arc::default(), planner_since: has_planner.then(Instant::now) }
     }
 
     /// Changes the shards until `stop` is set.
     pub async fn run(self, mut rng: Rng, stop: StopFlag) {
         let mut before: Option<ShardList> = None;
+        // A restored cluster has the default mode.
+        *self.turn.lock().await = false;
         while !stop.is_set() {
             tokio::time::sleep(rng.milliseconds(0, PAUSE_MAX_MS)).await;
-            let _turn = self.turn.lock().await;
+            let mut has_mode = self.turn.lock().await;
             let Ok(list) = self.shards.list().await else { continue };
+            if !*has_mode && list.is_divided {
+                *has_mode = self.shards.set_auto(self.planner_since.map_or("repair", |_| "on")).await.is_ok();
+            }
+            let is_late = |since: Instant| since.elapsed().as_secs() % PERIOD.as_secs() > ACTS_FOR.as_secs();
+            let rests = list.is_planned() && self.planner_since.is_some_and(is_late);
             if let Some(before) = before.replace(list.clone()) {
                 self.count_changes(&before, &list);
+                let targets =
+                    |list: &ShardList| Vec::from_iter(list.shards.iter().map(|shard| shard.target.clone()));
+                if rests && targets(&before) != targets(&list) {
+                    self.shared.count("plans while the operator rested");
+                }
             }
-            let Some(change) = choose(&list, &mut rng) else { continue };
+            let Some(change) = choose(&list, &mut rng).filter(|_| !rests) else { continue };
             if self.shards.change(&change).await.is_err() {
                 self.shared.count("changes of shards that failed");
             }
         }
     }
 
-    /// Waits for the current change. No further one begins until the result is dropped.
-    pub async fn pause(self) -> OwnedMutexGuard<()> {
-        self.turn.lock_owned().await
+    /// Waits for the current change, and turns the planner off. No further change begins until the
+    /// result is dropped.
+    pub async fn pause(self) -> OwnedMutexGuard<bool> {
+        let mut has_mode = self.turn.lock_owned().await;
+        *has_mode = false;
+        for _ in 0..ATTEMPTS_MAX {
+            if self.shards.set_auto("off").await.is_ok() {
+                break;
+            }
+        }
+        has_mode
     }
 
     /// Counts the changes that have taken effect.

@@ -93,6 +93,9 @@ pub struct Torture {
     /// Divide the keyspace into shards with three copies, which split, merge and move all the time
     #[arg(long)]
     shards: bool,
+    /// Leave the shards to the cluster's planner for most of the time, with small quotas
+    #[arg(long, requires = "shards")]
+    planner: bool,
     /// The number of members, of which at most five vote [default: 3, or 6 with --shards]
     #[arg(long, value_parser = clap::value_parser!(u8).range(3..=9))]
     members: Option<u8>,
@@ -220,7 +223,10 @@ impl Torture {
         let mut kinds = self.kinds();
         let mut testbed = Testbed::new(program, directory, self.size(), &kinds, network, seed)?;
         // Clients log in often, so passwords get the cheapest hashes.
-        testbed.cluster.flags = if self.members() > VOTERS_MAX {
+        testbed.cluster.flags = if self.planner {
+            // The planner sizes shards by the quota, so a small one gives it work.
+            "--bcrypt-cost=4 --replace-voter-after=3s --quota-backend-bytes=268435456"
+        } else if self.members() > VOTERS_MAX {
             "--bcrypt-cost=4 --replace-voter-after=3s"
         } else {
             "--bcrypt-cost=4"
@@ -250,7 +256,7 @@ impl Torture {
         };
         let mut campaign = Campaign::new(plan, testbed);
         if self.shards {
-            campaign.begin_shards();
+            campaign.begin_shards(self.planner);
         }
         let outcome = campaign.run(stop).await;
         report(&campaign, &left_out);

@@ -63,6 +63,11 @@ impl Shards {
         self.run(&format!("{arguments} --yes --no-wait"), COMMAND_MAX).await.map(drop)
     }
 
+    /// Sets the mode of the planner.
+    pub async fn set_auto(&self, mode: &str) -> anyhow::Result<()> {
+        self.run(&format!("auto {mode}"), COMMAND_MAX).await.map(drop)
+    }
+
     /// Makes a change, and waits until all copies are made.
     pub async fn change_and_wait(&self, arguments: &str) -> anyhow::Result<()> {
         self.run(&format!("{arguments} --yes"), COPYING_MAX).await.map(drop)

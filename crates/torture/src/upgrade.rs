@@ -101,7 +101,7 @@ async fn upgrade(
     campaign.nemesis.size = size.machines;
     step(&mut campaign, "three members join", &Action::Refill, stop).await?;
     campaign.nemesis.wait_for_voters("five voters and an observer", |_| true).await?;
-    campaign.begin_shards();
+    campaign.begin_shards(false);
     // The plan has no faults, so these windows only let time pass.
     for what in ["the keyspace is divided into shards", "the shards move"] {
         step(&mut campaign, what, &Action::InjectFaults, stop).await?;

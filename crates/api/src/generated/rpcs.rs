@@ -130,5 +130,13 @@ rpcs! {
         /// Sets the boundaries and the targets of all shards. The members then copy and drop
         /// shards by themselves.
         ShardsPlan = "Plan", Unary plan(PlanRequest) -> PlanResponse [];
+        /// The keys at the places that divide the bytes of a range evenly. Unlike with `Cut`, a key
+        /// with many bytes comes several times. This member must hold the range.
+        ShardsSample = "Sample", Unary sample(CutRequest) -> CutResponse [] { Err(tonic::Status::unimplemented("")) }
+        /// Reads or sets what the cluster does about its shards by itself.
+        ShardsAuto = "Auto", Unary auto(AutoRequest) -> AutoResponse [] { Err(tonic::Status::unimplemented("")) }
+        /// Gives up a shard that no running member holds. Its range begins again without keys, and
+        /// all history is compacted.
+        ShardsAbandon = "Abandon", Unary abandon(AbandonRequest) -> AbandonResponse [] { Err(tonic::Status::unimplemented("")) }
     }
 }

@@ -77,7 +77,7 @@ pub struct Shard {
     pub held: bool,
     #[prost(uint64, tag = "6")]
     pub keys: u64,
-    /// An estimate for the newest keys and values, without history.
+    /// The bytes that the quota counts for its keys and their history.
     #[prost(uint64, tag = "7")]
     pub bytes: u64,
     /// The mean over the last seconds.
@@ -141,4 +141,29 @@ pub struct PlannedShard {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PlanResponse {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AutoRequest {
+    /// `off`, `repair` or `on`; empty to change nothing.
+    #[prost(string, tag = "1")]
+    pub mode: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AutoResponse {
+    #[prost(string, tag = "1")]
+    pub mode: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AbandonRequest {
+    /// As in a plan.
+    #[prost(uint64, tag = "1")]
+    pub after: u64,
+    /// The place of the shard in the list, from 0.
+    #[prost(uint32, tag = "2")]
+    pub rank: u32,
+    /// The members that shall hold the empty shard.
+    #[prost(uint64, repeated, tag = "3")]
+    pub replicas: ::prost::alloc::vec::Vec<u64>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AbandonResponse {}
 pub use crate::rpcs::{shards_client, shards_server};

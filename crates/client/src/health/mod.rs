@@ -1,10 +1,11 @@
 //! The cluster's health, computed from the members' answers, as a sentence, a table and JSON.
 
 mod links;
+mod outlooks;
 mod shards;
 mod split;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 
 use synod_api::etcdserverpb::{Member, StatusResponse};
@@ -15,8 +16,9 @@ use crate::Summary;
 use crate::errors::NO_LEADER;
 use crate::json::{self, Object};
 use crate::table::Table;
-use crate::words::name;
+use crate::words::{listed, name, verb};
 use links::Links;
+use outlooks::Outlooks;
 pub use shards::Health;
 use split::Views;
 
@@ -65,6 +67,7 @@ pub struct Report {
     pub(crate) links: Links,
     /// By id, for the members that report one.
     releases: BTreeMap<u64, Release>,
+    outlooks: Outlooks,
 }
 
 /// The cluster's health, from the best to the worst.
@@ -73,7 +76,7 @@ pub enum Verdict {
     /// Every member answers, one leads, and there is no alarm.
     Healthy,
     /// The cluster serves, but a member or a copy is missing, or a member is stalled, recovering,
-    /// cut off, unknown to the leader or reached by a detour.
+    /// behind, cut off, unknown to the leader or reached by a detour.
     Degraded,
     /// The cluster or one of its shards cannot serve, it is split, or a member has an alarm.
     Unhealthy,
@@ -100,6 +103,7 @@ impl Report {
             views: Views::default(),
             links: Links::default(),
             releases: BTreeMap::new(),
+            outlooks: Outlooks::default(),
         }
     }
 
@@ -113,6 +117,7 @@ impl Report {
             if let Ok(summary) = &answer {
                 report.views.add(summary);
                 report.links.add(summary);
+                report.outlooks.0.extend(summary.outlook.clone().map(|outlook| (member.id, outlook)));
                 report.releases.extend(summary.release.clone().map(|release| (member.id, release)));
             }
             report.members.push(MemberStatus { member, answer: answer.map(|summary| summary.status) });
@@ -135,6 +140,7 @@ impl Report {
             Verdict::Unhealthy
         } else if self.views.complaint().is_some()
             || self.links.has_detour()
+            || self.outlooks.show_trouble(self.leader())
             || self.members.iter().any(|member| !self.is_working(member))
         {
             Verdict::Degraded
@@ -205,7 +211,8 @@ impl Report {
     }
 
     fn may_fail(&self, allowed: usize) -> String {
-        if !self.observers.is_empty() {
+        let of_shards = self.shards.as_ref().map_or(allowed, |shards| shards.losses_allowed.unwrap_or(0));
+        if !self.observers.is_empty() && self.shards.is_none() {
             let allowed = match (allowed, self.voters().all(|voter| self.is_working(voter))) {
                 (0, true) => "none".to_owned(),
                 (0, false) => "no more".to_owned(),
@@ -214,14 +221,16 @@ impl Report {
             };
             return format!("{} vote, {allowed} of them may fail", self.voters().count());
         }
-        // Every member votes here, so the shards may be the tighter limit.
-        let of_shards = self.shards.as_ref().map(|shards| shards.losses_allowed.unwrap_or(0));
-        let allowed = allowed.min(of_shards.unwrap_or(allowed));
+        let votes = if self.observers.is_empty() {
+            String::new()
+        } else {
+            format!("{} vote; ", self.voters().count())
+        };
         let more = if self.members.iter().all(|member| self.is_working(member)) { "" } else { "more " };
-        match allowed {
-            0 => format!("no {more}member may fail"),
-            1 => format!("1 {more}member may fail"),
-            many => format!("{many} {more}members may fail"),
+        match allowed.min(of_shards) {
+            0 => format!("{votes}no {more}member may fail"),
+            1 => format!("{votes}1 {more}member may fail"),
+            many => format!("{votes}{many} {more}members may fail"),
         }
     }
 
@@ -236,7 +245,9 @@ impl Report {
         let shards = self.shards.iter().map(|shards| shards.text.clone());
         let members: String =
             self.views.complaint().into_iter().chain(shards).chain(ailments).chain(cut_off).collect();
-        let members = members + &self.links.complaints(&|id| self.name_of(id));
+        let name = |id| self.name_of(id);
+        let members =
+            members + &self.links.complaints(&name) + &self.outlooks.complaints(self.leader(), &name);
         match self.alarms() {
             alarms if alarms.is_empty() => members,
             alarms => format!("{members} Alarm: {}.", alarms.join("; ")),
@@ -269,6 +280,14 @@ impl Report {
             .number_always("answering", self.answering().count() as u64)
             .raw("failures_allowed", &allowed)
             .object("shards", self.shards.as_ref().map(Health::to_json))
+            .object(
+                "planner",
+                self.outlooks.of(self.leader()).map(|outlook| {
+                    let planner =
+                        Object::new().text("mode", &outlook.auto).text("next_step", &outlook.next_step);
+                    planner.number("next_step_seconds", outlook.next_step_seconds).finish()
+                }),
+            )
             .raw("members", &json::list(self.members.iter().map(|member| self.member_json(member))))
             .finish()
     }
@@ -318,11 +337,29 @@ impl Report {
             (!raised.is_empty()).then(|| (name(member), raised.join(", ")))
         };
         let all: Vec<(String, String)> = self.answering().filter_map(of_member).collect();
+        if let Some(full) = self.full_members().filter(|_| self.shards.is_some() && !all.is_empty()) {
+            let (are, their) = (verb(full.len(), "is", "are"), verb(full.len(), "its", "their"));
+            return vec![format!(
+                "{} {are} full (NOSPACE), so {their} shards take no puts. Compact the history, or make room with \
+                 `synod shard rebalance` or `synod shard auto on`",
+                listed(&full)
+            )];
+        }
         // Every member lists the alarms of the whole cluster.
         if all.len() > REPEATED_ALARMS_MAX && all.iter().all(|(_, raised)| *raised == all[0].1) {
             return vec![format!("{} members report {}", all.len(), all[0].1.trim_end())];
         }
         all.iter().map(|(name, raised)| format!("{name} reports {raised}")).collect()
+    }
+
+    /// The names of the members with the alarm NOSPACE; `None` if there is any other alarm.
+    fn full_members(&self) -> Option<Vec<String>> {
+        let errors = self.answering().flat_map(|(_, status)| &status.errors);
+        let full = errors.filter(|error| !is_ailment(error) && *error != NO_LEADER).map(|error| {
+            let id = error.strip_prefix("memberID:")?.trim_end().strip_suffix(" alarm:NOSPACE")?;
+            id.parse().ok().filter(|id| *id != 0).map(|id| self.name_of(id))
+        });
+        Some(full.collect::<Option<BTreeSet<String>>>()?.into_iter().collect())
     }
 
     /// The highest committed log index that any member knows.
@@ -524,6 +561,20 @@ mod tests {
         assert!(report.to_json().contains(r#""shards":{"count":1,"copies":1,"losses_allowed":null}"#));
     }
 
+    // Guarantee (shards): The headline names no more failures than every shard survives.
+    #[test]
+    fn with_observers_the_headline_counts_the_shards_too() {
+        let members = (1..=7).map(|id| member(id, status(id, 1))).collect();
+        let mut report = Report::new(members, vec![6, 7]);
+        let shard = Shard { replicas: vec![1, 2, 3], target: vec![1, 2, 3], ..Shard::default() };
+        let map = ListResponse { divided: true, copies: 3, shards: vec![shard], ..ListResponse::default() };
+        report.shards = Health::new(map, &report.members);
+        assert_eq!(report.heading_and_text().0, "Healthy: 5 vote; 1 member may fail");
+        let answers = report.members.iter_mut().filter_map(|member| member.answer.as_mut().ok());
+        answers.for_each(|answer| answer.errors = vec!["memberID:2 alarm:NOSPACE ".into()]);
+        assert!(report.sentence().contains(" Alarm: n2 is full (NOSPACE), so its shards take no puts."));
+    }
+
     #[test]
     fn alarms_are_bad_and_learners_do_not_count() {
         let mut report = three([status(1, 1), status(2, 1), silent()]);
@@ -565,7 +616,10 @@ mod tests {
             let status = StatusResponse { header, leader, raft_term, ..StatusResponse::default() };
             let members = listed.iter().map(|id| member(*id, silent()).member).collect();
             let list = Ok(synod_server::proto::observers::ListResponse { members, ..Default::default() });
-            (member(id, silent()).member, Ok(Summary { status, list, links: Vec::new(), release: None }))
+            (
+                member(id, silent()).member,
+                Ok(Summary { status, list, links: Vec::new(), release: None, outlook: None }),
+            )
         };
         Report::of_summaries(views.into_iter().zip(1..).map(answer), Vec::new())
     }
@@ -630,7 +684,10 @@ n3      no answer  http://10.0.0.3:2379  -     -        -       -      -        
         (release.version, release.format_level) = ("0.1.3".into(), 9);
         let answer = |(id, release)| {
             let (status, list) = (status(id, 1).expect("a status"), Err(tonic::Status::unavailable("")));
-            (member(id, silent()).member, Ok(Summary { status, list, links: Vec::new(), release }))
+            (
+                member(id, silent()).member,
+                Ok(Summary { status, list, links: Vec::new(), release, outlook: None }),
+            )
         };
         let report =
             Report::of_summaries([(1, Some(release)), (2, None)].into_iter().map(answer), Vec::new());

@@ -117,7 +117,10 @@ fn advice(survey: &Survey) -> String {
         "run `synod shard rebalance`"
     };
     if !lost.is_empty() {
-        format!(" Start {} again.", listed(&lost))
+        format!(
+            " Start {} again. For keys that are lost for good, see `synod shard abandon --help`.",
+            listed(&lost)
+        )
     } else if !down.is_empty() {
         format!(" Start {} again, or {rebalance}.", listed(&down))
     } else if shards.iter().any(|shard| shard.target.len() < copies) {

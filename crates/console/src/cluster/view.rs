@@ -33,6 +33,7 @@ impl View<'_> {
             "user": self.visitor.name,
             "root": self.visitor.is_root,
             "members": report.members.iter().map(|member| self.row(member)).collect::<Value>(),
+            "keyspace": self.keyspace(),
             "events": self.history.events(self.now),
             "samples": self.visitor.is_root.then(|| self.history.samples(self.now)),
             "slow": (self.visitor.is_root && !self.round.details.is_empty()).then(|| self.slow_requests()),
@@ -54,6 +55,13 @@ impl View<'_> {
             "user": self.visitor.name,
             "root": self.visitor.is_root,
         }))
+    }
+
+    /// The shards as the leader sees them, or else as any member does.
+    fn keyspace(&self) -> Option<&Value> {
+        let (details, leader) = (&self.round.details, self.round.report.leader());
+        let seen = leader.and_then(|id| details.get(&id)).or_else(|| details.values().next());
+        seen.filter(|_| self.visitor.is_root).map(|details| &details["keyspace"])
     }
 
     fn details(&self, member: &MemberStatus) -> &Value {

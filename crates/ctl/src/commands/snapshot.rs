@@ -8,10 +8,11 @@ use std::path::{Path, PathBuf};
 
 use ring::digest;
 use synod_api::etcdserverpb::SnapshotRequest;
-use synod_client::{self as client, Client};
+use synod_client::survey::{Freshness, Survey};
+use synod_client::{self as client, Client, words};
 use synod_process::progress::show_while;
-use synod_process::{Exit, Failure, size};
-use tonic::metadata::MetadataValue;
+use synod_process::{Exit, Failure, note, size};
+use tonic::metadata::{Ascii, MetadataValue};
 
 use super::{Context, block_on};
 pub use crate::format::cluster::{FileHash, SnapshotStatus};
@@ -25,6 +26,9 @@ pub struct SaveArguments {
     /// is started as etcdctl]
     #[arg(long, value_enum)]
     format: Option<Form>,
+    /// Leave out the shards that no running member holds, in place of failing
+    #[arg(long)]
+    without_lost_shards: bool,
 }
 
 /// The format of a snapshot.
@@ -50,13 +54,14 @@ pub fn save(context: &Context, arguments: &SaveArguments) -> Result<Exit, Failur
     let (path, form) = (&arguments.file, arguments.format.unwrap_or(usual));
     let client = context.client()?;
     let part = part_of(path)?;
+    let lost = if arguments.without_lost_shards { block_on(lost_shards(context))? } else { None };
     let failed = |error: io::Error| Failure::usage(format!("{}: {error}", part.display()));
     // A file that an earlier attempt left may be readable by others.
     let _ = fs::remove_file(&part);
     let file = File::create_new(&part).map_err(failed)?;
     let copied = block_on(async {
         tokio::select! {
-            copied = copy(&client, &file, form, failed) => copied,
+            copied = copy(&client, &file, (form, lost), failed) => copied,
             _ = tokio::signal::ctrl_c() => Err(Failure::refused("interrupted: no snapshot was saved")),
         }
     });
@@ -70,12 +75,23 @@ pub fn save(context: &Context, arguments: &SaveArguments) -> Result<Exit, Failur
     Ok(Exit::Fine)
 }
 
+/// Names the lost shards to the user, and returns the header that names them to the member.
+async fn lost_shards(context: &Context) -> Result<Option<MetadataValue<Ascii>>, Failure> {
+    let survey = Survey::take(&context.client_options()?, Freshness::Any).await?;
+    let mut header = survey.map.planned.to_string();
+    for rank in (0..survey.map.shards.len()).filter(|rank| survey.is_lost(*rank)) {
+        note!("The snapshot leaves out shard {}, {}.", rank + 1, words::range(&survey.range(rank)));
+        header += &format!(",{rank}");
+    }
+    Ok(header.contains(',').then(|| header.parse().expect("numbers and commas are a valid header")))
+}
+
 /// Writes a member's snapshot to the file. Its last bytes must be the SHA-256 of the others, as in
 /// etcd's snapshots.
 async fn copy(
     client: &Client,
     mut file: &File,
-    form: Form,
+    (form, lost): (Form, Option<MetadataValue<Ascii>>),
     failed: impl Fn(io::Error) -> Failure,
 ) -> Result<(), Failure> {
     let (_, channel) = client.connect(0).await?;
@@ -85,6 +101,7 @@ async fn copy(
         let mut request = tonic::Request::new(SnapshotRequest {});
         let name = if form == Form::Etcd { "etcd" } else { "synod" };
         request.metadata_mut().insert("snapshot-format", MetadataValue::from_static(name));
+        lost.map(|lost| request.metadata_mut().insert("lost-shards", lost));
         let pieces = stub.snapshot(request).await;
         let mut pieces = pieces.map_err(|error| client::failure_of(&error))?.into_inner();
         let mut digest = Sha256Behind::default();

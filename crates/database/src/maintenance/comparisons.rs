@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use synod_machine::Mono;
 use synod_raft::{Configuration, Index};
-use synod_storage::kv::Reader;
+use synod_storage::kv::{Reader, Span};
 use synod_storage::mvcc::{Revision, View};
 
 use super::{Action, Facts, Maintenance, MaintenanceFlaw, Purpose, Usage};
@@ -73,8 +73,11 @@ impl HashJob {
             });
         };
         let comparison = ShardComparison::of(view, at).ok()??;
-        let sum = |(rank, span)| Some((rank, view.span_sum(span, compacted, revision).ok()?));
-        let sums = comparison.spans().filter(|(_, span)| held.covers(span)).filter_map(sum).collect();
+        let has_history = |span: &Span| view.oldest_revision(span).is_ok_and(|oldest| oldest <= compacted);
+        let own = comparison.spans().filter(|(_, span)| held.covers(span) && has_history(span));
+        let (ranks, spans): (Vec<u32>, Vec<Span>) = own.map(|(rank, span)| (rank, span.clone())).unzip();
+        let sums =
+            ranks.into_iter().zip(view.span_sums(&spans, compacted, revision).unwrap_or_default()).collect();
         Some(Hashes { at, command: Command::Propose(Change::Compared { caller: Caller::Member, at, sums }) })
     }
 }

@@ -170,6 +170,10 @@ fn proposed(change: &Change) -> impl Display + '_ {
         Change::Cluster(_, change) => write!(f, "{}", member_change(*change)),
         Change::Shards(_, ShardChange::Plan(plan)) => write!(f, "plan {} shards", plan.shards.len()),
         Change::Shards(_, ShardChange::Settle(_)) => f.write_str("settle shards"),
+        Change::Shards(_, ShardChange::Auto(mode)) => write!(f, "shard auto {mode}"),
+        Change::Shards(_, ShardChange::Abandon(order)) => {
+            write!(f, "abandon shard {}", u64::from(order.rank) + 1)
+        }
         Change::Compared { at, sums, .. } => write!(f, "{} shards compared at {at:?}", sums.len()),
     })
 }
@@ -329,7 +333,7 @@ impl Debug for Done {
             Done::ShardStatus(status) => write!(f, "{} shards unavailable", status.unavailable.len()),
             Done::ShardMessages { to, messages } => write!(f, "for {to}: {messages:?}"),
             Done::ShardChange(ShardChange::Settle(_)) => f.write_str("settle shards"),
-            Done::ShardChange(ShardChange::Plan(_)) => f.write_str("repair shards"),
+            Done::ShardChange(_) => f.write_str("plan shards"),
             Done::Awaited(index) => write!(f, "a call waits for {index:?}"),
             Done::Decided { decided, .. } => write!(f, "decided {}", operation(&decided.operation)),
             Done::Denied(_) => f.write_str("transaction denied"),

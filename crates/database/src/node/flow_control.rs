@@ -3,6 +3,7 @@
 //! | stage | bound | beyond it |
 //! |---|---|---|
 //! | pending at its origin | [`GroupConfig::pending_bytes_max`] | The client is refused. |
+//! | ahead of the replicas of its shard | their window (`replica/pace.rs`) | It waits for them. |
 //! | proposed, not applied at its origin | [`GroupConfig::window_bytes`] | It waits its turn. |
 //! | waiting for a reservation | the leader's window | It passes. |
 //! | in the leader's log, not committed | Raft's `uncommitted_bytes_max` | The leader refuses. |

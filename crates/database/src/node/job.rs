@@ -204,6 +204,8 @@ pub struct Applied {
 pub struct ShardStatus {
     /// The interval of ticks.
     pub(crate) tick: Duration,
+    /// The interval of reports.
+    pub(crate) report_every: Duration,
     /// The entry that divided the keyspace.
     pub(crate) divided: Index,
     /// The last entry that may leave the log: the shards allow it, and it is durable in the store.
@@ -214,6 +216,10 @@ pub struct ShardStatus {
     pub(crate) starts: Vec<Bytes>,
     /// The shards that take no changes, with their replicas that are in touch and all of them.
     pub(crate) unavailable: Vec<(Span, (u8, u8))>,
+    /// By rank, the entry from which on the changes of a shard wait for its replicas.
+    pub(crate) limits: Vec<Index>,
+    /// The zones of the members that have one.
+    pub(crate) zones: BTreeMap<NodeId, String>,
     /// The holders of the shards, without repetitions.
     pub(crate) holders: Vec<Holders>,
     /// Whether the members' reports confirm the complete replicas among them.

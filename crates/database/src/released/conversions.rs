@@ -282,7 +282,10 @@ record!(ShardStatus {
     holders,
     are_holders_confirmed,
     skips_validation,
-    ignores_users
+    ignores_users,
+    report_every,
+    limits,
+    zones
 });
 
 impl Debug for GroupId {

@@ -11,9 +11,10 @@ use super::batch::{Batch, RevisionEvents};
 use super::sharding::Sharding;
 use super::state::State;
 use crate::Level;
-use crate::change::Envelope;
+use crate::change::{Change, Envelope};
 use crate::level::{exit_with, too_new};
 use crate::node::{Applied, Done, Node};
+use crate::shard_map::ShardChange;
 use crate::watch::HubOutput;
 
 /// Applies entries for a boot of the node, without those that are applied already.
@@ -42,9 +43,9 @@ pub(super) fn apply<K: Kv>(
         let mut batch = Batch { is_watched: base.hub.watches() > 0, ..Batch::default() };
         apply_entry(base, sharding, first, &mut batch);
         // A batch ends before a compaction that could remove events which watches still need.
-        while let Some(entry) =
-            entries.next_if(|entry| !(batch.is_watched && is_blocked_compaction(&base.state, entry)))
-        {
+        while let Some(entry) = entries.next_if(|entry| {
+            batch.abandoned.is_none() && !(batch.is_watched && is_blocked_compaction(&base.state, entry))
+        }) {
             apply_entry(base, sharding, entry, &mut batch);
         }
         finish_batch(base, sharding, batch, published, list_version, out);
@@ -60,8 +61,10 @@ pub(super) fn resume<K: Kv>(base: &mut Base<K>, sharding: &mut Sharding, out: &m
 
 /// Whether an entry is a compaction, while range tombstones have events that are not written.
 fn is_blocked_compaction<K: Kv>(state: &State<K>, entry: &Entry) -> bool {
-    let is_compaction =
-        |envelope: Envelope| matches!(envelope.change.operation(), Some(Operation::Compact { .. }));
+    let is_compaction = |Envelope { change, .. }| {
+        matches!(change.operation(), Some(Operation::Compact { .. }))
+            || matches!(change, Change::Shards(_, ShardChange::Abandon(_)))
+    };
     state.store.has_range_tombstones() && Envelope::of(entry).is_some_and(is_compaction)
 }
 
@@ -135,6 +138,14 @@ fn finish_batch<K: Kv>(
     base.state.flush();
     // Replies follow the flush: a client must be able to read the revision in its reply.
     out.replies.extend(batch.replies);
+    if let Some((span, before)) = &batch.abandoned {
+        let (revision, mut outputs) = (base.state.store.revision(), HubOutput::new());
+        sharding.copies.abandon(span);
+        let streams = base.hub.cancel_within(span, revision, &mut outputs);
+        sharding.watches.skip_to(&mut base.hub, *before, revision);
+        streams.into_iter().for_each(|stream| base.hub.answer_progress(stream, revision, &mut outputs));
+        reply_to_watches(outputs, out);
+    }
     if base.state.map.is_divided() {
         sharding.watches.sort(base, published);
         // A leader judges removals by the map that it has when the entry is applied.

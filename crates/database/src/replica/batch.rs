@@ -1,6 +1,7 @@
 //! The results of the entries that reach the engine together.
 
 use synod_machine::RequestId;
+use synod_storage::kv::Span;
 use synod_storage::mvcc::{Event, Events, KeyRange, Revision};
 
 use crate::change::ChangeName;
@@ -15,6 +16,8 @@ pub(super) struct Batch {
     pub replies: Vec<(RequestId, Reply)>,
     /// The transactions on a divided keyspace whose callers lacked a permission.
     pub denied: Vec<ChangeName>,
+    /// The range that the last entry has given up, and the revision before that entry.
+    pub abandoned: Option<(Span, Revision)>,
 }
 
 /// The changes of a revision, for watches.

@@ -7,6 +7,7 @@ use synod_raft as raft;
 use synod_storage::mvcc::RANGE_TOMBSTONE_KEYS_MIN;
 
 use crate::flaws::{Flaws, MaintenanceFlaw, ShardFlaw};
+use crate::shard_map::PlannerConfig;
 
 /// The configuration of a replica. Begin with [`ReplicaConfig::new`].
 #[derive(Clone, Debug)]
@@ -31,6 +32,8 @@ pub struct ReplicaConfig {
     pub chunk_bytes: usize,
     /// The limit for [`Replica::quota_bytes`](super::Replica::quota_bytes); 0 for none.
     pub quota_bytes_max: u64,
+    /// The member's zone, such as a rack; empty for none.
+    pub zone: String,
     /// The times and sizes of the work in a divided keyspace.
     pub sharding: ShardingConfig,
     /// Known bugs, switched on by tests.
@@ -53,6 +56,7 @@ impl ReplicaConfig {
             marked_keys_min: RANGE_TOMBSTONE_KEYS_MIN,
             chunk_bytes: 1 << 20,
             quota_bytes_max: 0,
+            zone: String::new(),
             sharding: ShardingConfig::default(),
             flaws: Flaws::default(),
             maintenance_flaw: None,
@@ -70,6 +74,10 @@ pub struct ShardingConfig {
     pub report_every: Duration,
     /// A member that was silent for this time is out of touch.
     pub silence: Duration,
+    /// A member is behind if it lacked, at its last report, an entry that is older than this.
+    pub lag_max: Duration,
+    /// Writers may always be this number of entries ahead of a replica that is not behind.
+    pub lag_entries_min: u64,
     /// After this time without an answer, a call goes to the next replica.
     pub call_timeout: Duration,
     /// A client's request fails after this time without any progress.
@@ -91,6 +99,8 @@ pub struct ShardingConfig {
     /// clients' changes are refused as overloaded. It must be well above the bytes that Raft
     /// retains by itself, or the refusals never end.
     pub log_bytes_max: usize,
+    /// The times and rates of the planner.
+    pub planner: PlannerConfig,
     /// A known bug, switched on by tests.
     #[doc(hidden)]
     pub flaw: Option<ShardFlaw>,
@@ -102,6 +112,8 @@ impl Default for ShardingConfig {
             tick: Duration::from_millis(100),
             report_every: Duration::from_millis(500),
             silence: Duration::from_secs(2),
+            lag_max: Duration::from_secs(1),
+            lag_entries_min: 4_096,
             call_timeout: Duration::from_millis(500),
             patience: Duration::from_secs(3),
             sweep_delay: Duration::from_secs(3),
@@ -110,6 +122,7 @@ impl Default for ShardingConfig {
             results_bytes_max: 64 << 20,
             copy_bytes_per_second: 100_000_000,
             log_bytes_max: 2 << 30,
+            planner: PlannerConfig::default(),
             flaw: None,
         }
     }

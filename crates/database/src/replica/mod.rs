@@ -9,8 +9,8 @@
 
 // The parts, each of which knows only those above it:
 // - `state`: the store, and what the entries of the log change in it;
-// - `persistence` and `reports`: what is durable, and what the peers have;
-// - `base`: these three with the watches, which all further parts work on;
+// - `persistence`, `pace` and `reports`: what is durable, and how far the peers have come;
+// - `base`: these with the watches, which all further parts work on;
 // - `sharding`: the work in a divided keyspace;
 // - `apply` and `snapshots`: the two ways in which the state advances.
 mod apply;
@@ -18,6 +18,7 @@ mod base;
 mod batch;
 mod config;
 mod force;
+mod pace;
 mod persistence;
 mod replay;
 mod reports;
@@ -28,6 +29,7 @@ mod state;
 mod tally;
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use synod_machine::{Mono, NodeId, Output, RequestId, Worker};
 use synod_raft::{EntryId, Index, SnapshotMeta};
@@ -42,7 +44,9 @@ use crate::auth::AuthState;
 use crate::node::{Done, Job, Node, Reply, StartState, Write};
 use crate::quota::{Quota, Usage};
 use crate::session::Sessions;
-use crate::shard_map::{CopyProgress, Report, ShardMap, SpanSet};
+use crate::shard_map::{
+    AutoMode, Condition, CopyProgress, Reason, Report, ShardLoad, ShardMap, SpanSet, Step,
+};
 use crate::{Answer, Attributes, ClusterState, ListedMember, MemberList, Query, query};
 
 pub use self::config::{ReplicaConfig, ShardingConfig};
@@ -280,6 +284,74 @@ impl<K: Kv> Replica<K> {
         self.base.reports.is_in_touch(&self.base.state, member)
     }
 
+    /// The condition of a member for the shards that it holds. Meaningful in a divided keyspace only.
+    pub fn condition_of(&self, member: NodeId) -> Condition {
+        self.base.reports.condition(&self.base.state, member)
+    }
+
+    /// The condition of a member as a replica of the shard with this rank.
+    ///
+    /// # Panics
+    /// If the map has no such shard.
+    pub fn condition_for(&self, member: NodeId, rank: usize) -> Condition {
+        self.base.reports.condition_for(&self.base.state, member, &self.shard_map().span(rank))
+    }
+
+    /// Whether no running member holds the shard with this rank, as far as this member and its peers
+    /// know.
+    ///
+    /// # Panics
+    /// If the map has no such shard.
+    pub fn is_lost(&self, rank: usize) -> bool {
+        self.base.reports.is_lost(&self.base.state, rank)
+    }
+
+    /// Whether this member has lost touch with all replicas of a shard that the leader still reaches.
+    pub fn is_cut_off(&self) -> bool {
+        self.base.reports.load_of(self.node()).is_some_and(|load| load.is_cut_off)
+    }
+
+    /// The zones of the members that have one. Meaningful in a divided keyspace only.
+    pub fn zones(&self) -> BTreeMap<NodeId, String> {
+        self.base.reports.zones(&self.base.state)
+    }
+
+    /// Changes [`ReplicaConfig::zone`].
+    pub fn set_zone(&mut self, zone: String) {
+        self.base.state.config.zone = zone;
+    }
+
+    /// Changes [`PlannerConfig::replace_after`](crate::shard_map::PlannerConfig::replace_after).
+    pub fn set_replace_after(&mut self, time: Duration) {
+        self.base.state.config.sharding.planner.replace_after = time;
+    }
+
+    /// The bytes that the quota counts for each shard in this store, by rank. `None` while the
+    /// keyspace is whole, and until they are counted after a start, a split or a merge.
+    pub fn shard_bytes(&self) -> Option<Vec<u64>> {
+        self.sharding.planning.sizes.bytes(&self.base.state)
+    }
+
+    /// The figures that sound replicas have reported for each shard since the last plan, by rank.
+    pub fn shard_loads(&self) -> Vec<Option<ShardLoad>> {
+        sharding::planning::shard_loads(&self.base)
+    }
+
+    /// The steps that the planner may take.
+    pub fn auto_mode(&self) -> AutoMode {
+        self.base.state.auto
+    }
+
+    /// The planner's next step, if this member leads.
+    pub fn next_step(&self) -> Option<&Step> {
+        self.sharding.planning.next.as_ref().filter(|step| step.plan.after == self.shard_map().planned)
+    }
+
+    /// The step that this member's planner has taken since the last call.
+    pub fn take_last_step(&mut self) -> Option<Reason> {
+        self.sharding.planning.planner.taken.take()
+    }
+
     /// The last report of another member.
     pub fn report_of(&self, member: NodeId) -> Option<&Report> {
         self.base.reports.of(member)
@@ -301,6 +373,7 @@ impl<K: Kv> Replica<K> {
         self.base.may_sweep()
             || self.base.may_clear()
             || self.base.state.store.is_counting()
+            || self.base.state.store.has_census()
             || !self.awaiting_compaction.is_empty()
             || self.base.hub.wants_history()
             || self.sharding.has_idle_work(&self.base.state)

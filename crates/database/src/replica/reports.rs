@@ -1,24 +1,38 @@
 //! Reports between the members: which of them are in touch, and what they hold.
 //!
-//! Every member sends its [`Report`] to all others. They choose the replicas for their calls by it,
-//! and refuse changes of shards with too few replicas. The leader also settles the map by it.
+//! Every member sends its [`Report`] to all others. From it they take its [`Condition`], choose the
+//! replicas for their calls, set the [pace](super::pace) of writers, and refuse changes of shards
+//! with too few replicas. The leader also settles the map by it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use synod_machine::{NodeId, Output};
 use synod_raft::Index;
-use synod_storage::kv::Kv;
+use synod_storage::kv::{Kv, Span};
 
+use super::pace::{self, Pace, Trail, UNLIMITED};
 use super::state::State;
 use crate::ShardFlaw;
 use crate::node::{Done, Node, ShardStatus};
-use crate::shard_map::{CopyProgress, Plan, Report, ShardChange};
+use crate::shard_map::{Condition, CopyProgress, Plan, Report, ShardChange};
+use crate::shard_messages::LoadReport;
+
+/// A request waits up to this multiple of its patience for a replica that works off a backlog.
+const BACKLOG_PATIENCES: u32 = 10;
+/// The floor of the window of a member that is behind is the usual one divided by this.
+const BEHIND_FLOOR_DIVISOR: u64 = 64;
+/// A member reports at the next tick once it has applied the floor divided by this.
+const PROGRESS_FLOOR_DIVISOR: u64 = 16;
 
 #[derive(Default)]
 pub(super) struct Reports {
     peers: BTreeMap<NodeId, Peer>,
     sent: u64,
+    /// The applied entry in this member's last report to all.
+    reported: Index,
+    /// This member's own progress, against which the lag of the others is measured.
+    trail: Trail,
     /// When this member's next report is due.
     due: Duration,
     /// When the leader may propose the next settlement.
@@ -35,6 +49,15 @@ struct Peer {
     heard: Duration,
     is_down: bool,
     report: Option<Report>,
+    /// When that report arrived.
+    reported_at: Duration,
+    load: Option<LoadReport>,
+    /// The applied entries in its last reports.
+    trail: Trail,
+    /// Whether its node has said since its last report that its replica is busy.
+    is_busy: bool,
+    /// It is asked last until this time, because a call has timed out.
+    slow_until: Duration,
 }
 
 impl Reports {
@@ -51,6 +74,86 @@ impl Reports {
         self.peers.get(&member)?.report.as_ref()
     }
 
+    /// The last report of a member's load, also of this member's own.
+    pub fn load_of(&self, member: NodeId) -> Option<&LoadReport> {
+        self.peers.get(&member)?.load.as_ref()
+    }
+
+    /// Whether a member knows all kinds of requests that this one does.
+    pub fn is_current<K: Kv>(&self, state: &State<K>, member: NodeId) -> bool {
+        member == state.config.me || self.load_of(member).is_some()
+    }
+
+    /// Whether all [`Reports::sources`] of a shard do.
+    pub fn are_sources_current<K: Kv>(&self, state: &State<K>, rank: usize) -> bool {
+        self.sources(state, rank).into_iter().all(|member| self.is_current(state, member))
+    }
+
+    /// The zones that the members have reported, or else those of the last plan.
+    pub fn zones<K: Kv>(&self, state: &State<K>) -> BTreeMap<NodeId, String> {
+        let zone = |id| self.load_of(id).map(|load| &load.zone).or_else(|| state.map.zones.get(&id));
+        let named = |id| Some((id, zone(id).filter(|zone| !zone.is_empty())?.clone()));
+        state.point.configuration.members().filter_map(named).collect()
+    }
+
+    /// The condition of a member, for the shards that it holds.
+    pub fn condition<K: Kv>(&self, state: &State<K>, member: NodeId) -> Condition {
+        let is_behind = |peer: &Peer| {
+            let expected = self.trail.before(state.now, own_trail_length(state));
+            peer.is_busy || peer.report.as_ref().is_some_and(|report| report.applied < expected)
+        };
+        if !self.is_in_touch(state, member) {
+            Condition::Absent
+        } else if state.cluster.is_corrupt(member) {
+            Condition::Corrupt
+        } else if self.peers.get(&member).is_some_and(is_behind) {
+            Condition::Behind
+        } else {
+            Condition::Sound
+        }
+    }
+
+    /// The condition of a member as a replica of the shard with these keys.
+    pub fn condition_for<K: Kv>(&self, state: &State<K>, member: NodeId, span: &Span) -> Condition {
+        let held = if member == state.config.me {
+            Some(state.holdings.held())
+        } else {
+            self.of(member).map(|it| &it.held)
+        };
+        let lacks = held.is_some_and(|held| !held.covers(span));
+        self.condition(state, member).max(if lacks { Condition::Lacking } else { Condition::Sound })
+    }
+
+    /// Whether no running member holds a shard. One that only a peer hears may hold it.
+    pub fn is_lost<K: Kv>(&self, state: &State<K>, rank: usize) -> bool {
+        let (shard, span) = (&state.map.shards[rank], state.map.span(rank));
+        let is_heard = |member: &NodeId| {
+            let peers = self.peers.iter().filter(|(id, _)| self.is_in_touch(state, **id));
+            peers.filter_map(|(_, peer)| peer.load.as_ref()).any(|load| load.in_touch.contains(member))
+        };
+        shard.replicas.union(&shard.target).all(|member| match self.condition_for(state, *member, &span) {
+            Condition::Sound | Condition::Behind => false,
+            Condition::Absent => !is_heard(member),
+            Condition::Lacking | Condition::Corrupt => true,
+        })
+    }
+
+    /// Whether a request to these replicas has failed. Busy is not absent: it gets more time while
+    /// one of them works off a backlog.
+    pub fn is_overdue<'m, K: Kv>(
+        &self,
+        state: &State<K>,
+        deadline: Duration,
+        mut replicas: impl Iterator<Item = &'m NodeId>,
+    ) -> bool {
+        let works = |member: &NodeId| {
+            self.condition(state, *member) == Condition::Behind
+                && self.peers.get(member).is_some_and(|peer| peer.is_busy || peer.trail.progress() > 0)
+        };
+        let last = deadline + state.config.sharding.patience * (BACKLOG_PATIENCES - 1);
+        deadline < state.now && (last < state.now || !replicas.any(works))
+    }
+
     /// The members to ask for the keys of a shard, the most promising first.
     pub fn sources<K: Kv>(&self, state: &State<K>, rank: usize) -> Vec<NodeId> {
         let (me, map) = (state.config.me, &state.map);
@@ -64,10 +167,58 @@ impl Reports {
         let following = members.partition_point(|member| *member < me);
         let spread = (following + rank + (me.0 % 61) as usize) % members.len().max(1);
         members.rotate_left(spread);
-        let lacks = |member| self.of(member).is_some_and(|report| !report.held.covers(&span));
         members.retain(|member| self.is_in_touch(state, *member));
-        members.sort_by_key(|member| (state.cluster.is_corrupt(*member), lacks(*member)));
+        members.sort_by_key(|member| self.promise(state, *member, &span));
         members
+    }
+
+    /// Shares some shards out among few sources, but for the `avoided` ones. Also returns the shards
+    /// that none of the others holds.
+    pub fn cover<K: Kv>(
+        &self,
+        state: &State<K>,
+        ranks: impl Iterator<Item = usize>,
+        avoided: &BTreeSet<NodeId>,
+    ) -> (BTreeMap<NodeId, Vec<usize>>, Vec<usize>) {
+        let (mut shares, mut others) = (BTreeMap::<NodeId, Vec<usize>>::new(), Vec::new());
+        for rank in ranks {
+            let span = state.map.span(rank);
+            let sources = self.sources(state, rank).into_iter().filter(|member| !avoided.contains(member));
+            let ranked = sources.map(|id| ((self.promise(state, id, &span), !shares.contains_key(&id)), id));
+            match ranked.min_by_key(|(order, _)| *order) {
+                Some((((Condition::Sound | Condition::Behind, _), _), member)) => {
+                    shares.entry(member).or_default().push(rank)
+                }
+                _ => others.push(rank),
+            }
+        }
+        (shares, others)
+    }
+
+    /// The place of a member among the sources of a shard.
+    fn promise<K: Kv>(&self, state: &State<K>, member: NodeId, span: &Span) -> (Condition, bool) {
+        (
+            self.condition_for(state, member, span),
+            self.peers.get(&member).is_some_and(|it| state.now < it.slow_until),
+        )
+    }
+
+    /// Advances the time by one tick.
+    pub fn tick<K: Kv>(&mut self, state: &State<K>) {
+        self.trail.note(state.now, state.point.index, own_trail_length(state));
+        let progress = state.point.index.0.saturating_sub(self.reported.0);
+        if progress > state.config.sharding.lag_entries_min / PROGRESS_FLOOR_DIVISOR {
+            self.report_soon();
+        }
+        self.review_status();
+    }
+
+    pub fn note_timeout<K: Kv>(&mut self, state: &State<K>, member: NodeId) {
+        self.peers.entry(member).or_default().slow_until = state.now + state.config.sharding.silence * 4;
+    }
+
+    pub fn note_busy(&mut self, member: NodeId) {
+        self.peers.entry(member).or_default().is_busy = true;
     }
 
     pub fn note_heard<K: Kv>(&mut self, state: &State<K>, member: NodeId) {
@@ -85,14 +236,27 @@ impl Reports {
 
     /// A member that returns may have lost its disk meanwhile, so its last report no longer counts.
     pub fn forget(&mut self, member: NodeId) {
-        self.peers.entry(member).or_default().report = None;
+        let peer = self.peers.entry(member).or_default();
+        *peer = Peer { heard: peer.heard, is_down: peer.is_down, ..Peer::default() };
         self.review_status();
     }
 
-    pub fn take(&mut self, from: NodeId, report: Report) {
-        let known = &mut self.peers.entry(from).or_default().report;
-        if known.as_ref().is_none_or(|known| known.number < report.number) {
-            *known = Some(report);
+    pub fn take<K: Kv>(&mut self, state: &State<K>, from: NodeId, report: Report) {
+        let peer = self.peers.entry(from).or_default();
+        // A late report from before the loss of a disk may have a higher number than all that follow.
+        let is_outdated = peer.reported_at + state.config.sharding.silence <= state.now;
+        if is_outdated || peer.report.as_ref().is_none_or(|known| known.number < report.number) {
+            peer.trail.note(state.now, report.applied, state.config.sharding.report_every);
+            (peer.report, peer.reported_at, peer.is_busy) = (Some(report), state.now, false);
+        }
+    }
+
+    pub fn take_load(&mut self, from: NodeId, report: LoadReport) {
+        let Peer { load, report: last, .. } = self.peers.entry(from).or_default();
+        let is_of_other_boot =
+            |known: &LoadReport| last.as_ref().is_some_and(|it| it.number.0 != known.number.0);
+        if load.as_ref().is_none_or(|known| known.number < report.number || is_of_other_boot(known)) {
+            *load = Some(report);
         }
     }
 
@@ -114,7 +278,7 @@ impl Reports {
     pub fn take_turn<K: Kv>(&mut self, state: &State<K>) -> bool {
         let is_due = self.due <= state.now;
         if is_due {
-            self.due = state.now + state.config.sharding.report_every;
+            (self.due, self.reported) = (state.now + state.config.sharding.report_every, state.point.index);
         }
         is_due
     }
@@ -135,7 +299,7 @@ impl Reports {
             return None;
         }
         let repair = is_log_large.then(|| self.repair(state)).flatten().map(ShardChange::Plan);
-        let settle = || state.map.settlement(&self.sound(state, own), state.config.sharding.flaw);
+        let settle = || state.map.settlement(&self.current(state, own), state.config.sharding.flaw);
         let change = repair.or_else(|| settle().map(ShardChange::Settle))?;
         self.settles_at = state.now + state.config.sharding.report_every;
         Some(change)
@@ -167,13 +331,16 @@ impl Reports {
         let trusts_absent = state.has(ShardFlaw::AbsentReplicasCount);
         let status = ShardStatus {
             tick: config.tick,
+            report_every: config.report_every,
             divided: map.divided.expect("only a divided keyspace has a status"),
             truncation: map.truncation.min(persisted),
             log_bytes_max: config.log_bytes_max as u64,
             starts: map.shards.iter().map(|shard| shard.start.clone()).collect(),
             unavailable: unavailable.collect(),
+            limits: self.limits(state),
+            zones: self.zones(state),
             holders: if trusts_absent { Vec::new() } else { map.holders() },
-            are_holders_confirmed: trusts_absent || map.is_confirmed_by(&self.sound(state, &own)),
+            are_holders_confirmed: trusts_absent || map.is_confirmed_by(&self.current(state, &own)),
             skips_validation: state.has(ShardFlaw::DecisionUnchecked),
             ignores_users: state.has(ShardFlaw::DecisionKeepsPermission),
         };
@@ -183,9 +350,28 @@ impl Reports {
         }
     }
 
-    /// The reports of the members that are in touch and not corrupt, with this member's `own`.
-    fn sound<'r, K: Kv>(&'r self, state: &State<K>, own: &'r Report) -> BTreeMap<NodeId, &'r Report> {
-        let peers = self.peers.iter().filter(|(id, _)| self.is_in_touch(state, **id));
+    /// For each shard, the entry from which on its changes wait.
+    fn limits<K: Kv>(&self, state: &State<K>) -> Vec<Index> {
+        let pace = |member| {
+            let floor = match self.condition(state, member) {
+                Condition::Absent => return None,
+                Condition::Behind => state.config.sharding.lag_entries_min / BEHIND_FLOOR_DIVISOR + 1,
+                _ => state.config.sharding.lag_entries_min,
+            };
+            let progress =
+                self.peers.get(&member).filter(|peer| !peer.is_busy).map_or(0, |peer| peer.trail.progress());
+            let report = self.of(member).filter(|_| !state.has(ShardFlaw::WritersOutrunReplicas));
+            let limit = report
+                .map_or(UNLIMITED, |it| Index(it.applied.0.saturating_add(progress).saturating_add(floor)));
+            Some((member, Pace { limit, is_advancing: progress > 0 }))
+        };
+        pace::limits(&state.map, &state.point.configuration.members().filter_map(pace).collect())
+    }
+
+    /// The recent reports of the members that are in touch and not corrupt, with this member's `own`.
+    fn current<'r, K: Kv>(&'r self, state: &State<K>, own: &'r Report) -> BTreeMap<NodeId, &'r Report> {
+        let is_fresh = |peer: &Peer| state.now < peer.reported_at + state.config.sharding.silence;
+        let peers = self.peers.iter().filter(|(id, peer)| self.is_in_touch(state, **id) && is_fresh(peer));
         let reports = peers.filter_map(|(id, peer)| Some((*id, peer.report.as_ref()?)));
         reports.chain([(state.config.me, own)]).filter(|(id, _)| !state.cluster.is_corrupt(*id)).collect()
     }
@@ -193,12 +379,14 @@ impl Reports {
     /// The plan that frees the log from replicas that are away. Otherwise it would reach its bound,
     /// and the changes of all shards would be refused.
     fn repair<K: Kv>(&self, state: &State<K>) -> Option<Plan> {
-        let is_learner = |id| {
-            state.cluster.list().is_some_and(|list| list.members.get(&id).is_none_or(|it| it.is_learner))
-        };
-        // A corrupt member gives no copies, and those that it takes do not count.
+        // This plan may lower the number of copies, so it keeps the replicas that are only behind.
         let is_present =
-            |id: &NodeId| self.is_in_touch(state, *id) && !is_learner(*id) && !state.cluster.is_corrupt(*id);
+            |id: &NodeId| self.condition(state, *id) < Condition::Corrupt && !state.cluster.is_learner(*id);
         state.map.repair(&state.point.configuration.members().filter(is_present).collect())
     }
+}
+
+/// A peer's last report may be one interval old.
+fn own_trail_length<K: Kv>(state: &State<K>) -> Duration {
+    state.config.sharding.lag_max + state.config.sharding.report_every
 }

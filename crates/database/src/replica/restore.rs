@@ -33,7 +33,9 @@ use crate::metadata::{
     self, META_CLUSTER, META_HELD, META_MEMBERS, META_MEMBERSHIP, META_POINT, META_SESSIONS, META_UNHELD,
     held_keys_of, is_local,
 };
-use crate::shard_map::{Division, KeySample, META_COMPARISON, META_SHARDS, SpanSet};
+use crate::shard_map::{
+    Division, KeySample, META_ABANDONED, META_AUTO, META_COMPARISON, META_SHARDS, SpanSet,
+};
 use crate::{Level, ListedMember, MemberList};
 
 /// The entries that a step of clearing visits.
@@ -290,6 +292,8 @@ impl<K: Kv> Founding<K> {
         store.set_meta(META_SHARDS, division.map(|division| division.map(index).to_bytes()));
         store.set_meta(META_UNHELD, None);
         store.set_meta(META_COMPARISON, None);
+        store.set_meta(META_ABANDONED, None);
+        store.set_meta(META_AUTO, None);
         store.set_meta(META_CLUSTER, None);
         store.set_meta(META_SESSIONS, None);
         store.set_meta(META_MEMBERS, None);

@@ -175,6 +175,8 @@ impl<K: Kv> Snapshots<K> {
         }
         let sequences = load(&mut base.state, &point, is_shared);
         if is_shared {
+            let abandoned = expect_engine(base.state.abandoned()).into_iter().filter(|(_, at)| *at > seen);
+            abandoned.for_each(|(span, _)| sharding.copies.abandon(&span));
             sharding.follow_snapshot(base, &sequences);
         }
         if !base.state.config.flaws.watch_skips_snapshot {
@@ -198,6 +200,9 @@ fn replace_store<K: Kv>(state: &mut State<K>, installer: Installer<K::Staging>) 
         state.holdings.set_held(&mut state.store, held);
     } else {
         state.holdings.fall_behind(&mut state.store, seen);
+    }
+    for (span, _) in state.abandoned()?.into_iter().filter(|(_, revision)| *revision > seen) {
+        state.holdings.abandon(&mut state.store, &span);
     }
     state.store.flush()?;
     state.store.persist().map(drop)

@@ -68,7 +68,7 @@ mod tests {
     use synod_machine::NodeId;
 
     use super::*;
-    use crate::shard_map::{Holders, Plan, Settlement, ShardChange};
+    use crate::shard_map::{Abandonment, Holders, Plan, Settlement, ShardChange};
 
     fn ids() -> impl Strategy<Value = BTreeSet<NodeId>> {
         btree_set((1..5u64).prop_map(NodeId), 0..4)
@@ -85,26 +85,31 @@ mod tests {
         let settlement = (btree_map(0..4u32, holders, 0..3), 0..99u64).prop_map(|(shards, truncation)| {
             ShardChange::Settle(Settlement { after: Index(0), shards, truncation: Index(truncation) })
         });
-        prop_oneof![plan, settlement]
+        let abandonment = (0..3u32, ids()).prop_map(|(rank, replicas)| {
+            ShardChange::Abandon(Abandonment { after: Index(0), rank, replicas })
+        });
+        prop_oneof![plan, settlement, abandonment]
     }
 
     proptest! {
-        #[test]
-        fn no_change_in_the_log_breaks_the_map(changes in vec(changes(), 0..20)) {
-            let (mut map, members) = (ShardMap::default(), (1..4).map(NodeId).collect());
-            for (index, mut change) in (1..).zip(changes) {
-                match &mut change {
-                    ShardChange::Plan(plan) => plan.after = map.planned,
-                    ShardChange::Settle(settlement) => settlement.after = map.version,
-                }
-                let before = map.clone();
-                match map.change(Index(index), change, &members) {
-                    Ok(()) => map.assert_follows(before.positions()),
-                    Err(_) => prop_assert_eq!(&map, &before),
+            #[test]
+            fn no_change_in_the_log_breaks_the_map(changes in vec(changes(), 0..20)) {
+                let (mut map, members) = (ShardMap::default(), (1..4).map(NodeId).collect());
+                for (index, mut change) in (1..).zip(changes) {
+                    match &mut change {
+                        ShardChange::Plan(plan) => plan.after = map.planned,
+                        ShardChange::Settle(settlement) => settlement.after = map.version,
+    ShardChange::Abandon(order) => order.after = map.planned,
+    ShardChange::Auto(_) => {}
+                    }
+                    let before = map.clone();
+                    match map.change(Index(index), change, &members) {
+                        Ok(()) => map.assert_follows(before.positions()),
+                        Err(_) => prop_assert_eq!(&map, &before),
+                    }
                 }
             }
         }
-    }
 
     #[test]
     fn a_broken_map_is_noticed() {

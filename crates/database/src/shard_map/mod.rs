@@ -5,15 +5,19 @@
 //! lack, and say so in their [`Report`]s. From the reports the leader computes a [`Settlement`],
 //! which adds replicas, removes replicas, or lets the log go.
 //!
+//! The leader also makes plans of its own, as far as the [`AutoMode`] allows (`planner/`).
+//!
 //! Until a plan leaves some member without some shard, the keyspace is *whole*: every member holds
 //! every key, and the shards name no members. From then on it is *divided*, for good.
 
+mod abandonment;
 mod comparison;
 mod division;
 mod invariants;
 mod members;
 pub mod placement;
 mod plan;
+pub(crate) mod planner;
 mod settlement;
 mod spans;
 
@@ -28,11 +32,15 @@ use synod_storage::mvcc::{Operation, StoreError, View};
 
 use crate::codec::{decode_stored, record, variants};
 
+pub use abandonment::Abandonment;
+pub(crate) use abandonment::{Abandoned, META_ABANDONED};
 pub(crate) use comparison::META_COMPARISON;
 pub use comparison::ShardComparison;
 pub use division::{Division, KeySample};
 pub(crate) use invariants::Positions;
 pub use plan::Plan;
+pub(crate) use planner::META_AUTO;
+pub use planner::{AutoMode, PlannerConfig, Reason, ShardLoad, Step};
 pub(crate) use settlement::Holders;
 pub use settlement::{CopyProgress, Report, Settlement};
 pub(crate) use spans::NO_KEYS;
@@ -68,6 +76,24 @@ impl Shard {
     }
 }
 
+/// The state of a replica as another member sees it, from the best to the worst. Routing, the pace
+/// of writers, repairs and the status all go by it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[non_exhaustive]
+pub enum Condition {
+    /// It is in touch, holds the shard, and is not behind.
+    #[default]
+    Sound,
+    /// It lacks entries that are more than a second old, or a long job keeps it busy.
+    Behind,
+    /// It has yet to copy the shard.
+    Lacking,
+    /// It has the alarm CORRUPT.
+    Corrupt,
+    /// It is out of touch.
+    Absent,
+}
+
 /// The shards of the keyspace.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
@@ -97,6 +123,10 @@ pub enum ShardChange {
     Plan(Plan),
     /// The leader's change.
     Settle(Settlement),
+    /// An operator's choice of what the planner may do. It leaves the map as it is.
+    Auto(AutoMode),
+    /// An operator gives up a lost shard.
+    Abandon(Abandonment),
 }
 
 /// Why a request about shards, or about keys of a divided keyspace, has failed.
@@ -143,11 +173,16 @@ pub enum ShardError {
     /// The first plan needs the consent of all members.
     #[error("member {:x} is down, or runs an older version of the program, which has no shards; start or upgrade it first", .0.0)]
     OutdatedMember(NodeId),
+    /// A shard cannot be given up.
+    #[error(
+        "expected a shard of a divided keyspace whose replicas are all lost, and members to take their place"
+    )]
+    NotLost,
 }
 
 record!(Shard { start, replicas, target, complete });
 record!(ShardMap { version, planned, divided, truncation, copies, zones, shards });
-variants!(ShardChange { 0 => Plan(plan), 1 => Settle(settlement) });
+variants!(ShardChange { 0 => Plan(plan), 1 => Settle(settlement), 2 => Auto(mode), 3 => Abandon(order) });
 
 impl Default for ShardMap {
     fn default() -> Self {
@@ -226,6 +261,8 @@ impl ShardMap {
         match change {
             ShardChange::Plan(plan) => self.plan(index, plan, members)?,
             ShardChange::Settle(settlement) => self.settle(settlement)?,
+            ShardChange::Auto(_) => {}
+            ShardChange::Abandon(order) => self.abandon(index, order, members)?,
         }
         self.version = index;
         Ok(())

@@ -21,7 +21,9 @@ const WEIGHT_MIN: u64 = 64 << 10;
 /// keys: one in 15, as measured with values of 256 bytes.
 const LOG_WORK_DIVISOR: i128 = 15;
 /// The number of samples that [`cut`] should get for each piece.
-pub const SAMPLES_PER_PIECE: usize = 16;
+pub const SAMPLES_PER_PIECE: usize = 64;
+/// The number of pieces whose first keys [`halve`] should get.
+pub(crate) const HALVING_PIECES: usize = 64;
 
 /// A shard that is to be placed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -207,10 +209,15 @@ impl<'a> Layout<'a> {
     }
 }
 
+/// The number of shards that an even spread needs.
+pub(crate) fn shards_wanted(members: usize, copies: usize) -> usize {
+    if members > copies { (members * SHARDS_PER_MEMBER).div_ceil(copies.max(1)) } else { 1 }
+}
+
 /// For shards of these sizes, the number of pieces into which each should be cut before [`place`].
 pub fn pieces(sizes: &[u64], members: usize, copies: usize) -> Vec<usize> {
     let total: u128 = sizes.iter().map(|bytes| u128::from(*bytes)).sum();
-    let wanted = if members > copies { (members * SHARDS_PER_MEMBER).div_ceil(copies.max(1)) } else { 1 };
+    let wanted = shards_wanted(members, copies);
     let mut room = SHARDS_MAX.saturating_sub(sizes.len());
     let of = |bytes: &u64| {
         let scaled = u128::from(*bytes) * wanted as u128;
@@ -226,24 +233,49 @@ pub fn pieces(sizes: &[u64], members: usize, copies: usize) -> Vec<usize> {
 /// Cuts a shard that begins at `start` into at most `pieces` pieces of about equal size. Returns
 /// the first key and the estimated bytes of each, beginning with `start`.
 ///
-/// `samples` are keys that divide the shard's `bytes` evenly, in ascending order. A cut is moved by
-/// up to a fifth of a piece if fewer prefixes that end in `/` are then torn apart.
+/// `samples` are keys that divide the shard's `bytes` evenly, in ascending order. A key with many
+/// bytes may be among them several times. A cut is moved by up to a fifth of a piece if fewer
+/// prefixes that end in `/` are then torn apart.
 pub fn cut(start: &Bytes, bytes: u64, samples: &[Bytes], pieces: usize) -> Vec<(Bytes, u64)> {
     let mut keys = vec![start];
     for sample in samples {
-        keys.extend(Some(sample).filter(|sample| keys.last() < Some(sample)));
+        keys.extend(Some(sample).filter(|sample| keys.last() <= Some(sample)));
     }
     let pieces = pieces.clamp(1, keys.len());
     let reach = keys.len() / pieces / 5;
+    // A cut before the first sample could leave the first piece empty.
+    let first = if keys.get(1) == keys.get(2) { 2 } else { 1 };
+    let places: Vec<usize> = (first..keys.len()).filter(|at| keys[at - 1] < keys[*at]).collect();
     let mut cuts = vec![(start.clone(), 0)];
     for ideal in (1..pieces).map(|piece| piece * keys.len() / pieces) {
-        let near = (ideal - reach..=ideal + reach).map(|at| (boundary(keys[at - 1], keys[at]), at));
-        let best = near.min_by_key(|((_, torn), at)| (*torn, at.abs_diff(ideal)));
-        cuts.extend(best.map(|((key, _), at)| (key, at)));
+        let (from, to) = (
+            places.partition_point(|at| *at < ideal - reach),
+            places.partition_point(|at| *at <= ideal + reach),
+        );
+        // Within a large key there is no place, so the cut goes to its nearer end.
+        let near = if from < to {
+            &places[from..to]
+        } else {
+            &places[from.saturating_sub(1)..places.len().min(to + 1)]
+        };
+        let near = near.iter().map(|at| (boundary(keys[at - 1], keys[*at]), *at));
+        let best = near.min_by_key(|((_, torn), at)| (if from < to { *torn } else { 0 }, at.abs_diff(ideal)));
+        let is_new = |(_, at): &(_, usize)| cuts.last().is_none_or(|(_, last)| last < at);
+        cuts.extend(best.filter(is_new).map(|((key, _), at)| (key, at)));
     }
     let before = |at: usize| (u128::from(bytes) * at as u128 / keys.len() as u128) as u64;
     let ends = cuts.iter().skip(1).map(|(_, at)| *at).chain([keys.len()]);
     cuts.iter().zip(ends).map(|((key, at), end)| (key.clone(), before(end) - before(*at))).collect()
+}
+
+/// The key at which to split a shard in two, from keys that divide its bytes evenly. It tears as few
+/// prefixes that end in `/` as it can, such as the kinds of Kubernetes, and leaves at least an eighth
+/// on each side. `None` if one key has too many of the bytes.
+pub(crate) fn halve(samples: &[Bytes]) -> Option<Bytes> {
+    let margin = samples.len().div_ceil(8).max(1);
+    let places = (margin..=samples.len().checked_sub(margin)?).filter(|at| samples[at - 1] < samples[*at]);
+    let cuts = places.map(|at| (boundary(&samples[at - 1], &samples[at]), at));
+    cuts.min_by_key(|((_, torn), at)| (*torn, at.abs_diff(samples.len() / 2))).map(|((key, _), _)| key)
 }
 
 /// A short prefix of `key` that is above `before`, and the number of prefixes ending in `/` that
@@ -368,6 +400,25 @@ mod tests {
         let mut sizes = vec![0; SHARDS_MAX - 2];
         sizes[0] = 900;
         assert_eq!(pieces(&sizes, 9, 3).iter().sum::<usize>(), SHARDS_MAX);
+    }
+
+    // Guarantee (shards): One large value does not spoil the cuts or the sizes of the other shards.
+    #[test]
+    fn a_large_key_gets_a_piece_of_its_own() {
+        let small = |prefix: &'static str| (0..20).map(move |n| Bytes::from(format!("{prefix}{n:02}")));
+        let samples: Vec<Bytes> =
+            small("a").skip(1).chain(vec!["big".into(); 60]).chain(small("c")).collect();
+        let cuts = cut(&Bytes::new(), 100, &samples, 10);
+        assert_eq!(Vec::from_iter(cuts.iter().map(|(_, bytes)| *bytes)), [10, 10, 60, 10, 10]);
+        assert_eq!(halve(&vec!["big".into(); 63]), None);
+    }
+
+    #[test]
+    fn a_shard_is_halved_between_kinds_if_it_can_be() {
+        let keys =
+            |kind: &'static str, count| (0..count).map(move |n| Bytes::from(format!("/r/{kind}/{n:02}")));
+        let halved = |events, pods| halve(&Vec::from_iter(keys("events", events).chain(keys("pods", pods))));
+        assert_eq!([halved(50, 13), halved(60, 3)], ["/r/pods/", "/r/events/31"].map(|key| Some(key.into())));
     }
 
     #[test]

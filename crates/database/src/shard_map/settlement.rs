@@ -46,7 +46,7 @@ pub struct CopyProgress {
     pub start: Bytes,
     /// The bytes that have arrived since the copy began, or since the member started.
     pub bytes: u64,
-    /// An estimate of all bytes, without the history; 0 while there is none.
+    /// The bytes that the source counts for the shard; 0 while they are not known.
     pub expected_bytes: u64,
 }
 

@@ -41,6 +41,23 @@ impl SpanSet {
         !span.is_empty() && self.0.get(before).is_some_and(|own| own.overlaps(span))
     }
 
+    /// Its keys that are in a span.
+    pub(crate) fn within(&self, span: &Span) -> SpanSet {
+        let before = self.0.partition_point(|own| own.end.as_ref().is_some_and(|end| *end <= span.start));
+        self.0[before..]
+            .iter()
+            .take_while(|own| own.overlaps(span))
+            .map(|own| own.intersection(span))
+            .collect()
+    }
+
+    /// About the bytes that it takes in a message.
+    pub(crate) fn encoded_bytes(&self) -> usize {
+        let bytes =
+            |span: &Span| size_of::<u64>() + span.start.len() + span.end.as_ref().map_or(0, Bytes::len);
+        self.0.iter().map(bytes).sum()
+    }
+
     /// The keys of both sets.
     pub fn with(&self, other: &SpanSet) -> SpanSet {
         self.0.iter().chain(&other.0).cloned().collect()

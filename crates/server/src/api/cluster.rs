@@ -59,6 +59,7 @@ impl<B: MemberApi> ClusterService<B> {
         summary.status = Some(MaintenanceService(Arc::clone(&self.0)).status(pb::StatusRequest {}).await?);
         summary.list = Some(list);
         summary.links = self.0.backend.links();
+        summary.outlook = self.0.backend.outlook();
         let release = summary.release.get_or_insert_default();
         super::VERSION.clone_into(&mut release.version);
         release.format_level = Level::NEWEST.0.into();

@@ -9,7 +9,7 @@ use tonic::Status;
 
 use super::edge::Edge;
 use crate::member_api::MemberApi;
-use crate::member_api::shard_map::{Plan, SHARDS_MAX};
+use crate::member_api::shard_map::{Abandonment, AutoMode, Plan, SHARDS_MAX};
 use crate::proto::shards as pb;
 
 /// The Shards service.
@@ -41,13 +41,33 @@ impl<B: MemberApi> ShardsService<B> {
 
     /// The keys that cut a range into pieces of about equal size.
     pub async fn cut(&self, request: pb::CutRequest) -> Result<pb::CutResponse, Status> {
-        let pb::CutRequest { start, end, pieces } = request;
-        if !(1..=SHARDS_MAX).contains(&(pieces as usize)) {
-            let text = format!("synod: expected 1 to {SHARDS_MAX} pieces, found {pieces}");
-            return Err(Status::invalid_argument(text));
+        let (span, pieces) = span_and_pieces(request)?;
+        Ok(pb::CutResponse { keys: self.0.backend.cut_keys(span, pieces).await? })
+    }
+
+    /// The keys at the places that divide the bytes of a range evenly.
+    pub async fn sample(&self, request: pb::CutRequest) -> Result<pb::CutResponse, Status> {
+        let (span, pieces) = span_and_pieces(request)?;
+        Ok(pb::CutResponse { keys: self.0.backend.sample_keys(span, pieces).await? })
+    }
+
+    /// Reads or sets the mode of the planner.
+    pub async fn auto(&self, request: pb::AutoRequest) -> Result<pb::AutoResponse, Status> {
+        let mode = AutoMode::named(&request.mode);
+        if mode.is_none() && !request.mode.is_empty() {
+            return Err(Status::invalid_argument("synod: expected the mode off, repair or on"));
         }
-        let span = Span { start, end: Some(end).filter(|end| !end.is_empty()) };
-        Ok(pb::CutResponse { keys: self.0.backend.cut_keys(span, pieces as usize).await? })
+        Ok(pb::AutoResponse { mode: self.0.backend.auto_mode(mode).await?.to_string() })
+    }
+
+    /// Gives up a lost shard.
+    pub async fn abandon(&self, request: pb::AbandonRequest) -> Result<pb::AbandonResponse, Status> {
+        super::check::size(&request, &self.0.limits)?;
+        let mut order = Abandonment::default();
+        (order.after.0, order.rank) = (request.after, request.rank);
+        order.replicas = request.replicas.into_iter().map(NodeId).collect();
+        self.0.backend.abandon_shard(order).await?;
+        Ok(pb::AbandonResponse {})
     }
 
     /// Sets the boundaries and the targets of the shards.
@@ -61,4 +81,13 @@ impl<B: MemberApi> ShardsService<B> {
         self.0.backend.plan_shards(plan).await?;
         Ok(pb::PlanResponse {})
     }
+}
+
+fn span_and_pieces(pb::CutRequest { start, end, pieces }: pb::CutRequest) -> Result<(Span, usize), Status> {
+    if !(1..=SHARDS_MAX).contains(&(pieces as usize)) {
+        return Err(Status::invalid_argument(format!(
+            "synod: expected 1 to {SHARDS_MAX} pieces, found {pieces}"
+        )));
+    }
+    Ok((Span { start, end: Some(end).filter(|end| !end.is_empty()) }, pieces as usize))
 }

@@ -155,7 +155,9 @@ impl Member {
         let config = Arc::new(config);
         let commit_seconds = metrics.backend_commit_seconds.clone();
         let opened = synod_datadir::open(&config, move |took| commit_seconds.observe(took.as_secs_f64()))?;
-        let DataDir { id: directory_id, log, saved, replica, views, commit_progress, .. } = opened;
+        let DataDir { id: directory_id, log, saved, mut replica, views, commit_progress, .. } = opened;
+        replica.set_zone(zone.clone());
+        replica.set_replace_after(votes.replace_after);
         // The store of an older version may be empty too, if all its entries are still in the log.
         let is_new =
             replica.point().index.0 == 0 && !saved.iter().any(|write| matches!(write, Write::Boot { .. }));

@@ -122,9 +122,16 @@ pub(super) enum CallState<B: MemberApi> {
 
 /// A streaming call that starts once its user is known.
 pub(super) enum StreamingCall {
-    Watch { inbound: Inbound, requires_leader: bool },
-    Snapshot(SnapshotFormat),
-    Observe { request: Bytes, requires_leader: bool },
+    Watch {
+        inbound: Inbound,
+        requires_leader: bool,
+    },
+    /// With the value of the header `lost-shards`, if there is one.
+    Snapshot(SnapshotFormat, Option<Bytes>),
+    Observe {
+        request: Bytes,
+        requires_leader: bool,
+    },
     Record(Bytes),
     Range(Bytes),
 }

@@ -178,6 +178,9 @@ table! {
     ShardsReplicas: Anybody, [], unary!(ShardsService.replicas);
     ShardsCut: Root, [], unary!(ShardsService.cut);
     ShardsPlan: Root, [], unary!(ShardsService.plan);
+    ShardsSample: Root, [], unary!(ShardsService.sample);
+    ShardsAuto: Root, [], unary!(ShardsService.auto);
+    ShardsAbandon: Root, [], unary!(ShardsService.abandon);
 
     HealthCheck: Anybody, [], Handler::Unary(check_health);
     HealthWatch: Anybody, [], Handler::HealthWatch;
@@ -261,6 +264,7 @@ pub fn is_served_by_learners(method: RpcMethod) -> bool {
             | RpcMethod::ShardsList
             | RpcMethod::ShardsReplicas
             | RpcMethod::ShardsCut
+            | RpcMethod::ShardsSample
     )
 }
 

@@ -63,6 +63,7 @@ impl Check {
             Check::Shards if edge.metrics.health.is_restoring_shards() => {
                 Err("this member is still copying shards of which it is a replica".to_owned())
             }
+            Check::Shards if edge.metrics.health.is_cut_off() => Err(crate::health::CUT_OFF.to_owned()),
             Check::Shards => Ok(()),
             Check::DataCorruption => {
                 // The alarm of member 0 binds all members.

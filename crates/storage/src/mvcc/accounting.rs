@@ -7,6 +7,7 @@ use bytes::Bytes;
 
 use super::{
     StoreError,
+    census::Census,
     record::{LoggedChange, Version, VersionPointer, damaged},
     state::State,
 };
@@ -69,10 +70,15 @@ pub(super) struct Sizing {
     pub stored: Option<u64>,
     /// The size at the last compaction, until the sweep is done.
     pub ceiling: Option<u64>,
+    /// The count of spans that is under way (`sizes.rs`).
+    pub census: Option<(Recount, Census)>,
 }
 
+/// Takes the bytes that an entry counts for a key.
+type Visit<'v> = &'v mut dyn FnMut(&[u8], i64);
+
 /// Counts the next entries of a snapshot. A closure, because the store cannot name that type.
-type CountStep = dyn Fn(&mut Cursor, usize) -> Result<i64, StoreError> + Send + Sync;
+type CountStep = dyn Fn(&mut Cursor, usize, Visit<'_>) -> Result<i64, StoreError> + Send + Sync;
 
 /// A count in progress.
 pub(super) struct Recount {
@@ -81,27 +87,36 @@ pub(super) struct Recount {
     cursor: Cursor,
 }
 
+/// How far a count has come.
 #[derive(Clone, Debug, Default)]
-struct Cursor {
+pub(super) struct Cursor {
     /// The number of spaces that are done.
     spaces: usize,
     /// The first key of the next space that is not counted.
     next: Bytes,
 }
 
+impl Cursor {
+    pub fn is_done(&self) -> bool {
+        self.spaces >= SPACES.len()
+    }
+}
+
 impl Recount {
     pub fn of(snapshot: impl Reader + Send + Sync + 'static, state: State) -> Self {
-        let step = move |cursor: &mut Cursor, entries_max| count(&snapshot, &state, cursor, entries_max);
+        let step = move |cursor: &mut Cursor, entries_max, visit: Visit<'_>| {
+            count(&snapshot, &state, &Span::ALL, cursor, entries_max, visit)
+        };
         Self { step: AssertUnwindSafe(Arc::new(step)), cursor: Cursor::default() }
     }
 
     /// The bytes of the next `entries_max` entries at most.
-    pub fn advance(&mut self, entries_max: usize) -> Result<i64, StoreError> {
-        (self.step)(&mut self.cursor, entries_max)
+    pub fn advance(&mut self, entries_max: usize, visit: Visit<'_>) -> Result<i64, StoreError> {
+        (self.step)(&mut self.cursor, entries_max, visit)
     }
 
     pub fn is_done(&self) -> bool {
-        self.cursor.spaces >= SPACES.len()
+        self.cursor.is_done()
     }
 }
 
@@ -117,20 +132,24 @@ impl fmt::Debug for Recount {
     }
 }
 
-fn count(
+/// Counts the next entries, and returns the bytes of the leases and of the keys of `span` among them.
+pub(super) fn count(
     snapshot: &impl Reader,
     state: &State,
+    span: &Span,
     cursor: &mut Cursor,
     entries_max: usize,
+    visit: Visit<'_>,
 ) -> Result<i64, StoreError> {
     let (mut sum, mut entries, mut read) = (0, 0, 0);
     while let Some(&space) = SPACES.get(cursor.spaces) {
-        for entry in
-            snapshot.scan_heads(space, Span { start: cursor.next.clone(), end: None }, Direction::Forward)
-        {
+        let rest = Span { start: cursor.next.clone(), end: None };
+        let rest = if space == Space::Current { rest.intersection(span) } else { rest };
+        let heads = (!rest.is_empty()).then(|| snapshot.scan_heads(space, rest, Direction::Forward));
+        for entry in heads.into_iter().flatten() {
             let (key, head) = entry?;
             let stored = key.len() + head.bytes.len();
-            let bytes = entry_bytes(snapshot, state, space, (key.clone(), head))?;
+            let bytes = entry_bytes(snapshot, state, span, space, (key.clone(), head), visit)?;
             // A small change may have led to a large version in `Past`.
             (sum, entries, read) = (sum + bytes, entries + 1, read + stored.max(bytes as usize));
             if entries >= entries_max || read >= STEP_BYTES_MAX {
@@ -147,27 +166,34 @@ fn count(
 fn entry_bytes(
     reader: &impl Reader,
     state: &State,
+    span: &Span,
     space: Space,
     entry: (Bytes, Head),
+    visit: Visit<'_>,
 ) -> Result<i64, StoreError> {
-    match space {
+    let (key, bytes) = match space {
         Space::Current => {
             let (key, head) = entry;
             let version = Version::decode_current(head.bytes).map_err(damaged(space))?;
             // A span that is being cleared loses its changes before its newest versions.
             let is_logged = !state.pointer_to(&version).in_past
                 && reader.get_beginning(Space::Log, &version.position.key())?.is_some();
-            Ok(if is_logged { 0 } else { version_bytes(&key, &version) + head.omitted_bytes as i64 })
+            let bytes = if is_logged { 0 } else { version_bytes(&key, &version) + head.omitted_bytes as i64 };
+            (key, bytes)
         }
         Space::Log => {
             let change = LoggedChange::decode_head(entry).map_err(damaged(space))?;
+            if !span.contains(&change.key) {
+                return Ok(0);
+            }
             let own =
                 if change.deleted { deletion_bytes(&change.key) } else { logged_version_bytes(&change)? };
-            match change.previous.filter(|pointer| pointer.in_past) {
-                Some(pointer) => Ok(own + superseded_bytes(reader, &change.key, pointer)?),
-                None => Ok(own),
-            }
+            let past = change.previous.filter(|pointer| pointer.in_past);
+            let past = past.map_or(Ok(0), |pointer| superseded_bytes(reader, &change.key, pointer))?;
+            (change.key, own + past)
         }
-        _ => Ok(LEASE_BYTES),
-    }
+        _ => return Ok(LEASE_BYTES),
+    };
+    visit(&key, bytes);
+    Ok(bytes)
 }

@@ -45,16 +45,19 @@ impl<S: Reader> View<S> {
         &self,
         mut visit: impl FnMut(KeyChange) -> Result<(), E>,
     ) -> Result<(), E> {
-        self.visit_changes(&Span::ALL, self.state.compacted, self.state.revision, |key, position, version| {
-            visit(KeyChange::of(Bytes::copy_from_slice(key), position, version))
-        })
+        self.visit_changes(
+            &[Span::ALL],
+            self.state.compacted,
+            self.state.revision,
+            |key, position, version| visit(KeyChange::of(Bytes::copy_from_slice(key), position, version)),
+        )
     }
 
-    /// Visits the key, position and version of each change of `span` up to `revision`, as if the
+    /// Visits the key, position and version of each change of `spans` up to `revision`, as if the
     /// store were compacted at `compacted`. A deletion has no version.
     pub(super) fn visit_changes<E: From<StoreError>>(
         &self,
-        span: &Span,
+        spans: &[Span],
         compacted: Revision,
         revision: Revision,
         mut visit: impl FnMut(&[u8], Position, Option<&Version>) -> Result<(), E>,
@@ -63,7 +66,7 @@ impl<S: Reader> View<S> {
         for entry in self.snapshot.scan_heads(Space::Log, changes, Direction::Forward) {
             let change =
                 LoggedChange::decode_head(entry.map_err(StoreError::from)?).map_err(damaged(Space::Log))?;
-            if !span.contains(&change.key) {
+            if place_in(spans, &change.key).is_none() {
                 continue;
             }
             let LoggedChange { position, previous, .. } = change;
@@ -84,7 +87,7 @@ impl<S: Reader> View<S> {
                 visit(&change.key, pointer.position, Some(&version))?;
             }
         }
-        for entry in self.snapshot.scan_uncached(Space::Current, span.clone()) {
+        for entry in spans.iter().flat_map(|span| self.snapshot.scan_uncached(Space::Current, span.clone())) {
             let (key, value) = entry.map_err(StoreError::from)?;
             let deletion = self.tombstones.deletion(&key, &value).map_err(damaged(Space::Current))?;
             let version = Version::decode_current(value).map_err(damaged(Space::Current))?;
@@ -100,4 +103,10 @@ impl<S: Reader> View<S> {
         }
         Ok(())
     }
+}
+
+/// The place of the span that has a key, among spans that ascend and do not overlap.
+pub(super) fn place_in(spans: &[Span], key: &[u8]) -> Option<usize> {
+    let place = spans.partition_point(|span| span.start[..] <= *key).checked_sub(1)?;
+    spans[place].contains(key).then_some(place)
 }

@@ -12,6 +12,7 @@ use bytes::Bytes;
 use super::{
     Store, StoreError, Sweep,
     accounting::{deletion_bytes, logged_version_bytes, superseded_bytes, version_bytes},
+    changes::place_in,
     record::{LoggedChange, Version, attachment_key, damaged, milestone_span},
 };
 use crate::kv::{Direction, Entry, Kv, Reader as _, Space, Span, successor};
@@ -73,8 +74,7 @@ impl<K: Kv> Store<K> {
             let key = Bytes::copy_from_slice(&key);
             if space == Space::Log {
                 let change = LoggedChange::decode((key.clone(), value)).map_err(damaged(space))?;
-                let after = spans.partition_point(|span| span.start <= change.key);
-                if !spans[..after].last().is_some_and(|span| span.contains(&change.key)) {
+                if place_in(spans, &change.key).is_none() {
                     continue;
                 }
                 self.clear_versions_of(&change)?;
@@ -83,7 +83,7 @@ impl<K: Kv> Store<K> {
                 if version.lease != 0 {
                     self.overlay.remove(Space::LeaseKey, attachment_key(version.lease, &key));
                 }
-                self.overlay.sum_bytes -= version_bytes(&key, &version);
+                self.overlay.account(&key, -version_bytes(&key, &version));
                 deleted.push((key.clone(), false));
             }
             self.overlay.remove(space, key);
@@ -97,13 +97,13 @@ impl<K: Kv> Store<K> {
     /// size.
     fn clear_versions_of(&mut self, change: &LoggedChange) -> Result<(), StoreError> {
         if let Some(pointer) = change.previous.filter(|pointer| pointer.in_past) {
-            self.overlay.sum_bytes -= superseded_bytes(&self.overlay, &change.key, pointer)?;
+            self.overlay.account(&change.key, -superseded_bytes(&self.overlay, &change.key, pointer)?);
             self.overlay.remove(Space::Past, pointer.position.key());
         }
         if change.deleted {
-            self.overlay.sum_bytes -= deletion_bytes(&change.key);
+            self.overlay.account(&change.key, -deletion_bytes(&change.key));
         } else if change.version.is_some() && !self.is_newest(change)? {
-            self.overlay.sum_bytes -= logged_version_bytes(change)?;
+            self.overlay.account(&change.key, -logged_version_bytes(change)?);
         }
         Ok(())
     }

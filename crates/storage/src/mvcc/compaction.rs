@@ -152,11 +152,11 @@ impl<K: Kv> Store<K> {
         if let Some(pointer) = change.previous
             && (!watchable || pointer.position.main < change.position.main)
         {
-            self.overlay.sum_bytes -= match earlier.binary_search_by_key(&pointer.position, |it| it.position)
-            {
+            let bytes = match earlier.binary_search_by_key(&pointer.position, |it| it.position) {
                 Ok(at) if !pointer.in_past => logged_version_bytes(&earlier[at])?,
                 _ => superseded_bytes(&self.overlay, &change.key, pointer)?,
             };
+            self.overlay.account(&change.key, -bytes);
             let space = if pointer.in_past { Space::Past } else { Space::Log };
             self.overlay.remove(space, pointer.position.key());
             self.swept_versions += u64::from(change.position.main != self.formerly_compacted);
@@ -166,7 +166,7 @@ impl<K: Kv> Store<K> {
         }
         if change.deleted {
             self.swept_versions += 1;
-            self.overlay.sum_bytes -= deletion_bytes(&change.key);
+            self.overlay.account(&change.key, -deletion_bytes(&change.key));
         }
         if change.milestone {
             self.overlay.remove(Space::Milestone, milestone_key(&change.key, change.position));

@@ -19,6 +19,7 @@ use bytes::Bytes;
 
 use super::{
     KEY_BYTES_MAX, KeyChange, Revision, StoreError, View,
+    changes::place_in,
     encoding::{DecodeError, Decoder, put_bytes, put_signed, put_span, with_checksum, without_checksum},
     range_tombstones::LiveReader,
     record::{LoggedChange, Position, Version, damaged},
@@ -27,6 +28,8 @@ use super::{
 };
 use crate::kv::{Direction, Entry, KvError, Reader, Space, Span, successor};
 
+/// The revision of the first change of a store.
+const FIRST_CHANGE: Revision = 2;
 const VERSION: u8 = 1;
 const TAG_END: u8 = 0;
 const TAG_PUT: u8 = 1;
@@ -56,6 +59,11 @@ impl Place {
     /// The place before the changes of a revision.
     pub fn before(revision: Revision) -> Self {
         Self::Change(revision, Bytes::new())
+    }
+
+    /// The place of a change.
+    pub fn at(position: Position, key: &[u8]) -> Self {
+        Self::Change(position.main, [&position.sub.to_be_bytes(), key].concat().into())
     }
 
     /// The place right after a change.
@@ -146,22 +154,40 @@ impl<S: Reader> View<S> {
         until: Revision,
         bytes_max: usize,
     ) -> Result<Bytes, StoreError> {
-        let mut out = vec![VERSION];
-        put_span(&mut out, span);
-        put_bytes(&mut out, &cursor.encode());
-        let next = self.visit_page(span, cursor, until, bytes_max, |key, position, version| {
-            out.push(if version.is_some() { TAG_PUT } else { TAG_DELETE });
-            put_change(&mut out, key, position, version);
-        })?;
-        out.push(TAG_END);
-        out.extend_from_slice(&next.encode());
-        Ok(with_checksum(out))
+        self.copy_part(span, std::slice::from_ref(span), cursor, until, bytes_max)
+    }
+
+    /// As [`View::copy_page`], with only the keys of `parts`, which ascend within `span`. While the
+    /// copy goes by keys, the first part must have the cursor's key, and the page ends with that
+    /// part. Later, [`CopyPage::merge`] makes one page of those for all parts of the span.
+    ///
+    /// # Errors
+    /// As [`View::copy_page`].
+    pub fn copy_part(
+        &self,
+        span: &Span,
+        parts: &[Span],
+        cursor: &CopyCursor,
+        until: Revision,
+        bytes_max: usize,
+    ) -> Result<Bytes, StoreError> {
+        let mut page = PageWriter::new(span, cursor);
+        let mut next =
+            self.visit_page(parts, cursor, until, bytes_max, |key, at, it| page.add(key, at, it))?;
+        let has_ended =
+            cursor.next_key().is_some() && next.next_key().is_none() && cursor.base > FIRST_CHANGE;
+        if let Some(end) =
+            parts.first().and_then(|part| part.end.clone()).filter(|end| has_ended && span.contains(end))
+        {
+            next.next = Place::Key(end);
+        }
+        Ok(page.finish(&next))
     }
 
     /// Visits the key, position and version of each change of a page. Returns the next cursor.
     pub(super) fn visit_page(
         &self,
-        span: &Span,
+        spans: &[Span],
         cursor: &CopyCursor,
         until: Revision,
         bytes_max: usize,
@@ -171,20 +197,22 @@ impl<S: Reader> View<S> {
         if until.max(base) > current {
             return Err(StoreError::FutureRevision { requested: until.max(base), current });
         }
-        let next = self.read_retained(span, cursor.oldest_needed(), |_| match &cursor.next {
+        let next = self.read_retained(spans, cursor.oldest_needed(), |_| match &cursor.next {
             Place::Key(key) => {
-                let rest = span.intersection(&Span { start: key.clone(), end: None });
+                let Some(first) = spans.first() else { return Ok(cursor.next.clone()) };
+                let rest = first.intersection(&Span { start: key.clone(), end: None });
                 self.visit_base(&rest, base, bytes_max, visit)
             }
             Place::Change(revision, within) => {
-                let end = self.tombstones.first_overlapping(span, *revision).unwrap_or(Revision::MAX);
-                let end = end.min(until + 1);
+                let tombstones =
+                    spans.iter().filter_map(|it| self.tombstones.first_overlapping(it, *revision));
+                let end = tombstones.fold(until + 1, Revision::min);
                 if *revision >= end {
                     return Ok(cursor.next.clone());
                 }
                 let start = [&revision.to_be_bytes(), &within[..]].concat().into();
                 let changes = Span { start, ..LoggedChange::span(Position::default(), end) };
-                Ok(self.visit_log(span, changes, bytes_max, visit)?.unwrap_or(Place::before(end)))
+                Ok(self.visit_log(spans, changes, bytes_max, visit)?.unwrap_or(Place::before(end)))
             }
         })?;
         Ok(CopyCursor { base, next })
@@ -197,8 +225,7 @@ impl<S: Reader> View<S> {
         bytes_max: usize,
         mut visit: impl FnMut(&[u8], Position, Option<&Version>),
     ) -> Result<Place, StoreError> {
-        // The first change has revision 2.
-        if base <= 2 || span.is_empty() {
+        if base <= FIRST_CHANGE || span.is_empty() {
             return Ok(Place::before(base));
         }
         let reader = LiveReader { inner: &Uncached(&self.snapshot), tombstones: &self.tombstones };
@@ -220,7 +247,7 @@ impl<S: Reader> View<S> {
     /// Returns the next place, or `None` after the last of `changes`.
     fn visit_log(
         &self,
-        span: &Span,
+        spans: &[Span],
         changes: Span,
         bytes_max: usize,
         mut visit: impl FnMut(&[u8], Position, Option<&Version>),
@@ -228,7 +255,7 @@ impl<S: Reader> View<S> {
         let mut bytes = 0;
         for entry in self.snapshot.scan_heads(Space::Log, changes, Direction::Forward) {
             let change = LoggedChange::decode_head(entry?).map_err(damaged(Space::Log))?;
-            if span.contains(&change.key) {
+            if place_in(spans, &change.key).is_some() {
                 let version = (!change.deleted).then(|| written_version(&self.snapshot, &change));
                 let version = version.transpose()?;
                 bytes += ENTRY_BYTES + change.key.len() + version.as_ref().map_or(0, |it| it.value.len());
@@ -242,6 +269,29 @@ impl<S: Reader> View<S> {
             }
         }
         Ok(None)
+    }
+}
+
+/// Encodes a page.
+struct PageWriter(Vec<u8>);
+
+impl PageWriter {
+    fn new(span: &Span, cursor: &CopyCursor) -> PageWriter {
+        let mut out = vec![VERSION];
+        put_span(&mut out, span);
+        put_bytes(&mut out, &cursor.encode());
+        PageWriter(out)
+    }
+
+    fn add(&mut self, key: &[u8], position: Position, version: Option<&Version>) {
+        self.0.push(if version.is_some() { TAG_PUT } else { TAG_DELETE });
+        put_change(&mut self.0, key, position, version);
+    }
+
+    fn finish(mut self, next: &CopyCursor) -> Bytes {
+        self.0.push(TAG_END);
+        self.0.extend_from_slice(&next.encode());
+        with_checksum(self.0)
     }
 }
 
@@ -284,6 +334,29 @@ impl CopyPage {
     /// [`StoreError::Snapshot`] if it is damaged.
     pub fn of(bytes: &Bytes) -> Result<Self, StoreError> {
         Self::decode(bytes).map_err(|error| StoreError::Snapshot(error.to_string()))
+    }
+
+    /// The page at `cursor` of a span that has no keys and no history up to revision `until`.
+    pub fn empty(span: &Span, cursor: &CopyCursor, until: Revision) -> Bytes {
+        let next = Place::before(if cursor.next_key().is_some() { cursor.base } else { until + 1 });
+        PageWriter::new(span, cursor).finish(&CopyCursor { base: cursor.base, next })
+    }
+
+    /// Makes one page of those that [`View::copy_part`] has given for all parts of a span, at one
+    /// cursor among the changes. It ends where the shortest of them ends. `None` if they do not
+    /// belong together.
+    pub fn merge(pages: &[CopyPage]) -> Option<Bytes> {
+        let CopyPage { span, cursor, next, .. } = pages.iter().min_by_key(|page| &page.next.next)?;
+        if cursor.next_key().is_some() || pages.iter().any(|it| (&it.span, &it.cursor) != (span, cursor)) {
+            return None;
+        }
+        let within =
+            |page: &CopyPage| page.changes.partition_point(|it| Place::at(it.position, &it.key) < next.next);
+        let mut changes: Vec<_> = pages.iter().flat_map(|page| &page.changes[..within(page)]).collect();
+        changes.sort_by_key(|change| (change.position, &change.key));
+        let mut merged = PageWriter::new(span, cursor);
+        changes.iter().for_each(|change| merged.add(&change.key, change.position, change.version.as_ref()));
+        Some(merged.finish(next))
     }
 
     /// Its versions and deletions.

@@ -113,7 +113,7 @@ impl<K: Kv> Store<K> {
             let (place, revisions) = match cursor.next {
                 Place::Key(_) if version.is_some() => (Place::Key(key.clone()), 2..base),
                 Place::Key(_) => return Err(refused("a version", "a deletion")),
-                Place::Change(..) => (place_of(*position, key), 2..REVISION_MAX),
+                Place::Change(..) => (Place::at(*position, key), 2..REVISION_MAX),
             };
             let is_sound = span.contains(key)
                 && check_key(key).is_ok()
@@ -174,9 +174,9 @@ impl<K: Kv> Store<K> {
             overlay.put(Space::LeaseKey, attachment_key(attached, &key), Bytes::new());
         }
         let previous_bytes = previous.as_ref().map_or(0, |(previous, _)| version_bytes(&key, previous));
-        overlay.sum_bytes += version.as_ref().map_or(0, |version| version_bytes(&key, version));
+        overlay.account(&key, version.as_ref().map_or(0, |version| version_bytes(&key, version)));
         if state.is_swept(position) {
-            overlay.sum_bytes -= previous_bytes;
+            overlay.account(&key, -previous_bytes);
             return match version {
                 Some(version) => overlay.put(Space::Current, key, version.encode_current()),
                 None => overlay.remove(Space::Current, key),
@@ -187,13 +187,13 @@ impl<K: Kv> Store<K> {
             .filter(|(previous, _)| position >= state.swept || previous.position.main == position.main)
             .map_or(COMPACTED_VERSION, |(previous, value)| supersede(overlay, state, &previous, value));
         if pointer == COMPACTED_VERSION {
-            overlay.sum_bytes -= previous_bytes;
+            overlay.account(&key, -previous_bytes);
         }
         if version.as_ref().is_none_or(Version::leaves_milestone) {
             overlay.put(Space::Milestone, milestone_key(&key, position), pointer.encode_milestone());
         }
         let Some(version) = version else {
-            overlay.sum_bytes += deletion_bytes(&key);
+            overlay.account(&key, deletion_bytes(&key));
             let log_key = LoggedChange::expanded_log_key(position, &key);
             overlay.put(Space::Log, log_key, LoggedChange::encode_delete(pointer, &[]));
             return overlay.remove(Space::Current, key);
@@ -203,10 +203,6 @@ impl<K: Kv> Store<K> {
         overlay.put(Space::Current, put.current.0, put.current.1);
         overlay.put(Space::Log, put.logged.0, put.logged.1);
     }
-}
-
-fn place_of(position: Position, key: &[u8]) -> Place {
-    Place::Change(position.main, [&position.sub.to_be_bytes(), key].concat().into())
 }
 
 fn describe(key: &[u8], Position { main, sub }: Position) -> String {

@@ -7,6 +7,7 @@ use bytes::Bytes;
 
 use super::{
     Event, Revision, StoreError, View,
+    changes::place_in,
     history::event_bytes,
     record::{LoggedChange, Position, damaged},
 };
@@ -61,11 +62,10 @@ impl<S: Reader> View<S> {
         let tombstones = spans.iter().filter_map(|it| self.tombstones.first_overlapping(it, from.revision));
         let end = tombstones.fold(until.min(self.state.revision) + 1, Revision::min);
         let mut page = EventPage { events: Vec::new(), next: EventCursor::at(end).max(from.clone()) };
-        let (Some(first), Some(last), true) = (spans.first(), spans.last(), from.revision < end) else {
+        if spans.is_empty() || from.revision >= end {
             return Ok(page);
-        };
-        let hull = Span { start: first.start.clone(), end: last.end.clone() };
-        self.read_retained(&hull, from.revision, |oldest| {
+        }
+        self.read_retained(spans, from.revision, |oldest| {
             let mut logged = LoggedChange::span(Position { main: from.revision, sub: 0 }, end);
             logged.start = logged.start.max(from.within.clone());
             if logged.is_empty() {
@@ -86,8 +86,7 @@ impl<S: Reader> View<S> {
                     break;
                 }
                 previous = change.position;
-                let begun = spans.partition_point(|span| span.start <= change.key);
-                if spans[..begun].last().is_some_and(|span| span.contains(&change.key)) {
+                if place_in(spans, &change.key).is_some() {
                     let event = self.event(change, prev_kv && main > oldest)?;
                     bytes += event_bytes(&event) + EVENT_OVERHEAD;
                     page.events.push((sub, event));

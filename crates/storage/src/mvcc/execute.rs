@@ -125,7 +125,7 @@ impl<'a, K: Reader> Execution<'a, K> {
             LoggedChange::encode_put(&mut self.overlay.arena, pointer, key, &version);
         self.overlay.put(Space::Current, current.0, current.1);
         self.overlay.put(Space::Log, logged.0, logged.1);
-        self.overlay.sum_bytes += version_bytes(key, &version);
+        self.overlay.account(key, version_bytes(key, &version));
         if self.events.is_none() && !request.prev_kv {
             return Ok(PutResponse { prev_kv: None });
         }
@@ -229,7 +229,7 @@ impl<'a, K: Reader> Execution<'a, K> {
             None => (position.key(), &key[..]),
         };
         self.overlay.put(Space::Log, log_key, LoggedChange::encode_delete(pointer, logged_key));
-        self.overlay.sum_bytes += deletion_bytes(&key);
+        self.overlay.account(&key, deletion_bytes(&key));
         if self.events.is_none() && !wanted {
             return Ok(None);
         }
@@ -334,7 +334,7 @@ pub(super) fn attached_keys<R: Reader>(reader: &R, id: LeaseId) -> Result<Vec<By
 }
 
 /// The previous version in an event is the one before its *revision*. If an operation changed a key
-/// twice, the second event has the same one as the first.
+/// twice, the second event has the same one as the first. A put that creates its key has none.
 fn use_first_previous(events: &mut [Event]) {
     if events.len() < 2 {
         return;
@@ -342,6 +342,7 @@ fn use_first_previous(events: &mut [Event]) {
     let mut first: BTreeMap<Bytes, Option<KeyValue>> = BTreeMap::new();
     for event in events {
         match first.get(&event.kv.key) {
+            Some(_) if event.kv.create_revision == event.kv.mod_revision => event.prev_kv = None,
             Some(previous) => event.prev_kv.clone_from(previous),
             None => {
                 first.insert(event.kv.key.clone(), event.prev_kv.clone());

@@ -9,6 +9,7 @@ use xxhash_rust::xxh3::{Xxh3Default, xxh3_64};
 
 use super::{
     CopyCursor, Revision, StoreError, View,
+    changes::place_in,
     copy::put_change,
     quota::SIZE_KEY,
     record::{Position, Version},
@@ -43,7 +44,7 @@ impl<S: Reader> View<S> {
     pub fn hash_kv(&self, revision: Revision) -> Result<RevisionHash, StoreError> {
         let revision = self.window().resolve(revision)?;
         let compacted = self.state.compacted;
-        Ok(RevisionHash::of_sum(self.sum(&Span::ALL, compacted, revision)?, compacted, revision))
+        Ok(RevisionHash::of_sum(self.sums(&[Span::ALL], compacted, revision)?[0], compacted, revision))
     }
 
     /// The sum of the hashes of the versions and deletions of `span` up to `revision`, as if the
@@ -52,8 +53,22 @@ impl<S: Reader> View<S> {
     /// # Errors
     /// When the view does not have these revisions ([`View::oldest_revision`]).
     pub fn span_sum(&self, span: &Span, compacted: Revision, revision: Revision) -> Result<u64, StoreError> {
+        Ok(self.span_sums(std::slice::from_ref(span), compacted, revision)?[0])
+    }
+
+    /// [`View::span_sum`] for each of `spans`, which ascend and do not overlap. It reads the log of
+    /// changes once for all of them.
+    ///
+    /// # Errors
+    /// As [`View::span_sum`].
+    pub fn span_sums(
+        &self,
+        spans: &[Span],
+        compacted: Revision,
+        revision: Revision,
+    ) -> Result<Vec<u64>, StoreError> {
         let revision = Window { compacted, ..self.window() }.resolve(revision)?;
-        self.read_retained(span, compacted, |_| self.sum(span, compacted, revision))
+        self.read_retained(spans, compacted, |_| self.sums(spans, compacted, revision))
     }
 
     /// The part of [`View::span_sum`] that is in one page of a copy, and the next cursor. The first
@@ -69,9 +84,15 @@ impl<S: Reader> View<S> {
         bytes_max: usize,
     ) -> Result<(u64, CopyCursor), StoreError> {
         let mut sum = Sum::default();
-        let next = self.visit_page(span, cursor, revision, bytes_max, |key, position, version| {
-            sum.add(key, position, version);
-        })?;
+        let next = self.visit_page(
+            std::slice::from_ref(span),
+            cursor,
+            revision,
+            bytes_max,
+            |key, position, version| {
+                sum.add(key, position, version);
+            },
+        )?;
         Ok((sum.hash, next))
     }
 
@@ -92,7 +113,7 @@ impl<S: Reader> View<S> {
     fn hash_with(&self, mut hasher: Hasher, spaces: &[Space]) -> Result<u64, StoreError> {
         hasher.number(self.state.revision as u64);
         hasher.number(self.state.compacted as u64);
-        hasher.number(self.sum(&Span::ALL, self.state.compacted, self.state.revision)?);
+        hasher.number(self.sums(&[Span::ALL], self.state.compacted, self.state.revision)?[0]);
         for &space in spaces {
             hasher.number(space as u64);
             for entry in self.live().scan(space, Span::ALL, Direction::Forward) {
@@ -107,13 +128,15 @@ impl<S: Reader> View<S> {
     }
 
     /// Hashes each version once. The sum does not depend on the order in which they are read.
-    fn sum(&self, span: &Span, compacted: Revision, revision: Revision) -> Result<u64, StoreError> {
-        let mut sum = Sum::default();
-        self.visit_changes(span, compacted, revision, |key, position, version| {
+    fn sums(&self, spans: &[Span], compacted: Revision, revision: Revision) -> Result<Vec<u64>, StoreError> {
+        let (mut sums, mut sum) = (vec![0_u64; spans.len()], Sum::default());
+        self.visit_changes(spans, compacted, revision, |key, position, version| {
             sum.add(key, position, version);
+            let total = &mut sums[place_in(spans, key).expect("only the keys of the spans are visited")];
+            *total = total.wrapping_add(std::mem::take(&mut sum.hash));
             Ok::<(), StoreError>(())
         })?;
-        Ok(sum.hash)
+        Ok(sums)
     }
 }
 

@@ -104,6 +104,7 @@ impl<S: Reader> View<S> {
             return Ok(Event { kind: EventKind::Delete, kv, prev_kv });
         }
         let version = written_version(&self.snapshot, &change)?;
+        let prev_kv = prev_kv.filter(|_| version.create_revision != main);
         Ok(Event { kind: EventKind::Put, kv: version.into_key_value(change.key), prev_kv })
     }
 }

@@ -80,10 +80,8 @@ impl<K: Kv> Store<K> {
     pub fn bump_revision(&mut self, amount: u64) -> Result<(), StoreError> {
         let revision = self.state.revision.saturating_add_unsigned(amount);
         check_revision(revision, 0)?;
-        // As in any compaction, the sweep has to visit the former compacted revision again.
-        self.state.swept = self.state.swept.min(Position { main: self.state.compacted, sub: 0 });
-        self.sweep_from = None;
-        (self.state.revision, self.state.compacted) = (revision, revision);
+        self.state.revision = revision;
+        self.raise_compacted(revision);
         Ok(())
     }
 }

@@ -185,37 +185,17 @@ impl KeyCounts {
 
 /// Counts the keys of a span.
 pub(super) fn count<R: Reader>(reader: &R, span: &Span) -> Result<u64, StoreError> {
-    let mut total = 0;
-    visit_blocks(reader, span, |_, _, keys| total += keys)?;
-    Ok(total)
-}
-
-/// The parts of the blocks that lie in a span, with the number of keys in each.
-pub(super) fn blocks<R: Reader>(reader: &R, span: &Span) -> Result<Vec<(Span, u64)>, StoreError> {
-    let mut blocks = Vec::new();
-    visit_blocks(reader, span, |fence, next, keys| {
-        blocks.push((Span { start: fence, end: next }.intersection(span), keys));
-    })?;
-    Ok(blocks)
-}
-
-/// Visits each block that overlaps a span: its fence, the next one, and its keys within the span.
-fn visit_blocks<R: Reader>(
-    reader: &R,
-    span: &Span,
-    mut visit: impl FnMut(Bytes, Option<Bytes>, u64),
-) -> Result<(), StoreError> {
     if span.is_empty() {
-        return Ok(());
+        return Ok(0);
     }
     let up_to_start = Span { start: Bytes::new(), end: Some(successor(&block_key(&span.start))) };
     let Some((first, _)) = reader.first(Space::Count, up_to_start, Direction::Backward)? else {
         // A store whose blocks are not flushed yet.
-        visit(Bytes::new(), None, walk(reader, span.clone())?);
-        return Ok(());
+        return Ok(walk(reader, span.clone())?);
     };
     let blocks = Span { start: first, end: span.end.as_ref().map(|end| block_key(end)) };
     let mut blocks = reader.scan(Space::Count, blocks, Direction::Forward).peekable();
+    let mut total = 0;
     while let Some(block) = blocks.next() {
         let (fence, value) = block?;
         let fence = fence.slice(1..);
@@ -225,14 +205,13 @@ fn visit_blocks<R: Reader>(
         };
         // The last block of a span with an end may extend beyond it.
         let is_within = fence >= span.start && (next.is_some() || span.end.is_none());
-        let keys = if is_within {
+        total += if is_within {
             u64::from(decode(&value)?)
         } else {
-            walk(reader, Span { start: fence.clone(), end: next.clone() }.intersection(span))?
+            walk(reader, Span { start: fence, end: next }.intersection(span))?
         };
-        visit(fence, next, keys);
     }
-    Ok(())
+    Ok(total)
 }
 
 fn walk<R: Reader>(reader: &R, span: Span) -> Result<u64, KvError> {

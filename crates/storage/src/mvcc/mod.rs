@@ -9,6 +9,7 @@
 
 mod accounting;
 mod arena;
+mod census;
 mod changes;
 mod check;
 mod clear;
@@ -43,6 +44,7 @@ mod versions;
 mod view;
 
 pub use self::{
+    census::Census,
     changes::KeyChange,
     check::{TXN_NESTING_MAX, TXN_OPERATIONS_MAX, check_operation, check_txn, is_read_only},
     clear::ClearCursor,

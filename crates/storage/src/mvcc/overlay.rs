@@ -12,6 +12,7 @@ use bytes::Bytes;
 
 use super::{
     arena::Arena,
+    census::SpanSums,
     range_tombstones::{LiveReader, RangeTombstones},
     version_cache::VersionCache,
 };
@@ -30,7 +31,9 @@ pub(super) struct Overlay<K> {
     pub keeps_compacted: bool,
     /// The size that a quota counts, with these changes (`quota.rs`).
     pub sum_bytes: i64,
-    /// That size at `begin`.
+    /// The same for the spans that the owner has named (`sizes.rs`).
+    pub spans: SpanSums,
+    /// The whole size at `begin`.
     sum_bytes_before: i64,
     /// The former content of `changes` for each change since `begin`, oldest first; `None` if the
     /// operation cannot be rolled back.
@@ -47,6 +50,7 @@ impl<K> Overlay<K> {
             tombstones: RangeTombstones::default(),
             keeps_compacted: false,
             sum_bytes: 0,
+            spans: SpanSums::default(),
             sum_bytes_before: 0,
             undo: None,
         }
@@ -56,12 +60,14 @@ impl<K> Overlay<K> {
     pub fn begin(&mut self, may_roll_back: bool) {
         self.undo = may_roll_back.then(Vec::new);
         self.sum_bytes_before = self.sum_bytes;
+        self.spans.begin();
     }
 
     /// Undoes the operation that was begun with `may_roll_back`.
     pub fn rollback(&mut self) {
         let Some(undo) = self.undo.take() else { return };
         self.sum_bytes = self.sum_bytes_before;
+        self.spans.rollback();
         for (space, key, before) in undo.into_iter().rev() {
             let changes = &mut self.changes[space as usize];
             match before {
@@ -69,6 +75,12 @@ impl<K> Overlay<K> {
                 None => changes.remove(&key),
             };
         }
+    }
+
+    /// Adds to the size that a quota counts for a key, or takes from it.
+    pub fn account(&mut self, key: &[u8], bytes: i64) {
+        self.sum_bytes += bytes;
+        self.spans.add(key, bytes, self.undo.is_some());
     }
 
     pub fn put(&mut self, space: Space, key: Bytes, value: Bytes) {

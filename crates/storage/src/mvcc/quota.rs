@@ -32,6 +32,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::{
     Store, StoreError, Sweep,
     accounting::{Recount, Sizing},
+    census::SpanSums,
     encoding::{DecodeError, Decoder, put_varint},
     record::FORMAT,
 };
@@ -69,7 +70,7 @@ impl<K: Kv> Store<K> {
     /// A fatal one of the engine.
     pub fn count_step(&mut self, entries_max: usize) -> Result<Sweep, StoreError> {
         let Some(recount) = &mut self.sizing.recount else { return Ok(Sweep::Done) };
-        self.overlay.sum_bytes += recount.advance(entries_max)?;
+        self.overlay.sum_bytes += recount.advance(entries_max, &mut |_, _| {})?;
         if !recount.is_done() {
             return Ok(Sweep::Unfinished);
         }
@@ -84,7 +85,8 @@ impl<K: Kv> Store<K> {
         let stored = stored.filter(|(_, of_state)| *of_state == checksum).map(|(sum, _)| sum);
         let recount = stored.is_none().then(|| Recount::of(self.overlay.engine.snapshot(), self.state));
         self.overlay.sum_bytes = stored.map_or(0, u64::cast_signed);
-        self.sizing = Sizing { recount, stored, ceiling: None };
+        self.overlay.spans = SpanSums::default();
+        self.sizing = Sizing { recount, stored, ceiling: None, census: None };
         self.count_step(FIRST_STEP_ENTRIES).map(drop)
     }
 

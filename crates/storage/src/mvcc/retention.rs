@@ -71,22 +71,27 @@ impl<S: Reader> View<S> {
     /// # Errors
     /// When the store cannot be read.
     pub fn oldest_revision(&self, span: &Span) -> Result<Revision, StoreError> {
+        self.oldest_revision_of(std::slice::from_ref(span))
+    }
+
+    fn oldest_revision_of(&self, spans: &[Span]) -> Result<Revision, StoreError> {
         let oldest = self.state.oldest();
         if oldest == self.state.compacted {
             return Ok(oldest);
         }
-        let bases = bases(&self.snapshot)?.into_iter().filter(|(copied, _)| copied.overlaps(span));
+        let is_concerned = |(copied, _): &(Span, Revision)| spans.iter().any(|span| copied.overlaps(span));
+        let bases = bases(&self.snapshot)?.into_iter().filter(is_concerned);
         Ok(bases.map(|(_, base)| base).fold(oldest, Revision::max))
     }
 
-    /// Runs `read`, which needs the history of `span` from `from` on. It gets the oldest revision.
+    /// Runs `read`, which needs the history of `spans` from `from` on. It gets the oldest revision.
     pub(super) fn read_retained<T>(
         &self,
-        span: &Span,
+        spans: &[Span],
         from: Revision,
         read: impl FnOnce(Revision) -> Result<T, StoreError>,
     ) -> Result<T, StoreError> {
-        let (oldest, compacted) = (self.oldest_revision(span)?, self.state.compacted);
+        let (oldest, compacted) = (self.oldest_revision_of(spans)?, self.state.compacted);
         let gone = StoreError::Compacted { requested: from, compacted };
         if from < oldest {
             return Err(gone);

@@ -1,21 +1,20 @@
-//! Estimates the size of a span, and finds keys that cut it into pieces of equal size.
+//! The sizes of spans, and the keys that cut them into pieces of equal size.
 //!
-//! The counts of blocks (`key_counts.rs`) say how the keys are distributed. Neighbouring blocks
-//! form a group, whose first keys are the sample for the size of its keys. A small span is read
-//! whole. Sizes are those of the newest keys and values, without history or compression.
+//! A size is what a quota counts (`quota.rs`), so it includes the history. A [`Census`] reads the
+//! head of every version once. From then on, a store that [counts spans](Store::count_spans) adds
+//! each change to the sum of its span. These sums are not stored.
+//!
+//! Only the places of cuts come from a sample.
 
 use bytes::Bytes;
 
-use super::{StoreError, View, key_counts::blocks};
-use crate::kv::{Direction, Reader, Space, Span};
-
-/// The most groups of blocks that are sampled.
-const GROUPS_MAX: usize = 256;
-/// The most keys and bytes in all samples together. Each sample has at least one key.
-const SAMPLED_KEYS_MAX: usize = 8_192;
-const SAMPLED_BYTES_MAX: usize = 16 << 20;
-/// A cut may miss its place by this fraction of a piece, if that saves reading a block.
-const TOLERANCE_FRACTION: u64 = 16;
+use super::{
+    Store, StoreError, View,
+    accounting::{Cursor, Recount, count},
+    census::{Census, SpanSums},
+    key_counts,
+};
+use crate::kv::{Kv, Reader, Span};
 
 /// The size of a span at the newest revision.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -23,78 +22,101 @@ const TOLERANCE_FRACTION: u64 = 16;
 pub struct SpanSize {
     /// The number of keys.
     pub keys: u64,
-    /// An estimate of the bytes of the keys and their values.
+    /// The bytes that a quota counts for the keys and their history.
     pub bytes: u64,
 }
 
 impl<S: Reader> View<S> {
-    /// The size of `span`. It reads one count for about 700 keys, and up to about 16 MiB of keys.
+    /// The size of `span`. It reads the span and the whole log of changes, without values.
     ///
     /// # Errors
     /// When the store cannot be read.
     pub fn span_size(&self, span: &Span) -> Result<SpanSize, StoreError> {
-        let add = |sum: SpanSize, (_, size): &(Span, SpanSize)| SpanSize {
-            keys: sum.keys + size.keys,
-            bytes: sum.bytes + size.bytes,
-        };
-        Ok(self.block_sizes(span)?.iter().fold(SpanSize::default(), add))
+        let bytes = self.census(span, vec![Bytes::new()])?.bytes()[0];
+        Ok(SpanSize { keys: key_counts::count(&self.live(), span)?, bytes })
     }
 
     /// Up to `pieces - 1` ascending keys that cut `span` into pieces of about equal bytes. Each is
-    /// the first key of a piece, and no piece is empty.
+    /// the first key of a piece, and every piece has a key or some history.
     ///
     /// # Errors
     /// When the store cannot be read.
     pub fn cut_keys(&self, span: &Span, pieces: usize) -> Result<Vec<Bytes>, StoreError> {
-        let blocks = self.block_sizes(span)?;
-        let piece = (blocks.iter().map(|(_, size)| size.bytes).sum::<u64>() / pieces.max(1) as u64).max(1);
-        let (live, mut cuts, mut before) = (self.live(), Vec::new(), 0);
-        let next_cut = |cuts: &Vec<Bytes>| match cuts.len() + 1 {
-            next if next < pieces => piece * next as u64,
-            _ => u64::MAX,
-        };
-        for (block, size) in blocks {
-            let (mut at, end) = (before, before + size.bytes);
-            before = end;
-            if next_cut(&cuts) >= end {
-                continue;
-            }
-            let is_small = size.bytes <= piece / TOLERANCE_FRACTION;
-            for entry in live.scan_heads(Space::Current, block, Direction::Forward) {
-                let (key, head) = entry?;
-                if is_small || at >= next_cut(&cuts) {
-                    cuts.push(Bytes::copy_from_slice(&key));
-                }
-                if next_cut(&cuts) >= end {
-                    break;
-                }
-                at += (key.len() + head.bytes.len() + head.omitted_bytes) as u64;
-            }
-        }
+        let census = self.census(span, Vec::new())?;
+        let (mut cuts, first) = (census.quantiles(span, pieces), census.sampled(span).first());
+        cuts.dedup();
+        cuts.retain(|cut| first.is_some_and(|(first, _)| first < cut));
         Ok(cuts)
     }
 
-    /// The parts of the blocks that have keys in `span`, with their sizes.
-    fn block_sizes(&self, span: &Span) -> Result<Vec<(Span, SpanSize)>, StoreError> {
-        let live = self.live();
-        let mut blocks = blocks(&live, span)?;
-        blocks.retain(|(_, keys)| *keys > 0);
-        let groups = blocks.chunks(blocks.len().div_ceil(GROUPS_MAX).max(1));
-        let (keys_max, bytes_max) =
-            (SAMPLED_KEYS_MAX / groups.len().max(1), SAMPLED_BYTES_MAX / groups.len().max(1));
-        let mut sizes = Vec::with_capacity(blocks.len());
-        for group in groups {
-            let (mut sampled, mut bytes) = (0, 0);
-            for entry in live.scan_uncached(Space::Current, group[0].0.clone()).take(keys_max) {
-                let (key, value) = entry?;
-                (sampled, bytes) = (sampled + 1, bytes + key.len() + value.len());
-                if bytes >= bytes_max {
-                    break;
-                }
-            }
-            let size = |keys: u64| SpanSize { keys, bytes: keys * bytes as u64 / sampled.max(1) };
-            sizes.extend(group.iter().map(|(block, keys)| (block.clone(), size(*keys))));
+    /// Counts the keys of `span` in the pieces that begin at `starts`. It reads as much as
+    /// [`View::span_size`].
+    ///
+    /// # Errors
+    /// When the store cannot be read.
+    ///
+    /// # Panics
+    /// If `starts` do not ascend.
+    pub fn census(&self, span: &Span, starts: Vec<Bytes>) -> Result<Census, StoreError> {
+        let (mut census, mut cursor) = (Census::new(starts), Cursor::default());
+        while !cursor.is_done() {
+            count(&self.snapshot, &self.state, span, &mut cursor, usize::MAX, &mut |key, bytes| {
+                census.add(key, bytes);
+            })?;
         }
-        Ok(sizes)
+        Ok(census.finish())
+    }
+}
+
+impl<K: Kv> Store<K> {
+    /// Flushes, and begins a census of the spans that begin at `starts`. From its end on,
+    /// [`Store::span_bytes`] follows every change, until a snapshot replaces all keys.
+    ///
+    /// # Errors
+    /// A fatal one of the engine.
+    ///
+    /// # Panics
+    /// If `starts` do not ascend.
+    pub fn count_spans(&mut self, starts: Vec<Bytes>) -> Result<(), StoreError> {
+        self.flush()?;
+        let recount = Recount::of(self.overlay.engine.snapshot(), self.state);
+        self.sizing.census = Some((recount, Census::new(starts.clone())));
+        self.overlay.spans = SpanSums::new(starts);
+        Ok(())
+    }
+
+    /// The starts of the spans that are counted; none before [`Store::count_spans`].
+    pub fn counted_starts(&self) -> &[Bytes] {
+        &self.overlay.spans.starts
+    }
+
+    /// Whether [`Store::census_step`] has work.
+    pub fn has_census(&self) -> bool {
+        self.sizing.census.is_some()
+    }
+
+    /// Adds up to `entries_max` entries of the engine to the census, and returns it when it is
+    /// complete. Operations may be applied between the steps.
+    ///
+    /// # Errors
+    /// A fatal one of the engine.
+    pub fn census_step(&mut self, entries_max: usize) -> Result<Option<Census>, StoreError> {
+        let Some((recount, census)) = &mut self.sizing.census else { return Ok(None) };
+        recount.advance(entries_max, &mut |key, bytes| census.add(key, bytes))?;
+        let done = self.sizing.census.take_if(|(recount, _)| recount.is_done());
+        let Some((_, census)) = done else { return Ok(None) };
+        self.overlay.spans.add_census(&census);
+        Ok(Some(census.finish()))
+    }
+
+    /// The bytes that a quota counts for each span of [`Store::counted_starts`]; `None` during a
+    /// census.
+    pub fn span_bytes(&self) -> Option<Vec<u64>> {
+        (!self.has_census()).then(|| self.overlay.spans.totals())
+    }
+
+    /// The number of versions and deletions that each of these spans has got since the last call.
+    pub fn take_span_changes(&mut self) -> Vec<u64> {
+        self.overlay.spans.changes.iter_mut().map(std::mem::take).collect()
     }
 }

@@ -85,9 +85,9 @@ pub(super) fn expand_key<K>(
     let pointer =
         if is_compacted { state.pointer_to(&version) } else { supersede(overlay, state, &version, value) };
     if is_compacted && pointer.in_past {
-        overlay.sum_bytes -= version_bytes(key, &version);
+        overlay.account(key, -version_bytes(key, &version));
     }
-    overlay.sum_bytes += deletion_bytes(key);
+    overlay.account(key, deletion_bytes(key));
     overlay.put(Space::Milestone, milestone_key(key, deletion), pointer.encode_milestone());
     let log_key = LoggedChange::expanded_log_key(deletion, key);
     overlay.put(Space::Log, log_key, LoggedChange::encode_delete(pointer, &[]));

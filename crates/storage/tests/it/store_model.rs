@@ -84,7 +84,8 @@ impl Model {
         }
         for event in &mut events {
             // The version before the revision, even if the operation changed the key twice.
-            event.prev_kv = before.get(&event.kv.key).cloned();
+            let creates = event.kv.create_revision == event.kv.mod_revision;
+            event.prev_kv = before.get(&event.kv.key).filter(|_| !creates).cloned();
         }
         self.changes.extend(events.iter().cloned());
         Ok(events)

@@ -68,3 +68,33 @@ fn keys_stay_while_an_operator_moves_their_shards() {
     let refusal = (1, "Error: synod: 0 of 1 replicas of this key's shard are in touch, and changes need 1\n");
     wait_until(|| matches!(machine.run("synod put a/1 x"), (code, _, error) if (code, &*error) == refusal));
 }
+
+// Guarantee (shards): With one shard lost, the others can be saved, and its range can be given up.
+#[test]
+fn a_lost_shard_costs_only_its_own_keys() {
+    let machine = Machine::new();
+    let mut members = start_four(&machine);
+    machine.ok("synod put a 1; synod put b 2; synod shard split b --yes");
+    assert!(machine.ok("synod shard auto").starts_with("The mode is repair"));
+    machine.ok("synod shard auto off; synod shard copies 1 --yes");
+    for (shard, (holder, wanted)) in (1..).zip(replicas(&machine).into_iter().zip(["n1", "n2"])) {
+        if holder != wanted {
+            machine.ok(&format!("synod shard move {shard} --from {holder} --to {wanted} --yes"));
+        }
+    }
+    let (code, _, error) = machine.run("synod shard abandon 2 --yes");
+    assert!(code == 1 && error.contains("shard 2 is not lost"), "{error}");
+
+    drop(members.remove(1));
+    wait_until(|| machine.run("synod shard abandon 2 --dry-run").0 == 0);
+    for format in ["etcd", "synod"] {
+        let (code, _, notes) =
+            machine.run(&format!("synod snapshot save --without-lost-shards --format {format} rest"));
+        assert!(code == 0 && notes.contains("leaves out shard 2, from b to the last key"), "{notes}");
+        machine.ok(&format!("synod snapshot restore rest --data-dir restored-{format}"));
+    }
+    wait_until(|| machine.run("synod shard abandon 2 --yes").0 == 0);
+    machine.ok("synod put c 3");
+    assert_eq!(machine.ok("synod get --prefix '' --print-value-only"), "1\n3\n");
+    assert!(machine.ok("synod shard auto -w json").contains(r#""mode":"off""#));
+}

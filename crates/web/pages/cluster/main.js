@@ -7,6 +7,7 @@ import { count } from "../lib/words.js";
 import { account } from "../login/account.js";
 import { drawChart, rateOf } from "./chart.js";
 import { showExperiment, startExperiment } from "./experiment.js";
+import { keyspaceCaption, keyspaceStrip } from "./keyspace.js";
 import { headline, update, watch } from "./live.js";
 import { ONLY_ROOT, nothing, sign, silentFor, slowRequests } from "./parts.js";
 import { LINK_FIGURES, eventList, linkTable, memberTable } from "./tables.js";
@@ -30,6 +31,11 @@ function show(cluster) {
   update($("#record"), h("i", { class: "dot" }), cluster.recording ? "Watch the recording" : `Record ${RECORDING_SECONDS} s`);
   if (isDevelopment) showExperiment(cluster);
   update($("#members"), memberTable(members, root));
+  $("#divided").hidden = !cluster.keyspace;
+  if (cluster.keyspace) {
+    update($("#keyspace-caption"), keyspaceCaption(cluster.keyspace));
+    update($("#keyspace"), ...keyspaceStrip(cluster.keyspace, members));
+  }
   const choice = /** @type {HTMLSelectElement} */ ($("#link-figure"));
   const showLinks = () => {
     update($("#link-caption"), LINK_FIGURES[choice.value]);

@@ -24,7 +24,7 @@ import { count, duration, number } from "../lib/words.js";
  * @typedef {{ health: string, heading: string, text: string, root: boolean, stopping: boolean,
  *   recording: string | null,
  *   members: Member[], events: Happening[], samples: Sample[] | null,
- *   slow: SlowRequest[] | null }} Cluster
+ *   slow: SlowRequest[] | null, keyspace: import("./keyspace.js").Keyspace | null }} Cluster
  */
 
 export const ONLY_ROOT = "Only a user with the role root can see this.";

@@ -1,10 +1,11 @@
 //! Asks for confirmation, sends a plan, and watches the cluster until it has carried the plan out.
 
+use std::collections::BTreeSet;
 use std::io::{self, IsTerminal as _};
 use std::time::{Duration, Instant};
 
-use synod_client::survey::first_obstacle;
-use synod_client::survey::{Freshness, Survey, leavers};
+use bytes::Bytes;
+use synod_client::survey::{Freshness, Survey, first_obstacle, leavers};
 use synod_client::words::{counted, percent, size};
 use synod_client::{Client, Options, call};
 use synod_process::progress::ProgressLine;
@@ -43,12 +44,16 @@ pub async fn submit(options: &Options, proposal: &Proposal<'_>) -> Result<u64, F
     Ok(request.after + 1)
 }
 
-/// Shows progress until all shards of a map that is at least as new as `planned` are at their
-/// targets. Returns the time that this took.
-pub async fn watch(options: &Options, planned: u64, patience: Duration) -> Result<Duration, Failure> {
+/// Shows progress until the shards with some first keys are at their targets, in a map that is at
+/// least as new as a plan. Returns the time that this took.
+pub async fn watch(
+    options: &Options,
+    awaited: (u64, &[Bytes]),
+    patience: Duration,
+) -> Result<Duration, Failure> {
     let (mut signals, mut line) = (Signals::listen()?, ProgressLine::new());
     let reason = tokio::select! {
-        stalled = follow(options, planned, patience, &mut line) => stalled,
+        stalled = follow(options, awaited, patience, &mut line) => stalled,
         () = signals.next() => Some("interrupted".to_owned()),
     };
     line.clear();
@@ -61,7 +66,7 @@ pub async fn watch(options: &Options, planned: u64, patience: Duration) -> Resul
 /// Returns the reason if it gives up.
 async fn follow(
     options: &Options,
-    planned: u64,
+    (planned, starts): (u64, &[Bytes]),
     patience: Duration,
     line: &mut ProgressLine,
 ) -> Option<String> {
@@ -69,7 +74,7 @@ async fn follow(
     let mut total = 0;
     loop {
         let (mut obstacle, mut patience) = (None, patience);
-        match Survey::take(options, Freshness::Any).await {
+        match Survey::take(options, Freshness::Any).await.map(|survey| only(survey, starts)) {
             Ok(survey) if survey.map.planned < planned => {}
             Ok(survey) if survey.is_settled() => return None,
             Ok(survey) => {
@@ -96,6 +101,16 @@ async fn follow(
         tokio::time::sleep(pause).await;
         pause = PAUSES.1.min(2 * pause);
     }
+}
+
+/// Makes all shards of a survey look settled, but for those that have one of these keys.
+fn only(mut survey: Survey, keys: &[Bytes]) -> Survey {
+    let shards = &mut survey.map.shards;
+    let rank = |key: &Bytes| shards.partition_point(|shard| shard.start <= *key).saturating_sub(1);
+    let awaited: BTreeSet<usize> = keys.iter().map(rank).collect();
+    let others = shards.iter_mut().enumerate().filter(|(rank, _)| !awaited.contains(rank));
+    others.for_each(|(_, shard)| shard.target.clone_from(&shard.replicas));
+    survey
 }
 
 /// The work that a plan still needs.

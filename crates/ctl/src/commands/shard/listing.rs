@@ -13,6 +13,8 @@ use crate::format::{Answer, Format, Printer};
 
 /// Version of the JSON document. It changes when a field changes its meaning.
 const SCHEMA: &str = "synod.shards/1";
+/// From this share of its quota on, a member is remarked on.
+const FULL_PERCENT: u64 = 95;
 const WHOLE: &str = "The keyspace is not divided: every member holds all keys.";
 
 impl Answer for Survey {
@@ -59,13 +61,26 @@ fn member_table(survey: &Survey) -> Table {
         let (store, quota, note) = match &peer.answer {
             Ok(answer) => {
                 let quota = if answer.quota_bytes == 0 { "none".into() } else { size(answer.quota_bytes) };
-                (size(answer.store_bytes), quota, if peer.member.is_learner { "learner" } else { "" })
+                let notes = peer
+                    .member
+                    .is_learner
+                    .then(|| "learner".to_owned())
+                    .into_iter()
+                    .chain(fullness(survey, id));
+                (size(answer.store_bytes), quota, notes.collect::<Vec<_>>().join("; "))
             }
-            Err(reason) => ("-".into(), "-".into(), reason.as_str()),
+            Err(reason) => ("-".into(), "-".into(), reason.clone()),
         };
-        vec![survey.name(id), zone.into(), count.to_string(), size(bytes), store, quota, note.into()]
+        vec![survey.name(id), zone.into(), count.to_string(), size(bytes), store, quota, note]
     };
     Table::new("member,zone,shards,size,used,quota,note", survey.peers.iter().map(row))
+}
+
+/// Such as `97 % full`, for a member that is at or near its quota.
+fn fullness(survey: &Survey, id: u64) -> Option<String> {
+    let own = survey.answer(id)?;
+    let share = own.store_bytes.saturating_mul(100).checked_div(own.quota_bytes)?;
+    (share >= FULL_PERCENT).then(|| format!("{share} % full"))
 }
 
 /// The number and the bytes of the shards that a member holds.
@@ -90,6 +105,8 @@ fn note(survey: &Survey, rank: usize) -> String {
     if !silent.is_empty() {
         notes.push(format!("{} {} not answer", listed(&silent), verb(silent.len(), "does", "do")));
     }
+    let full = shard.replicas.iter().filter(|_| survey.map.divided);
+    notes.extend(full.filter_map(|id| Some(format!("{} is {}", survey.name(*id), fullness(survey, *id)?))));
     let is_behind = |id: &&u64| survey.shard_at(**id, rank).is_some_and(|own| !own.held);
     notes.extend(shard.replicas.iter().filter(is_behind).map(|id| survey.name(*id) + " is catching up"));
     notes.extend(receivers(shard).map(|id| match (survey.obstacle(rank, id), survey.copied(rank, id)) {

@@ -4,6 +4,7 @@
 //! what it means, and sends it as one plan. The cluster carries the plan out by itself, and the
 //! command only watches.
 
+mod abandon;
 mod carry_out;
 mod listing;
 mod proposal;
@@ -16,7 +17,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clap::Subcommand;
-use synod_api::shards::{CutRequest, ReplicasRequest, Shard};
+use synod_api::shards::{AutoRequest, CutRequest, ReplicasRequest, Shard};
+use synod_client::json::Object;
 use synod_client::survey::{self, Freshness, Survey};
 use synod_client::words;
 use synod_client::{self as client, Client, Options, Repeat, call};
@@ -26,6 +28,7 @@ use synod_process::{Exit, Failure, note};
 
 use super::{Context, block_on};
 use crate::format::Format;
+use abandon::Abandonment;
 use carry_out::{PATIENCE, confirm, submit, watch};
 use proposal::Proposal;
 
@@ -36,6 +39,9 @@ Examples:
 
   Show which members hold which keys:
       synod shard list
+
+  Let the cluster split, merge and move its shards from then on:
+      synod shard auto on
 
 A shard is a range of keys. Every member holds all keys until `rebalance` or
 `copies` divides the keyspace. Each change says what it will do, and asks.
@@ -76,6 +82,22 @@ Examples:
 
 A shard takes changes while most of its copies are up: with 3 copies one may
 be lost, and with 5 two.
+";
+const AUTO_EXAMPLES: &str = "\
+Examples:
+  synod shard auto           show the mode
+  synod shard auto on
+
+The leader logs each step with its reason, and `synod status` names the next
+one. No mode divides a whole keyspace: `synod shard rebalance` does that.
+";
+const ABANDON_EXAMPLES: &str = "\
+Examples:
+  synod snapshot save --without-lost-shards rest.snap
+  synod shard abandon 2
+
+This is for a shard whose replicas are all lost for good. Its keys are gone
+afterwards, and its range takes new keys again. The other shards keep theirs.
 ";
 
 /// The change of the shards, or the wish to see them.
@@ -145,6 +167,39 @@ enum Action {
         #[command(flatten)]
         manner: Manner,
     },
+    /// Show or set what the cluster does about its shards by itself
+    #[command(before_help = AUTO_EXAMPLES)]
+    Auto {
+        /// The new mode
+        #[arg(value_enum)]
+        mode: Option<Mode>,
+        /// Accepted like with the other commands; this one never asks
+        #[arg(short, long, hide = true)]
+        yes: bool,
+    },
+    /// Give up the keys of a shard whose replicas are all lost
+    #[command(before_help = ABANDON_EXAMPLES)]
+    Abandon {
+        /// The number of the shard in `synod shard list`
+        #[arg(value_parser = parse_shard)]
+        shard: usize,
+        /// Only say what would be done
+        #[arg(long)]
+        dry_run: bool,
+        /// Do not ask for confirmation
+        #[arg(short, long)]
+        yes: bool,
+    },
+}
+
+#[derive(Clone, Copy, Debug, clap::ValueEnum)]
+enum Mode {
+    /// Do nothing
+    Off,
+    /// Replace lost replicas, and keep up copies and zones; the default
+    Repair,
+    /// Also split, merge and move shards, by their size and their load
+    On,
 }
 
 /// How a change is confirmed and watched.
@@ -176,18 +231,82 @@ fn parse_copies(text: &str) -> Result<u32, &'static str> {
 /// Surveys the members, and then lists the shards or changes them.
 pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     let options = context.client_options()?;
-    let (Action::Rebalance { manner, .. }
-    | Action::Split { manner, .. }
-    | Action::Merge { manner, .. }
-    | Action::Move { manner, .. }
-    | Action::Copies { manner, .. }) = &arguments.action
-    else {
-        return context.printer().finish(&block_on(Survey::take(&options, Freshness::Any))?);
+    match (&arguments.action, context.printer().format) {
+        (Action::List, _) => {
+            return context.printer().finish(&block_on(Survey::take(&options, Freshness::Any))?);
+        }
+        (_, Format::Fields) => return Err(Failure::unsupported_format("fields")),
+        (_, Format::Protobuf) => return Err(Failure::unsupported_format("protobuf")),
+        _ => context.printer_without_table()?,
     };
-    match context.printer_without_table()?.format {
-        Format::Fields => Err(Failure::unsupported_format("fields")),
-        Format::Protobuf => Err(Failure::unsupported_format("protobuf")),
-        _ => block_on(change(context, &options, &arguments.action, manner)),
+    match &arguments.action {
+        Action::List => unreachable!("a list is printed above"),
+        Action::Auto { mode, .. } => block_on(auto(context, &options, *mode)),
+        Action::Abandon { shard, dry_run, yes } => {
+            block_on(abandon(context, &options, *shard, (*dry_run, *yes)))
+        }
+        Action::Rebalance { manner, .. }
+        | Action::Split { manner, .. }
+        | Action::Merge { manner, .. }
+        | Action::Move { manner, .. }
+        | Action::Copies { manner, .. } => block_on(change(context, &options, &arguments.action, manner)),
+    }
+}
+
+async fn auto(context: &Context, options: &Options, mode: Option<Mode>) -> Result<Exit, Failure> {
+    let (client, mut printer) = (Client::new(options)?, context.printer());
+    let request =
+        AutoRequest { mode: mode.map(|mode| format!("{mode:?}").to_lowercase()).unwrap_or_default() };
+    let send =
+        async |channel| client::shards(channel).auto(request.clone()).await.map_err(name_missing_method);
+    let mode = client.call(Repeat::Allowed, send).await?.mode;
+    let is_divided = call!(client, Allowed, shards.replicas(ReplicasRequest {})).await?.divided;
+    if printer.format == Format::Json {
+        let object = Object::new().text("schema", "synod.auto/1").text("mode", &mode);
+        return printer.line(object.raw("divided", &is_divided.to_string()).finish()).map(|()| Exit::Fine);
+    }
+    let meaning = match mode.as_str() {
+        "off" => "the cluster changes its shards only on command",
+        "repair" => "the cluster replaces replicas that stay down or behind",
+        _ => "the cluster repairs, splits, merges and moves its shards",
+    };
+    printer.line(format_args!("The mode is {mode}: {meaning}."))?;
+    if !is_divided && mode != "off" {
+        note!("The keyspace is whole, so nothing happens until `synod shard rebalance` divides it.");
+    }
+    Ok(Exit::Fine)
+}
+
+async fn abandon(
+    context: &Context,
+    options: &Options,
+    shard: usize,
+    (dry_run, yes): (bool, bool),
+) -> Result<Exit, Failure> {
+    let survey = Survey::take(options, Freshness::Current).await?;
+    let (order, mut printer) = (Abandonment::new(&survey, survey.rank(shard)?)?, context.printer());
+    printer.print(&order)?;
+    if dry_run {
+        return Ok(Exit::Fine);
+    } else if !yes {
+        confirm()?;
+    }
+    let send = async |channel| {
+        client::shards(channel).abandon(order.request.clone()).await.map_err(name_missing_method)
+    };
+    Client::new(options)?.call(Repeat::Forbidden, send).await?;
+    if printer.format == Format::Simple {
+        printer.line("Done. Remove the lost members with `synod member remove`.")?;
+    }
+    Ok(Exit::Fine)
+}
+
+fn name_missing_method(status: tonic::Status) -> tonic::Status {
+    match status.code() {
+        tonic::Code::Unimplemented => {
+            tonic::Status::unimplemented("this server does not have this command: upgrade all members first")
+        }
+        _ => status,
     }
 }
 
@@ -211,7 +330,7 @@ async fn change(
             confirm()?;
         }
         planned = submit(options, &proposal).await?;
-    } else if survey.is_settled() {
+    } else if proposal.awaited().is_empty() {
         return Ok(Exit::Fine);
     }
     let unfinished = |failure: Failure| match proposal.then_merge {
@@ -223,7 +342,9 @@ async fn change(
         note!("{}", format!("The cluster has accepted the plan. {GOES_ON} {merge}").trim_end());
         return Ok(Exit::Fine);
     }
-    let took = watch(options, planned, manner.patience.unwrap_or(PATIENCE)).await.map_err(unfinished)?;
+    let took = watch(options, (planned, &proposal.awaited()), manner.patience.unwrap_or(PATIENCE))
+        .await
+        .map_err(unfinished)?;
     if let Some(start) = &proposal.then_merge {
         let survey = Survey::take(options, Freshness::Current).await.map_err(unfinished)?;
         submit(options, &Proposal::finish_merge(&survey, start)?).await?;
@@ -244,7 +365,7 @@ async fn propose<'s>(
 ) -> Result<Proposal<'s>, Failure> {
     let mut proposal = Proposal::new(survey);
     match action {
-        Action::List => {}
+        Action::List | Action::Auto { .. } | Action::Abandon { .. } => {}
         Action::Rebalance { without, keep_boundaries, .. } => {
             let without = without.iter().map(|name| survey.find(name)).collect::<Result<Vec<_>, _>>()?;
             let members = proposal.choose_members(&without)?;
@@ -288,7 +409,16 @@ async fn cut_large_shards(
         let samples = (pieces * placement::SAMPLES_PER_PIECE).min(SAMPLES_MAX) as u32;
         let request = CutRequest { start: start.clone(), end, pieces: samples };
         let holders = Client::with_endpoints(options, &urls)?;
-        let send = async |channel| client::shards(channel).cut(request.clone()).await;
+        let send = async |channel: client::Channel| match client::shards(channel.clone())
+            .sample(request.clone())
+            .await
+        {
+            // An earlier version has only cuts, which misjudge large values.
+            Err(status) if status.code() == tonic::Code::Unimplemented => {
+                client::shards(channel).cut(request.clone()).await
+            }
+            sample => sample,
+        };
         let samples = holders.call_patiently(Repeat::Allowed, send).await;
         let samples = samples.map_err(|failure| failure.within(&format!("cannot cut shard {}", rank + 1)))?;
         proposal.cut(rank, placement::cut(&start, sizes[rank], &samples.keys, pieces));
@@ -313,6 +443,15 @@ pub(crate) async fn evacuate(options: &Options, member: u64) -> Result<(), Failu
     }
     let shards = words::counted(count, "shard");
     if survey.answer(member).is_none() {
+        let is_lost = |rank: &usize| is_named(&&survey.map.shards[*rank]) && survey.is_lost(*rank);
+        let lost: Vec<usize> = (0..survey.map.shards.len()).filter(is_lost).collect();
+        if !lost.is_empty() {
+            let lost = words::shards(&lost);
+            note!(
+                "{name} holds {shards} and does not answer. No running member holds {lost}: see `synod shard abandon --help`."
+            );
+            return Ok(());
+        }
         note!("{name} holds {shards} and does not answer. The cluster will copy them from other members.");
         return Ok(());
     }
@@ -322,7 +461,7 @@ pub(crate) async fn evacuate(options: &Options, member: u64) -> Result<(), Failu
         proposal.spread(&members, survey::leader(options).await);
         proposal.check()?;
         note!("{name} holds {shards}, which must move to other members first.\n{}", proposal.text());
-        watch(options, submit(options, &proposal).await?, PATIENCE).await
+        watch(options, (submit(options, &proposal).await?, &proposal.awaited()), PATIENCE).await
     };
     moved.await.map(drop).map_err(|failure| failure.within(&format!("{name} was not removed")))
 }

@@ -37,6 +37,8 @@ pub struct Proposal<'s> {
     pub then_merge: Option<Bytes>,
     /// The sentences that say what will be done.
     lines: Vec<String>,
+    /// The first keys of the shards that the command is about; `None` for all.
+    focus: Option<Vec<Bytes>>,
 }
 
 impl<'s> Proposal<'s> {
@@ -56,6 +58,7 @@ impl<'s> Proposal<'s> {
             shards: shards.collect(),
             then_merge: None,
             lines: Vec::new(),
+            focus: None,
         }
     }
 
@@ -231,6 +234,7 @@ impl<'s> Proposal<'s> {
                 "expected at most {most} shards, but there would be {found}"
             )));
         }
+        self.focus = Some(Vec::new());
         for key in keys {
             let rank = self.shards.partition_point(|shard| shard.start <= key).saturating_sub(1);
             let (shown, shard) = (words::key(&key), &self.shards[rank]);
@@ -257,6 +261,7 @@ impl<'s> Proposal<'s> {
                 "shard {first} is the last one: expected a shard that can be joined with the next"
             )));
         };
+        self.focus = Some(vec![one.start.clone(), next.start.clone()]);
         let (smaller, target) =
             if one.bytes < next.bytes { (first, &next.target) } else { (second, &one.target) };
         let (target, bytes) = (target.clone(), one.bytes + next.bytes);
@@ -288,6 +293,7 @@ impl<'s> Proposal<'s> {
 
     pub fn move_copy(&mut self, rank: usize, from: u64, to: u64) -> Result<(), Failure> {
         let (survey, shard) = (self.survey, &mut self.shards[rank]);
+        self.focus = Some(vec![shard.start.clone()]);
         let (number, giver, taker) = (rank + 1, survey.name(from), survey.name(to));
         let holders = listed(&survey.names(&shard.target));
         let problem = if !survey.map.divided {
@@ -346,6 +352,18 @@ impl<'s> Proposal<'s> {
         Ok(())
     }
 
+    /// The first keys of the shards that the command waits for: its own, if they can move.
+    pub fn awaited(&self) -> Vec<Bytes> {
+        let is_awaited = |shard: &&Planned| {
+            shard.target != shard.replicas
+                && match &self.focus {
+                    Some(starts) => starts.contains(&shard.start),
+                    None => shard.replicas.iter().any(|id| self.survey.is_up(*id)),
+                }
+        };
+        self.shards.iter().filter(is_awaited).map(|shard| shard.start.clone()).collect()
+    }
+
     pub fn is_change(&self) -> bool {
         let before =
             self.survey.map.shards.iter().map(|shard| (&shard.start, shard.target.iter().copied().collect()));
@@ -365,7 +383,7 @@ impl<'s> Proposal<'s> {
     pub fn text(&self) -> String {
         let count: usize = self.survey.peers.iter().map(|peer| self.incoming(peer.member.id).count()).sum();
         let cost = match count {
-            _ if !self.is_change() && self.survey.is_settled() => "There is nothing to do.".to_owned(),
+            _ if !self.is_change() && self.awaited().is_empty() => "There is nothing to do.".to_owned(),
             _ if !self.is_change() => "The cluster is carrying this plan out already.".to_owned(),
             0 => "Nothing has to be copied.".to_owned(),
             _ => {

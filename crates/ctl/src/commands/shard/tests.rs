@@ -8,6 +8,7 @@ use synod_client::survey::{Peer, Survey};
 use synod_client::words;
 use synod_process::Failure;
 
+use super::abandon::Abandonment;
 use super::carry_out::Remainder;
 use super::proposal::Proposal;
 use crate::format::{Format, Printer, Style};
@@ -138,6 +139,29 @@ fn bad_input_is_told_what_was_expected() {
 }
 
 #[test]
+fn a_command_waits_only_for_its_own_shards() {
+    let moving = survey(MOVING, &[]);
+    let mut proposal = Proposal::new(&moving);
+    assert_eq!(proposal.awaited(), [""]);
+    proposal.move_copy(1, 2, 1).expect("a valid move");
+    assert_eq!(proposal.awaited(), ["m n"]);
+    assert!(Proposal::new(&survey(MOVING, &[1, 2, 3])).awaited().is_empty(), "it has no source");
+}
+
+// Guarantee (shards): A shard that a running member holds is not given up.
+#[test]
+fn only_a_lost_shard_is_given_up() {
+    assert_refused(Abandonment::new(&survey(SPREAD, &[2, 3]), 1), "shard 2 is not lost");
+    let mut lost = survey(SPREAD, &[2, 3, 4]);
+    let text = Abandonment::new(&lost, 1).expect("an order").text();
+    let expected = "All keys of shard 2, from m to the last key, will be given up. n2, n3 and n4 held it. It \
+                    begins again without keys, on n1.";
+    assert!(text.starts_with(expected), "{text}");
+    lost.map.shards[1].in_touch = vec![4];
+    assert_refused(Abandonment::new(&lost, 1), "shard 2 is not lost");
+}
+
+#[test]
 fn a_merge_first_moves_the_smaller_shard() {
     let apart = survey(SPREAD, &[]);
     let mut first = Proposal::new(&apart);
@@ -202,7 +226,8 @@ fn the_status_names_the_shards_that_lack_replicas() {
             &[1],
             Verdict::Unhealthy,
             " Shard 1 is unavailable: none of its replicas answers. The log is held back for the missing \
-             replicas: it has 50,000 entries. Start n1 again.",
+             replicas: it has 50,000 entries. Start n1 again. For keys that are lost for good, see `synod shard \
+             abandon --help`.",
         ),
     ];
     for (rows, down, verdict, text) in table {

@@ -237,9 +237,12 @@ impl Consensus {
         }
         let mut others = self.raft.configuration().members().filter(|member| *member != self.me);
         others.find(|member| {
-            // A lost member never answers, and must be removable by a user who logs in for that.
-            let counts = !matches!(level, Level::MEMBERS | Level::CALLERS | Level::LEARNERS | Level::TICKETS)
-                || fx.peers.is_connected(*member)
+            // A lost member never answers. It must be removable by a user who logs in for that, and its
+            // shards must be given up or replaced.
+            let counts = !matches!(
+                level,
+                Level::MEMBERS | Level::CALLERS | Level::LEARNERS | Level::TICKETS | Level::PLANNER
+            ) || fx.peers.is_connected(*member)
                 || (level == Level::TICKETS && fx.peers.reads_less(*member, level));
             counts && !fx.peers.reads(*member, level)
         })

@@ -30,7 +30,7 @@ mod votes;
 use std::time::Duration;
 
 use synod_machine::{Context, Input, Machine, NodeId, RequestId, View};
-use synod_raft::{self as raft, Role};
+use synod_raft::{self as raft, Index, Role};
 
 use self::consensus::{Consensus, RaftRequest};
 use self::leases::Leases;
@@ -46,7 +46,7 @@ use super::{
     Timer,
 };
 use crate::auth::Caller;
-use crate::change::Change;
+use crate::change::{Change, Envelope};
 use crate::detector::Detector;
 use crate::{Consistency, Level};
 
@@ -196,12 +196,17 @@ impl Group {
             }
             Done::LastBoot(boot) => self.recovery.take_last_boot(boot),
             Done::ShardStatus(status) => {
+                self.members.votes.zones.clone_from(&status.zones);
                 if shards.take_status(consensus, *status) {
                     self.tick(cx, fx);
                 }
+                self.release_waiting(cx, fx);
             }
             Done::ShardMessages { .. } if self.recovery.is_under_way() => {}
-            Done::ShardMessages { to, messages } => fx.send(to, Message::Shards(messages)),
+            Done::ShardMessages { to, messages } => {
+                shards.silent_for = Duration::ZERO;
+                fx.send(to, Message::Shards(messages));
+            }
             Done::ShardChange(_) if consensus.established.is_none() => {}
             Done::ShardChange(change) => {
                 consensus.propose_internal(RaftRequest::Untracked, Change::Shards(Caller::Member, change))
@@ -296,9 +301,47 @@ impl Group {
         if self.recovery.is_under_way() || self.proposals.is_full(fx.config) || is_log_full {
             return fx.reply(id, Reply::Refused(Refusal::Overloaded));
         }
-        match change.operation().map_or(Ok(()), |operation| self.shards.check_replicas(operation)) {
-            Ok(()) => self.proposals.add(cx, &self.consensus, id, change, fx),
-            Err(error) => fx.reply(id, Reply::ShardError(error)),
+        if let Some(Err(error)) = change.operation().map(|operation| self.shards.check_replicas(operation)) {
+            return fx.reply(id, Reply::ShardError(error));
+        }
+        let waits =
+            change.operation().is_some_and(|operation| self.shards.must_wait(operation, self.next_entry()));
+        if waits && self.proposals.is_waiting_full(fx.config) {
+            return fx.reply(id, Reply::Refused(Refusal::Overloaded));
+        }
+        self.proposals.add(cx, &self.consensus, id, change, fx);
+        if waits {
+            fx.note("change that waits for replicas", 1);
+            self.proposals.pending.hold(id.0);
+        }
+    }
+
+    /// The entry that the next change of this node would be, if no other node made any.
+    fn next_entry(&self) -> Index {
+        Index(
+            self.consensus.applied().0
+                + (self.proposals.pending.len() - self.proposals.pending.held().0) as u64,
+        )
+    }
+
+    /// Sends the changes whose replicas have caught up.
+    fn release_waiting(&mut self, cx: &Context<'_>, fx: &mut Fx<'_, '_>) {
+        let (first, shards) = (self.next_entry(), &self.shards);
+        let (mut entry, mut refused) = (first, Vec::new());
+        self.proposals.pending.release(|sequence, envelope| {
+            let change = Envelope::decode(envelope.clone()).expect("this node has encoded it").change;
+            let operation = change.operation().expect("only operations wait");
+            refused.extend(shards.check_replicas(operation).err().map(|error| (sequence, error)));
+            let is_free = !shards.must_wait(operation, entry);
+            entry.0 += u64::from(is_free);
+            is_free
+        });
+        for (sequence, error) in refused {
+            self.proposals.pending.remove(sequence);
+            fx.reply(RequestId(sequence), Reply::ShardError(error));
+        }
+        if entry > first {
+            self.send_proposals(cx, None, fx);
         }
     }
 
@@ -356,11 +399,16 @@ impl Group {
             leader: consensus.leader,
             is_log_large: shards.is_log_large(&consensus.raft),
         });
+        if !self.recovery.is_under_way() {
+            shards.tick(consensus, fx);
+        }
+        self.members.review_votes(cx, consensus, fx);
         self.reservations.expire(cx, consensus);
         if shards.is_log_full(&consensus.raft) {
             let applied = consensus.applied();
             shards.truncate(consensus, applied);
         }
+        self.release_waiting(cx, fx);
         self.run_raft(cx, fx);
     }
 

@@ -1,6 +1,7 @@
 //! The proposals of this node's clients that its replica has not applied yet.
 //!
 //! Only the oldest are sent: those that begin within a *window* of bytes. The others are held back.
+//! So are those that wait for the replicas of their shards, which take no room in the window.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,6 +17,8 @@ pub struct PendingProposals {
     /// The bytes of all envelopes.
     bytes: usize,
     has_held_back: bool,
+    /// The number and the bytes of the proposals that wait for replicas.
+    held: (usize, usize),
 }
 
 #[derive(Clone, Debug)]
@@ -26,6 +29,8 @@ struct Pending {
     sent: Option<Sent>,
     /// A copy was sent to another node or is in the log, so the change may take effect at any time.
     may_take_effect: bool,
+    /// It waits for the replicas of its shards.
+    is_held: bool,
 }
 
 /// A sent copy of a proposal.
@@ -48,9 +53,34 @@ impl PendingProposals {
     /// Adds a proposal.
     pub fn add(&mut self, sequence: u64, envelope: Bytes, now: Mono) {
         self.bytes += envelope.len();
-        let pending = Pending { envelope, since: now, sent: None, may_take_effect: false };
+        let pending = Pending { envelope, since: now, sent: None, may_take_effect: false, is_held: false };
         let former = self.pending.insert(sequence, pending);
         assert!(former.is_none(), "expected a new sequence number, found {sequence} again");
+    }
+
+    /// Keeps a proposal that was just added from being sent, until it is released.
+    pub fn hold(&mut self, sequence: u64) {
+        if let Some(pending) = self.pending.get_mut(&sequence) {
+            pending.is_held = true;
+            self.held = (self.held.0 + 1, self.held.1 + pending.envelope.len());
+        }
+    }
+
+    /// Releases the held proposals whose numbers and envelopes `is_free` accepts, the oldest first.
+    pub fn release(&mut self, mut is_free: impl FnMut(u64, &Bytes) -> bool) {
+        let count = self.held.0;
+        for (sequence, pending) in self.pending.iter_mut().filter(|(_, pending)| pending.is_held).take(count)
+        {
+            if is_free(*sequence, &pending.envelope) {
+                pending.is_held = false;
+                self.held = (self.held.0 - 1, self.held.1 - pending.envelope.len());
+            }
+        }
+    }
+
+    /// The number and the bytes of the held proposals.
+    pub fn held(&self) -> (usize, usize) {
+        self.held
     }
 
     /// The envelope of a proposal, if it is pending.
@@ -68,7 +98,12 @@ impl PendingProposals {
 
     /// Removes a proposal. Returns whether it was pending.
     pub fn remove(&mut self, sequence: u64) -> bool {
-        self.pending.remove(&sequence).inspect(|pending| self.bytes -= pending.envelope.len()).is_some()
+        let Some(pending) = self.pending.remove(&sequence) else { return false };
+        self.bytes -= pending.envelope.len();
+        if pending.is_held {
+            self.held = (self.held.0 - 1, self.held.1 - pending.envelope.len());
+        }
+        true
     }
 
     /// Returns the proposals of the window to send to the leader now, in order: those that this
@@ -82,7 +117,7 @@ impl PendingProposals {
         window_bytes: usize,
     ) -> Vec<(u64, Bytes)> {
         let (mut due, mut bytes) = (Vec::new(), 0);
-        for (sequence, pending) in &mut self.pending {
+        for (sequence, pending) in self.pending.iter_mut().filter(|(_, pending)| !pending.is_held) {
             if bytes >= window_bytes {
                 break;
             }
@@ -97,7 +132,7 @@ impl PendingProposals {
                 due.push((*sequence, pending.envelope.clone()));
             }
         }
-        self.has_held_back = bytes < self.bytes;
+        self.has_held_back = bytes + self.held.1 < self.bytes;
         due
     }
 
@@ -115,7 +150,9 @@ impl PendingProposals {
     pub fn shed(&mut self, window_bytes: usize, now: Mono, limit: Duration) -> Vec<u64> {
         let old = self.ends().take_while(|(_, pending, _)| now.since(pending.since) >= limit);
         let held_back = old.filter(|(_, pending, end)| {
-            end - pending.envelope.len() >= window_bytes && pending.sent.is_none() && !pending.may_take_effect
+            (pending.is_held || end - pending.envelope.len() >= window_bytes)
+                && pending.sent.is_none()
+                && !pending.may_take_effect
         });
         let shed: Vec<u64> = held_back.map(|(sequence, ..)| sequence).collect();
         shed.iter().for_each(|sequence| _ = self.remove(*sequence));

@@ -62,6 +62,13 @@ impl Proposals {
         self.pending.len() >= config.proposals_max || self.pending.bytes() >= config.pending_bytes_max()
     }
 
+    /// Whether further changes that would wait for their replicas are refused. Those of other shards
+    /// keep half of the room.
+    pub fn is_waiting_full(&self, config: &GroupConfig) -> bool {
+        let (count, bytes) = self.pending.held();
+        count >= config.proposals_max.div_ceil(2) || bytes >= config.pending_bytes_max() / 2
+    }
+
     /// Keeps a client's change until it is applied. [`Proposals::send`] sends it.
     pub fn add(
         &mut self,
@@ -167,9 +174,9 @@ impl Proposals {
         resend_after.saturating_mul(messages).min(request_time / 2).max(resend_after)
     }
 
-    /// Refuses the changes that have waited half their time for a place in the window. Otherwise,
-    /// under lasting overload, each would be proposed just before it times out, and none would
-    /// succeed.
+    /// Refuses the changes that have waited half their time for a place in the window, or for
+    /// their replicas. Otherwise, under lasting overload, each would be proposed just before it times
+    /// out, and none would succeed.
     pub fn shed(&mut self, cx: &Context<'_>, consensus: &Consensus, fx: &mut Fx<'_, '_>) {
         let Some(leader) = consensus.leader else { return };
         let window = fx.config.window_bytes(leader == consensus.me);

@@ -3,9 +3,11 @@
 //! A decision about a key that changes all the time would be outdated at every attempt. So the
 //! leader *reserves* the keys when it appends an operation that needs a decision, or an outdated
 //! one: proposals that conflict with it wait until the next attempt has arrived, for at most
-//! [`RESERVED_FOR`]. So a transaction over several shards keeps its place among the changes of its
-//! keys. Older reservations come first. Safety does not rest on them.
+//! [`RESERVED_FOR`], or twice as long as the last attempt took. So a transaction over several shards
+//! keeps its place among the changes of its keys. Older reservations come first. Safety does not
+//! rest on them.
 
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -24,7 +26,7 @@ use crate::node::{GroupConfig, ShardStatus};
 use crate::session::INTERNAL;
 use crate::shard_map::SpanSet;
 
-/// The longest time for which the keys of a decision are reserved.
+/// The time for which the keys of a decision are reserved at first.
 const RESERVED_FOR: Duration = Duration::from_millis(250);
 /// The most reservations. Each is compared with every proposal.
 const RESERVATIONS_MAX: usize = 64;
@@ -38,6 +40,8 @@ const CHECKED_ENTRIES_MAX: u64 = 8_192;
 pub(super) struct Reservations {
     /// The oldest first.
     held: Vec<Reservation>,
+    /// The last reservations whose time ran out, with their beginnings.
+    expired: VecDeque<(ChangeName, Mono)>,
     deferred: Vec<Bytes>,
     deferred_bytes: usize,
 }
@@ -46,6 +50,7 @@ struct Reservation {
     name: ChangeName,
     caller: Caller,
     decided: Box<Decided>,
+    since: Mono,
     until: Mono,
 }
 
@@ -83,11 +88,16 @@ impl Reservations {
                     self.release(consensus, name);
                 } else {
                     fx.note("decision outdated", 1);
-                    let until = cx.now + RESERVED_FOR;
+                    let held = self.held.iter().map(|it| (it.name, it.since));
+                    let began =
+                        held.chain(self.expired.iter().rev().copied()).find(|(other, _)| *other == name);
+                    let took = began.map_or(Duration::ZERO, |(_, since)| cx.now.since(since));
+                    let until = cx.now + (took * 2).min(fx.config.request_time / 2).max(RESERVED_FOR);
                     self.reserve(Reservation {
                         name,
                         caller: caller.clone(),
                         decided: decided.clone(),
+                        since: cx.now,
                         until,
                     });
                     decided.is_outdated = true;
@@ -103,6 +113,8 @@ impl Reservations {
 
     /// Ends the reservations whose time is over.
     pub fn expire(&mut self, cx: &Context<'_>, consensus: &mut Consensus) {
+        self.expired.extend(self.held.iter().filter(|it| it.until <= cx.now).map(|it| (it.name, it.since)));
+        self.expired.drain(..self.expired.len().saturating_sub(RESERVATIONS_MAX));
         self.end(consensus, |reservation| reservation.until <= cx.now);
     }
 
@@ -167,6 +179,7 @@ fn reservation_for(
         name: envelope.name(),
         caller: Caller::Nobody,
         decided: Box::new(Decided::awaited(operation.clone(), keys)),
+        since: cx.now,
         until: cx.now + RESERVED_FOR,
     })
 }

@@ -20,21 +20,32 @@
 //! [`ShardMap::check_removal`]: crate::shard_map::ShardMap::check_removal
 //! [`Shard::complete`]: crate::shard_map::Shard::complete
 
+use std::time::Duration;
+
 use synod_raft::{self as raft, Index, Mode, Raft, SnapshotMeta};
 use synod_storage::mvcc::Operation;
 
 use super::consensus::{Consensus, RaftRequest};
 use crate::change::Change;
-use crate::node::ShardStatus;
+use crate::codec::Codec;
+use crate::node::effects::Fx;
+use crate::node::{Message, ShardStatus};
 use crate::shard_map::{Holders, ShardError};
+use crate::shard_messages::{ShardMessage, ShardMessages};
 use crate::{MembershipAction, Observed};
 
 /// The log is large from its bound divided by this. The rest of it is the time for the copies.
 const LARGE_LOG_DIVISOR: u64 = 4;
+/// A replica that is busy with one job for longer counts as absent: its disk may hang.
+const BUSY_FOR_MAX: Duration = Duration::from_secs(30);
 
 #[derive(Default)]
 pub(in crate::node) struct Shards {
     status: Option<ShardStatus>,
+    /// The lowest of its limits.
+    limit_min: Index,
+    /// The time since this member last sent its peers a message about shards.
+    pub silent_for: Duration,
 }
 
 impl Shards {
@@ -46,6 +57,7 @@ impl Shards {
     /// Takes a new status, and returns whether it is the first.
     pub fn take_status(&mut self, consensus: &mut Consensus, status: ShardStatus) -> bool {
         let (divided, truncation) = (status.divided, status.truncation);
+        self.limit_min = status.limits.iter().copied().min().unwrap_or_default();
         let Some(before) = self.status.replace(status) else { return true };
         assert!(
             divided == before.divided,
@@ -67,6 +79,35 @@ impl Shards {
             }
         }
         Ok(())
+    }
+
+    /// Whether an operation would be too far ahead of the replicas of its shards, at this entry.
+    pub fn must_wait(&self, operation: &Operation, entry: Index) -> bool {
+        let Some(ShardStatus { starts, limits, .. }) = self.status().filter(|_| entry >= self.limit_min)
+        else {
+            return false;
+        };
+        operation.steps(None).iter().filter(|step| step.writes()).any(|step| {
+            let span = step.span();
+            let first = starts.partition_point(|start| *start <= span.start).saturating_sub(1);
+            let shards = starts.iter().zip(limits).skip(first);
+            shards
+                .take_while(|(start, _)| span.end.as_ref().is_none_or(|end| *start < end))
+                .any(|(_, limit)| entry >= *limit)
+        })
+    }
+
+    /// Tells the peers that this member lives, while a long job keeps its replica from reporting.
+    pub fn tick(&mut self, consensus: &Consensus, fx: &mut Fx<'_, '_>) {
+        let Some(status) = &self.status else { return };
+        self.silent_for += status.tick;
+        let is_due =
+            self.silent_for.as_millis() % status.report_every.as_millis().max(1) < status.tick.as_millis();
+        if is_due && (status.report_every * 2..BUSY_FOR_MAX).contains(&self.silent_for) {
+            for peer in consensus.raft.configuration().members().filter(|member| *member != consensus.me) {
+                fx.send(peer, Message::Shards(ShardMessages(ShardMessage::Busy.to_bytes())));
+            }
+        }
     }
 
     /// Whether the log has reached its bound.

@@ -1,11 +1,13 @@
 //! The leader's care for the [votes](crate::votes): it gives those of silent members, and free
-//! ones, to observers.
+//! ones, to observers. In a divided keyspace, whose members report their zones, it also spreads the
+//! votes over these.
 //!
 //! A new leader counts silence from its election, because it cannot know whom the last one heard.
 //! So it may replace a voter late, but never early. One vote moves at a time, and each move names
 //! the version of the list that it was decided on.
 
-use std::collections::BTreeSet;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 
 use synod_machine::{Context, Mono, NodeId};
 use synod_raft::{Configuration, Index, Mode, Progress};
@@ -20,6 +22,8 @@ use crate::{Level, MembershipAction, Observed, VOTERS_MAX, VoteChange, VoteConfi
 /// A node's knowledge of the votes.
 pub(in crate::node) struct Votes {
     pub config: VoteConfig,
+    /// The zones of the members that have one.
+    pub zones: BTreeMap<NodeId, String>,
     /// The version of the list of members, once the cluster may have observers.
     version: Index,
     /// The observers of that list.
@@ -30,7 +34,13 @@ pub(in crate::node) struct Votes {
 
 impl Votes {
     pub fn new(config: VoteConfig) -> Self {
-        Votes { config, version: Index(0), observers: BTreeSet::new(), proposed: None }
+        Votes {
+            config,
+            zones: BTreeMap::new(),
+            version: Index(0),
+            observers: BTreeSet::new(),
+            proposed: None,
+        }
     }
 
     pub fn set_observers(&mut self, version: Index, observers: BTreeSet<NodeId>) {
@@ -82,22 +92,49 @@ impl Votes {
             return Some(VoteChange::Move {
                 version,
                 from: Some(failed),
-                to: self.best_observer(cx, config, consensus),
+                to: self.best_observer(cx, config, consensus, listed),
             });
         }
-        let from = if listed.voters.len() < VOTERS_MAX {
-            None
-        } else {
-            let limit = self.config.replace_after.max(election);
-            let silent = voters.filter(|(_, peer)| silence(peer) >= limit);
-            Some(silent.min_by_key(|(_, peer)| peer.heard)?.0)
+        let to = self.best_observer(cx, config, consensus, listed)?;
+        let limit = self.config.replace_after.max(election);
+        let silent =
+            voters.clone().filter(|(_, peer)| silence(peer) >= limit).min_by_key(|(_, peer)| peer.heard);
+        let from = match silent {
+            _ if listed.voters.len() < VOTERS_MAX => None,
+            Some((silent, _)) => Some(silent),
+            None => {
+                let is_crowded =
+                    |id: &NodeId| self.votes_in_zone(listed, *id) > self.votes_in_zone(listed, to) + 1;
+                let others = listed.voters.iter().copied().filter(|id| *id != consensus.me);
+                let crowded = others.filter(is_crowded).max_by_key(|id| self.votes_in_zone(listed, *id));
+                // A member that has not named a zone may be in any.
+                let are_known = listed.voters.iter().chain([&to]).all(|id| self.zones.contains_key(id));
+                Some(crowded.filter(|_| are_known && voters.all(|(_, peer)| is_in_touch(cx, config, peer)))?)
+            }
         };
-        Some(VoteChange::Move { version, from, to: Some(self.best_observer(cx, config, consensus)?) })
+        Some(VoteChange::Move { version, from, to: Some(to) })
     }
 
-    /// The observer that is in touch and furthest in the log, if it has nearly all of it. A voter
-    /// without the log would be needed for majorities that it cannot help to form.
-    fn best_observer(&self, cx: &Context<'_>, config: &GroupConfig, consensus: &Consensus) -> Option<NodeId> {
+    /// The number of voters in a member's zone. A member without a zone is a zone by itself.
+    fn votes_in_zone(&self, listed: &Configuration, member: NodeId) -> usize {
+        let zone = self.zones.get(&member);
+        listed
+            .voters
+            .iter()
+            .filter(|id| **id == member || (zone.is_some() && self.zones.get(id) == zone))
+            .count()
+    }
+
+    /// Of the observers that are in touch and have nearly all of the log, the one in the zone with
+    /// the fewest votes, and then the furthest. A voter without the log would be needed for
+    /// majorities that it cannot help to form.
+    fn best_observer(
+        &self,
+        cx: &Context<'_>,
+        config: &GroupConfig,
+        consensus: &Consensus,
+        listed: &Configuration,
+    ) -> Option<NodeId> {
         let peers = consensus.raft.progress()?;
         let observers = self.observers.iter().filter_map(|id| Some((*id, peers.get(id)?)));
         if self.config.ignores_log {
@@ -109,7 +146,9 @@ impl Votes {
             is_in_touch(cx, config, peer) && peer.matched >= needed && !matches!(peer.mode, Mode::Snapshot(_))
         };
         let ready = observers.filter(|(_, peer)| is_ready(peer));
-        ready.max_by_key(|(_, peer)| (peer.matched, peer.heard)).map(|(id, _)| id)
+        ready
+            .max_by_key(|(id, peer)| (Reverse(self.votes_in_zone(listed, *id)), peer.matched, peer.heard))
+            .map(|(id, _)| id)
     }
 }
 

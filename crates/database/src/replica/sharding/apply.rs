@@ -40,12 +40,16 @@ impl Sharding {
         if !base.state.sessions.is_new(&envelope) && !counts_again {
             return;
         }
+
         let own = ((envelope.origin, envelope.boot) == (base.state.config.me, base.state.boot))
             .then_some(envelope.sequence);
         let keeps_permission = decided.is_some() && base.state.has(ShardFlaw::DecisionKeepsPermission);
         // The keys of leases are left to the decision.
         let permitted =
             if keeps_permission { Ok(()) } else { base.state.permits(caller, operation, &|_| Vec::new()) };
+        if permitted.is_ok() {
+            base.state.lease_spans.note(operation);
+        }
         if permitted.is_ok()
             && own.is_none()
             && decided.is_none()
@@ -126,6 +130,7 @@ impl Sharding {
         self.watches.note_changes(base, operation, decision);
         if let (Operation::LeaseRevoke { id }, Ok(_)) = (operation, &applied.parts) {
             batch.applied.leases.push((*id, None));
+            base.state.lease_spans.note_end(*id);
         }
         if !spans.is_empty() {
             base.state.tally.count_parts(operation, applied.parts.as_deref().ok());

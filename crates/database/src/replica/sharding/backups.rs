@@ -1,27 +1,49 @@
 //! Fetches the pages of a snapshot ([`backup`](crate::backup)) from the members that hold the keys.
 //!
-//! The shards are fetched one after the other, and all need the history since the same compacted
-//! revision. So every member is asked to hold its sweep there, for as long as pages are fetched.
+//! The old versions come shard after shard. The changes since the compaction come from a few
+//! members at once, each for all its shards, because a page costs its source a walk through all its
+//! changes. If one of them fails, the first shard is fetched alone, from any of its replicas.
+//!
+//! All shards need the history since the same compacted revision. So every member is asked to hold
+//! its sweep there, for as long as pages are fetched.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use synod_machine::RequestId;
+use synod_machine::{NodeId, Output, RequestId};
 use synod_raft::Index;
 use synod_storage::kv::{Kv, Span};
-use synod_storage::mvcc::{CopyCursor, Revision, StoreError};
+use synod_storage::mvcc::{CopyCursor, CopyPage, Revision, StoreError};
 
 use super::calls::{Calls, Owner};
-use crate::node::Reply;
+use crate::node::{Node, Reply};
 use crate::replica::base::Base;
-use crate::shard_map::ShardError;
+use crate::shard_map::{ShardError, SpanSet};
 use crate::shard_messages::{Request, Response, ShardMessage};
 
-/// The revision that the members were last asked to keep, and when to ask them again.
+/// A page is about no more shards than have first keys of this number of bytes together.
+const STARTS_BYTES_MAX: usize = 256 << 10;
+/// Without a leader the others may never apply this member's last entry, so a call names none.
+const ANY_ENTRY: Index = Index(0);
+
 #[derive(Default)]
-pub(in crate::replica) struct Backups(Option<(Revision, Duration)>);
+pub(in crate::replica) struct Backups {
+    /// The revision that the members were last asked to keep, and when to ask them again.
+    pinned: Option<(Revision, Duration)>,
+    /// The pages that come in parts.
+    open: BTreeMap<RequestId, Gathering>,
+}
+
+struct Gathering {
+    /// The request for the first shard alone, with its rank.
+    fallback: (usize, Request),
+    awaited: usize,
+    /// The parts so far; `None` for one that has failed.
+    parts: Vec<Option<CopyPage>>,
+}
 
 impl Backups {
-    /// Fetches the page at a cursor, for the part of `span` that lies in its first shard.
+    /// Fetches the page at a cursor, for `span` or for its first shards.
     pub fn fetch<K: Kv>(
         &mut self,
         base: &Base<K>,
@@ -30,18 +52,82 @@ impl Backups {
         (span, cursor): (Span, CopyCursor),
         (compacted, until): (Revision, Revision),
     ) {
-        let (Backups(asked), state) = (self, &base.state);
-        if asked.is_none_or(|(revision, due)| revision != compacted || due <= state.now) {
-            *asked = Some((compacted, state.now + state.config.sharding.report_every));
+        let state = &base.state;
+        if self.pinned.is_none_or(|(revision, due)| revision != compacted || due <= state.now) {
+            self.pinned = Some((compacted, state.now + state.config.sharding.report_every));
             for member in state.point.configuration.members() {
                 calls.send(&state.config, member, ShardMessage::Pin(compacted));
             }
         }
         let rank = state.map.rank(&span.start);
-        let request = Request::Copy { span: span.intersection(&state.map.span(rank)), cursor, until };
-        // Without a leader the others may never apply this member's last entry, so none is named.
-        calls.call_replicas(base, Owner::Backup(id), rank, Index(0), request);
+        let first =
+            Request::Copy { span: span.intersection(&state.map.span(rank)), cursor: cursor.clone(), until };
+        let Some((span, sources)) = sources_of(base, &span, &cursor) else {
+            return calls.call_replicas(base, Owner::Backup(id), rank, ANY_ENTRY, first);
+        };
+        self.open
+            .insert(id, Gathering { fallback: (rank, first), awaited: sources.len(), parts: Vec::new() });
+        for (member, ranks) in sources {
+            let parts: SpanSet =
+                ranks.into_iter().map(|rank| span.intersection(&state.map.span(rank))).collect();
+            let request = Request::CopyParts { span: span.clone(), parts, cursor: cursor.clone(), until };
+            calls.call(state, Owner::BackupPart(id), vec![member], ANY_ENTRY, request);
+        }
     }
+
+    /// Takes one member's part of a page, and answers the driver after the last one.
+    pub(super) fn take_part<K: Kv>(
+        &mut self,
+        base: &Base<K>,
+        calls: &mut Calls,
+        (id, response): (RequestId, Option<Response>),
+        out: &mut Output<Node>,
+    ) {
+        let Some(mut gathering) = self.open.remove(&id) else { return };
+        let page = if let Some(Response::Copy(page)) = response { Some(page) } else { None };
+        let page = if gathering.awaited == 1 {
+            page
+        } else {
+            gathering.parts.push(page.and_then(|page| CopyPage::of(&page).ok()));
+            if gathering.parts.len() < gathering.awaited {
+                return drop(self.open.insert(id, gathering));
+            }
+            gathering.parts.into_iter().collect::<Option<Vec<_>>>().and_then(|parts| CopyPage::merge(&parts))
+        };
+        let (rank, first) = gathering.fallback;
+        match page {
+            Some(page) => out.reply(id, reply(base.state.store.revision(), Some(Response::Copy(page)))),
+            // The shard may have been split meanwhile, so its rank only says whom to ask.
+            None => calls.call_replicas(
+                base,
+                Owner::Backup(id),
+                rank.min(base.state.map.shards.len() - 1),
+                ANY_ENTRY,
+                first,
+            ),
+        }
+    }
+}
+
+/// The span of a page over several shards, and the members to ask, each with the ranks of its shards.
+fn sources_of<K: Kv>(
+    Base { state, reports, .. }: &Base<K>,
+    span: &Span,
+    cursor: &CopyCursor,
+) -> Option<(Span, BTreeMap<NodeId, Vec<usize>>)> {
+    let (map, mut room) = (&state.map, STARTS_BYTES_MAX);
+    let fits =
+        |rank: &usize| room.checked_sub(map.shards[*rank].start.len()).inspect(|left| room = *left).is_some();
+    let ranks: Vec<usize> = map.ranks(span).take_while(fits).collect();
+    let [_, .., last] = ranks[..] else { return None };
+    let span = span.intersection(&Span { end: map.span(last).end, ..span.clone() });
+    let needed = match cursor.next_key().map(|key| key.max(&span.start)) {
+        Some(key) => vec![span.contains(key).then(|| map.rank(key))?],
+        None => ranks,
+    };
+    let (sources, others) = reports.cover(state, needed.into_iter(), &BTreeSet::new());
+    (others.is_empty() && sources.keys().all(|member| reports.is_current(state, *member)))
+        .then_some((span, sources))
 }
 
 /// The reply for the driver, at a store of this revision.

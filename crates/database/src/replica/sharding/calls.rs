@@ -31,6 +31,8 @@ const LAST_TIMEOUTS: u32 = 4;
 pub(super) enum Owner {
     /// A page of a snapshot.
     Backup(RequestId),
+    /// One member's part of such a page.
+    BackupPart(RequestId),
     /// A part of a scan of a read.
     Read { read: u64, scan: usize, part: usize },
     /// A part of the result of an entry.
@@ -70,6 +72,8 @@ pub(in crate::replica) struct Calls {
     local: VecDeque<ShardMessage>,
     /// Encoded messages that leave at the end of the job, in frames.
     outgoing: BTreeMap<NodeId, Vec<Vec<u8>>>,
+    /// Messages that leave in frames of their own.
+    alone: Vec<(NodeId, ShardMessages)>,
     page_sizes: PageSizes,
 }
 
@@ -169,9 +173,10 @@ impl Calls {
         match (&call.request, &response) {
             (_, Response::Lacking) => {}
             // Another replica may have more history: a new one has the least.
-            (Request::Events(_) | Request::Copy { .. }, Response::Compacted(_)) => {
-                call.fallback = Some(response)
-            }
+            (
+                Request::Events(_) | Request::Copy { .. } | Request::CopyParts { .. },
+                Response::Compacted(_),
+            ) => call.fallback = Some(response),
             _ => return self.end(number, Some(response)),
         }
         if call.members.front() == Some(&from) { self.ask_next(state, number) } else { None }
@@ -194,6 +199,11 @@ impl Calls {
         let late = self.open.values().filter(|call| call.deadline < now && !call.members.is_empty());
         late.for_each(|call| self.page_sizes.note_timeout(call.asked));
         self.numbers_of(|call| call.deadline < now)
+    }
+
+    /// The member that a call has asked last.
+    pub(super) fn member_of(&self, number: u64) -> Option<NodeId> {
+        self.open.get(&number)?.members.front().copied()
     }
 
     /// The calls that wait for a member.
@@ -262,6 +272,11 @@ impl Calls {
         }
     }
 
+    /// Queues a message that older programs do not know, for another member.
+    pub(super) fn send_alone(&mut self, to: NodeId, message: &ShardMessage) {
+        self.alone.push((to, ShardMessages(message.to_bytes())));
+    }
+
     /// The next message of this member to itself.
     pub(super) fn take_local(&mut self) -> Option<ShardMessage> {
         self.local.pop_front()
@@ -279,6 +294,7 @@ impl Calls {
             let frames = frames.into_iter().map(|frame| ShardMessages(frame.into()));
             out.done.extend(frames.map(|messages| Done::ShardMessages { to, messages }));
         }
+        out.done.extend(self.alone.drain(..).map(|(to, messages)| Done::ShardMessages { to, messages }));
     }
 
     /// Asks the first member of a call. A call without one fails at the next tick.
@@ -287,7 +303,8 @@ impl Calls {
         let Some(call) = self.open.get_mut(&number) else { return };
         let Some(&member) = call.members.front() else { return };
         // Copies and watches have no client that would give up before.
-        let may_wait = matches!(call.request, Request::Copy { .. } | Request::Events(_));
+        let may_wait =
+            matches!(call.request, Request::Copy { .. } | Request::CopyParts { .. } | Request::Events(_));
         let patience = if may_wait { self.page_sizes.patience(member) } else { 1 };
         let timeouts = if call.members.len() == 1 { LAST_TIMEOUTS * patience } else { 1 };
         call.deadline = state.now + config.call_timeout * timeouts;

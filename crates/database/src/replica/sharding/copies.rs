@@ -101,6 +101,11 @@ impl Copies {
         });
     }
 
+    /// Ends the copies of keys that were given up.
+    pub fn abandon(&mut self, span: &Span) {
+        self.open.retain(|_, copy| !copy.span.overlaps(span));
+    }
+
     /// Whether no further shard can be copied now.
     pub fn is_reviewed(&self) -> bool {
         self.is_reviewed

@@ -7,6 +7,7 @@
 //! - [`watches`]: the events of watches, from the members that hold their keys;
 //! - [`backups`]: the pages of snapshots, from the members that hold the keys;
 //! - [`copies`]: shards on their way from other members to this one;
+//! - [`sizes`] and [`planning`]: the figures of the shards, and the leader's plans from them;
 //! - [`pins`] and [`sweep_delay`]: the history that other members still need.
 //!
 //! [`apply`] applies the parts of an entry that concern the held shards, and [`serve`] reads the
@@ -19,10 +20,12 @@ mod calls;
 mod copies;
 mod page_sizes;
 mod pins;
+pub(super) mod planning;
 mod reads;
 mod results;
 mod scan;
 mod serve;
+mod sizes;
 mod sweep_delay;
 mod watches;
 
@@ -47,6 +50,7 @@ pub(super) struct Sharding {
     pub backups: backups::Backups,
     pub copies: copies::Copies,
     pub sweep_delay: sweep_delay::SweepDelay,
+    pub planning: planning::Planning,
     results: results::Results,
     pins: pins::Pins,
 }
@@ -66,7 +70,10 @@ impl Sharding {
         self.copies.tick(&base.state.config.sharding);
         self.pins.tick(&mut base.state);
         self.report(base, is_log_large, out);
+        self.planning.tick(base, &mut self.calls, out);
         let late = self.calls.tick(base.state.now);
+        let slow = late.iter().filter_map(|number| self.calls.member_of(*number));
+        slow.for_each(|member| base.reports.note_timeout(&base.state, member));
         self.pass_on(base, late, out);
         self.reads.tick(base, &mut self.calls, out);
         self.results.tick(base, &mut self.calls, out);
@@ -109,6 +116,7 @@ impl Sharding {
     /// Finishes a job: answers the calls that can be answered now, and sends what has piled up.
     pub fn finish_job<K: Kv>(&mut self, base: &mut Base<K>, out: &mut Output<Node>) {
         base.reports.report_status(&base.state, out);
+        self.planning.follow_map(base);
         self.reads.begin(base, &mut self.calls, out);
         self.sweep_delay.follow(&mut base.state);
         self.watches.fetch(base, &mut self.calls, out);
@@ -128,14 +136,14 @@ impl Sharding {
             self.watches.fetch(base, &mut self.calls, out);
             self.deliver(base, out);
         }
-        self.has_idle_work(&base.state)
+        self.planning.idle(base) || self.has_idle_work(&base.state)
     }
 
     /// Sends this member's report, and lets a leader change the map, when these are due.
     fn report<K: Kv>(&mut self, base: &mut Base<K>, is_log_large: bool, out: &mut Output<Node>) {
         let Base { state, reports, .. } = base;
         let own = reports.own(state, self.copies.progress());
-        reports.review_status();
+        reports.tick(state);
         if reports.take_turn(state) {
             for peer in state.point.configuration.members().filter(|id| *id != state.config.me) {
                 self.calls.send(&state.config, peer, ShardMessage::Report(own.clone()));
@@ -161,7 +169,9 @@ impl Sharding {
                 }
             }
             ShardMessage::Pin(revision) => self.pins.pin(&mut base.state, revision),
-            ShardMessage::Report(report) => base.reports.take(from, report),
+            ShardMessage::Report(report) => base.reports.take(&base.state, from, report),
+            ShardMessage::Load(report) => base.reports.take_load(from, report),
+            ShardMessage::Busy => base.reports.note_busy(from),
         }
     }
 
@@ -183,6 +193,7 @@ impl Sharding {
         let calls = &mut self.calls;
         match owner {
             Owner::Backup(id) => out.reply(id, backups::reply(base.state.store.revision(), response)),
+            Owner::BackupPart(id) => self.backups.take_part(base, calls, (id, response), out),
             Owner::Read { read, scan, part } => {
                 self.reads.take_page(base, calls, read, (scan, part), response, out)
             }
@@ -227,13 +238,21 @@ impl Sharding {
             Request::Events(request) if request.spans.spans().iter().all(holds) => {
                 serve::events(state, &request, bytes)
             }
+            Request::Narrowed { request, counts } if holds(&request.range.span()) => {
+                serve::narrowed(state, &request, counts, bytes)
+            }
             Request::CopySize { span } if holds(&span) => {
-                Response::CopySize(expect_engine(state.store.view().span_size(&span)).bytes)
+                let bytes = self.planning.sizes.bytes(state);
+                Response::CopySize(bytes.map_or(0, |bytes| bytes[state.map.ranks(&span)].iter().sum()))
             }
             Request::Copy { span, cursor, until } if holds(&span) => {
                 // Even a late pin helps: the receiver's next attempt begins at a later revision.
                 self.pins.pin(state, cursor.oldest_needed());
-                serve::copy(state, &span, &cursor, until, bytes)
+                serve::copy(state, (&span, std::slice::from_ref(&span)), &cursor, until, bytes)
+            }
+            Request::CopyParts { span, parts, cursor, until } if parts.spans().iter().all(holds) => {
+                self.pins.pin(state, cursor.oldest_needed());
+                serve::copy(state, (&span, parts.spans()), &cursor, until, bytes)
             }
             _ => Response::Lacking,
         }

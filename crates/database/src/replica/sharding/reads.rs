@@ -21,7 +21,7 @@ use crate::auth::{AuthState, Caller};
 use crate::decided::{Decided, leases_of};
 use crate::node::{Applied, Done, Node, Refusal, Reply};
 use crate::replica::base::Base;
-use crate::replica::state::State;
+use crate::replica::state::{State, expect_engine};
 use crate::shard_map::ShardError;
 use crate::shard_messages::Response;
 use crate::{Answer, Consistency, Query};
@@ -176,14 +176,16 @@ impl Reads {
                 return reply(&read, Err(StoreError::Compacted { requested, compacted }), out);
             }
         }
+        let caller = if let Purpose::Decision { caller, .. } = &read.purpose { Some(caller) } else { None };
+        let of_leases: Vec<Scan> =
+            leases.into_iter().flat_map(|id| lease_scans(&mut base.state, id, caller)).collect();
         let map = &base.state.map;
-        let all = || RangeRequest { range: KeyRange::all(), ..RangeRequest::default() };
         let scan = |request| match &read.purpose {
             Purpose::Page(span, _) => Scan::page(span, request, base.state.config.sharding.page_bytes, map),
             _ => Scan::new(request, None, map),
         };
         read.scans = ranges.into_iter().map(scan).collect();
-        read.scans.extend(leases.into_iter().map(|lease| Scan::new(all(), Some(lease), map)));
+        read.scans.extend(of_leases);
         self.last += 1;
         let number = self.last;
         if matches!(read.purpose, Purpose::Decision { .. }) {
@@ -202,9 +204,10 @@ impl Reads {
     fn advance<K: Kv>(&mut self, base: &mut Base<K>, calls: &mut Calls, number: u64, out: &mut Output<Node>) {
         let Some(read) = self.open.get_mut(&number) else { return };
         let (index, mut requests) = (read.index, Vec::new());
+        let can_narrow = |rank| base.reports.are_sources_current(&base.state, rank);
         for (scan, progress) in read.scans.iter_mut().enumerate() {
-            requests
-                .extend(progress.requests(read.revision, &base.state.map).into_iter().map(|it| (scan, it)));
+            let due = progress.requests(read.revision, &base.state.map, can_narrow);
+            requests.extend(due.into_iter().map(|it| (scan, it)));
         }
         if read.scans.iter().all(Scan::is_done)
             && let Some(read) = self.close(number)
@@ -240,6 +243,11 @@ impl Reads {
                 read.deadline = deadline;
                 self.advance(base, calls, number, out);
             }
+            Some(Response::Narrowed { page, last }) => {
+                scan.take_narrowed(at.1, page, last);
+                read.deadline = deadline;
+                self.advance(base, calls, number, out);
+            }
             Some(Response::Compacted(compacted)) if scan.request.revision > 0 => {
                 let error = StoreError::Compacted { requested: scan.request.revision, compacted };
                 self.close(number).inspect(|read| reply(read, Err(error), out));
@@ -259,6 +267,11 @@ impl Reads {
         let scans = std::mem::take(&mut read.scans).into_iter();
         let mut found: Vec<_> =
             scans.map(|scan| (scan.lease, scan.request.range.clone(), scan.into_result())).collect();
+        for (lease, _, keys) in found.iter().filter(|(_, range, _)| range.span() == KeyRange::all().span()) {
+            lease.iter().for_each(|id| {
+                base.state.lease_spans.learn(*id, read.index, keys.kvs.iter().map(|kv| &kv.key))
+            });
+        }
         let decide = |operation: &Operation| {
             let of = |range: &KeyRange| found.iter().find(|it| it.0.is_none() && it.1 == *range);
             Decision::of(operation, |range| of(range).map_or(&[], |it| &it.2.kvs))
@@ -270,7 +283,7 @@ impl Reads {
             }
             Purpose::Page(..) => Ok(Answer::Range(found.swap_remove(0).2)),
             Purpose::LeaseKeys(_) => {
-                Ok(Answer::LeaseKeys(found.swap_remove(0).2.kvs.into_iter().map(|kv| kv.key).collect()))
+                Ok(Answer::LeaseKeys(found.into_iter().flat_map(|it| it.2.kvs).map(|kv| kv.key).collect()))
             }
             Purpose::Txn(operation, Some(decision)) => {
                 let results = vec![found.into_iter().map(|it| it.2).collect()];
@@ -319,7 +332,13 @@ impl Reads {
     pub(super) fn tick<K: Kv>(&mut self, base: &mut Base<K>, calls: &mut Calls, out: &mut Output<Node>) {
         for number in self.open.keys().copied().collect::<Vec<_>>() {
             let Some(read) = self.open.get_mut(&number) else { continue };
-            let is_late = read.deadline < base.state.now;
+            let map = &base.state.map;
+            let replicas = read
+                .scans
+                .iter()
+                .flat_map(|scan| scan.open_ranks(map))
+                .flat_map(|it| &map.shards[it].replicas);
+            let is_late = base.reports.is_overdue(&base.state, read.deadline, replicas);
             let has_caught_up = read.outrun.is_some_and(|compacted| compacted <= base.state.store.revision());
             let fits_map = read.scans.iter_mut().all(|scan| scan.retry(&base.state.map));
             let lacks_leader = read.is_serializable && base.state.leader.is_none();
@@ -348,6 +367,23 @@ fn read_point<K: Kv>(base: &Base<K>, is_serializable: bool) -> (Index, Revision)
         reports.map(|report| (report.applied, report.revision)).max()
     };
     (0..base.state.map.shards.len()).filter_map(furthest).fold(own, Ord::min)
+}
+
+/// The scans for the keys of a lease. Those for a `writer` leave out the keys that it may write.
+fn lease_scans<K: Kv>(state: &mut State<K>, lease: LeaseId, writer: Option<&Caller>) -> Vec<Scan> {
+    if expect_engine(state.store.view().lease_ttl_seconds(lease)).is_none() {
+        return Vec::new();
+    }
+    let scan = |range| Scan::new(RangeRequest { range, ..RangeRequest::default() }, Some(lease), &state.map);
+    let Some(keys) = state.lease_spans.spans(lease, state.point.index) else {
+        return vec![scan(KeyRange::all())];
+    };
+    let rights = writer.and_then(|writer| state.auth.rights(writer).ok());
+    let ranges = keys.spans().iter().cloned().map(KeyRange::from);
+    ranges
+        .filter(|range| rights.as_ref().is_none_or(|rights| rights.write(range).is_err()))
+        .map(scan)
+        .collect()
 }
 
 /// The first of these keys that a caller may not write. If the users have changed since the

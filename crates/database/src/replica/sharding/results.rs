@@ -226,7 +226,11 @@ impl Results {
     pub fn tick<K: Kv>(&mut self, base: &Base<K>, calls: &mut Calls, out: &mut Output<Node>) {
         let now = base.state.now;
         self.drop_while(|_, until| until < now);
-        for (_, awaited) in self.awaited.extract_if(.., |_, awaited| awaited.deadline < now) {
+        let is_overdue = |_: &Index, awaited: &mut Awaited| {
+            let lacked = awaited.lacked.iter().filter(|lacked| !awaited.known.contains_key(&lacked.start));
+            base.reports.is_overdue(&base.state, awaited.deadline, lacked.flat_map(|lacked| &lacked.members))
+        };
+        for (_, awaited) in self.awaited.extract_if(.., is_overdue) {
             out.reply(awaited.id, UNKNOWN_OUTCOME);
         }
         let mut failed = Vec::new();

@@ -1,9 +1,10 @@
 //! Reads one range from the replicas of its shards, in pages.
 //!
-//! A replica only ever returns a bounded page in the order of keys. The reader filters and sorts.
-//! A range with a limit is read shard after shard, and the shards beyond the limit are only
-//! counted.
+//! A replica only ever reads a bounded page in the order of keys. It leaves out the keys that the
+//! filters, the order and the limit rule out, and the reader does the same over all pages. A range
+//! with only a limit is read shard after shard, and the shards beyond the limit are only counted.
 
+use bytes::Bytes;
 use synod_storage::kv::{Span, successor};
 use synod_storage::mvcc::{KeyValue, LeaseId, RangeRequest, RangeResponse, Revision};
 
@@ -86,9 +87,22 @@ impl Scan {
         limit.map(|limit| (limit + 1).saturating_sub(self.kvs.len() as u64))
     }
 
-    /// The requests to send now, each with its part and the rank of its shard.
-    pub fn requests(&mut self, revision: Revision, map: &ShardMap) -> Vec<(usize, usize, Request)> {
-        let needed = self.needed();
+    /// The ranks of the shards that it still waits for.
+    pub fn open_ranks(&self, map: &ShardMap) -> impl Iterator<Item = usize> {
+        self.parts.iter().filter(|part| part.state != PartState::Done).map(|part| map.rank(&part.span.start))
+    }
+
+    /// The requests to send now, each with its part and the rank of its shard. `can_narrow` says
+    /// whether the replicas of a shard know [`Request::Narrowed`].
+    pub fn requests(
+        &mut self,
+        revision: Revision,
+        map: &ShardMap,
+        can_narrow: impl Fn(usize) -> bool,
+    ) -> Vec<(usize, usize, Request)> {
+        let (needed, revision) =
+            (self.needed(), if self.request.revision > 0 { self.request.revision } else { revision });
+        let narrows = needed.is_none() && !self.request.stops_at_limit();
         let is_in_order = self.bytes_left.is_some() || needed.is_some_and(|needed| needed > 0);
         let mut room = if is_in_order { usize::from(!self.is_full()) } else { PAGES_AT_ONCE_MAX };
         let mut requests = Vec::new();
@@ -103,25 +117,46 @@ impl Scan {
                 continue;
             }
             part.state = PartState::Asked;
-            let span = part.span.clone();
+            let (span, rank) = (part.span.clone(), map.rank(&part.span.start));
             let request = match self.lease {
                 Some(lease) => Request::LeaseKeys { lease, span },
+                None if narrows && can_narrow(rank) => Request::Narrowed {
+                    request: RangeRequest { range: span.into(), revision, ..self.request.clone() },
+                    counts: !part.is_counted,
+                },
                 None => Request::Page(PageRequest {
                     span,
-                    revision: if self.request.revision > 0 { self.request.revision } else { revision },
+                    revision,
                     limit: needed.unwrap_or(u64::MAX),
                     keys_only: self.request.for_part().keys_only,
                     backward: self.request.is_backward(),
                     counts: !part.is_counted,
                 }),
             };
-            requests.push((number, map.rank(&part.span.start), request));
+            requests.push((number, rank, request));
         }
         requests
     }
 
     /// Takes the answer for a part; `None` if its replicas have failed.
     pub fn take(&mut self, number: usize, page: Option<RangeResponse>) {
+        let last = page.as_ref().filter(|page| page.more).and_then(|page| page.kvs.last());
+        let last = last.map(|kv| kv.key.clone());
+        self.take_up_to(number, page, last, self.request.is_backward());
+    }
+
+    /// Takes the answer for a part that was read forward, up to `last` if more keys follow.
+    pub fn take_narrowed(&mut self, number: usize, page: RangeResponse, last: Option<Bytes>) {
+        self.take_up_to(number, Some(page), last, false);
+    }
+
+    fn take_up_to(
+        &mut self,
+        number: usize,
+        page: Option<RangeResponse>,
+        last: Option<Bytes>,
+        is_backward: bool,
+    ) {
         let part = &mut self.parts[number];
         assert!(
             part.state == PartState::Asked,
@@ -132,7 +167,6 @@ impl Scan {
         if !std::mem::replace(&mut part.is_counted, true) {
             self.count = self.count.saturating_add(page.count);
         }
-        let last = page.kvs.last().filter(|_| page.more).map(|kv| kv.key.clone());
         if let Some(left) = &mut self.bytes_left {
             *left = if page.more { 0 } else { left.saturating_sub(page.kvs.iter().map(bytes_of).sum()) };
         }
@@ -144,7 +178,7 @@ impl Scan {
         let part = &mut self.parts[number];
         part.state = if last.is_some() { PartState::Ready } else { PartState::Done };
         match last {
-            Some(last) if self.request.is_backward() => part.span.end = Some(last),
+            Some(last) if is_backward => part.span.end = Some(last),
             Some(last) => part.span.start = successor(&last),
             None => {}
         }

@@ -1,7 +1,7 @@
 //! Reads the pages that other members ask for, from keys that this member holds.
 
 use bytes::Bytes;
-use synod_storage::kv::{Kv, Span};
+use synod_storage::kv::{Kv, Span, successor};
 use synod_storage::mvcc::{
     CopyCursor, KeyValue, LeaseId, RangeCursor, RangeRequest, RangeResponse, Revision, SortOrder, StoreError,
 };
@@ -12,6 +12,8 @@ use crate::shard_messages::{EventsRequest, PageRequest, Response, bytes_of};
 
 /// The most keys in a page that is read backward. Their size is known only afterwards.
 const BACKWARD_KEYS_MAX: u64 = 64;
+/// The keys that are read for a narrowed page have the bytes of at most so many pages.
+const NARROWED_PAGES_MAX: usize = 4;
 
 /// The first or the last keys of a span.
 pub(super) fn page<K: Kv>(state: &State<K>, mut asked: PageRequest, bytes_max: usize) -> Response {
@@ -19,6 +21,36 @@ pub(super) fn page<K: Kv>(state: &State<K>, mut asked: PageRequest, bytes_max: u
         asked.revision = asked.revision.min(state.store.revision());
     }
     read_page(state, asked, bytes_max).map_or_else(refusal, Response::Page)
+}
+
+/// Those of the first keys of a range that can be in the answer to its request.
+pub(super) fn narrowed<K: Kv>(
+    state: &State<K>,
+    request: &RangeRequest,
+    counts: bool,
+    bytes_max: usize,
+) -> Response {
+    let (part, mut found) = (request.for_part(), RangeResponse::default());
+    let (span, revision, keys_only) = (request.range.span(), request.revision, part.keys_only);
+    let mut asked = PageRequest { span, revision, limit: u64::MAX, keys_only, backward: false, counts };
+    let mut room = state.config.sharding.page_bytes.saturating_mul(NARROWED_PAGES_MAX);
+    loop {
+        let page = match read_page(state, asked.clone(), bytes_max) {
+            Ok(page) => page,
+            Err(error) => return refusal(error),
+        };
+        let last = page.kvs.last().filter(|_| page.more).map(|kv| kv.key.clone());
+        room = room.saturating_sub(page.kvs.iter().map(bytes_of).sum());
+        let count = if std::mem::take(&mut asked.counts) { page.count } else { found.count };
+        found.kvs.extend(page.kvs);
+        found = part.answer_from(found.kvs, count);
+        match last {
+            Some(last) if room > 0 && found.kvs.iter().map(bytes_of).sum::<usize>() < bytes_max / 2 => {
+                asked.span.start = successor(&last)
+            }
+            last => return Response::Narrowed { page: found, last },
+        }
+    }
 }
 
 /// The first keys of a lease in a span.
@@ -40,17 +72,17 @@ pub(super) fn events<K: Kv>(state: &State<K>, request: &EventsRequest, page_byte
     }
 }
 
-/// The page of a span at a cursor with its history, without changes after `until`. The receiver
-/// keeps the position, so any replica can give the next page.
+/// The page of some parts of a span at a cursor with their history, without changes after `until`.
+/// The receiver keeps the position, so any replica can give the next page.
 pub(super) fn copy<K: Kv>(
     state: &State<K>,
-    span: &Span,
+    (span, parts): (&Span, &[Span]),
     cursor: &CopyCursor,
     until: Revision,
     bytes_max: usize,
 ) -> Response {
     let until = if state.has(ShardFlaw::CopyTooNew) { state.store.revision() } else { until };
-    state.store.view().copy_page(span, cursor, until, bytes_max).map_or_else(refusal, Response::Copy)
+    state.store.view().copy_part(span, parts, cursor, until, bytes_max).map_or_else(refusal, Response::Copy)
 }
 
 fn refusal(error: StoreError) -> Response {

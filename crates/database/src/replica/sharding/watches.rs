@@ -4,12 +4,15 @@
 //! run of shards, so that a shard which is away stalls no other watch. A lane has one *fetch* at a
 //! time, for all its watches that are at about the same revision. The fetch reads pages of history
 //! from each shard that may have changed, and lets the events out up to the revision that all of
-//! these shards have reached. It holds one page for each shard, or one revision if that is larger.
+//! these shards have reached. It holds one page for each *part*, or one revision if that is larger.
+//!
+//! A page costs its source a walk through the changes of all its keys. So a part is all shards that
+//! one member is asked for, and a fetch over many shards has as few parts as it can.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use synod_machine::Output;
+use synod_machine::{NodeId, Output};
 use synod_raft::Index;
 use synod_storage::kv::{Kv, Span};
 use synod_storage::mvcc::{Decision, Event, EventCursor, EventPage, KeyRange, Operation, Revision, Step};
@@ -27,6 +30,10 @@ const SHARED_REVISIONS: Revision = 1_000;
 /// A request names the watched keys of a shard in at most this number of bytes. Beyond that it asks
 /// for all keys from the first to the last.
 const SPANS_BYTES_MAX: usize = 16 << 10;
+/// A part takes no further shard once its spans have this number of bytes.
+const PART_BYTES_MAX: usize = 4 * SPANS_BYTES_MAX;
+/// Up to so many shards are parts of their own, whose calls go on to the next replica by themselves.
+const SEPARATE_SHARDS_MAX: usize = 2;
 /// The parts of a fetch share the size of one page, but each gets at least this fraction of it.
 const PAGE_SHARES_MAX: usize = 16;
 
@@ -64,9 +71,12 @@ struct Fetch {
     is_stalled: bool,
 }
 
-/// The share of one shard in a fetch.
+/// The share of some shards in a fetch.
 struct Part {
-    rank: usize,
+    ranks: Vec<usize>,
+    /// The member that is asked, and those that have failed before it. Without one the part has one
+    /// shard, and any replica is asked.
+    source: Option<(NodeId, BTreeSet<NodeId>)>,
     /// The request for the next page.
     request: EventsRequest,
     is_asked: bool,
@@ -111,6 +121,12 @@ impl Watches {
             hub.touch_all(self.noted + 1, revision);
             (self.noted, self.all_changed) = (revision, revision);
         }
+    }
+
+    /// Notes that the revisions up to this one have changed no key that is still watched.
+    pub fn skip_to(&mut self, hub: &mut Hub, before: Revision, revision: Revision) {
+        self.note_unknown_changes(hub, before);
+        self.noted = revision;
     }
 
     /// Makes watches local or remote, as the held keys require. The local ones have been given the
@@ -182,35 +198,27 @@ impl Watches {
         let (keys, to) = (SpanSet::from_iter(spans), base.state.store.revision());
         let has_changed = |rank: &usize| *changed.get(rank).unwrap_or(&0).max(all_changed) >= from;
         let ranks: Vec<usize> = (key.ranks.0..key.ranks.1).filter(has_changed).collect();
-        let bytes_max =
-            (base.state.config.sharding.page_bytes / ranks.len().clamp(1, PAGE_SHARES_MAX)) as u64;
-        let part = |rank| {
-            let spans = spans_within(&keys, &base.state.map.span(rank));
-            let request = EventsRequest { spans, from: EventCursor::at(from), to, prev_kv, bytes_max };
-            Part { rank, request, is_asked: false, events: Vec::new() }
-        };
+        let request = EventsRequest { spans: keys, from: EventCursor::at(from), to, prev_kv, bytes_max: 0 };
+        let mut parts = divide(base, &ranks, &request, &BTreeSet::new());
+        let bytes_max = base.state.config.sharding.page_bytes / parts.len().clamp(1, PAGE_SHARES_MAX);
+        parts.iter_mut().for_each(|part| part.request.bytes_max = bytes_max as u64);
         *last_fetch += 1;
-        let (parts, to) = (ranks.into_iter().map(part).collect(), (to, base.state.point.index));
+        let to = (to, base.state.point.index);
         lane.fetch = Some(Fetch { number: *last_fetch, watches, from, to, parts, is_stalled: false });
     }
 
     /// Asks for the next page of each part that holds the fetch back.
     fn ask_parts<K: Kv>(&mut self, base: &Base<K>, calls: &mut Calls, key: LaneKey) {
         let Some(fetch) = self.open_fetch(key).filter(|fetch| !fetch.is_stalled) else { return };
-        let (number, index, mut requests) = (fetch.number, fetch.to.1, Vec::new());
         for (place, part) in fetch.parts.iter_mut().enumerate() {
             if part.request.from.revision <= fetch.from && !std::mem::replace(&mut part.is_asked, true) {
-                requests.push((place, part.rank, Request::Events(part.request.clone())));
+                let members = match part.source {
+                    Some((member, _)) => vec![member],
+                    None => base.reports.sources(&base.state, part.ranks[0]),
+                };
+                let owner = Owner::Watches { lane: key, fetch: fetch.number, part: place };
+                calls.call(&base.state, owner, members, fetch.to.1, Request::Events(part.request.clone()));
             }
-        }
-        for (part, rank, request) in requests {
-            calls.call_replicas(
-                base,
-                Owner::Watches { lane: key, fetch: number, part },
-                rank,
-                index,
-                request,
-            );
         }
     }
 
@@ -218,16 +226,16 @@ impl Watches {
         &mut self,
         base: &mut Base<K>,
         key: LaneKey,
-        (number, part): (u64, usize),
+        (number, place): (u64, usize),
         response: Option<Response>,
         out: &mut Output<Node>,
     ) {
         let Some(fetch) = self.open_fetch(key).filter(|it| it.number == number) else { return };
-        let part = &mut fetch.parts[part];
+        let part = &mut fetch.parts[place];
         assert!(
             part.is_asked,
-            "expected events for a part that was asked for, found some for shard {}",
-            part.rank
+            "expected events for a part that was asked for, found some for the shards {:?}",
+            part.ranks
         );
         part.is_asked = false;
         match response {
@@ -235,6 +243,18 @@ impl Watches {
                 part.request.from = next;
                 part.events.extend(events);
                 self.let_out(base, key, out);
+            }
+            None | Some(Response::Compacted(_)) if part.source.is_some() => {
+                let failed = part
+                    .source
+                    .take()
+                    .into_iter()
+                    .flat_map(|(last, others)| others.into_iter().chain([last]));
+                let mut parts = divide(base, &part.ranks, &part.request, &failed.collect());
+                // The other parts keep their places, which their calls name.
+                let last = parts.pop().expect("a part has a shard");
+                *part = Part { events: std::mem::take(&mut part.events), ..last };
+                fetch.parts.extend(parts);
             }
             Some(Response::Compacted(compacted)) => {
                 // A replica keeps compacted history for a moment, so the later watches may go on.
@@ -274,8 +294,9 @@ impl Watches {
             let whole = part.events.partition_point(|(_, event)| event.kv.mod_revision < end);
             events.extend(part.events.drain(..whole));
         }
-        // The parts are in the order of their keys, and the sort is stable.
-        events.sort_by_key(|(sub, event)| (event.kv.mod_revision, *sub));
+        events.sort_by(|(sub, one), (next_sub, next)| {
+            (one.kv.mod_revision, sub, &one.kv.key).cmp(&(next.kv.mod_revision, next_sub, &next.kv.key))
+        });
         let events: Vec<Event> = events.into_iter().map(|(_, event)| event).collect();
         let (fetched, mut outputs) = (Fetched { events: &events, end, revision: last }, HubOutput::new());
         base.hub.feed(&mut fetch.watches, &fetched, revision, &mut outputs);
@@ -312,16 +333,51 @@ impl Watches {
     }
 }
 
+/// Divides a request for the keys of some shards into parts, without the members that have `failed`.
+fn divide<K: Kv>(
+    base: &Base<K>,
+    ranks: &[usize],
+    request: &EventsRequest,
+    failed: &BTreeSet<NodeId>,
+) -> Vec<Part> {
+    let (shared, separate) = match ranks.len() {
+        ..=SEPARATE_SHARDS_MAX => (BTreeMap::new(), ranks.to_vec()),
+        _ => base.reports.cover(&base.state, ranks.iter().copied(), failed),
+    };
+    let groups = shared.into_iter().map(|(member, ranks)| (Some(member), ranks));
+    let mut parts = Vec::new();
+    for (member, ranks) in groups.chain(separate.into_iter().map(|rank| (None, vec![rank]))) {
+        let mut left = ranks.into_iter().peekable();
+        while left.peek().is_some() {
+            let (mut ranks, mut spans, mut bytes) = (Vec::new(), Vec::new(), 0);
+            while let Some(rank) = left.next_if(|_| bytes < PART_BYTES_MAX) {
+                let own = spans_within(&request.spans, &base.state.map.span(rank));
+                bytes += own.encoded_bytes();
+                spans.extend_from_slice(own.spans());
+                ranks.push(rank);
+            }
+            let source = member.filter(|_| ranks.len() > 1).map(|member| (member, failed.clone()));
+            let EventsRequest { from, to, prev_kv, bytes_max, .. } = request;
+            let request = EventsRequest {
+                spans: spans.into_iter().collect(),
+                from: from.clone(),
+                to: *to,
+                prev_kv: *prev_kv,
+                bytes_max: *bytes_max,
+            };
+            parts.push(Part { ranks, source, request, is_asked: false, events: Vec::new() });
+        }
+    }
+    parts
+}
+
 /// The keys of a set in a shard, or a span around them if their list would be too long.
 fn spans_within(keys: &SpanSet, shard: &Span) -> SpanSet {
-    let within = keys.spans().iter().map(|span| span.intersection(shard));
-    let spans: Vec<Span> = within.filter(|span| !span.is_empty()).collect();
-    let bytes =
-        |span: &Span| size_of::<u64>() + span.start.len() + span.end.as_ref().map_or(0, |it| it.len());
-    match &spans[..] {
-        [first, .., last] if spans.iter().map(bytes).sum::<usize>() > SPANS_BYTES_MAX => {
+    let spans = keys.within(shard);
+    match spans.spans() {
+        [first, .., last] if spans.encoded_bytes() > SPANS_BYTES_MAX => {
             SpanSet::from_iter([Span { start: first.start.clone(), end: last.end.clone() }])
         }
-        _ => SpanSet::from_iter(spans),
+        _ => spans,
     }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use synod_machine::NodeId;
 use synod_raft::Index;
-use synod_storage::kv::Kv;
+use synod_storage::kv::{Kv, Span};
 use synod_storage::mvcc::{LeaseId, Operation, Outcome};
 
 use super::{State, expect_engine, seconds};
@@ -16,7 +16,7 @@ use crate::decided::leases_of;
 use crate::node::{Applied, Reply};
 use crate::replica::batch::Batch;
 use crate::session::INTERNAL;
-use crate::shard_map::{META_SHARDS, Positions, ShardChange};
+use crate::shard_map::{META_ABANDONED, META_AUTO, META_SHARDS, Positions, ShardChange};
 use crate::{MembershipAction, MembershipChange};
 
 impl<K: Kv> State<K> {
@@ -57,7 +57,7 @@ impl<K: Kv> State<K> {
             Change::Membership(_, change) | Change::FurtherLearner { change, .. } => {
                 return self.change_members(index, change, learners_max);
             }
-            Change::Shards(_, change) => return self.change_shards(index, change),
+            Change::Shards(_, change) => return self.change_shards(index, change, batch),
             Change::LeaseCheckpoint(leases) => self.checkpoint_leases(leases, &mut batch.applied),
             Change::Publish(attributes) => cluster.publish(store, attributes),
             Change::Votes(_, change) => cluster.change_votes(store, index, change),
@@ -114,6 +114,9 @@ impl<K: Kv> State<K> {
             (Operation::LeaseRevoke { id }, Ok(_)) => batch.applied.leases.push((*id, None)),
             (_, Ok(Outcome::LeaseGrant { id, ttl_seconds })) => {
                 batch.applied.leases.push((*id, Some(seconds(*ttl_seconds))));
+                if self.map.is_divided() {
+                    self.lease_spans.note_grant(*id);
+                }
                 // They belonged to an earlier lease with this id.
                 batch.applied.checkpoints.entry(*id).and_modify(|remaining| *remaining = None);
             }
@@ -176,17 +179,60 @@ impl<K: Kv> State<K> {
         Reply::Membership(changed)
     }
 
-    fn change_shards(&mut self, index: Index, change: ShardChange) -> Reply {
+    fn change_shards(&mut self, index: Index, change: ShardChange, batch: &mut Batch) -> Reply {
         let members: BTreeSet<NodeId> = match self.cluster.list() {
             Some(list) => list.members.keys().copied().collect(),
             None => self.point.configuration.members().collect(),
         };
         let before = self.map.positions();
-        if let Err(error) = self.map.change(index, change, &members) {
+        if let Err(error) = self.map.change(index, change.clone(), &members) {
             return Reply::ShardError(error);
         }
         self.store_map(before);
+        match change {
+            ShardChange::Auto(mode) => {
+                self.auto = mode;
+                self.store.set_meta(META_AUTO, Some(mode.to_bytes()));
+            }
+            ShardChange::Abandon(order) => {
+                let span = self.map.span(order.rank as usize);
+                batch.abandoned = Some((span.clone(), self.store.revision()));
+                self.abandon(&span);
+            }
+            ShardChange::Plan(_) | ShardChange::Settle(_) => {}
+        }
         Reply::Completed
+    }
+
+    /// Begins a range anew without keys.
+    fn abandon(&mut self, span: &Span) {
+        self.holdings.abandon(&mut self.store, span);
+        // A watch that has seen all revisions so far continues at the next one, which must be compacted.
+        expect_engine(self.store.bump_revision(2));
+        self.compacting = true;
+        let mut abandoned = expect_engine(self.abandoned());
+        abandoned.retain(|(former, _)| !span.covers(former));
+        abandoned.push((span.clone(), self.store.revision()));
+        self.store.set_meta(META_ABANDONED, Some(abandoned.to_bytes()));
+        self.hold_abandoned();
+    }
+
+    /// Takes up this member's shards that were given up at the newest revision. Clearing their old
+    /// keys flushes, so a crash can interrupt this after the entry counts as applied.
+    pub(super) fn hold_abandoned(&mut self) {
+        let (me, revision) = (self.config.me, self.store.revision());
+        for (span, _) in expect_engine(self.abandoned()).into_iter().filter(|(_, at)| *at == revision) {
+            let is_own =
+                self.map.shards[self.map.ranks(&span)].iter().all(|shard| shard.replicas.contains(&me));
+            if is_own && self.holdings.held().within(&span).spans().is_empty() {
+                self.holdings.abandon(&mut self.store, &span);
+                while self.holdings.is_dropped(&span) {
+                    self.flush();
+                    self.holdings.clear_step(&mut self.store, self.config.compact_step_changes);
+                }
+                self.holdings.hold_empty(&mut self.store, &span);
+            }
+        }
     }
 
     fn store_map(&mut self, before: Positions) {

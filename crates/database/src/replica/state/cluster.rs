@@ -60,6 +60,11 @@ impl Cluster {
         self.list().is_some_and(|list| list.is_former(member))
     }
 
+    /// Whether a member is a learner, or is not listed.
+    pub fn is_learner(&self, member: NodeId) -> bool {
+        self.list().is_some_and(|list| list.members.get(&member).is_none_or(|it| it.is_learner))
+    }
+
     pub fn is_corrupt(&self, member: NodeId) -> bool {
         self.own.alarms.contains(&Alarm { member, kind: AlarmKind::Corrupt })
     }

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use synod_machine::NodeId;
 use synod_raft::Index;
 use synod_storage::kv::{CountCache, Kv, Span};
-use synod_storage::mvcc::{ClearCursor, CopyCursor, Revision, Store, StoreError, Sweep};
+use synod_storage::mvcc::{ClearCursor, CopyCursor, CopyPage, Revision, Store, StoreError, Sweep};
 
 use super::expect_engine;
 use crate::codec::{Codec, decode_stored};
@@ -102,6 +102,22 @@ impl Holdings {
         self.set_held(store, keys.with(&self.held));
         self.store_unheld(store);
         expect_engine(store.flush());
+    }
+
+    /// Gives up all that this member has of a span.
+    pub fn abandon<K: Kv>(&mut self, store: &mut Store<K>, span: &Span) {
+        let keys = SpanSet::from_iter([span.clone()]);
+        self.add_partial(&self.held.within(span), store.revision());
+        self.set_held(store, self.held.without(&keys));
+        self.drop_partial(store, &keys);
+    }
+
+    /// Holds a span of which the store has nothing, as one without keys and history.
+    pub fn hold_empty<K: Kv>(&mut self, store: &mut Store<K>, span: &Span) {
+        let cursor = CopyCursor::new(store.compacted());
+        expect_engine(store.import_page(span, &cursor, &CopyPage::empty(span, &cursor, store.revision())));
+        self.set_held(store, self.held.with(&SpanSet::from_iter([span.clone()])));
+        self.store_unheld(store);
     }
 
     /// Removes some dropped keys.

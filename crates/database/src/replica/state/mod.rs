@@ -6,6 +6,7 @@
 mod changes;
 mod cluster;
 mod holdings;
+mod lease_spans;
 
 use std::time::Duration;
 
@@ -16,6 +17,7 @@ use synod_storage::mvcc::{LeaseId, Store, StoreError};
 
 use self::cluster::Cluster;
 use self::holdings::Holdings;
+use self::lease_spans::LeaseSpans;
 use super::{ReplicaConfig, ShardingConfig, Tally};
 use crate::auth::{AuthState, META_STATE};
 use crate::codec::{decode_stored, unknown_version};
@@ -26,7 +28,7 @@ use crate::metadata::{self, META_POINT, META_SESSIONS};
 use crate::node::{Applied, Done, Node};
 use crate::quota::{Quota, Usage};
 use crate::session::Sessions;
-use crate::shard_map::{META_SHARDS, ShardMap};
+use crate::shard_map::{Abandoned, AutoMode, META_ABANDONED, META_AUTO, META_SHARDS, ShardMap};
 use crate::{Level, Query};
 
 pub(super) struct State<K: Kv> {
@@ -38,7 +40,10 @@ pub(super) struct State<K: Kv> {
     pub auth: AuthState,
     pub cluster: Cluster,
     pub map: ShardMap,
+    pub auto: AutoMode,
     pub holdings: Holdings,
+    /// It is not in the store.
+    pub lease_spans: LeaseSpans,
     /// Whether the store may have something to sweep.
     pub compacting: bool,
     pub tally: Tally,
@@ -62,7 +67,9 @@ impl<K: Kv> State<K> {
             auth: AuthState::default(),
             cluster: Cluster::default(),
             map: ShardMap::default(),
+            auto: AutoMode::default(),
             holdings: Holdings::default(),
+            lease_spans: LeaseSpans::default(),
             compacting: true,
             tally: Tally::default(),
             boot: 0,
@@ -70,6 +77,10 @@ impl<K: Kv> State<K> {
             leader: None,
         };
         state.load()?;
+        if state.abandoned()?.iter().any(|(_, at)| *at == state.store.revision()) {
+            state.hold_abandoned();
+            state.flush();
+        }
         state.set_sharding(state.config.sharding.clone());
         Ok(state)
     }
@@ -99,7 +110,14 @@ impl<K: Kv> State<K> {
             self.auth = AuthState::load(self.store.meta(META_STATE)?)?;
         }
         self.map = decode_stored(self.store.meta(META_SHARDS)?, "shards")?.unwrap_or_default();
+        self.auto = decode_stored(self.store.meta(META_AUTO)?, "orders for the planner")?.unwrap_or_default();
+        self.lease_spans = LeaseSpans::default();
         self.holdings.load(&self.store, self.point.index)
+    }
+
+    /// The ranges that were given up.
+    pub fn abandoned(&self) -> Result<Abandoned, StoreError> {
+        Ok(decode_stored(self.store.meta(META_ABANDONED)?, "abandoned shards")?.unwrap_or_default())
     }
 
     /// Writes the changes so far to the engine, in one batch with the position and the sessions.

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use synod_machine::RequestId;
-use synod_storage::kv::Reader;
+use synod_storage::kv::{Reader, Span};
 use synod_storage::mvcc::{Event, EventKind, HistoryLimits, KeyRange, Revision, StoreError, View};
 
 use self::remote::Remote;
@@ -173,6 +173,33 @@ impl Hub {
             self.remove((stream, id));
         }
         self.streams.remove(&stream);
+    }
+
+    /// Cancels the watches with keys of a span that has lost its history before the newest `revision`.
+    /// Returns their streams, whose requests for progress may have an answer now.
+    pub(crate) fn cancel_within(
+        &mut self,
+        span: &Span,
+        revision: Revision,
+        out: &mut HubOutput,
+    ) -> Vec<RequestId> {
+        let mut lost = Vec::new();
+        for (stream, state) in &self.streams {
+            let local = state.watches.iter().map(|(id, watch)| (id, &watch.range, watch.next));
+            let remote = state
+                .remote
+                .iter()
+                .filter_map(|(id, serial)| self.wanted(*serial).map(|it| (id, it.range, it.from)));
+            let concerned = local
+                .chain(remote)
+                .filter(|(_, range, next)| *next < revision && range.span().overlaps(span));
+            lost.extend(concerned.map(|(id, ..)| (*stream, *id)));
+        }
+        for (stream, id) in lost.iter().copied() {
+            self.remove((stream, id));
+            out.push((stream, WatchOutput::Canceled { id, revision, reason: WatchEnd::Compacted(revision) }));
+        }
+        lost.into_iter().map(|(stream, _)| stream).collect()
     }
 
     /// Sends the events of a new revision to its watches, in the order of their changes.
@@ -369,7 +396,7 @@ impl Hub {
         advances
     }
 
-    fn answer_progress(&mut self, stream: RequestId, revision: Revision, out: &mut HubOutput) {
+    pub(crate) fn answer_progress(&mut self, stream: RequestId, revision: Revision, out: &mut HubOutput) {
         let Some(state) = self.streams.get_mut(&stream) else { return };
         if state.progress_asked.is_empty()
             || self.behind.range((stream, WatchId::MIN)..=(stream, WatchId::MAX)).next().is_some()

@@ -119,3 +119,22 @@ fn a_snapshot_that_lacks_keys_is_refused() {
     let own = world.replica(1).view().snapshot_chunk(&SnapshotCursor::default(), 1 << 20).unwrap().bytes;
     assert!(founding(&[own], None).err().unwrap().contains("only one member's part"));
 }
+
+// Guarantee (shards): The history in a snapshot takes no more pages with many shards than with one.
+#[test]
+fn the_pages_of_many_shards_are_merged() {
+    for silent in [None, Some(2)] {
+        let mut world = World::finely_divided(2);
+        (0..60).for_each(|rank| world.fill(&format!("k{:02}", rank * 7 % 60), 2));
+        world.elect(1);
+        world.run(1_500);
+        let map = world.replica(5).shard_map().clone();
+        let sums =
+            map.iter().map(|(span, shard)| sum(world.replica(shard.replicas.first().unwrap().0), &span));
+        let expected = sums.fold(0, u64::wrapping_add);
+        silent.into_iter().for_each(|id| world.crash(id));
+        let chunks = world.save(5, |_, _| ());
+        assert!(silent.is_some() || chunks.len() <= 4, "{} pages", chunks.len());
+        assert_eq!(sum(&finish(founding(&chunks, None).unwrap(), ME, &[ME]), &Span::ALL), expected);
+    }
+}

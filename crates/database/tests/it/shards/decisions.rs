@@ -77,11 +77,27 @@ fn a_decision_without_replicas_fails_and_holds_nothing_up() {
     assert_eq!(world.list(5, KeyRange::key("d")).count, 0);
 }
 
-// Guarantee (shards): A user can revoke a lease, or attach a key to it, only with permission for
-// its keys in all shards.
+// Guarantee (shards): A transaction over several shards finishes although each of its attempts is slow.
 #[test]
-fn a_lease_needs_permission_for_its_keys_in_other_shards() {
-    let mut world = World::divided(4, SPREAD, |_| ());
+fn a_slow_decision_gets_more_time() {
+    let mut world = World::divided(2, &[("", &[2, 3]), ("c", &[1, 4])], |_| ());
+    world.change(1, put("a", 0));
+    world.elect(1);
+    for replica in [2, 3] {
+        let delay = synod_sim::Delay::Constant(Duration::from_millis(400));
+        world.cluster.delays.insert((NodeId(replica), NodeId(5)), delay);
+    }
+    let txn = world.send(5, Command::Propose(Change::Store(put_if("a", CompareResult::Greater, "g"))));
+    while world.cluster.reply(txn).is_none() {
+        world.send(1, Command::Propose(Change::Store(put("a", 0))));
+        world.run(50);
+    }
+    assert!(matches!(world.wait(txn), Reply::Applied { outcome: Ok(_), .. }), "{:?}", world.wait(txn));
+}
+
+/// A cluster with the users `root` and `u`. The second may use the keys from `a` up to `e`.
+fn with_users(seed: u64, shards: Shards) -> World {
+    let mut world = World::divided(seed, shards, |_| ());
     let user = |name: &str| {
         let (user, role) = (name.to_owned(), name.to_owned());
         let add = UserChange::AddUser { name: user.clone(), password: None };
@@ -92,6 +108,28 @@ fn a_lease_needs_permission_for_its_keys_in_other_shards() {
     for change in user(ROOT).into_iter().chain(user("u")).chain([permit, UserChange::Enable]) {
         assert_eq!(world.ask(1, Command::Propose(Change::Users(Caller::Member, change))), Reply::Completed);
     }
+    world
+}
+
+// Guarantee (shards): A lease needs only the shards of its own keys, also for a user who is not root.
+#[test]
+fn leases_go_on_without_another_shard() {
+    let mut world = with_users(6, &[("", &[1, 2, 3]), ("f", &[4])]);
+    world.crash(4);
+    world.run(5_000);
+    let grant = Operation::LeaseGrant { id: 7, ttl_seconds: 600 };
+    let puts = ["a1", "a2", "b", "c1", "c2", "d"].map(|key| put(key, 7));
+    for operation in [grant].into_iter().chain(puts).chain([Operation::LeaseRevoke { id: 7 }]) {
+        let reply = world.ask(5, Command::Propose(Change::Guarded(Caller::certified("u"), operation)));
+        assert!(matches!(reply, Reply::Applied { outcome: Ok(_), .. }), "{reply:?}");
+    }
+}
+
+// Guarantee (shards): A user can revoke a lease, or attach a key to it, only with permission for
+// its keys in all shards.
+#[test]
+fn a_lease_needs_permission_for_its_keys_in_other_shards() {
+    let mut world = with_users(4, SPREAD);
     let mut is_done = |name, operation| match world
         .ask(5, Command::Propose(Change::Guarded(Caller::certified(name), operation)))
     {
@@ -104,6 +142,18 @@ fn a_lease_needs_permission_for_its_keys_in_other_shards() {
     assert!(!is_done("u", put("b", 7)) && !is_done("u", Operation::LeaseRevoke { id: 7 }));
     assert!(is_done(ROOT, put("g", 0)) && is_done("u", Operation::LeaseRevoke { id: 7 }));
     assert_eq!(world.list(5, KeyRange::all()).count, 1);
+
+    // After a restart, a member does not know where the keys of a lease are.
+    let guarded = |name, operation| Command::Propose(Change::Guarded(Caller::certified(name), operation));
+    world.ask(1, guarded(ROOT, Operation::LeaseGrant { id: 8, ttl_seconds: 600 }));
+    (0..10).for_each(|_| _ = world.ask(1, guarded(ROOT, put("h", 8))));
+    (0..10).for_each(|_| _ = world.ask(1, guarded(ROOT, put("i", 0))));
+    world.crash(5);
+    world.start(5);
+    world.run(3_000);
+    for _ in 0..2 {
+        assert_eq!(world.ask(5, guarded("u", put("b", 8))), Reply::Denied(AuthError::Denied));
+    }
 
     // A transaction without permission holds up no change of its keys.
     let (began, leader) = (world.cluster.now, world.leader());

@@ -1,11 +1,14 @@
 //! Clusters whose keys are divided into shards.
 
+mod abandonment;
 mod backups;
 mod copies;
 mod decisions;
 mod force;
 mod members;
+mod planner;
 mod requests;
+mod soundness;
 mod truncation;
 mod watches;
 
@@ -54,6 +57,14 @@ impl World {
         members.iter().for_each(|id| world.start(id.0));
         world.leader();
         world
+    }
+
+    /// Sixty shards from `k00` to `k59`, which members 1 to 4 hold in turns.
+    fn finely_divided(seed: u64) -> World {
+        const HOLDERS: [&[u64]; 4] = [&[1, 2, 3], &[2, 3, 4], &[1, 3, 4], &[1, 2, 4]];
+        let shard =
+            |rank: usize| (if rank == 0 { "" } else { &*format!("k{rank:02}").leak() }, HOLDERS[rank % 4]);
+        World::divided(seed, &Vec::from_iter((0..60).map(shard)), |_| ())
     }
 
     fn divided(seed: u64, shards: Shards, configure: impl FnOnce(&mut ShardingConfig)) -> World {
@@ -174,6 +185,20 @@ impl World {
             Reply::Read { answer: Ok(Answer::Range(response)), .. } => response,
             reply => panic!("expected keys, found {reply:?}"),
         }
+    }
+
+    /// Runs until a condition holds. Returns the messages between replicas that were sent meanwhile.
+    #[track_caller]
+    fn traffic_until(&mut self, expected: &str, holds: impl Fn(&World) -> bool) -> Vec<Message> {
+        let (deadline, mut sent) = (self.cluster.now + Duration::from_secs(60), BTreeMap::new());
+        while !holds(self) {
+            assert!(self.cluster.now < deadline, "expected within a minute: {expected}");
+            for it in self.cluster.network.iter().filter(|it| matches!(it.message, Message::Shards(_))) {
+                sent.entry(it.id).or_insert_with(|| it.message.clone());
+            }
+            self.cluster.advance();
+        }
+        sent.into_values().collect()
     }
 
     /// Proposes a plan through the leader.

@@ -232,3 +232,35 @@ fn the_bounds_of_a_range_are_cut_for_a_call() {
     };
     assert_eq!(found.count, 1);
 }
+
+// Guarantee (shards): A range with a filter or an order moves about its answer between the members.
+#[test]
+fn replicas_filter_and_sort_their_own_keys() {
+    let mut world = World::divided(6, SPREAD, |_| ());
+    for key in (0..90).map(|number| format!("{}{number}", ["a", "d", "g"][number % 3])) {
+        let put = PutRequest { key: key.into(), value: vec![0; 1_000].into(), ..PutRequest::default() };
+        world.change(5, Operation::Put(put));
+    }
+    world.run(1_500);
+    let (all, newest) =
+        (RangeRequest { range: KeyRange::all(), ..Default::default() }, world.replica(5).revision());
+    let sorted = RangeRequest {
+        limit: 1,
+        sort_order: SortOrder::Descend,
+        sort_target: SortTarget::Mod,
+        ..all.clone()
+    };
+    for request in [sorted, RangeRequest { min_mod_revision: newest, ..all }] {
+        let id = world
+            .send(5, Command::Read { query: Query::Range(request), consistency: Consistency::Linearizable });
+        let sent = world.traffic_until("an answer", |world| world.cluster.reply(id).is_some());
+        let Reply::Read { answer: Ok(Answer::Range(found)), .. } = world.wait(id) else {
+            panic!("expected keys")
+        };
+        assert_eq!(
+            (Vec::from_iter(found.kvs.iter().map(|kv| &kv.key[..])), found.count),
+            (vec![&b"g89"[..]], 90)
+        );
+        assert!(sent.iter().map(shard_bytes).sum::<usize>() < 9_000);
+    }
+}

@@ -10,7 +10,7 @@ impl World {
         self.group(id).raft().log().base().index
     }
 
-    fn snapshots(&self) -> u64 {
+    pub(super) fn snapshots(&self) -> u64 {
         self.cluster.notes.get("raft.snapshot_installed").copied().unwrap_or(0)
     }
 

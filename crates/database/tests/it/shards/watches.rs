@@ -12,13 +12,13 @@ use super::*;
 
 /// A client's stream of watches at one member.
 #[derive(Clone, Copy)]
-struct Client {
+pub(super) struct Client {
     node: u64,
     stream: RequestId,
 }
 
 impl Client {
-    fn at(node: u64) -> Client {
+    pub(super) fn at(node: u64) -> Client {
         Client { node, stream: RequestId(1 << 40 | node) }
     }
 
@@ -26,7 +26,7 @@ impl Client {
         world.send(self.node, Command::Watch { stream: self.stream, control });
     }
 
-    fn watch(self, world: &mut World, id: WatchId, range: KeyRange, start_revision: Revision) {
+    pub(super) fn watch(self, world: &mut World, id: WatchId, range: KeyRange, start_revision: Revision) {
         let create = WatchCreate { id, range, start_revision, prev_kv: true, ..WatchCreate::default() };
         self.control(world, WatchControl::Create(create));
     }
@@ -60,7 +60,7 @@ impl Client {
     }
 
     #[track_caller]
-    fn expect(self, world: &mut World, watch: WatchId, events: &str) {
+    pub(super) fn expect(self, world: &mut World, watch: WatchId, events: &str) {
         world.run_until(events, |world| self.seen(world, watch).len() >= events.len());
         assert_eq!(self.seen(world, watch), events);
     }
@@ -73,7 +73,7 @@ impl Client {
         self.outputs(world).filter_map(progress).collect()
     }
 
-    fn ends(self, world: &World) -> Vec<(WatchId, WatchEnd)> {
+    pub(super) fn ends(self, world: &World) -> Vec<(WatchId, WatchEnd)> {
         let end = |output: &WatchOutput| match output {
             WatchOutput::Canceled { id, reason, .. } => Some((*id, reason.clone())),
             _ => None,
@@ -436,4 +436,24 @@ fn an_event_that_is_larger_than_a_frame_travels_in_pieces() {
     client.expect(&mut world, 0, "a");
     let event = &client.batches(&world, 0).next().unwrap()[0];
     assert!(event.kv.value == value(2) && event.prev_kv.as_ref().unwrap().value == value(1));
+}
+
+// Guarantee (shards): A watch from an old revision costs calls for each member, not for each shard.
+#[test]
+fn the_history_of_many_shards_takes_few_calls() {
+    for silent in [None, Some(2)] {
+        let mut world = World::finely_divided(1);
+        let keys = Vec::from_iter((0..60).rev().map(|rank| format!("k{rank:02}")));
+        keys.iter().for_each(|key| _ = world.change(1, put(key.clone(), 0)));
+        world.elect(1);
+        world.run(1_000);
+        silent.into_iter().for_each(|id| world.crash(id));
+        let client = Client::at(5);
+        client.watch(&mut world, 1, KeyRange::all(), 1);
+        let sent = world.traffic_until("all events", |world| client.seen(world, 1) == keys.join(" "));
+        // A frame may have several calls, but its text names only the first one.
+        let calls = sent.iter().filter(|message| format!("{message:?}").contains("events from"));
+        let (count, bytes) = calls.fold((0, 0), |sum, call| (sum.0 + 1, sum.1 + shard_bytes(call)));
+        assert!((1..=5).contains(&count) && bytes < 1_000, "{count} calls with {bytes} bytes");
+    }
 }

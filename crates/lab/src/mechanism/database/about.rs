@@ -26,6 +26,7 @@ pub(super) static ABOUT: About = About {
         "a forced new cluster, and a restore, while old members keep running",
         "permissions that are granted and revoked meanwhile",
         "shards that are split, merged and moved meanwhile, and the loss of one copy at a time",
+        "replicas that apply slowly, and keys that outgrow the quota of a member",
     ],
     parameters: &[
         Parameter::integer("nodes", 3, 1..=9, "Nodes of the cluster; a hunt draws 1 to 9 if it is not set."),
@@ -93,6 +94,7 @@ pub(super) static ABOUT: About = About {
         "shards.moves",
         "shards.changes of copies",
         "shards.repairs",
+        "shards.changes of the mode",
         "note.decision outdated",
         "users.changes",
         "users.requests denied",

@@ -14,6 +14,7 @@ use super::run_config::{LONG, Load, Mix, NEVER, RunConfig, room_for};
 use super::scenario;
 use super::shards::Layout;
 use super::sizes::Sizes;
+use super::strain::Strain;
 
 /// In one of this many short runs, stores persist only on request.
 const LAZY_WORLDS_BETWEEN: u64 = 4;
@@ -69,6 +70,8 @@ impl RunConfig {
         }
         if Illness::of(plan).is_some() {
             Illness::configure(&mut config);
+        } else if Strain::of(plan).is_some() {
+            Strain::configure(&mut config);
         } else if plan.safety >= LONG {
             config.load.extend_to(plan.safety);
         }

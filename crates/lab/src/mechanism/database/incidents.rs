@@ -17,6 +17,7 @@ use super::driver::{Backup, DirectoryCopy, Driver, Start, votes};
 use super::nodes::Nodes;
 use super::operator::{Operator, VOTERS_MIN};
 use super::scenario::Scenario;
+use super::shards::disasters::{self, LostMajority};
 
 /// The incidents of a run.
 pub struct Incidents {
@@ -77,7 +78,9 @@ impl Incidents {
             (Scenario::Replacement, Stage::Calm) => self.copy(view, driver, operator),
             (Scenario::LostMember, Stage::Calm) => self.lose(driver, operator),
             (Scenario::ForcedNewCluster, Stage::Calm) => self.force(view, driver, operator, clients),
+            (Scenario::LostMajority, Stage::Calm) => self.lose_majority(view, driver, operator),
             (Scenario::Restore, Stage::Calm) => self.back_up(view, operator),
+
             (Scenario::Takeover, Stage::Calm) => self.lose_voter(view, driver, operator),
             (_, Stage::Copied(node, copy)) => self.strike(node, copy, driver, operator),
             (_, Stage::Repairing(node)) => self.await_repair(view, node, driver, operator),
@@ -100,7 +103,7 @@ impl Incidents {
             return Stage::Calm;
         }
         let node = operator.members[0];
-        let store = Backup(view.replica(node).expect("a settled member is up").view());
+        let store = Backup { view: view.replica(node).expect("a settled member is up").view(), pages: None };
         Stage::Copied(node, Box::new(driver.copy(view, node, &store)))
     }
 
@@ -253,11 +256,25 @@ impl Incidents {
         Stage::Over
     }
 
+    fn lose_majority(&mut self, view: &dyn Nodes, driver: &mut Driver, operator: &mut Operator) -> Stage {
+        let loss = disasters::lose_majority(view, &operator.members, &mut self.draw)
+            .filter(|_| !operator.has_work());
+        let Some(LostMajority { lost, forced, survivors }) = loss else { return Stage::Calm };
+        operator.members.retain(|member| !lost.contains(member));
+        lost.into_iter().for_each(|node| driver.retire(node));
+        driver.restart(forced, Start::ForcedWith(survivors));
+        Stage::Over
+    }
+
     fn back_up(&mut self, view: &dyn Nodes, operator: &Operator) -> Stage {
         let replica = view.replica(*self.draw.pick(&operator.members));
         let Some(replica) = replica.filter(|replica| replica.point().index.0 > 0) else { return Stage::Calm };
+        let pages = replica.is_divided().then(|| disasters::pages(view, &operator.members, replica));
+        if pages == Some(None) {
+            return Stage::Calm;
+        }
         self.next_at = view.time() + self.draw.duration(Duration::ZERO, Duration::from_secs(2));
-        Stage::BackedUp(Box::new(Backup(replica.view())))
+        Stage::BackedUp(Box::new(Backup { view: replica.view(), pages: pages.flatten() }))
     }
 
     /// Restores a majority under the old names. The other members keep running with their old data.
@@ -268,6 +285,9 @@ impl Incidents {
         operator: &mut Operator,
         clients: &mut Clients<Node>,
     ) -> Stage {
+        if backup.pages.is_some() {
+            driver.count("shards.divided clusters restored");
+        }
         let mut members = operator.members.clone();
         members.retain(|node| driver.is_current(*node));
         let configuration = Configuration::of(members.iter().copied());

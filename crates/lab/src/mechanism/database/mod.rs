@@ -48,6 +48,13 @@
 //! - when the faults are over, every shard has all its copies again, and every member can read and
 //!   write every key.
 //!
+//! Some of these clusters are backed up and restored, or lose most voters and are forced. In others
+//! the operator leaves the shards to the cluster's planner. Their members apply at different speeds
+//! under a flood of puts, or have quotas and a bad link while the keys grow:
+//! - most replicas of each shard are at most four seconds behind;
+//! - no member is full while the cluster is below 60 % of its quotas;
+//! - plans stop when the load is steady.
+//!
 //! # Sizes
 //! A quarter of the worlds without incidents have the server's default times and limits, mostly
 //! scaled down together. Clients send bursts of values up to the largest request. Links, disks and
@@ -70,8 +77,8 @@
 //! # What is left out
 //! Runs have no loss of data without a peer as a witness, since such a loss cannot be noticed. The
 //! expiry of tokens and the permissions of watches are the work of the server alone. One hash
-//! stands in for the checksums of the engine on disk. A divided cluster is neither forced nor
-//! backed up; the backup of a whole one is restored into shards.
+//! stands in for the checksums of the engine on disk. A divided cluster is forced only where that
+//! loses no committed entry, and no shard is given up.
 
 mod about;
 mod administration;
@@ -101,6 +108,7 @@ mod run_config;
 mod scenario;
 mod shards;
 mod sizes;
+mod strain;
 mod subject;
 mod users;
 mod watchers;
@@ -119,6 +127,7 @@ use planted::Planted;
 use scenario::Scenario;
 use shards::Layout;
 use sizes::Sizes;
+use strain::Strain;
 
 pub use disk::WalFormat;
 #[allow(deprecated)]
@@ -228,8 +237,12 @@ impl Mechanism for DatabaseMechanism {
             // Without notices, members never learn that the others can read changes of users.
             plan.network.link_notice.get_or_insert(Delay::micros(200, 100_000));
         }
+        let chooses_all =
+            settings.keeps("partition") && !settings.is_given(SHARDS) && !settings.is_given(COPIES);
         if is_free && Illness::FAULTS.iter().all(|kind| settings.keeps(kind)) && Illness::is_drawn(plan) {
             Illness::impose(plan, None);
+        } else if let Some(burden) = Strain::drawn(plan).filter(|_| is_free && chooses_all) {
+            Strain::impose(plan, burden);
         } else if let Some(scale) = Sizes::draw_scale(plan).filter(|_| is_free && !plan.heal.is_zero()) {
             Sizes::impose(plan, scale);
         }

@@ -59,8 +59,10 @@ enum Task {
 
 /// Whether the operator of a plan has a list of changes from the beginning.
 pub fn changes_members(plan: &Plan) -> bool {
-    let has_incidents =
-        matches!(Scenario::of(plan), Scenario::Replacement | Scenario::LostMember | Scenario::Takeover);
+    let has_incidents = matches!(
+        Scenario::of(plan),
+        Scenario::Replacement | Scenario::LostMember | Scenario::LostMajority | Scenario::Takeover
+    );
     plan.nodes >= NODES_MIN && plan.workload.is_multiple_of(2) && !has_incidents
 }
 

@@ -13,6 +13,9 @@ pub const UNIQUE_REVISIONS: &str = "no revision is used twice";
 pub const DECISIONS: &str = "shards decide as one store";
 pub const DURABLE_SHARDS: &str = "the log forgets only what most replicas have";
 pub const LAST_REPLICA: &str = "the last running replica is not removed";
+pub const BOUNDED_LAG: &str = "writers do not outrun the replicas";
+pub const SPREAD: &str = "no member is full while the cluster has room";
+pub const PLANS_STOP: &str = "plans stop when the load is steady";
 pub const PROGRESS: &str = "a node's state does not go back";
 pub const ADMISSION: &str = "only members that have lost data are refused";
 pub const VOTES: &str = "only an observer with the log gets a vote";
@@ -67,6 +70,12 @@ pub const PROPERTIES: &[Property] = properties![
     new(DURABLE_SHARDS, "the shard map"),
     /// Each shard of a removed member has another replica that has run since the request.
     new(LAST_REPLICA, "the shard map"),
+    /// Most replicas of each shard apply an entry within four seconds, however slow they are.
+    new(BOUNDED_LAG, "the pace of writers"),
+    /// With the planner on, no member reaches its quota while all together are below 60 % of theirs.
+    new(SPREAD, "the planner"),
+    /// With the planner on, a load that has stopped growing soon leads to no further plans.
+    new(PLANS_STOP, "the planner"),
     /// After a restart, a node serves every entry that it had served before and had in its log.
     new(PROGRESS, "etcd API guarantees"),
     /// Peers admit every member that has all its data, however often it has crashed.

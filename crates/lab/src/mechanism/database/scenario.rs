@@ -8,6 +8,8 @@ use std::time::Duration;
 use synod_database::VOTERS_MAX;
 use synod_sim::{FaultKind, Plan, Stream};
 
+/// The upper bits of the workload of a plan with shards. The layout follows them.
+pub const SHARDS_MARK: u64 = 0x5a_4d5e;
 /// The incidents of a run need this much time.
 const LENGTH_MIN: Duration = Duration::from_secs(8);
 /// One in this many worlds has users.
@@ -29,6 +31,8 @@ pub enum Scenario {
     LostMember,
     /// One member is started as a new cluster.
     ForcedNewCluster,
+    /// Most voters of a divided keyspace are lost, and one of the other members is forced.
+    LostMajority,
     /// A majority is restored from a backup, and the other members keep running.
     Restore,
     /// Voters are lost one after the other, and observers take their votes.
@@ -38,7 +42,11 @@ pub enum Scenario {
 impl Scenario {
     /// The scenario of a plan.
     pub fn of(plan: &Plan) -> Scenario {
-        if plan.tolerance.lost_max == 0 { Scenario::drawn(plan) } else { Scenario::Ordinary }
+        match Scenario::drawn(plan) {
+            _ if plan.tolerance.lost_max > 0 => Scenario::Ordinary,
+            Scenario::ForcedNewCluster if has_shards(plan) => Scenario::LostMajority,
+            drawn => drawn,
+        }
     }
 
     /// The scenario that a hunt draws for a plan.
@@ -72,4 +80,9 @@ impl Scenario {
     pub fn ends_cluster(self) -> bool {
         matches!(self, Scenario::ForcedNewCluster | Scenario::Restore)
     }
+}
+
+/// Whether the keyspace of a plan is divided.
+pub fn has_shards(plan: &Plan) -> bool {
+    plan.workload >> 40 == SHARDS_MARK
 }

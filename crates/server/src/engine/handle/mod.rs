@@ -27,7 +27,7 @@ use bytes::Bytes;
 use synod_database::auth::{AuthError, AuthState, Caller, Rights, UserChange};
 use synod_database::change::Change;
 use synod_database::node::{Command, Refusal, Reply};
-use synod_database::shard_map::Plan;
+use synod_database::shard_map::{Abandonment, AutoMode, Plan, ShardChange};
 use synod_database::{LeaseTime, MemberChange, MembershipAction, Query, Tally};
 use synod_database::{maintenance, query};
 use synod_datadir::{MemberConfig, StoreView};
@@ -38,7 +38,7 @@ use synod_storage::mvcc::{
     TxnResponse,
 };
 use synod_transport::Transport;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::oneshot;
 
 use self::calls::{Call, MeasuredRange};
 use self::gather::GatheredRange;
@@ -489,30 +489,16 @@ impl MemberApi for MemberHandle {
     }
 
     fn snapshot(&self, format: SnapshotFormat) -> Result<Pieces, RequestError> {
-        self.shared.alarms.check_read()?;
-        let busy = |_| RequestError::TooManyRequests;
-        let permit = Arc::clone(&self.shared.store.snapshots).try_acquire_owned().map_err(busy)?;
-        let view = self.shared.view()?;
-        let (pieces, receiver) = mpsc::channel(1);
-        let handle = self.clone();
-        let (metrics, began) = (Arc::clone(&self.shared.metrics), Instant::now());
-        background::spawn("synod-copy", move || {
-            let write = |piece| {
-                let is_taken = pieces.blocking_send(Ok(piece)).is_ok();
-                metrics.rpc.streams().snapshot_responses.add(u64::from(is_taken));
-                is_taken
-            };
-            // Without an error, the client would take the pieces so far for the whole snapshot.
-            let copied = background::catch_panic(|| snapshots::save(handle, &view, format, write))
-                .unwrap_or_else(|panic| Err(RequestError::Internal(format!("the copy failed: {panic}"))));
-            metrics.backup_seconds.observe(began.elapsed().as_secs_f64());
-            if let Err(error) = copied {
-                // The receiver may be gone.
-                let _ = pieces.blocking_send(Err(error));
-            }
-            drop(permit);
-        })?;
-        Ok(receiver)
+        self.begin_snapshot(format, None)
+    }
+
+    fn snapshot_without(
+        &self,
+        format: SnapshotFormat,
+        planned: u64,
+        ranks: &[usize],
+    ) -> Result<Pieces, RequestError> {
+        self.begin_snapshot(format, Some((planned, ranks)))
     }
 
     async fn defragment(&self) -> Result<(), RequestError> {
@@ -681,11 +667,28 @@ impl MemberApi for MemberHandle {
     }
 
     async fn cut_keys(&self, span: Span, pieces: usize) -> Result<Vec<Bytes>, RequestError> {
-        self.find_cuts(span, pieces).await
+        self.read_span(span, move |view, span| view.cut_keys(span, pieces)).await
+    }
+
+    async fn sample_keys(&self, span: Span, pieces: usize) -> Result<Vec<Bytes>, RequestError> {
+        self.read_span(span, move |view, span| Ok(view.census(span, Vec::new())?.quantiles(span, pieces)))
+            .await
+    }
+
+    async fn auto_mode(&self, mode: Option<AutoMode>) -> Result<AutoMode, RequestError> {
+        self.use_auto_mode(mode).await
+    }
+
+    async fn abandon_shard(&self, order: Abandonment) -> Result<(), RequestError> {
+        self.propose_abandonment(order).await
+    }
+
+    fn outlook(&self) -> Option<crate::proto::summary::Outlook> {
+        self.describe_outlook()
     }
 
     async fn plan_shards(&self, plan: Plan) -> Result<(), RequestError> {
-        self.propose_plan(plan).await
+        self.propose_shards(ShardChange::Plan(plan)).await
     }
 }
 

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use synod_database::backup::PageOrder;
 use synod_database::node::{Job, Reply};
-use synod_database::shard_map::ShardError;
+use synod_database::shard_map::{ShardError, SpanSet};
 use synod_datadir::StoreView;
 use synod_storage::kv::Span;
 use synod_storage::mvcc::{CopyCursor, CopyPage, Revision, StoreError};
@@ -26,17 +26,19 @@ pub(crate) struct Pages {
     handle: MemberHandle,
     runtime: Runtime,
     order: PageOrder,
+    /// The keys that are left out.
+    lost: SpanSet,
     compacted: Revision,
     revision: Revision,
 }
 
 impl Pages {
-    pub fn new(handle: MemberHandle, view: &StoreView) -> Result<Pages, RequestError> {
+    pub fn new(handle: MemberHandle, view: &StoreView, lost: SpanSet) -> Result<Pages, RequestError> {
         let runtime = Builder::new_current_thread().build();
         let runtime =
             runtime.map_err(|error| RequestError::Internal(format!("cannot start a runtime: {error}")))?;
         let (compacted, revision) = (view.compacted(), view.revision());
-        Ok(Pages { handle, runtime, order: PageOrder::new(compacted, revision), compacted, revision })
+        Ok(Pages { handle, runtime, order: PageOrder::new(compacted, revision), lost, compacted, revision })
     }
 
     /// The next page; `None` after the last one.
@@ -65,18 +67,28 @@ impl Pages {
 
     fn ask(&self, wanted: &(Span, CopyCursor)) -> Result<(Bytes, CopyPage), RequestError> {
         let ((span, cursor), compacted, until) = (wanted.clone(), self.compacted, self.revision);
-        let job = |id| Job::BackupPage { id, span, cursor, compacted, until };
-        let Reply::BackupPage { page, .. } = self.runtime.block_on(self.handle.ask_replica(job))? else {
-            return Err(unexpected_reply());
+        // A page ends where lost keys begin or end.
+        let bytes = match self.lost.spans().iter().find(|lost| lost.overlaps(&span)) {
+            Some(lost) if lost.start <= span.start => {
+                CopyPage::empty(&span.intersection(lost), &cursor, until)
+            }
+            lost => {
+                let span = Span { end: lost.map(|lost| lost.start.clone()).or(span.end), ..span };
+                let job = |id| Job::BackupPage { id, span, cursor, compacted, until };
+                match self.runtime.block_on(self.handle.ask_replica(job))? {
+                    Reply::BackupPage { page, .. } => page?,
+                    _ => return Err(unexpected_reply()),
+                }
+            }
         };
-        let bytes = page?;
         let page = CopyPage::of(&bytes)?;
         Ok((bytes, page))
     }
 
     fn unreachable(&self, span: &Span) -> RequestError {
         RequestError::Refused(format!(
-            "no replica gives the keys from \"{}\" on as of revision {}. Start a member that holds them. If \
+            "no replica gives the keys from \"{}\" on as of revision {}. Start a member that holds them, or \
+             save the other shards with `synod snapshot save --without-lost-shards`. If \
              there is no leader, take the snapshot from a member with a lower revision",
             span.start.escape_ascii(),
             self.revision

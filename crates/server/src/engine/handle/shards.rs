@@ -1,22 +1,30 @@
 //! The member's side of the service Shards: its figures for each shard, cuts, and plans.
 
 use std::collections::BTreeSet;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use serde_json::{Value, json};
 use synod_database::change::Change;
 use synod_database::node::{Command, Refusal, Reply};
-use synod_database::shard_map::{Plan, Shard, ShardChange, ShardError, ShardMap};
+use synod_database::shard_map::{Abandonment, AutoMode, Shard, ShardChange, ShardError, ShardMap};
+use synod_datadir::StoreView;
 use synod_machine::NodeId;
 use synod_storage::kv::Span;
-use synod_storage::mvcc::{HistoryLimits, KeyRange, Revision, StoreError};
+use synod_storage::mvcc::{HistoryLimits, KeyRange, RangeRequest, Revision, StoreError};
 
 use super::{MemberHandle, read_view};
+use crate::engine::inspect::shorten;
 use crate::engine::state::clients::ClientResponse;
 use crate::engine::state::shards::{HeldView, LACKS_ROOM, ShardsState};
 use crate::member_api::{Consistency, RequestError};
 use crate::proto::shards as pb;
+use crate::proto::summary::Outlook;
 
+/// A list waits this long for the replica to count the shards. Then it counts them itself.
+const COUNTED_WITHIN: Duration = Duration::from_secs(2);
+/// The characters of a shard's first key that the pages get.
+const KEY_CHARACTERS_MAX: usize = 96;
 /// The rates come from a sample of the newest revisions.
 const SAMPLE_REVISIONS_MAX: Revision = 5_000;
 const SAMPLE_LIMITS: HistoryLimits =
@@ -40,7 +48,7 @@ impl MemberHandle {
             let is_heard = if state.map.is_divided() { state.in_touch.contains(id) } else { is_linked() };
             **id == me || is_heard
         };
-        let shards = map.iter().map(|(span, shard)| {
+        let shards = map.iter().enumerate().map(|(rank, (span, shard))| {
             let (replicas, target) =
                 if map.is_divided() { (&shard.replicas, &shard.target) } else { (&all, &all) };
             pb::Shard {
@@ -48,7 +56,8 @@ impl MemberHandle {
                 target: target.iter().map(|id| id.0).collect(),
                 in_touch: replicas.union(target).filter(is_in_touch).map(|id| id.0).collect(),
                 held: held.holds_span(&span),
-                copy: (!held.holds_span(&span) && shard.names(me)).then(|| describe_copy(&state, shard)),
+                copy: (!held.holds_span(&span) && shard.names(me))
+                    .then(|| describe_copy(&state, (&map, rank))),
                 start: span.start,
                 ..pb::Shard::default()
             }
@@ -73,23 +82,97 @@ impl MemberHandle {
             return Ok(list);
         }
         let past = shared.shards.past_revisions.oldest();
-        let view = held.view.clone();
-        let measured =
-            read_view(view, true, move |_| measure(&held, &map, past, &mut list.shards).map(|()| list));
+        let (view, bytes) = (held.view.clone(), self.counted_bytes(&map).await);
+        let measured = read_view(view, true, move |_| {
+            measure(&held, &map, (bytes, past), &mut list.shards).map(|()| list)
+        });
         Ok(measured.await?.response)
     }
 
-    pub(crate) async fn find_cuts(&self, span: Span, pieces: usize) -> Result<Vec<Bytes>, RequestError> {
+    /// The bytes of each shard in this store, if they are known without a census.
+    async fn counted_bytes(&self, map: &ShardMap) -> Option<Vec<u64>> {
+        if !map.is_divided() {
+            return (map.shards.len() == 1).then(|| vec![self.shared.store.size_bytes()]);
+        }
+        let mut states = self.shared.shards.state.subscribe();
+        let counted = states.wait_for(|state| state.map.planned >= map.planned && state.bytes.is_some());
+        let state = tokio::time::timeout(COUNTED_WITHIN, counted).await.ok()?.ok()?;
+        let is_alike = state.map.iter().map(|(span, _)| span).eq(map.iter().map(|(span, _)| span));
+        state.bytes.clone().filter(|_| is_alike)
+    }
+
+    /// Reads a span that this member must hold, on another thread.
+    pub(crate) async fn read_span(
+        &self,
+        span: Span,
+        read: impl FnOnce(&StoreView, &Span) -> Result<Vec<Bytes>, StoreError> + Send + 'static,
+    ) -> Result<Vec<Bytes>, RequestError> {
         self.shared.alarms.check_read()?;
         let held = self.shared.held_view()?;
         if !held.holds_span(&span) {
             return Err(ShardError::NotHeld.into());
         }
-        Ok(read_view(held.view, true, move |view| view.cut_keys(&span, pieces)).await?.response)
+        Ok(read_view(held.view, true, move |view| read(view, &span)).await?.response)
     }
 
-    pub(crate) async fn propose_plan(&self, plan: Plan) -> Result<(), RequestError> {
-        let change = Change::Shards(self.caller.clone(), ShardChange::Plan(plan));
+    pub(crate) async fn use_auto_mode(&self, new: Option<AutoMode>) -> Result<AutoMode, RequestError> {
+        if let Some(mode) = new {
+            return self.propose_shards(ShardChange::Auto(mode)).await.map(|()| mode);
+        }
+        self.wait_for(Consistency::Linearizable).await?;
+        Ok(self.shared.shards.state().auto)
+    }
+
+    pub(crate) async fn propose_abandonment(&self, order: Abandonment) -> Result<(), RequestError> {
+        self.wait_for(Consistency::Linearizable).await?;
+        let state = self.shared.shards.state();
+        if state.map.planned != order.after {
+            return Err(ShardError::MapChanged.into());
+        } else if !state.outlook.lost.contains(&(order.rank as usize)) {
+            return Err(ShardError::NotLost.into());
+        }
+        self.propose_shards(ShardChange::Abandon(order)).await
+    }
+
+    pub(crate) fn describe_outlook(&self) -> Option<Outlook> {
+        let state = Some(self.shared.shards.state()).filter(|state| state.map.is_divided())?;
+        let (seen, mut outlook) = (&state.outlook, Outlook::default());
+        if let Some((reason, wait)) = &seen.next_step {
+            (outlook.next_step, outlook.next_step_seconds) = (reason.text(&self.namer()), wait.as_secs());
+        }
+        (outlook.auto, outlook.behind) =
+            (state.auto.to_string(), seen.behind.iter().map(|id| id.0).collect());
+        (outlook.is_cut_off, outlook.votes_in_one_zone) = (seen.is_cut_off, seen.votes_in_one_zone as u32);
+        Some(outlook)
+    }
+
+    /// The shards with their figures, for the Cluster page; `None` while the keyspace is whole.
+    pub(super) fn describe_keyspace(&self) -> Option<Value> {
+        let (state, name) =
+            (Some(self.shared.shards.state()).filter(|state| state.map.is_divided())?, self.namer());
+        let names = |members: &BTreeSet<NodeId>| members.iter().copied().map(&name).collect::<Value>();
+        let shards = state.map.shards.iter().enumerate().map(|(rank, shard)| {
+            let load = state.outlook.loads.get(rank).and_then(Option::as_ref);
+            json!({
+                "start": shorten(&shard.start, KEY_CHARACTERS_MAX),
+                "bytes": load.map(|load| load.bytes),
+                "changes": load.map(|load| load.changes),
+                "replicas": names(&shard.replicas),
+                "target": names(&shard.target),
+            })
+        });
+        Some(json!({ "auto": state.auto.to_string(), "shards": shards.collect::<Value>() }))
+    }
+
+    fn namer(&self) -> impl Fn(NodeId) -> String {
+        let names = self.names();
+        move |id| {
+            names.iter().find(|it| it.0 == id.0).map_or_else(|| format!("{:x}", id.0), |it| it.1.clone())
+        }
+    }
+
+    pub(crate) async fn propose_shards(&self, change: ShardChange) -> Result<(), RequestError> {
+        let change = Change::Shards(self.caller.clone(), change);
         match self.ask(Command::Propose(change)).await {
             Some(ClientResponse::Reply(Reply::Refused(Refusal::Outdated(member)))) => {
                 Err(ShardError::OutdatedMember(member).into())
@@ -100,7 +183,10 @@ impl MemberHandle {
 }
 
 /// The progress of a shard that this member shall hold, and lacks.
-fn describe_copy(state: &ShardsState, shard: &Shard) -> pb::Copy {
+fn describe_copy(state: &ShardsState, (map, rank): (&ShardMap, usize)) -> pb::Copy {
+    let shard: &Shard = &map.shards[rank];
+    // The store's count is in the unit of the shard's size, and survives a restart.
+    let counted = state.bytes.as_ref().filter(|_| state.map.planned == map.planned).map(|bytes| bytes[rank]);
     let progress = state.copies.iter().find(|copy| copy.start == shard.start);
     let obstacle = if state.lacks_room {
         LACKS_ROOM
@@ -109,19 +195,27 @@ fn describe_copy(state: &ShardsState, shard: &Shard) -> pb::Copy {
     } else {
         ""
     };
-    pb::Copy { copied_bytes: progress.map_or(0, |copy| copy.bytes), obstacle: obstacle.to_owned() }
+    pb::Copy {
+        copied_bytes: progress.map_or(0, |copy| counted.unwrap_or(copy.bytes)),
+        obstacle: obstacle.to_owned(),
+    }
 }
 
-/// Adds the figures of the held shards. `past` is a recent time with its revision.
+/// Adds the figures of the held shards. `bytes` are those that are known, and `past` is a recent time
+/// with its revision.
 fn measure(
     held: &HeldView,
     map: &ShardMap,
-    past: Option<(Instant, Revision)>,
+    (bytes, past): (Option<Vec<u64>>, Option<(Instant, Revision)>),
     shards: &mut [pb::Shard],
 ) -> Result<(), StoreError> {
-    for ((span, _), shard) in map.iter().zip(&mut *shards).filter(|(_, shard)| shard.held) {
-        let size = held.view.span_size(&span)?;
-        (shard.keys, shard.bytes) = (size.keys, size.bytes);
+    let starts = || map.shards.iter().map(|shard| shard.start.clone()).collect();
+    let bytes =
+        bytes.map_or_else(|| held.view.census(&Span::ALL, starts()).map(|census| census.bytes()), Ok)?;
+    for (rank, shard) in shards.iter_mut().enumerate().filter(|(_, shard)| shard.held) {
+        let count =
+            RangeRequest { range: map.span(rank).into(), count_only: true, ..RangeRequest::default() };
+        (shard.keys, shard.bytes) = (held.view.range(&count)?.count.unsigned_abs(), bytes[rank]);
     }
     // The history shows the changes, so applying them has to count nothing.
     let (view, Some((since, revision))) = (&held.view, past) else { return Ok(()) };

@@ -1,16 +1,21 @@
 //! Takes a snapshot while the member serves, and hashes one that was saved.
 
 use std::path::Path;
+use std::sync::Arc;
+use std::time::Instant;
 
 use bytes::Bytes;
 use synod_database::held_keys_of;
+use synod_database::shard_map::{ShardError, ShardMap, SpanSet};
 use synod_datadir::etcd_files::{ExportError, export, export_changes};
 use synod_datadir::{RestoreError, StoreView, snapshot_file};
 use synod_storage::mvcc::{Revision, RevisionHash};
+use tokio::sync::mpsc;
 
 use super::pages::Pages;
 use super::{MemberHandle, fold};
-use crate::member_api::{HashKv, RequestError, SnapshotFormat};
+use crate::engine::background;
+use crate::member_api::{HashKv, Pieces, RequestError, SnapshotFormat};
 
 /// The hash of the keys in a snapshot or in a file of etcd, up to `revision` (0 for the newest), as
 /// a member would give it. The file is unpacked in the directory for temporary files.
@@ -22,19 +27,63 @@ pub fn hash_file(path: &Path, revision: Revision) -> Result<HashKv, RestoreError
     Ok(HashKv { hash: fold(hash), revision: newest, hash_revision: revision, compacted })
 }
 
-/// Passes a snapshot of all keys as of a view to `write`, piece by piece, until that returns
+impl MemberHandle {
+    /// `lost` has the plan and the ranks of the shards to leave out.
+    pub(super) fn begin_snapshot(
+        &self,
+        format: SnapshotFormat,
+        lost: Option<(u64, &[usize])>,
+    ) -> Result<Pieces, RequestError> {
+        self.shared.alarms.check_read()?;
+        let busy = |_| RequestError::TooManyRequests;
+        let permit = Arc::clone(&self.shared.store.snapshots).try_acquire_owned().map_err(busy)?;
+        let view = self.shared.view()?;
+        let lost = lost.map_or_else(|| Ok(SpanSet::default()), |lost| keys_of(&view, lost))?;
+        let (pieces, receiver) = mpsc::channel(1);
+        let handle = self.clone();
+        let (metrics, began) = (Arc::clone(&self.shared.metrics), Instant::now());
+        background::spawn("synod-copy", move || {
+            let write = |piece| {
+                let is_taken = pieces.blocking_send(Ok(piece)).is_ok();
+                metrics.rpc.streams().snapshot_responses.add(u64::from(is_taken));
+                is_taken
+            };
+            // Without an error, the client would take the pieces so far for the whole snapshot.
+            let copied = background::catch_panic(|| save(handle, &view, (format, lost), write))
+                .unwrap_or_else(|panic| Err(RequestError::Internal(format!("the copy failed: {panic}"))));
+            metrics.backup_seconds.observe(began.elapsed().as_secs_f64());
+            if let Err(error) = copied {
+                // The receiver may be gone.
+                let _ = pieces.blocking_send(Err(error));
+            }
+            drop(permit);
+        })?;
+        Ok(receiver)
+    }
+}
+
+/// The keys of the shards with these ranks in the map of a plan.
+fn keys_of(view: &StoreView, (planned, ranks): (u64, &[usize])) -> Result<SpanSet, RequestError> {
+    let map = ShardMap::of(view)?;
+    if map.planned.0 != planned || ranks.iter().any(|rank| *rank >= map.shards.len()) {
+        return Err(ShardError::MapChanged.into());
+    }
+    Ok(ranks.iter().map(|rank| map.span(*rank)).collect())
+}
+
+/// Passes a snapshot of all but the `lost` keys as of a view to `write`, piece by piece, until that returns
 /// `false`. It blocks.
 ///
 /// # Errors
 /// When the store cannot be read, or the keys of other members cannot be fetched.
-pub(crate) fn save(
+fn save(
     handle: MemberHandle,
     view: &StoreView,
-    format: SnapshotFormat,
+    (format, lost): (SnapshotFormat, SpanSet),
     write: impl FnMut(Bytes) -> bool,
 ) -> Result<(), RequestError> {
     let directory = handle.config.data_dir.join("member");
-    let pages = held_keys_of(view)?.map(|_| Pages::new(handle, view)).transpose()?;
+    let pages = held_keys_of(view)?.map(|_| Pages::new(handle, view, lost)).transpose()?;
     match (format, pages) {
         (SnapshotFormat::Synod, pages) => {
             let pages = pages.map(|mut pages| move || Ok(pages.fetch()?.map(|(bytes, _)| bytes)));

@@ -159,9 +159,9 @@ impl MemberHandle {
 }
 
 async fn sum(held: HeldView, (_, (compacted, revision)): Point, keys: SpanSet) -> Result<u64, RequestError> {
-    let add = move |total: u64, span: &_| {
-        held.view.span_sum(span, compacted, revision).map(|sum| total.wrapping_add(sum))
-    };
-    let sum = background::run("synod-hash", move || keys.spans().iter().try_fold(0, add)).await?;
+    let sums = move || held.view.span_sums(keys.spans(), compacted, revision);
+    let sum =
+        background::run("synod-hash", move || sums().map(|all| all.into_iter().fold(0, u64::wrapping_add)))
+            .await?;
     Ok(sum.ok_or_else(|| RequestError::Internal("hashing failed".to_owned()))??)
 }

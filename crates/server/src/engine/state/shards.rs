@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use synod_database::held_keys_of;
-use synod_database::shard_map::{CopyProgress, ShardMap, SpanSet};
+use synod_database::shard_map::{AutoMode, CopyProgress, Reason, ShardLoad, ShardMap, SpanSet};
 use synod_datadir::StoreView;
 use synod_machine::NodeId;
 use synod_storage::kv::Span;
@@ -38,7 +38,7 @@ pub struct Shards {
     pub questions: Questions,
 }
 
-/// A replica's state of the shards. Only the map is always up to date.
+/// A replica's state of the shards. Only the map and the mode are always up to date.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ShardsState {
     pub map: Arc<ShardMap>,
@@ -48,6 +48,24 @@ pub struct ShardsState {
     pub copies: Vec<CopyProgress>,
     /// Whether they wait, because the store is nearly full.
     pub lacks_room: bool,
+    pub auto: AutoMode,
+    /// The bytes of each shard in this store, once they are counted.
+    pub bytes: Option<Vec<u64>>,
+    pub outlook: Arc<ShardsOutlook>,
+}
+
+/// A replica's view of the other replicas and of the planner. Shards are named by rank.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ShardsOutlook {
+    pub loads: Vec<Option<ShardLoad>>,
+    /// The shards that no member in touch holds.
+    pub lost: BTreeSet<usize>,
+    /// The next step with the time until it is due, at the leader.
+    pub next_step: Option<(Reason, Duration)>,
+    /// The other fields are those of [`Outlook`](crate::proto::summary::Outlook).
+    pub behind: BTreeSet<NodeId>,
+    pub is_cut_off: bool,
+    pub votes_in_one_zone: usize,
 }
 
 impl Shards {

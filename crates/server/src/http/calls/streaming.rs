@@ -85,7 +85,7 @@ impl<B: MemberApi> Calls<B> {
             StreamingCall::Range(request)
             | StreamingCall::Record(request)
             | StreamingCall::Observe { request, .. } => self.dispatch.byte_permit(request),
-            StreamingCall::Watch { .. } | StreamingCall::Snapshot(_) => Ok(None),
+            StreamingCall::Watch { .. } | StreamingCall::Snapshot(..) => Ok(None),
         };
         if let Err(status) = &permit {
             return end(http, stream, rpc, status);
@@ -120,9 +120,14 @@ impl<B: MemberApi> Calls<B> {
             StreamingCall::Watch { inbound, requires_leader } => {
                 return self.start_watch(http, stream, rpc, inbound, requires_leader, caller);
             }
-            StreamingCall::Snapshot(format) => caller
-                .transpose()
-                .and_then(|_| Ok((self.dispatch.edge.backend.snapshot(format)?, CallState::SendingSnapshot))),
+            StreamingCall::Snapshot(format, lost) => caller.transpose().and_then(|_| {
+                let backend = &self.dispatch.edge.backend;
+                let pieces = match lost.as_deref().map(super::unary::lost_shards).transpose()? {
+                    Some((planned, ranks)) => backend.snapshot_without(format, planned, &ranks),
+                    None => backend.snapshot(format),
+                };
+                Ok((pieces?, CallState::SendingSnapshot))
+            }),
             StreamingCall::Observe { request, requires_leader } => caller.transpose().and_then(|caller| {
                 let (leaders, task) = self.dispatch.observe(request, caller)?;
                 Ok((leaders, CallState::Observing { requires_leader, _task: task }))

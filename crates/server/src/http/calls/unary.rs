@@ -23,6 +23,8 @@ pub struct PartialRequest {
     credentials: Option<Credentials>,
     /// The format, if this is a request for a snapshot.
     snapshot_format: SnapshotFormat,
+    /// The shards that the snapshot shall leave out, as the header names them.
+    lost_shards: Option<Bytes>,
     /// Whether it comes from a version of Synod's own client.
     is_synod: bool,
     /// Whether the response, if it is a stream, ends when there has been no leader for long.
@@ -41,6 +43,7 @@ impl PartialRequest {
             messages: Messages::encoded(encoding),
             credentials,
             snapshot_format: snapshot_format(head),
+            lost_shards: head.field("lost-shards").map(Bytes::copy_from_slice),
             is_synod: is_synod(head),
             requires_leader,
             ..Self::default()
@@ -73,6 +76,7 @@ impl<B: MemberApi> Calls<B> {
         let is_guarded = self.dispatch.edge.backend.is_guarded();
         let credentials = request.credentials.take().or_else(|| is_guarded.then(|| self.credentials.clone()));
         let PartialRequest { snapshot_format, is_synod, requires_leader, .. } = request;
+        let lost_shards = request.lost_shards.take();
         let message = match request.finish() {
             Ok(message) => message,
             Err(status) => return end(http, stream, rpc, &status),
@@ -97,7 +101,7 @@ impl<B: MemberApi> Calls<B> {
             }
             Handler::HealthWatch => return self.start_health_watch(http, stream, rpc, message),
             Handler::Snapshot => {
-                let call = StreamingCall::Snapshot(snapshot_format);
+                let call = StreamingCall::Snapshot(snapshot_format, lost_shards);
                 return self.identify_and_start(http, stream, rpc, call, credentials);
             }
             Handler::Observe => {
@@ -194,6 +198,17 @@ fn snapshot_format(head: &Request) -> SnapshotFormat {
         None if is_synod(head) => SnapshotFormat::Synod,
         _ => SnapshotFormat::Etcd,
     }
+}
+
+/// The plan and the ranks in the header `lost-shards`, which has them separated by commas.
+pub(super) fn lost_shards(value: &[u8]) -> Result<(u64, Vec<usize>), Status> {
+    let parse = || {
+        let mut numbers = str::from_utf8(value).ok()?.split(',');
+        Some((numbers.next()?.parse().ok()?, numbers.map(|rank| rank.parse().ok()).collect::<Option<_>>()?))
+    };
+    parse().ok_or_else(|| {
+        Status::invalid_argument("synod: expected numbers and commas in the header lost-shards")
+    })
 }
 
 /// The status that Go's gRPC sends for a message that it cannot read.

@@ -253,6 +253,15 @@ impl<K: Kv> World<K> {
         if size == 1 && store.applied_index() > 0 {
             assert_eq!(kept_size(store), recount(&store.view()));
         }
+        // A census takes many steps, with all other work between them.
+        let starts = || self.spans.iter().map(|span| span.start.clone()).collect();
+        if store.counted_starts().is_empty() {
+            store.count_spans(starts()).unwrap();
+        }
+        store.census_step(size).unwrap();
+        if let Some(kept) = store.span_bytes().filter(|_| size == 2) {
+            assert_eq!(kept, store.view().census(&Span::ALL, starts()).unwrap().bytes());
+        }
     }
 
     /// Checks all members. Then checks that sweeps leave nothing behind, and neither does clearing.

@@ -100,11 +100,16 @@ impl Driver {
 
 /// The content of a store at one entry.
 #[derive(Clone)]
-pub struct Backup(pub View<MemorySnapshot>);
+pub struct Backup {
+    pub view: View<MemorySnapshot>,
+    /// The pages of all shards, if only the shared state of the view counts.
+    pub pages: Option<Vec<Bytes>>,
+}
 
 impl Backup {
     fn chunks(&self) -> impl Iterator<Item = Bytes> {
-        let chunk = |cursor: &SnapshotCursor| self.0.snapshot_chunk(cursor, 4_096).expect(IN_MEMORY);
+        let read = if self.pages.is_some() { View::shared_chunk } else { View::snapshot_chunk };
+        let chunk = move |cursor: &SnapshotCursor| read(&self.view, cursor, 4_096).expect(IN_MEMORY);
         let first = chunk(&SnapshotCursor::default());
         std::iter::successors(Some(first), move |last| last.next.as_ref().map(chunk)).map(|chunk| chunk.bytes)
     }
@@ -132,7 +137,7 @@ impl Backup {
         if flaw == Some(DriverFlaw::RestoreKeepsLogins) {
             restoring.keep_logins();
         }
-        for chunk in self.chunks() {
+        for chunk in self.chunks().chain(self.pages.iter().flatten().cloned()) {
             restoring.accept(&chunk).expect("the chunks are in order");
         }
         let mut founding =

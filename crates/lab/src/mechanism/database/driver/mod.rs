@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use synod_database::node::{Command, Job, Node};
 use synod_database::peers::Peers;
-use synod_database::raft::{Configuration, EntryId, Index, RecoveryFlaw};
+use synod_database::raft::{Configuration, Entry, EntryId, Index, RecoveryFlaw};
 use synod_database::replica::Replica;
 use synod_database::{Consistency, Query};
 use synod_machine::{Effect, NodeId, RequestId};
@@ -84,6 +84,8 @@ pub struct Driver {
     /// Earlier requests were meant for an earlier cluster.
     first_request: RequestId,
     inheritance: Option<Inheritance>,
+    /// The log of a member that was just forced within its cluster. All of it counts as committed.
+    pub forced_log: Option<Vec<Entry>>,
     /// Whether a removed member ends when it learns of its removal from a peer.
     ends_when_removed: bool,
     /// One in this many notes of the commit index reaches the disk.
@@ -137,6 +139,7 @@ impl Driver {
             epoch: 0,
             first_request: RequestId::default(),
             inheritance: None,
+            forced_log: None,
             ends_when_removed: draw.below(2) == 0,
             notes_between: *draw.pick(&[1, 1, 4, 40]),
             readers: Vec::new(),
@@ -188,7 +191,7 @@ impl Driver {
         let log = match start {
             Start::Wiped | Start::Rejoined | Start::Restored(..) => LogSource::Empty,
             Start::Copied(_) => LogSource::Copy,
-            Start::Ordinary | Start::Damaged(_) | Start::Forced => LogSource::Own,
+            Start::Ordinary | Start::Damaged(_) | Start::Forced | Start::ForcedWith(_) => LogSource::Own,
         };
         self.starts.insert(node, start);
         self.interventions.push_back(Intervention::Restart(node, log));

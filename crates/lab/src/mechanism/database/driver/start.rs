@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use synod_database::Survivor;
 use synod_database::guard::{Condition, Guard};
 use synod_database::lives::Lives;
 use synod_database::node::Write;
@@ -31,6 +32,8 @@ pub enum Start {
     Damaged(DirectoryCopy),
     /// The member starts as the only member of a new cluster.
     Forced,
+    /// The member starts as the only voter of its divided cluster, and keeps these other members.
+    ForcedWith(BTreeMap<NodeId, Survivor>),
     /// The node starts on a directory made from a backup, for a new cluster with these members.
     Restored(Backup, Configuration),
 }
@@ -71,6 +74,8 @@ impl Driver {
         let me = config.me;
         let start = self.starts.remove(&me).unwrap_or(Start::Ordinary);
         let (is_forced, is_restored) = (matches!(start, Start::Forced), matches!(start, Start::Restored(..)));
+        let survivors =
+            if let Start::ForcedWith(survivors) = &start { Some(survivors.clone()) } else { None };
         let is_first = !self.directories.values().any(|directory| directory.epoch == self.epoch);
         let shared_state = match &start {
             Start::Restored(backup, members) if is_first && self.has_shards => {
@@ -84,7 +89,11 @@ impl Driver {
         let tag = self.draw.bits();
         self.directory(me).guard.begin(tag, log.records());
         if is_forced {
-            self.force(&replica, log);
+            self.force(&replica, log, &BTreeMap::new());
+        } else if let Some(survivors) = survivors {
+            self.count("shards.divided clusters forced");
+            self.force(&replica, log, &survivors);
+            self.forced_log = Some(entries_after(replica.point().index, log.writes()));
         }
         if is_first && (is_forced || is_restored) {
             let index = replica.point().index;
@@ -106,7 +115,7 @@ impl Driver {
     /// Makes the directory and the engine that a start finds.
     fn prepare(&mut self, me: NodeId, start: Start, mut engine: MemoryKv) -> Result<MemoryKv, String> {
         match start {
-            Start::Ordinary | Start::Forced => {}
+            Start::Ordinary | Start::Forced | Start::ForcedWith(_) => {}
             Start::Wiped | Start::Rejoined => {
                 self.count("start.on an empty disk");
                 let guard = Guard::new(Lives::new(self.draw.bits()));
@@ -144,14 +153,19 @@ impl Driver {
         Ok(engine)
     }
 
-    /// Adds the entries that make a member the only one.
-    fn force(&mut self, replica: &Replica<MemoryKv>, log: &mut SavedLog<Write>) {
+    /// Adds the entries that make a member the only voter.
+    fn force(
+        &mut self,
+        replica: &Replica<MemoryKv>,
+        log: &mut SavedLog<Write>,
+        survivors: &BTreeMap<NodeId, Survivor>,
+    ) {
         self.count("start.forced");
         let me = replica.node();
         let known = self.new_process(replica, log.writes()).peers.members().into_keys().chain([me]);
         let forced =
-            replica.force(log.writes(), known.map(|id| (id, listed(id, false))).collect(), &BTreeMap::new());
-        let (writes, last) = forced.expect("only the members of a whole keyspace are forced");
+            replica.force(log.writes(), known.map(|id| (id, listed(id, false))).collect(), survivors);
+        let (writes, last) = forced.expect("a member is forced only where no shard is lost");
         writes.into_iter().for_each(|write| log.append(write));
         let epoch = self.epoch;
         let directory = self.directory(me);

@@ -27,6 +27,7 @@ use crate::mechanism::database::run_config::{LONG, RunConfig};
 use crate::mechanism::database::scenario::{self, Scenario};
 use crate::mechanism::database::shards::Layout;
 use crate::mechanism::database::sizes::Sizes;
+use crate::mechanism::database::strain::Strain;
 
 /// One in this many of the worlds that can have quotas has them.
 const WORLDS_BETWEEN: u64 = 3;
@@ -81,6 +82,7 @@ pub fn has_quotas(plan: &Plan) -> bool {
         && !scenario::has_users(plan)
         && Sizes::of(plan).is_none()
         && Illness::of(plan).is_none()
+        && Strain::of(plan).is_none()
         && !Scenario::of(plan).ends_cluster();
     is_possible && Stream::named(plan.workload, "has quotas").below(WORLDS_BETWEEN) == 0
 }

@@ -7,10 +7,11 @@ use super::Planted;
 use super::focus::{busy_readers, installing, isolated, ms, quiet, repeat_fault};
 use crate::mechanism::database::RunConfig;
 use crate::mechanism::database::properties::{
-    AUTHORIZATION, DECISIONS, DURABLE_SHARDS, EQUAL_REPLICAS, LAST_REPLICA, LINEARIZABILITY, NO_LOST_WRITE,
-    WATCHES,
+    AUTHORIZATION, BOUNDED_LAG, DECISIONS, DURABLE_SHARDS, EQUAL_REPLICAS, LAST_REPLICA, LINEARIZABILITY,
+    NO_LOST_WRITE, PLANS_STOP, SPREAD, WATCHES,
 };
 use crate::mechanism::database::shards::Layout;
+use crate::mechanism::database::strain::{Burden, Strain};
 
 /// The properties that a replica with wrong keys violates.
 const WRONG_KEYS: &[&str] = &[EQUAL_REPLICAS, NO_LOST_WRITE, LINEARIZABILITY];
@@ -186,6 +187,39 @@ pub const BUGS: &[(ShardFlaw, Planted)] = &[
                 repeat_fault(plan, ms(700), ms(1_000), FaultKind::Crash);
             },
             setting: |setting| setting.load.think = ms(200),
+        },
+    ),
+    (
+        ShardFlaw::WritersOutrunReplicas,
+        Planted {
+            name: "writers-outrun-replicas",
+            sentence: "A put is taken however far the replicas of its shard are behind.",
+            breaks: &[BOUNDED_LAG],
+            space: |space| space.nodes = vec![6],
+            plan: |plan| Strain::impose(plan, Burden::Flood),
+            ..USUAL
+        },
+    ),
+    (
+        ShardFlaw::PlannerCountsShards,
+        Planted {
+            name: "planner-counts-shards",
+            sentence: "The planner weighs all shards alike, whatever their size.",
+            breaks: &[SPREAD],
+            space: |space| space.nodes = vec![7],
+            plan: |plan| Strain::impose(plan, Burden::Growth),
+            ..USUAL
+        },
+    ),
+    (
+        ShardFlaw::PlannerOvershoots,
+        Planted {
+            name: "planner-overshoots",
+            sentence: "The planner moves a shard to any emptier member, even if that becomes the fuller one.",
+            breaks: &[PLANS_STOP],
+            space: |space| space.nodes = vec![6],
+            plan: |plan| Strain::impose(plan, Burden::Growth),
+            ..USUAL
         },
     ),
 ];

@@ -53,6 +53,8 @@ pub struct Durability {
     lost: BTreeMap<NodeId, (Index, SpanSet)>,
     /// The map that was checked last.
     checked: ShardMap,
+    /// Whether the maps are those of an earlier cluster.
+    pub is_paused: bool,
     /// The check of removals.
     pub removals: Removals,
 }

@@ -6,9 +6,11 @@
 //! - [`reads`]: compares every read with the oracle's store;
 //! - [`copies`]: compares the keys that a member holds with that store, and checks that the log
 //!   forgets nothing which too few replicas have;
-//! - [`removals`]: checks that a removed member leaves each shard a replica that runs.
+//! - [`removals`]: checks that a removed member leaves each shard a replica that runs;
+//! - [`disasters`]: backups, and the loss of most voters.
 
 pub mod copies;
+pub mod disasters;
 pub mod planner;
 pub mod reads;
 pub mod removals;
@@ -21,14 +23,12 @@ use synod_sim::{Delay, FaultKind, Plan, Stream};
 
 use super::operator::changes_members;
 use super::run_config::{RunConfig, room_for};
-use super::scenario::Scenario;
+use super::scenario::{SHARDS_MARK, Scenario, has_shards};
 
 /// The most shards of a world.
 pub const SHARDS_MAX: u64 = 6;
 /// The most copies of a shard.
 pub const COPIES_MAX: u64 = 3;
-/// The upper bits of the workload of a plan with shards. The layout follows them.
-const MARK: u64 = 0x5a_4d5e;
 /// The longest job. A slower worker would be busy with ticks and reports alone.
 const WORK_MAX: Duration = Duration::from_millis(5);
 
@@ -45,7 +45,7 @@ impl Layout {
     /// The layout of a plan; `None` if its keyspace stays whole.
     pub fn of(plan: &Plan) -> Option<Layout> {
         let field = |shift: u32| plan.workload >> shift & 0xf;
-        (plan.workload >> 40 == MARK).then(|| Layout { shards: field(36), copies: field(32) })
+        has_shards(plan).then(|| Layout { shards: field(36), copies: field(32) })
     }
 
     /// Whether a hunt divides the keyspace of a plan.
@@ -63,10 +63,11 @@ impl Layout {
     /// Makes a plan one of this layout. It loses at most one member at a time, and none if a shard
     /// has only one copy.
     pub fn impose(self, plan: &mut Plan, has_incidents: bool) {
-        plan.workload = MARK << 40 | self.shards << 36 | self.copies << 32 | plan.workload & 0x7fff_ffff;
+        plan.workload =
+            SHARDS_MARK << 40 | self.shards << 36 | self.copies << 32 | plan.workload & 0x7fff_ffff;
         let scenario = Scenario::drawn(plan);
         let is_possible = match scenario {
-            Scenario::Replacement | Scenario::Takeover => self.copies > 1,
+            Scenario::Replacement | Scenario::Takeover | Scenario::ForcedNewCluster => self.copies > 1,
             other => other == Scenario::Restore,
         };
         if has_incidents && is_possible {
@@ -110,5 +111,12 @@ pub fn draw_config(plan: &Plan, run: &mut RunConfig) -> ShardingConfig {
     }
     config.sweep_delay = ms(*draw.pick(&[0, 300, 3_000]));
     config.results_bytes_max = *draw.pick(&[20_000, 1 << 26, 1 << 26]);
+    config.lag_entries_min = *draw.pick(&[16, 4_096]);
+    // The planner of the product acts between the operator's changes, and among the faults.
+    if draw.below(2) == 0 {
+        let planner = &mut config.planner;
+        (planner.replace_after, planner.replace_majority_after) = (ms(draw.between(500, 4_000)), ms(500));
+        (planner.rest, planner.load_lasts, planner.peak_period) = (ms(300), ms(1_000), ms(5_000));
+    }
     config
 }

@@ -2,7 +2,9 @@
 //!
 //! It divides the keyspace at the beginning or in the middle of a run. Then it splits, merges and
 //! moves shards and changes their number of copies, without waiting for earlier moves. It takes
-//! shards away from members that are known to be gone, also after the faults.
+//! shards away from members that are known to be gone, also after the faults. Now and then it changes
+//! the mode of the cluster's own planner. In a strained world it only divides the keyspace,
+//! and turns that planner on.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -11,7 +13,7 @@ use bytes::Bytes;
 use synod_database::auth::{Caller, ROOT};
 use synod_database::change::Change;
 use synod_database::node::{Command, Node, Reply};
-use synod_database::shard_map::{self, ShardChange, ShardMap};
+use synod_database::shard_map::{self, AutoMode, ShardChange, ShardMap};
 use synod_machine::{NodeId, RequestId};
 use synod_sim::{Clients, Plan, Stream};
 
@@ -22,6 +24,8 @@ use crate::mechanism::database::workload::{Keys, LANE};
 pub const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// How long it waits for an answer.
 const PATIENCE: Duration = Duration::from_secs(2);
+/// The name of the errand that sets the mode.
+const MODES: &str = "shards.changes of the mode";
 
 /// Changes the shard map.
 pub struct Planner {
@@ -32,6 +36,9 @@ pub struct Planner {
     next_at: Duration,
     /// The longest pause between two errands.
     pause_max: Duration,
+    /// Whether it leaves the shards to the cluster, and whether it has done so.
+    is_leaving: bool,
+    has_left: bool,
     /// The request in progress, with its time and the name of its errand.
     waiting: Option<(RequestId, Duration, &'static str)>,
 }
@@ -44,15 +51,42 @@ impl Planner {
         // The time does not depend on the length of the run, which shrinking changes.
         let next_at = Duration::from_millis(if draw.below(3) == 0 { draw.between(500, 3_000) } else { 0 });
         let pause_max = Duration::from_millis(*draw.pick(&[300, 1_500, 1_500, 6_000]));
-        Some(Planner { layout, keys, draw, next_at, pause_max, waiting: None })
+        Some(Planner {
+            layout,
+            keys,
+            draw,
+            next_at,
+            pause_max,
+            is_leaving: false,
+            has_left: false,
+            waiting: None,
+        })
+    }
+
+    /// Makes it divide the keyspace at once, turn the cluster's planner on, and leave.
+    pub fn leave_early(&mut self) {
+        (self.layout.shards, self.is_leaving) = (2, true);
+        (self.next_at, self.pause_max) = (Duration::ZERO, Duration::ZERO);
     }
 
     /// Requests a plan if one is due. Only the `usable` members get shards. After the faults there
     /// are no errands, only repairs.
     pub fn act(&mut self, map: &ShardMap, usable: &[NodeId], is_healed: bool, clients: &mut Clients<Node>) {
         let now = clients.now().since_start();
-        if usable.is_empty() || self.waiting.is_some_and(|(_, since, _)| now < since + PATIENCE) {
+        if usable.is_empty()
+            || self.has_left
+            || self.waiting.is_some_and(|(_, since, _)| now < since + PATIENCE)
+        {
             return;
+        }
+        if map.is_divided()
+            && !is_healed
+            && now >= self.next_at
+            && (self.is_leaving || self.draw.below(8) == 0)
+        {
+            let modes = [AutoMode::On, AutoMode::On, AutoMode::Repair, AutoMode::Off];
+            let mode = if self.is_leaving { AutoMode::On } else { *self.draw.pick(&modes) };
+            return self.request(ShardChange::Auto(mode), MODES, usable, clients);
         }
         let mut plan = map.unchanged();
         let errand = if !is_healed && now >= self.next_at {
@@ -65,8 +99,19 @@ impl Planner {
         for (_, target) in &mut plan.shards {
             self.fill(target, plan.copies, usable);
         }
-        let command = Command::Propose(Change::Shards(Caller::certified(ROOT), ShardChange::Plan(plan)));
-        self.waiting = Some((clients.send(LANE, *self.draw.pick(usable), command), now, errand));
+        self.request(ShardChange::Plan(plan), errand, usable, clients);
+    }
+
+    fn request(
+        &mut self,
+        change: ShardChange,
+        errand: &'static str,
+        usable: &[NodeId],
+        clients: &mut Clients<Node>,
+    ) {
+        let command = Command::Propose(Change::Shards(Caller::certified(ROOT), change));
+        self.waiting =
+            Some((clients.send(LANE, *self.draw.pick(usable), command), clients.now().since_start(), errand));
     }
 
     /// Whether the planner awaits the answer to this request.
@@ -77,6 +122,7 @@ impl Planner {
     /// Takes the answer that it waited for. Returns the name of the errand if it was done.
     pub fn answered(&mut self, reply: &Reply, now: Duration) -> Option<&'static str> {
         let (.., errand) = self.waiting.take().filter(|_| *reply == Reply::Completed)?;
+        self.has_left = self.is_leaving && errand == MODES;
         self.next_at = now + self.draw.duration(Duration::ZERO, self.pause_max);
         Some(errand)
     }

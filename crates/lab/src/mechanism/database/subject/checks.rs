@@ -17,7 +17,7 @@ use super::DatabaseSubject;
 use crate::mechanism::database::driver::Inheritance;
 use crate::mechanism::database::model;
 use crate::mechanism::database::nodes::Nodes;
-use crate::mechanism::database::oracle::{Fact, Horizon};
+use crate::mechanism::database::oracle::{Fact, Horizon, Oracle};
 use crate::mechanism::database::properties::WIRE;
 use crate::mechanism::database::shards::copies::Durability;
 
@@ -38,6 +38,10 @@ impl DatabaseSubject {
             InputKind::Start => {
                 if let Some(inheritance) = self.driver.take_inheritance() {
                     self.inherit(node, now, inheritance)?;
+                }
+                if let Some(entries) = self.driver.forced_log.take() {
+                    self.committed(node, now, &entries)?;
+                    self.inherited = self.oracle.applied();
                 }
                 self.consensus.restarted(node);
                 self.comparison.compare(&self.oracle, view, node)?;
@@ -112,7 +116,13 @@ impl DatabaseSubject {
         let mut entries = self.log.take().expect("the log is kept in a run whose cluster ends");
         entries.truncate(inheritance.index.0 as usize);
         entries.extend(inheritance.entries);
-        let original = std::mem::take(&mut self.oracle);
+        let empty = self
+            .planner
+            .as_ref()
+            .map_or_else(Oracle::default, |_| Oracle::with_shards(self.driver.founders()));
+        let original = std::mem::replace(&mut self.oracle, empty);
+        // The maps of these entries were checked when they were new.
+        self.durability.is_paused = true;
         self.committed(node, now, &entries)?;
         self.inherited = self.oracle.applied();
         if let Some(revision) = inheritance.restored {
@@ -139,10 +149,10 @@ impl DatabaseSubject {
             self.driver.count("shards.keyspaces divided");
             self.pool.divided(revision);
         }
-        self.oracle
-            .shard_map()
-            .map_or(Ok(()), |map| self.durability.check(map, &|id| self.oracle.is_former(id)))?;
-        self.durability.removals.check(entries, &self.oracle)?;
+        if let Some(map) = self.oracle.shard_map().filter(|_| !self.durability.is_paused) {
+            self.durability.check(map, &|id| self.oracle.is_former(id))?;
+            self.durability.removals.check(entries, &self.oracle)?;
+        }
         if self.pool.keeps_history {
             let changes = &self.oracle.history().changes[known..];
             changes.iter().for_each(|change| self.pool.windows.changed(change.clone()));

@@ -41,6 +41,7 @@ use super::shards;
 use super::shards::copies::Durability;
 use super::shards::planner::Planner;
 use super::sizes::{self, Sizes};
+use super::strain::Strain;
 use super::users::Administrator;
 use super::watchers::Watchers;
 use super::workload::Keys;
@@ -87,6 +88,9 @@ pub struct DatabaseSubject {
     /// The judge of progress, in a world with sizes whose members stay the same.
     judge: Option<ProgressJudge>,
     illness: Option<Illness>,
+    strain: Option<Strain>,
+    /// Whether a cluster that will be restored stays whole until then.
+    is_restored_whole: bool,
     pub(super) detector_flaw: Option<DetectorFlaw>,
     consensus: invariants::History,
     oracle: Oracle,
@@ -121,11 +125,18 @@ impl DatabaseSubject {
         let mut pool = ClientPool::new(&config.load, config.judges_at_once, operator.members.clone());
         pool.logins.has_users = config.has_users;
         pool.founders.clone_from(&operator.founders);
-        let planner = Planner::new(plan, Keys { count: config.load.keys });
+        let mut planner = Planner::new(plan, Keys { count: config.load.keys });
         let sizes = Sizes::of(plan);
         pool.bursts = sizes.as_ref().map(|sizes| Bursts::new(plan, sizes));
         let judge =
             sizes.clone().filter(|_| !operator.has_work()).and_then(|it| ProgressJudge::new(plan, it));
+        let strain = Strain::of(plan);
+        planner.iter_mut().filter(|_| strain.is_some()).for_each(Planner::leave_early);
+        let sharding = match (&sizes, &strain) {
+            (Some(sizes), _) => sizes.sharding(),
+            (_, Some(strain)) => strain.sharding(),
+            _ => shards::draw_config(plan, &mut config),
+        };
         DatabaseSubject {
             driver: Driver::new(plan, operator.bootstrap()),
             maintainers: Maintainers::new(plan, &mut config, &operator),
@@ -141,7 +152,9 @@ impl DatabaseSubject {
                 Oracle::default()
             },
             planner,
-            sharding: sizes.as_ref().map_or_else(|| shards::draw_config(plan, &mut config), Sizes::sharding),
+            sharding,
+            strain,
+            is_restored_whole: Stream::named(plan.workload, "restored whole").below(2) == 0,
             sizes,
             judge,
             illness: Illness::of(plan),
@@ -179,7 +192,9 @@ impl DatabaseSubject {
             let probes = self.judge.as_mut().map(|judge| judge.look(view, &mut self.pool)).transpose()?;
             let illness = self.illness.as_mut().filter(|_| self.recovery.is_none());
             let more = illness.map(|illness| illness.look(view, &mut self.pool)).transpose()?;
-            probes.into_iter().chain(more).flatten().for_each(|index| self.act(index, clients));
+            let strain = self.strain.as_mut().filter(|_| self.recovery.is_none());
+            let load = strain.map(|strain| strain.look(view, &mut self.pool)).transpose()?;
+            probes.into_iter().chain(more).chain(load).flatten().for_each(|index| self.act(index, clients));
         }
         if is_tick_due || self.driver.laggard.is_some() {
             if self.recovery.is_none()
@@ -305,6 +320,7 @@ impl DatabaseSubject {
         config.flaws = self.config.flaws;
         config.sharding = self.sharding.clone();
         self.maintainers.set_up(&mut config);
+        config.quota_bytes_max = self.strain.as_ref().map_or(config.quota_bytes_max, |it| it.quota_bytes(me));
         config
     }
 
@@ -473,7 +489,9 @@ impl Subject for DatabaseSubject {
         }
         let free = self.pool.reply(from, id, &reply, now, &mut self.oracle, &mut self.leases)?;
         if let Some(index) = free {
-            let think = u64::try_from(self.config.load.think.as_micros()).unwrap_or(u64::MAX);
+            let is_burden = self.strain.is_some() && self.pool.is_probing(index);
+            let think = if is_burden { Duration::ZERO } else { self.config.load.think };
+            let think = u64::try_from(think.as_micros()).unwrap_or(u64::MAX);
             let pause = Duration::from_micros(clients.draw.between(0, think * 2));
             let round = self.pool.round(index);
             self.set_timer(index, NextTimer::Think(pause, round), clients);
@@ -550,7 +568,8 @@ impl Subject for DatabaseSubject {
     }
 
     fn job_time(&self, node: NodeId, job: &Job) -> Duration {
-        self.sizes.as_ref().map_or(Duration::ZERO, |sizes| sizes.job_time(node, job))
+        let of_strain = self.strain.as_ref().map(|strain| strain.job_time(node, job));
+        self.sizes.as_ref().map(|sizes| sizes.job_time(node, job)).or(of_strain).unwrap_or_default()
     }
 
     fn message_kind(&self, message: &Message) -> &'static str {

@@ -99,8 +99,7 @@ impl DatabaseSubject {
             token::PLANNER => {
                 let usable = self.usable();
                 if let (Some(planner), Some(map)) = (&mut self.planner, self.oracle.shard_map()) {
-                    // A cluster that will be restored stays whole until then.
-                    if self.log.is_none() {
+                    if !(self.log.is_some() && self.is_restored_whole) {
                         planner.act(map, &usable, self.recovery.is_some(), clients);
                     }
                     clients.after(LOOK_EVERY, token);

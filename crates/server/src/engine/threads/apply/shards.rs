@@ -1,22 +1,27 @@
 //! Follows the replica's shards on the apply thread: publishes them, logs their changes, and
 //! updates their metrics.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use synod_database::raft;
 use synod_database::replica::Replica;
-use synod_database::shard_map::{Shard, ShardMap, SpanSet};
+use synod_database::shard_map::{Condition, Shard, ShardMap, SpanSet};
 use synod_datadir::Engine;
+use synod_machine::NodeId;
 use synod_storage::kv::Span;
 
 use crate::engine::inspect::shorten;
 use crate::engine::state::Shared;
-use crate::engine::state::shards::{LACKS_ROOM, ShardsState};
+use crate::engine::state::shards::{LACKS_ROOM, ShardsOutlook, ShardsState};
+use crate::health::CUT_OFF;
 use crate::metrics::signed;
 
 /// How often the shards are examined while the map stays the same.
 const EXAMINE_EVERY: Duration = Duration::from_millis(90);
+/// The same for the outlook, which takes longer with many shards.
+const OUTLOOK_EVERY: Duration = Duration::from_millis(500);
 /// The characters of a key that a log line shows.
 const KEY_CHARACTERS_MAX: usize = 64;
 
@@ -25,6 +30,8 @@ pub struct Reporter {
     lacks_room: bool,
     map: Arc<ShardMap>,
     examined_at: Instant,
+    /// The last outlook, with its time and the plan to which it belongs.
+    outlook: (Arc<ShardsOutlook>, Instant, raft::Index),
     held: SpanSet,
     /// The keys that this member shall hold, and lacks.
     lacked: SpanSet,
@@ -41,6 +48,7 @@ impl Reporter {
             lacks_room: false,
             map: Arc::new(replica.shard_map().clone()),
             examined_at: Instant::now(),
+            outlook: (Arc::default(), Instant::now(), raft::Index(0)),
             held: replica.held_keys().clone(),
             lacked: SpanSet::default(),
             unavailable: SpanSet::default(),
@@ -52,7 +60,13 @@ impl Reporter {
     }
 
     /// Call this after each job, which began at `now`.
-    pub fn follow(&mut self, replica: &Replica<Engine>, shared: &Shared, now: Instant) {
+    pub fn follow(&mut self, replica: &mut Replica<Engine>, shared: &Shared, now: Instant) {
+        if let Some(reason) = replica.take_last_step() {
+            let name = |id| {
+                replica.attributes().get(&id).map_or_else(|| format!("{:x}", id.0), |it| it.name.clone())
+            };
+            tracing::info!("the planner has taken a step: {}", reason.text(&name));
+        }
         let map = replica.shard_map();
         shared.shards.set_may_be_divided(map.is_divided());
         let has_changed = map.version != self.map.version;
@@ -134,8 +148,62 @@ impl Reporter {
             shared.store.publish(replica.revision(), replica.compacted());
         }
         let (copies, lacks_room) = (replica.copy_progress(), self.lacks_room);
-        shared.shards.state.send_replace(Arc::new(ShardsState { map, in_touch, copies, lacks_room }));
+        self.review_outlook(replica, shared);
+        let (auto, bytes, outlook) =
+            (replica.auto_mode(), replica.shard_bytes(), Arc::clone(&self.outlook.0));
+        shared.shards.state.send_replace(Arc::new(ShardsState {
+            map,
+            in_touch,
+            copies,
+            lacks_room,
+            auto,
+            bytes,
+            outlook,
+        }));
     }
+
+    fn review_outlook(&mut self, replica: &Replica<Engine>, shared: &Shared) {
+        let (before, at, planned) = &self.outlook;
+        if !self.map.is_divided() || (*planned == self.map.planned && self.examined_at < *at + OUTLOOK_EVERY)
+        {
+            return;
+        }
+        let outlook = outlook_of(replica);
+        match (before.is_cut_off, outlook.is_cut_off) {
+            (false, true) => tracing::warn!("{CUT_OFF}; check its links to the other members"),
+            (true, false) => tracing::info!("this member reaches the same shards as the leader again"),
+            _ => {}
+        }
+        shared.metrics.health.set_cut_off(outlook.is_cut_off);
+        self.outlook = (Arc::new(outlook), self.examined_at, self.map.planned);
+    }
+}
+
+fn outlook_of(replica: &Replica<Engine>) -> ShardsOutlook {
+    let (mut lost, mut behind) = (BTreeSet::new(), BTreeSet::new());
+    for (rank, shard) in replica.shard_map().shards.iter().enumerate() {
+        let lags = |id: &&NodeId| {
+            matches!(replica.condition_for(**id, rank), Condition::Behind | Condition::Lacking)
+        };
+        behind.extend(shard.replicas.iter().filter(lags));
+        lost.extend(replica.is_lost(rank).then_some(rank));
+    }
+    ShardsOutlook {
+        loads: replica.shard_loads(),
+        lost,
+        next_step: replica.next_step().map(|step| (step.reason.clone(), step.wait)),
+        behind,
+        is_cut_off: replica.is_cut_off(),
+        votes_in_one_zone: votes_in_one_zone(&replica.zones(), &replica.point().configuration.voters),
+    }
+}
+
+/// The votes of a zone without which there is no majority; 0 if there is none. With fewer than three
+/// zones there always is one, so that is no news.
+fn votes_in_one_zone(zones: &BTreeMap<NodeId, String>, voters: &BTreeSet<NodeId>) -> usize {
+    let all: BTreeSet<&String> = zones.values().collect();
+    let votes = |zone: &&String| voters.iter().filter(|voter| zones.get(voter) == Some(zone)).count();
+    all.iter().map(votes).max().filter(|most| all.len() >= 3 && most * 2 >= voters.len()).unwrap_or(0)
 }
 
 fn is_moving(map: &ShardMap) -> bool {

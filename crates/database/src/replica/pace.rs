@@ -1,0 +1,96 @@
+//! Slows writers down to the speed of the replicas.
+//!
+//! A plain put is answered without any replica, so its client would never feel that they fall
+//! behind. Each replica therefore has a *limit* in the log: its applied entry, plus as many entries
+//! as it has applied in the last half second, plus a floor. This is a window as in TCP. A change
+//! waits at its origin while the log is beyond the limits of most replicas of its shard.
+//!
+//! A slow replica in the minority slows nobody, as a slow follower in Raft. But another shard may
+//! need it for its majority. Then the writers of all its shards wait for it, while it advances.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use synod_machine::NodeId;
+use synod_raft::Index;
+
+use crate::shard_map::ShardMap;
+
+pub const UNLIMITED: Index = Index(u64::MAX);
+
+/// The entries that a member had applied at recent times, the oldest first.
+#[derive(Default)]
+pub struct Trail(VecDeque<(Duration, Index)>);
+
+impl Trail {
+    /// Keeps the newest point that is at least `length` old, and all after it.
+    pub fn note(&mut self, now: Duration, applied: Index, length: Duration) {
+        self.0.pop_back_if(|(at, _)| *at == now);
+        self.0.push_back((now, applied));
+        while self.0.get(1).is_some_and(|(at, _)| *at + length <= now) {
+            self.0.pop_front();
+        }
+    }
+
+    /// The entry that was applied at least `length` ago.
+    pub fn before(&self, now: Duration, length: Duration) -> Index {
+        self.0.front().filter(|(at, _)| *at + length <= now).map_or(Index(0), |(_, applied)| *applied)
+    }
+
+    /// The number of entries between the first point and the last.
+    pub fn progress(&self) -> u64 {
+        self.0.back().zip(self.0.front()).map_or(0, |((_, last), (_, first))| last.0.saturating_sub(first.0))
+    }
+}
+
+/// The limit of a member that is in touch.
+pub struct Pace {
+    pub limit: Index,
+    pub is_advancing: bool,
+}
+
+/// For each shard, the entry from which on its changes wait.
+pub fn limits(map: &ShardMap, paces: &BTreeMap<NodeId, Pace>) -> Vec<Index> {
+    let (mut limits, mut needed_from, mut own) = (Vec::new(), BTreeMap::new(), Vec::new());
+    for shard in &map.shards {
+        own.clear();
+        own.extend(shard.replicas.iter().filter_map(|member| Some(paces.get(member)?.limit)));
+        own.sort_unstable_by(|one, other| other.cmp(one));
+        // Without a majority in touch, changes are refused at once.
+        let limit = own.get(shard.replicas.len() / 2).copied().unwrap_or(UNLIMITED);
+        limits.push(limit);
+        for member in &shard.replicas {
+            needed_from
+                .entry(*member)
+                .and_modify(|from: &mut Index| *from = limit.min(*from))
+                .or_insert(limit);
+        }
+    }
+    for (shard, limit) in map.shards.iter().zip(&mut limits) {
+        let advancing =
+            shard.replicas.iter().filter_map(|id| Some((id, paces.get(id).filter(|it| it.is_advancing)?)));
+        *limit = advancing.map(|(id, pace)| pace.limit.max(needed_from[id])).fold(*limit, Index::min);
+    }
+    limits
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::shard_map::Shard;
+
+    // Guarantee (shards): A slow replica slows writers only if some shard needs it for its majority.
+    #[test]
+    fn a_slow_replica_counts_when_a_majority_needs_it() {
+        let limits_of = |shards: &[[u64; 3]], is_advancing| {
+            let shard = |ids: &[u64; 3]| Shard { replicas: ids.map(NodeId).into(), ..Shard::default() };
+            let map = ShardMap { shards: shards.iter().map(shard).collect(), ..ShardMap::default() };
+            let pace =
+                |id| (NodeId(id), Pace { limit: Index(if id % 3 == 0 { 10 } else { 90 }), is_advancing });
+            Vec::from_iter(limits(&map, &(1..=6).map(pace).collect()).iter().map(|limit| limit.0))
+        };
+        assert_eq!(limits_of(&[[1, 2, 3], [4, 5, 6], [3, 7, 8]], true), [90, 90, 90]);
+        assert_eq!(limits_of(&[[1, 2, 3], [4, 5, 6], [1, 3, 6], [1, 2, 4]], true), [10, 10, 10, 90]);
+        assert_eq!(limits_of(&[[1, 2, 3], [4, 5, 6], [1, 3, 6]], false), [90, 90, 10]);
+    }
+}

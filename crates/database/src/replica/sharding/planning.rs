@@ -1,0 +1,140 @@
+//! Reports this member's load, and at the leader runs the [planner](crate::shard_map::planner).
+
+use std::time::Duration;
+
+use synod_machine::{NodeId, Output};
+use synod_storage::kv::Kv;
+
+use super::calls::Calls;
+use super::sizes::Sizes;
+use crate::node::{Done, Node};
+use crate::replica::base::Base;
+use crate::shard_map::planner::{MemberSignals, Planner, ShardSignals, Signals, cut_bytes_min};
+use crate::shard_map::{Condition, ShardChange, ShardLoad, Step};
+use crate::shard_messages::{LoadReport, ShardMessage};
+
+/// The reports of a member between two reports of its load.
+const REPORTS_BETWEEN: u32 = 2;
+
+#[derive(Default)]
+pub(in crate::replica) struct Planning {
+    pub sizes: Sizes,
+    pub planner: Planner,
+    /// The next step, if this member leads.
+    pub next: Option<Step>,
+    due: Duration,
+    sent: u64,
+    /// Since when this member has been out of touch with a shard that the leader reaches.
+    cut_off_since: Option<Duration>,
+}
+
+impl Planning {
+    /// Follows the map after a job. The planner waits for the members' figures about a new plan.
+    pub fn follow_map<K: Kv>(&mut self, base: &mut Base<K>) {
+        if self.sizes.follow_map(&mut base.state) {
+            self.due = Duration::ZERO;
+        }
+    }
+
+    /// Continues the census. Returns whether there is more to do.
+    pub fn idle<K: Kv>(&mut self, base: &mut Base<K>) -> bool {
+        if self.sizes.count(&mut base.state) {
+            self.due = Duration::ZERO;
+        }
+        base.state.store.has_census()
+    }
+
+    pub fn tick<K: Kv>(&mut self, base: &mut Base<K>, calls: &mut Calls, out: &mut Output<Node>) {
+        let state = &base.state;
+        if state.leader != Some(state.config.me) {
+            (self.planner, self.next) = Default::default();
+        }
+        if state.now < self.due {
+            return;
+        }
+        self.due = state.now + state.config.sharding.report_every * REPORTS_BETWEEN;
+        self.report(base, calls);
+        let state = &base.state;
+        if state.leader == Some(state.config.me) {
+            let config = (&state.config.sharding.planner, state.config.sharding.flaw);
+            self.next = self.planner.next_step(state.now, (&state.map, state.auto), &signals(base), config);
+            let due = self.next.iter().filter(|step| step.wait.is_zero());
+            out.done.extend(due.map(|step| Done::ShardChange(ShardChange::Plan(step.plan.clone()))));
+        }
+    }
+
+    fn report<K: Kv>(&mut self, Base { state, reports, .. }: &mut Base<K>, calls: &mut Calls) {
+        let (me, members) = (state.config.me, Vec::from_iter(state.point.configuration.members()));
+        let quotas =
+            members.iter().filter_map(|member| reports.load_of(*member)).map(|load| load.quota_bytes);
+        let shards = self.sizes.measure(state, cut_bytes_min(quotas.chain([state.config.quota_bytes_max])));
+        let of_leader =
+            state.leader.filter(|id| reports.is_in_touch(state, *id)).and_then(|id| reports.load_of(id));
+        let is_cut_off = of_leader.is_some_and(|leader| {
+            state.map.shards.iter().any(|shard| {
+                !shard.replicas.iter().any(|member| reports.is_in_touch(state, *member))
+                    && !shard.replicas.is_disjoint(&leader.in_touch)
+            })
+        });
+        self.cut_off_since = is_cut_off.then(|| self.cut_off_since.unwrap_or(state.now));
+        self.sent += 1;
+        let report = LoadReport {
+            number: (state.boot, self.sent),
+            planned: state.map.planned,
+            zone: state.config.zone.clone(),
+            quota_bytes: state.config.quota_bytes_max,
+            lacks_room: state.lacks_room_for_copies(),
+            in_touch: members.iter().copied().filter(|member| reports.is_in_touch(state, *member)).collect(),
+            // The leader may notice a loss later than this member.
+            is_cut_off: self
+                .cut_off_since
+                .is_some_and(|since| state.now - since >= state.config.sharding.silence * 2),
+            shards,
+        };
+        for peer in members.into_iter().filter(|member| *member != me) {
+            calls.send_alone(peer, &ShardMessage::Load(report.clone()));
+        }
+        reports.take_load(me, report);
+    }
+}
+
+/// The figures of each shard, from the replicas that have reported since the last plan.
+pub(in crate::replica) fn shard_loads<K: Kv>(
+    Base { state, reports, .. }: &Base<K>,
+) -> Vec<Option<ShardLoad>> {
+    let mut loads: Vec<Option<ShardLoad>> = vec![None; state.map.shards.len()];
+    let sound =
+        state.point.configuration.members().filter(|id| reports.condition(state, *id) == Condition::Sound);
+    let current =
+        sound.filter_map(|member| reports.load_of(member)).filter(|it| it.planned == state.map.planned);
+    for (rank, own) in current.flat_map(|report| &report.shards) {
+        // A new replica has seen fewer peaks and fewer changes than an old one.
+        let Some(load) = loads.get_mut(*rank as usize).map(Option::get_or_insert_default) else { continue };
+        load.bytes = load.bytes.max(own.bytes);
+        load.peak_bytes = load.peak_bytes.max(own.peak_bytes);
+        load.changes = load.changes.max(own.changes);
+        load.cut = load.cut.take().or_else(|| own.cut.clone());
+    }
+    loads
+}
+
+fn signals<K: Kv>(base: &Base<K>) -> Signals {
+    let Base { state, reports, .. } = base;
+    let mut zones = reports.zones(state);
+    let members = state.point.configuration.members().filter(|id| !state.cluster.is_former(*id)).map(|id| {
+        let load = reports.load_of(id);
+        let signals = MemberSignals {
+            condition: reports.condition(state, id),
+            is_learner: state.cluster.is_learner(id),
+            zone: zones.remove(&id).unwrap_or_default(),
+            quota_bytes: load.map(|load| load.quota_bytes),
+            lacks_room: load.is_some_and(|load| load.lacks_room),
+        };
+        (id, signals)
+    });
+    let shards = state.map.iter().zip(shard_loads(base)).map(|((span, shard), load)| {
+        let is_sound = |member: &NodeId| reports.condition_for(state, *member, &span) == Condition::Sound;
+        ShardSignals { has_sound_replica: shard.replicas.iter().any(is_sound), load }
+    });
+    Signals { members: members.collect(), shards: shards.collect() }
+}

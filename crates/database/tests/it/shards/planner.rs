@@ -1,0 +1,81 @@
+//! The planner and the votes, in a cluster that nobody looks after.
+
+use synod_database::shard_map::{AutoMode, Reason};
+use synod_storage::mvcc::PutRequest;
+
+use super::*;
+
+impl World {
+    fn set_mode(&mut self, mode: AutoMode) {
+        let change = Change::Shards(Caller::Member, ShardChange::Auto(mode));
+        assert_eq!(self.ask(1, Command::Propose(change)), Reply::Completed);
+    }
+}
+
+// Guarantee (shards): By default the cluster copies the shards of a member that stays down. The
+// leader names that step before it takes it.
+#[test]
+fn a_lost_member_is_replaced_unless_the_planner_is_off() {
+    let mut world =
+        World::divided(1, SPREAD, |config| config.planner.replace_after = Duration::from_secs(10));
+    world.elect(1);
+    world.fill("a", 10);
+    world.crash(2);
+    world.run(5_000);
+    let step = world.replica(1).next_step().expect("a step");
+    assert!(step.reason == Reason::Unsound([NodeId(2)].into(), 2) && step.wait > Duration::from_secs(5));
+    world.set_mode(AutoMode::Off);
+    world.run(20_000);
+    let names_it = |world: &World| world.replica(1).shard_map().shards.iter().any(|it| it.names(NodeId(2)));
+    assert!(names_it(&world) && world.replica(1).next_step().is_none());
+    world.set_mode(AutoMode::Repair);
+    world.run_until("a repair", |world| !names_it(world));
+    world.assert_replicas_agree();
+    assert_eq!(world.up().iter().map(|id| world.stored_keys(id.0)).sum::<u64>(), 30);
+}
+
+// Guarantee (shards): With the planner on, keys that outgrow a member's quota are spread in time.
+#[test]
+fn a_growing_prefix_is_spread() {
+    let mut world = World::divided(2, &[("", &[1, 2, 3])], |config| config.planner.rest = Duration::ZERO);
+    for id in 1..=5 {
+        world.crash(id);
+        world.quotas.insert(NodeId(id), 100_000);
+        world.start(id);
+        world.run(2_000);
+    }
+    world.set_mode(AutoMode::On);
+    for key in 0..220 {
+        let put = PutRequest {
+            key: format!("e/{key:03}").into(),
+            value: vec![0; 500].into(),
+            ..Default::default()
+        };
+        world.change(5, Operation::Put(put));
+        world.run(250);
+    }
+    world.run(10_000);
+    let sizes = Vec::from_iter((1..=5).map(|id| world.replica(id).quota_bytes()));
+    assert!(sizes.iter().all(|bytes| (60_000..80_000).contains(bytes)), "{sizes:?}");
+    assert_eq!(world.list(5, KeyRange::all()).count, 220);
+}
+
+// Guarantee (shards): The leader moves votes until the loss of one zone leaves a majority.
+#[test]
+fn votes_are_spread_over_zones() {
+    let mut world = World::started(3, SPREAD);
+    let added = world.request_change(MembershipAction::Add(NodeId(6), super::members::listed(6, false)));
+    assert_eq!(world.wait(added), Reply::Membership(Ok(())));
+    world.start(6);
+    world.run(3_000);
+    let voters =
+        |world: &World| Vec::from_iter(world.group(4).raft().configuration().voters.iter().map(|id| id.0));
+    assert_eq!(voters(&world), [1, 2, 3, 4, 5]);
+    for (replica, zone) in world.cluster.environment.0.values_mut().zip("aaabbc".chars()) {
+        replica.set_zone(zone.into());
+    }
+    world.run_until("a vote in the third zone", |world| matches!(voters(world)[..], [_, _, 4, 5, 6]));
+    let spread = voters(&world);
+    world.run(20_000);
+    assert_eq!(voters(&world), spread);
+}

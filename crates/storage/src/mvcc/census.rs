@@ -1,0 +1,142 @@
+//! The sums of neighbouring spans, and a sample of their keys in which every byte has the same chance.
+
+use bytes::Bytes;
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::kv::Span;
+
+/// A sample with more keys, or more bytes of keys, is thinned out.
+const SAMPLE_KEYS_MAX: usize = 32_768;
+const SAMPLE_BYTES_MAX: usize = 16 << 20;
+
+/// The bytes of neighbouring spans at one moment, and a sample of their keys.
+#[derive(Clone, Debug)]
+pub struct Census {
+    sums: SpanSums,
+    sample: Sample,
+}
+
+impl Census {
+    pub(super) fn new(starts: Vec<Bytes>) -> Census {
+        Census { sums: SpanSums::new(starts), sample: Sample { distance: 1, ..Sample::default() } }
+    }
+
+    pub(super) fn add(&mut self, key: &[u8], bytes: i64) {
+        self.sums.add(key, bytes, false);
+        self.sample.add(bytes.unsigned_abs(), || Bytes::copy_from_slice(key));
+        while self.sample.keys.len() > SAMPLE_KEYS_MAX || self.sample.key_bytes > SAMPLE_BYTES_MAX {
+            self.sample.thin_out();
+        }
+    }
+
+    pub(super) fn finish(mut self) -> Census {
+        self.sample.keys.sort_unstable();
+        self
+    }
+
+    /// The bytes of each span.
+    pub fn bytes(&self) -> Vec<u64> {
+        self.sums.totals()
+    }
+
+    /// The keys at the `pieces - 1` places that divide the bytes of a span evenly. A key with many
+    /// bytes is at several of them. There are none if the sample has no key of the span.
+    pub fn quantiles(&self, span: &Span, pieces: usize) -> Vec<Bytes> {
+        let keys = self.sampled(span);
+        let total: u128 = keys.iter().map(|(_, points)| u128::from(*points)).sum();
+        let (mut quantiles, mut reached) = (Vec::new(), 0);
+        for (key, points) in keys {
+            reached += u128::from(*points);
+            while quantiles.len() + 1 < pieces
+                && (quantiles.len() as u128 + 1) * total < reached * pieces as u128
+            {
+                quantiles.push(key.clone());
+            }
+        }
+        quantiles
+    }
+
+    pub(super) fn sampled(&self, span: &Span) -> &[(Bytes, u64)] {
+        let keys = &self.sample.keys;
+        let from = &keys[keys.partition_point(|(key, _)| *key < span.start)..];
+        &from[..from.partition_point(|(key, _)| span.contains(key))]
+    }
+}
+
+/// A stratified sample: the bytes that are added have one point in each stretch of `distance`. The
+/// place within a stretch varies, so that keys which are written in turns have no advantage.
+#[derive(Clone, Debug, Default)]
+struct Sample {
+    /// The keys on which points have fallen, with the number of these.
+    keys: Vec<(Bytes, u64)>,
+    key_bytes: usize,
+    distance: u64,
+    added: u64,
+}
+
+impl Sample {
+    fn add(&mut self, bytes: u64, key: impl FnOnce() -> Bytes) {
+        let points_below = |place: u64| {
+            let (stretch, within) = (place / self.distance, place % self.distance);
+            stretch + u64::from(within > xxh3_64(&stretch.to_le_bytes()) % self.distance)
+        };
+        let points = points_below(self.added + bytes) - points_below(self.added);
+        self.added += bytes;
+        if points > 0 {
+            let key = key();
+            self.key_bytes += key.len();
+            self.keys.push((key, points));
+        }
+    }
+
+    fn thin_out(&mut self) {
+        let dense = std::mem::replace(self, Sample { distance: self.distance * 2, ..Sample::default() });
+        dense.keys.into_iter().for_each(|(key, points)| self.add(points * dense.distance, || key));
+    }
+}
+
+/// The sums of neighbouring spans. Without any span it ignores all changes.
+#[derive(Clone, Debug, Default)]
+pub(super) struct SpanSums {
+    pub starts: Vec<Bytes>,
+    bytes: Vec<i64>,
+    /// The versions and deletions that were added since these numbers were last taken.
+    pub changes: Vec<u64>,
+    /// The additions of an operation that may be rolled back.
+    undo: Vec<(usize, i64)>,
+}
+
+impl SpanSums {
+    pub(super) fn new(starts: Vec<Bytes>) -> SpanSums {
+        assert!(starts.is_sorted(), "expected ascending starts of spans, found {starts:?}");
+        SpanSums { bytes: vec![0; starts.len()], changes: vec![0; starts.len()], starts, undo: Vec::new() }
+    }
+
+    pub fn add(&mut self, key: &[u8], bytes: i64, may_roll_back: bool) {
+        let Some(rank) = self.starts.partition_point(|start| start[..] <= *key).checked_sub(1) else {
+            return;
+        };
+        self.bytes[rank] += bytes;
+        self.changes[rank] += u64::from(bytes > 0);
+        if may_roll_back {
+            self.undo.push((rank, bytes));
+        }
+    }
+
+    /// Adds the bytes from before its first change.
+    pub fn add_census(&mut self, census: &Census) {
+        self.bytes.iter_mut().zip(&census.sums.bytes).for_each(|(sum, counted)| *sum += counted);
+    }
+
+    pub fn begin(&mut self) {
+        self.undo.clear();
+    }
+
+    pub fn rollback(&mut self) {
+        self.undo.drain(..).for_each(|(rank, bytes)| self.bytes[rank] -= bytes);
+    }
+
+    pub(super) fn totals(&self) -> Vec<u64> {
+        self.bytes.iter().map(|bytes| (*bytes).max(0).cast_unsigned()).collect()
+    }
+}
