@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
-use synod_harness::{Cluster, Resource};
+use synod_harness::{Cluster, Resource, Signal};
 use synod_load::Rng;
 
 use crate::connection::leader;
@@ -268,7 +268,13 @@ impl Nemesis {
     }
 
     /// Kills members whose disks work.
+    /// Kills members at the same moment. It can take seconds to reap one, in which the cluster
+    /// would hand its vote to another, so all of them get the signal first.
     fn kill(&mut self, members: &[usize]) {
+        for process in members.iter().filter_map(|&index| self.cluster.members[index].process.as_ref()) {
+            // A process that has ended needs no signal.
+            let _ = process.signal(Signal::KILL);
+        }
         for &index in members {
             self.cluster.members[index].kill();
             self.shared.count("members killed");
