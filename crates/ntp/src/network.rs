@@ -3,13 +3,16 @@
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
-use std::task::Poll;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::task::{Context, Poll};
+use std::thread;
 use std::time::Duration;
 
 use md5::{Digest as _, Md5};
 use synod_machine::{Action, Input};
 use synod_process::Failure;
-use synod_run::{Datagram, Datagrams, Recording, Stepper};
+use synod_run::{BlockingDatagrams, Datagram, Datagrams, Recording, Stepper};
+use tokio::sync::Notify;
 
 use crate::address::{Server, own_address, socket_for};
 use crate::machine::keys::Keys;
@@ -17,24 +20,34 @@ use crate::machine::packet::{Invalid, PACKET_BYTES_MAX, Packet};
 use crate::machine::upstream::Upstream;
 use crate::machine::{CLIENT, Config, Event, Message, Node, server_id, server_index};
 
-/// The packets that are taken from one socket before the others and the timers get their turn.
-const BATCH_MAX: usize = 64;
+/// A node with its sockets. Each socket for clients has a thread, which steps the node itself.
+pub struct Network(Arc<Shared>);
 
-/// A node with its sockets.
-pub struct Network {
+struct Shared {
+    state: Mutex<State>,
+    /// Tells [`Network::turn`] of new events and timers, and of the end of a thread.
+    changed: Notify,
+}
+
+pub struct State {
     pub stepper: Stepper<Node>,
     /// The events that the caller has not taken yet.
     pub events: Vec<Event>,
     keys: Keys,
-    /// One socket for each server, on a random port (RFC 9109), and then those for clients.
-    sockets: Vec<Datagrams>,
-    servers: Vec<SocketAddr>,
-    /// The socket that was read last.
+    /// Each server has a socket on a random port (RFC 9109).
+    servers: Vec<(SocketAddr, Datagrams)>,
+    /// The server whose socket was read last.
     turn: usize,
     /// The packets that never reached the machine or the network.
     dropped: BTreeMap<&'static str, u64>,
-    buffer: Vec<u8>,
     out: Vec<u8>,
+}
+
+/// The socket on which a packet has arrived.
+#[derive(Clone, Copy)]
+enum Side<'s> {
+    Server(usize),
+    Clients(&'s BlockingDatagrams),
 }
 
 impl Network {
@@ -50,62 +63,92 @@ impl Network {
         let (mut sockets, mut upstreams) = (Vec::new(), Vec::new());
         for Server { address, key, .. } in servers {
             // It is not connected, so that it survives a change of this host's address.
-            sockets.push(socket_for(*address).map_err(failed)?);
+            sockets.push((*address, socket_for(*address).and_then(Datagrams::new).map_err(failed)?));
             // All nodes of one host have the same loopback address, and a query is in no loop.
             let mine = own_address(*address).filter(|mine| !mine.is_loopback() && config.query.is_none());
             let mac = key.and_then(|key| keys.mac(key));
             upstreams.push(Upstream::new(mac, reference_id(address.ip()), mine.map(reference_id)));
         }
-        let sockets = sockets.into_iter().chain(listening).map(Datagrams::new);
-        Ok(Network {
-            sockets: sockets.collect::<Result<_, _>>().map_err(failed)?,
+        let state = State {
             stepper: Stepper::start(Node::new(config, upstreams), wall_error, recording),
             events: Vec::new(),
             keys,
-            servers: servers.iter().map(|server| server.address).collect(),
+            servers: sockets,
             turn: 0,
             dropped: BTreeMap::new(),
-            buffer: vec![0; PACKET_BYTES_MAX],
             out: Vec::new(),
-        })
+        };
+        let shared = Arc::new(Shared { state: Mutex::new(state), changed: Notify::new() });
+        for socket in listening {
+            let (socket, listener) =
+                (BlockingDatagrams::new(socket).map_err(failed)?, Listener(shared.clone()));
+            let thread =
+                thread::Builder::new().name("synod-ntp".to_owned()).spawn(move || listener.serve(socket));
+            thread.map_err(|error| Failure::internal(format!("cannot start a thread: {error}")))?;
+        }
+        Ok(Network(shared))
     }
 
-    /// Waits for a timer or for packets, and handles them. It may be cancelled.
-    pub async fn turn(&mut self) {
-        let deadline = self.stepper.deadline();
+    /// The node. No client is answered while the result lives.
+    pub fn state(&self) -> MutexGuard<'_, State> {
+        self.0.state()
+    }
+
+    /// Waits for a timer, an event or a server's packet, and handles it. It may be cancelled.
+    pub async fn turn(&self) {
+        let deadline = self.state().stepper.deadline();
         let timer = async {
             match deadline {
                 Some(deadline) => tokio::time::sleep_until(deadline.into()).await,
                 None => std::future::pending().await,
             }
         };
-        let arrival = poll_fn(|cx| {
-            for _ in 0..self.sockets.len() {
-                self.turn = (self.turn + 1) % self.sockets.len();
-                if let Poll::Ready(received) = self.sockets[self.turn].poll_receive(cx, &mut self.buffer) {
-                    return Poll::Ready(received.ok());
-                }
-            }
-            Poll::Pending
-        });
-        let mut next = tokio::select! {
+        tokio::select! {
             biased;
-            arrival = arrival => arrival,
-            () = timer => None,
-        };
-        for handled in 1..=BATCH_MAX {
-            let Some(datagram) = next.take() else { break };
-            self.receive(&datagram);
-            if handled < BATCH_MAX {
-                next = self.sockets[self.turn].try_receive(&mut self.buffer).ok().flatten();
-            }
+            () = poll_fn(|cx| self.state().poll_servers(cx)) => {}
+            () = timer => {}
+            () = self.0.changed.notified() => {}
         }
-        self.stepper.fire();
-        self.carry_out(None);
+        self.state().fire();
         // A flood keeps a socket ready, and signals are only noticed between two polls.
         tokio::task::coop::consume_budget().await;
     }
+}
 
+impl Shared {
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().expect("expected a node that runs, found one whose thread has panicked")
+    }
+}
+
+/// Answers the clients of one socket. If it panics, it wakes [`Network::turn`], which panics too.
+struct Listener(Arc<Shared>);
+
+impl Listener {
+    fn serve(self, mut socket: BlockingDatagrams) {
+        let mut buffer = vec![0; PACKET_BYTES_MAX];
+        loop {
+            let received = socket.receive(&mut buffer);
+            let mut state = self.0.state();
+            let before = (state.stepper.deadline(), state.events.len());
+            match received {
+                Ok(datagram) => state.receive(Side::Clients(&socket), &datagram, &buffer),
+                Err(_) => state.count_dropped("packets not received"),
+            }
+            if before != (state.stepper.deadline(), state.events.len()) {
+                self.0.changed.notify_one();
+            }
+        }
+    }
+}
+
+impl Drop for Listener {
+    fn drop(&mut self) {
+        self.0.changed.notify_one();
+    }
+}
+
+impl State {
     /// The machine's counters, and those of dropped packets.
     pub fn counters(&self) -> impl Iterator<Item = (&'static str, u64)> {
         self.stepper.counters().iter().chain(&self.dropped).map(|(name, count)| (*name, *count))
@@ -117,47 +160,69 @@ impl Network {
         written.map_err(|error| Failure::internal(format!("cannot write the trace: {error}")))
     }
 
-    fn receive(&mut self, datagram: &Datagram) {
-        let server = self.servers.get(self.turn);
-        let is_expected = |packet: &Packet| match server {
-            Some(server) => {
+    fn poll_servers(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        let mut buffer = [0; PACKET_BYTES_MAX];
+        for _ in 0..self.servers.len() {
+            self.turn = (self.turn + 1) % self.servers.len();
+            match self.servers[self.turn].1.poll_receive(cx, &mut buffer) {
+                Poll::Ready(Ok(datagram)) => self.receive(Side::Server(self.turn), &datagram, &buffer),
+                Poll::Ready(Err(_)) => self.count_dropped("packets not received"),
+                Poll::Pending => continue,
+            }
+            return Poll::Ready(());
+        }
+        Poll::Pending
+    }
+
+    fn fire(&mut self) {
+        self.stepper.fire();
+        self.carry_out(None);
+    }
+
+    fn receive(&mut self, side: Side<'_>, datagram: &Datagram, buffer: &[u8]) {
+        let is_expected = |packet: &Packet| match side {
+            Side::Server(index) => {
+                let (server, _) = self.servers[index];
                 packet.is_answer && (server.ip(), server.port()) == (datagram.from.ip(), datagram.from.port())
             }
-            None => !packet.is_answer,
+            Side::Clients(_) => !packet.is_answer,
         };
-        let packet = match Packet::decode(&self.buffer[..datagram.bytes], &self.keys) {
+        let packet = match Packet::decode(&buffer[..datagram.bytes], &self.keys) {
             Ok(packet) if is_expected(&packet) => packet,
             Ok(_) | Err(Invalid::Malformed) => return self.count_dropped("malformed or foreign packets"),
             Err(Invalid::Unauthentic) => return self.count_dropped("packets with a wrong key"),
         };
         let source = datagram.from.ip();
-        let from = match self.stepper.recording() {
-            _ if server.is_some() => server_id(self.turn),
-            Some(recording) => recording.lane(&format!("client {source}")),
-            None => CLIENT,
+        let (from, cause) = match (side, self.stepper.recording()) {
+            (Side::Server(index), _) => (server_id(index), None),
+            (Side::Clients(socket), recording) => {
+                let lane = recording.as_mut().map(|recording| recording.lane(&format!("client {source}")));
+                (lane.unwrap_or(CLIENT), Some((socket, datagram)))
+            }
         };
         self.stepper
             .step(Input::Receive { from, message: Message { packet, source, waited: datagram.waited } });
-        self.carry_out(Some(datagram));
+        self.carry_out(cause);
     }
 
-    fn carry_out(&mut self, cause: Option<&Datagram>) {
+    fn carry_out(&mut self, cause: Option<(&BlockingDatagrams, &Datagram)>) {
         while let Some(action) = self.stepper.next_action() {
             match action {
                 Action::Send { to, message: Message { packet, .. }, .. } => {
                     packet.encode(&self.keys, &mut self.out);
                     let sent = match cause.filter(|_| packet.is_answer) {
-                        Some(request) => {
+                        Some((socket, request)) => {
                             let (found, most) = (self.out.len(), request.bytes);
                             assert!(
                                 found <= most,
                                 "expected an answer of at most {most} bytes, found {found}"
                             );
-                            self.sockets[self.turn].answer(request, &self.out)
+                            socket.answer(request, &self.out)
                         }
                         None => {
-                            let index = server_index(to).expect("requests go to servers");
-                            self.sockets[index].send(self.servers[index], &self.out)
+                            let (address, socket) =
+                                &self.servers[server_index(to).expect("requests go to servers")];
+                            socket.send(*address, &self.out)
                         }
                     };
                     if sent.is_err() {

@@ -56,13 +56,14 @@ pub async fn run(arguments: Arguments) -> Result<Exit, Failure> {
     let servers = address::servers(&servers, common.key_id, &keys)?;
     let config = Config { query: Some((samples, interval)), timeout, ..Config::default() };
     let recording = common.recording("query", &servers)?;
-    let mut network = Network::start(config, (&servers, keys), Vec::new(), Duration::ZERO, recording)?;
-    while network.stepper.machine().verdict().is_none() {
+    let network = Network::start(config, (&servers, keys), Vec::new(), Duration::ZERO, recording)?;
+    while network.state().stepper.machine().verdict().is_none() {
         network.turn().await;
-        network.events.clear();
+        network.state().events.clear();
     }
-    network.finish()?;
-    let node = network.stepper.machine();
+    let mut state = network.state();
+    state.finish()?;
+    let node = state.stepper.machine();
     let report = Report {
         servers: &servers,
         upstreams: node.servers(),

@@ -87,7 +87,7 @@ pub async fn run(arguments: Arguments) -> Result<Exit, Failure> {
     config.rate_limit = interval.map(|interval| (interval, rate_limit.is_none()));
     let (sockets, addresses): (Vec<_>, Vec<_>) = listen.iter().map(bind).collect::<Result<_, _>>()?;
     let recording = common.recording("server", &servers)?;
-    let mut network = Network::start(config, (&servers, keys), sockets, local_error, recording)?;
+    let network = Network::start(config, (&servers, keys), sockets, local_error, recording)?;
     log::print(&format!(
         "Serving the time on {}{}.\nTry it: synod ntp query {}\n",
         addresses.iter().map(SocketAddr::to_string).collect::<Vec<_>>().join(", "),
@@ -103,7 +103,7 @@ pub async fn run(arguments: Arguments) -> Result<Exit, Failure> {
             () = signals.next() => break,
             _ = reports.tick() => {
                 quiet += 1;
-                let is_lost = !servers.is_empty() && network.stepper.machine().ntp().follows().is_none();
+                let is_lost = !servers.is_empty() && network.state().stepper.machine().ntp().follows().is_none();
                 if is_lost {
                     warn!("too few servers answer and agree; `synod ntp query` shows what each of them says");
                 }
@@ -112,12 +112,11 @@ pub async fn run(arguments: Arguments) -> Result<Exit, Failure> {
                 }
             }
         }
-        for event in std::mem::take(&mut network.events) {
-            tell(event, &servers, &network);
-        }
+        let events = std::mem::take(&mut network.state().events);
+        events.into_iter().for_each(|event| tell(event, &servers, &network));
     }
     report(&network);
-    network.finish().map(|()| Exit::Fine)
+    network.state().finish().map(|()| Exit::Fine)
 }
 
 fn bind(address: &SocketAddr) -> Result<(UdpSocket, SocketAddr), Failure> {
@@ -138,7 +137,7 @@ fn tell(event: Event, servers: &[Server], network: &Network) {
             info!(
                 "following {}, at stratum {}",
                 name(server),
-                network.stepper.machine().ntp().reading().stratum
+                network.state().stepper.machine().ntp().reading().stratum
             );
         }
         Event::Clock(ClockEvent::Stepped(offset)) => {
@@ -162,12 +161,12 @@ fn tell(event: Event, servers: &[Server], network: &Network) {
 }
 
 fn report(network: &Network) {
-    let reading = network.stepper.machine().ntp().reading();
+    let reading = network.state().stepper.machine().ntp().reading();
     let state = match reading.error {
         Some(error) => format!("stratum {}, error at most {}", reading.stratum, time(error.as_secs_f64())),
         None => "not synchronized".to_owned(),
     };
-    let counters: BTreeMap<_, _> = network.counters().collect();
+    let counters: BTreeMap<_, _> = network.state().counters().collect();
     let counters: String = counters.iter().map(|(name, count)| format!("; {name}: {count}")).collect();
     info!("{state}{counters}");
 }

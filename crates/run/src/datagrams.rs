@@ -1,14 +1,16 @@
-//! [`Datagrams`]: a UDP socket that knows where and when each datagram arrived.
+//! [`Datagrams`] and [`BlockingDatagrams`]: UDP sockets that know where and when each datagram arrived.
 
+use std::collections::VecDeque;
 use std::io::{self, IoSlice, IoSliceMut};
 use std::net::SocketAddr;
-use std::os::fd::AsRawFd as _;
+use std::os::fd::AsRawFd;
 use std::task::{Context, Poll, ready};
 use std::time::{Duration, SystemTime};
 
 use nix::libc::{in_addr, in_pktinfo, in6_pktinfo};
 use nix::sys::socket::{
-    ControlMessage, ControlMessageOwned, MsgFlags, SockaddrStorage, recvmsg, sendmsg, setsockopt, sockopt,
+    ControlMessage, ControlMessageOwned, MsgFlags, MultiHeaders, RecvMsg, SockaddrStorage, recvmmsg, recvmsg,
+    sendmsg, sendto, setsockopt, sockopt,
 };
 use tokio::io::Interest;
 use tokio::net::UdpSocket;
@@ -17,6 +19,8 @@ use tokio::net::UdpSocket;
 const WAIT_MAX: Duration = Duration::from_millis(100);
 /// Room for a timestamp and a local address.
 const CONTROL_BYTES: usize = 128;
+/// The most datagrams that one system call receives.
+const BATCH_MAX: usize = 16;
 
 /// A UDP socket for a standard protocol. It answers from the address that was asked, which clients
 /// insist on, and a plain socket does not do on a host with several addresses.
@@ -25,6 +29,21 @@ pub struct Datagrams {
     socket: UdpSocket,
     control: Vec<u8>,
 }
+
+/// The same for a thread that does nothing else. It needs far fewer system calls, because it waits
+/// in the call that receives, and that call takes all datagrams that are there.
+#[derive(Debug)]
+pub struct BlockingDatagrams {
+    socket: std::net::UdpSocket,
+    /// Room for a batch of datagrams.
+    buffers: Vec<u8>,
+    /// The rest of the last batch: the start of each datagram in `buffers`, and its arrival.
+    batch: VecDeque<(usize, Arrival)>,
+}
+
+/// A datagram, and the time since 1970 at which it reached this host.
+#[derive(Clone, Copy, Debug)]
+struct Arrival(Datagram, Option<Duration>);
 
 /// The circumstances of a received datagram.
 #[derive(Clone, Copy, Debug)]
@@ -51,12 +70,7 @@ impl Datagrams {
     /// # Errors
     /// When the socket refuses an option.
     pub fn new(socket: std::net::UdpSocket) -> io::Result<Datagrams> {
-        setsockopt(&socket, sockopt::ReceiveTimestamp, &true)?;
-        match socket.local_addr()? {
-            address if !address.ip().is_unspecified() => {}
-            SocketAddr::V4(_) => setsockopt(&socket, sockopt::Ipv4PacketInfo, &true)?,
-            SocketAddr::V6(_) => setsockopt(&socket, sockopt::Ipv6RecvPacketInfo, &true)?,
-        }
+        ask_for_circumstances(&socket)?;
         socket.set_nonblocking(true)?;
         Ok(Datagrams { socket: UdpSocket::from_std(socket)?, control: vec![0; CONTROL_BYTES] })
     }
@@ -91,7 +105,7 @@ impl Datagrams {
     /// # Errors
     /// When it is not sent, for example because the socket's buffer is full.
     pub fn send(&self, to: SocketAddr, bytes: &[u8]) -> io::Result<()> {
-        self.send_from(None, to, bytes)
+        send(&self.socket, None, to, bytes)
     }
 
     /// Sends the answer to a datagram without waiting.
@@ -99,49 +113,122 @@ impl Datagrams {
     /// # Errors
     /// As for [`Datagrams::send`].
     pub fn answer(&self, request: &Datagram, answer: &[u8]) -> io::Result<()> {
-        self.send_from(request.local, request.from, answer)
-    }
-
-    fn send_from(&self, local: Option<Local>, to: SocketAddr, bytes: &[u8]) -> io::Result<()> {
-        let source = local.as_ref().map(|local| match local {
-            Local::V4(local) => ControlMessage::Ipv4PacketInfo(local),
-            Local::V6(local) => ControlMessage::Ipv6PacketInfo(local),
-        });
-        let (parts, to) = ([IoSlice::new(bytes)], SockaddrStorage::from(to));
-        sendmsg(self.socket.as_raw_fd(), &parts, source.as_slice(), MsgFlags::empty(), Some(&to))?;
-        Ok(())
+        send(&self.socket, request.local, request.from, answer)
     }
 }
 
-fn receive(socket: &UdpSocket, buffer: &mut [u8], control: &mut [u8]) -> io::Result<Datagram> {
-    let mut parts = [IoSliceMut::new(buffer)];
-    let message =
-        recvmsg::<SockaddrStorage>(socket.as_raw_fd(), &mut parts, Some(control), MsgFlags::empty())?;
-    let from = message.address.and_then(|address| match address.as_sockaddr_in() {
-        Some(v4) => Some(SocketAddr::from(*v4)),
-        None => address.as_sockaddr_in6().map(|v6| SocketAddr::from(*v6)),
-    });
-    let from = from.ok_or_else(|| io::Error::other("expected the address of a sender, found none"))?;
-    let mut datagram = Datagram { bytes: message.bytes, from, waited: Duration::ZERO, local: None };
-    for fact in message.cmsgs()? {
-        match fact {
-            ControlMessageOwned::ScmTimestamp(at) => {
-                // The kernel has rounded down.
-                let at =
-                    Duration::from_secs(at.tv_sec() as u64) + Duration::from_micros(at.tv_usec() as u64 + 1);
-                let waited = SystemTime::UNIX_EPOCH.elapsed().ok().and_then(|now| now.checked_sub(at));
-                datagram.waited = waited.filter(|waited| *waited < WAIT_MAX).unwrap_or_default();
-            }
-            ControlMessageOwned::Ipv4PacketInfo(local) => {
-                // The route chooses the interface.
-                let source = in_pktinfo { ipi_ifindex: 0, ipi_addr: in_addr { s_addr: 0 }, ..local };
-                datagram.local = Some(Local::V4(source));
-            }
-            ControlMessageOwned::Ipv6PacketInfo(local) => {
-                datagram.local = Some(Local::V6(in6_pktinfo { ipi6_ifindex: 0, ..local }));
-            }
-            _ => {}
+impl BlockingDatagrams {
+    /// Takes over a bound socket.
+    ///
+    /// # Errors
+    /// When the socket refuses an option.
+    pub fn new(socket: std::net::UdpSocket) -> io::Result<BlockingDatagrams> {
+        ask_for_circumstances(&socket)?;
+        socket.set_nonblocking(false)?;
+        Ok(BlockingDatagrams { socket, buffers: Vec::new(), batch: VecDeque::new() })
+    }
+
+    /// Waits for the next datagram, and receives it into `buffer`.
+    ///
+    /// # Errors
+    /// Those of the socket, which stays usable.
+    pub fn receive(&mut self, buffer: &mut [u8]) -> io::Result<Datagram> {
+        loop {
+            let Some((start, arrival)) = self.batch.pop_front() else {
+                self.receive_batch(buffer.len().max(1))?;
+                continue;
+            };
+            let bytes = arrival.0.bytes.min(buffer.len());
+            buffer[..bytes].copy_from_slice(&self.buffers[start..start + bytes]);
+            return Ok(Datagram { bytes, ..arrival.now() });
         }
     }
-    Ok(datagram)
+
+    fn receive_batch(&mut self, bytes_max: usize) -> io::Result<()> {
+        self.buffers.resize(BATCH_MAX * bytes_max, 0);
+        let mut parts: Vec<_> =
+            self.buffers.chunks_mut(bytes_max).map(|buffer| [IoSliceMut::new(buffer)]).collect();
+        // The kernel shortens the lengths in these headers, so they cannot be used again.
+        let mut headers = MultiHeaders::preallocate(BATCH_MAX, Some(vec![0; CONTROL_BYTES]));
+        let messages =
+            recvmmsg(self.socket.as_raw_fd(), &mut headers, &mut parts, MsgFlags::MSG_WAITFORONE, None)?;
+        for (index, message) in messages.enumerate() {
+            self.batch.push_back((index * bytes_max, Arrival::of(&message)?));
+        }
+        Ok(())
+    }
+
+    /// Sends the answer to a datagram without waiting.
+    ///
+    /// # Errors
+    /// As for [`Datagrams::send`].
+    pub fn answer(&self, request: &Datagram, answer: &[u8]) -> io::Result<()> {
+        send(&self.socket, request.local, request.from, answer)
+    }
+}
+
+fn ask_for_circumstances(socket: &std::net::UdpSocket) -> io::Result<()> {
+    setsockopt(socket, sockopt::ReceiveTimestamp, &true)?;
+    match socket.local_addr()? {
+        address if !address.ip().is_unspecified() => {}
+        SocketAddr::V4(_) => setsockopt(socket, sockopt::Ipv4PacketInfo, &true)?,
+        SocketAddr::V6(_) => setsockopt(socket, sockopt::Ipv6RecvPacketInfo, &true)?,
+    }
+    Ok(())
+}
+
+fn send(socket: &impl AsRawFd, local: Option<Local>, to: SocketAddr, bytes: &[u8]) -> io::Result<()> {
+    let (socket, to, flags) = (socket.as_raw_fd(), SockaddrStorage::from(to), MsgFlags::MSG_DONTWAIT);
+    let from = |source| sendmsg(socket, &[IoSlice::new(bytes)], &[source], flags, Some(&to));
+    match &local {
+        Some(Local::V4(local)) => from(ControlMessage::Ipv4PacketInfo(local)),
+        Some(Local::V6(local)) => from(ControlMessage::Ipv6PacketInfo(local)),
+        None => sendto(socket, bytes, &to, flags),
+    }?;
+    Ok(())
+}
+
+fn receive(socket: &impl AsRawFd, buffer: &mut [u8], control: &mut [u8]) -> io::Result<Datagram> {
+    let mut parts = [IoSliceMut::new(buffer)];
+    let message = recvmsg(socket.as_raw_fd(), &mut parts, Some(control), MsgFlags::empty())?;
+    Ok(Arrival::of(&message)?.now())
+}
+
+impl Arrival {
+    /// The datagram, with the time that it has waited until now.
+    fn now(self) -> Datagram {
+        let waited = self.1.and_then(|at| SystemTime::UNIX_EPOCH.elapsed().ok()?.checked_sub(at));
+        Datagram { waited: waited.filter(|waited| *waited < WAIT_MAX).unwrap_or_default(), ..self.0 }
+    }
+
+    fn of(message: &RecvMsg<'_, '_, SockaddrStorage>) -> io::Result<Arrival> {
+        let mut arrived = None;
+        let from = message.address.and_then(|address| match address.as_sockaddr_in() {
+            Some(v4) => Some(SocketAddr::from(*v4)),
+            None => address.as_sockaddr_in6().map(|v6| SocketAddr::from(*v6)),
+        });
+        let from = from.ok_or_else(|| io::Error::other("expected the address of a sender, found none"))?;
+        let mut datagram = Datagram { bytes: message.bytes, from, waited: Duration::ZERO, local: None };
+        for fact in message.cmsgs()? {
+            match fact {
+                ControlMessageOwned::ScmTimestamp(at) => {
+                    // The kernel has rounded down.
+                    arrived = Some(
+                        Duration::from_secs(at.tv_sec() as u64)
+                            + Duration::from_micros(at.tv_usec() as u64 + 1),
+                    );
+                }
+                ControlMessageOwned::Ipv4PacketInfo(local) => {
+                    // The route chooses the interface.
+                    let source = in_pktinfo { ipi_ifindex: 0, ipi_addr: in_addr { s_addr: 0 }, ..local };
+                    datagram.local = Some(Local::V4(source));
+                }
+                ControlMessageOwned::Ipv6PacketInfo(local) => {
+                    datagram.local = Some(Local::V6(in6_pktinfo { ipi6_ifindex: 0, ..local }));
+                }
+                _ => {}
+            }
+        }
+        Ok(Arrival(datagram, arrived))
+    }
 }

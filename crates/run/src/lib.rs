@@ -69,7 +69,7 @@ mod stepper;
 mod streams;
 
 pub use config::Config;
-pub use datagrams::{Datagram, Datagrams};
+pub use datagrams::{BlockingDatagrams, Datagram, Datagrams};
 pub use encoding::Portable;
 pub use error::Error;
 pub use monitor::Warning;

@@ -31,6 +31,7 @@ const PRINTS: &[&str] = &["print!", "println!", "eprint!", "eprintln!"];
 
 /// A file below `crates/`, the number of its calls of [`SPAWNS`], and what follows from a panic.
 const KNOWN: &[(&str, usize, &str)] = &[
+    ("ntp/src/network.rs", 1, "the server ends"),
     ("transport/src/greeting.rs", 1, "the peer is refused, and dials again"),
     ("transport/src/shared.rs", 1, "the transport fails, and with it the member"),
     ("server/src/api/range_pieces.rs", 1, "the client's stream is reset"),
@@ -38,7 +39,8 @@ const KNOWN: &[(&str, usize, &str)] = &[
     ("server/src/engine/background.rs", 2, "the request fails"),
     ("server/src/engine/handle/auth.rs", 1, "the login fails"),
     ("server/src/engine/handle/description.rs", 1, "the keys are counted again for the next request"),
-    ("server/src/engine/handle/mod.rs", 2, "the request fails"),
+    ("server/src/engine/handle/mod.rs", 1, "the request fails"),
+    ("server/src/engine/handle/snapshots.rs", 1, "the request fails"),
     ("server/src/engine/handle/sums.rs", 1, "the member that asked gives up on the answer"),
     ("server/src/engine/inspect/recorder.rs", 1, "the recording ends"),
     ("server/src/engine/member.rs", 3, "the member fails, or is stopping already"),
