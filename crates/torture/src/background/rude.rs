@@ -139,7 +139,8 @@ pub async fn leave(address: SocketAddr, shared: Shared, mut rng: Rng) {
 }
 
 /// Reads an answer with all keys, with flow control windows that are opened once, to their maximum.
-/// Returns the longest pause and the answer's size in bytes.
+/// Returns the longest pause and the answer's size in bytes. Only `time_max` bounds the wait for the
+/// beginning, because the member may have to fetch every shard over a slow link first.
 pub async fn longest_pause(
     address: SocketAddr,
     login: Option<Login>,
@@ -148,11 +149,12 @@ pub async fn longest_pause(
     let reading = async {
         let mut http = connect(address, login).await?;
         let stream = ask_for_everything(&mut http).await?;
-        let (mut last, mut longest, mut bytes) = (Instant::now(), Duration::ZERO, 0);
+        let (mut last, mut longest, mut bytes) = (None::<Instant>, Duration::ZERO, 0);
         loop {
             let frame = http.next().await?;
-            longest = longest.max(last.elapsed());
-            last = Instant::now();
+            if frame.stream == stream {
+                longest = longest.max(last.replace(Instant::now()).map_or(Duration::ZERO, |at| at.elapsed()));
+            }
             bytes += frame.bytes;
             if frame.stream == stream && frame.is_last {
                 return Ok((longest, bytes));
