@@ -3,10 +3,15 @@
 //! A response with a value that no client had written suggests an initial value. The log is judged
 //! again with it, and the value is named only if a broken model is then kept.
 
+use std::collections::BTreeSet;
+
 use super::{Answer, Models, Question, judge_courses};
 use crate::format::objects::{Keying, Parts, returned};
 use crate::format::{Datum, Log, Object, Operation};
 use crate::model::Model;
+
+/// How many of the blamed operations are asked for a value. Each takes a walk over the log.
+const BLAMED_MAX: usize = 64;
 
 /// A sentence about the initial value that would explain a violation, if there is such a value.
 pub(super) fn hint(log: &Log, question: &Question<'_>, answer: &Answer) -> Option<String> {
@@ -14,8 +19,10 @@ pub(super) fn hint(log: &Log, question: &Question<'_>, answer: &Answer) -> Optio
         return None;
     }
     let breaches = answer.findings.iter().filter_map(|explained| explained.judgement.breach());
-    let mut blamed = breaches.flat_map(|breach| &breach.witness).map(|operation| operation.id.0 as usize);
-    let value = blamed.find_map(|index| suggested(log, answer, index))?;
+    let blamed = breaches.flat_map(|breach| &breach.witness).map(|operation| operation.id.0 as usize);
+    let has_time = |_: &usize| !question.effort.time.is_some_and(|time| time.is_over());
+    let value =
+        blamed.take(BLAMED_MAX).take_while(has_time).find_map(|index| suggested(log, answer, index))?;
     let argument = as_argument(&value)?;
     // The flag takes digits for a number, which only a store of texts turns into a text.
     if answer.object != Object::KeyValue && value.as_name().is_some_and(|text| text.parse::<i64>().is_ok()) {
@@ -67,10 +74,12 @@ fn suggested(log: &Log, answer: &Answer, index: usize) -> Option<Datum> {
             Some(Datum::Integer(result?.as_integer()?.wrapping_sub(sum)))
         }
         Object::ReadWrite => {
-            let is_written =
-                |read| log.operations.iter().any(|other| accesses(other, "w").any(|it| it == read));
-            let unwritten = accesses(operation, "r").find(|read| !read.1.is_nil() && !is_written(*read));
-            unwritten.map(|(_, value)| value.clone())
+            let reads = || accesses(operation, "r").filter(|read| !read.1.is_nil());
+            let mut unwritten: BTreeSet<_> = reads().collect();
+            for write in log.operations.iter().flat_map(|other| accesses(other, "w")) {
+                unwritten.remove(&write);
+            }
+            reads().find(|read| unwritten.contains(read)).map(|(_, value)| value.clone())
         }
         _ => None,
     }

@@ -66,11 +66,7 @@ pub(super) fn judge(
 }
 
 fn halved(effort: Effort<'_>) -> Effort<'_> {
-    let time = effort.time.map(|TimeLimit { time_max, elapsed }| {
-        let left = time_max.saturating_sub(elapsed());
-        TimeLimit { time_max: time_max.saturating_sub(left / 2), elapsed }
-    });
-    Effort { time, ..effort }
+    Effort { time: effort.time.map(TimeLimit::halved), ..effort }
 }
 
 /// Judges the models that are weaker than linearizability, or equivalent to it.

@@ -232,7 +232,9 @@ impl<M: Mask> Learner<'_, '_, M> {
         while let Some(from) = frame.configurations.get(index).cloned() {
             let found = |way, after, kinds: &Kinds<M>, _: &dyn Automaton| frame.add(index, way, after, kinds);
             let (automaton, steps) = (self.operations.automaton(), &mut self.meter.steps);
-            Transitions { flight, automaton, steps, target, found }.follow(&from, &from.used.and(lasts));
+            Transitions { flight, automaton, steps, time: self.checker.time, target, found }
+                .follow(&from, &from.used.and(lasts))
+                .map_err(|time_max| self.meter.late(time_max, flight.len()))?;
             index += 1;
             self.meter.work += 1 + flight.writers.len() / OPERATIONS_PER_WORK;
             self.meter.check(frame.configurations.len(), flight.len(), self.checker.time)?;

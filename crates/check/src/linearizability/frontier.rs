@@ -146,8 +146,9 @@ impl<M: Mask> Frontier<M> {
                     explored.insert(after, kinds);
                 }
             };
-            Transitions { flight, automaton, steps: &mut meter.steps, target, found }
-                .follow(&from, &M::default());
+            Transitions { flight, automaton, steps: &mut meter.steps, time, target, found }
+                .follow(&from, &M::default())
+                .map_err(|time_max| meter.late(time_max, flight.len()))?;
             index += 1;
             meter.work += 1 + flight.writers.len() / OPERATIONS_PER_WORK;
             meter.check(next.values().len().max(explored.all().len()), flight.len(), time)?;

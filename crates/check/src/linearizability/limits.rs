@@ -1,5 +1,6 @@
 //! The limits of a check, and the meter that enforces them.
 
+use std::cell::Cell;
 use std::num::NonZeroUsize;
 use std::time::Duration;
 
@@ -34,6 +35,52 @@ pub struct TimeLimit<'a> {
 impl TimeLimit<'_> {
     pub(crate) fn is_over(&self) -> bool {
         (self.elapsed)() > self.time_max
+    }
+
+    /// The limit that leaves half of the remaining time for later work.
+    pub(crate) fn halved(self) -> Self {
+        let left = self.time_max.saturating_sub((self.elapsed)());
+        Self { time_max: self.time_max.saturating_sub(left / 2), ..self }
+    }
+}
+
+/// The time limit of a loop whose steps differ much in cost. It reads the clock by the work that
+/// was done, so a small history is decided without a look at it.
+pub(crate) struct Deadline<'a> {
+    time: Option<TimeLimit<'a>>,
+    /// The work since the clock was last read.
+    work: Cell<usize>,
+    has_passed: Cell<bool>,
+}
+
+/// A [`Deadline`] reads the clock after this much work. The unit is a few instructions, such as
+/// following an edge.
+const WORK_PER_LOOK: usize = 1 << 16;
+
+impl<'a> Deadline<'a> {
+    pub fn new(time: Option<TimeLimit<'a>>) -> Self {
+        Self { time, work: Cell::new(0), has_passed: Cell::new(false) }
+    }
+
+    /// Counts some work, and returns whether there is time for it.
+    #[inline]
+    pub fn allows(&self, work: usize) -> bool {
+        self.work.set(self.work.get().saturating_add(work));
+        if self.work.get() >= WORK_PER_LOOK && !self.has_passed() {
+            self.work.set(0);
+            self.has_passed.set(self.time.is_some_and(|time| time.is_over()));
+        }
+        !self.has_passed()
+    }
+
+    /// Whether any work was refused.
+    pub fn has_passed(&self) -> bool {
+        self.has_passed.get()
+    }
+
+    /// If any work was refused, the reason as a clause.
+    pub fn reason(&self) -> Option<String> {
+        self.has_passed().then(|| "the time limit was reached".to_owned())
     }
 }
 
@@ -98,6 +145,11 @@ impl Meter {
         }
         self.work = 0;
         let Some(TimeLimit { time_max, .. }) = time.filter(TimeLimit::is_over) else { return Ok(()) };
-        Err(Unknown::Time { time_max, operations_returned: self.returned, open })
+        Err(self.late(time_max, open))
+    }
+
+    /// The reason of a search whose time is over.
+    pub fn late(&self, time_max: Duration, open: usize) -> Unknown {
+        Unknown::Time { time_max, operations_returned: self.returned, open }
     }
 }

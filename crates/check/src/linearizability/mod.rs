@@ -97,6 +97,7 @@ use crate::specification::{Contradiction, HistoryOf, Specification};
 use crate::verdict::Verdict;
 
 use checker::Checker;
+pub(crate) use limits::Deadline;
 pub use limits::{Effort, Limits, TimeLimit};
 pub use online::{Online, OnlineError};
 use problem::{HistoryProblem, Problem};

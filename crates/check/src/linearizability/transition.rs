@@ -3,9 +3,12 @@
 
 use crate::specification::Effect;
 
+use std::time::Duration;
+
 use super::automaton::Automaton;
 use super::configuration::{Configuration, Kinds};
 use super::flight::Flight;
+use super::limits::TimeLimit;
 use super::mask::Mask;
 
 /// Operations that take effect together: one, or an overwrite and an operation that it makes legal.
@@ -22,11 +25,16 @@ pub(super) enum Way {
     Blocked(usize),
 }
 
+/// With more operations in flight, the clock is read for each successor. Each can lead to a new
+/// state, in which all of them are tried, so one configuration can take seconds.
+const WIDE_FROM: usize = 256;
+
 /// Finds the successors of configurations, and passes each to `found`.
 pub(super) struct Transitions<'a, M, F> {
     pub flight: &'a mut Flight<M>,
     pub automaton: &'a mut dyn Automaton,
     pub steps: &'a mut u64,
+    pub time: Option<TimeLimit<'a>>,
     /// The slot of the operation that returns.
     pub target: usize,
     pub found: F,
@@ -35,11 +43,14 @@ pub(super) struct Transitions<'a, M, F> {
 impl<M: Mask, F: FnMut(Way, Configuration<M>, &Kinds<M>, &dyn Automaton)> Transitions<'_, M, F> {
     /// The target takes effect, or another operation that has a reason to precede it. `exhausted`
     /// has the used operations whose blocked successors are wanted too.
+    ///
+    /// # Errors
+    /// The time limit, if it has left the successors incomplete.
     #[inline]
-    pub fn follow(&mut self, from: &Configuration<M>, exhausted: &M) {
+    pub fn follow(&mut self, from: &Configuration<M>, exhausted: &M) -> Result<(), Duration> {
         let target = self.target;
         if self.automaton.is_past(from.state, self.flight.slots[target].action) {
-            return;
+            return Ok(());
         }
         let legal = self.flight.legal(self.automaton, from.state);
         match self.flight.slots[target].effect {
@@ -54,21 +65,26 @@ impl<M: Mask, F: FnMut(Way, Configuration<M>, &Kinds<M>, &dyn Automaton)> Transi
             }
             _ => {}
         }
+        let time = self.time.filter(|_| self.flight.len() > WIDE_FROM);
+        let check_time = || time.filter(TimeLimit::is_over).map_or(Ok(()), |time| Err(time.time_max));
         let spent = from.used.without(exhausted);
         for slot in legal.and(&self.flight.kinds.general).without(&spent).slots() {
             if slot != target {
+                check_time()?;
                 self.step(from, slot, [Some(slot), None]);
             }
         }
         // If no operation waits for another state, there is no reason for a further overwrite.
         if self.flight.kinds.read_only.or(&self.flight.kinds.general).without(&spent).is_empty() {
-            return;
+            return Ok(());
         }
         for slot in self.flight.kinds.blind.without(&spent).slots() {
             if slot != target && self.is_next_twin(from, slot) {
+                check_time()?;
                 self.overwrite(from, slot, &spent);
             }
         }
+        Ok(())
     }
 
     /// The overwrite in `slot` takes effect before the target, but only with a reason: a read in

@@ -24,7 +24,7 @@ use crate::history::Event;
 use crate::specification::{Effect, HistoryOf, Specification};
 
 use super::fifo_queue::FifoQueue;
-use super::limits::TimeLimit;
+use super::limits::{Deadline, TimeLimit};
 
 /// The limits of the search.
 #[derive(Clone, Copy, Debug)]
@@ -61,10 +61,13 @@ pub fn witness<S: Specification>(
     limits: WitnessLimits,
     time: Option<TimeLimit<'_>>,
 ) -> Option<Witness> {
+    let is_late = || time.is_some_and(|time| time.is_over());
+    if is_late() {
+        return None;
+    }
     if let Some(queue) = FifoQueue::new(spec, history, events) {
         return Some(Witness { order: queue.decide(events.len()).ok()?, events: events.len() });
     }
-    let is_late = || time.is_some_and(|time| time.is_over());
     let mut actions: Vec<_> = history.operations().iter().map(|operation| (&operation.input, None)).collect();
     events
         .iter()
@@ -72,10 +75,11 @@ pub fn witness<S: Specification>(
         .for_each(|index| actions[index] = history.action(index));
     let effects =
         actions.iter().map(|(input, output)| spec.effect_within_partition(input, *output)).collect();
-    let (width, steps_left) = (WIDTH_FIRST, limits.steps_max);
-    let mut pass = Pass { spec, events, actions, effects, width, steps_left, in_flight: Vec::new() };
+    let (width, steps_left, deadline) = (WIDTH_FIRST, limits.steps_max, Deadline::new(time));
+    let mut pass =
+        Pass { spec, events, actions, effects, width, steps_left, deadline, in_flight: Vec::new() };
     loop {
-        if let Some(order) = pass.run(&is_late) {
+        if let Some(order) = pass.run() {
             return pass.is_right(&order).then_some(Witness { order, events: events.len() });
         }
         pass.width *= WIDTH_GROWTH;
@@ -85,8 +89,8 @@ pub fn witness<S: Specification>(
     }
 }
 
-/// The clock is read at returns whose position is a multiple of this.
-const EVENTS_PER_LOOK: usize = 16;
+/// The work of a step besides that for the operations in flight, in the unit of a [`Deadline`].
+const STEP_WORK: usize = 256;
 /// The number of candidates in the first pass, and its growth from pass to pass.
 const WIDTH_FIRST: usize = 4;
 const WIDTH_GROWTH: usize = 8;
@@ -129,6 +133,7 @@ struct Pass<'a, S: Specification> {
     effects: Vec<Effect>,
     width: usize,
     steps_left: u64,
+    deadline: Deadline<'a>,
     /// Operations in flight, with the number of the event that invoked them.
     in_flight: Vec<(usize, usize)>,
 }
@@ -137,6 +142,16 @@ impl<S: Specification> Pass<'_, S> {
     fn step(&self, state: &S::State, index: usize) -> Option<S::State> {
         let (input, output) = self.actions[index];
         self.spec.step(state, input, output)
+    }
+
+    /// Counts a step, and returns whether the limits allow it.
+    fn may_step(&mut self) -> bool {
+        if self.steps_left == 0 || !self.deadline.allows(STEP_WORK + self.in_flight.len()) {
+            self.steps_left = 0;
+            return false;
+        }
+        self.steps_left -= 1;
+        true
     }
 
     /// Whether an order explains the events: every response is correct, and no operation precedes
@@ -156,7 +171,7 @@ impl<S: Specification> Pass<'_, S> {
         last_state.is_some() && self.events.iter().all(is_in_time)
     }
 
-    fn run(&mut self, is_late: &dyn Fn() -> bool) -> Option<Vec<usize>> {
+    fn run(&mut self) -> Option<Vec<usize>> {
         self.in_flight.clear();
         let state = self.spec.initial();
         let mut candidates =
@@ -175,8 +190,7 @@ impl<S: Specification> Pass<'_, S> {
                 Event::Returned(index) => {
                     candidates = self.explain(candidates, index, number);
                     self.in_flight.retain(|(other, _)| *other != index);
-                    let is_time_to_look = number.is_multiple_of(EVENTS_PER_LOOK);
-                    if candidates.is_empty() || self.steps_left == 0 || is_time_to_look && is_late() {
+                    if candidates.is_empty() || self.steps_left == 0 {
                         return None;
                     }
                 }
@@ -203,7 +217,8 @@ impl<S: Specification> Pass<'_, S> {
                 explained.push(candidate);
                 continue;
             }
-            if looked_at == self.width * EXPLORED_PER_CANDIDATE || self.steps_left == 0 {
+            let is_full = looked_at == self.width * EXPLORED_PER_CANDIDATE || seen.len() > SEEN_MAX;
+            if is_full || self.steps_left == 0 {
                 continue;
             }
             looked_at += 1;
@@ -232,10 +247,9 @@ impl<S: Specification> Pass<'_, S> {
         index: usize,
         now: usize,
     ) -> Option<Candidate<S::State>> {
-        if candidate.placed.contains(&index) || self.steps_left == 0 {
+        if candidate.placed.contains(&index) || !self.may_step() {
             return None;
         }
-        self.steps_left -= 1;
         let state = self.step(&candidate.state, index)?;
         if self.actions[index].1.is_none() && state == candidate.state {
             return None;
@@ -252,14 +266,18 @@ impl<S: Specification> Pass<'_, S> {
 
     /// Linearizes every read in flight that is legal now.
     fn place_reads(&mut self, candidate: &mut Candidate<S::State>) {
-        for &(index, _) in &self.in_flight {
+        if !self.deadline.allows(self.in_flight.len()) {
+            self.steps_left = 0;
+            return;
+        }
+        for position in 0..self.in_flight.len() {
+            let (index, _) = self.in_flight[position];
             if self.effects[index] != Effect::ReadOnly
                 || candidate.placed.contains(&index)
-                || self.steps_left == 0
+                || !self.may_step()
             {
                 continue;
             }
-            self.steps_left -= 1;
             if self.step(&candidate.state, index).is_some() {
                 candidate.placed.insert(index);
                 let past = Past { before: candidate.past.take(), operation: index, is_hidden: false };
@@ -299,3 +317,6 @@ impl<S: Specification> Pass<'_, S> {
 
 /// The number of candidates explored per return, for each one that is kept.
 const EXPLORED_PER_CANDIDATE: usize = 64;
+/// The most candidates that one return leads to. With thousands of operations in flight, each
+/// explored candidate leads to as many.
+const SEEN_MAX: usize = 200_000;

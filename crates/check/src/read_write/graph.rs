@@ -9,9 +9,13 @@
 //! prefix in the past. So the order of two operations is one comparison, and a clock has one number
 //! per chain.
 
+use std::cell::Cell;
+
 use super::reads_from::{INITIAL, NONE};
 use super::trace::Trace;
 use crate::groups::Groups;
+use crate::linearizability::Deadline;
+use crate::model::Finding;
 
 /// The most numbers in the clocks of one check: a gigabyte.
 const CLOCK_NUMBERS_MAX: usize = 1 << 28;
@@ -20,6 +24,10 @@ const CLOCK_NUMBERS_MAX: usize = 1 << 28;
 /// trace.
 pub(super) struct Graph<'t, 'h> {
     pub(super) trace: &'t Trace<'h>,
+    /// Every walk over the graph ends when this has passed; see [`Self::if_complete`].
+    pub(super) deadline: &'t Deadline<'t>,
+    /// Whether a walk has ended because it would have needed too much memory.
+    pub(super) is_too_wide: Cell<bool>,
     pub(super) chains: Vec<Vec<u32>>,
     /// The chain of each operation; [`NONE`] if it is left out.
     pub(super) chain_of: Vec<u32>,
@@ -44,7 +52,11 @@ impl<'t, 'h> Graph<'t, 'h> {
     ///
     /// # Errors
     /// The clocks would need too much memory; why, as a clause.
-    pub(super) fn new(trace: &'t Trace<'h>, sources: &[u32]) -> Result<Self, String> {
+    pub(super) fn new(
+        trace: &'t Trace<'h>,
+        sources: &[u32],
+        deadline: &'t Deadline<'t>,
+    ) -> Result<Self, String> {
         let count = trace.len();
         let mut is_seen = vec![false; count];
         for &source in sources.iter().filter(|&&source| source < INITIAL) {
@@ -53,6 +65,8 @@ impl<'t, 'h> Graph<'t, 'h> {
         let mut chains: Vec<Vec<u32>> = vec![Vec::new(); trace.sessions.len()];
         let mut graph = Self {
             trace,
+            deadline,
+            is_too_wide: Cell::new(false),
             chains: Vec::new(),
             chain_of: vec![NONE; count],
             position: vec![0; count],
@@ -117,6 +131,21 @@ impl<'t, 'h> Graph<'t, 'h> {
         self.slot_writes = Groups::new(slot_keys.len(), pairs.iter().copied());
         let slots = slot_keys.iter().enumerate().map(|(slot, &key)| (key, slot as u32));
         self.slots_of_key = Groups::new(self.trace.keys_count, slots);
+    }
+
+    /// The limit that has cut a walk short, if one has, as a clause.
+    pub(super) fn limit(&self) -> Option<String> {
+        let too_wide = || format!("the orders between {} sessions would need too much memory", self.width());
+        self.is_too_wide.get().then(too_wide).or_else(|| self.deadline.reason())
+    }
+
+    /// The finding of some walks over the graph. One that was cut short can show that a model is
+    /// broken, but not that it is kept.
+    pub(super) fn if_complete(&self, finding: Finding) -> Finding {
+        match (finding, self.limit()) {
+            (Finding::Kept, Some(reason)) => Finding::Unknown { reason },
+            (finding, _) => finding,
+        }
     }
 
     /// Number of chains: of the numbers of a clock.

@@ -44,7 +44,7 @@ mod trace;
 
 use std::time::Duration;
 
-use crate::linearizability::Effort;
+use crate::linearizability::{Deadline, Effort};
 use crate::model::{Family, Finding, Judgement, Model, Summary, judge_each};
 use crate::specification::Keyed;
 use crate::views::Budget;
@@ -91,28 +91,34 @@ fn find(model: Model, trace: &Trace<'_>, sources: &Sources, effort: Effort<'_>) 
     if let Some(breach) = sources.thin_air(trace) {
         return breach.into();
     }
+    let deadline = &Deadline::new(effort.time);
     match model {
         Model::Linearizable => staleness::decide(trace, 1, Duration::ZERO, effort),
         Model::StalenessVersions { versions } => staleness::decide(trace, versions, Duration::ZERO, effort),
         Model::StalenessTime { age_max } => staleness::decide(trace, 1, age_max, effort),
         Model::Eventual { quiet } => eventual::decide(trace, quiet),
-        Model::Sequential => sequential_consistency(trace, sources, effort),
-        _ => judge(trace, sources, |sources| match Graph::new(trace, sources) {
+        Model::Sequential => sequential_consistency(trace, sources, effort, deadline),
+        _ => judge(trace, sources, |sources| match Graph::new(trace, sources, deadline) {
             Err(reason) => Finding::Unknown { reason },
-            Ok(graph) => match model {
+            Ok(graph) => graph.if_complete(match model {
                 Model::MonotonicReads | Model::MonotonicWrites | Model::WritesFollowReads => {
                     session_guarantees::decide(model, &graph)
                 }
                 _ => saturation::decide(model, &graph, effort),
-            },
+            }),
         }),
     }
 }
 
 /// Decides sequential consistency: by the reads-from relation if it is known, and otherwise by a
 /// search over values.
-fn sequential_consistency(trace: &Trace<'_>, sources: &Sources, effort: Effort<'_>) -> Finding {
-    let graph = match Graph::new(trace, sources.settled()) {
+fn sequential_consistency(
+    trace: &Trace<'_>,
+    sources: &Sources,
+    effort: Effort<'_>,
+    deadline: &Deadline<'_>,
+) -> Finding {
+    let graph = match Graph::new(trace, sources.settled(), deadline) {
         Ok(graph) => graph,
         Err(reason) => return Finding::Unknown { reason },
     };

@@ -12,6 +12,8 @@
 //! 3. If there are few combinations of candidates, try all of them.
 //! 4. Otherwise the answer is unknown, with the number of reads that have several candidates.
 
+use std::ops::Range;
+
 use super::trace::{INITIAL_VALUE, NO_VALUE, Trace};
 use crate::groups::Groups;
 use crate::model::{Breach, Finding};
@@ -31,40 +33,63 @@ pub(super) struct Sources {
     /// For each access: the write, [`INITIAL`], or [`NONE`] for writes, open reads, and reads with
     /// several candidates.
     settled: Vec<u32>,
-    /// Reads with several candidates, each with its candidates.
-    unsettled: Vec<(u32, Vec<u32>)>,
+    /// Reads with several candidates.
+    unsettled: Vec<Unsettled>,
+    /// The writes of each key with their values: by value, and then in the order of invocation.
+    writes: Groups<(u32, u32)>,
     /// The first read of a value that nobody wrote.
     thin_air: Option<u32>,
 }
 
+/// A read with several candidates. All reads of a value share them, since they can be thousands.
+struct Unsettled {
+    read: u32,
+    /// The writes of its value, among the items of [`Sources::writes`].
+    writes: Range<usize>,
+    /// Whether the initial value is a candidate too.
+    may_be_initial: bool,
+}
+
+impl Unsettled {
+    fn candidates(&self) -> usize {
+        self.writes.len() + usize::from(self.may_be_initial)
+    }
+}
+
 impl Sources {
     pub(super) fn new(trace: &Trace<'_>) -> Self {
-        // The writes of each key, by value. Two stable counting sorts take linear time, unlike a
-        // comparison sort.
-        let writes = trace.accesses.iter().zip(0..).filter(|(access, _)| access.is_write);
-        let by_value = Groups::new(trace.values_count, writes.map(|(access, index)| (access.value, index)));
+        // The writes are nearly always in order already. Two stable counting sorts then take linear
+        // time, unlike a comparison sort.
+        let mut writes =
+            Vec::from_iter((0..trace.len() as u32).filter(|&index| trace.access(index).is_write));
+        writes.sort_by_key(|&index| trace.access(index).invoked_rank);
+        let by_value =
+            Groups::new(trace.values_count, writes.iter().map(|&index| (trace.access(index).value, index)));
         let with_key = |&index: &u32| (trace.access(index).key, (trace.access(index).value, index));
         let writes = Groups::new(trace.keys_count, by_value.items().iter().map(with_key));
-        let mut sources = Self { settled: vec![NONE; trace.len()], unsettled: Vec::new(), thin_air: None };
-        for (index, access) in trace.accesses.iter().enumerate() {
+        let (mut settled, mut unsettled, mut thin_air) = (vec![NONE; trace.len()], Vec::new(), None);
+        for (access, read) in trace.accesses.iter().zip(0..) {
             if access.is_write || access.value == NO_VALUE {
                 continue;
             }
-            let of_key = writes.get(access.key);
-            let later = &of_key[of_key.partition_point(|(value, _)| *value < access.value)..];
-            let candidates = &later[..later.iter().take_while(|(value, _)| *value == access.value).count()];
-            match (candidates, access.value == INITIAL_VALUE) {
-                ([], true) => sources.settled[index] = INITIAL,
-                ([], false) => sources.thin_air = sources.thin_air.or(Some(index as u32)),
-                (&[(_, only)], false) => sources.settled[index] = only,
-                (several, initial) => {
-                    let candidates =
-                        several.iter().map(|(_, write)| *write).chain(initial.then_some(INITIAL)).collect();
-                    sources.unsettled.push((index as u32, candidates));
+            let (of_key, start) = (writes.get(access.key), writes.start(access.key) as usize);
+            let from = of_key.partition_point(|(value, _)| *value < access.value);
+            let to = from + of_key[from..].partition_point(|(value, _)| *value == access.value);
+            match (&of_key[from..to], access.value == INITIAL_VALUE) {
+                ([], true) => settled[read as usize] = INITIAL,
+                ([], false) => thin_air = thin_air.or(Some(read)),
+                (&[(_, only)], false) => settled[read as usize] = only,
+                (_, may_be_initial) => {
+                    unsettled.push(Unsettled { read, writes: start + from..start + to, may_be_initial });
                 }
             }
         }
-        sources
+        Self { settled, unsettled, writes, thin_air }
+    }
+
+    /// A candidate of a read, by its number. The initial value is the last.
+    fn candidate(&self, read: &Unsettled, number: usize) -> u32 {
+        self.writes.items()[read.writes.clone()].get(number).map_or(INITIAL, |(_, write)| *write)
     }
 
     /// Whether each read has one source.
@@ -92,22 +117,22 @@ impl Sources {
     /// The sources that a correct store would most likely have used.
     fn likely(&self, trace: &Trace<'_>) -> Vec<u32> {
         let mut settled = self.settled.clone();
-        for (read, candidates) in &self.unsettled {
-            let returned = trace.access(*read).returned_rank;
-            let invoked = |write: &u32| match *write {
-                INITIAL => None,
-                write => Some(trace.access(write).invoked_rank),
+        for unsettled in &self.unsettled {
+            let returned = trace.access(unsettled.read).returned_rank;
+            let writes = &self.writes.items()[unsettled.writes.clone()];
+            let before = writes.partition_point(|(_, write)| trace.access(*write).invoked_rank < returned);
+            settled[unsettled.read as usize] = match before {
+                0 if unsettled.may_be_initial => INITIAL,
+                _ => self.candidate(unsettled, before.saturating_sub(1)),
             };
-            let before = candidates.iter().filter(|write| invoked(write) < Some(returned));
-            settled[*read as usize] = *before.max_by_key(|write| invoked(write)).unwrap_or(&candidates[0]);
         }
         settled
     }
 
     /// The number of combinations, if it is small.
     fn combinations(&self) -> Option<usize> {
-        let product = |product: usize, (_, candidates): &(u32, Vec<u32>)| {
-            product.checked_mul(candidates.len()).filter(|&product| product <= COMBINATIONS_MAX)
+        let product = |product: usize, read: &Unsettled| {
+            product.checked_mul(read.candidates()).filter(|&product| product <= COMBINATIONS_MAX)
         };
         let count = self.unsettled.iter().try_fold(1, product)?;
         (count * self.settled.len() <= COMBINED_OPERATIONS_MAX).then_some(count)
@@ -115,9 +140,9 @@ impl Sources {
 
     fn combination(&self, mut number: usize) -> Vec<u32> {
         let mut settled = self.settled.clone();
-        for (read, candidates) in &self.unsettled {
-            settled[*read as usize] = candidates[number % candidates.len()];
-            number /= candidates.len();
+        for unsettled in &self.unsettled {
+            settled[unsettled.read as usize] = self.candidate(unsettled, number % unsettled.candidates());
+            number /= unsettled.candidates();
         }
         settled
     }

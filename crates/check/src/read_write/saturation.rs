@@ -45,6 +45,9 @@ use crate::model::{Breach, Finding, Model};
 
 /// The most passes.
 const PASSES_MAX: usize = 1_000;
+/// The most inferred orders, besides some for each operation: 160 MB.
+const INFERRED_MAX: usize = 1 << 23;
+const INFERRED_PER_OPERATION: usize = 16;
 
 /// The reads that one order must explain together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -76,7 +79,7 @@ fn each_read(model: Model, graph: &Graph<'_, '_>) -> Result<(), Breach> {
     let order = orders.topological()?;
     let mut saturation = Saturation::new(orders, together);
     saturation.pass(&order, true)?;
-    if is_convergent {
+    if is_convergent && !graph.deadline.has_passed() {
         saturation.orders.topological()?;
     }
     Ok(())
@@ -87,7 +90,7 @@ fn each_session(model: Model, graph: &Graph<'_, '_>, effort: Effort<'_>) -> Resu
     let is_reader = |chain: &u32| {
         graph.chains[*chain as usize].iter().any(|&operation| graph.source[operation as usize] != NONE)
     };
-    for chain in (0..graph.width() as u32).filter(is_reader) {
+    for chain in (0..graph.width() as u32).filter(is_reader).take_while(|_| !graph.is_too_wide.get()) {
         if effort.time.is_some_and(|time| time.is_over()) {
             let reason = format!("the time limit was reached after {chain} of {} sessions", graph.width());
             return Err(Finding::Unknown { reason });
@@ -150,7 +153,8 @@ impl<'g, 't, 'h> Saturation<'g, 't, 'h> {
     }
 
     /// Walks all operations once. Returns whether anything changed that affects an operation
-    /// earlier in the order. In the first pass, clocks only reach what is already known.
+    /// earlier in the order. In the first pass, clocks only reach what is already known. A pass
+    /// that a limit cuts short is the last one.
     ///
     /// # Errors
     /// Some reads are impossible; the error is about the one that returned first.
@@ -159,6 +163,14 @@ impl<'g, 't, 'h> Saturation<'g, 't, 'h> {
         let mut is_changed = false;
         let mut impossible: Option<(u32, u32)> = None;
         for &operation in order {
+            if self.orders.inferred.len() > INFERRED_MAX + INFERRED_PER_OPERATION * order.len() {
+                graph.is_too_wide.set(true);
+            }
+            let work = graph.width() * (1 + graph.slots_of(graph.key(operation)).len());
+            if graph.is_too_wide.get() || !graph.deadline.allows(work) {
+                is_changed = false;
+                break;
+            }
             for (before, _) in self.orders.before(operation, NONE) {
                 is_changed |= self.clocks.raise(operation, before) && !is_first;
             }

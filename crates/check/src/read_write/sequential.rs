@@ -27,9 +27,10 @@ use crate::views::{Budget, sequential_breach};
 
 /// Decides sequential consistency.
 pub(super) fn decide(graph: &Graph<'_, '_>, effort: Effort<'_>) -> Finding {
-    match one_order(graph) {
-        Err(breach) => breach.into(),
-        Ok(clocks) => Search::new(graph, clocks).run(Budget::new(effort)),
+    match (one_order(graph), graph.limit()) {
+        (Err(breach), _) => breach.into(),
+        (Ok(_), Some(reason)) => Finding::Unknown { reason },
+        (Ok(clocks), None) => Search::new(graph, clocks).run(Budget::new(effort)),
     }
 }
 
@@ -79,6 +80,9 @@ impl<'g, 't, 'h> Search<'g, 't, 'h> {
         first.untried = self.enabled();
         let mut stack = vec![first];
         while self.left > 0 {
+            if let Some(reason) = self.graph.deadline.reason() {
+                return Finding::Unknown { reason };
+            }
             let Some(top) = stack.last_mut() else { return self.stuck(total).into() };
             let Some(chain) = top.untried.pop() else {
                 let done = stack.pop().expect("there is a top");
@@ -89,6 +93,9 @@ impl<'g, 't, 'h> Search<'g, 't, 'h> {
             self.take(chain, &mut choice);
             self.settle(&mut choice);
             budget.steps += choice.taken.len() as u64;
+            if let Some(reason) = budget.limit_of_width(visited.len(), self.graph.width()) {
+                return Finding::Unknown { reason };
+            }
             if !visited.insert(self.frontier.clone().into_boxed_slice()) {
                 self.undo(&choice);
                 continue;
@@ -141,7 +148,7 @@ impl<'g, 't, 'h> Search<'g, 't, 'h> {
         let mut idle = 0;
         let width = self.graph.width();
         let mut chain = 0;
-        while idle < width {
+        while idle < width && self.graph.deadline.allows(1) {
             idle += 1;
             while let Some(operation) = self.head(chain as u32)
                 && self.last_readers.get(operation).is_empty()

@@ -32,6 +32,9 @@ use super::known_orders::{KnownOrders, Observers};
 use super::reads_from::NONE;
 use crate::model::{Breach, Finding, Model};
 
+/// The most pairs of a slot and a session that has reached it, each of some 64 bytes.
+const PAIRS_MAX: usize = 1 << 22;
+
 /// A read of something too old.
 struct Older {
     /// The chain from the returned write, if there is one, to the read; each precedes the next.
@@ -58,7 +61,12 @@ pub(super) fn decide(model: Model, graph: &Graph<'_, '_>) -> Finding {
 /// Looks for a breach in each session. Returns the one whose read returned first.
 fn first_returned(graph: &Graph<'_, '_>, look: impl FnMut(&Vec<u32>) -> Option<Older>) -> Option<Older> {
     let returned = |older: &Older| older.chain.last().map(|&read| graph.trace.access(read).returned_rank);
-    graph.chains.iter().filter_map(look).min_by_key(returned)
+    graph
+        .chains
+        .iter()
+        .take_while(|_| graph.deadline.allows(graph.width()))
+        .filter_map(look)
+        .min_by_key(returned)
 }
 
 fn monotonic_reads(graph: &Graph<'_, '_>) -> Option<Older> {
@@ -80,6 +88,9 @@ fn monotonic_writes(graph: &Graph<'_, '_>, session: &[u32]) -> Option<Older> {
         let source = graph.written_source(read);
         let slots =
             source.map_or_else(|| graph.slots_of(key), |source| &graph.slot_of[source as usize..][..1]);
+        if !graph.deadline.allows(slots.len()) {
+            return None;
+        }
         let newer = slots.iter().find_map(|&slot| {
             let writes = graph.writes_of_slot(slot);
             let next = writes.partition_point(|&write| source.is_some_and(|source| write <= source));
@@ -118,6 +129,9 @@ fn writes_follow_reads(orders: &KnownOrders<'_, '_, '_>) -> Result<Option<Older>
     let graph = orders.graph;
     let mut clocks = Clocks::new(graph);
     for operation in orders.topological()? {
+        if !graph.deadline.allows(graph.width()) {
+            return Ok(None);
+        }
         for (before, _) in orders.before(operation, NONE) {
             clocks.raise(operation, before);
         }
@@ -133,6 +147,10 @@ fn writes_follow_reads(orders: &KnownOrders<'_, '_, '_>) -> Result<Option<Older>
             if let Some((furthest, _)) = reached_before(slot, source) {
                 followed.add(slot, furthest, read);
             }
+        }
+        graph.is_too_wide.set(followed.pairs > PAIRS_MAX + graph.trace.len());
+        if graph.limit().is_some() {
+            return Ok(None);
         }
     }
     let older = |&read: &u32| {
@@ -162,11 +180,13 @@ struct Reached<'g, 't, 'h> {
     /// By slot, for each session: how far, in half positions, and by which read. A read that
     /// reached no further than an earlier one of its session is left out.
     slots: Vec<Vec<(u32, Vec<(u32, u32)>)>>,
+    /// The number of sessions in all slots together.
+    pairs: usize,
 }
 
 impl<'g, 't, 'h> Reached<'g, 't, 'h> {
     fn new(graph: &'g Graph<'t, 'h>) -> Self {
-        Self { graph, slots: vec![Vec::new(); graph.slot_chain.len()] }
+        Self { graph, slots: vec![Vec::new(); graph.slot_chain.len()], pairs: 0 }
     }
 
     /// Builds the relation from the writes that reads returned.
@@ -192,19 +212,26 @@ impl<'g, 't, 'h> Reached<'g, 't, 'h> {
                     reads.push((furthest, read));
                 }
             }
-            _ => sessions.push((session, vec![(furthest, read)])),
+            _ => {
+                sessions.push((session, vec![(furthest, read)]));
+                self.pairs += 1;
+            }
         }
     }
 
     /// The furthest that a slot was reached, and by which read, with so many operations of each
-    /// chain in the past.
+    /// chain in the past. After the deadline nothing is found.
     fn furthest(&self, slot: u32, past: impl Fn(u32) -> u32) -> Option<(u32, u32)> {
         let of_session = |(chain, reads): &(u32, Vec<(u32, u32)>)| {
             let seen = past(*chain);
             let count = reads.partition_point(|&(_, read)| self.graph.position[read as usize] <= seen);
             count.checked_sub(1).map(|last| reads[last])
         };
-        self.slots[slot as usize].iter().filter_map(of_session).max()
+        let sessions = &self.slots[slot as usize];
+        self.graph
+            .deadline
+            .allows(1 + sessions.len())
+            .then(|| sessions.iter().filter_map(of_session).max())?
     }
 
     /// Whether the read returned something older than a read of its key in the past: the chain of
@@ -213,7 +240,7 @@ impl<'g, 't, 'h> Reached<'g, 't, 'h> {
         let graph = self.graph;
         let source = graph.written_source(read);
         let (_, before) = match source {
-            _ if graph.is_write(read) => None,
+            _ if graph.is_write(read) || graph.deadline.has_passed() => None,
             None => graph.slots_of(graph.key(read)).iter().find_map(|&slot| self.furthest(slot, &past)),
             Some(source) => self
                 .furthest(graph.slot_of[source as usize], past)

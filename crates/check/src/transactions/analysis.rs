@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use super::anomaly::{Anomaly, Dependency, Witness};
 use super::causal::{self, Constraints};
-use super::cycles::{self, Class, Cycle};
+use super::cycles::{self, Allowance, Class, Cycle};
 use super::facts::Facts;
 use super::graph::{Edge, Graph, Kinds, Label, Points, View};
 use super::history::History;
@@ -18,7 +18,8 @@ use super::question::{Inferred, Question};
 use super::search::{self, Answer};
 use super::{Effort, Report, describe, edges, lists, registers};
 use crate::history::OperationId;
-use crate::model::{Breach, Judgement, Model, Step};
+use crate::linearizability::{Deadline, TimeLimit};
+use crate::model::{Breach, Judgement, Model, Step, implied};
 use crate::verdict::OperationSummary;
 
 /// The state of an analysis.
@@ -97,7 +98,7 @@ impl Analysis<'_> {
                 self.any_cycle(model, &cyclic.view(kinds, points), CERTAIN);
             }
             if !self.is_broken(model)
-                && let Some(constraints) = self.constraints(model)
+                && let Some(constraints) = self.constraints(model, models)
             {
                 self.skip(model, &constraints);
             }
@@ -116,17 +117,22 @@ impl Analysis<'_> {
     }
 
     /// The constraints on the commit order, if the model is defined by them and they exist.
-    fn constraints(&self, model: Model) -> Option<Constraints> {
-        match model {
-            Model::ReadAtomic => Some(causal::read_atomic_constraints(self.history, self.facts)),
-            Model::TransactionalCausal => causal::causal_constraints(self.history, self.facts),
-            _ => None,
-        }
+    fn constraints(&mut self, model: Model, models: &[Model]) -> Option<Constraints> {
+        let is_search_to_come = models.iter().any(|model| model.implies(Model::SnapshotIsolation));
+        let time = self.effort.time;
+        let deadline = Deadline::new(if is_search_to_come { time.map(TimeLimit::halved) } else { time });
+        let constraints = match model {
+            Model::ReadAtomic => causal::read_atomic_constraints(self.history, self.facts, &deadline),
+            Model::TransactionalCausal => causal::causal_constraints(self.history, self.facts, &deadline)?,
+            _ => return None,
+        };
+        self.unknown.extend(constraints.limit.clone().map(|reason| (model, reason)));
+        Some(constraints)
     }
 
     /// Reports the short cycles of the edges that are certain.
     fn short_cycles(&mut self, graph: &Graph) {
-        for ((_, _, breaks), cycle) in cycles::find(self.history, graph) {
+        for ((_, _, breaks), cycle) in cycles::find(self.history, graph, self.effort.time) {
             self.report_cycle(breaks, Some(cycle), CERTAIN);
         }
     }
@@ -137,8 +143,8 @@ impl Analysis<'_> {
         self.broken.push(model);
         let Some(cycle) = cycle else { return };
         let view = view_of(model).filter(|_| !inferred.known.is_empty()).unwrap_or(STRICT);
-        let witness =
-            Prover::new(Question::new(self.history, self.facts, view), inferred).witness(&cycle, model);
+        let question = Question::new(self.history, self.facts, view);
+        let witness = Prover::new(question, inferred, self.effort.time).witness(&cycle, model);
         self.broken.push(witness.breaks);
         self.witnesses.push(witness);
     }
@@ -169,7 +175,7 @@ impl Analysis<'_> {
             if self.is_broken(model) {
                 break;
             }
-            match self.constraints(model) {
+            match self.constraints(model, models) {
                 Some(constraints) if constraints.skips.is_empty() => self.constrained(model, &constraints),
                 Some(constraints) => self.skip(model, &constraints),
                 None => self.any_cycle(model, &graph.view(seen_by(model), Points::One), CERTAIN),
@@ -214,7 +220,9 @@ impl Analysis<'_> {
     /// newer because its writer had seen the older one.
     fn constraining_reader(&self, model: Model, constraints: &Constraints, graph: &Graph) -> Option<Cycle> {
         let view = graph.view(seen_by(model), Points::One);
-        let mut search = cycles::Search::new(graph);
+        let (mut search, allowance) = (cycles::Search::new(graph), Allowance::new(self.effort.time));
+        let mut cycle = |from, edge| search.may_go_on(&allowance).then(|| search.cycle(&view, from, edge))?;
+        let components = view.component_numbers();
         let mut readers: BTreeMap<(u32, u32), Vec<u32>> = BTreeMap::new();
         for read in self.facts.reads.items() {
             if let Some(writer) = self.facts.writer_of(read) {
@@ -223,12 +231,15 @@ impl Analysis<'_> {
         }
         constraints.orders.iter().find_map(|constraint| {
             // The constraint orders `before` first; a path from `after` to `before` contradicts it.
+            if components[constraint.after as usize] < components[constraint.before as usize] {
+                return None;
+            }
             let label = Label::new(Dependency::WriteWrite, constraint.key);
-            search.cycle(&view, constraint.before, Edge { to: constraint.after, label })?;
+            cycle(constraint.before, Edge { to: constraint.after, label })?;
             let readers = readers.get(&(constraint.after, constraint.key))?;
             readers.iter().filter(|reader| **reader != constraint.before).find_map(|&reader| {
                 let label = Label::new(Dependency::ReadWrite, constraint.key);
-                search.cycle(&view, reader, Edge { to: constraint.before, label })
+                cycle(reader, Edge { to: constraint.before, label })
             })
         })
     }
@@ -252,7 +263,7 @@ impl Analysis<'_> {
                 let telling = |(class, cycle): &(Class, Cycle)| {
                     (matches!(class.0, Anomaly::G0 | Anomaly::G1c), class.1, cycle.len())
                 };
-                let found = cycles::find(self.history, &cyclic).into_iter();
+                let found = cycles::find(self.history, &cyclic, self.effort.time).into_iter();
                 let best = found.filter(|(class, _)| model.implies(class.2)).min_by_key(telling);
                 let cycle = best.map(|(_, cycle)| cycle).or_else(|| cycles::any(&question.view(&cyclic)));
                 self.report_cycle(model, cycle, &inferred);
@@ -285,7 +296,14 @@ impl Analysis<'_> {
             })
         });
         self.witnesses.sort_by_key(|witness| (witness.order, witness.anomaly, witness.transactions.len()));
-        let judgements = models.iter().map(|&model| self.judgement(model)).collect();
+        let mut judgements: Vec<Judgement> = models.iter().map(|&model| self.judgement(model)).collect();
+        for index in 0..judgements.len() {
+            if judgements[index].is_unknown()
+                && let Some(finding) = implied(judgements[index].model, &judgements)
+            {
+                judgements[index].finding = finding;
+            }
+        }
         Report { judgements, witnesses: self.witnesses }
     }
 
@@ -300,7 +318,9 @@ impl Analysis<'_> {
             let breach = best.map_or_else(|| Breach::plain("its dependencies are in a cycle".into()), breach);
             return Judgement::broken(model, breach);
         }
-        match self.unknown.get(&model) {
+        // Causality includes read atomicity, which has constraints of its own.
+        let included = self.unknown.get(&Model::ReadAtomic).filter(|_| model == Model::TransactionalCausal);
+        match self.unknown.get(&model).or(included) {
             Some(reason) => Judgement::unknown(model, reason.clone()),
             None => Judgement::kept(model),
         }

@@ -15,12 +15,20 @@
 //! The past of a transaction is a vector clock with one number per session. It is kept until the
 //! last successor has been visited. A read looks up the newest write of its key in each session
 //! that wrote the key, so the time is the number of reads times the number of those sessions.
+//! Memory and time are limited. The constraints that were found until then still hold, so they can
+//! show that a model is broken, but not that it is kept.
 
 use super::facts::{Facts, NONE, Read, Source, distinct};
 use super::history::{History, Stored};
 use super::operation::Status;
 use super::question::Precedence;
 use crate::groups::Groups;
+use crate::linearizability::Deadline;
+
+/// The most numbers in the clocks that are kept at one time: 256 MB.
+const CLOCK_NUMBERS_MAX: usize = 1 << 26;
+/// The most constraints, besides one for each read. With their edges they take 256 MB.
+const CONSTRAINTS_MAX: usize = 1 << 23;
 
 /// The constraints that the reads of a history put on the commit order.
 #[derive(Debug, Default)]
@@ -30,6 +38,8 @@ pub(super) struct Constraints {
     /// A read of an older version than one that is known to be later, or of none at all: the
     /// reader, the writer that it had seen, and the key.
     pub skips: Vec<(u32, u32, u32)>,
+    /// The limit that left them incomplete, as a clause.
+    pub limit: Option<String>,
 }
 
 impl Constraints {
@@ -49,8 +59,18 @@ impl Constraints {
         }
     }
 
+    /// Counts some work, and returns whether the limits allow it.
+    fn may_grow(&mut self, facts: &Facts, work: usize, deadline: &Deadline<'_>) -> bool {
+        if !deadline.allows(work) {
+            self.limit = deadline.reason();
+        } else if self.orders.len() + self.skips.len() > CONSTRAINTS_MAX + facts.reads.items().len() {
+            self.limit = Some(format!("the reads order more than {CONSTRAINTS_MAX} pairs of writers"));
+        }
+        self.limit.is_none()
+    }
+
     fn sorted(self) -> Self {
-        Self { orders: distinct(self.orders), skips: distinct(self.skips) }
+        Self { orders: distinct(self.orders), skips: distinct(self.skips), ..self }
     }
 }
 
@@ -111,7 +131,11 @@ impl Lines {
 }
 
 /// The constraints of read atomicity.
-pub(super) fn read_atomic_constraints(history: &History, facts: &Facts) -> Constraints {
+pub(super) fn read_atomic_constraints(
+    history: &History,
+    facts: &Facts,
+    deadline: &Deadline<'_>,
+) -> Constraints {
     let writers = writers(facts, |_| (0, 0));
     let mut constraints = Constraints::default();
     // The read of each key by the transaction in question.
@@ -121,6 +145,9 @@ pub(super) fn read_atomic_constraints(history: &History, facts: &Facts) -> Const
         let sources =
             reads.iter().filter_map(|read| facts.writer_of(read)).filter(|&source| source != reader);
         for source in distinct(sources) {
+            if !constraints.may_grow(facts, history.stored(source).len(), deadline) {
+                return constraints.sorted();
+            }
             for operation in history.stored(source) {
                 let Stored::Write { key, .. } = *operation else { continue };
                 if let Some(read) = reads.get(reads_of[key as usize]).filter(|read| read.key == key) {
@@ -135,7 +162,11 @@ pub(super) fn read_atomic_constraints(history: &History, facts: &Facts) -> Const
 }
 
 /// The constraints of causality; `None` if sessions and reads are already cyclic.
-pub(super) fn causal_constraints(history: &History, facts: &Facts) -> Option<Constraints> {
+pub(super) fn causal_constraints(
+    history: &History,
+    facts: &Facts,
+    deadline: &Deadline<'_>,
+) -> Option<Constraints> {
     let lines = Lines::new(history, facts);
     let writers = writers(facts, |writer| lines.of[writer as usize]);
     let mut successors = vec![0u32; history.len()];
@@ -149,27 +180,52 @@ pub(super) fn causal_constraints(history: &History, facts: &Facts) -> Option<Con
     }
     let mut constraints = Constraints::default();
     let mut clocks: Vec<Option<Box<[u32]>>> = vec![None; history.len()];
+    let mut clocks_kept = 0;
     for number in order(&facts.counts, sources_of)? {
+        let clock_of = |source: u32| {
+            clocks[source as usize].as_deref().expect("a source comes before its reader and is kept for it")
+        };
         let mut clock = vec![0u32; lines.count].into_boxed_slice();
         for source in sources_of(number as usize) {
-            let source = source as usize;
-            let seen =
-                clocks[source].as_deref().expect("a source comes before its reader and is kept for it");
-            clock.iter_mut().zip(seen).for_each(|(own, seen)| *own = (*own).max(*seen));
-            let (line, position) = lines.of[source];
-            clock[line as usize] = clock[line as usize].max(position);
-            successors[source] -= 1;
-            if successors[source] == 0 {
-                clocks[source] = None;
+            if !constraints.may_grow(facts, lines.count, deadline) {
+                return Some(constraints.sorted());
             }
+            clock.iter_mut().zip(clock_of(source)).for_each(|(own, seen)| *own = (*own).max(*seen));
+            let (line, position) = lines.of[source as usize];
+            clock[line as usize] = clock[line as usize].max(position);
         }
         for read in facts.reads.get(number) {
-            for (.., writer, position) in newest_seen(writers.get(read.key), &clock) {
-                constraints.seen(facts, read, writer, position);
+            let writers = writers.get(read.key);
+            if !constraints.may_grow(facts, writers.len().min(lines.count), deadline) {
+                return Some(constraints.sorted());
+            }
+            // The writers that the source had seen itself precede it without a constraint.
+            let known = match read.source {
+                Source::Unordered(source) if source != number => Some(clock_of(source)),
+                _ => None,
+            };
+            for (line, in_line, writer, position) in newest_seen(writers, &clock) {
+                if known.is_none_or(|known| known[line as usize] < in_line) {
+                    constraints.seen(facts, read, writer, position);
+                }
+            }
+        }
+        for source in sources_of(number as usize) {
+            successors[source as usize] -= 1;
+            if successors[source as usize] == 0 {
+                clocks[source as usize] = None;
+                clocks_kept -= 1;
             }
         }
         if successors[number as usize] > 0 {
             clocks[number as usize] = Some(clock);
+            clocks_kept += 1;
+        }
+        if clocks_kept * lines.count > CLOCK_NUMBERS_MAX {
+            let count = lines.count;
+            constraints.limit =
+                Some(format!("{count} sessions need clocks of more than {CLOCK_NUMBERS_MAX} numbers"));
+            break;
         }
     }
     Some(constraints.sorted())
@@ -179,7 +235,9 @@ pub(super) fn causal_constraints(history: &History, facts: &Facts) -> Option<Con
 fn newest_seen(mut writers: &[Writer], clock: &[u32]) -> impl Iterator<Item = Writer> {
     let lines = std::iter::from_fn(move || {
         let line = writers.first()?.0;
-        writers.split_off(..writers.partition_point(|other| other.0 == line))
+        // With many sessions, most lines have one writer.
+        let is_alone = writers.get(1).is_none_or(|next| next.0 != line);
+        writers.split_off(..if is_alone { 1 } else { writers.partition_point(|other| other.0 == line) })
     });
     lines.filter_map(|line| {
         line[..line.partition_point(|writer| writer.1 <= clock[writer.0 as usize])].last().copied()

@@ -9,19 +9,39 @@
 //!
 //! # Costs
 //! Each search visits the component once. The total number of edges visited is bounded; when the
-//! bound is reached, the witnesses found so far are reported. Whether there is a cycle at all has
-//! been decided before, in linear time.
+//! bound or the time limit is reached, the witnesses found so far are reported. Whether there is a
+//! cycle at all has been decided before, in linear time, and [`any`] finds one in linear time too.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, VecDeque};
 
 use super::anomaly::{Anomaly, Dependency, Order};
 use super::facts::NONE;
 use super::graph::{Edge, Graph, Kinds, Label, Points, View};
 use super::history::{History, Stored, values_written};
+use crate::linearizability::{Deadline, TimeLimit};
 use crate::model::Model;
 
-/// Edges visited in all searches for short cycles together.
+/// Edges visited in all searches of one [`Allowance`] together.
 const VISITS_MAX: usize = 20_000_000;
+
+/// The work that may go into making an explanation better. No verdict depends on it.
+pub(super) struct Allowance<'a> {
+    visits: Cell<usize>,
+    deadline: Deadline<'a>,
+}
+
+impl<'a> Allowance<'a> {
+    pub fn new(time: Option<TimeLimit<'a>>) -> Self {
+        Self { visits: Cell::new(0), deadline: Deadline::new(time) }
+    }
+
+    /// Counts some visits, and returns whether the work may go on.
+    pub fn allows(&self, visits: usize) -> bool {
+        self.visits.set(self.visits.get() + visits);
+        self.visits.get() <= VISITS_MAX && self.deadline.allows(visits)
+    }
+}
 
 /// A cycle: each transaction, and how and by which key it is before the next.
 pub(super) type Cycle = Vec<(u32, Dependency, u32)>;
@@ -30,8 +50,8 @@ pub(super) type Cycle = Vec<(u32, Dependency, u32)>;
 pub(super) type Class = (Anomaly, Order, Model);
 
 /// The shortest cycle found under each name.
-pub(super) fn find(history: &History, graph: &Graph) -> BTreeMap<Class, Cycle> {
-    let mut search = Search::new(graph);
+pub(super) fn find(history: &History, graph: &Graph, time: Option<TimeLimit<'_>>) -> BTreeMap<Class, Cycle> {
+    let (mut search, allowance) = (Search::new(graph), Allowance::new(time));
     let mut found: BTreeMap<Class, Cycle> = BTreeMap::new();
     let (ww, wr, rw) = (Kinds::WRITES, Kinds::READS, Kinds::ANTI);
     let mut orders = Kinds::NO_ORDER;
@@ -47,7 +67,7 @@ pub(super) fn find(history: &History, graph: &Graph) -> BTreeMap<Class, Cycle> {
         for (first, rest, points) in patterns {
             let view = View { graph, kinds: rest.and(orders), points };
             for (from, edge) in leading(graph, first) {
-                if search.visits > VISITS_MAX {
+                if !search.may_go_on(&allowance) {
                     return found;
                 }
                 let Some(cycle) = search.cycle(&view, from, edge) else { continue };
@@ -65,8 +85,21 @@ pub(super) fn find(history: &History, graph: &Graph) -> BTreeMap<Class, Cycle> {
 
 /// Any cycle of a view, for when the search for short ones reached its bound.
 pub(super) fn any(view: &View<'_>) -> Option<Cycle> {
-    let mut search = Search::new(view.graph);
-    leading(view.graph, view.kinds).find_map(|(from, edge)| search.cycle(view, from, edge))
+    let components = view.component_numbers();
+    let (from, edge) = leading(view.graph, view.kinds).find(|&(from, edge)| {
+        let (begin, end) = way_back(view, from, edge);
+        components[begin as usize] == components[end as usize]
+    })?;
+    Search::new(view.graph).cycle(view, from, edge)
+}
+
+/// The points at which a path has to begin and end to form a cycle with this edge.
+fn way_back(view: &View<'_>, from: u32, edge: Edge) -> (u32, u32) {
+    let is_anti = edge.label.dependency() == Some(Dependency::ReadWrite);
+    match view.points {
+        Points::One => (edge.to, from),
+        Points::Two => (2 * edge.to + u32::from(is_anti), 2 * from + u32::from(!is_anti)),
+    }
 }
 
 /// Drops cycles that need an order if the same anomaly also shows without it.
@@ -92,6 +125,7 @@ pub(super) struct Search<'a> {
     parents: Vec<(u32, Label)>,
     round: u32,
     queue: VecDeque<u32>,
+    /// The edges that were visited since an allowance was last asked.
     visits: usize,
 }
 
@@ -102,14 +136,15 @@ impl<'a> Search<'a> {
         Self { graph, reached: vec![(0, 0); points], parents, round: 0, queue: VecDeque::new(), visits: 0 }
     }
 
+    /// Counts the searches so far against an allowance, and returns whether another may follow.
+    pub fn may_go_on(&mut self, allowance: &Allowance<'_>) -> bool {
+        allowance.allows(std::mem::take(&mut self.visits))
+    }
+
     /// The shortest cycle that begins with this edge and goes on in the view.
     pub fn cycle(&mut self, view: &View<'_>, from: u32, edge: Edge) -> Option<Cycle> {
-        let dependency = edge.label.dependency()?;
-        let is_anti = dependency == Dependency::ReadWrite;
-        let (begin, end) = match view.points {
-            Points::One => (edge.to, from),
-            Points::Two => (2 * edge.to + u32::from(is_anti), 2 * from + u32::from(!is_anti)),
-        };
+        edge.label.dependency()?;
+        let (begin, end) = way_back(view, from, edge);
         self.round += 1;
         self.queue.clear();
         self.queue.push_back(begin);

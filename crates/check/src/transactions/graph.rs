@@ -187,6 +187,16 @@ impl View<'_> {
         !components(self).is_empty()
     }
 
+    /// By point, the number of its strongly connected component. No edge leads to a greater one.
+    pub fn component_numbers(&self) -> Vec<u32> {
+        let (mut numbers, mut next) = (vec![0; self.len()], 0);
+        each_component(self, |points| {
+            points.iter().for_each(|&point| numbers[point as usize] = next);
+            next += 1;
+        });
+        numbers
+    }
+
     /// The subgraph of the nodes that are on cycles, if there are any. They keep their order, so
     /// transactions stay before junctions.
     pub fn cyclic(&self) -> Option<Graph> {
@@ -234,15 +244,21 @@ impl View<'_> {
     }
 }
 
-/// The strongly connected components of a view that contain a cycle (Tarjan 1972), each as its
-/// points. Linear time, without recursion.
+/// The strongly connected components of a view that contain a cycle, each as its points.
 fn components(view: &View<'_>) -> Vec<Vec<u32>> {
+    let mut found = Vec::new();
+    each_component(view, |points| found.extend((points.len() > 1).then(|| points.to_vec())));
+    found
+}
+
+/// Visits each strongly connected component after those that it leads to (Tarjan 1972). Linear
+/// time, without recursion.
+fn each_component(view: &View<'_>, mut visit: impl FnMut(&[u32])) {
     const UNSEEN: u32 = 0;
     const DONE: u32 = u32::MAX;
     let count = view.len();
     // Numbers are given from 1 in the order of discovery; a point whose component is known is DONE.
     let mut low = vec![UNSEEN; count];
-    let mut found = Vec::new();
     let mut stack: Vec<u32> = Vec::new();
     // The path of the search: point, cursor, own number.
     let mut path: Vec<(u32, u32, u32)> = Vec::new();
@@ -282,14 +298,11 @@ fn components(view: &View<'_>) -> Vec<Vec<u32>> {
                 for &member in &stack[begin..] {
                     low[member as usize] = DONE;
                 }
-                if stack.len() - begin > 1 {
-                    found.push(stack[begin..].to_vec());
-                }
+                visit(&stack[begin..]);
                 stack.truncate(begin);
             }
         }
     }
-    found
 }
 
 #[cfg(test)]

@@ -77,7 +77,8 @@ use crate::linearizability::TimeLimit;
 use crate::model::{Family, Judgement, Model, Summary};
 
 /// The work that a search may take. Only snapshot isolation and serializability need a search, for
-/// registers and for lists with several writes that nobody saw. The limits apply to nothing else.
+/// registers and for lists with several writes that nobody saw. The time limit also applies to read
+/// atomicity and causality, and to the explanation of a violation.
 #[derive(Clone, Copy)]
 pub struct Effort<'a> {
     /// Steps of a search; time is proportional to it.

@@ -15,23 +15,30 @@
 //!
 //! Lists reveal their version order, but only through a transaction that read them. That reader is
 //! named as well.
+//!
+//! # Costs
+//! Each order takes a search of the graph, so the work is bounded. An order that is left unproven
+//! makes the class milder, and the model stays broken.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::anomaly::{Anomaly, Dependency, Step, Witness};
-use super::cycles::{self, Class, Cycle};
+use super::cycles::{self, Allowance, Class, Cycle};
 use super::describe;
 use super::facts::{Source, distinct};
 use super::graph::{Edge, Graph, Kinds, Label, Points};
 use super::history::Stored;
 use super::operation::{Kind, TransactionId};
 use super::question::{Inferred, Precedence, Question};
+use crate::linearizability::TimeLimit;
 use crate::model::Model;
 
 /// The greatest number of cycles that prove one cycle.
 const CYCLES_MAX: usize = 24;
 /// The longest reason, in characters. Anything beyond is left out.
 const REASON_CHARACTERS_MAX: usize = 600;
+/// Walking over this many items of an array costs as much as visiting an edge.
+const SCANNED_PER_VISIT: usize = 4;
 
 /// Proves the orders on cycles.
 pub(super) struct Prover<'a> {
@@ -42,11 +49,13 @@ pub(super) struct Prover<'a> {
     graphs: BTreeMap<usize, Graph>,
     /// By order: the cycle that the opposite order would close, if one was found.
     refuted: BTreeMap<Precedence, Option<Cycle>>,
+    allowance: Allowance<'a>,
 }
 
 impl<'a> Prover<'a> {
-    pub fn new(question: Question<'a>, inferred: &'a Inferred) -> Self {
-        Self { question, inferred, graphs: BTreeMap::new(), refuted: BTreeMap::new() }
+    pub fn new(question: Question<'a>, inferred: &'a Inferred, time: Option<TimeLimit<'a>>) -> Self {
+        let allowance = Allowance::new(time);
+        Self { question, inferred, graphs: BTreeMap::new(), refuted: BTreeMap::new(), allowance }
     }
 
     /// The witness of a cycle that breaks `model`: what it proves for every possible version order.
@@ -57,8 +66,9 @@ impl<'a> Prover<'a> {
         let mut next = 0;
         while next < cycles.len() {
             // The first step of a refuting cycle is the order that it refutes.
-            let orders = self.orders(&cycles[next]).into_iter().skip(usize::from(next > 0));
-            for order in orders.flatten().filter(|order| met.insert(*order)) {
+            let steps = usize::from(next > 0)..cycles[next].len();
+            let orders = Vec::from_iter(steps.filter_map(|index| self.order(&cycles[next], index)));
+            for order in orders.into_iter().filter(|order| met.insert(*order)) {
                 match self.refute(order) {
                     Some(cycle) if cycles.len() < CYCLES_MAX => cycles.push(cycle),
                     _ => is_proven = false,
@@ -79,7 +89,8 @@ impl<'a> Prover<'a> {
         let steps: Vec<Step> = (0..cycle.len()).map(step).collect();
         let names: Vec<String> = steps.iter().map(|step| step.from.to_string()).collect();
         let sentence = format!("{} ({})", anomaly.meaning(), names.join(", "));
-        others.retain(|other| cycle.iter().all(|(transaction, ..)| transaction != other));
+        let on_cycle = distinct(cycle.iter().map(|(transaction, ..)| *transaction));
+        others.retain(|other| on_cycle.binary_search(other).is_err());
         let transactions = cycle.iter().map(|(transaction, ..)| *transaction).chain(distinct(others));
         let transactions: Vec<TransactionId> = transactions.map(TransactionId).collect();
         let descriptions = transactions.iter().map(|id| describe::transaction(history, *id)).collect();
@@ -111,24 +122,16 @@ impl<'a> Prover<'a> {
         (anomaly, order, weakest.filter(|_| is_proven).unwrap_or(model))
     }
 
-    /// For each step of a cycle, the version order that it rests on, unless a read shows that
-    /// order.
-    fn orders(&self, cycle: &Cycle) -> Vec<Option<Precedence>> {
-        let order = |index: usize| {
-            let ((from, dependency, key), to) = (cycle[index], next_of(cycle, index));
-            let before = match dependency {
-                Dependency::WriteWrite => from,
-                Dependency::ReadWrite => self.source(from, key)?,
-                _ => return None,
-            };
-            let is_loose = |writer: u32| self.question.facts.is_unordered(key, writer);
-            (before != to && is_loose(before) && is_loose(to)).then_some(Precedence {
-                before,
-                after: to,
-                key,
-            })
+    /// The version order that a step of a cycle rests on, unless a read shows that order.
+    fn order(&self, cycle: &Cycle, index: usize) -> Option<Precedence> {
+        let ((from, dependency, key), to) = (cycle[index], next_of(cycle, index));
+        let before = match dependency {
+            Dependency::WriteWrite => from,
+            Dependency::ReadWrite => self.source(from, key)?,
+            _ => return None,
         };
-        (0..cycle.len()).map(order).collect()
+        let is_loose = |writer: u32| self.question.facts.is_unordered(key, writer);
+        (before != to && is_loose(before) && is_loose(to)).then_some(Precedence { before, after: to, key })
     }
 
     /// The writer of the version that a transaction read, if its index is not known.
@@ -148,6 +151,9 @@ impl<'a> Prover<'a> {
             return known.clone();
         }
         let Inferred { known, rounds } = self.inferred;
+        if !self.allowance.allows((known.len() + self.question.history.len()) / SCANNED_PER_VISIT) {
+            return None;
+        }
         let index = known.iter().position(|other| *other == order);
         let limit = index.map_or(0, |index| {
             rounds[..rounds.partition_point(|begin| *begin <= index)].last().copied().unwrap_or(0)
@@ -165,13 +171,14 @@ impl<'a> Prover<'a> {
             let view = graph.view(kinds, self.question.points);
             let cycles = question.predecessors(order.reversed()).filter_map(|(from, dependency)| {
                 let edge = Edge { to: order.before, label: Label::new(dependency, order.key) };
-                search.cycle(&view, from, edge)
+                search.may_go_on(&self.allowance).then(|| search.cycle(&view, from, edge))?
             });
             found = cycles.min_by_key(|cycle| (cycles::classify(history, cycle).0.class(), cycle.len()));
             if found.is_some() {
                 break;
             }
         }
+        search.may_go_on(&self.allowance);
         self.refuted.insert(order, found.clone());
         found
     }
@@ -184,7 +191,7 @@ impl<'a> Prover<'a> {
             others.push(reader);
             return Some(describe::shown(self.question.history, TransactionId(reader), key));
         }
-        let order = self.orders(cycle)[index]?;
+        let order = self.order(cycle, index)?;
         if self.source(order.after, key) == Some(order.before) {
             return Some(format!("{} had read that", TransactionId(order.after)));
         }
@@ -200,8 +207,6 @@ impl<'a> Prover<'a> {
             return;
         };
         explained.push(order);
-
-        let orders = self.orders(cycle);
         for index in 1..cycle.len() {
             if reason.chars().count() > REASON_CHARACTERS_MAX {
                 *reason += ", and so on";
@@ -210,7 +215,7 @@ impl<'a> Prover<'a> {
             let step = describe::justification(self.question.history, cycle[index], next_of(cycle, index));
             *reason += if index > 1 { ", " } else { "" };
             *reason += &step;
-            if let Some(inner) = orders[index].filter(|inner| !explained.contains(inner)) {
+            if let Some(inner) = self.order(cycle, index).filter(|inner| !explained.contains(inner)) {
                 *reason += " (";
                 self.explain(inner, explained, reason);
                 *reason += ")";
@@ -226,6 +231,10 @@ impl<'a> Prover<'a> {
     /// in it or missing.
     fn reader_of_both(&self, key: u32, before: u32, after: u32) -> Option<u32> {
         let chain = self.question.facts.chains.get(key);
+        if !self.allowance.allows((chain.len() + self.question.facts.reads.items().len()) / SCANNED_PER_VISIT)
+        {
+            return None;
+        }
         let index = |writer: u32| chain.iter().rposition(|other| *other == writer);
         // If nobody saw the later element, any reader of the earlier one shows that the later one
         // was not there yet.

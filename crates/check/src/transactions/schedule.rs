@@ -6,15 +6,17 @@
 //! serializability snapshot and commit are one step; under snapshot isolation two writers of a key
 //! do not run concurrently. Of the transactions that may proceed, the earliest by time goes first,
 //! or the first in the history if times are unknown. If none may proceed, one is forced to. Then
-//! the guess is wrong, which does no harm since it is checked.
+//! the guess is wrong, which does no harm since it is checked. After the time limit nothing waits,
+//! so the rest takes linear time.
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
 
 use super::facts::{NONE, Source};
 use super::graph::{Graph, Points, View};
-use super::history::{NEVER, Stored, values_written};
+use super::history::{NEVER, Stored};
 use super::question::Question;
+use crate::linearizability::{Deadline, TimeLimit};
 
 /// A possible execution.
 pub(super) struct Guess {
@@ -26,8 +28,8 @@ pub(super) struct Guess {
 }
 
 /// Computes a schedule.
-pub(super) fn guess(question: &Question<'_>, graph: &Graph) -> Guess {
-    let mut run = Run::new(question, question.view(graph));
+pub(super) fn guess(question: &Question<'_>, graph: &Graph, time: Option<TimeLimit<'_>>) -> Guess {
+    let mut run = Run::new(question, question.view(graph), Deadline::new(time));
     while run.go_on() {}
     Guess { writers: run.order, points: run.happened }
 }
@@ -45,6 +47,7 @@ struct Run<'a> {
     waiting: Vec<Vec<u32>>,
     /// Waiting points, the longest-waiting first. The first of them is forced when none is ready.
     stuck: VecDeque<u32>,
+    has_waited: Vec<bool>,
     is_done: Vec<bool>,
     /// By key: the writer of the current version, the number of its outstanding readers, and the
     /// transaction that is about to write.
@@ -55,10 +58,11 @@ struct Run<'a> {
     order: Vec<Vec<u32>>,
     /// Points that have happened.
     happened: Vec<u32>,
+    deadline: Deadline<'a>,
 }
 
 impl<'a> Run<'a> {
-    fn new(question: &'a Question<'a>, view: View<'a>) -> Self {
+    fn new(question: &'a Question<'a>, view: View<'a>, deadline: Deadline<'a>) -> Self {
         let mut incoming = vec![0u32; view.len()];
         for point in 0..view.len() as u32 {
             view.successors(point).for_each(|(to, _)| incoming[to as usize] += 1);
@@ -72,6 +76,7 @@ impl<'a> Run<'a> {
         let mut run = Self {
             view,
             question,
+            has_waited: vec![false; incoming.len()],
             is_done: vec![false; incoming.len()],
             incoming,
             ready: BinaryHeap::new(),
@@ -82,6 +87,7 @@ impl<'a> Run<'a> {
             running: vec![NONE; keys],
             order: vec![Vec::new(); keys],
             happened: Vec::new(),
+            deadline,
         };
         for point in 0..run.incoming.len() as u32 {
             if run.incoming[point as usize] == 0 {
@@ -99,7 +105,9 @@ impl<'a> Run<'a> {
             }
             if let Some(key) = self.obstacle(point) {
                 self.waiting[key as usize].push(point);
-                self.stuck.push_back(point);
+                if !std::mem::replace(&mut self.has_waited[point as usize], true) {
+                    self.stuck.push_back(point);
+                }
                 continue;
             }
             self.happen(point);
@@ -147,7 +155,8 @@ impl<'a> Run<'a> {
     /// The key that the point has to wait for.
     fn obstacle(&self, point: u32) -> Option<u32> {
         let (transaction, reads, writes) = self.meaning(point)?;
-        self.writes(transaction).find(|&key| {
+        let work = 1 + self.question.facts.reads.get(transaction).len();
+        self.writes(transaction).take_while(|_| self.deadline.allows(work)).find(|&key| {
             let index = key as usize;
             let own = u32::from(writes && reads && self.reads_current(transaction, key));
             let is_read = writes && self.to_come[index] > own && self.current[index] != transaction;
@@ -171,13 +180,12 @@ impl<'a> Run<'a> {
         })
     }
 
-    /// The keys of which a transaction is an unordered writer, each once.
+    /// The keys of which a transaction is an unordered writer, once for each write.
     fn writes(&self, transaction: u32) -> impl Iterator<Item = u32> + use<'a> {
         let (facts, stored) = (self.question.facts, self.question.history.stored(transaction));
-        stored.iter().enumerate().filter_map(move |(index, operation)| {
+        stored.iter().filter_map(move |operation| {
             let Stored::Write { key, .. } = *operation else { return None };
-            let is_first = values_written(&stored[..index], key).next().is_none();
-            (is_first && facts.is_unordered(key, transaction)).then_some(key)
+            facts.is_unordered(key, transaction).then_some(key)
         })
     }
 
@@ -195,6 +203,9 @@ impl<'a> Run<'a> {
                 let index = key as usize;
                 if !writes {
                     self.running[index] = transaction;
+                    continue;
+                }
+                if self.current[index] == transaction {
                     continue;
                 }
                 self.running[index] = NONE;

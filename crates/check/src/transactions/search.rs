@@ -39,6 +39,7 @@ use super::reachability::Reachability;
 use super::read_modify_write;
 use super::schedule;
 use super::version_orders::{self, Outcome};
+use crate::linearizability::Deadline;
 
 /// The most words of 64 bits for reachability: 128 MB.
 const REACHABILITY_WORDS_MAX: usize = 16 << 20;
@@ -73,16 +74,11 @@ pub(super) fn answer(question: &Question<'_>, effort: &Effort<'_>) -> Answer {
     if question.view(&graph).has_cycle() {
         return Answer::Impossible(Box::new(graph), inferred);
     }
-    if question.is_explained_by(&schedule::guess(question, &graph).writers) {
+    if question.is_explained_by(&schedule::guess(question, &graph, effort.time).writers) {
         return Answer::Explained;
     }
     let points = question.view(&graph).len();
     drop(graph);
-    if effort.is_over() {
-        return Answer::Unknown(
-            "the time limit was reached after a first guess at the order of versions".into(),
-        );
-    }
     let replacements = read_modify_write::replacements(question.facts);
     let lost_update = read_modify_write::lost_update(question.facts).map(|order| vec![order]);
     for orders in [replacements].into_iter().chain(lost_update) {
@@ -91,6 +87,11 @@ pub(super) fn answer(question: &Question<'_>, effort: &Effort<'_>) -> Answer {
         if question.view(&graph).has_cycle() {
             return Answer::Impossible(Box::new(graph), inferred);
         }
+    }
+    if effort.is_over() {
+        return Answer::Unknown(
+            "the time limit was reached after a first guess at the order of versions".into(),
+        );
     }
     Inference { question, inferred, open: Vec::new() }.run(points, effort)
 }
@@ -115,11 +116,15 @@ impl Inference<'_> {
         let mut words = REACHABILITY_WORDS_FIRST;
         loop {
             if effort.is_over() {
-                return Answer::Unknown(
-                    "the time limit was reached while version orders were inferred".into(),
-                );
+                return match outcome {
+                    Outcome::Impossible => Answer::NoOrder,
+                    _ => Answer::Unknown(
+                        "the time limit was reached while version orders were inferred".into(),
+                    ),
+                };
             }
-            let progress = match self.round(words.saturating_mul(points).min(REACHABILITY_WORDS_MAX)) {
+            let progress = match self.round(words.saturating_mul(points).min(REACHABILITY_WORDS_MAX), effort)
+            {
                 Err(graph) => return Answer::Impossible(graph, self.inferred),
                 Ok(Progress::Much) => continue,
                 Ok(progress) => progress,
@@ -144,21 +149,21 @@ impl Inference<'_> {
     fn search(&self, effort: &Effort<'_>) -> Outcome {
         let graph = self.question.graph(&self.inferred.known);
         let view = self.question.view(&graph);
-        let guess = schedule::guess(self.question, &graph);
+        let guess = schedule::guess(self.question, &graph, effort.time);
         version_orders::search(self.question, &view, &guess.points, effort)
     }
 
     /// One round of inference with at most this many words for reachability; an error is a graph
     /// with a cycle.
-    fn round(&mut self, words_max: usize) -> Result<Progress, Box<Graph>> {
+    fn round(&mut self, words_max: usize, effort: &Effort<'_>) -> Result<Progress, Box<Graph>> {
         let graph = self.question.graph(&self.inferred.known);
         let view = self.question.view(&graph);
-        let guess = schedule::guess(self.question, &graph);
+        let guess = schedule::guess(self.question, &graph, effort.time);
         let Some(reached) = Reachability::new(&view, &guess.points, words_max) else {
             return Err(Box::new(graph));
         };
         let before = self.open.len();
-        let is_new = self.infer(&reached);
+        let is_new = self.infer(&reached, &Deadline::new(effort.time));
         Ok(match before - self.open.len() {
             _ if !is_new => Progress::None,
             inferred if inferred * PROGRESS >= before => Progress::Much,
@@ -168,9 +173,12 @@ impl Inference<'_> {
 
     /// Infers orders by reachability, and returns whether any is new. If neither order of a pair is
     /// possible one of them is added, which closes the cycle.
-    fn infer(&mut self, reached: &Reachability) -> bool {
+    fn infer(&mut self, reached: &Reachability, deadline: &Deadline<'_>) -> bool {
         let question = self.question;
-        let closes_cycle = |order| question.edges(order).any(|(from, to)| reached.has(to, from));
+        let closes_cycle = |order| {
+            !deadline.has_passed()
+                && question.edges(order).any(|(from, to)| deadline.allows(1) && reached.has(to, from))
+        };
         let mut new = Vec::new();
         self.open.retain(|&forth| {
             let known = match forth {

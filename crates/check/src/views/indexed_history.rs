@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::order_search::{Member, OrderProblem};
 use crate::history::{Event, OperationId};
+use crate::linearizability::Deadline;
 use crate::model::{Breach, Step};
 use crate::specification::{Effect, HistoryOf, Specification};
 use crate::verdict::OperationSummary;
@@ -77,7 +78,7 @@ impl<'a, S: Specification> IndexedHistory<'a, S> {
     }
 
     /// The same with the dependencies of outputs: sources and parts.
-    pub fn with_dependencies(mut self) -> Self {
+    pub fn with_dependencies(mut self, deadline: &Deadline<'_>) -> Self {
         let operations = self.history.operations();
         let parts: Option<Vec<_>> = operations.iter().map(|each| self.spec.partition(&each.input)).collect();
         let mut numbers = BTreeMap::new();
@@ -89,7 +90,7 @@ impl<'a, S: Specification> IndexedHistory<'a, S> {
         if operations.len().saturating_mul(updates.len()) > PAIRS_MAX {
             return self;
         }
-        for &index in &self.in_turn {
+        for &index in self.in_turn.iter().take_while(|_| deadline.allows(updates.len())) {
             let operation = &operations[index];
             let Some(output) = operation.output() else { continue };
             let is_source =

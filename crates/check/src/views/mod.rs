@@ -54,7 +54,7 @@ mod replicas;
 mod visibility;
 
 use crate::history::OperationId;
-use crate::linearizability::Effort;
+use crate::linearizability::{Deadline, Effort};
 use crate::model::{Finding, Judgement, Model, judge_each};
 use crate::specification::{HistoryOf, Specification};
 
@@ -84,7 +84,7 @@ pub fn check_all<S: Specification>(
     history: &HistoryOf<S>,
     effort: Effort<'_>,
 ) -> Vec<Judgement> {
-    let indexed = IndexedHistory::new(spec, history).with_dependencies();
+    let indexed = IndexedHistory::new(spec, history).with_dependencies(&Deadline::new(effort.time));
     // Causal convergence, the last one, may depend on causal consistency.
     let is_wanted = |model: &Model| {
         models.contains(model) || (*model == Model::Causal && models.contains(&Model::CausalConvergence))

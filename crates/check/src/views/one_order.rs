@@ -53,6 +53,7 @@ pub(super) fn each_session<S: Specification>(
         let problem = view(indexed, own, |_| true, causes).problem;
         match problem.search(indexed.spec, indexed.history, indexed.spec.initial(), &mut budget) {
             Found::Order(..) => {}
+            Found::Limit(reason) if budget.lateness().is_some() => return Finding::Unknown { reason },
             Found::Limit(reason) => finding = Finding::Unknown { reason },
             Found::Nothing { stuck, state, .. } => {
                 let client = indexed.history.operations()[own[0]].client;

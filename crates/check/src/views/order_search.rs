@@ -44,7 +44,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use crate::hashing::FastMap;
-use crate::linearizability::Effort;
+use crate::linearizability::{Deadline, Effort};
 use crate::model::Finding;
 use crate::specification::{Effect, HistoryOf, Specification};
 
@@ -88,12 +88,13 @@ pub(super) enum Found<T> {
 /// The cost of all searches for one verdict.
 pub(crate) struct Budget<'a> {
     effort: Effort<'a>,
+    deadline: Deadline<'a>,
     pub steps: u64,
 }
 
 impl<'a> Budget<'a> {
     pub fn new(effort: Effort<'a>) -> Self {
-        Self { effort, steps: 0 }
+        Self { effort, deadline: Deadline::new(effort.time), steps: 0 }
     }
 
     /// The limit that was reached, if one was, by a search that has visited this many nodes.
@@ -105,8 +106,22 @@ impl<'a> Budget<'a> {
         if nodes > limits.configurations_max {
             return Some(format!("more than {} nodes had to be visited", limits.configurations_max));
         }
-        let time = self.effort.time.filter(|_| nodes.is_multiple_of(NODES_PER_LOOK))?;
-        time.is_over().then(|| format!("the time limit of {:?} was reached", time.time_max))
+        if nodes.is_multiple_of(NODES_PER_LOOK) { self.lateness() } else { None }
+    }
+
+    /// The limit that was reached, if one was, by a search that holds this many nodes with a
+    /// number for each of `width` sessions. A node can cost work for each pair of sessions.
+    pub fn limit_of_width(&self, nodes: usize, width: usize) -> Option<String> {
+        if nodes.saturating_mul(width) > NUMBERS_MAX {
+            return Some(too_wide(width));
+        }
+        if self.deadline.allows(width.saturating_mul(width)) { None } else { self.lateness() }
+    }
+
+    /// Reads the clock, and says if the time is over.
+    pub fn lateness(&self) -> Option<String> {
+        let time = self.effort.time.filter(|time| time.is_over())?;
+        Some(format!("the time limit of {:?} was reached", time.time_max))
     }
 
     /// The finding about a model if no time is left for it.
@@ -120,6 +135,13 @@ impl<'a> Budget<'a> {
 
 /// Nodes between two reads of the clock.
 const NODES_PER_LOOK: usize = 64;
+/// The most numbers that a search holds for its sessions: 512 MB.
+pub(super) const NUMBERS_MAX: usize = 1 << 27;
+
+/// The reason for giving up at [`NUMBERS_MAX`].
+pub(super) fn too_wide(sessions: usize) -> String {
+    format!("a search over {sessions} sessions would need too much memory")
+}
 
 /// A node of the search.
 #[derive(Clone)]
@@ -182,6 +204,8 @@ struct Search<'a, 'b, S: Specification> {
     /// How many nodes have ever waited.
     number: usize,
     furthest: Option<SearchNode<S::State>>,
+    /// The limit that was reached among the successors of a node.
+    limit: Option<String>,
 }
 
 /// A node is compared with so many others that differ only in free members.
@@ -196,6 +220,10 @@ impl OrderProblem {
         state: S::State,
         budget: &mut Budget<'_>,
     ) -> Found<S::State> {
+        // A model can need a search for each operation, each too short to look at the clock.
+        if let Some(reason) = budget.lateness() {
+            return Found::Limit(reason);
+        }
         let mut positions = vec![None; self.members.len()];
         for (chain, members) in self.chains.iter().enumerate() {
             for (position, &member) in members.iter().enumerate() {
@@ -216,7 +244,9 @@ impl OrderProblem {
             }
         }
         let is_complete = self.chains.iter().flatten().all(|&member| self.members[member].is_required);
-        let needs = if self.may_skip || is_complete {
+        let required = self.members.iter().filter(|member| member.is_required).count();
+        let is_wide = required.saturating_mul(self.chains.len()) > NUMBERS_MAX / 8;
+        let needs = if self.may_skip || is_complete || is_wide {
             vec![None; self.members.len()]
         } else {
             self.needs(&positions)
@@ -239,7 +269,7 @@ impl OrderProblem {
             bits,
             free,
             is_complete,
-            required: self.members.iter().filter(|member| member.is_required).count(),
+            required,
             needs,
             trail: Vec::new(),
             visited: FastMap::default(),
@@ -247,6 +277,7 @@ impl OrderProblem {
             waiting: BTreeMap::new(),
             number: 0,
             furthest: None,
+            limit: None,
         };
         search.run(first)
     }
@@ -292,6 +323,9 @@ impl<S: Specification> Search<'_, '_, S> {
                 return Found::Limit(limit);
             }
             self.go_on(&node);
+            if let Some(limit) = self.limit.take() {
+                return Found::Limit(limit);
+            }
             if self.furthest.as_ref().is_none_or(|furthest| furthest.required < node.required) {
                 self.furthest = Some(node);
             }
@@ -346,12 +380,24 @@ impl<S: Specification> Search<'_, '_, S> {
         node.frontier.iter().zip(need).map(|(reached, need)| reached.saturating_sub(need) as usize).sum()
     }
 
+    /// Whether the limits allow another node, beside `more` that do not wait yet.
+    fn has_room(&mut self, more: usize) -> bool {
+        if self.limit.is_none() {
+            let nodes = self.visits + self.waiting.len() + more;
+            self.limit = self.budget.limit_of_width(nodes, self.problem.chains.len());
+        }
+        self.limit.is_none()
+    }
+
     /// Goes to all nodes one operation away.
     fn go_on(&mut self, node: &SearchNode<S::State>) {
         let problem = self.problem;
         let mut next = Vec::new();
         for (chain, members) in problem.chains.iter().enumerate() {
             for (position, &member) in members.iter().enumerate().skip(node.frontier[chain] as usize) {
+                if !self.has_room(next.len()) {
+                    return;
+                }
                 if let Some(mut after) = self.take(node, member)
                     && !self.could_come_before(node, member, &after.state)
                 {
@@ -364,6 +410,9 @@ impl<S: Specification> Search<'_, '_, S> {
             }
         }
         for &(member, chain, before) in &problem.loose {
+            if !self.has_room(next.len()) {
+                return;
+            }
             let reached = node.frontier[chain] as usize;
             let passes_over = problem.chains[chain].get(reached..before).unwrap_or_default();
             let may_pass = passes_over.is_empty()
@@ -386,7 +435,12 @@ impl<S: Specification> Search<'_, '_, S> {
         }
         // A depth-first search first explores the node that was added last.
         next.sort_by_key(|(order, _)| Reverse(*order));
-        next.into_iter().for_each(|(order, after)| self.wait(after, order));
+        for (order, after) in next {
+            if !self.has_room(0) {
+                return;
+            }
+            self.wait(after, order);
+        }
     }
 
     fn is_free(&self, member: usize) -> bool {

@@ -6,7 +6,7 @@
 
 use super::indexed_history::{IndexedHistory, Members};
 use super::one_order::{each_session, view};
-use super::order_search::{Budget, Found};
+use super::order_search::{Budget, Found, NUMBERS_MAX, too_wide};
 use super::visibility::{certain_causes, undecided};
 use crate::history::Event;
 use crate::linearizability::{Effort, Limits};
@@ -27,7 +27,13 @@ pub(super) fn decide<S: Specification>(
     model: Model,
     effort: Effort<'_>,
 ) -> Finding {
-    let Err(undecided) = Replicas::new(indexed, model, effort).run() else { return Finding::Kept };
+    let sessions = indexed.sessions.len();
+    let run = if sessions.saturating_mul(indexed.history.len()) > NUMBERS_MAX {
+        Err(Finding::Unknown { reason: too_wide(sessions) })
+    } else {
+        Replicas::new(indexed, model, effort).run()
+    };
+    let Err(undecided) = run else { return Finding::Kept };
     match (model, undecided) {
         (Model::CausalConvergence, Finding::Unknown { reason }) => {
             let reason = format!("{reason}, where conflicts are settled in the order in which updates came");
@@ -108,6 +114,9 @@ impl<'a, 'b, S: Specification> Replicas<'a, 'b, S> {
                 Event::Invoked(_) => {}
             }
             if indexed.is_update[index] {
+                if let Some(reason) = self.budget.lateness() {
+                    return Err(Finding::Unknown { reason });
+                }
                 self.causes[index] = self.latest(session);
                 self.seen[session][index] |= is_answered;
             }

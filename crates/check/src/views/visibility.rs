@@ -26,7 +26,7 @@
 
 use super::indexed_history::{IndexedHistory, Members};
 use super::one_order::WITNESS_MAX;
-use super::order_search::{Budget, Found, Member};
+use super::order_search::{Budget, Found, Member, NUMBERS_MAX, too_wide};
 use crate::history::OperationId;
 use crate::linearizability::{Effort, Limits};
 use crate::model::{Breach, Finding, Model, Step};
@@ -74,6 +74,9 @@ pub(super) fn certain_causes<S: Specification>(
     let mut certain = Visibility::new(indexed, model, effort, true);
     if certain.has_causes() {
         for &update in indexed.in_turn.iter().filter(|&&index| indexed.is_update[index]) {
+            if let Some(reason) = certain.budget.lateness() {
+                return Err(Finding::Unknown { reason });
+            }
             let own = (!certain.may_skip()).then_some(update);
             let answers = indexed.session_before(update).iter().copied().chain(own);
             certain.causes[update] = answers.filter_map(|each| indexed.source[each]).collect();
@@ -119,8 +122,14 @@ impl<'a, 'b, S: Specification> Visibility<'a, 'b, S> {
         let indexed = self.indexed;
         let mut is_changed = false;
         self.seen.iter_mut().for_each(Vec::clear);
+        // The updates in all sets. Each takes two numbers, and as many again in a search.
+        let mut held = 0;
         for &index in &indexed.in_turn {
             let session = indexed.session_of[index];
+            if held > NUMBERS_MAX / 4 {
+                return Err(Finding::Unknown { reason: too_wide(indexed.sessions.len()) });
+            }
+            held -= self.seen[session].len();
             let is_cause = indexed.is_update[index] && self.has_causes();
             let mut causes =
                 if is_cause && self.may_skip() { self.seen[session].clone() } else { Vec::new() };
@@ -139,8 +148,10 @@ impl<'a, 'b, S: Specification> Visibility<'a, 'b, S> {
                 causes.sort_unstable();
                 causes.dedup();
                 is_changed |= causes != self.causes[index];
+                held += causes.len();
                 self.causes[index] = causes;
             }
+            held += self.seen[session].len();
         }
         Ok(is_changed)
     }
@@ -177,7 +188,9 @@ impl<'a, 'b, S: Specification> Visibility<'a, 'b, S> {
 
     fn look_at(&mut self, index: usize) -> Result<(), Finding> {
         let indexed = self.indexed;
-        let bound = self.bound(index);
+        let mut bound = self.bound(index);
+        bound.sort_unstable();
+        bound.dedup();
         let question = self.question(index, &bound, None);
         let initial = indexed.spec.initial();
         let order = match question.problem.search(indexed.spec, indexed.history, initial, &mut self.budget) {
@@ -196,7 +209,8 @@ impl<'a, 'b, S: Specification> Visibility<'a, 'b, S> {
             return Ok(());
         }
         self.seen[session].extend(indexed.source[index]);
-        let open: Vec<usize> = order.filter(|other| !bound.contains(other)).take(TRIED_MAX).collect();
+        let open: Vec<usize> =
+            order.filter(|other| bound.binary_search(other).is_err()).take(TRIED_MAX).collect();
         for other in open {
             let without = self.question(index, &bound, Some(other));
             let limits = Limits { configurations_max: TRIAL_NODES_MAX, ..self.effort.limits };

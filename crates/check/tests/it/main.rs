@@ -17,6 +17,7 @@ mod read_write_cross_check;
 mod read_write_models;
 mod support;
 mod third_party_histories;
+mod time_limits;
 mod transactions;
 mod views;
 

@@ -33,6 +33,7 @@ use super::Effort;
 use super::facts::{NONE, distinct};
 use super::graph::View;
 use super::question::{Precedence, Question};
+use crate::linearizability::Deadline;
 use crate::numbering::Numbering;
 use topological_order::{Literal, TopologicalOrder};
 use versions::Versions;
@@ -44,8 +45,8 @@ pub(super) enum Outcome {
     GivenUp(String),
 }
 
-/// Decisions between two checks of the clock.
-const CLOCK_INTERVAL: u64 = 256;
+/// The work of a decision besides its steps, in the unit of a [`Deadline`].
+const DECISION_WORK: usize = 256;
 /// Conflicts before the first restart; Luby's sequence is multiplied by this.
 const RESTART_CONFLICTS: u64 = 64;
 /// Above this many literals in learned clauses, the longer half is dropped at a restart: 64 MB.
@@ -60,21 +61,21 @@ pub(super) fn search(
     effort: &Effort<'_>,
 ) -> Outcome {
     let mut solver = Solver::new(Versions::new(question), TopologicalOrder::new(view, order));
-    let mut decisions = 0u64;
+    let (deadline, mut counted) = (Deadline::new(effort.time), 0);
     loop {
         while let Err(conflict) = solver.propagate() {
             if !solver.learn(conflict) {
                 return Outcome::Impossible;
             }
         }
-        decisions += 1;
-        if solver.steps + solver.ranking.steps > effort.steps_max {
+        let steps = solver.steps + solver.ranking.steps;
+        if steps > effort.steps_max {
             let limit = effort.steps_max;
             return Outcome::GivenUp(format!(
                 "the search for a version order reached its limit of {limit} steps"
             ));
         }
-        if decisions.is_multiple_of(CLOCK_INTERVAL) && effort.is_over() {
+        if !deadline.allows(DECISION_WORK + (steps - std::mem::replace(&mut counted, steps)) as usize) {
             return Outcome::GivenUp("the search for a version order reached the time limit".into());
         }
         if !solver.restarts() && !solver.decide() {

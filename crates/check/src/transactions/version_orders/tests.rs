@@ -96,7 +96,7 @@ fn a_search_agrees_with_trying_everything() {
                 continue;
             }
             let is_possible = is_possible(&question, &[]);
-            for order in [schedule::guess(&question, &graph).points, latest_first(&view)] {
+            for order in [schedule::guess(&question, &graph, None).points, latest_first(&view)] {
                 let outcome = search(&question, &view, &order, &Effort::default());
                 match outcome {
                     Outcome::Found => found += 1,
