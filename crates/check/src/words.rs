@@ -20,3 +20,18 @@ pub(crate) fn cut(text: &str, characters_max: usize) -> String {
     }
     text.chars().take(characters_max.saturating_sub(1)).chain(['…']).collect()
 }
+
+/// A line that a terminal shows as it is. Control characters, and those that change the direction
+/// of writing, are escaped.
+pub(crate) fn printable(line: &str) -> impl Display {
+    fmt::from_fn(move |f| {
+        line.chars().try_for_each(|character| {
+            let changes_direction = matches!(character, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+            if character.is_control() || changes_direction {
+                character.escape_default().fmt(f)
+            } else {
+                character.fmt(f)
+            }
+        })
+    })
+}

@@ -67,7 +67,14 @@ pub(super) struct Builder {
     /// The reason for the doubt, in a sentence.
     doubt: Option<String>,
     /// Two lines whose times contradict the order of the records.
-    pub contradiction: Option<[u64; 2]>,
+    contradiction: Option<[u64; 2]>,
+    /// The latest time of an invocation and that of a response, each with its line.
+    latest_times: [Option<(Duration, u64)>; 2],
+    /// The lines of an invocation and a response that stand in another order than their times.
+    swapped: Option<[u64; 2]>,
+    was_invocation: bool,
+    /// Whether two invocations have followed each other.
+    has_concurrency: bool,
 }
 
 /// An operation in flight.
@@ -106,6 +113,8 @@ impl Builder {
             What::Fault { id, what } => self.disturbances.begin(at, Some(id), String::new(), what),
             What::FaultEnd { id } => self.disturbances.end_numbered(at, id),
             What::Client { process, kind, function, key, value, error } => {
+                self.order.try_reserve(2).map_err(|_| Fault::no_memory(place))?;
+                self.note_time(kind, time, place);
                 let caller = if process.is_nil() { NOBODY } else { self.client(process) };
                 if kind == Kind::Invoke {
                     let client = self.or_new(caller);
@@ -149,6 +158,26 @@ impl Builder {
         self.overlaps.is_empty() && self.contradiction.is_none()
     }
 
+    /// Two lines whose times cannot be explained by a clock that is read shortly before a line is
+    /// written. If operations overlap by their times but never by their lines, both records of
+    /// each were written together.
+    pub fn contradiction(&self) -> Option<[u64; 2]> {
+        self.contradiction.or(self.swapped.filter(|_| !self.has_concurrency && !self.has_no_times))
+    }
+
+    /// Notes if the time of a record and its place disagree on whether two operations overlap.
+    fn note_time(&mut self, kind: Kind, time: Option<Duration>, place: Place) {
+        let is_invocation = kind == Kind::Invoke;
+        self.has_concurrency |= std::mem::replace(&mut self.was_invocation, is_invocation) && is_invocation;
+        // The end of an operation whose outcome is unknown orders nothing.
+        let Some(time) = time.filter(|_| kind != Kind::Info) else { return };
+        let [own, other] = [is_invocation, !is_invocation].map(usize::from);
+        if let Some((_, line)) = self.latest_times[other].filter(|(latest, _)| time < *latest) {
+            self.swapped.get_or_insert([line, place.line]);
+        }
+        self.latest_times[own] = self.latest_times[own].max(Some((time, place.line)));
+    }
+
     /// Notes that a process invokes before it got a response.
     fn note_overlap(&mut self, caller: Client, place: Place) {
         let last = self.in_flight.get(&caller).and_then(|waiting| waiting.last());
@@ -174,6 +203,7 @@ impl Builder {
         if self.operations.len() == OPERATIONS_MAX {
             return Err(Fault::new(place, format!("at most {OPERATIONS_MAX} operations"), "one more"));
         }
+        self.operations.try_reserve(1).map_err(|_| Fault::no_memory(place))?;
         let ending = Ending::Unknown { at: None, error: None };
         self.operations.push(Operation { client, function, key, argument, invoked: at, place, ending });
         Ok(self.operations.len() - 1)
@@ -361,7 +391,10 @@ impl Builder {
     }
 
     /// The finished log.
-    pub fn finish(self, format: Format, header: Header) -> Result<Log, Fault> {
+    pub fn finish(mut self, format: Format, header: Header) -> Result<Log, Fault> {
+        self.operations.iter_mut().for_each(objects::nest_keyed_swap);
+        // Only the caller knows what follows from a contradiction.
+        let swapped = self.swapped.filter(|_| !self.has_no_times && self.contradiction().is_none());
         let overlapping: Vec<Client> = self.overlaps.keys().copied().collect();
         if let Some(fault) = self.overlaps.into_values().flatten().min_by_key(|fault| fault.place) {
             return Err(fault);
@@ -375,7 +408,7 @@ impl Builder {
             clients: named.map(|(process, client)| (client, process.to_string())).collect(),
             is_timed: !self.has_no_times && self.records > 0,
             order: Vec::new(),
-            remarks: Vec::new(),
+            remarks: Vec::from_iter(swapped.map(times_do_not_count)),
             others: Vec::new(),
             origin: Origin::default(),
         };
@@ -398,6 +431,14 @@ impl Builder {
         log.others.push(Other { doubt, is_of_time: true, log: other });
         Ok(log)
     }
+}
+
+/// The remark that two lines have kept their order, though their times give another.
+pub(super) fn times_do_not_count([one, other]: [u64; 2]) -> String {
+    format!(
+        "Lines {one} and {other} stand in another order than their times say, and the times do not count. To judge \
+         by the times, sort the lines by them and leave out any indices."
+    )
 }
 
 /// The ends of operations, sorted by position.

@@ -5,13 +5,16 @@
 //! with both its times. If a column names a transaction, each row is one read or write of that
 //! transaction instead.
 //!
-//! The separator is a comma, a semicolon, a tab or a bar. Title lines above the names, empty rows,
-//! repeated rows of names and lines that begin with `#` or a backquote are skipped.
+//! The separator is a comma, a semicolon, a tab or a bar. Empty rows and repeated rows of names are
+//! skipped. So are, with a remark, title lines above the names and comments. A comment begins with
+//! `#` or a backquote, but so do some keys and a spreadsheet's `#N/A`. So such a line is a row if
+//! it has a cell for each column.
 
 use super::cursor::{Cursor, shown};
 use super::datum::Datum;
 use super::error::{Fault, Place, ReadError};
 use super::isolation::{Access, Sessions, is_write};
+use super::line_count::LineCount;
 use super::log::Log;
 use super::maps::Records;
 use super::members::{End, Role, end_named, meaning, named, plain};
@@ -23,6 +26,10 @@ use super::{Format, edn, json, of_maps};
 const NOTATION: &str = "CSV";
 /// The names of the columns are among this many lines.
 const TITLE_LINES_MAX: usize = 20;
+/// The most cells in a row, as in spreadsheets.
+const CELLS_MAX: usize = 16_384;
+/// A spreadsheet writes this for a value that it does not have.
+const NOT_AVAILABLE: &str = "#N/A";
 
 /// How a table is written.
 #[derive(Clone, Copy, Debug)]
@@ -82,8 +89,12 @@ pub(super) fn read(
     layout: Layout,
     count: &mut dyn FnMut(),
 ) -> Result<Log, ReadError> {
+    let (mut title, mut skipped, mut marked) = (Vec::new(), LineCount::default(), LineCount::default());
     for _ in 0..layout.title_lines {
-        cursor.line(&mut Vec::new())?;
+        let number = cursor.line(&mut title)?.unwrap_or_default();
+        if title.iter().any(u8::is_ascii_alphanumeric) && !title.starts_with(b"sep=") {
+            skipped.add(number);
+        }
     }
     let header = cells(&mut cursor, layout.separator)?;
     let column = |cell: &Cell| {
@@ -102,15 +113,20 @@ pub(super) fn read(
         return Err(Fault::new(header[0].place, expected, "none of them").into());
     }
     let (mut row, mut records, mut sessions) = (Row::default(), Records::default(), Sessions::default());
+    let width = header.iter().rposition(|cell| !cell.text.is_empty()).map_or(0, |last| last + 1);
     while let Some(first) = cursor.peek()? {
-        if matches!(first, b'#' | b'`') {
-            cursor.line(&mut Vec::new())?;
+        let (line, is_marked) = (cursor.place().line, matches!(first, b'#' | b'`'));
+        if is_marked && skip_comment(&mut cursor, layout.separator, width)? {
+            skipped.add(line);
             continue;
         }
         let cells = cells(&mut cursor, layout.separator)?;
         let is_header = cells.iter().map(|cell| &cell.text).eq(header.iter().map(|cell| &cell.text));
         if is_header || cells.iter().all(|cell| cell.text.is_empty()) {
             continue;
+        }
+        if is_marked {
+            marked.add(line);
         }
         fill(&mut row, &columns, &cells, layout.separator)?;
         match transaction {
@@ -119,11 +135,19 @@ pub(super) fn read(
         }
         count();
     }
+    let remarks = [
+        skipped.remark("is skipped as a title or a comment", "are skipped as titles or comments"),
+        marked.remark(
+            "begins like a comment, but counts as a row, since it has all columns",
+            "begin like comments, but count as rows, since they have all columns",
+        ),
+    ];
     if transaction.is_some() {
         let mut log = sessions.finish(Format::Json, NOTATION)?;
         if [Role::Time, Role::Begin, Role::End].into_iter().any(|role| has(&columns, role)) {
             log.remarks.push("The times of single reads and writes are not used.".to_owned());
         }
+        log.remarks.extend(remarks.into_iter().flatten());
         return Ok(log);
     }
     if records.entries.is_empty() {
@@ -131,7 +155,16 @@ pub(super) fn read(
     }
     let mut log = of_maps(Format::Json, records.entries)?;
     log.origin.notation = Some(NOTATION);
+    log.remarks.extend(remarks.into_iter().flatten());
     Ok(log)
+}
+
+/// Consumes the next line unless it has `width` cells; returns whether it did.
+fn skip_comment(cursor: &mut Cursor<'_>, separator: u8, width: usize) -> Result<bool, ReadError> {
+    let length = cursor.run(|byte| byte != b'\n' && byte != b'\r')?;
+    let is_comment = cursor.buffered()[..length].split(|byte| *byte == separator).count() < width;
+    cursor.advance(if is_comment { length } else { 0 });
+    Ok(is_comment)
 }
 
 /// Reads the cells of one row, and the end of its line.
@@ -142,6 +175,9 @@ fn cells(cursor: &mut Cursor<'_>, separator: u8) -> Result<Vec<Cell>, ReadError>
     loop {
         cursor.skip(is_blank)?;
         let (place, mut bytes) = (cursor.place(), Vec::new());
+        if cells.len() == CELLS_MAX {
+            return Err(Fault::new(place, format!("at most {CELLS_MAX} cells in a row"), "one more").into());
+        }
         let mut take = |cursor: &mut Cursor<'_>, length| {
             bytes.extend_from_slice(&cursor.buffered()[..length]);
             cursor.advance(length);
@@ -192,6 +228,8 @@ fn fill(row: &mut Row, columns: &[Column], cells: &[Cell], separator: u8) -> Res
     for (index, Column { name, role }) in columns.iter().enumerate() {
         let value = match (cells.get(index).filter(|cell| !cell.text.is_empty()), role) {
             (Some(cell), Some(Role::Time | Role::Begin | Role::End)) => time(cell, separator)?,
+            // Such rows need not be of one client.
+            (Some(cell), Some(Role::Process)) if cell.text == NOT_AVAILABLE => continue,
             (Some(cell), _) => value(&cell.text),
             // An empty cell is a read of nothing, or an operation without a response.
             (None, Some(Role::End | Role::Value | Role::Expected)) => Datum::Nil,

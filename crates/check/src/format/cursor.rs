@@ -10,9 +10,12 @@ use std::sync::Arc;
 use super::datum::Datum;
 use super::error::{Fault, Place, ReadError};
 use super::interner::Interner;
+use super::log::HISTORY_BYTES_MAX;
 
 /// The longest single text, word or line, in bytes. Anything longer is not a history.
 const TEXT_BYTES_MAX: usize = 16 << 20;
+/// The longest record, in bytes. Its values can take twelve times as much memory.
+const RECORD_BYTES_MAX: usize = 16 << 20;
 /// How deep values may be nested.
 const DEPTH_MAX: usize = 64;
 
@@ -356,6 +359,9 @@ impl<'a> Cursor<'a> {
 
     #[cold]
     fn refill(&mut self) -> Result<bool, ReadError> {
+        if self.source.is_some() {
+            self.make_room()?;
+        }
         let Some(source) = &mut self.source else { return Ok(false) };
         let done = if self.keeps_all { 0 } else { std::mem::take(&mut self.counted) };
         self.buffer.drain(..done);
@@ -365,6 +371,20 @@ impl<'a> Cursor<'a> {
             self.source = None;
         }
         Ok(read > 0)
+    }
+
+    /// Makes sure that the limits and the memory allow another chunk.
+    fn make_room(&mut self) -> Result<(), Fault> {
+        if self.at - self.counted > RECORD_BYTES_MAX {
+            let expected = format!("a record of at most {} MiB", RECORD_BYTES_MAX >> 20);
+            return Err(Fault::new(self.place, expected, "a longer one"));
+        }
+        if self.dropped as u64 + self.buffer.len() as u64 > HISTORY_BYTES_MAX {
+            let expected =
+                format!("a history of at most {} GiB; check a part of it", HISTORY_BYTES_MAX >> 30);
+            return Err(Fault::new(self.place, expected, "more"));
+        }
+        self.buffer.try_reserve(CHUNK_BYTES as usize).map_err(|_| Fault::no_memory(self.place))
     }
 }
 
@@ -397,4 +417,17 @@ pub(super) fn shown(bytes: &[u8]) -> String {
     };
     let cut = (bytes.len() >= FOUND_BYTES_MAX).then_some('…');
     String::from_utf8_lossy(bytes).chars().flat_map(escaped).take(FOUND_BYTES_MAX).chain(cut).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_endless_text_is_refused_at_the_limit() {
+        let mut cursor = Cursor::new(Box::new(std::io::repeat(b'\n')));
+        cursor.dropped = HISTORY_BYTES_MAX as usize;
+        let error = cursor.ahead(2 * CHUNK_BYTES as usize).expect_err("the second chunk is too much");
+        assert!(error.to_string().contains("expected a history of at most 4 GiB"), "{error}");
+    }
 }

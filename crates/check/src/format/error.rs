@@ -3,6 +3,11 @@
 use std::fmt;
 use std::io;
 
+use crate::words::cut;
+
+/// How much of what was found an error repeats.
+const FOUND_CHARACTERS_MAX: usize = 300;
+
 /// A place in a text, both counted from 1; columns count characters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Place {
@@ -31,9 +36,14 @@ pub struct Fault {
 }
 
 impl Fault {
-    /// A fault at a place.
+    /// A fault at a place. A long `found` is shortened.
     pub fn new(place: Place, expected: impl Into<String>, found: impl Into<String>) -> Self {
-        Self { place, expected: expected.into(), found: found.into() }
+        Self { place, expected: expected.into(), found: cut(&found.into(), FOUND_CHARACTERS_MAX) }
+    }
+
+    /// The fault that there is no memory for the record at a place.
+    pub(super) fn no_memory(place: Place) -> Self {
+        Self::new(place, "a history that fits into memory; check a part of it", "more")
     }
 }
 

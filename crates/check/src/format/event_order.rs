@@ -7,10 +7,10 @@
 //!
 //! If they agree, that is the order. (A clock is read a moment before its line is written, so times
 //! that go back are no contradiction, unless by them an operation had completed before another one
-//! that precedes it was invoked.) An order in which a response precedes its invocation is
-//! discarded. So is one that the other two contradict, with a remark. If two orders are left that
-//! contradict each other, either may be right, and a verdict has to hold for both
-//! ([`Log::others`]).
+//! that precedes it was invoked, or operations overlap that never do by the lines.) An order in
+//! which a response precedes its invocation is discarded. So is one that the other two contradict,
+//! with a remark. If two orders are left that contradict each other, either may be right, and a
+//! verdict has to hold for both ([`Log::others`]).
 //!
 //! A number or an id that an invocation shares with its response pairs the two. If one map
 //! describes a whole operation, only times give an order. Simultaneous events are ordered only
@@ -293,7 +293,7 @@ impl EventOrder {
                 self.nanoseconds(&entry).map(|nanoseconds| Duration::from_nanos(nanoseconds.max(0) as u64));
             builder.take(entry, time)?;
         }
-        let contradiction = builder.contradiction;
+        let contradiction = builder.contradiction();
         Ok((builder.finish(self.format, Header::default())?, contradiction))
     }
 

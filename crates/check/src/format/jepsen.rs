@@ -3,6 +3,9 @@
 //! A line has an operation as words: `INFO  jepsen.util - 3  :invoke  :cas  [0 1]`, after any
 //! prefix of the logger. Other log lines are skipped, but a line of `jepsen.util` that cannot be
 //! parsed is an error.
+//!
+//! Jepsen prints an error after the value, without quotes and with its line breaks. So an error
+//! need not be EDN, and in a `history.txt` the lines after it may belong to it.
 
 use super::cursor::{Cursor, shown};
 use super::datum::Datum;
@@ -10,35 +13,89 @@ use super::edn;
 use super::entry::Entry;
 use super::error::{Fault, Place, ReadError};
 use super::interner::Interner;
+use super::line_count::LineCount;
 use super::maps::from_words;
 use super::record::Kind;
 
 /// The name of the logger of operations.
 const LOGGER: &[u8] = b"jepsen.util - ";
 
-/// The operation in a line of a log; `None` if the line is about something else. `cursor` is
-/// reused from line to line.
-pub(super) fn line(
-    text: &[u8],
-    number: u64,
+/// Reads one line after the other.
+pub(super) struct Lines {
+    /// Whether nothing stands in front of the operations.
     is_bare: bool,
-    cursor: &mut Cursor<'_>,
-    functions: &mut Interner,
-) -> Result<Option<Entry>, ReadError> {
-    // Continuation bytes of UTF-8 are not columns of their own.
-    let column =
-        |at: usize| 1 + text[..at].iter().filter(|byte| !(0x80..=0xbf).contains(*byte)).count() as u64;
-    let place = |at: usize| Place { line: number, column: column(at) };
-    let Some((at, Words { process, kind, function, after })) = operation_words(text) else {
-        let start = find(text, LOGGER).map(|at| at + LOGGER.len()).or(is_bare.then_some(0));
-        let Some(start) = start.filter(|_| !text.trim_ascii().is_empty()) else { return Ok(None) };
-        let (place, found) = (place(start), format!("`{}`", shown(&text[start..])));
-        let expected = "an operation: a process, then :invoke, :ok, :fail or :info, then its name";
-        return Err(Fault::new(place, expected, found).into());
-    };
-    cursor.reset(&text[after..], place(after));
-    let (value, error) = (edn::read(cursor)?.unwrap_or_default(), edn::read(cursor)?);
-    Ok(Some(Entry::plain(place(at), from_words(process, kind, functions.text(function), value, error))))
+    /// It is reused from line to line.
+    cursor: Cursor<'static>,
+    functions: Interner,
+    /// Whether the last operation may have an error that goes on.
+    is_in_error: bool,
+    continued: LineCount,
+}
+
+impl Lines {
+    pub fn new(is_bare: bool) -> Self {
+        let (functions, continued) = Default::default();
+        Self { is_bare, cursor: Cursor::over(&[]), functions, is_in_error: false, continued }
+    }
+
+    /// The operation in a line; `None` if the line is about something else.
+    pub fn read(&mut self, text: &[u8], number: u64) -> Result<Option<Entry>, ReadError> {
+        if text.trim_ascii().is_empty() {
+            return Ok(None);
+        }
+        if self.is_bare && self.is_in_error && !begins_like_operation(text) {
+            self.continued.add(number);
+            return Ok(None);
+        }
+        // Continuation bytes of UTF-8 are not columns of their own.
+        let column =
+            |at: usize| 1 + text[..at].iter().filter(|byte| !(0x80..=0xbf).contains(*byte)).count() as u64;
+        let place = |at: usize| Place { line: number, column: column(at) };
+        let Some((at, Words { process, kind, function, after })) = operation_words(text) else {
+            let start = find(text, LOGGER).map(|at| at + LOGGER.len()).or(self.is_bare.then_some(0));
+            let Some(start) = start else { return Ok(None) };
+            let (place, found) = (place(start), format!("`{}`", shown(&text[start..])));
+            let expected = "an operation: a process, then :invoke, :ok, :fail or :info, then its name";
+            return Err(Fault::new(place, expected, found).into());
+        };
+        self.cursor.reset(&text[after..], place(after));
+        let (value, error) = (edn::read(&mut self.cursor)?.unwrap_or_default(), self.error());
+        self.is_in_error = error.is_some() || matches!(kind, Kind::Fail | Kind::Info);
+        Ok(Some(Entry::plain(
+            place(at),
+            from_words(process, kind, self.functions.text(function), value, error),
+        )))
+    }
+
+    /// The rest of the line: one value, or else a text.
+    fn error(&mut self) -> Option<Datum> {
+        let rest = self.cursor.buffered().trim_ascii();
+        if rest.is_empty() {
+            return None;
+        }
+        let text = Datum::text(String::from_utf8_lossy(rest));
+        let value = edn::read(&mut self.cursor).ok().flatten();
+        // A value that broke off leaves its items behind.
+        self.cursor.items.clear();
+        Some(value.filter(|_| self.cursor.buffered().trim_ascii().is_empty()).unwrap_or(text))
+    }
+
+    /// A sentence about the lines that were taken for the rest of an error.
+    pub fn remark(&self) -> Option<String> {
+        self.continued.remark(
+            "is skipped as the rest of the error before it",
+            "are skipped as the rest of the errors before them",
+        )
+    }
+}
+
+/// Whether a line begins as an operation does, even a damaged one: with a process, and then a
+/// keyword or a type.
+fn begins_like_operation(text: &[u8]) -> bool {
+    let Some((at, first)) = next_word(text, 0) else { return false };
+    let is_type =
+        |word: &[u8]| word.starts_with(b":") || str::from_utf8(word).ok().and_then(Kind::named).is_some();
+    process_named(first).is_some() && next_word(text, at + first.len()).is_some_and(|(_, word)| is_type(word))
 }
 
 /// The three words that make a line an operation.

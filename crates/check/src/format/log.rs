@@ -17,6 +17,8 @@ use crate::history::Client;
 
 /// The greatest number of operations.
 pub const OPERATIONS_MAX: usize = 50_000_000;
+/// The greatest size of a history, in bytes of UTF-8.
+pub const HISTORY_BYTES_MAX: u64 = 4 << 30;
 
 /// A history as it was read.
 #[derive(Clone, Debug, PartialEq, Eq)]

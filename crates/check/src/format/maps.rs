@@ -143,6 +143,7 @@ impl Maps<'_, '_> {
 impl Records {
     /// Adds the entries of a map.
     pub fn take(&mut self, row: &Row, place: Place) -> Result<(), Fault> {
+        self.entries.try_reserve(2).map_err(|_| Fault::no_memory(place))?;
         let map = Map { members: row.by_role(), row, place };
         match map.content()? {
             Content::Nothing => {}

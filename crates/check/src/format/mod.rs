@@ -23,9 +23,9 @@
 //!
 //! # What is promised
 //! The input is not trusted. For any bytes, the result is a log or an error with the line, the
-//! column, what was expected and what was found. The length of texts, the depth of nesting and the
-//! number of operations are bounded. Lines that are not operations are skipped only in logs, which
-//! contain other messages too.
+//! column, what was expected and what was found. The size of the file and of each record, the depth
+//! of nesting and the number of operations are bounded. Lines that are not operations are skipped
+//! without a remark only in logs, which contain other messages too, and where they are comments.
 //!
 //! # What is left out
 //! Compressed files, and Jepsen's binary `test.jepsen`.
@@ -45,6 +45,7 @@ mod interner;
 mod isolation;
 mod jepsen;
 pub(crate) mod json;
+mod line_count;
 pub mod lines;
 mod log;
 mod maps;
@@ -66,7 +67,7 @@ pub use datum::Datum;
 pub use error::{Fault, Place, ReadError};
 pub use header::{Header, Object};
 pub use lines::Writer;
-pub use log::{Disturbance, End, Ending, Log, OPERATIONS_MAX, Operation, Other};
+pub use log::{Disturbance, End, Ending, HISTORY_BYTES_MAX, Log, OPERATIONS_MAX, Operation, Other};
 
 pub use record::{Kind, Record, What};
 pub use robustness::EtcdReport;
@@ -75,7 +76,6 @@ use builder::Builder;
 use cursor::Cursor;
 use entry::Entry;
 use event_order::EventOrder;
-use interner::Interner;
 use members::{Members, Role};
 use regular::Regular;
 
@@ -155,20 +155,24 @@ fn read_any(source: &mut dyn Read, progress: &mut dyn FnMut(usize)) -> Result<Lo
                 let time = record.time;
                 builder.take(Entry::from(record), time)?;
             }
-            Ok(builder.finish(format, header)?)
+            let contradiction = builder.contradiction();
+            let mut log = builder.finish(format, header)?;
+            log.remarks.extend(contradiction.map(builder::times_do_not_count));
+            Ok(log)
         }
         Format::Edn | Format::Json => read_maps(cursor, format, &mut read_one),
         Format::JepsenLog | Format::JepsenText => {
-            let is_bare = format == Format::JepsenText;
-            let (mut line, mut values, mut functions) = (Vec::new(), Cursor::over(&[]), Interner::default());
+            let (mut line, mut lines) = (Vec::new(), jepsen::Lines::new(format == Format::JepsenText));
             while let Some(number) = cursor.line(&mut line)? {
                 jepsen::without_colours(&mut line);
-                if let Some(entry) = jepsen::line(&line, number, is_bare, &mut values, &mut functions)? {
+                if let Some(entry) = lines.read(&line, number)? {
                     read_one();
                     builder.take(entry, None)?;
                 }
             }
-            Ok(builder.finish(format, Header::default())?)
+            let mut log = builder.finish(format, Header::default())?;
+            log.remarks.extend(lines.remark());
+            Ok(log)
         }
     }
 }
@@ -188,13 +192,15 @@ fn read_maps(mut cursor: Cursor<'_>, format: Format, count: &mut dyn FnMut()) ->
     }
     cursor.rewind();
     let mut entries = Vec::new();
-    maps::read(&mut cursor, is_json, &mut |entry| {
+    let is_whole = maps::read(&mut cursor, is_json, &mut |entry| {
         if entries.len() >= counted {
             count();
         }
-        entries.push(entry);
-        true
+        entries.try_reserve(1).map(|()| entries.push(entry)).is_ok()
     })?;
+    if !is_whole {
+        return Err(Fault::no_memory(cursor.place()).into());
+    }
     drop(cursor);
     Ok(of_maps(format, entries)?)
 }

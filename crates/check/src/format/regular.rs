@@ -61,6 +61,9 @@ impl Regular {
 
     /// The log of all records.
     pub fn finish(self, format: Format) -> Option<Log> {
+        if self.builder.contradiction().is_some() {
+            return None;
+        }
         self.builder.finish(format, Header::default()).ok()
     }
 }

@@ -121,6 +121,7 @@ impl EtcdReport {
         if end < call {
             return Err(Fault::new(place, "a \"Return\" after the \"Call\"", format!("{end} before {call}")));
         }
+        self.entries.try_reserve(2).map_err(|_| Fault::no_memory(place))?;
         let id = Datum::list([Datum::Integer(self.entries.len() as i64)]);
         let function = Arc::<str>::from(request.function);
         for (kind, value, error, at) in

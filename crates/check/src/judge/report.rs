@@ -6,7 +6,7 @@ use super::{Anomalous, Answer, Core, Explained};
 use crate::format::objects::{self, Keying, Parts};
 use crate::format::{Datum, Ending, Log, Operation};
 use crate::model::{AnomalyName, Breach, Finding, Judgement, Summary};
-use crate::words::{cut, joined};
+use crate::words::{cut, joined, printable};
 
 /// How many operations of a core, of an order or of a witness are listed.
 const LISTED_MAX: usize = 24;
@@ -18,6 +18,7 @@ const VALUE_CHARACTERS_MAX: usize = 48;
 const REQUEST_CHARACTERS_MAX: usize = 160;
 
 /// The report on an answer, in lines of at most `columns` characters as far as words allow.
+/// Control characters from the log are escaped.
 pub fn report(log: &Log, answer: &Answer, columns: usize) -> String {
     let mut report = Report { log, answer, columns, text: String::new() };
     match answer.findings.as_slice() {
@@ -38,9 +39,14 @@ struct Report<'a> {
 }
 
 impl Report<'_> {
+    /// Adds a line. Any part of it may come from the file, so all text goes through here.
+    fn put(&mut self, line: &str) {
+        let _ = writeln!(self.text, "{}", printable(line));
+    }
+
     /// Adds a sentence, and indents all its lines but the first.
     fn line(&mut self, sentence: &str, indent: &str) {
-        self.text += &(wrapped(sentence, self.columns, indent).join("\n") + "\n");
+        wrapped(sentence, self.columns, indent).iter().for_each(|line| self.put(line));
     }
 
     /// Adds an empty line, unless the report begins here, and a sentence.
@@ -76,7 +82,7 @@ impl Report<'_> {
             };
             let lines =
                 wrapped(&format!("{:<wide$}  {verdict}", model.title()), self.columns.max(wide + 2), "  ");
-            self.text += &(lines.join("\n") + "\n");
+            lines.iter().for_each(|line| self.put(line));
         }
         let broken = findings.iter().filter(|each| summary.weakest_broken.contains(&each.judgement.model));
         let mut reported: Vec<&Finding> = Vec::new();
@@ -99,7 +105,12 @@ impl Report<'_> {
             if !named.contains(&name) {
                 named.push(name);
                 self.text.extend(heading.take());
-                let them = joined(operations.iter().map(|index| format!("T{index}")), ", ");
+                let more =
+                    operations.len().checked_sub(LISTED_MAX + 1).map(|more| format!("and {} more", more + 1));
+                let them = joined(
+                    operations.iter().take(LISTED_MAX).map(|index| format!("T{index}")).chain(more),
+                    ", ",
+                );
                 let them = if operations.is_empty() { String::new() } else { format!(" ({them})") };
                 self.line(&format!("- {name}: {meaning}{them}; it breaks {}.", breaks.title()), "  ");
             }
@@ -173,7 +184,7 @@ impl Report<'_> {
     fn list(&mut self, operations: &[usize], mark: Option<&str>, note: &dyn Fn(usize) -> String) {
         let (earlier, shown) = operations.split_at(operations.len().saturating_sub(LISTED_MAX));
         if !earlier.is_empty() {
-            let _ = writeln!(self.text, "  {} earlier ones, and", earlier.len());
+            self.put(&format!("  {} earlier ones, and", earlier.len()));
         }
         let log = self.log;
         let cells = |&index: &usize| {
@@ -192,11 +203,7 @@ impl Report<'_> {
         for ([number, lines, process, what], &index) in rows.iter().zip(shown) {
             let (line, note) =
                 (format!("  {number:<a$}{lines:<b$}  process {process:<c$}  {what}"), note(index));
-            let _ = writeln!(
-                self.text,
-                "{}{note}",
-                cut(&line, self.columns.saturating_sub(note.chars().count()))
-            );
+            self.put(&(cut(&line, self.columns.saturating_sub(note.chars().count())) + &note));
         }
     }
 }

@@ -141,6 +141,9 @@ fn fitting(text: &str, width: f64) -> String {
 
 fn escaped(text: &str) -> String {
     let text = text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;");
-    // XML does not allow control characters.
-    text.replace(|character| character < ' ', "\u{fffd}")
+    // XML allows neither control characters nor these two.
+    text.replace(
+        |character: char| character.is_control() || matches!(character, '\u{fffe}' | '\u{ffff}'),
+        "\u{fffd}",
+    )
 }

@@ -172,6 +172,20 @@ fn logs_of_jepsen_are_read() {
 }
 
 #[test]
+fn the_error_of_an_operation_is_any_text() {
+    let text = "0\t:invoke\t:write\t1\n0\t:info\t:write\t1\tno leader: {term=3, \"peers\n\
+        \tat Client.send(Client.java:7)\n3 more, after 2 :invoke :read nil}\n1\t:invoke\t:read\tnil\n1\t:ok\t:read\t1\n";
+    let read = log(text);
+    assert_eq!(described(&read), ["0 write 1 → ?", "1 read → 1"]);
+    assert_eq!(read.remarks(), ["Line 3 and 1 more are skipped as the rest of the errors before them."]);
+    // A damaged operation is not taken for a part of the error.
+    assert!(
+        fault(&text.replace("1\t:invoke", "1\t:invok"))
+            .starts_with("line 5, column 1: expected an operation")
+    );
+}
+
+#[test]
 fn key_value_logs_are_read() {
     let text = r#"{:process 0, :type :invoke, :f :append, :key "7", :value "x 0 0 y"}
 {:process 1, :type :invoke, :f :get, :key "7", :value nil}

@@ -4,7 +4,7 @@
 use synod_check::format::{Object, read};
 use synod_check::judge::{Answer, Models, Worst, judge};
 
-use crate::support::{is, question};
+use crate::support::{assert_contains, edn, is, question};
 
 fn judged(text: &[u8]) -> Result<Answer, String> {
     let log = read(text, |_| {}).map_err(|error| error.to_string())?;
@@ -337,6 +337,36 @@ fn times_tell_the_order_of_lines_that_stand_otherwise() {
     is(&backwards.join("\n"), Worst::Kept);
     let backwards: Vec<String> = text(1).lines().rev().map(str::to_owned).collect();
     is(&backwards.join("\n"), Worst::Kept);
+}
+
+#[test]
+fn operations_that_overlap_only_by_their_times_are_not_passed_over() {
+    let text = lines(
+        "process:0 type:invoke f:write value:1 time:100
+         process:0 type:ok f:write value:1 time:200
+         process:1 type:invoke f:write value:2 time:110
+         process:1 type:ok f:write value:2 time:190
+         process:2 type:invoke f:read time:300
+         process:2 type:ok f:read value:1 time:310",
+    );
+    is(&text, Worst::Unknown);
+    // Where the lines decide, the report says so.
+    let numbered =
+        text.lines().zip(0..).map(|(line, index)| line.replace('}', &format!(",\"index\":{index}}}\n")));
+    let concurrent = lines("process:7 type:invoke f:read time:1") + &text;
+    let own = "{\"synod_history\":1}\n".to_owned() + &text.replace("process", "client").replace("time", "t");
+    for text in [numbered.collect(), concurrent, own] {
+        assert_contains(&is(&text, Worst::Broken).assumptions.join(" "), " times ");
+    }
+}
+
+#[test]
+fn a_swap_may_stand_beside_its_key() {
+    for (expected, verdict) in [(1, Worst::Kept), (3, Worst::Broken)] {
+        let swap = format!("[:a {expected} 2]");
+        let text = edn(0, "write", "[:a 1]", "[:a 1]") + &edn(1, "cas", &swap, &swap);
+        is(&(text + &edn(0, "read", "[:a nil]", "[:a 2]")), verdict);
+    }
 }
 
 /// Clocks are read a moment before a line is written.

@@ -197,6 +197,20 @@ fn keys_and_values_that_are_no_numbers_keep_their_names() {
 }
 
 #[test]
+fn neither_a_report_nor_a_picture_repeats_control_characters() {
+    let part = "[[:r \"k\u{1b}]0;title\u{7}\u{9b}\u{202e}\u{ffff}\\nKept:\" [1]]]";
+    let text = edn(0, "txn", part, part);
+    let (answer, report) = judged(&text, Models::All);
+    assert!(report.contains(r"k\u{1b}]0;title\u{7}\u{9b}\u{202e}"), "{report}");
+    assert!(
+        !report.contains(['\u{1b}', '\u{7}', '\u{9b}', '\u{202e}']) && !report.contains("\nKept:"),
+        "{report}"
+    );
+    let picture = Picture::new(&log(&text), &answer, "title", &report);
+    assert!(!synod_check::page::svg(&picture).contains(['\u{1b}', '\u{9b}', '\u{ffff}']));
+}
+
+#[test]
 fn times_are_reported_only_if_the_file_has_them() {
     let cycle = |times: [u32; 4]| {
         let [a, b, c, d] = times;

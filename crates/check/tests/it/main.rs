@@ -10,6 +10,7 @@ mod formats;
 mod golden;
 mod informal_histories;
 mod judge;
+mod large_input;
 mod objects;
 mod other_checkers;
 mod random_objects;

@@ -163,6 +163,23 @@ fn a_table_is_read_as_spreadsheets_save_it() {
 }
 
 #[test]
+fn no_line_of_a_table_is_dropped_in_silence() {
+    for (mark, end) in [('#', "\n"), ('`', "\r\n"), ('#', "\r")] {
+        let rows =
+            ["key,client,op,value,start,end", "* a note, in short", "*a,1,write,1,1,2", "*a,2,read,,3,4"];
+        let remarks =
+            is(&rows.join(end).replace('*', &mark.to_string()), Worst::Broken).assumptions.join(" ");
+        if end != "\r" {
+            assert_contains(&remarks, "Line 2 is skipped as a title or a comment.");
+            assert_contains(&remarks, "Line 3 and 1 more begin like comments, but count as rows");
+        }
+    }
+    let answer =
+        is("1,write,2,0,1\nclient,op,value,start,end\n#N/A,write,1,1,4\n#N/A,read,1,2,3\n", Worst::Kept);
+    assert_contains(&answer.assumptions.join(" "), "Line 1 is skipped");
+}
+
+#[test]
 fn a_mistake_is_named_with_its_line_and_its_column() {
     let cases = [
         ("w(1,2,0,3)\nr(1,2,0)\n", "line 2, column 8: expected `r(key,value,session,transaction)`"),

@@ -2,7 +2,7 @@
 //!
 //! Either a member of the record has the key, or the values are tuples `[key value]`, as Jepsen's
 //! independent tests write them. Newer etcd tests add a version, `[key [version value]]`, which is
-//! dropped.
+//! dropped. A compare-and-swap is `[key [expected new]]` or `[key expected new]`.
 
 use super::super::datum::Datum;
 use super::super::error::Fault;
@@ -40,6 +40,21 @@ pub fn keying(log: &Log) -> Keying {
         return Keying::Single;
     }
     Keying::Tuple { is_versioned: log.operations.iter().any(has_version) }
+}
+
+/// Turns the `[key expected new]` of a compare-and-swap into a tuple of its key and its argument.
+pub(in crate::format) fn nest_keyed_swap(operation: &mut Operation) {
+    let Some([key, pair @ ..]) = operation.argument.as_list() else { return };
+    if pair.len() != 2 || &*operation.function != "cas" || operation.key.is_some() {
+        return;
+    }
+    let nested = Datum::list([key.clone(), Datum::list(pair)]);
+    if let Ending::Returned { value, .. } | Ending::Failed { value, .. } = &mut operation.ending
+        && *value == operation.argument
+    {
+        *value = nested.clone();
+    }
+    operation.argument = nested;
 }
 
 /// Whether a write was given `[key [nil value]]` and answered `[key [version value]]`.

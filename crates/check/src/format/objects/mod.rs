@@ -20,7 +20,7 @@ use super::datum::Datum;
 use super::error::Fault;
 use super::log::{Ending, Log, Operation};
 use crate::history::{History, OperationId, Recorder};
-use crate::words::joined;
+use crate::words::{cut, joined};
 
 pub use super::header::Object;
 pub(super) use etcd::FUNCTIONS as ETCD_FUNCTIONS;
@@ -29,6 +29,7 @@ pub use etcd::{etcd, etcd_answer, etcd_request, etcd_store};
 pub(crate) use functions::is_question;
 pub(super) use functions::{amount, canonical, is_repeated, needs_argument};
 pub use initial::{assumed_initial, initial_value};
+pub(super) use keys::nest_keyed_swap;
 pub use keys::{Keying, Parts, keying};
 pub use lock::lock;
 pub(crate) use plain::times_changed;
@@ -60,7 +61,9 @@ impl Object {
             if let Some(other) = log.operations.iter().find(|operation| !is_transaction_or_empty(operation)) {
                 return Err(format!(
                     "some operations are transactions, but that of line {} is not: `{} {}`",
-                    other.place.line, other.function, other.argument
+                    other.place.line,
+                    other.function,
+                    cut(&other.argument.to_string(), ARGUMENT_CHARACTERS_MAX)
                 ));
             }
             return Ok(transactional(log));
@@ -120,6 +123,8 @@ fn unknown_object(log: &Log, functions: &BTreeSet<&str>) -> String {
     format!("no known object has the operations {names}; {hint}")
 }
 
+/// How much of an argument a sentence repeats.
+const ARGUMENT_CHARACTERS_MAX: usize = 80;
 /// How many functions a sentence names.
 const FUNCTIONS_SHOWN_MAX: usize = 8;
 
