@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader};
 use std::path::{Path, PathBuf};
 
-use synod_check::format::{self, EtcdReport, Log};
+use synod_check::format::{self, EtcdReport, HISTORY_BYTES_MAX, Log};
 use synod_process::Failure;
 use synod_process::progress::ProgressLine;
 
@@ -60,7 +60,17 @@ fn open(file: &Path) -> Result<Box<dyn BufRead>, Failure> {
     if file.as_os_str() == "-" {
         return Ok(Box::new(io::stdin().lock()));
     }
-    Ok(Box::new(BufReader::new(File::open(file).map_err(|error| unreadable(file, &error))?)))
+    let opened = File::open(file).map_err(|error| unreadable(file, &error))?;
+    // The reader has the same limit, but would reach it only after minutes.
+    let bytes = opened.metadata().map_or(0, |metadata| metadata.len());
+    if bytes > HISTORY_BYTES_MAX {
+        return Err(Failure::usage(format!(
+            "{}: expected a history of at most {} GiB, found {bytes} bytes; check a part of it",
+            name_of(file),
+            HISTORY_BYTES_MAX >> 30
+        )));
+    }
+    Ok(Box::new(BufReader::new(opened)))
 }
 
 /// The `operations.json` of a folder and of the folders in it.

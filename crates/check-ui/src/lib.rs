@@ -21,7 +21,7 @@ use synod_check::linearizability::{Effort, Limits, TimeLimit};
 use synod_check::page::{self, Picture};
 use synod_process::go_syntax::duration;
 use synod_process::progress::show_time;
-use synod_process::{Exit, Failure, note};
+use synod_process::{Exit, Failure, note, printable};
 
 use models::{ModelArgument, ModelParser};
 pub use routes::mount;
@@ -96,7 +96,7 @@ pub fn run(arguments: &Arguments) -> Result<Exit, Failure> {
     draw(arguments, &name, &log, &answer, &text)?;
     if arguments.json {
         let mut out = io::stdout().lock();
-        writeln!(out, "{}", json::document(&name, &log, &answer, took))?;
+        writeln!(out, "{}", printable(&json::document(&name, &log, &answer, took).to_string()))?;
     } else {
         print(&log, &answer, &text, took)?;
     }

@@ -10,6 +10,8 @@ pub fn nearest<'n>(name: &str, known: impl IntoIterator<Item = &'n str>) -> Opti
     let near_enough = EDITS_MAX.min(name.chars().count().div_ceil(3));
     let by_edits = known
         .iter()
+        // Comparing costs the product of both lengths, and a name from a file can be huge.
+        .filter(|candidate| name.chars().nth(candidate.len() + EDITS_MAX).is_none())
         // Among equally similar names, prefer one that starts with `name`.
         .map(|candidate| (strsim::levenshtein(name, candidate), !candidate.starts_with(name), *candidate))
         .min()

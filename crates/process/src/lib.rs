@@ -7,14 +7,17 @@
 
 mod failure;
 pub mod go_syntax;
+pub mod input;
 pub mod log;
 pub mod progress;
 mod signals;
 mod size;
+mod terminal;
 
 pub use failure::{Exit, Failure};
 pub use signals::Signals;
 pub use size::size;
+pub use terminal::printable;
 
 /// Formats a line and writes it to standard error with [`log::note`].
 #[macro_export]

@@ -5,9 +5,9 @@ use std::path::Path;
 
 use synod_lab::entry::{Entry, Settings, Weakness};
 use synod_lab::replay::{ReplayOptions, Replayed};
-use synod_lab::scenario::Scenario;
+use synod_lab::scenario::{SCENARIO_BYTES_MAX, Scenario};
 use synod_lab::{catalogue, suggest};
-use synod_process::{Failure, note};
+use synod_process::{Failure, input, note};
 use synod_sim::{Finding, PlanError};
 
 /// Options for the settings of a mechanism.
@@ -70,7 +70,18 @@ pub fn is_file(word: &str) -> bool {
 
 /// Reads a scenario file, or the seed and faults of an old `.finding` file.
 pub fn read(file: &Path) -> Result<Scenario, Failure> {
-    let text = std::fs::read_to_string(file).map_err(invalid(file.display()))?;
+    let bytes = input::read_file(file, "a scenario", SCENARIO_BYTES_MAX as u64);
+    parse(file, &text_of(file, bytes)?)
+}
+
+/// The text of a file, from the result of reading it.
+pub fn text_of(file: &Path, bytes: std::io::Result<Vec<u8>>) -> Result<String, Failure> {
+    let text = String::from_utf8(bytes.map_err(invalid(file.display()))?);
+    text.map_err(|_| invalid(file.display())("expected a text in UTF-8, found other bytes"))
+}
+
+/// Parses the text of a file as [`read`] does.
+pub fn parse(file: &Path, text: &str) -> Result<Scenario, Failure> {
     if file.extension().is_some_and(|extension| extension == "finding") {
         return from_finding(&text.parse::<Finding>().map_err(invalid(file.display()))?);
     }

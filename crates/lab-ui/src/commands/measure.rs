@@ -116,12 +116,19 @@ pub fn run(arguments: &Arguments) -> Result<Exit, Failure> {
     })
 }
 
+/// The size of the largest page whose sections are replaced.
+const PAGE_BYTES_MAX: u64 = 16 << 20;
+
 /// The page in a file with the sections of these measurements replaced, or a new page.
 fn renewed(file: &Path, made: &[Measurement]) -> Result<String, Failure> {
     let flag = format!("--markdown {}", file.display());
     // A device such as /dev/stdout has no page to read.
-    let old = if file.is_file() { std::fs::read_to_string(file) } else { Ok(String::new()) };
-    let old = old.map_err(common::invalid(&flag))?;
+    let old = if file.is_file() {
+        synod_process::input::read_file(file, "a page", PAGE_BYTES_MAX)
+    } else {
+        Ok(Vec::new())
+    };
+    let old = String::from_utf8(old.map_err(common::invalid(&flag))?).map_err(common::invalid(&flag))?;
     if old.trim().is_empty() {
         return Ok(report::measure::markdown(made));
     }

@@ -10,7 +10,7 @@ use synod_lab::entry::Entry;
 use synod_lab::replay::{ReplayOptions, Replayed};
 use synod_lab::scenario::{Scenario, build};
 use synod_lab::{catalogue, export, report};
-use synod_process::{Failure, note};
+use synod_process::{Failure, note, printable};
 use synod_sim::{Diagram, Found, TextWriter};
 
 use super::common::{invalid, invalid_plan};
@@ -26,7 +26,7 @@ pub struct Terminal {
 impl Terminal {
     pub fn print(&self, text: &str) -> Result<(), Failure> {
         let text = if self.ascii { &report::ascii(text) } else { text };
-        Ok(std::io::stdout().lock().write_all(text.as_bytes())?)
+        Ok(std::io::stdout().lock().write_all(printable(text).as_bytes())?)
     }
 
     /// The layout of a diagram of at most `lines` lines.
@@ -36,7 +36,7 @@ impl Terminal {
     }
 }
 
-/// Prints text as it is.
+/// Prints text as it is, apart from control characters.
 pub fn print(text: &str) -> Result<(), Failure> {
     Terminal::default().print(text)
 }

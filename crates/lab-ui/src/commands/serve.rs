@@ -1,10 +1,13 @@
 //! `synod lab serve`: serves the pages of the laboratory to a browser on this machine.
 
+use std::fs::File;
+use std::io::{self, Read as _};
 use std::net::SocketAddr;
 use std::path::Path;
 
 use synod_lab::entry::{Entry, Settings};
-use synod_process::{Exit, Failure, note};
+use synod_lab::scenario::SCENARIO_BYTES_MAX;
+use synod_process::{Exit, Failure, input, note};
 use synod_web::{Options, Recipe, Runs, Site};
 use tokio::net::TcpListener;
 
@@ -24,6 +27,8 @@ Ctrl-C ends the server.
 
 /// The usual address. Links keep working across restarts as long as it is free.
 const ADDRESS: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 7070);
+/// The size of the largest trace that the pages take.
+const TRACE_BYTES_MAX: u64 = 1 << 30;
 
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES)]
@@ -91,13 +96,28 @@ fn page_of(run: &str, runs: &Runs) -> Result<String, Failure> {
     if !common::is_file(run) && !file.is_file() && file.extension().is_none() {
         return Ok(format!("/lab#m={}", common::entry_of(run)?.name()));
     }
-    let text = std::fs::read_to_string(file).map_err(common::invalid(run))?;
-    let id = if text.trim_start_matches('\u{feff}').trim_start().starts_with('{') {
+    let text = common::text_of(file, read(file))?;
+    let id = if is_trace(text.as_bytes()) {
         runs.import(text)
     } else {
-        runs.simulate(&Recipe::default().with("scenario", common::read(file)?))
+        runs.simulate(&Recipe::default().with("scenario", common::parse(file, &text)?))
     };
     Ok(format!("/lab/run#r={}", id.map_err(common::invalid(run))?))
+}
+
+/// Reads a trace or a scenario. The beginning of the file decides which limit applies.
+fn read(path: &Path) -> io::Result<Vec<u8>> {
+    let (file, mut head, scenario_max) = (File::open(path)?, Vec::new(), SCENARIO_BYTES_MAX as u64);
+    (&file).take(scenario_max).read_to_end(&mut head)?;
+    if is_trace(&head) {
+        input::read_rest(&file, head, "a trace", TRACE_BYTES_MAX)
+    } else {
+        input::read_rest(&file, head, "a trace, or a scenario", scenario_max)
+    }
+}
+
+fn is_trace(text: &[u8]) -> bool {
+    text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text).trim_ascii_start().starts_with(b"{")
 }
 
 /// The last line of a report: the command that opens `run` in a browser.
@@ -123,4 +143,22 @@ pub fn hint_for_finding(
         recipe = recipe.with("faults", faults.join(","));
     }
     hint(&format!("'{}'", recipe.with("hunt", seed).with("shrink", 1)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_endless_file_is_refused_with_its_name_and_the_limit() {
+        let refusals =
+            [page_of("/dev/zero", &Site::new().runs()).err(), common::read(Path::new("/dev/zero")).err()];
+        for refusal in refusals {
+            let message = refusal.and_then(|failure| failure.message).expect("a refusal");
+            assert!(
+                message.starts_with("/dev/zero: expected a") && message.contains("at most 2 MiB"),
+                "{message}"
+            );
+        }
+    }
 }

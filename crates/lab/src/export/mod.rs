@@ -105,10 +105,25 @@ struct Caption<'a> {
 }
 
 fn write(form: Form, source: &Source, caption: &Caption<'_>) -> Result<String, TooLarge> {
-    match form {
+    let text = match form {
         Form::Svg => svg::export(source, caption),
         Form::Mermaid => mermaid::export(source, caption),
         Form::Shiviz => Ok(shiviz::export(source)),
         Form::Perfetto => Ok(perfetto::export(source, caption)),
+    };
+    Ok(text?.chars().map(harmless).collect())
+}
+
+/// Replaces the characters that command a terminal, or that XML does not allow. A trace may come
+/// from other people.
+fn harmless(character: char) -> char {
+    match character {
+        '\n' => character,
+        '\t' => ' ',
+        '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' | '\u{fffe}' | '\u{ffff}' => {
+            char::REPLACEMENT_CHARACTER
+        }
+        _ if character.is_control() => char::REPLACEMENT_CHARACTER,
+        _ => character,
     }
 }

@@ -8,6 +8,7 @@ mod delay;
 mod fields;
 mod text;
 
+use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 use synod_sim::{Fault, Plan, Run};
@@ -16,6 +17,11 @@ use thiserror::Error;
 use crate::entry::{Entry, Settings};
 
 pub use crate::replay::marks::{Comparison, MARKS_MAX, Marks, Parting};
+
+/// The size of the largest scenario, in bytes. Parsing takes a hundred times as much memory.
+pub const SCENARIO_BYTES_MAX: usize = 2 << 20;
+/// The longest line of an error, in characters. An error repeats what it found, which can be huge.
+const ERROR_CHARACTERS_MAX: usize = 2_000;
 
 /// A run as data, to be saved and repeated.
 #[derive(Clone)]
@@ -62,8 +68,20 @@ pub struct ScenarioError {
 impl ScenarioError {
     fn at(key: &str, problem: impl std::fmt::Display) -> Self {
         let key = if key.is_empty() { String::new() } else { format!("{key}: ") };
-        ScenarioError { key, problem: problem.to_string() }
+        let problem = Vec::from_iter(problem.to_string().split('\n').map(shortened)).join("\n");
+        ScenarioError { key, problem }
     }
+}
+
+/// A line of an error, without its middle if it is too long.
+fn shortened(line: &str) -> String {
+    if line.chars().nth(ERROR_CHARACTERS_MAX).is_none() {
+        return line.to_owned();
+    }
+    let mut starts = line.char_indices().map(|(at, _)| at);
+    let head = starts.nth(ERROR_CHARACTERS_MAX / 10).unwrap_or_default();
+    let tail = starts.nth_back(ERROR_CHARACTERS_MAX / 10).unwrap_or_default();
+    format!("{}…{}", &line[..head], &line[tail..])
 }
 
 /// The version of this build, for saved runs and exports.
@@ -199,7 +217,10 @@ pub fn saved_seeds(folder: &Path, entry: &dyn Entry) -> std::io::Result<Vec<u64>
             let problem = |problem: String| {
                 std::io::Error::new(std::io::ErrorKind::InvalidData, format!("{}: {problem}", file.display()))
             };
-            let text = std::fs::read_to_string(&file)?;
+            // One byte more is enough for the parser to refuse it.
+            let mut text = String::new();
+            let mut opened = std::fs::File::open(&file)?.take(SCENARIO_BYTES_MAX as u64 + 1);
+            opened.read_to_string(&mut text).map_err(|error| problem(error.to_string()))?;
             let scenario: Scenario =
                 text.parse().map_err(|error: ScenarioError| problem(error.to_string()))?;
             if scenario.entry.name() == entry.name() && scenario.settings.weakness().is_none() {

@@ -3,11 +3,11 @@
 use std::fmt;
 use std::str::FromStr;
 
-use synod_sim::{Fault, Script};
+use synod_sim::{Fault, NODES_MAX, PlanError, Script};
 use toml::{Table, Value};
 
 use super::fields::FIELDS;
-use super::{Marks, Saved, Scenario, ScenarioError};
+use super::{Marks, SCENARIO_BYTES_MAX, Saved, Scenario, ScenarioError};
 use crate::entry::{Entry, Settings};
 use crate::{catalogue, suggest};
 
@@ -74,6 +74,11 @@ impl FromStr for Scenario {
     type Err = ScenarioError;
 
     fn from_str(text: &str) -> Result<Self, ScenarioError> {
+        if text.len() > SCENARIO_BYTES_MAX {
+            let problem =
+                format!("expected a scenario of at most {} MiB, found more", SCENARIO_BYTES_MAX >> 20);
+            return Err(ScenarioError::at("", problem));
+        }
         let file: Table = text.parse().map_err(|error: toml::de::Error| ScenarioError::at("", error))?;
         check_keys(&file)?;
         let name = string(&file, "mechanism")?
@@ -96,6 +101,10 @@ impl FromStr for Scenario {
                 let problem = format!("expected {}, found `{text}`", field.form);
                 ScenarioError::at(key.trim_start_matches('.'), problem)
             })?;
+        }
+        // A mechanism takes memory for each node before a world can refuse the plan.
+        if scenario.plan.nodes > NODES_MAX {
+            return Err(ScenarioError::at("nodes", PlanError::Nodes(scenario.plan.nodes)));
         }
         entry.check_size(&settings, scenario.plan.nodes).map_err(|problem| ScenarioError::at("", problem))?;
         if let Some(lines) = strings(&file, "faults")? {

@@ -45,6 +45,18 @@ fn svg_is_xml_with_every_message() {
     assert!(classes("life") >= 4 && classes("down") >= 1, "a crash interrupts a line");
 }
 
+#[test]
+fn no_export_repeats_the_control_characters_of_a_trace() {
+    let trace = r#"{"synod_trace":1,"title":"a\u001b\uffff","nodes":[1],"names":{"1":"n\u009b"}}
+{"t":1,"w":"crash","n":1,"what":"\u001b]0;title\u0007\uffff"}"#;
+    for form in Form::ALL {
+        let text = synod_lab::export::export_trace(form, trace, "", 0).expect("a trace");
+        assert!(text.contains("0;title") || text.contains("0,title"), "{text}");
+        assert!(!text.contains(['\u{1b}', '\u{7}', '\u{9b}', '\u{ffff}']), "{text:?}");
+        assert!(form != Form::Svg || roxmltree::Document::parse(&text).is_ok(), "{text}");
+    }
+}
+
 /// Uses the default regular expression of ShiViz, `(?<event>.*) (?<host>\S*) (?<clock>{.*})`, and
 /// its rules for clocks.
 #[test]

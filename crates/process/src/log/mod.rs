@@ -112,8 +112,10 @@ pub fn use_json() {
 }
 
 /// Writes a message to standard error in one piece, in JSON if the log has that format. An error
-/// goes to the files of the log too, since it says why the member ends.
+/// goes to the files of the log too, since it says why the member ends. Control characters are
+/// escaped, and very long lines are shortened.
 pub fn note(message: &str) {
+    let message = crate::terminal::message(message);
     let error = message.strip_prefix("Error: ");
     let log = || match error {
         Some(error) => tracing::error!("{error}"),

@@ -26,6 +26,22 @@ fn drawn_plans_of_every_entry_round_trip() {
 }
 
 #[test]
+fn a_scenario_that_is_too_large_is_refused_in_few_words() {
+    let long = "x".repeat(1 << 20);
+    for (rest, part) in [
+        ("nodes = 1000000000".to_owned(), "nodes: a world has 1 to 1024 nodes, found 1000000000"),
+        (format!("# {long}{long}"), "expected a scenario of at most 2 MiB"),
+        (format!("seed = [{long}"), "line 2"),
+        (format!("{long} = 1"), "no such key: xxx"),
+        (format!("faults = [\"{long}\"]"), "faults: `xxx"),
+    ] {
+        let error = format!("mechanism = \"raft\"\n{rest}").parse::<Scenario>().expect_err(part).to_string();
+        assert!(error.len() < 2_000, "{part}: {} bytes", error.len());
+        assert!(error.contains(part), "{error}");
+    }
+}
+
+#[test]
 fn a_scenario_may_leave_out_fields_and_mistakes_are_reported() {
     let short = "mechanism = \"lamport-mutex\"\nfaults = [\"at 0.01s slow n1 -> n2 x20\"]\n";
     let scenario: Scenario = short.parse().expect("a scenario");
