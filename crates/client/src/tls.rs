@@ -11,7 +11,7 @@ use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, RootCertStore};
 use synod_process::Failure;
-use synod_transport::{AnyServer, Authorities, client_identity, disable_client_resumption};
+use synod_transport::{AnyServer, Authorities, client_identity, disable_client_resumption, read_credentials};
 
 use super::Options;
 
@@ -106,5 +106,5 @@ fn not_pem(flag: &str, path: &Path, expected: &str, problem: &dyn Display) -> Fa
 }
 
 fn read_file(flag: &str, path: &Path) -> Result<Vec<u8>, Failure> {
-    std::fs::read(path).map_err(|error| Failure::usage(format!("{flag} {}: {error}", path.display())))
+    read_credentials(path).map_err(|error| Failure::usage(format!("{flag} {}: {error}", path.display())))
 }

@@ -43,7 +43,7 @@ pub use force::{Survivors, force_new_cluster, force_new_cluster_with};
 pub use force_mark::{can_be_forced, forget_forced, mark_forced};
 pub use identity::cluster_id_of;
 pub use open::{DataDir, open, records_of};
-pub use restore::{RestorePlan, hash_file, restore, restore_as, restore_with};
+pub use restore::{RestorePlan, check_restorable, hash_file, restore, restore_as, restore_with};
 pub use restore_error::RestoreError;
 pub use timed_kv::{Engine, StoreView};
 

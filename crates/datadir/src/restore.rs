@@ -43,6 +43,18 @@ pub fn restore_with(
     restore_as(config, path, &RestorePlan { options, ..RestorePlan::default() })
 }
 
+/// Checks that a file begins as a snapshot or a file of etcd does, without reading all of it.
+///
+/// # Errors
+/// When the file cannot be read, or is something else.
+pub fn check_restorable(path: &Path) -> Result<(), RestoreError> {
+    let options = RestoreOptions { skip_hash_check: true, ..RestoreOptions::default() };
+    match EtcdFile::open(path, options, &mut Vec::new())? {
+        Some(_) => Ok(()),
+        None => SnapshotFile::open(path, false).map(drop),
+    }
+}
+
 /// How a member is restored.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]

@@ -77,7 +77,8 @@ pub fn run(context: &Context, command: &Command) -> Result<Exit, Failure> {
 /// Members take a common name for the name of a user, so all clients would act as that user.
 fn refuse_common_name(path: &Path) -> Result<(), Failure> {
     // A file that cannot be read is reported when the certificates are loaded.
-    let name = CertificateDer::from_pem_file(path).ok().and_then(|certificate| common_name(&certificate));
+    let file = synod_transport::read_credentials(path).unwrap_or_default();
+    let name = CertificateDer::from_pem_slice(&file).ok().and_then(|certificate| common_name(&certificate));
     match name.filter(|name| !name.is_empty()) {
         None => Ok(()),
         Some(name) => Err(Failure::usage(format!(

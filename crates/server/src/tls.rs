@@ -15,7 +15,7 @@ use rustls_pki_types::pem::{self, PemObject};
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use synod_transport::{
     Authorities, Reloadable, Restricted, Restrictions, Revoked, client_identity, disable_client_resumption,
-    disable_server_resumption, provider, server_identity,
+    disable_server_resumption, provider, read_credentials, server_identity,
 };
 
 /// The TLS files of a server.
@@ -47,7 +47,7 @@ pub struct ClientRestrictions {
 impl ClientRestrictions {
     fn revoked(&self) -> Result<Revoked, TlsError> {
         let Some(path) = &self.crl_file else { return Ok(Revoked::default()) };
-        let read = std::fs::read(path).map_err(|error| error.to_string());
+        let read = read_credentials(path).map_err(|error| error.to_string());
         let revoked = read.and_then(|file| Revoked::read(&file));
         revoked
             .map_err(|error| problem(Role::Authority, path, format!("expected its revocation list: {error}")))
@@ -206,7 +206,7 @@ fn identity(
     key_file: &Path,
 ) -> Result<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>), TlsError> {
     let chain = certificates(Role::Certificate, cert_file)?;
-    let key = PrivateKeyDer::from_pem_file(key_file).map_err(|error| match error {
+    let key = PrivateKeyDer::from_pem_slice(&read(Role::Key, key_file)?).map_err(|error| match error {
         pem::Error::NoItemsFound => problem(Role::Key, key_file, "there is no private key in it"),
         error => pem_problem(Role::Key, key_file, error),
     })?;
@@ -219,16 +219,17 @@ fn authorities(file: &Path) -> Result<Authorities, TlsError> {
 }
 
 fn certificates(role: Role, file: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    let found: Result<Vec<_>, _> = CertificateDer::pem_file_iter(file).and_then(Iterator::collect);
+    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&read(role, file)?).collect();
     let found = found.map_err(|error| pem_problem(role, file, error))?;
     if found.is_empty() { Err(problem(role, file, "there is no certificate in it")) } else { Ok(found) }
 }
 
+fn read(role: Role, file: &Path) -> Result<Vec<u8>, TlsError> {
+    read_credentials(file).map_err(|error| problem(role, file, error))
+}
+
 fn pem_problem(role: Role, file: &Path, error: pem::Error) -> TlsError {
-    match error {
-        pem::Error::Io(error) => problem(role, file, error),
-        error => problem(role, file, format!("it is not PEM: {error}")),
-    }
+    problem(role, file, format!("it is not PEM: {error}"))
 }
 
 fn problem(role: Role, file: &Path, problem: impl ToString) -> TlsError {

@@ -21,6 +21,7 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use crate::authorities::{Authorities, client_identity, server_identity};
 use crate::cipher_suites::provider;
+use crate::credentials::read_credentials;
 use crate::dialer_host::passes_everywhere;
 use crate::reloadable::Reloadable;
 use crate::restrictions::{Restrictions, Revoked};
@@ -252,26 +253,29 @@ fn read_authorities(path: &Path) -> Result<Authorities, TlsError> {
 
 fn read_revoked(path: &Path) -> Result<Revoked, TlsError> {
     let expected = "lists of revoked certificates";
-    let file = std::fs::read(path).map_err(|error| file_error(path, expected, &error))?;
-    Revoked::read(&file).map_err(|reason| file_error(path, expected, &reason))
+    Revoked::read(&read(path, expected)?).map_err(|reason| file_error(path, expected, &reason))
 }
 
 fn read_pair(files: &TlsFiles) -> Result<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>), TlsError> {
     let chain = read_certificates(&files.cert_file, "a certificate chain")?;
-    let key = PrivateKeyDer::from_pem_file(&files.key_file)
+    let key = PrivateKeyDer::from_pem_slice(&read(&files.key_file, "a private key")?)
         .map_err(|error| file_error(&files.key_file, "a private key", &error))?;
     Ok((chain, key))
 }
 
 fn read_certificates(path: &Path, expected: &'static str) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    let certificates = CertificateDer::pem_file_iter(path)
-        .and_then(Iterator::collect::<Result<Vec<_>, _>>)
+    let certificates = CertificateDer::pem_slice_iter(&read(path, expected)?)
+        .collect::<Result<Vec<_>, _>>()
         .map_err(|error| file_error(path, expected, &error))?;
     if certificates.is_empty() {
         Err(file_error(path, expected, &"no certificate found"))
     } else {
         Ok(certificates)
     }
+}
+
+fn read(path: &Path, expected: &'static str) -> Result<Vec<u8>, TlsError> {
+    read_credentials(path).map_err(|error| file_error(path, expected, &error))
 }
 
 fn library(error: impl std::fmt::Display) -> TlsError {

@@ -50,11 +50,18 @@ pub fn ask_twice(name: &str) -> Result<String, Failure> {
     Ok(password)
 }
 
+/// The longest line with a password. Standard input may be a file without any line end.
+const LINE_BYTES_MAX: u64 = 64 << 10;
+
 /// The first line of standard input.
 pub fn read_line() -> Result<String, Failure> {
     let mut line = String::new();
-    let read = io::stdin().lock().read_line(&mut line);
+    let read = io::Read::take(io::stdin().lock(), LINE_BYTES_MAX + 1).read_line(&mut line);
     read.map_err(|error| Failure::usage(format!("the password cannot be read: {error}")))?;
+    if line.len() as u64 > LINE_BYTES_MAX {
+        let problem = format!("expected a password of at most {LINE_BYTES_MAX} bytes, found a longer line");
+        return Err(Failure::usage(problem));
+    }
     Ok(line.trim_end_matches(['\r', '\n']).to_owned())
 }
 

@@ -106,6 +106,10 @@ pub(crate) fn nearest(name: &str) -> Option<&'static str> {
 /// it.
 pub(crate) fn nearest_of(name: &str, candidates: impl Iterator<Item = &'static str>) -> Option<&'static str> {
     let candidates: Vec<&str> = candidates.collect();
+    // Comparing costs the product of both lengths, and a key in a file can be huge.
+    if candidates.iter().all(|known| name.chars().nth(known.len() + EDITS_MAX).is_some()) {
+        return None;
+    }
     let suffix = format!("-{name}");
     if let Some(longer) = candidates.iter().find(|known| known.ends_with(&suffix)) {
         return Some(longer);

@@ -116,11 +116,8 @@ fn read_file(
     variables: &Settings,
 ) -> Result<(Settings, Vec<String>), ConfigError> {
     let unreadable = |problem: String| ConfigError::general(format!("{}: {problem}", path.display()));
-    let size = std::fs::metadata(path).map_err(|error| unreadable(error.to_string()))?.len();
-    if size > FILE_BYTES_MAX {
-        return Err(unreadable(format!("the file has {size} bytes, but the limit is {FILE_BYTES_MAX}")));
-    }
-    let bytes = std::fs::read(path).map_err(|error| unreadable(error.to_string()))?;
+    let bytes = synod_process::input::read_file(path, "a configuration file", FILE_BYTES_MAX);
+    let bytes = bytes.map_err(|error| unreadable(error.to_string()))?;
     let text = String::from_utf8(bytes)
         .map_err(|_| unreadable("the file is not valid UTF-8: save it in that encoding".to_owned()))?;
     let text = text.trim_start_matches('\u{feff}');

@@ -119,6 +119,10 @@ impl Settings {
         let mut setting = self.get(name).filter(|setting| !trim_quotes(&setting.value).is_empty())?.clone();
         if !FREE_TEXTS.contains(&name) {
             setting.value = trim_quotes(&setting.value).to_owned();
+        } else if name == "name" {
+            // A Windows line end cannot be part of a name. In a directory or a token it can, and
+            // dropping it there would cut a running member off from its data or its cluster.
+            setting.value.truncate(setting.value.trim_end_matches(['\r', '\n']).len());
         }
         Some(setting)
     }

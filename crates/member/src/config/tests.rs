@@ -383,7 +383,7 @@ fn unwise_settings_are_noted() {
 #[test]
 fn values_are_read_as_files_of_variables_leave_them() {
     let variables = [
-        ("ETCD_NAME", "n1"),
+        ("ETCD_NAME", "n1\r"),
         ("ETCD_LISTEN_CLIENT_URLS", "\"http://10.0.0.1:2379, http://127.0.0.1:2379/,\"\r"),
         ("ETCD_ADVERTISE_CLIENT_URLS", "http://10.0.0.1:2379,"),
         ("ETCD_INITIAL_ADVERTISE_PEER_URLS", "HTTP://10.0.0.1:2380"),
@@ -415,6 +415,14 @@ fn quotes_around_free_text_are_kept_and_noted() {
         loaded.notes,
         ["ETCD_NAME \"\\\"n1\\\"\": the quotes or spaces around it are part of the value"]
     );
+}
+
+#[test]
+fn an_endless_file_is_refused() {
+    assert_refused(&[(
+        "--config-file=/dev/zero",
+        "/dev/zero: expected a configuration file of at most 1 MiB",
+    )]);
 }
 
 #[test]

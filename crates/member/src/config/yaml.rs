@@ -15,6 +15,11 @@ use super::catalogue::{self, Kind, Name};
 use super::settings::{ConfigError, Origin, Setting, Settings};
 use tree::{Entry, Node};
 
+/// The most notes about one file. The others are counted.
+const NOTES_MAX: usize = 100;
+/// How much of an ignored key a note repeats.
+const KEY_CHARACTERS_MAX: usize = 100;
+
 /// The keys of a section, each with its flag.
 type Keys = &'static [(&'static str, &'static str)];
 
@@ -75,12 +80,22 @@ pub fn parse(path: &Path, text: &str) -> Result<(Settings, Vec<String>), ConfigE
     let mut file = File { path, settings: Settings::default(), notes: Vec::new() };
     // The parser takes only a space between a key and its value, where etcd takes a tab too.
     match tree::parse(text).or_else(|error| tree::parse(&text.replace(":\t", ": ")).map_err(|_| error)) {
-        Ok(Node::Null) => {}
-        Ok(Node::Table(entries)) => file.read_top(&entries)?,
-        Ok(_) => return Err(file.error(1, "expected the names of flags with their values, as `name: n1`")),
-        Err((line, problem)) => return Err(file.error(line, &problem)),
+        Ok((Node::Null, _)) => {}
+        Ok((Node::Table(entries), _)) => file.read_top(&entries)?,
+        Ok((_, line)) => {
+            return Err(file.syntax_error(
+                text,
+                line,
+                "expected the names of flags with their values, as `name: n1`",
+            ));
+        }
+        Err((line, problem)) => return Err(file.syntax_error(text, line, &problem)),
     }
     file.notes.sort();
+    if let Some(&(line, _)) = file.notes.get(NOTES_MAX) {
+        let more = file.notes.drain(NOTES_MAX..).count();
+        file.notes.push((line, format!("further keys are ignored from here on, {more} in all")));
+    }
     let notes = file.notes.iter().map(|(line, note)| format!("{}:{line}: {note}", path.display()));
     Ok((file.settings, notes.collect()))
 }
@@ -97,6 +112,21 @@ impl File<'_> {
         ConfigError::general(format!("{}:{line}: {problem}", self.path.display()))
     }
 
+    /// The error for a text that is not a table. A no-break space after a key looks like a space,
+    /// and the parser may stumble only some lines later.
+    fn syntax_error(&self, text: &str, line: usize, problem: &str) -> ConfigError {
+        let is_cause = |text: &str| {
+            let after_key = text.split_once(':').map_or("", |(_, rest)| rest);
+            !text.trim_start().starts_with('#') && after_key.starts_with('\u{a0}')
+        };
+        match text.lines().take(line).position(is_cause) {
+            Some(index) => {
+                self.error(index + 1, "expected a space after the key, found a no-break space: replace it")
+            }
+            None => self.error(line, problem),
+        }
+    }
+
     fn read_top(&mut self, entries: &[Entry]) -> Result<(), ConfigError> {
         let mut entries = self.last_of_each(entries);
         let sections = SECTIONS.map(|(section, keys)| (entries.remove(section), keys));
@@ -106,7 +136,7 @@ impl File<'_> {
                     self.notes.push((entry.line, format!("{key} has no meaning in a file and is ignored")));
                 }
                 Some(name) => self.set(name, entry)?,
-                None => self.ignore(entry, hint_at_top(&key)),
+                None => self.ignore(entry, || hint_at_top(&key)),
             }
         }
         // Last, since etcd reads only the section where both have a setting.
@@ -131,7 +161,7 @@ impl File<'_> {
                     let name = catalogue::name(flag).expect("the sections name flags of the catalogue");
                     self.set(Name { written, ..name }, entry)?;
                 }
-                None => self.ignore(entry, hint_in_section(&key, keys)),
+                None => self.ignore(entry, || hint_in_section(&key, keys)),
             }
         }
         Ok(())
@@ -142,7 +172,8 @@ impl File<'_> {
         let mut last = BTreeMap::new();
         for entry in entries {
             if let Some(Entry { key, line, .. }) = last.insert(entry.key.to_ascii_lowercase(), entry) {
-                self.notes.push((*line, format!("{key} is ignored: line {} repeats it", entry.line)));
+                self.notes
+                    .push((*line, format!("{} is ignored: line {} repeats it", shown(key), entry.line)));
             }
         }
         last
@@ -165,9 +196,19 @@ impl File<'_> {
         Ok(())
     }
 
-    fn ignore(&mut self, Entry { key, line, .. }: &Entry, hint: Option<String>) {
+    fn ignore(&mut self, Entry { key, line, .. }: &Entry, hint: impl FnOnce() -> Option<String>) {
+        // A hint compares the key with every flag.
+        let hint = if self.notes.len() < NOTES_MAX { hint() } else { None };
+        let key = shown(key);
         let hint = hint.map(|hint| format!(": {hint}")).unwrap_or_default();
         self.notes.push((*line, format!("{key} is not a setting here and is ignored{hint}")));
+    }
+}
+
+fn shown(key: &str) -> String {
+    match key.char_indices().nth(KEY_CHARACTERS_MAX) {
+        Some((end, _)) => format!("{}…", &key[..end]),
+        None => key.to_owned(),
     }
 }
 
@@ -315,6 +356,15 @@ mod tests {
     }
 
     #[test]
+    fn notes_are_few_and_short() {
+        let (_, notes) =
+            read(&String::from_iter((0..1_000).map(|number| format!("key{number}: 1\n")))).expect("valid");
+        assert_eq!(notes[NOTES_MAX..], ["etcd.yml:101: further keys are ignored from here on, 900 in all"]);
+        let (_, notes) = read(&format!("? {}\n: 1\n", "k".repeat(900_000))).expect("valid");
+        assert_eq!(notes, [format!("etcd.yml:1: {}… is not a setting here and is ignored", "k".repeat(100))]);
+    }
+
+    #[test]
     fn every_key_of_a_section_has_a_flag() {
         for (key, flag) in SECTIONS.iter().flat_map(|(_, keys)| *keys) {
             assert!(catalogue::name(flag).is_some(), "{key}");
@@ -324,12 +374,18 @@ mod tests {
     #[test]
     fn errors_name_the_line() {
         let deep = format!("a:\n{}x", "- ".repeat(100_000));
+        let keys = String::from_iter((0..400).map(|number| format!("k{number}: 1, ")));
+        let merged = format!("a: &a {{{keys}}}\n<<: [{}]", "*a, ".repeat(400));
         let table = [
             ("\nname: {a: 1}\n", "etcd.yml:2: name: expected a string"),
             ("client-transport-security:\n  key-file: [[a]]\n", "etcd.yml:2: key-file: expected a string"),
             ("socket-options: true\n", "etcd.yml:1: socket-options: expected indented keys"),
             ("name: \"n1\n", "etcd.yml:"),
             ("- a\n", "etcd.yml:1: expected the names of flags"),
+            ("# a\n\n- a\n", "etcd.yml:3: expected the names of flags"),
+            ("# a\nname:\u{a0}n1\n", "etcd.yml:2: expected a space after the key, found a no-break space"),
+            ("# a\nname:\u{a0} n1\nzone: z\n", "etcd.yml:2: expected a space after the key"),
+            (&merged, "etcd.yml:2: <<: expected at most 100000 keys"),
             (&deep, "etcd.yml:2: expected at most 16 levels"),
         ];
         for (text, part) in table {

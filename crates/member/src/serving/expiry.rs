@@ -166,7 +166,7 @@ impl Port {
 /// same name and key, does not count.
 fn first_expiry(path: &Path) -> Option<Expiry> {
     let mut latest = BTreeMap::new();
-    for certificate in CertificateDer::pem_file_iter(path).ok()? {
+    for certificate in CertificateDer::pem_slice_iter(&synod_transport::read_credentials(path).ok()?) {
         let certificate = certificate.ok()?;
         let Ok((_, fields)) = X509Certificate::from_der(&certificate) else { continue };
         let (owner, time) =

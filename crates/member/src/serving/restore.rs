@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use synod_process::Failure;
-use synod_server::engine::{MemberConfig, PeerMember, RestorePlan, Restored, restore_as};
+use synod_server::engine::{MemberConfig, PeerMember, RestorePlan, Restored, check_restorable, restore_as};
 
 use crate::config::cluster::InitialMember;
 use crate::config::{ServeConfig, restored_cluster_id};
@@ -14,6 +14,8 @@ pub fn restore(
     file: &Path,
     plan: &RestorePlan,
 ) -> Result<(Restored, Vec<String>), Failure> {
+    // The id of the cluster needs a hash of the whole file, which takes hours for a disk image.
+    check_restorable(file).map_err(|error| Failure::usage(error.to_string()))?;
     let unreadable = |error| Failure::usage(format!("{}: {error}", file.display()));
     // Members with different revisions or shards must not form one cluster.
     let founded = config.cluster_id.wrapping_add(plan.bump_revision) ^ u64::from(plan.copies).reverse_bits();
@@ -39,4 +41,19 @@ pub fn restore(
         cache_bytes: 0,
     };
     restore_as(&member, file, plan).map_err(|error| Failure::usage(error.to_string()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_endless_file_is_refused_by_its_beginning() {
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let flags = [format!("--data-dir={}", directory.path().display())];
+        let config = crate::config::load_flags(&flags, []).expect("valid flags").config;
+        let failure = restore(&config, Path::new("/dev/zero"), &RestorePlan::default()).err();
+        let message = failure.and_then(|failure| failure.message).expect("a refusal");
+        assert!(message.starts_with("/dev/zero: "), "{message}");
+    }
 }

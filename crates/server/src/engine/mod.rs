@@ -61,9 +61,9 @@ pub use synod_datadir::membership::{KnownMember, Membership};
 pub use synod_datadir::set_aside::set_diverged_aside;
 pub use synod_datadir::snapshot_file::SnapshotStatus;
 pub use synod_datadir::{
-    MemberConfig, PeerMember, RestoreError, RestorePlan, StartError, Survivors, can_be_forced, cluster_id_of,
-    defragment_offline, force_new_cluster, force_new_cluster_with, forget_forced, mark_forced, restore,
-    restore_as, restore_with,
+    MemberConfig, PeerMember, RestoreError, RestorePlan, StartError, Survivors, can_be_forced,
+    check_restorable, cluster_id_of, defragment_offline, force_new_cluster, force_new_cluster_with,
+    forget_forced, mark_forced, restore, restore_as, restore_with,
 };
 
 pub use auth::{AuthOptions, Jwt, JwtError, JwtFiles, Kerberos, KerberosError};

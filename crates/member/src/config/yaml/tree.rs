@@ -13,6 +13,8 @@ use yaml_rust2::scanner::TScalarStyle;
 /// These two limits bound the depth of the tree, and with it the use of the stack.
 const DEPTH_MAX: usize = 16;
 const ANCHORS_MAX: usize = 128;
+/// The most entries that all `<<` together take from other tables. Each alias can take thousands.
+const MERGED_MAX: usize = 100_000;
 
 #[derive(Clone, Debug)]
 pub enum Node {
@@ -34,13 +36,13 @@ pub struct Entry {
 /// A line, and the problem there.
 pub type SyntaxError = (usize, String);
 
-/// Parses the first document; [`Node::Null`] if there is none.
-pub fn parse(text: &str) -> Result<Node, SyntaxError> {
-    let mut builder = Builder { parser: Parser::new_from_str(text), anchors: BTreeMap::new() };
+/// Parses the first document, and returns its first line too; [`Node::Null`] if there is none.
+pub fn parse(text: &str) -> Result<(Node, usize), SyntaxError> {
+    let mut builder = Builder { parser: Parser::new_from_str(text), anchors: BTreeMap::new(), merged: 0 };
     loop {
         match builder.next()? {
             (Event::StreamStart | Event::DocumentStart, _) => {}
-            (event, line) => return Ok(builder.node(event, line, 0)?.unwrap_or(Node::Null)),
+            (event, line) => return Ok((builder.node(event, line, 0)?.unwrap_or(Node::Null), line)),
         }
     }
 }
@@ -48,6 +50,7 @@ pub fn parse(text: &str) -> Result<Node, SyntaxError> {
 struct Builder<'t> {
     parser: Parser<Chars<'t>>,
     anchors: BTreeMap<usize, Node>,
+    merged: usize,
 }
 
 impl Builder<'_> {
@@ -106,6 +109,10 @@ impl Builder<'_> {
             let sources = if let Node::List(items) = &value { items } else { std::slice::from_ref(&value) };
             for source in sources {
                 let Node::Table(source) = source else { return Err((line, "<<: expected a table".into())) };
+                self.merged += source.len();
+                if self.merged > MERGED_MAX {
+                    return Err((line, format!("<<: expected at most {MERGED_MAX} keys from other tables")));
+                }
                 for entry in source.iter() {
                     merged.entry(Rc::clone(&entry.key)).or_insert_with(|| entry.clone());
                 }

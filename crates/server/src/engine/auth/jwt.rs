@@ -327,7 +327,7 @@ fn pkcs8(curve: Curve, key: &[u8]) -> Vec<u8> {
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, JwtError> {
-    std::fs::read(path).map_err(|source| JwtError::Read { path: path.to_owned(), source })
+    synod_transport::read_credentials(path).map_err(|source| JwtError::Read { path: path.to_owned(), source })
 }
 
 fn encode(text: impl AsRef<[u8]>) -> String {

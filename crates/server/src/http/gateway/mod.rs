@@ -18,7 +18,7 @@ pub mod websocket;
 
 use std::sync::Arc;
 
-use ::http::{Response, StatusCode, header};
+use ::http::{HeaderMap, Response, StatusCode, header};
 use bytes::Bytes;
 use futures_util::stream::{BoxStream, StreamExt as _, iter, unfold};
 use http_body_util::{BodyExt as _, StreamBody};
@@ -32,6 +32,7 @@ use super::dispatch::Dispatch;
 use super::door::Door;
 use super::methods;
 use super::plain::{self, Body, Input, PlainCall};
+use crate::api::errors;
 use crate::member_api::MemberApi;
 use exchange::Exchange;
 use metadata::Metadata;
@@ -61,6 +62,10 @@ impl<B: MemberApi> Gateway<B> {
         }
         let answer = if method != ::http::Method::POST && find(uri.path()).is_some() {
             Answer::refusal(&Status::unimplemented("Method Not Allowed"), false)
+        } else if let Some(called) =
+            find(uri.path()).filter(|called| self.is_announced_too_large(*called, headers))
+        {
+            Answer::refusal(&errors::REQUEST_TOO_LARGE.status(), called.kind() != Kind::Unary)
         } else {
             match metadata::deadline(headers, Instant::now()) {
                 Ok(deadline) if self.dispatch.edge.backend.takes_tickets() => {
@@ -71,6 +76,16 @@ impl<B: MemberApi> Gateway<B> {
             }
         };
         answer.into_response()
+    }
+
+    /// Whether the body of a single request is announced to be far too large. One that is a little
+    /// too large is read up to the limit, since many clients miss a response while they still send.
+    fn is_announced_too_large(&self, method: RpcMethod, headers: &HeaderMap) -> bool {
+        let limits = &self.dispatch.edge.limits;
+        let bytes_max = limits.partial_request_bytes_max.max(json::request_bytes_max(limits));
+        let announced =
+            headers.get(header::CONTENT_LENGTH).and_then(|field| field.to_str().ok()?.parse().ok());
+        method.kind() != Kind::BidiStream && announced.is_some_and(|bytes: u64| bytes > bytes_max as u64)
     }
 
     /// Makes a call, and waits for its first response.

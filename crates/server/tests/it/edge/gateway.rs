@@ -179,6 +179,20 @@ async fn requests_hold_a_bounded_amount() {
 }
 
 #[tokio::test]
+async fn a_huge_request_is_refused_before_its_body_comes() {
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+
+    let server = Server::with_limits(Limits::default()).await;
+    let mut stream = TcpStream::connect(server.address).await.unwrap();
+    let head =
+        "POST /v3/kv/put HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: 100000000000\r\n\r\n";
+    stream.write_all(head.as_bytes()).await.unwrap();
+    let mut response = String::new();
+    soon(stream.read_to_string(&mut response)).await.unwrap();
+    assert!(response.starts_with("HTTP/1.1 400") && response.contains("request is too large"), "{response}");
+}
+
+#[tokio::test]
 async fn each_request_of_a_stream_gets_a_line() {
     let server = Server::start().await;
     server.grant([77]).await;
