@@ -49,7 +49,7 @@ test("a mistake is shown with its line, its column and a caret", async (t) => {
   const page = await open(t, `${origin}/check`);
   await page.fill("#text", '{"process":0,"type":"invoke","f":"read"}\n{"process":0,"type":"ök" "value":1}\n');
   assert.equal(await headline(page, () => page.click("#check")), "This file is not a history");
-  assert.match(await page.textContent(".lead"), /^Line 2, column 26: expected , or } after a member/);
+  assert.match(await page.textContent(".lead"), /^Line 2, column 26: expected “,” or “}” after a member/);
   const [line, caret] = (await page.textContent("#excerpt")).split("\n");
   assert.equal(line.slice(caret.indexOf("^")), '"value":1}');
   await review(page, "check-mistake");

@@ -73,7 +73,7 @@ test("a newcomer stops the leader, and sees the election and the fate of the put
 
   await page.getByRole("link", { name: "See every message of the election" }).click();
   await recorded(page, origin, "type:vote");
-  await page.getByRole("heading", { name: `${next} leads term` }).waitFor();
+  await page.locator(".sentence", { hasText: `${next} leads term` }).waitFor();
 
   await page.close();
   await dev.stop("SIGINT");
@@ -97,6 +97,10 @@ test("a hanging member stays in its row, and a recording shows a put", async (t)
   for (const query of ["put recorded", "type:append fate:delivered", "type:appended fate:delivered"]) {
     await recorded(page, origin, query);
   }
+  const run = await page.locator("body").getAttribute("data-run");
+  const [put] = (await api(origin, `runs/${run}/search?q=in:command+recorded`)).events;
+  const { events } = await api(origin, `runs/${run}/events?way=${put}`);
+  assert.deepEqual([...new Set(events.filter(({ set }) => set.commit).map(({ n }) => n))].sort(), [1, 2], "both members commit it");
 });
 
 test("keys are found, compared and saved, and a deletion needs the key typed", async (t) => {
@@ -107,7 +111,8 @@ test("keys are found, compared and saved, and a deletion needs the key typed", a
   await Promise.all([put("/app/<script>\\xff", "\\x00\\x01binary"), put("/other", "")]);
   const page = await open(t, `${origin}/keys#prefix=/none`);
   assert.match(await page.locator("#found").textContent(), /No key begins with \/none\. There are 3 keys elsewhere/);
-  await page.getByLabel("Prefix").fill("/app/");
+  await page.getByLabel("Prefix").fill("/");
+  await page.locator("#groups li", { hasText: /app\/2 keys\d+ B/ }).getByRole("link").click();
   await page.getByRole("link", { name: "<script>" }).click();
   await page.locator("#value", { hasText: "00 01 62 69" }).waitFor();
   await page.getByRole("link", { name: "/app/config" }).click();
@@ -130,6 +135,33 @@ test("keys are found, compared and saved, and a deletion needs the key typed", a
   await button(phone, "Delete this key").tap();
   await phone.locator("#found", { hasText: "1 key." }).waitFor();
   assert.equal((await client("get", "/app/config")).stdout, "");
+});
+
+test("an object of Kubernetes is a tree, and so is the difference between two revisions", async (t) => {
+  const { origin } = await serve(["n1"], ["--web-write"]);
+  const field = (number, ...parts) => [(number << 3) | 2, parts.flat().length, ...parts.flat()];
+  const text = (number, value) => field(number, [...Buffer.from(value)]);
+  const pod = (label) => [...Buffer.from("k8s\0"), ...field(1, text(1, "v1"), text(2, "Pod")),
+    ...field(2, field(1, text(1, "web"), field(11, text(1, "app"), text(2, label))), field(2, text(3, "Always")))];
+  for (const [label, if_revision] of [["a", 0], ["longer", 2]]) {
+    const value = pod(label).map((byte) => `\\x${byte.toString(16).padStart(2, "0")}`).join("");
+    await api(origin, "key", { key: "/registry/pods/web", value, if_revision, escaped: true }, "PUT");
+  }
+  const page = await open(t, `${origin}/keys#key=/registry/pods/web`);
+  assert.match(await page.locator("#value").textContent(), /kind: "Pod"\nobject:\n {2}metadata:\n {4}name: "web"/);
+  assert.deepEqual(await page.locator("del, ins").allTextContents(), ['-       value: "a"', '+       value: "longer"']);
+  await review(page, "kubernetes");
+});
+
+test("a cluster with users shows its status to everybody while it has no leader", async (t) => {
+  const { origin, client, members } = await serve(["n1", "n2", "n3"], []);
+  for (const command of ["user add root:secret", "user grant-role root root", "auth enable"]) await client(...command.split(" "));
+  await Promise.all(members.slice(1).map((member) => member.stop()));
+  while (!(await api(origin, "login")).outage);
+  const page = await open(t, `${origin}/login`);
+  await page.getByRole("link", { name: "The Cluster page" }).click();
+  await page.locator("body[data-health=unhealthy]").waitFor();
+  assert.ok((await api(origin, "keys")).error);
 });
 
 test("a user logs in, and read-only pages have no controls that write", async (t) => {

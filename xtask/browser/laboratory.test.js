@@ -56,7 +56,7 @@ test("a mechanism explains a wrong parameter, and runs its story with a right on
   const page = await open(t, `${origin}/lab#m=raft`);
   await page.getByLabel("Nodes", { exact: true }).fill("99");
   await page.getByRole("button", { name: "Run the story" }).click();
-  assert.match(await page.getByRole("alert").innerText(), /expected 1 to 9, found `99`/);
+  assert.match(await page.getByRole("alert").innerText(), /expected 1 to 9, found “99”/);
   await page.getByLabel("Nodes", { exact: true }).fill("5");
   await page.getByRole("button", { name: "Run the story" }).click();
   const terminal = spawnSync(process.env.SYNOD, ["lab", "run", "raft", "--nodes", "5", "--json"]).stdout;
@@ -109,22 +109,19 @@ test("a saved run and a trace open, and another file is explained", async (t) =>
   }
 });
 
-test("a lesson asks before it shows, by tap on a phone, and each step has a link", async (t) => {
+test("a worked example hides each answer at first, by tap on a phone, and each step has a link", async (t) => {
   const { stages } = await api(origin, "laboratory/lessons/paxos");
   const page = await open(t, `${origin}/lab/learn#figure=paxos`, { phone: true });
   const tap = (name) => page.getByRole("button", { name, exact: true }).tap();
-  const asked = stages.filter(({ question }) => question);
   for (const [index, stage] of stages.entries()) {
-    const { question } = stage;
-    assert.equal(await page.locator(".present .asked").count(), 0, "the answer is hidden");
-    // The first prediction is wrong, and all others are right.
-    if (question) await page.locator(".choice").nth((question.right + (stage === asked[0])) % question.choices.length).tap();
-    else if (stage.commands.at(-1)?.answer.length) await tap("Show the answer");
-    if (question) assert.match(await page.locator(".feedback").innerText(), stage === asked[0] ? /^Not quite/ : /^Right/);
-    if (stage === asked[1]) await review(page, "lesson");
+    if (stage.commands.at(-1)?.answer.length) {
+      assert.equal(await page.locator(".present .output").last().innerText(), "…", "the answer is hidden");
+      await tap("Show the answer");
+    }
+    if (index === 2) await review(page, "lesson");
     if (index < stages.length - 1) await tap("Next");
   }
-  await page.getByText(`You got ${asked.length - 1} of ${asked.length} predictions right.`).waitFor();
+  await page.locator(".picture text", { hasText: "chosen" }).waitFor();
   await tap("Back");
   const facts = async (page) => [await page.locator(".lesson").getAttribute("data-step"),
     await page.locator(".drawing").getAttribute("data-messages")];

@@ -54,7 +54,7 @@ test("the first run tells a story, and is accessible in both themes", async (t) 
   const { fateDropped, fateBlocked } = await facts(page);
   assert.ok(fateDropped === "1" && Number(fateBlocked) > 0);
   assert.match(await page.locator("#inspector h2").textContent(), /leads term 2/);
-  assert.equal(await page.locator("#inspector .logs tr").count(), 6);
+  await page.locator("#picture text", { hasText: "index of the entry" }).waitFor();
   for (const name of ["Space-time diagram", "Event", "Run", "Playback"])
     await page.getByRole("region", { name, exact: true }).waitFor();
   // A role has a letter and a name, and so does not depend on its colour.

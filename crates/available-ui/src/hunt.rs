@@ -1,6 +1,9 @@
 //! `synod available hunt`: judges the store's promises in simulated runs with random faults.
 
+use std::cell::RefCell;
 use std::io::Write as _;
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
 
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use synod_available::{Flaw, sim};
@@ -12,6 +15,8 @@ const EXAMPLES: &str = "\
 Examples:
   synod available hunt                   try the seeds 1 to 1000
   synod available hunt --weakness erase-tombstones    enable a planted bug
+  synod available hunt --seed 16 --runs 1 --trace run.jsonl
+                                         save a run for `synod lab serve`
 
 Exit code: 0 if no promise was broken, 1 if one was, 2 if the runs exercised
 too little to be conclusive.
@@ -56,6 +61,26 @@ pub struct Arguments {
     /// Enable a planted bug
     #[arg(long, value_name = "NAME", value_parser = weakness())]
     weakness: Option<Weakness>,
+    /// Save the trace of the run that breaks a promise, or else of the first
+    #[arg(long, value_name = "FILE")]
+    trace: Option<PathBuf>,
+}
+
+/// A text that outlives the simulator, which takes its writer.
+#[derive(Clone, Default)]
+struct Text(Rc<RefCell<String>>);
+
+impl std::fmt::Write for Text {
+    fn write_str(&mut self, text: &str) -> std::fmt::Result {
+        self.0.borrow_mut().write_str(text)
+    }
+}
+
+fn save_trace(seed: u64, flaw: Option<Flaw>, path: &Path) -> Result<(), Failure> {
+    let text = Text::default();
+    sim::trace(seed, flaw, Box::new(text.clone())).expect("memory takes every write");
+    std::fs::write(path, text.0.take())
+        .map_err(|error| Failure::usage(format!("cannot write the trace to {}: {error}", path.display())))
 }
 
 fn weakness() -> impl TypedValueParser<Value = Weakness> {
@@ -63,10 +88,11 @@ fn weakness() -> impl TypedValueParser<Value = Weakness> {
         .map(|typed| *WEAKNESSES.iter().find(|(name, ..)| *name == typed).expect("the name was checked"))
 }
 
-pub fn run(Arguments { runs, seed, weakness }: Arguments) -> Result<Exit, Failure> {
+pub fn run(Arguments { runs, seed, weakness, trace }: Arguments) -> Result<Exit, Failure> {
+    let flaw = weakness.map(|(_, flaw, _)| flaw);
     let hunt = Hunt { runs: runs.into(), seed, twice: false, ..Hunt::default() };
     let mut progress = ProgressLine::new();
-    let report = sim::hunt(&hunt, weakness.map(|(_, flaw, _)| flaw), &mut |report, _| {
+    let report = sim::hunt(&hunt, flaw, &mut |report, _| {
         if progress.is_due() {
             progress.show(&format!("hunt: {} of {runs} runs", report.runs));
         }
@@ -77,6 +103,15 @@ pub fn run(Arguments { runs, seed, weakness }: Arguments) -> Result<Exit, Failur
     writeln!(out, "{:>9}  runs, from seed {seed}", report.runs)?;
     for (counter, what) in EXERCISED {
         writeln!(out, "{:>9}  {what}", report.exercised.count(counter))?;
+    }
+    if let Some(path) = trace {
+        let seed = report.violations.first().map_or(seed, |run| run.seed);
+        save_trace(seed, flaw, &path)?;
+        writeln!(
+            out,
+            "\nThe trace of seed {seed} is saved. Open it with `synod lab serve {}`.",
+            path.display()
+        )?;
     }
     if let Some((seed, Some(found))) = report.violations.first().map(|run| (run.seed, &run.found)) {
         let plan = sim::plan(seed);

@@ -9,7 +9,7 @@ use crate::config::{
 };
 
 /// A request to a node. A quorum of `None` is a majority of the key's owners.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Command {
     /// Reads a key.
@@ -55,7 +55,7 @@ pub enum Command {
 }
 
 /// The answer to a [`Command`].
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Reply {
     /// The result of a read.

@@ -8,7 +8,7 @@ use crate::api::Refusal;
 use crate::messages::{Ask, Entry};
 use crate::record::Change;
 
-#[derive(Clone, Debug, Hash)]
+#[derive(Clone, Hash)]
 pub enum Job {
     /// The first job, with the number from which this life's actors are derived.
     Begin {
@@ -66,13 +66,13 @@ pub struct Reader {
 }
 
 /// The outcomes of consecutive jobs. They come together so that they share messages and syncs.
-#[derive(Clone, Debug, Default, Hash)]
+#[derive(Clone, Default, Hash)]
 pub struct Done {
     pub(crate) jobs: usize,
     pub(crate) outcomes: Vec<Outcome>,
 }
 
-#[derive(Clone, Debug, Hash)]
+#[derive(Clone, Hash)]
 pub enum Outcome {
     Written {
         request: u64,

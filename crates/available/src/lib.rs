@@ -84,6 +84,7 @@ mod replica;
 mod roster;
 #[cfg(feature = "sim")]
 pub mod sim;
+mod words;
 
 pub use api::{Command, MemberStatus, Refusal, Reply, Stage, Status};
 pub use config::{

@@ -13,7 +13,7 @@ use crate::roster::Roster;
 pub const OVERHEAD_BYTES: usize = 128;
 
 /// A message between nodes.
-#[derive(Clone, Debug, Hash, Serialize, Deserialize)]
+#[derive(Clone, Hash, Serialize, Deserialize)]
 pub struct Message {
     /// The number that the sender drew at its start.
     pub(crate) life: u64,
@@ -41,7 +41,7 @@ pub enum Body {
 }
 
 /// A part of a client's request. `request` is its number at the node that coordinates it.
-#[derive(Clone, Debug, Hash, Serialize, Deserialize)]
+#[derive(Clone, Hash, Serialize, Deserialize)]
 pub enum Item {
     /// A read repair has no number, and is not confirmed.
     Store {
@@ -91,7 +91,7 @@ impl Item {
 
 /// The steps of a round, from the top of the hash tree down. A digest of zero stands for nothing to
 /// offer, and never differs.
-#[derive(Clone, Debug, Hash, Serialize, Deserialize)]
+#[derive(Clone, Hash, Serialize, Deserialize)]
 pub enum Ask {
     Partitions(Vec<Digest>),
     Leaves {
@@ -129,7 +129,7 @@ impl Entry {
 }
 
 /// A write of the log.
-#[derive(Clone, Debug, Hash, Serialize, Deserialize)]
+#[derive(Clone, Hash, Serialize, Deserialize)]
 pub enum Write {
     /// Everything that is not in the engine. The last one counts.
     State {

@@ -11,5 +11,6 @@ mod listen;
 mod login;
 mod members;
 mod recording;
+mod sessions;
 
 pub use listen::{Port, Serving};

@@ -114,7 +114,7 @@ fn site(members: Members, may_write: bool, crasher: Option<Crasher>) -> Site {
 
 /// The host names that a certificate is valid for.
 fn names_in(path: &Path) -> Option<Vec<String>> {
-    let bytes = CertificateDer::from_pem_file(path).ok()?;
+    let bytes = CertificateDer::from_pem_slice(&synod_transport::read_credentials(path).ok()?).ok()?;
     let (_, certificate) = x509_parser::parse_x509_certificate(&bytes).ok()?;
     let names = certificate.subject_alternative_name().ok()??.value.general_names.iter();
     let host = |name: &GeneralName<'_>| match name {

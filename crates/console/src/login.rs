@@ -1,6 +1,6 @@
 //! Who a visitor is, and which routes that visitor may use.
 //!
-//! The cookie holds a token of the cluster, so the pages keep no sessions. A token is checked with
+//! The cookie stands for a token of the cluster (see `sessions.rs`). That token is checked with
 //! every request, and a changed password or role takes effect at once. Members check the calls that
 //! are made for a visitor once more. Only the pages guard the data that they keep for all visitors:
 //! recordings, and the answers of the last round of questions.
@@ -42,7 +42,7 @@ impl Visitor {
             return Ok(anybody);
         }
         let backend = members.best_local()?;
-        let token: Token = request.token.as_ref().and_then(|token| token.parse().ok());
+        let token: Token = request.token.as_ref().and_then(|name| members.sessions.token(name)?.parse().ok());
         let text = token.as_ref().map(|token| token.as_bytes().to_vec().into());
         let credentials = Credentials { token: text, common_name: None };
         let patience = if backend.has_users() { CHECK_TIME_MAX } else { CATCH_UP_TIME_MAX };
@@ -60,6 +60,16 @@ impl Visitor {
         Ok(Visitor { name: Some(name), token, is_root })
     }
 
+    /// Identifies the sender of a request for the status. Without a leader no login can be checked,
+    /// so anybody then sees what `synod status` tells everybody.
+    pub async fn for_status(request: &Request, members: &Members) -> Result<Visitor, Error> {
+        if !has_outage(members) {
+            return Visitor::of(request, members).await;
+        }
+        let known = timeout(CATCH_UP_TIME_MAX, Visitor::of(request, members)).await;
+        Ok(known.ok().and_then(Result::ok).unwrap_or_default())
+    }
+
     /// Fails unless the visitor may do everything.
     pub fn require_root(&self) -> Result<(), Error> {
         match &self.name {
@@ -72,8 +82,21 @@ impl Visitor {
     }
 }
 
+fn has_outage(members: &Members) -> bool {
+    members.best_local().is_ok_and(|backend| backend.position().leader.is_none())
+}
+
+/// Whether a request only reads the status of the cluster or of a member.
+pub fn is_for_status(request: &Request) -> bool {
+    let (method, path) = request.route();
+    method == "GET" && matches!(path[..], ["cluster"] | ["members", _])
+}
+
 fn no_leader() -> Error {
-    Error::new(503, "a login cannot be checked without a leader; `synod status` needs neither")
+    Error::new(
+        503,
+        "a login cannot be checked without a leader; the Cluster page shows the status without one",
+    )
 }
 
 /// The route `/api/login`, and the guard of all other routes.
@@ -90,7 +113,9 @@ impl Login {
             return Err(no_leader());
         }
         match backend.log_in(name.to_owned(), password.to_owned()).await.map_err(Status::from) {
-            Ok(token) => Ok(Reply::json(json!({ "user": name })).with_token(Some(token))),
+            Ok(token) => {
+                Ok(Reply::json(json!({ "user": name })).with_token(Some(self.0.sessions.begin(token)?)))
+            }
             Err(status) if status.message() == AUTH_FAILED.text => {
                 Err(Error::new(401, "the name or the password is wrong"))
             }
@@ -112,7 +137,8 @@ impl Login {
             return Err(no_leader());
         }
         match backend.negotiate(offer).await.map_err(Status::from) {
-            Ok(login) => Ok(Reply::json(json!({ "user": login.user })).with_token(Some(login.token))),
+            Ok(login) => Ok(Reply::json(json!({ "user": login.user }))
+                .with_token(Some(self.0.sessions.begin(login.token)?))),
             Err(status) if status.code() == tonic::Code::Unauthenticated => {
                 Err(Error::new(401, status.message().trim_start_matches("synod: ")))
             }
@@ -126,8 +152,12 @@ impl Routes for Login {
         Box::pin(async move {
             match request.route() {
                 ("GET", path) if path.len() == 1 => {
-                    let user = Visitor::of(&request, &self.0).await.ok().and_then(|visitor| visitor.name);
+                    let user =
+                        Visitor::for_status(&request, &self.0).await.ok().and_then(|visitor| visitor.name);
                     let mut answer = json!({ "user": user, "open": self.0.local.is_open() });
+                    if has_outage(&self.0) {
+                        answer["outage"] = true.into();
+                    }
                     if self.0.local.backends().iter().any(|backend| backend.takes_tickets()) {
                         answer["kerberos"] = true.into();
                     }
@@ -135,7 +165,10 @@ impl Routes for Login {
                 }
                 ("POST", path) if path.len() == 1 => self.log_in(&request).await,
                 ("POST", path) if path[1..] == ["negotiate"] => self.negotiate(&request).await,
-                ("DELETE", path) if path.len() == 1 => Ok(Reply::json(json!({})).with_token(None)),
+                ("DELETE", path) if path.len() == 1 => {
+                    request.token.iter().for_each(|name| self.0.sessions.end(name));
+                    Ok(Reply::json(json!({})).with_token(None))
+                }
                 _ => Err(request.unknown()),
             }
         })
@@ -146,6 +179,7 @@ impl Routes for Login {
         Box::pin(async move {
             match request.route().1[..] {
                 ["login"] | ["login", "negotiate"] => Ok(()),
+                _ if is_for_status(&request) => Visitor::for_status(&request, &self.0).await.map(drop),
                 // These routes know the permissions of other users. All others are root's: among
                 // the runs are recordings, which name the keys of every client.
                 ["cluster" | "members" | "keys" | "key", ..] => {

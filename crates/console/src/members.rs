@@ -9,17 +9,19 @@ use synod_server::member_api::{Consistency, MemberApi as _};
 use synod_web::Error;
 
 use super::connections::Connections;
+use super::sessions::Sessions;
 
 pub struct Members {
     pub local: Arc<LocalMembers>,
     pub connections: Connections,
+    pub sessions: Sessions,
     /// The newest list, which stays while no member of this process runs.
     listed: Mutex<Vec<Member>>,
 }
 
 impl Members {
     pub fn new(local: Arc<LocalMembers>, connections: Connections) -> Members {
-        Members { local, connections, listed: Mutex::default() }
+        Members { local, connections, sessions: Sessions::default(), listed: Mutex::default() }
     }
 
     /// The member of this process that can best serve a request.

@@ -9,6 +9,7 @@ mod connections;
 mod keytab;
 mod location;
 mod master_key;
+mod pictures;
 mod principal;
 mod principals;
 mod serve;

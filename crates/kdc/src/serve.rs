@@ -87,7 +87,8 @@ pub fn run(context: &Context, arguments: Arguments) -> Result<Exit, Failure> {
     let sockets = sockets.collect::<Result<Vec<_>, _>>()?;
     let recording = arguments.trace.as_ref().map(|path| {
         let failed = |error| Failure::usage(format!("cannot create {}: {error}", path.display()));
-        Recording::create(path, "kerberos", "KDC").map_err(failed)
+        let recording = Recording::create(path, "kerberos", "KDC").map_err(failed);
+        recording.map(|it| it.with_pictures(crate::pictures::PICTURES, crate::pictures::SENTENCES))
     });
     let (recording, mut server) = (recording.transpose()?, None);
     let purpose = Purpose::Serve(arguments.realm.as_deref().unwrap_or(REALM_DEFAULT));

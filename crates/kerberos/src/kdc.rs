@@ -77,7 +77,7 @@ pub enum Event<C: Cipher> {
 
 words! {
     Update<C: Cipher> {
-        Self::All(accounts) => "load {} principals", accounts.len();
+        Self::All(accounts) => "load all principals: {}", accounts.len();
         Self::One(name, Some(_)) => "set {name:?}";
         Self::One(name, None) => "remove {name:?}";
         Self::Confirmed(_) => "the principals are up to date";

@@ -2,6 +2,7 @@
 //! the Laboratory page. This crate only serves the program `synod`, and offers no API.
 
 mod commands;
+mod exploration;
 mod node;
 mod routes;
 

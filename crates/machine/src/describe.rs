@@ -52,7 +52,7 @@ pub trait Describe: Machine<Message: Kinds> + Sized + 'static {
     fn summary(&self) -> String {
         let mut view = View::default();
         self.inspect(&mut view);
-        let lines = view.entries.iter().take(4).map(|(name, value)| format!("{name} {value}"));
+        let lines = view.listed().take(4).map(|(name, value)| format!("{name} {value}"));
         lines.collect::<Vec<_>>().join(", ")
     }
 

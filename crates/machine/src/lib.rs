@@ -98,11 +98,13 @@ mod describe;
 mod ids;
 mod observer;
 mod parse;
+mod picture;
 mod record;
 mod rename;
 mod runner;
 mod time;
 mod trace;
+mod view;
 mod weight;
 mod words;
 mod worker;
@@ -112,19 +114,22 @@ pub use broken_invariant::BrokenInvariant;
 pub use buffer::FirstChoice as First;
 pub use buffer::{Buffer, Choices, FirstChoice};
 pub use contract::{
-    Context, Credit, Data, Effect, Effects, Input, Machine, Needs, Never, Scope, Sink, Unlimited, View,
+    Context, Credit, Data, Effect, Effects, Input, Machine, Needs, Never, Scope, Sink, Unlimited,
 };
 pub use describe::{Describe, Group, Observed, StateInvariant};
 pub use ids::{NodeId, RequestId, SendId, Ticket};
 pub use observer::{Observer, Stamp};
 pub use parse::{Arguments, FromText, TextError, parse, parse_decimal};
+pub use picture::{Picture, Sentence, Tone};
 pub use record::{Fate, Fingerprint, Loss, Record};
 pub use rename::Rename;
 pub use runner::{Action, Runner};
 pub use time::{Mono, Wall};
 pub use trace::{
     TRACE_VERSION, TraceFault, TraceHeader, TraceInput, TraceStep, TraceVerdict, TraceWriter, loss_name,
+    picture_fields,
 };
+pub use view::View;
 pub use weight::Weight;
 pub use words::{Kinds, macro_support};
 pub use worker::{NoWorker, Output, Worker};

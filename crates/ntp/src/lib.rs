@@ -8,6 +8,7 @@
 mod address;
 pub mod machine;
 mod network;
+mod pictures;
 mod query;
 mod serve;
 
@@ -77,7 +78,8 @@ impl Common {
 
     fn recording(&self, me: &str, servers: &[Server]) -> Result<Option<Recording>, Failure> {
         let Some(path) = &self.trace else { return Ok(None) };
-        let created = Recording::create(path, "ntp", me);
+        let created = Recording::create(path, "ntp", me)
+            .map(|it| it.with_pictures(pictures::PICTURES, pictures::SENTENCES));
         let mut recording =
             created.map_err(|error| Failure::usage(format!("cannot create {}: {error}", path.display())))?;
         for (index, server) in servers.iter().enumerate() {

@@ -20,6 +20,7 @@ pub mod kerberos;
 pub mod merkle;
 pub mod mutex;
 mod pacer;
+mod pictures;
 pub mod position;
 mod released;
 pub mod replication;

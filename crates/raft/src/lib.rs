@@ -151,6 +151,7 @@ mod learner_delay;
 mod log;
 mod membership;
 mod message;
+mod pictures;
 mod progress;
 mod quiescence;
 pub mod quorum;
@@ -175,7 +176,9 @@ use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use synod_machine::{Context, Effects, Input, Machine, Mono, Needs, NodeId, RequestId, Ticket, View};
+use synod_machine::{
+    Context, Effects, Input, Machine, Mono, Needs, NodeId, Picture, RequestId, Sentence, Ticket, View,
+};
 
 pub use checks::Contradiction;
 pub use config::Config;
@@ -569,6 +572,8 @@ impl Machine for Raft {
     /// Leases, which are off by default, need `bounded_drift` as well: see
     /// [`Config::lease_drift_ppm`].
     const NEEDS: Needs = Needs { stable_storage: true, ..Needs::NONE };
+    const PICTURES: &'static [Picture] = pictures::PICTURES;
+    const SENTENCES: &'static [Sentence] = pictures::SENTENCES;
 
     fn step(&mut self, cx: &Context<'_>, input: Input<Self>, fx: &mut Effects<'_, Self>) {
         let before = self.marks();
@@ -597,27 +602,51 @@ impl Machine for Raft {
     }
 
     fn inspect(&self, view: &mut View) {
-        view.show("role", self.role());
+        let role = match self.state {
+            State::Follower => "follower",
+            State::PreCandidate(_) => "pre-candidate",
+            State::Candidate(_) => "candidate",
+            State::Leader(_) => "leader",
+        };
+        view.text("role", role);
         view.show("term", self.term.0);
-        view.show("leader", self.leader.map(|node| node.0));
+        view.list("leader", self.leader);
         view.show("commit", self.commit.0);
         view.show("log", format_args!("{}", self.log.term_runs()));
-        view.show("last", (self.log.last().term.0, self.log.last().index.0));
+        view.show("last", self.log.last());
         view.show("durable", self.log.durable().0);
         view.show("first", self.log.first().0);
-        view.show("vote", self.vote.map(|node| node.0));
+        view.list("vote", self.vote);
         view.show("configuration", self.log.configuration());
-        view.show("quiescent", self.quiescent);
+        view.flag("quiescent", self.quiescent);
         if self.is_recovering() {
-            view.show("recovering", true);
+            view.flag("recovering", true);
         }
-        if let State::Leader(leader) = &self.state {
-            view.show("established", leader.established);
-            for (peer, progress) in &leader.progress {
-                view.show(
-                    &alloc::format!("progress.{peer}"),
-                    (progress.matched.0, progress.next.0, &progress.mode),
-                );
+        let configuration = self.log.configuration();
+        let voters = configuration.members().filter(|node| *node != self.me && configuration.is_voter(*node));
+        match &self.state {
+            State::Follower => {}
+            State::PreCandidate(votes) | State::Candidate(votes) => {
+                view.waits_for(voters.filter(|node| !votes.contains_key(node)))
+            }
+            State::Leader(leader) => {
+                view.flag("established", leader.established);
+                for (peer, progress) in &leader.progress {
+                    let mode = match progress.mode {
+                        progress::Mode::Probe { .. } => "probes",
+                        progress::Mode::Replicate(_) => "replicates",
+                        progress::Mode::Snapshot(_) => "sends a snapshot",
+                    };
+                    let (matched, next) = (progress.matched.0, progress.next.0);
+                    view.text(
+                        &alloc::format!("progress.{peer}"),
+                        format_args!("has {matched}, next {next}, {mode}"),
+                    );
+                }
+                let is_open = self.commit < self.log.last().index;
+                let lacks =
+                    |node: &NodeId| leader.progress.get(node).is_some_and(|it| it.matched <= self.commit);
+                view.waits_for(voters.filter(|node| is_open && lacks(node)));
             }
         }
     }

@@ -10,7 +10,7 @@ use std::path::Path;
 
 use synod_machine::{
     Context, Data, Effect, Effects, Fate, Fingerprint, Input, Kinds, Machine, Mono, Needs, Never, NodeId,
-    SendId, TraceHeader, TraceInput, TraceStep, TraceWriter, View,
+    Picture, SendId, Sentence, TraceHeader, TraceInput, TraceStep, TraceWriter, View,
 };
 
 /// A recording takes no more steps when it has this many bytes.
@@ -24,6 +24,8 @@ const IN_MEMORY: &str = "a string takes every line";
 pub struct Recording {
     file: File,
     machine: String,
+    pictures: &'static [Picture],
+    sentences: &'static [Sentence],
     /// The name of each lane. Their ids begin with [`Recording::ME`].
     lanes: Vec<String>,
     lines: TraceWriter<String>,
@@ -42,11 +44,20 @@ impl Recording {
         Ok(Recording {
             file: File::options().write(true).create(true).truncate(true).mode(0o600).open(path)?,
             machine: machine.to_owned(),
+            pictures: &[],
+            sentences: &[],
             lanes: vec![me.to_owned()],
             lines: TraceWriter::without_header(String::new()),
             steps: 0,
             sends: 0,
         })
+    }
+
+    /// Sets the pictures and the sentences of the trace. They are about all lanes, and not only
+    /// about the recorded machine.
+    #[must_use]
+    pub fn with_pictures(self, pictures: &'static [Picture], sentences: &'static [Sentence]) -> Recording {
+        Recording { pictures, sentences, ..self }
     }
 
     /// Adds the lane of a known peer. The ids begin with 2.
@@ -74,7 +85,9 @@ impl Recording {
         let nodes: Vec<_> = names.iter().map(|(node, _)| *node).collect();
         let header =
             TraceHeader { machine: &self.machine, nodes: &nodes, names: &names, ..Default::default() };
-        let mut trace = TraceWriter::begin_with(String::new(), &header).expect(IN_MEMORY);
+        let mut trace =
+            TraceWriter::begin_with_pictures(String::new(), &header, self.pictures, self.sentences)
+                .expect(IN_MEMORY);
         let me = &self.lanes[0];
         let remark = format!(
             "Only {me} was recorded. The other lanes show what it sent and received, at its own times. \

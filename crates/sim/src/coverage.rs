@@ -13,6 +13,9 @@ pub struct Coverage {
     /// Properties that a single run did not judge, each with the reason.
     unjudged: BTreeMap<String, String>,
     pub(crate) idle_faults: Vec<usize>,
+    pub(crate) blocked: Option<String>,
+    /// The properties that only a longer run has judged.
+    judged_later: Vec<String>,
 }
 
 /// Ending of the names of maxima. Several runs are merged to the largest of these, not to the sum.
@@ -46,9 +49,24 @@ impl Coverage {
         self.unjudged.insert(property.to_owned(), reason.to_owned());
     }
 
-    /// Takes over the judgement of a longer run that begins like this one.
+    /// Who waits for whom, if a single run ends while a fault blocks some nodes: a clause such as
+    /// "n2 and n3 wait for n1, which is down".
+    pub fn blocked(&self) -> Option<&str> {
+        self.blocked.as_deref()
+    }
+
+    /// Takes over the judgement of a longer run that begins like this one, unless this one is
+    /// [blocked](Coverage::blocked).
     pub fn judged_by(&mut self, longer: &Coverage) {
-        self.unjudged.clone_from(&longer.unjudged);
+        if self.blocked.is_none() {
+            let before = std::mem::replace(&mut self.unjudged, longer.unjudged.clone());
+            self.judged_later = before.into_keys().filter(|name| !self.unjudged.contains_key(name)).collect();
+        }
+    }
+
+    /// Whether the judgement of a property comes from [a longer run](Coverage::judged_by).
+    pub fn is_judged_later(&self, property: &str) -> bool {
+        self.judged_later.iter().any(|name| name == property)
     }
 
     /// Adds another run's counts.

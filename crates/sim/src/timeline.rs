@@ -126,7 +126,7 @@ impl TimelineEvent {
                     effects: record.effects.iter().map(display::effect).collect(),
                     sends: sends.collect(),
                     role: *role,
-                    state: state.entries.clone(),
+                    state: state.listed().cloned().collect(),
                 };
                 (record.time, shown)
             }

@@ -41,6 +41,11 @@ impl Machine for Counter {
     type Done = Never;
     const NEEDS: Needs = Needs::NONE;
 
+    // What the Run page draws and says. Both read the entries of `inspect`.
+    const PICTURES: &'static [Picture] = &[Picture::curve("The sums").value("sum")];
+    const SENTENCES: &'static [Sentence] =
+        &[Sentence::new("command {amount}", "{node} adds {amount}, and has {sum}.")];
+
     fn step(&mut self, _: &Context<'_>, input: Input<Self>, fx: &mut Effects<'_, Self>) {
         match input {
             Input::Start { saved } => self.sum = saved.iter().sum(),

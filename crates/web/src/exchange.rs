@@ -28,6 +28,12 @@ pub trait Routes: Send + Sync + 'static {
         Box::pin(async { Ok(()) })
     }
 
+    /// Whether a request counts among the few that the server works on at a time. Routes whose
+    /// answers take long say no, and bound that work themselves.
+    fn needs_turn(&self, _request: &Request) -> bool {
+        true
+    }
+
     /// The largest body, in bytes.
     fn body_bytes_max(&self) -> usize {
         1 << 20

@@ -67,6 +67,19 @@ pub trait Simulator: Send + Sync + 'static {
         self.simulate(recipe)
     }
 
+    /// The same, but may end early once `is_wanted` returns false. The result is then ignored.
+    ///
+    /// # Errors
+    /// As for [`Simulator::simulate`].
+    fn simulate_while(
+        &self,
+        recipe: &Recipe,
+        preview: &dyn Fn(&str),
+        _is_wanted: &(dyn Fn() -> bool + Sync),
+    ) -> Result<String, Error> {
+        self.simulate_with_preview(recipe, preview)
+    }
+
     /// The forms that [`Simulator::export`] offers for a run with this recipe, or without one.
     fn forms(&self, recipe: Option<&Recipe>) -> Vec<&'static str>;
 

@@ -156,7 +156,7 @@ impl Server {
         let routes = routes.ok_or_else(|| request.unknown())?;
         let (bytes_max, time_max) = (routes.body_bytes_max(), routes.time_max());
         let answer = async {
-            let _turn = self.requests.acquire().await;
+            let turn = self.requests.acquire().await;
             for other in self.site.all_routes() {
                 other.admit(&request).await?;
             }
@@ -168,6 +168,7 @@ impl Server {
                 }
             });
             request.body = read?.to_bytes();
+            let _turn = routes.needs_turn(&request).then_some(turn);
             routes.answer(request).await
         };
         let late = |_| Err(Error::new(504, format!("there was no answer within {} s", time_max.as_secs())));

@@ -122,7 +122,7 @@ impl Site {
             ["cluster", _] => (Some(Section::Cluster), "member"),
             ["login"] => (Some(Section::Cluster), "login"),
             ["keys"] => (Some(Section::Keys), "keys"),
-            ["lab"] | ["lab", "learn"] => (Some(Section::Laboratory), "laboratory"),
+            ["lab"] | ["lab", "learn" | "measure"] => (Some(Section::Laboratory), "laboratory"),
             ["check"] => (Some(Section::Check), "check"),
             _ => return None,
         };

@@ -55,7 +55,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("ctl", &["process", "client", "api", "grpc", "check", "load", "database"]),
     ("member", &["process", "client", "transport", "server"]),
     ("proxy", &["process", "client", "ctl", "member", "transport", "server"]),
-    ("console", &["process", "client", "member", "api", "transport", "server", "web"]),
+    ("console", &["process", "client", "member", "api", "transport", "server", "web", "machine", "raft"]),
     ("check-ui", &["process", "check", "web"]),
     ("available-ui", &["process", "available", "machine", "run", "sim", "storage", "check"]),
     ("lab-ui", &["process", "check-ui", "lab", "live", "sim", "web"]),

@@ -71,7 +71,7 @@ fn mechanism(path: &str) -> Option<String> {
         return Some((*module).to_owned());
     }
     match path.strip_prefix(MECHANISMS)?.trim_end_matches(".rs").split('/').collect::<Vec<_>>()[..] {
-        [_, "mod" | "describe"] | ["released" | "fields", ..] => None,
+        [_, "mod" | "describe"] | ["released" | "fields" | "pictures", ..] => None,
         [family, mechanism] | [family, mechanism, "mod"] => Some(format!("{family}::{mechanism}")),
         _ => None,
     }

@@ -67,6 +67,7 @@ const KNOWN: &[(&str, usize, &str)] = &[
     ("proxy/src/grpc_proxy.rs", 1, "the process exits"),
     ("console/src/cluster/mod.rs", 1, "the request fails"),
     ("lab-ui/src/routes/hunts.rs", 1, "the hunt ends"),
+    ("lab-ui/src/routes/studies.rs", 1, "the study ends, and its page says so"),
     ("console/src/listen.rs", 1, "the process exits"),
     ("console/src/recording/mod.rs", 2, "the recording ends"),
     ("member/src/serving.rs", 2, "the process exits"),

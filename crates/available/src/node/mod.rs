@@ -11,7 +11,9 @@ mod writes;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use synod_machine::{Context, Effects, Input, Machine, Mono, Needs, Never, NodeId, RequestId, View};
+use synod_machine::{
+    Context, Effects, Input, Machine, Mono, Needs, Never, NodeId, Picture, RequestId, Sentence, View,
+};
 use synod_protocols::failure::swim::{self, Swim, Table};
 use synod_protocols::merkle::Digest;
 
@@ -70,10 +72,14 @@ pub struct Store {
     outbox: BTreeMap<NodeId, Vec<Item>>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Timer {
     Tick,
     Swim(swim::Timer),
+}
+
+synod_machine::words! {
+    Timer { Self::Tick => "tick"; Self::Swim(timer) => "{timer:?}"; }
 }
 
 impl Store {
@@ -317,6 +323,8 @@ impl Machine for Store {
     type Done = Done;
 
     const NEEDS: Needs = Needs::NONE;
+    const PICTURES: &'static [Picture] = crate::words::PICTURES;
+    const SENTENCES: &'static [Sentence] = crate::words::SENTENCES;
 
     fn step(&mut self, cx: &Context<'_>, input: Input<Self>, fx: &mut Effects<'_, Self>) {
         self.now = cx.now;
@@ -346,8 +354,8 @@ impl Machine for Store {
 
     fn inspect(&self, view: &mut View) {
         let status = self.status();
-        view.show("stage", status.stage);
-        view.show("members", self.roster.members().collect::<Vec<_>>());
+        view.list("stage", status.stage);
+        view.list("members", self.roster.members().map(|(node, ..)| node));
         view.show("keys", status.keys);
         view.show("keys to hand over", status.keys_to_hand_over);
         view.show("partitions awaited", status.partitions_awaited);

@@ -8,6 +8,7 @@ mod judge;
 mod operator;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -15,7 +16,7 @@ use bytes::Bytes;
 use synod_machine::{Effect, Machine, NodeId, RequestId};
 use synod_sim::{
     Boot, BootKind, Clients, ClusterView, Codec, Crash, Hunt, Intervention, Odds, Plan, Report, Run, Step,
-    Stream, Subject, Swarm, Tolerance, Violation,
+    Stream, Subject, Swarm, Tolerance, TraceOptions, Violation, World,
 };
 use synod_storage::kv::MemoryKv;
 
@@ -24,6 +25,8 @@ use crate::{Command, Config, Flaw, Replica, Reply, Store};
 use judge::Judge;
 use operator::Operator;
 
+const PROPERTIES: &[&str] =
+    &["durability", "causality", "deletion", "unique dots", "absence", "size", "availability", "liveness"];
 const CLIENT_TIMER: u64 = 0;
 const OPERATOR_TIMER: u64 = 1;
 /// The clients use this many keys at a time, and move on so that the last writes of a key stay.
@@ -44,6 +47,20 @@ pub fn hunt(
     progress: &mut (dyn FnMut(&Report, &Run) -> bool + Send),
 ) -> Report {
     hunt.go(plan, |plan| Simulated::new(plan, flaw), progress).expect("drawn plans can be run")
+}
+
+/// Makes the run of a seed, and writes its trace to `out`.
+///
+/// # Errors
+/// The error of `out`.
+pub fn trace(seed: u64, flaw: Option<Flaw>, out: Box<dyn fmt::Write>) -> Result<Run, fmt::Error> {
+    let plan = plan(seed);
+    let subject = Simulated::new(&plan, flaw);
+    let mut world = World::new(plan, subject).expect("drawn plans can be run");
+    let options =
+        TraceOptions { machine: "available", title: Some("The available store"), properties: PROPERTIES };
+    world.trace_with(&options, out)?;
+    Ok(world.run())
 }
 
 /// The plan of a seed, with the faults that the store claims to survive.

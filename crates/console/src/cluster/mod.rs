@@ -16,7 +16,7 @@ use serde_json::json;
 use synod_member::serving::local::Crasher;
 use synod_web::{Answer, Error, Reply, Request, Routes, Runs};
 
-use super::login::Visitor;
+use super::login::{Visitor, is_for_status};
 use super::members::Members;
 use history::History;
 use record::Recorder;
@@ -91,7 +91,10 @@ impl Cluster {
     }
 
     async fn respond(self: Arc<Self>, request: Request) -> Result<Reply, Error> {
-        let visitor = Visitor::of(&request, &self.members).await?;
+        let visitor = match is_for_status(&request) {
+            true => Visitor::for_status(&request, &self.members).await?,
+            false => Visitor::of(&request, &self.members).await?,
+        };
         let (method, path) = request.route();
         let document = match (method, &path[..]) {
             ("GET", ["cluster"]) => return self.show(&visitor, None).await,

@@ -6,6 +6,7 @@
 
 mod change;
 mod escape;
+mod groups;
 mod read;
 
 use std::sync::Arc;
@@ -46,6 +47,8 @@ impl Keys {
         let document = match (method, &path[..]) {
             ("GET", ["keys"]) => store.list(&request).await,
             ("GET", ["keys", "readable"]) => store.readable(visitor.name).await,
+            ("GET", ["keys", "groups"]) => store.groups(&request).await,
+            ("GET", ["keys", "size"]) => store.size(&request).await,
             ("GET", ["key"]) => store.revisions(&request).await,
             ("GET", ["key", "value"]) => return store.download(&request).await.map(Reply::file),
             ("PUT", ["key"]) => store.save(&request.json()?).await,

@@ -28,7 +28,7 @@ const SHOWN_BYTES_MAX: usize = 64 << 10;
 const LEASE_TIME_MAX: Duration = Duration::from_secs(1);
 
 impl Store {
-    async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Status> {
+    pub(super) async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Status> {
         let request = RangeRequest { serializable: true, ..request };
         Ok(client::kv(self.channel.clone()).range(request).await?.into_inner())
     }

@@ -9,14 +9,22 @@ use std::fmt::{self, Display, Write as _};
 use serde_json::{Map, json};
 use synod_api::inspect::departure::Outcome;
 use synod_api::inspect::{Item, State, Step};
+use synod_machine::{Machine as _, picture_fields};
+use synod_raft::Raft;
 
 use super::gathered::Gathered;
 use super::lanes::{Aligned, Entry, Fate, Request};
 use super::remarks;
 
 /// The marks of roles, as in simulated runs of Raft.
-const ROLES: [(&str, &str); 5] =
-    [("L", "leader"), ("C", "candidate"), ("c", "pre-candidate"), ("·", "follower"), ("l", "learner")];
+const ROLES: [(&str, &str); 6] = [
+    ("L", "leader"),
+    ("C", "candidate"),
+    ("c", "pre-candidate"),
+    ("·", "follower"),
+    ("l", "learner"),
+    ("o", "observer"),
+];
 
 pub fn write(gathered: &Gathered) -> String {
     let (aligned, mut requests) = (Aligned::of(gathered), Vec::new());
@@ -98,7 +106,8 @@ impl<'a> Writer<'a> {
             "roles": ROLES.iter().map(|(mark, name)| ((*mark).to_owned(), json!(name))).collect::<Map<_, _>>(),
         });
         // The field that identifies a line comes first.
-        self.line(format_args!("{{\"synod_trace\":1,{}", &header.to_string()[1..]));
+        let (header, declared) = (header.to_string(), picture_fields(Raft::PICTURES, Raft::SENTENCES));
+        self.line(format_args!("{{\"synod_trace\":1,{}{declared}}}", &header[1..header.len() - 1]));
     }
 
     fn waits(&self, entry: &Entry<'_>) -> bool {
@@ -175,13 +184,22 @@ impl<'a> Writer<'a> {
         }
     }
 
+    /// A text in which the names of members stand for their ids.
+    fn with_names(&self, text: &str) -> String {
+        // A short id could be part of a key or a value.
+        const LONG_ID: u64 = 1 << 32;
+        let members = self.aligned.gathered.members.iter().filter(|member| member.id >= LONG_ID);
+        members.fold(text.to_owned(), |text, member| text.replace(&format!("n{}", member.id), &member.name))
+    }
+
     /// Members also confirm reads for themselves, as they do after each election.
     fn is_routine(&self, item: &Item) -> bool {
         item.routine || !self.has_reads && item.message_kind.starts_with("read ")
     }
 
     fn input(&self, input: &Item, cause: Option<Sent>) -> String {
-        let (kind, text, peer) = (quoted(&input.kind), quoted(&input.text), self.node(input.peer));
+        let named = self.with_names(&input.text);
+        let (kind, text, peer) = (quoted(&input.kind), quoted(&named), self.node(input.peer));
         match (input.kind.as_str(), cause) {
             ("receive", Some(Sent { id, .. })) => format!(r#""k":{kind},"from":{peer},"m":{id},"b":{text}"#),
             ("receive", None) => format!(r#""k":{kind},"from":{peer},"b":{text}"#),
@@ -192,15 +210,15 @@ impl<'a> Writer<'a> {
     }
 
     fn effect(&mut self, part: usize, time: i64, effect: &Item) -> Option<String> {
-        let (kind, text, number) = (quoted(&effect.kind), quoted(&effect.text), effect.number);
+        let named = self.with_names(&effect.text);
+        let (kind, text, number) = (quoted(&effect.kind), quoted(&named), effect.number);
         Some(match effect.kind.as_str() {
             "send" => {
                 let position = self.aligned.messages.sent(part, effect);
                 if let Some((_, Outcome::Replaced)) = self.aligned.messages.all[position].departure {
                     return None;
                 }
-                let (sent, mut line) =
-                    self.send(time, self.node(effect.peer), &effect.message_kind, &effect.text);
+                let (sent, mut line) = self.send(time, self.node(effect.peer), &effect.message_kind, &named);
                 self.sent[position] = Some(sent);
                 line.extend((number > 0).then(|| format!(r#","after":{number}"#)));
                 line.extend(self.is_routine(effect).then_some(r#","routine":true"#));
@@ -221,9 +239,7 @@ impl<'a> Writer<'a> {
 
     /// The role and the entries of the state that have changed.
     fn changes(&self, before: Option<&State>, after: &State) -> String {
-        // For Raft an observer is a learner.
-        let role = if after.role == "observer" { "learner" } else { &after.role };
-        let mark = ROLES.iter().find(|(_, name)| *name == role).map_or("·", |(mark, _)| mark);
+        let mark = ROLES.iter().find(|(_, name)| *name == after.role).map_or("·", |(mark, _)| mark);
         if before == Some(after) {
             return format!(r#","role":"{mark}""#);
         }
@@ -274,8 +290,12 @@ impl<'a> Writer<'a> {
             self.step(member + 1, time, Line { input, effects, weight: "plain", ..Line::default() });
         }
         let Some(sent) = self.answers[position] else { return };
-        let input =
-            format!(r#""k":"receive","from":{},"m":{},"b":{}"#, member + 1, sent.id, quoted(&answer.text));
+        let input = format!(
+            r#""k":"receive","from":{},"m":{},"id":{position},"b":{}"#,
+            member + 1,
+            sent.id,
+            quoted(&answer.text)
+        );
         self.step(self.clients(), time, Line { input, weight: "plain", ..Line::default() });
         self.delivered(sent, None);
     }

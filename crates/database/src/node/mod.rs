@@ -17,7 +17,9 @@ mod wire;
 
 use std::time::Duration;
 
-use synod_machine::{Context, Effects, Input, Machine, Mono, Needs, NodeId, RequestId, Ticket, View};
+use synod_machine::{
+    Context, Effects, Input, Machine, Mono, Needs, NodeId, Picture, RequestId, Sentence, Ticket, View,
+};
 use synod_raft::{Index, Raft};
 
 use self::effects::{Fx, LogUsage, Timers};
@@ -337,6 +339,8 @@ impl Machine for Node {
         stable_storage: true,
         wall_clock: false,
     };
+    const PICTURES: &'static [Picture] = synod_raft::Raft::PICTURES;
+    const SENTENCES: &'static [Sentence] = synod_raft::Raft::SENTENCES;
 
     fn step(&mut self, cx: &Context<'_>, input: Input<Self>, fx: &mut Effects<'_, Self>) {
         match input {

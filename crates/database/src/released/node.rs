@@ -131,6 +131,8 @@ impl Machine for Node {
     type Done = Done;
 
     const NEEDS: Needs = node::Node::NEEDS;
+    const PICTURES: &'static [synod_machine::Picture] = node::Node::PICTURES;
+    const SENTENCES: &'static [synod_machine::Sentence] = node::Node::SENTENCES;
 
     fn step(&mut self, cx: &Context<'_>, input: Input<Self>, effects: &mut Effects<'_, Self>) {
         let fx = &mut Fx(effects);

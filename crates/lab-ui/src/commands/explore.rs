@@ -1,14 +1,15 @@
 //! `synod lab explore`: checks every order of events in small instances of a mechanism.
 
-use serde_json::{Value, json};
+use serde_json::json;
 use synod_lab::entry::{Entry, Exploration, Settings};
 use synod_lab::report::exploration;
 use synod_lab::{catalogue, suggest};
 use synod_process::{Exit, Failure};
-use synod_sim::explore::{Explore, Report, Verdict};
+use synod_sim::explore::Explore;
 
 use super::progress::Progress;
 use super::{common, output};
+use crate::exploration::document;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -119,41 +120,4 @@ fn settings_of(world: &Exploration, set: &[String]) -> Result<Settings, Failure>
         })?;
     }
     Ok(settings)
-}
-
-fn document(world: &Exploration, settings: &Settings, report: &Report) -> Value {
-    let (verdict, reason) = match &report.verdict {
-        Verdict::Holds => ("holds", None),
-        Verdict::Violated(_) => ("violated", None),
-        Verdict::Incomplete(why) => ("not complete", Some(why)),
-        Verdict::Vacuous(why) => ("proves nothing", Some(why)),
-    };
-    let counts = &report.counts;
-    json!({
-        "world": world.name,
-        "params": settings.iter().collect::<std::collections::BTreeMap<_, _>>(),
-        "verdict": verdict,
-        "reason": reason,
-        "properties": report.demanded,
-        "states": counts.states,
-        "represented": counts.represented,
-        "asleep": counts.asleep,
-        "transitions": counts.transitions,
-        "depth": counts.depth,
-        "over": counts.over,
-        "cut": counts.cut,
-        "set_bytes": counts.set_bytes,
-        "memory_bytes": report.memory_bytes,
-        "took_seconds": report.elapsed.as_secs_f64(),
-        "remarks": report.remarks,
-        "reached": report.reached.iter().map(|(name, path)| {
-            json!({ "name": name, "path": path.as_ref().map(ToString::to_string) })
-        }).collect::<Vec<_>>(),
-        "violation": report.violation().map(|found| json!({
-            "property": found.property,
-            "sentence": found.sentence,
-            "path": found.path.to_string(),
-            "steps": found.lines,
-        })),
-    })
 }

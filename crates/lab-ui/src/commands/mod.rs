@@ -7,7 +7,7 @@ mod break_it;
 mod common;
 mod describe;
 mod diff;
-mod explore;
+pub(crate) mod explore;
 mod figure;
 mod hunt;
 mod list;

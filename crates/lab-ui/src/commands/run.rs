@@ -205,6 +205,8 @@ fn document(scenario: &Scenario, replayed: &Replayed) -> serde_json::Value {
         "same_twice": replayed.same,
         "broken_needs": run.broken_needs,
         "vacuous": run.vacuous,
+    "blocked": run.exercised.blocked(),
+        "later": scenario.properties.iter().filter(|name| run.exercised.is_judged_later(name)).collect::<Vec<_>>(),
         "idle_faults": scenario.idle_faults(run).map(ToString::to_string).collect::<Vec<_>>(),
         "unjudged": scenario.unjudged(run).collect::<std::collections::BTreeMap<_, _>>(),
         "exercised": run.exercised.iter().collect::<std::collections::BTreeMap<_, _>>(),

@@ -12,8 +12,8 @@ use synod_lab::report::number;
 use synod_lab::scenario::Scenario;
 use synod_sim::Run;
 
-/// The most nodes. Each step of a trace has a clock with an entry for each.
-const NODES_MAX: u64 = 128;
+/// The most nodes.
+const NODES_MAX: u64 = 1_024;
 /// A trace above this size waits until it is the only such trace in the making.
 const LARGE_BYTES: usize = 16 << 20;
 /// The part of such a trace that a page shows meanwhile.
@@ -22,6 +22,9 @@ const PREVIEW_BYTES: usize = 4 << 20;
 const CLOCK_EVERY: u64 = 1 << 10;
 
 static LARGE: Mutex<()> = Mutex::new(());
+
+/// Whether a visitor still waits for the result.
+pub type IsWanted<'a> = &'a (dyn Fn() -> bool + Sync);
 
 /// The limits at which a run is cut off.
 #[derive(Clone, Copy, Debug)]
@@ -67,7 +70,12 @@ pub fn check_size(scenario: &Scenario) -> Result<(), String> {
 
 /// Runs a scenario. A run that reaches a bound, or whose checks panic, ends with a remark.
 /// `preview` gets the first lines of a large trace.
-pub fn trace(scenario: &Scenario, bounds: Bounds, preview: &dyn Fn(&str)) -> Result<Traced, String> {
+pub fn trace(
+    scenario: &Scenario,
+    bounds: Bounds,
+    preview: &dyn Fn(&str),
+    is_wanted: IsWanted<'_>,
+) -> Result<Traced, String> {
     check_size(scenario)?;
     let Scenario { entry, settings, plan, .. } = scenario;
     let (sink, mut began) = (Sink::default(), Instant::now());
@@ -88,7 +96,7 @@ pub fn trace(scenario: &Scenario, bounds: Bounds, preview: &dyn Fn(&str)) -> Res
             "holds no more events".to_owned()
         } else if bytes >= bounds.bytes {
             format!("holds at most {} MiB of trace", bounds.bytes >> 20)
-        } else if events % CLOCK_EVERY == 0 && began.elapsed() > bounds.time {
+        } else if events % CLOCK_EVERY == 0 && (began.elapsed() > bounds.time || !is_wanted()) {
             format!("simulates for at most {} s", bounds.time.as_secs())
         } else {
             return true;
@@ -128,16 +136,12 @@ impl Traced {
         self.text.insert_str(at, &format!("{}\n", json!({ "remark": sentence })));
     }
 
-    /// Changes the verdict, in which these properties are unjudged, to say that they hold.
-    pub fn confirm(&mut self, properties: &[&str]) {
+    /// Adds to the verdict the properties that this run leaves unjudged, and that hold in a longer one.
+    pub fn note_judged_later(&mut self, properties: &[String]) {
         let Some(start) = self.text.rfind("\n{\"verdict\"").map(|end| end + 1) else { return };
         let line = start..start + self.text[start..].lines().next().unwrap_or_default().len();
         let Ok(mut changed) = serde_json::from_str::<Value>(&self.text[line.clone()]) else { return };
-        let names = |key: &str| changed["verdict"][key].as_array().cloned().unwrap_or_default();
-        let is_confirmed = |name: &Value| properties.iter().any(|property| name == property);
-        let (confirmed, unjudged): (Vec<_>, Vec<_>) = names("unjudged").into_iter().partition(is_confirmed);
-        changed["verdict"]["holds"] = json!([names("holds"), confirmed].concat());
-        changed["verdict"]["unjudged"] = json!(unjudged);
+        changed["verdict"]["later"] = json!(properties);
         self.text.replace_range(line, &changed.to_string());
     }
 }

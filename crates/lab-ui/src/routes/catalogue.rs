@@ -38,13 +38,13 @@ fn card(entry: &'static dyn Entry) -> Value {
     let lessons = about.figures.iter().map(|figure| lesson_name(Lesson { entry, figure }));
     json!({
         "name": about.name, "title": about.title(), "question": about.question, "family": about.family.name(),
-        "aliases": catalogue::aliases(about.name), "lessons": lessons.collect::<Vec<_>>(),
+        "chapter": about.chapter, "aliases": catalogue::aliases(about.name), "lessons": lessons.collect::<Vec<_>>(),
         "weaknesses": about.weaknesses.iter().map(|it| weakness(entry, it)).collect::<Vec<_>>(),
     })
 }
 
 fn lesson_name(lesson: Lesson) -> Value {
-    json!({ "name": lesson.name(), "title": lesson.figure.title() })
+    json!({ "name": lesson.name(), "title": lesson.figure.title(), "section": lesson.figure.section() })
 }
 
 fn weakness(entry: &'static dyn Entry, weakness: &Weakness) -> Value {
@@ -76,6 +76,9 @@ fn mechanism(entry: &'static dyn Entry) -> Value {
     answer["nodes"] = json!(entry.story(1, &settings).nodes);
     answer["properties"] = properties.collect();
     answer["costs"] = costs.collect();
+    let named = |name: &str, sentence: &str| json!({ "name": name, "sentence": sentence });
+    answer["experiments"] = about.experiments.iter().map(|it| named(it.name, it.sentence)).collect();
+    answer["explorations"] = about.explorations.iter().map(|it| named(it.name, it.sentence)).collect();
     answer["parameters"] = about.parameters.iter().map(parameter).collect();
     answer
 }
@@ -107,14 +110,8 @@ fn lesson(lesson: Lesson) -> Value {
 fn stage(stage: Stage) -> Value {
     let command =
         |step: &Step| json!({ "text": step.command, "silent": step.is_silent, "answer": step.answer });
-    let question = stage.question.as_ref().map(|question| {
-        json!({
-            "prompt": question.prompt, "before": question.before, "after": question.after,
-            "choices": question.choices, "right": question.right, "line": question.line,
-        })
-    });
     json!({
         "text": stage.text, "commands": stage.steps.iter().map(command).collect::<Vec<_>>(),
-        "question": question, "explanation": stage.explanation, "before": stage.before, "after": stage.after,
+        "before": stage.before, "after": stage.after,
     })
 }

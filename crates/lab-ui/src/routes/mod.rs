@@ -3,7 +3,10 @@
 mod bounded;
 mod catalogue;
 mod hunts;
+#[cfg(test)]
+mod picture_tests;
 mod simulator;
+mod studies;
 #[cfg(test)]
 mod tests;
 
@@ -18,5 +21,6 @@ pub fn mount(site: Site) -> Site {
     site.section(Section::Laboratory)
         .simulator(Arc::new(simulator::Laboratory::default()))
         .routes(&["laboratory"], Arc::new(catalogue::Catalogue))
+        .routes(&["studies"], Arc::new(studies::Studies::default()))
         .routes(&["hunts"], Arc::new(hunts::Hunts::default()))
 }

@@ -1,6 +1,7 @@
 //! [`Laboratory`]: turns the recipes of links into traces, and exports runs.
 
 use std::collections::VecDeque;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
@@ -12,10 +13,14 @@ use synod_lab::scenario::Scenario;
 use synod_lab::{report, shrink, suggest};
 use synod_web::{Error, File, Simulator};
 
-use super::bounded::{self, Bounds, Traced};
+use super::bounded::{self, Bounds, IsWanted, Traced};
 
 /// The most shrunk runs that are remembered.
 const SHRUNK_MAX: usize = 64;
+/// The most searches at a time. Each may use all cores.
+const SEARCHES_MAX: usize = 4;
+/// The most nodes of a story that is followed by a longer run.
+const CONTINUED_NODES_MAX: u64 = 128;
 /// The forms that need a scenario.
 const SCENARIO_FORMS: [&str; 3] = ["scenario", "command", "test"];
 
@@ -24,8 +29,8 @@ pub struct Laboratory {
     pub(super) bounds: Bounds,
     /// The latest shrunk runs, so that their branches are quick.
     shrunk: Mutex<VecDeque<(Base, Scenario)>>,
-    /// Held while a run is searched and shrunk, which may use all cores.
-    searching: Mutex<()>,
+    /// The number of runs that are being searched or shrunk.
+    searches: AtomicUsize,
 }
 
 /// Checks the form and the names of a recipe, without running it.
@@ -55,28 +60,45 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
+/// Counts a search for as long as it runs.
+struct Search<'a> {
+    count: &'a AtomicUsize,
+    others: usize,
+}
+
+impl<'a> Search<'a> {
+    fn begin(count: &'a AtomicUsize) -> Self {
+        Search { count, others: count.fetch_add(1, Ordering::Relaxed) }
+    }
+}
+
+impl Drop for Search<'_> {
+    fn drop(&mut self) {
+        self.count.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
 impl Laboratory {
-    fn scenario(&self, recipe: &Recipe) -> Result<Scenario, String> {
+    fn scenario(&self, recipe: &Recipe, is_wanted: IsWanted<'_>) -> Result<Scenario, String> {
         let base = recipe.base();
-        recipe.apply(if base.shrinks() { self.shrunk(base)? } else { base.scenario(&|| true)? })
+        recipe.apply(if base.shrinks() { self.shrunk(base, is_wanted)? } else { base.scenario(is_wanted)? })
     }
 
-    fn shrunk(&self, base: &Base) -> Result<Scenario, String> {
-        let known =
-            || lock(&self.shrunk).iter().find(|(known, _)| known == base).map(|(_, small)| small.clone());
-        if let Some(small) = known() {
-            return Ok(small);
+    fn shrunk(&self, base: &Base, is_wanted: IsWanted<'_>) -> Result<Scenario, String> {
+        if let Some((_, small)) = lock(&self.shrunk).iter().find(|(known, _)| known == base) {
+            return Ok(small.clone());
         }
-        let _turn = lock(&self.searching);
-        if let Some(small) = known() {
-            return Ok(small);
+        let search = Search::begin(&self.searches);
+        if search.others >= SEARCHES_MAX {
+            return Err(format!("{SEARCHES_MAX} other searches are running; try again in a minute"));
         }
         let began = Instant::now();
-        let has_time = || began.elapsed() < self.bounds.time;
+        let has_time = || began.elapsed() < self.bounds.time && is_wanted();
         let scenario = base.scenario(&has_time)?;
         // The runs of the shrinker have no bounds, but none is much longer than the first. The
         // plans of hunts are short by design.
-        if base.is_handwritten() && bounded::trace(&scenario, self.bounds, &|_| {})?.run.is_none() {
+        if base.is_handwritten() && bounded::trace(&scenario, self.bounds, &|_| {}, is_wanted)?.run.is_none()
+        {
             return Err("this run is too long to be shrunk here; use `synod lab shrink`".to_owned());
         }
         bounded::check_size(&scenario)?;
@@ -97,22 +119,32 @@ impl Laboratory {
     }
 
     /// Traces a recipe as `synod lab run` runs it. A story ends too early to show liveness. A
-    /// longer run checks that, and replaces the story only if it violates a property.
-    fn trace(&self, recipe: &Recipe, preview: &dyn Fn(&str)) -> Result<Traced, String> {
-        let scenario = &self.scenario(recipe)?;
-        let mut traced = bounded::trace(scenario, self.bounds, preview)?;
+    /// longer run checks that. It replaces the story if it violates a property, and otherwise the
+    /// verdict names it beside what it has judged.
+    fn trace(
+        &self,
+        recipe: &Recipe,
+        preview: &dyn Fn(&str),
+        is_wanted: IsWanted<'_>,
+    ) -> Result<Traced, String> {
+        let scenario = &self.scenario(recipe, is_wanted)?;
+        let mut traced = bounded::trace(scenario, self.bounds, preview, is_wanted)?;
         let is_clean = traced.run.as_ref().is_some_and(|run| run.found.is_none());
-        if let Some(mut longer) = scenario.continued().filter(|_| is_clean) {
+        if let Some(mut longer) =
+            scenario.continued().filter(|_| is_clean && scenario.plan.nodes <= CONTINUED_NODES_MAX)
+        {
             let bound = longer.plan.records_max.min(2 * self.bounds.records);
             let records_max = std::mem::replace(&mut longer.plan.records_max, bound);
             let run =
                 longer.entry.run(longer.plan.clone(), &longer.settings).map_err(|error| error.to_string())?;
             longer.plan.records_max = records_max;
             if run.found.is_none() {
-                traced.confirm(&judged_later(scenario, &traced, &run));
+                let later: Vec<String> =
+                    judged_later(scenario, &traced, &run).into_iter().map(str::to_owned).collect();
+                traced.note_judged_later(&later);
             } else if run.records < bound || bound == records_max {
                 drop(traced);
-                traced = bounded::trace(&longer, self.bounds, preview)?;
+                traced = bounded::trace(&longer, self.bounds, preview, is_wanted)?;
             }
         }
         if let Some(late) = scenario.late_fault() {
@@ -138,7 +170,7 @@ impl Laboratory {
 
     fn export_scenario(&self, form: &str, recipe: &synod_web::Recipe, trace: &str) -> Result<File, String> {
         let recipe = Recipe::parse(recipe.pairs())?;
-        let scenario = self.scenario(&recipe)?;
+        let scenario = self.scenario(&recipe, &|| true)?;
         let (extension, content) = match form {
             "scenario" => ("toml", scenario.to_string()),
             "command" => ("sh", recipe.command(&scenario)),
@@ -165,14 +197,12 @@ impl Laboratory {
 }
 
 /// The properties that a story leaves unjudged, and its `longer` run judges.
-fn judged_later<'a>(scenario: &'a Scenario, story: &Traced, longer: &synod_sim::Run) -> Vec<&'a str> {
-    let Some(mut run) = story.run.clone().filter(|run| run.vacuous.is_none()) else { return Vec::new() };
-    run.exercised.judged_by(&longer.exercised);
+fn judged_later<'a>(scenario: &'a Scenario, story: &'a Traced, longer: &synod_sim::Run) -> Vec<&'a str> {
+    let Some(run) = story.run.as_ref().filter(|run| run.vacuous.is_none()) else { return Vec::new() };
     scenario
-        .properties
-        .iter()
-        .map(String::as_str)
-        .filter(|name| run.exercised.unjudged(name).is_none())
+        .unjudged(run)
+        .map(|(name, _)| name)
+        .filter(|name| longer.exercised.unjudged(name).is_none())
         .collect()
 }
 
@@ -186,9 +216,18 @@ impl Simulator for Laboratory {
         recipe: &synod_web::Recipe,
         preview: &dyn Fn(&str),
     ) -> Result<String, Error> {
+        self.simulate_while(recipe, preview, &|| true)
+    }
+
+    fn simulate_while(
+        &self,
+        recipe: &synod_web::Recipe,
+        preview: &dyn Fn(&str),
+        is_wanted: IsWanted<'_>,
+    ) -> Result<String, Error> {
         let simulate = || match lesson_of(recipe)? {
             Some(lesson) => Ok(lesson.trace()),
-            None => Ok(self.trace(&Recipe::parse(recipe.pairs())?, preview)?.text),
+            None => Ok(self.trace(&Recipe::parse(recipe.pairs())?, preview, is_wanted)?.text),
         };
         simulate().map_err(|problem: String| Error::bad(problem))
     }

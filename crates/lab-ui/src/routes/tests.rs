@@ -10,7 +10,7 @@ use synod_web::{Method, Recipe, Request, Routes, Simulator, Site};
 
 use super::simulator::Laboratory;
 
-async fn ask(routes: Arc<dyn Routes>, target: &str, body: Option<Value>) -> Value {
+pub(super) async fn ask(routes: Arc<dyn Routes>, target: &str, body: Option<Value>) -> Value {
     let mut request = Request::new(if body.is_some() { Method::POST } else { Method::GET }, target);
     request.body = body.map(|body| body.to_string()).unwrap_or_default().into();
     let reply = routes.answer(request).await.unwrap_or_else(|error| panic!("{target}: {error}"));
@@ -85,7 +85,7 @@ fn mistakes_in_a_link_are_explained() {
         ("m=raft&break=forget-vot", "did you mean forget-vote?"),
         ("m=raft&hunt=1&break=forget-vote", "only one of"),
         ("m=central&shrink=1", "violates no property"),
-        ("scenario=mechanism = 'raft'%0Anodes = 1000", "at most 128 nodes"),
+        ("m=rumor&n=2000", "1024"),
         ("figure=raft&f=at 1s crash n1", "cannot be changed"),
     ] {
         let error = Laboratory::default().simulate(&Recipe::parse(recipe)).expect_err(recipe);
@@ -146,17 +146,14 @@ fn a_long_run_is_exported_around_the_linked_event() {
 }
 
 #[test]
-fn a_lesson_has_all_commands_of_its_figure_and_asks_about_their_answers() {
+fn a_lesson_has_all_commands_of_its_figure_and_all_its_text() {
     let mut names = std::collections::BTreeSet::new();
     for lesson in Lesson::all() {
         assert!(names.insert(lesson.name()), "{lesson:?} names two figures");
         let stages = lesson.stages();
         let of_figure = lesson.figure.paragraphs().into_iter().flat_map(|paragraph| paragraph.steps);
         assert!(stages.iter().flat_map(|stage| stage.steps.clone()).eq(of_figure), "{lesson:?}");
-        let asked: Vec<_> =
-            stages.iter().filter_map(|stage| Some((stage.question.as_ref()?, stage.steps.last()?))).collect();
-        assert!(!asked.is_empty(), "{lesson:?} asks nothing");
-        let told = stages.iter().flat_map(|stage| stage.text.iter().chain(&stage.explanation)).cloned();
+        let told = stages.iter().flat_map(|stage| &stage.text).cloned();
         let texts = lesson
             .figure
             .paragraphs()
@@ -164,12 +161,6 @@ fn a_lesson_has_all_commands_of_its_figure_and_asks_about_their_answers() {
             .map(|paragraph| paragraph.text)
             .filter(|text| !text.is_empty());
         assert_eq!(told.collect::<Vec<_>>().join(" "), texts.collect::<Vec<_>>().join(" "), "{lesson:?}");
-        for (question, step) in
-            asked.into_iter().filter(|(question, _)| !question.prompt.starts_with("How many"))
-        {
-            let right = &question.choices[question.right];
-            assert!(step.answer[question.line].contains(right), "{lesson:?}: {question:?}");
-        }
     }
 }
 

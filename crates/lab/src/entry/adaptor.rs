@@ -4,7 +4,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use synod_machine::{Machine, Needs};
+use synod_machine::{Machine, Needs, Picture, Sentence};
 use synod_sim::live::{self, Host, Launch};
 use synod_sim::{
     Fault, FaultKind, Hunt, Plan, PlanError, Program, Report, Run, Subject, Swarm, TraceOptions,
@@ -86,6 +86,16 @@ pub trait Entry: Sync {
 
     /// Every kind of message; empty if they are not known.
     fn message_kinds(&self) -> &'static [&'static str] {
+        &[]
+    }
+
+    /// The pictures of its machine.
+    fn pictures(&self) -> &'static [Picture] {
+        &[]
+    }
+
+    /// The sentences of its machine.
+    fn sentences(&self) -> &'static [Sentence] {
         &[]
     }
 
@@ -241,6 +251,14 @@ impl<M: Mechanism> Entry for M {
         <M::Subject as Subject>::Machine::NEEDS
     }
 
+    fn pictures(&self) -> &'static [Picture] {
+        <M::Subject as Subject>::Machine::PICTURES
+    }
+
+    fn sentences(&self) -> &'static [Sentence] {
+        <M::Subject as Subject>::Machine::SENTENCES
+    }
+
     fn message_kinds(&self) -> &'static [&'static str] {
         M::MESSAGE_KINDS
     }
@@ -276,6 +294,8 @@ impl<M: Mechanism> Entry for M {
         plan.network.fifo = self.needs().fifo;
         plan.tolerance = space.tolerance;
         plan.safety = STORY;
+        // The notices about the links of a crowd would be nearly all steps of its story.
+        plan.network.link_notice.take_if(|_| plan.nodes > CROWD);
         self.shape(&mut plan, settings);
         self.stage(&mut plan, settings);
         apply_weakness(&mut plan, settings);
@@ -357,6 +377,8 @@ impl<M: Mechanism> Entry for M {
 
 /// The simulated time of a story.
 const STORY: std::time::Duration = std::time::Duration::from_millis(500);
+/// A story with more nodes than this is about a crowd.
+pub(crate) const CROWD: u64 = 64;
 
 /// Adapts a plan to the weakness of the settings.
 fn apply_weakness(plan: &mut Plan, settings: &Settings) {

@@ -1,10 +1,8 @@
-//! [`Lesson`]: a figure that asks before it shows, and the same figure as a trace.
-//!
-//! A lesson has one stage for each answer that is worth a question. The reader predicts a part of
-//! it, and chooses among lines and values that occur in the figure.
+//! [`Lesson`]: a figure in stages, and the same figure as a trace.
 
 mod line;
 mod question;
+mod scenes;
 mod sketch;
 mod trace;
 
@@ -30,11 +28,11 @@ pub struct Lesson {
 pub struct Stage {
     /// The paragraphs that begin here.
     pub text: Vec<String>,
-    /// The rest of a paragraph, which follows the answer because it would give it away.
+    /// Always empty.
     pub explanation: Option<String>,
     /// The commands.
     pub steps: Vec<Step>,
-    /// The prediction, if the figure offers alternatives to the answer.
+    /// Always empty.
     pub question: Option<Question>,
     /// The lines of the trace that come from the commands before the last. Those of a silent
     /// command have the field `silent`.
@@ -74,11 +72,9 @@ impl Lesson {
     /// The stages in order.
     pub fn stages(&self) -> Vec<Stage> {
         let paragraphs = self.figure.paragraphs();
-        let steps: Vec<_> = paragraphs.iter().flat_map(|paragraph| &paragraph.steps).collect();
         let mut lines = self.lines().of_commands.into_iter();
-        let (mut stages, mut open, mut index) = (Vec::new(), Stage::default(), 0);
+        let (mut stages, mut open) = (Vec::new(), Stage::default());
         for paragraph in &paragraphs {
-            let (first, place_of_text) = (stages.len(), open.text.len());
             open.text.extend(Some(paragraph.text.clone()).filter(|text| !text.is_empty()));
             let last_answer = paragraph.steps.iter().rposition(|step| !step.answer.is_empty());
             for (place, step) in paragraph.steps.iter().enumerate() {
@@ -87,36 +83,16 @@ impl Lesson {
                 if step.is_silent {
                     lines.iter_mut().for_each(|line| line["silent"] = Value::Bool(true));
                 }
-                let question = question::ask(&steps, index, &paragraph.text);
-                if question.is_some() || last_answer == Some(place) && step.answer != ["ok"] {
-                    (open.question, open.after) = (question, lines);
+                if last_answer == Some(place) && step.answer != ["ok"] {
+                    open.after = lines;
                     stages.push(std::mem::take(&mut open));
                 } else {
                     open.before.extend(lines);
                 }
-                index += 1;
             }
-            postpone_answers(&mut stages[first..], place_of_text);
         }
         stages.extend(Some(open).filter(|open| !open.text.is_empty() || !open.steps.is_empty()));
         stages
-    }
-}
-
-/// Cuts the paragraph of these stages before the first sentence that gives an answer away, and
-/// moves the rest behind the last such answer. The first sentence stays, because it sets the scene.
-fn postpone_answers(stages: &mut [Stage], paragraph: usize) {
-    let Some(text) = stages.first().and_then(|stage| stage.text.get(paragraph)).cloned() else { return };
-    let spoils =
-        |stage: &Stage, text: &str| stage.question.as_ref().is_some_and(|asked| asked.is_given_away_by(text));
-    let mut rests = text.match_indices(". ").map(|(end, _)| &text[end + 2..]);
-    let sentence = |rest: &str| rest.split(". ").next().unwrap_or_default().to_owned();
-    let Some(rest) = rests.find(|rest| stages.iter().any(|stage| spoils(stage, &sentence(rest)))) else {
-        return;
-    };
-    stages[0].text[paragraph].truncate(text.len() - rest.len() - 1);
-    if let Some(last) = stages.iter_mut().rfind(|stage| spoils(stage, rest)) {
-        last.explanation = Some(rest.to_owned());
     }
 }
 

@@ -5,21 +5,23 @@
 //! command.
 
 use serde_json::{Value, json};
+use synod_machine::picture_fields;
 
 use super::Lesson;
-use super::sketch::{self, Lines, STEP_NANOS};
+use super::sketch::{self, Lines};
 
 macro_rules! recorded {
     ($($script:literal),* $(,)?) => {
         &[$((
+            $script,
             include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/", $script)),
             include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/figures/", $script, ".jsonl")),
         )),*]
     };
 }
 
-/// The scripts that a driver runs, each with its steps.
-static RECORDED: &[(&str, &str)] = recorded![
+/// The scripts that a driver runs: the name, the text and the steps of each.
+static RECORDED: &[(&str, &str, &str)] = recorded![
     "chord/scripts/figure_8_1",
     "detectors/heartbeat_scripts/figure_9_1",
     "detectors/phi_accrual_scripts/figure_9_1",
@@ -57,7 +59,11 @@ static RECORDED: &[(&str, &str)] = recorded![
 
 impl Lesson {
     fn recorded(&self) -> Option<&'static str> {
-        RECORDED.iter().find(|(script, _)| *script == self.figure.script).map(|(_, steps)| *steps)
+        RECORDED.iter().find(|(_, script, _)| *script == self.figure.script).map(|(.., steps)| *steps)
+    }
+
+    pub(super) fn recorded_name(&self) -> Option<&'static str> {
+        RECORDED.iter().find(|(_, script, _)| *script == self.figure.script).map(|(name, ..)| *name)
     }
 
     /// Whether the steps come from the driver that runs the script, and not from the script's text.
@@ -98,9 +104,14 @@ impl Lesson {
         (header["machine"], header["title"]) = (json!(self.entry.name()), json!(self.figure.title()));
         let omitted = header.as_object_mut().and_then(|header| header.remove("omitted"));
         // The version comes first, as in every trace.
-        let mut text = format!("{{\"synod_trace\":1,{}\n", &header.to_string()[1..]);
+        let has_times = header.as_object_mut().and_then(|header| header.remove("has_times")).is_some();
+        let ((pictures, sentences), header) = (self.pictures(), header.to_string());
+        let (fields, declared) = (&header[1..header.len() - 1], picture_fields(pictures, &sentences));
+        let mut text = format!("{{\"synod_trace\":1,{fields}{declared}}}\n");
         let mut add = |line: &Value| text += &format!("{line}\n");
-        add(&json!({"remark": "A figure has no times, so each step is shown as one millisecond."}));
+        if !has_times {
+            add(&json!({"remark": "A figure has no times, so each step is shown as one millisecond."}));
+        }
         if !self.is_recorded() && self.figure.script.contains("$ deliver") {
             let remark =
                 "This figure gives the order of receipts. A message may have left earlier than it is drawn.";
@@ -112,13 +123,15 @@ impl Lesson {
             );
             add(&json!({"remark": remark}));
         }
-        let (mut of_commands, mut steps) = (of_commands.iter(), 0);
+        let (mut of_commands, mut steps, mut time) = (of_commands.iter(), 0, 0);
         for paragraph in self.figure.paragraphs() {
             if !paragraph.text.is_empty() {
-                add(&json!({"w": "note", "t": steps * STEP_NANOS, "what": paragraph.text}));
+                let next = of_commands.clone().flatten().find_map(|line| line["t"].as_u64());
+                add(&json!({"w": "note", "t": next.unwrap_or(time), "what": paragraph.text}));
             }
             for line in of_commands.by_ref().take(paragraph.steps.len()).flatten() {
                 steps += u64::from(line.get("in").is_some());
+                time = time.max(line["t"].as_u64().unwrap_or(0));
                 add(line);
             }
         }

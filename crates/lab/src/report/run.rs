@@ -44,15 +44,25 @@ pub fn verdicts(scenario: &Scenario, run: &Run) -> String {
             // The run ended at the first violation, so the others are unknown.
             Some(_) => "?",
             None if run.exercised.unjudged(name).is_some() => "?",
+            None if run.exercised.is_judged_later(name) => "~",
             None => "✓",
         };
         let unjudged = run.exercised.unjudged(name).filter(|_| violated.is_none());
-        let unjudged = unjudged.map_or(String::new(), |reason| format!(" Not judged: {reason}."));
+        let unjudged = match unjudged {
+            Some(reason) => format!(" Not judged: {reason}."),
+            None if run.exercised.is_judged_later(name) => {
+                " Not judged in this run. It holds in a longer one, in which all faults end.".to_owned()
+            }
+            None => String::new(),
+        };
         text += &fold(&format!("{mark} {name}: {}{unjudged}", property.sentence), 4);
     }
     if let Some(found) = &run.found {
         text += "\n";
         text += &violation(run, found, scenario.plan.nodes);
+    }
+    if let Some(clause) = run.exercised.blocked() {
+        text += &fold(&format!("? blocked: {clause}"), 2);
     }
     if let Some(vacuous) = &run.vacuous {
         text += &fold(&format!("? inconclusive: {vacuous}"), 2);

@@ -89,7 +89,7 @@ fn the_changes_in_a_trace_add_up_to_the_log_of_a_leader() {
         let trace = trace(entry(name), story(entry(name), ""));
         assert_eq!(trace[0]["roles"]["L"], "leader");
         let elected = with(&trace, "in").find(|step| step["role"] == "L").expect("a leader is elected");
-        assert_eq!((&elected["weight"], &elected["set"]["role"]), (&json!("role"), &json!("Leader")));
+        assert_eq!((&elected["weight"], &elected["set"]["role"]), (&json!("role"), &json!("leader")));
         let mut state = BTreeMap::new();
         for step in with(&trace, "set").filter(|step| step["n"] == elected["n"]) {
             for (name, value) in step["set"].as_object().unwrap() {

@@ -159,7 +159,7 @@ fn state(node: &Node<Program>) -> BTreeMap<String, String> {
         program.inspect(&mut view);
         view
     });
-    view.unwrap_or_default().entries.into_iter().collect()
+    view.unwrap_or_default().listed().cloned().collect()
 }
 
 fn answer(answer: &Value, caller: Option<UnixStream>, is_json: bool) {

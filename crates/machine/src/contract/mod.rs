@@ -2,7 +2,6 @@
 
 mod effects;
 
-use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt::Debug;
 use core::hash::Hash;
@@ -10,7 +9,7 @@ use core::time::Duration;
 
 pub use effects::{Effect, Effects, Scope, Sink};
 
-use crate::{Mono, NodeId, RequestId, Ticket, Wall};
+use crate::{Mono, NodeId, Picture, RequestId, Sentence, Ticket, View, Wall};
 
 /// The bounds on messages, commands, writes and so on: they are copied into records, printed, and
 /// hashed into a run's fingerprint.
@@ -47,6 +46,12 @@ pub trait Machine {
 
     /// The assumptions under which the machine's guarantees hold.
     const NEEDS: Needs;
+
+    /// The pictures that the pages draw from the entries of [`Machine::inspect`].
+    const PICTURES: &'static [Picture] = &[];
+
+    /// The sentences with which the pages tell its steps.
+    const SENTENCES: &'static [Sentence] = &[];
 
     /// Handles one input, and writes the resulting effects to `fx`.
     fn step(&mut self, cx: &Context<'_>, input: Input<Self>, fx: &mut Effects<'_, Self>);
@@ -227,26 +232,4 @@ impl Needs {
         stable_storage: false,
         wall_clock: false,
     };
-}
-
-/// A machine's state as names and values, for the laboratory and for status pages.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct View {
-    /// The lines, in the order in which they were added.
-    pub entries: Vec<(String, String)>,
-}
-
-impl View {
-    /// Adds one line.
-    pub fn show(&mut self, name: &str, value: impl Debug) {
-        self.entries.push((String::from(name), alloc::format!("{value:?}")));
-    }
-
-    /// Adds the lines of a part, with `prefix.` before each name.
-    pub fn scope(&mut self, prefix: &str, child: impl FnOnce(&mut View)) {
-        let mut view = View::default();
-        child(&mut view);
-        self.entries
-            .extend(view.entries.into_iter().map(|(name, value)| (alloc::format!("{prefix}.{name}"), value)));
-    }
 }

@@ -13,7 +13,9 @@ use core::fmt::{self, Display, Write};
 use json::{DebugJson, Json, commas};
 pub use lines::{TraceFault, TraceHeader, TraceInput, TraceStep, TraceVerdict};
 
-use crate::{Effect, Fate, Loss, Machine, Mono, NodeId, Record, SendId, Stamp, View, Weight};
+use crate::{
+    Effect, Fate, Loss, Machine, Mono, NodeId, Picture, Record, SendId, Sentence, Stamp, View, Weight,
+};
 
 /// Version of the format. It is raised when readers of the old one would misread the new one.
 pub const TRACE_VERSION: u32 = 1;
@@ -32,7 +34,17 @@ impl<W: Write> TraceWriter<W> {
     }
 
     /// Writes the header line.
-    pub fn begin_with(mut out: W, header: &TraceHeader<'_>) -> Result<Self, fmt::Error> {
+    pub fn begin_with(out: W, header: &TraceHeader<'_>) -> Result<Self, fmt::Error> {
+        Self::begin_with_pictures(out, header, &[], &[])
+    }
+
+    /// Writes the header line, with a machine's pictures and sentences.
+    pub fn begin_with_pictures(
+        mut out: W,
+        header: &TraceHeader<'_>,
+        pictures: &[Picture],
+        sentences: &[Sentence],
+    ) -> Result<Self, fmt::Error> {
         let &TraceHeader { machine, seed, nodes, roles, names, title } = header;
         write!(out, "{{\"synod_trace\":{TRACE_VERSION},\"machine\":{}", Json(machine))?;
         if let Some(seed) = seed {
@@ -55,7 +67,7 @@ impl<W: Write> TraceWriter<W> {
         if let Some(title) = title {
             write!(out, ",\"title\":{}", Json(title))?;
         }
-        out.write_str("}\n")?;
+        writeln!(out, "{}}}", picture_fields(pictures, sentences))?;
         Ok(Self::without_header(out))
     }
 
@@ -182,6 +194,11 @@ impl<W: Write> TraceWriter<W> {
         )
     }
 
+    /// Writes a sentence that says which nodes are blocked at the end of the run, and by whom.
+    pub fn blocked(&mut self, sentence: &str) -> fmt::Result {
+        writeln!(self.out, "{{\"blocked\":{}}}", Json(sentence))
+    }
+
     /// Writes the numbers of the steps that a violation is about.
     pub fn focus(&mut self, steps: &[u64]) -> fmt::Result {
         writeln!(self.out, "{{\"focus\":[{}]}}", commas(steps.iter()))
@@ -200,6 +217,31 @@ impl<W: Write> TraceWriter<W> {
         }
         write!(self.out, ",\"what\":{}", Json(what))
     }
+}
+
+/// The fields `pictures` and `says` of a header, each after a comma. An empty list is left out.
+pub fn picture_fields(pictures: &[Picture], sentences: &[Sentence]) -> impl Display {
+    fmt::from_fn(move |f| {
+        if !pictures.is_empty() {
+            let pictures = pictures.iter().map(|picture| {
+                let slots = commas(picture.slots().map(|slot| {
+                    fmt::from_fn(move |f| write!(f, "[{}]", commas(slot.iter().map(|value| Json(value)))))
+                }));
+                let (kind, title) = (Json(picture.kind()), Json(picture.title()));
+                fmt::from_fn(move |f| write!(f, "{{\"kind\":{kind},\"title\":{title},\"slots\":[{slots}]}}"))
+            });
+            write!(f, ",\"pictures\":[{}]", commas(pictures))?;
+        }
+        if !sentences.is_empty() {
+            let sentences = sentences.iter().map(|sentence| {
+                let (when, text) = (Json(sentence.when), Json(sentence.text));
+                let turning = if sentence.is_turning_point { ",\"turning\":true" } else { "" };
+                fmt::from_fn(move |f| write!(f, "{{\"when\":{when},\"text\":{text}{turning}}}"))
+            });
+            write!(f, ",\"says\":[{}]", commas(sentences))?;
+        }
+        Ok(())
+    })
 }
 
 /// Writes an effect. `sends` has the id and the kind of each further message.

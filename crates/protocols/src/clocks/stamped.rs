@@ -42,7 +42,8 @@ use core::hash::Hash;
 
 use serde::{Deserialize, Serialize};
 use synod_machine::{
-    Context, Data, Effects, Input, Machine, Needs, NodeId, RequestId, Scope, Ticket, View, Wall,
+    Context, Data, Effects, Input, Machine, Needs, NodeId, Picture, RequestId, Scope, Sentence, Ticket, View,
+    Wall,
 };
 
 /// This file, for programs that print the text above.
@@ -56,6 +57,10 @@ pub trait LogicalClock {
     type Reading: Data;
     /// Whether the clock needs FIFO channels that lose and repeat nothing.
     const NEEDS_CHANNELS: bool = false;
+    /// The pictures of a machine with this clock, from the entries of [`LogicalClock::inspect`].
+    const PICTURES: &'static [Picture] = crate::pictures::clocks::LOGICAL;
+    /// The sentences about its steps.
+    const SENTENCES: &'static [Sentence] = &[];
 
     /// Records an event that neither sends nor receives.
     fn local(&mut self, wall: Wall);
@@ -65,6 +70,11 @@ pub trait LogicalClock {
     fn receive(&mut self, from: NodeId, stamp: &Self::Stamp, wall: Wall);
     /// The time of the last event.
     fn reading(&self) -> Self::Reading;
+
+    /// Shows the clock to people.
+    fn inspect(&self, view: &mut View) {
+        view.show("clock", self.reading());
+    }
 }
 
 /// A message and the clock of its send.
@@ -121,6 +131,8 @@ impl<M: Machine, C: LogicalClock> Machine for Stamped<M, C> {
         reliable: M::NEEDS.reliable || C::NEEDS_CHANNELS,
         ..M::NEEDS
     };
+    const PICTURES: &'static [Picture] = C::PICTURES;
+    const SENTENCES: &'static [Sentence] = C::SENTENCES;
 
     fn step(&mut self, cx: &Context<'_>, input: Input<Self>, fx: &mut Effects<'_, Self>) {
         let Self { machine, clock, events } = self;
@@ -140,7 +152,7 @@ impl<M: Machine, C: LogicalClock> Machine for Stamped<M, C> {
     }
 
     fn inspect(&self, view: &mut View) {
-        view.show("clock", self.clock.reading());
+        self.clock.inspect(view);
         self.machine.inspect(view);
     }
 

@@ -32,3 +32,8 @@ pub enum Reply {
     /// The command has no effect: the client already waits, is already inside, or was not inside.
     Refused,
 }
+
+/// The first places of a queue, as pairs for a picture.
+fn places<T>(queue: impl Iterator<Item = T>) -> impl Iterator<Item = (&'static str, T)> {
+    ["first", "second", "third", "fourth"].into_iter().zip(queue)
+}

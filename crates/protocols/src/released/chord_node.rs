@@ -7,11 +7,13 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use synod_machine::{
-    Arguments, Context, Describe, Effects, Input, Machine, Needs, Never, NodeId, TextError, View, words,
+    Arguments, Context, Describe, Effects, Input, Machine, Needs, Never, NodeId, Picture, Sentence,
+    TextError, View, words,
 };
 
 use super::mirror::{mirror, same_kinds, same_words};
 use crate::adapter::step_as;
+use crate::pictures;
 use crate::routing::chord::invariants::Members;
 use crate::routing::chord::keyed::{self, RingKey};
 use crate::routing::chord::{
@@ -157,6 +159,8 @@ impl Machine for Chord {
     type Done = Never;
 
     const NEEDS: Needs = <keyed::Chord>::NEEDS;
+    const PICTURES: &'static [Picture] = pictures::routing::CHORD;
+    const SENTENCES: &'static [Sentence] = pictures::routing::CHORD_SAYS;
 
     fn step(&mut self, cx: &Context<'_>, input: Input<Self>, fx: &mut Effects<'_, Self>) {
         step_as(input, fx, |input, fx| self.0.step(cx, input, fx));

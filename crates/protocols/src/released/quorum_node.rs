@@ -7,12 +7,14 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use synod_machine::{
-    Arguments, Context, Describe, Effects, Input, Machine, Needs, Never, NodeId, TextError, View, words,
+    Arguments, Context, Describe, Effects, Input, Machine, Needs, Never, NodeId, Picture, Sentence,
+    TextError, View, words,
 };
 
 use super::mirror::{mirror, same_kinds, same_words};
 use crate::adapter::step_as;
 use crate::clocks::{Dot, VersionVector};
+use crate::pictures;
 use crate::replication::quorum::keyed::{self, RingKey};
 use crate::replication::quorum::types::list;
 use crate::replication::quorum::{Config, Serial, Timer, VersionedValue};
@@ -124,6 +126,8 @@ impl Machine for Quorum {
     type Done = Never;
 
     const NEEDS: Needs = <keyed::Quorum>::NEEDS;
+    const PICTURES: &'static [Picture] = pictures::replication::QUORUM;
+    const SENTENCES: &'static [Sentence] = pictures::replication::QUORUM_SAYS;
 
     fn step(&mut self, cx: &Context<'_>, input: Input<Self>, fx: &mut Effects<'_, Self>) {
         step_as(input, fx, |input, fx| self.0.step(cx, input, fx));

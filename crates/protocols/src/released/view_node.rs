@@ -8,12 +8,13 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 use synod_machine::{
     Arguments, BrokenInvariant, Context, Describe, Effects, Input, Machine, Mono, Needs, Never, NodeId,
-    Observed, RequestId, StateInvariant, TextError, View as Inspection, words,
+    Observed, Picture, RequestId, Sentence, StateInvariant, TextError, View as Inspection, words,
 };
 
 use super::mirror::{mirror, same_kinds, same_words};
 use super::view_server::{Key, Log, Server, Update, each};
 use crate::adapter::step_as;
+use crate::pictures;
 use crate::replication::view_service::keyed::invariants::{History, propagation};
 use crate::replication::view_service::keyed::{self, Setup};
 use crate::replication::view_service::{Config, Lsn, Service, Tick, View};
@@ -143,6 +144,8 @@ impl Machine for Node {
     type Done = Never;
 
     const NEEDS: Needs = <keyed::Node>::NEEDS;
+    const PICTURES: &'static [Picture] = pictures::replication::VIEWS;
+    const SENTENCES: &'static [Sentence] = pictures::replication::VIEWS_SAY;
 
     fn step(&mut self, cx: &Context<'_>, input: Input<Self>, fx: &mut Effects<'_, Self>) {
         step_as::<keyed::Node<Key, u64>, Self>(input, fx, |input, fx| match self {

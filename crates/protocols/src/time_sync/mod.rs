@@ -3,3 +3,16 @@
 pub mod berkeley;
 pub mod cristian;
 pub mod ntp;
+
+/// Shows a clock's reading and the bound on its error, if it has one.
+fn inspect_clock(view: &mut synod_machine::View, time: ntp::Timestamp, error: Option<core::time::Duration>) {
+    const NANOS_PER_DAY: i64 = 86_400_000_000_000;
+    view.text("clock", ntp::time_of_day(time));
+    match error {
+        Some(error) => view.text("error", format_args!("±{:.3} ms", error.as_secs_f64() * 1e3)),
+        None => view.text("error", "unknown"),
+    }
+    // From noon to noon, because simulated runs begin at midnight.
+    let nanos = (time.nanoseconds().rem_euclid(NANOS_PER_DAY) + NANOS_PER_DAY / 2) % NANOS_PER_DAY;
+    view.text("_clock", format_args!("{:.3} ms", nanos as f64 / 1e6));
+}

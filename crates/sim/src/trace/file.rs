@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use synod_machine::{
-    Fate, Mono, NodeId, Observer, Record, SendId, TraceFault, TraceHeader, TraceInput, TraceStep,
+    Fate, Machine, Mono, NodeId, Observer, Record, SendId, TraceFault, TraceHeader, TraceInput, TraceStep,
     TraceVerdict, TraceWriter, View,
 };
 
@@ -27,11 +27,13 @@ pub struct TraceOptions<'a> {
 
 /// Lines are passed to the sink in pieces of about this size.
 const PIECE_BYTES: usize = 8 << 10;
+/// The most nodes of a trace with logical clocks, because each vector grows with the nodes.
+const STAMPED_NODES_MAX: usize = 128;
 
 pub(crate) struct TraceFile {
     out: Box<dyn fmt::Write>,
     writer: TraceWriter<String>,
-    observer: Observer,
+    observer: Option<Observer>,
     properties: Vec<String>,
     /// The messages without a fate, each with the time at which it left if it was held.
     unsettled: BTreeMap<SendId, Option<Mono>>,
@@ -43,17 +45,18 @@ pub(crate) struct TraceFile {
 }
 
 impl TraceFile {
-    pub(crate) fn begin(
+    pub(crate) fn begin<M: Machine>(
         mut out: Box<dyn fmt::Write>,
         header: &TraceHeader<'_>,
         properties: &[&str],
     ) -> Result<Self, fmt::Error> {
-        let mut writer = TraceWriter::begin_with(String::new(), header)?;
+        let mut writer = TraceWriter::begin_with_pictures(String::new(), header, M::PICTURES, M::SENTENCES)?;
         out.write_str(&std::mem::take(writer.sink()))?;
         Ok(TraceFile {
             out,
             writer,
-            observer: Observer::new(header.nodes.iter().copied()),
+            observer: (header.nodes.len() <= STAMPED_NODES_MAX)
+                .then(|| Observer::new(header.nodes.iter().copied())),
             properties: properties.iter().map(|name| (*name).to_owned()).collect(),
             unsettled: BTreeMap::new(),
             next_step: 0,
@@ -70,9 +73,9 @@ impl TraceFile {
     ) {
         let &Record { number, node, time, cause, ref input, ref effects, first_send } = record;
         let sends = || record.sends().map(|(id, ..)| id);
-        let stamp = self.observer.stamp(node, cause, sends());
+        let stamp = self.observer.as_mut().map(|observer| observer.stamp(node, cause, sends()));
         self.unsettled.extend(sends().map(|id| (id, None)));
-        let (input, stamp) = (&TraceInput::of(input, cause), Some(&stamp));
+        let (input, stamp) = (&TraceInput::of(input, cause), stamp.as_ref());
         let _ = self.writer.step(TraceStep {
             number,
             node,
@@ -137,6 +140,9 @@ impl TraceFile {
         if let Some(reason) = &run.vacuous {
             let _ = self.writer.remark(&format!("This run proves nothing: {reason}."));
         }
+        if let Some(clause) = run.exercised.blocked() {
+            let _ = self.writer.blocked(&format!("{clause}."));
+        }
         if run.found.is_some() || !self.properties.is_empty() {
             let verdict = self.verdict(run);
             let _ = self.writer.verdict(&verdict);
@@ -168,7 +174,7 @@ impl TraceFile {
     fn settle(&mut self, time: Mono, id: SendId, fate: &Fate, fault: Option<u64>) {
         let left = self.unsettled.remove(&id).flatten();
         let _ = self.writer.fate_with(id, time, fate, left, fault);
-        self.observer.settled(id);
+        self.observer.iter_mut().for_each(|observer| observer.settled(id));
     }
 
     fn flush(&mut self) {

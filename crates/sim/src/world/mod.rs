@@ -21,6 +21,7 @@ mod phases;
 mod process_lifecycle;
 mod recorded;
 mod step;
+mod waiting;
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -127,7 +128,7 @@ impl<S: Subject> World<S> {
         // A seed does not repeat a live run.
         let seed = self.core.mirror.is_none().then_some(self.core.plan.seed);
         let header = TraceHeader { machine, seed, nodes: &nodes, roles: S::ROLES, names: &[], title };
-        self.core.tracer.write_to(TraceFile::begin(out, &header, properties)?);
+        self.core.tracer.write_to(TraceFile::begin::<S::Machine>(out, &header, properties)?);
         Ok(())
     }
 
@@ -219,7 +220,11 @@ impl<S: Subject> World<S> {
 
     /// The result of the run so far.
     pub fn report(&self) -> Run {
-        self.core.report(self.subject.exercised(), self.subject.unjudged())
+        let mut run = self.core.report(self.subject.exercised(), self.subject.unjudged());
+        if run.found.is_none() && self.core.survivors.is_empty() {
+            run.exercised.blocked = self.who_is_blocked();
+        }
+        run
     }
 }
 

@@ -119,7 +119,7 @@ impl<S: Subject> World<S> {
             return self.heal();
         }
         if self.core.phase == Phase::Heal && !self.progressed() {
-            return Err(self.core.no_progress());
+            return Err(self.core.no_progress(self.who_waits()));
         }
         self.finish()
     }
@@ -192,12 +192,13 @@ impl Core {
         Ok(())
     }
 
-    fn no_progress(&self) -> Violation {
+    fn no_progress(&self, who_waits: Option<String>) -> Violation {
         let survivors: Vec<String> = self.survivors.iter().map(ToString::to_string).collect();
         let sentence = format!(
-            "no progress within {:?} after all faults ended, although {} are up and connected",
+            "no progress within {:?} after all faults ended, although {} are up and connected{}",
             self.plan.heal,
-            survivors.join(", ")
+            survivors.join(", "),
+            who_waits.map_or(String::new(), |clause| format!(": {clause}"))
         );
         Violation::new("liveness", self.survivors.clone(), sentence)
     }

@@ -237,7 +237,10 @@ fn values_that_are_only_announced_keep_no_other_put_out() {
 #[test]
 fn a_hunt_finds_a_planted_bug_and_says_how_to_replay_it() {
     let machine = Machine::new();
-    assert!(machine.ok("synod available hunt --runs 3").contains("no promise was broken"));
+    assert!(machine.ok("synod available hunt --runs 3 --trace run.jsonl").contains("no promise was broken"));
+    let trace = machine.ok("cat run.jsonl");
+    assert!(trace.contains("\"b\":\"store k") && trace.contains("The requests"), "{trace:.600}");
+    assert!(!trace.contains(" { ") && !trace.contains("Some("), "a text is in Rust's notation");
     let (code, output, _) = machine.run("synod available hunt --weakness last-write-wins");
     assert!(code == 1 && output.contains("✗ causality violated"), "{output}");
     assert_eq!(machine.run(output.split_once("replay: ").expect("a command").1).0, 1);

@@ -180,8 +180,27 @@ fn each_visitor_has_only_the_permissions_of_their_user() {
     assert!(alice.get("members/a")["details"].is_null() && alice.get("cluster")["slow"].is_null());
     assert_eq!(alice.get("keys?prefix=/app/none")["in_all"], Value::Null);
     assert_eq!(alice.get("keys/readable"), json!([{"key": "/app/", "prefix": true}]));
+    assert_eq!(alice.status("GET keys/groups"), 403);
+    let mut thief = Visitor { cookie: root.cookie.clone(), ..Visitor::new(root.port) };
+    assert_eq!(
+        [thief.status("GET keys"), root.status("DELETE login"), thief.status("GET keys")],
+        [200, 200, 401]
+    );
     machine.ok("synod --user root:r user delete alice");
     assert_eq!(alice.status("GET cluster"), 401);
+}
+
+#[test]
+fn keys_are_grouped_by_slashes_with_their_counts_and_sizes() {
+    let machine = Machine::new();
+    let _member = machine.serve("", WEB);
+    machine.ok("synod put /a/b/1 12345; synod put /a/b/2 1; synod put /a/c 1; synod put /a/d/1 1; synod put e 1; synod put f/g 1");
+    let mut visitor = Visitor::new(machine.port("EXTRA"));
+    let groups = |pairs: [(&str, u64); 2]| json!({"groups": pairs.map(|(prefix, count)| json!({"prefix": prefix, "count": count})), "more": false});
+    assert_eq!(visitor.get("keys/groups"), groups([("/a/", 4), ("f/", 1)]));
+    assert_eq!(visitor.get("keys/groups?prefix=/a/"), groups([("/a/b/", 2), ("/a/d/", 1)]));
+    assert_eq!(visitor.get("keys/size?prefix=/a/b/"), json!({"bytes": 18, "after": null}));
+    assert_eq!(visitor.get("keys/size")["bytes"], 36);
 }
 
 // Guarantee (pages): The pages never act as the user that the member's certificate names.

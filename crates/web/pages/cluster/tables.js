@@ -1,7 +1,7 @@
 // The members, the links between them, and the recent events.
 
 import { h } from "../lib/dom.js";
-import { bytes, number } from "../lib/words.js";
+import { bytes, number, shortened } from "../lib/words.js";
 import { ONLY_ROOT, ago, capital, figure, lastKnown, nothing, pageOf, roleIcon, silentFor, time } from "./parts.js";
 
 /** @typedef {import("./parts.js").Member} Member */
@@ -85,10 +85,11 @@ export function linkTable(members, isRoot, shown) {
     return h("td", { class: via ? "lost" : "up", style: { "--shade": `${Math.round(shade)}%` } },
       value.toFixed(size < 10 ? 2 : size < 100 ? 1 : 0), via);
   };
+  const names = shortened(members.map(({ name }) => name));
   return h("table", { class: "links" },
-    h("thead", {}, h("tr", {}, h("td"), members.map(({ name }) => h("th", { scope: "col", title: name }, name)))),
-    h("tbody", {}, members.map((from) => h("tr", {},
-      h("th", { scope: "row", title: from.name }, from.name), members.map((to) => cell(from, to))))));
+    h("thead", {}, h("tr", {}, h("td"), members.map(({ name }, i) => h("th", { scope: "col", title: name }, names[i])))),
+    h("tbody", {}, members.map((from, i) => h("tr", {},
+      h("th", { scope: "row", title: from.name }, names[i]), members.map((to) => cell(from, to))))));
 }
 
 /** @param {import("./parts.js").Happening[]} events */

@@ -6,6 +6,7 @@ import { ready, shell } from "../lib/shell.js";
 import { count, number } from "../lib/words.js";
 import { account } from "../login/account.js";
 import { showKey, showNewKey, showNoKey } from "./detail.js";
+import { showGroups } from "./groups.js";
 
 /** @typedef {{ key: string, revision: number, lease: string | null }} Row */
 
@@ -35,6 +36,7 @@ async function search(prefix, after) {
   searching.abort();
   searching = new AbortController();
   listed = { prefix, last: after ?? "" };
+  const grouping = after || showGroups(prefix, link);
   try {
     const found = await get("keys", { prefix, after }, searching.signal);
     if (!after) fill($("#list"));
@@ -43,6 +45,7 @@ async function search(prefix, after) {
     $("#more").hidden = !found.more;
     fill($("#found"), summary(prefix, found));
     markChosen();
+    await grouping;
   } catch (error) {
     if (isCancelled(error)) return;
     if (!after) fill($("#list"));

@@ -1,15 +1,25 @@
-// Turns a value into lines that people can read: indented JSON, plain text, or a dump of bytes.
+// Turns a value into lines that people can read: indented JSON, a tree of protobuf, plain
+// text, or a dump of bytes.
+
+import { protobufTree } from "./protobuf.js";
 
 const BYTES_PER_LINE = 16;
 /** Deeper JSON is shown as it is stored, because its indentation would dwarf it. */
 const DEPTH_MAX = 32;
+/** Characters that are invisible, or change how their neighbours are shown. */
+const HIDDEN = /[\u00ad\u200b\u200e\u200f\u2028-\u202e\u2060-\u2069\ufeff]/g;
 
 /** @param {import("./detail.js").Revision} revision @returns {{ text: string, remark: string }} */
-export function readable({ text, escaped, bytes }) {
+export function readable({ text, escaped, bytes, cut }) {
   if (bytes === 0) return { text, remark: "The value is empty." };
-  if (escaped) return { text: dump(unescape(text)), remark: "The value is binary, so its bytes are shown." };
-  const indented = indent(text);
-  return indented ? { text: indented, remark: "The value is JSON, and is indented here." } : { text, remark: "" };
+  if (escaped) {
+    const raw = unescape(text);
+    return (!cut && protobufTree(Uint8Array.from(raw))) || { text: dump(raw), remark: "The value is binary, so its bytes are shown." };
+  }
+  const indented = indent(text), shown = (indented ?? text).replace(HIDDEN, (letter) => `⟨U+${letter.charCodeAt(0).toString(16).toUpperCase().padStart(4, "0")}⟩`);
+  const remarks = [indented && "The value is JSON, and is indented here.",
+    shown !== (indented ?? text) && "Invisible characters are shown by their numbers."];
+  return { text: shown, remark: remarks.filter(Boolean).join(" ") };
 }
 
 /**

@@ -1,10 +1,12 @@
-// The gallery of mechanisms by the question that they answer, and the list of lessons.
+// The gallery of mechanisms, in the order of the course.
 
 import { explain } from "../lib/api.js";
 import { fill, h } from "../lib/dom.js";
 import { lettersAreOn } from "../lib/keys.js";
 import { count } from "../lib/words.js";
-import { keysOfPage, lessonLink, mechanismLink, runLink } from "./links.js";
+import { cardsOf } from "./chapter.js";
+import { CHAPTERS } from "./course.js";
+import { chapterLink, keysOfPage, mechanismLink, runLink } from "./links.js";
 import { openFile } from "./open.js";
 import { matches, nearest } from "./search.js";
 import { thumbnail } from "./thumbnails.js";
@@ -12,14 +14,13 @@ import { thumbnail } from "./thumbnails.js";
 /** @typedef {import("./types.js").Family} Family */
 /** @typedef {import("./types.js").Card} Card */
 
-/** The order in which the families fill rows of six cards. Others follow them. */
-const ORDER = ["consensus", "replication", "database", "clocks", "commit", "mutex", "routing", "failure", "time-sync"];
-
 /** @param {Family[]} families @param {AbortSignal} signal */
 export function gallery(families, signal) {
-  const place = (/** @type {Family} */ { name }) => (ORDER.includes(name) ? ORDER.indexOf(name) : ORDER.length);
-  const sorted = families.toSorted((a, b) => place(a) - place(b));
-  const cards = sorted.flatMap((family) => family.mechanisms);
+  const cards = families.flatMap((family) => family.mechanisms);
+  const sorted = CHAPTERS.map(({ title, question }, index) => ({
+    name: String(index + 1), subject: title, question, mechanisms: cardsOf(index + 1, families),
+  }));
+  const familyOf = (/** @type {Card} */ card) => families.find(({ name }) => name === card.family) ?? families[0];
   const [results, status] = [h("div", { class: "families" }), h("p", { class: "found", role: "status" })];
   /** @type {HTMLInputElement} */
   const search = h("input", {
@@ -29,12 +30,12 @@ export function gallery(families, signal) {
       history.replaceState(null, "", search.value ? `#${new URLSearchParams({ q: search.value })}` : location.pathname);
       update();
     },
-    onkeydown: (event) => event.key === "Enter" && search.value && results.querySelector("a")?.click(),
+    onkeydown: (event) => event.key === "Enter" && search.value && [...results.querySelectorAll("a")].find((link) => !link.matches(".eyebrow"))?.click(),
   });
   function update() {
     const query = search.value.trim();
     const found = sorted.map((family) => ({ ...family,
-      mechanisms: family.mechanisms.filter((card) => matches(query, card, family)) }))
+      mechanisms: family.mechanisms.filter((card) => matches(query, card, family) || matches(query, card, familyOf(card))) }))
       .filter((family) => family.mechanisms.length);
     const total = found.flatMap((family) => family.mechanisms).length;
     const similar = total ? [] : nearest(query, cards);
@@ -55,7 +56,7 @@ export function gallery(families, signal) {
       h("div", {}, h("h1", {}, "Laboratory"),
         h("p", { class: "lead" }, `${cards.length - 1} mechanisms and a whole database, as real code on a simulated network.`,
           " Watch one, predict it, break it.")),
-      h("div", { class: "tools" }, search, h("a", { class: "button", href: "/lab/learn" }, "Lessons"),
+      h("div", { class: "tools" }, search, h("a", { class: "button", href: "/lab/learn" }, "The course"),
         h("button", { class: "button", onclick: () => surprise(cards) }, "Show me a bug"), fileButton(problem, signal))),
     problem, status, results);
 }
@@ -103,23 +104,12 @@ function fileButton(problem, signal) {
 /** @param {Family} family */
 function section(family) {
   return h("section", { class: "family", style: { "--cards": String(family.mechanisms.length) }, "aria-label": family.subject },
-    h("header", {}, h("p", { class: "eyebrow" }, family.subject), h("h2", {}, family.question)),
+    h("header", {}, family.name === "similar" ? h("p", { class: "eyebrow" }, family.subject)
+      : h("a", { class: "eyebrow", href: chapterLink(Number(family.name)) }, `${family.name} · ${family.subject}`),
+    h("h2", {}, family.question)),
     h("ul", {}, family.mechanisms.map((card) => h("li", {},
       h("a", { class: "card", href: mechanismLink(card.name), "data-mechanism": card.name },
         thumbnail(card.name), h("h3", {}, card.title), h("p", {}, card.question),
-        h("small", {}, [card.lessons.length && count(card.lessons.length, "lesson"),
+        h("small", {}, [card.lessons.length && count(card.lessons.length, "example"),
           card.weaknesses.length && count(card.weaknesses.length, "weakness", "weaknesses")].filter(Boolean).join(" · ")))))));
-}
-
-/** @param {Family[]} families */
-export function lessonList(families) {
-  const withLessons = families.filter((family) => family.mechanisms.some((card) => card.lessons.length));
-  return h("div", {},
-    h("nav", { class: "crumbs", "aria-label": "Breadcrumb" }, h("a", { href: "/lab" }, "Laboratory")),
-    h("h1", {}, "Lessons"),
-    h("p", { class: "lead" }, "Each lesson plays a worked example. You predict a step, and then see what the code does."),
-    h("div", { class: "syllabus" }, withLessons.map((family) => h("section", { "aria-label": family.subject },
-      h("p", { class: "eyebrow" }, family.subject), h("h2", {}, family.question),
-      h("ul", { class: "rows" }, family.mechanisms.flatMap((card) => card.lessons.map((lesson) => h("li", {},
-        h("a", { href: lessonLink(lesson.name) }, h("b", {}, lesson.title), h("span", { class: "quiet" }, card.title))))))))));
 }

@@ -1,7 +1,8 @@
-// A lesson: a figure step by step. Each step asks for a prediction before it shows the answer.
+// A lesson: a figure step by step. Each step hides its answer at first, so that it can be predicted.
 
+import { get, send } from "../lib/api.js";
 import { fill, h } from "../lib/dom.js";
-import { count } from "../lib/words.js";
+import { picturePanel } from "../picture/panel.js";
 import { keysOfPage, lessonLink, mechanismLink, runLink } from "./links.js";
 import { inline } from "./markdown.js";
 import { picture } from "./picture.js";
@@ -9,9 +10,6 @@ import { picture } from "./picture.js";
 /** @typedef {import("./types.js").Lesson} Lesson */
 /** @typedef {import("./types.js").Stage} Stage */
 /** @typedef {import("./types.js").Command} Command */
-
-/** The choice of a reader who asked for the answer without a prediction. */
-const SKIPPED = -1;
 
 /**
  * The commands that all figures share, explained for a reader who meets one for the first time.
@@ -37,9 +35,10 @@ export function lessonView(lesson, signal) {
   const { stages, nodes } = lesson;
   const keys = keysOfPage();
   let at = Math.min(stages.length, Math.max(1, Number.parseInt(keys.get("step") ?? "") || 1)) - 1;
-  /** The reader's choice for each step that has been revealed. @type {Map<number, number>} */
-  const choices = new Map(keys.has("shown") ? [[at, SKIPPED]] : []);
-  const isShown = () => choices.has(at) || !stages[at].commands.at(-1)?.answer.length;
+  const revealed = new Set(keys.has("shown") ? [at] : []);
+  const panel = picturePanel();
+  const run = send("POST", "runs", { recipe: String(new URLSearchParams({ figure: lesson.name })) }).then(({ run }) => get(`runs/${run}`));
+  const isShown = () => revealed.has(at) || !stages[at].commands.at(-1)?.answer.length;
   const [past, present, paper] = [h("ol", { class: "past" }), h("section", { class: "present", "aria-label": "This step" }),
     h("div", { class: "paper", tabindex: 0 })];
   const spoken = h("p", { class: "spoken", role: "status" });
@@ -49,53 +48,54 @@ export function lessonView(lesson, signal) {
   const hasPicture = stages.some(({ before, after }) => [...before, ...after].some((line) => line.fate));
   const root = h("div", { class: "lesson", "data-figure": lesson.name, "data-steps": stages.length },
     h("nav", { class: "crumbs", "aria-label": "Breadcrumb" }, h("a", { href: "/lab" }, "Laboratory"),
-      h("a", { href: "/lab/learn" }, "Lessons"),
+      h("a", { href: "/lab/learn" }, "Course"),
       h("a", { href: mechanismLink(lesson.mechanism.name) }, lesson.mechanism.title)),
-    h("h1", {}, lesson.title), h("div", { class: "text" }, past, present, spoken), hasPicture && figure(lesson, paper));
+    h("h1", {}, lesson.title), h("div", { class: "text" }, past, present, spoken), h("div", { class: "drawings" }, panel.element, hasPicture && figure(lesson, paper)));
 
   function draw() {
-    if (!paper.clientWidth) return;
     const earlier = stages.slice(0, at).flatMap(({ before, after }) => [...before, ...after]);
     const lines = [...earlier, ...stages[at].before, ...(isShown() ? stages[at].after : [])];
-    fill(paper, picture(nodes, lines, earlier.length, paper.clientWidth)).scrollTop = paper.scrollHeight;
+    const steps = lines.filter((line) => line.in);
+    run.then((head) => panel.show(head, (steps.findLast(({ weight }) => weight !== "routine") ?? steps.at(-1))?.e ?? 0), () => {});
+    if (paper.clientWidth) fill(paper, picture(nodes, lines, earlier.length, paper.clientWidth)).scrollTop = paper.scrollHeight;
   }
   function render() {
     const stage = stages[at];
     const isLast = at === stages.length - 1;
     const button = (/** @type {string} */ text, /** @type {() => void} */ onclick, kind = "") =>
       h("button", { class: `button ${kind}`, onclick }, text);
-    fill(past, stages.slice(0, at).map((stage) => h("li", {}, transcript(stage, true, firsts), explanation(stage))));
+    fill(past, stages.slice(0, at).map((stage) => h("li", {}, transcript(stage, true, firsts))));
     fill(present, h("p", { class: "eyebrow" }, `Step ${at + 1} of ${stages.length}`), transcript(stage, isShown(), firsts),
-      prediction(stage, isShown(), choices.get(at), choose), isShown() && explanation(stage),
-      isLast && isShown() && ending(lesson, choices),
+      !isShown() && h("p", { class: "ask" }, "What will ", h("code", {}, stage.commands.at(-1)?.text), " do? Think about it, then look."),
+      isLast && isShown() && ending(lesson),
       h("div", { class: "controls" }, h("button", { class: "button", disabled: at === 0, onclick: () => go(at - 1) }, "Back"),
         isShown() ? !isLast && button("Next", () => go(at + 1), "primary")
-          : button("Show the answer", () => choose(SKIPPED), stage.question ? "plain" : "primary")));
+          : button("Show the answer", reveal, "primary")));
     Object.assign(root.dataset, { step: at + 1, shown: isShown() });
     draw();
   }
   function update() {
-    history.replaceState(null, "", `${lessonLink(lesson.name)}&step=${at + 1}${choices.has(at) ? "&shown=1" : ""}`);
+    history.replaceState(null, "", `${lessonLink(lesson.name)}&step=${at + 1}${revealed.has(at) ? "&shown=1" : ""}`);
     render();
-    const control = /** @type {HTMLElement | null} */ (present.querySelector(".primary, .choice:enabled"));
+    const control = /** @type {HTMLElement | null} */ (present.querySelector(".primary"));
     control?.focus({ preventScroll: true });
     present.scrollIntoView({ block: "nearest" });
     // A step may be taller than a phone.
     if (isShown()) present.lastElementChild?.scrollIntoView({ block: "nearest" });
-    fill(spoken, present.querySelector(".feedback, legend")?.textContent);
+    fill(spoken, present.querySelector(".ask, .script")?.textContent);
   }
   function go(/** @type {number} */ step) {
     at = Math.max(0, Math.min(stages.length - 1, step));
     update();
   }
-  function choose(/** @type {number} */ choice) {
-    choices.set(at, choice);
+  function reveal() {
+    revealed.add(at);
     update();
   }
   addEventListener("keydown", (event) => {
     if (event.altKey || event.ctrlKey || event.metaKey || event.shiftKey) return;
     if (event.key === "ArrowLeft") go(at - 1);
-    if (event.key === "ArrowRight") (isShown() ? go(at + 1) : choose(SKIPPED));
+    if (event.key === "ArrowRight") (isShown() ? go(at + 1) : reveal());
   }, { signal });
   const resizing = new ResizeObserver(draw);
   resizing.observe(paper);
@@ -118,7 +118,7 @@ function figure(lesson, paper) {
  * @param {Stage} stage @param {boolean} isShown whether the last answer is visible
  * @param {Map<Command | undefined, string>} glosses
  */
-function transcript({ text, commands, question }, isShown, glosses) {
+function transcript({ text, commands }, isShown, glosses) {
   /** Silent commands that follow each other are one group. @type {Command[][]} */
   const groups = [];
   for (const command of commands) {
@@ -132,44 +132,14 @@ function transcript({ text, commands, question }, isShown, glosses) {
       const [isLast, [command]] = [index === groups.length - 1, group];
       if (group.length > 2) return h("details", {}, h("summary", {}, `${group.length} commands that prepare the scene`),
         group.map(line));
-      const answer = command.answer.map((text, number) =>
-        h("div", { class: isLast && number === question?.line ? "output asked" : "output" }, text));
+      const answer = command.answer.map((text) => h("div", { class: "output" }, text));
       return h("div", {}, group.map(line), isLast && !isShown ? h("div", { class: "output" }, "…") : answer);
     }))];
 }
 
-/** @param {Stage} stage */
-function explanation({ explanation }) {
-  return explanation && h("p", { class: "paragraph" }, inline(explanation));
-}
-
-/**
- * The question with its choices, and after the choice with the verdict on it.
- * @param {Stage} stage @param {boolean} isShown @param {number | undefined} chosen
- * @param {(choice: number) => void} choose
- */
-function prediction({ question, commands }, isShown, chosen, choose) {
-  if (!question) return !isShown && h("p", { class: "ask" }, "What will ", h("code", {}, commands.at(-1)?.text),
-    " do? Think about it, then look.");
-  const { prompt, before, after, choices, right } = question;
-  const verdict = (/** @type {number} */ index) => isShown && (index === right ? "right" : index === chosen && "wrong");
-  const feedback = chosen === right ? "Right."
-    : `${chosen === SKIPPED ? "" : "Not quite. "}The answer is “${choices[right]}”; see the marked line.`;
-  return h("fieldset", {}, h("legend", { class: "ask" }, prompt),
-    Boolean(before || after) && h("p", { class: "gap code" }, before, h("mark", {}, isShown ? choices[right] : "?"), after),
-    h("div", { class: choices.some((choice) => choice.length > 14) ? "choices long" : "choices" }, choices.map((choice, index) =>
-      h("button", { class: "choice code", disabled: isShown, "data-verdict": verdict(index), onclick: () => choose(index) },
-        choice))),
-    isShown && h("p", { class: "feedback" }, feedback));
-}
-
-/** @param {Lesson} lesson @param {Map<number, number>} choices */
-function ending({ stages, next, mechanism }, choices) {
-  const made = [...choices].filter(([, choice]) => choice !== SKIPPED);
-  const right = made.filter(([step, choice]) => stages[step].question?.right === choice).length;
-  return h("div", { class: "ending" },
-    h("p", {}, h("b", {}, "This is the end of the lesson."),
-      made.length > 0 && ` You got ${right} of ${count(made.length, "prediction")} right.`),
+/** @param {Lesson} lesson */
+function ending({ next, mechanism }) {
+  return h("div", { class: "ending" }, h("p", {}, h("b", {}, "This is the end of the worked example.")),
     h("div", { class: "controls" }, h("a", { class: "button primary", href: mechanismLink(mechanism.name) }, "Break it yourself"),
-      next && h("a", { class: "button", href: lessonLink(next.name), title: next.title }, "Next lesson")));
+      next && h("a", { class: "button", href: lessonLink(next.name), title: next.title }, "Next example")));
 }

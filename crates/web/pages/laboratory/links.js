@@ -11,5 +11,11 @@ export const mechanismLink = (name) => `/lab#${new URLSearchParams({ m: name })}
 /** @param {string} name */
 export const lessonLink = (name) => `/lab/learn#${new URLSearchParams({ figure: name })}`;
 
+/** @param {number} number */
+export const chapterLink = (number) => `/lab/learn#chapter=${number}`;
+
+/** @param {Keys} keys */
+export const studyLink = (keys) => `/lab/measure#${new URLSearchParams(keys)}`;
+
 /** The keys of this page's address. */
 export const keysOfPage = () => new URLSearchParams(location.hash.slice(1));

@@ -1,12 +1,16 @@
-// The Laboratory page. Its address chooses the view: the gallery, a mechanism, or a lesson.
+// The Laboratory page. Its address chooses the view: the gallery, a mechanism, a chapter, a
+// worked example or a study.
 
 import { explain, get, isCancelled } from "../lib/api.js";
 import { $, fill, h } from "../lib/dom.js";
 import { ready, shell } from "../lib/shell.js";
-import { gallery, lessonList } from "./gallery.js";
+import { chapterView, syllabus } from "./chapter.js";
+import { CHAPTERS } from "./course.js";
+import { gallery } from "./gallery.js";
 import { lessonView } from "./lesson.js";
 import { keysOfPage } from "./links.js";
 import { mechanismView } from "./mechanism.js";
+import { studyView } from "./study.js";
 
 const main = $("main");
 /** Ends the requests and listeners of the present view. */
@@ -22,10 +26,13 @@ async function view(signal) {
   }
   if (name) {
     const mechanism = await get(`laboratory/mechanisms/${encodeURIComponent(name)}`, {}, signal);
+    if (location.pathname.startsWith("/lab/measure")) return ["study", mechanism.title, studyView(mechanism, keys, signal)];
     return ["mechanism", mechanism.title, mechanismView(mechanism, signal)];
   }
   const { families } = await get("laboratory", {}, signal);
-  if (location.pathname.startsWith("/lab/learn")) return ["lessons", "Lessons", lessonList(families)];
+  const number = Number(keys.get("chapter"));
+  if (CHAPTERS[number - 1]) return ["chapter", CHAPTERS[number - 1].title, await chapterView(number, families, signal)];
+  if (location.pathname.startsWith("/lab/learn")) return ["course", "The course", syllabus(families)];
   return ["gallery", "Laboratory", gallery(families, signal)];
 }
 

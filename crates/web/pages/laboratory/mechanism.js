@@ -3,7 +3,7 @@
 import { explain, send } from "../lib/api.js";
 import { fill, h } from "../lib/dom.js";
 import { huntPanel } from "./hunt.js";
-import { lessonLink, runLink } from "./links.js";
+import { lessonLink, runLink, studyLink } from "./links.js";
 import { inline, markdown } from "./markdown.js";
 import { thumbnail } from "./thumbnails.js";
 
@@ -26,11 +26,13 @@ export function mechanismView(mechanism, signal) {
       part("Watch it", "A short run that you can step through and disturb.", form),
       lessons.length > 0 && part("Predict it", "A worked example that asks before it shows.", h("ul", { class: "rows" },
         lessons.map((lesson) => h("li", {}, h("a", { href: lessonLink(lesson.name) }, h("b", {}, lesson.title),
-          h("span", { class: "go" }, "Start the lesson")))))),
+          h("span", { class: "go" }, "Start the example")))))),
       weaknesses.length > 0 && part("Break it", "Each weakness opens the smallest run that was found to show it.",
         weaknessList(mechanism)),
       part("Hunt for a bug", "Random runs with random faults, each checked against all properties.",
-        huntPanel(mechanism, settings, signal))),
+        huntPanel(mechanism, settings, signal)),
+      studies(mechanism, "Measure it", "Experiments, beside the published figures.", "experiment", mechanism.experiments),
+      studies(mechanism, "Explore it", "Every state of a small world.", "world", mechanism.explorations)),
     h("aside", { "aria-label": "Guarantees" },
       part("It promises", "", h("dl", {}, properties.map(({ name, sentence, source }) =>
         [h("dt", {}, name), h("dd", { title: source }, inline(sentence))]))),
@@ -42,6 +44,16 @@ export function mechanismView(mechanism, signal) {
         costs.map(({ name, formula }) => [h("dt", {}, h("code", {}, formula)), h("dd", {}, name)])))),
     h("article", { class: "essay", "aria-label": "How it works" }, h("h2", {}, "How it works"), markdown(essay),
       papers.length > 0 && [h("h3", {}, "Papers"), h("ul", {}, papers.map((paper) => h("li", {}, paper)))]));
+}
+
+/**
+ * @param {Mechanism} mechanism @param {string} title @param {string} subtitle @param {string} key
+ * @param {import("./types.js").Study[]} all
+ */
+function studies({ name: m }, title, subtitle, key, all) {
+  return all.length > 0 && part(title, subtitle, h("ul", { class: "rows" }, all.map(({ name, sentence }) => h("li", {},
+    h("a", { href: studyLink({ m, [key]: name }) }, h("span", {}, h("b", {}, inline(sentence)), h("small", {}, h("code", {}, name))),
+      h("span", { class: "go" }, "Open"))))));
 }
 
 /** @param {string} title @param {string} subtitle @param {Node} content */

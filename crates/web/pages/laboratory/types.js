@@ -6,7 +6,8 @@
  *   origin: "assumption" | "limit" | "bug", source: string }} Weakness
  */
 /**
- * @typedef {Named & { question: string, family: string, aliases: string[], lessons: Named[],
+ * @typedef {Named & { question: string, family: string, chapter: string, aliases: string[],
+ *   lessons: (Named & { section: string })[],
  *   weaknesses: Weakness[] }} Card
  */
 /** @typedef {{ name: string, subject: string, question: string, mechanisms: Card[] }} Family */
@@ -16,20 +17,15 @@
  */
 /**
  * @typedef {Card & { subject: string, essay: string[], notation: string[], survives: string[],
- *   papers: string[],
+ *   papers: string[], experiments: Study[], explorations: Study[],
  *   parameters: Parameter[], properties: { name: string, sentence: string, source: string }[],
  *   costs: { name: string, formula: string }[] }} Mechanism
  */
-/**
- * @typedef {{ prompt: string, before: string, after: string, choices: string[], right: number,
- *   line: number }} Question
- */
+/** @typedef {{ name: string, sentence: string }} Study */
 /** @typedef {{ text: string, silent: boolean, answer: string[] }} Command */
 /** A line of a trace (docs/trace.md). @typedef {Record<string, any>} Line */
 /**
- * @typedef {{ text: string[], commands: Command[], question: Question | null,
- *   explanation: string | null,
- *   before: Line[], after: Line[] }} Stage
+ * @typedef {{ text: string[], commands: Command[], before: Line[], after: Line[] }} Stage
  */
 /**
  * @typedef {Named & { mechanism: Named, next: Named | null, nodes: { id: number, name: string }[],

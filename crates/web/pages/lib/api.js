@@ -82,7 +82,7 @@ export function isCancelled(error) {
 export function explain(error) {
   const text = error instanceof Error ? error.message : String(error);
   // Ids such as n3 and f0 keep their small letter.
-  return text.replace(/^[a-z](?=[a-z]*[ :,])/, (letter) => letter.toUpperCase()).replace(/(?<![.?!])$/, ".");
+  return text.replace(/`([^`]*)`/g, "“$1”").replace(/^[a-z](?=[a-z]*[ :,])/, (letter) => letter.toUpperCase()).replace(/(?<![.?!])$/, ".");
 }
 
 /** @param {string} address @param {RequestInit} options */

@@ -31,3 +31,15 @@ export function duration(nanoseconds) {
 export function list(names) {
   return new Intl.ListFormat("en-GB").format(names);
 }
+
+/**
+ * Long names without the words that they all begin with: "1a-0" for "etcd-prod-eu-west-1a-0".
+ * @param {string[]} names
+ */
+export function shortened(names) {
+  const long = names.filter((name) => name.length > 7);
+  if (long.length < 2) return names;
+  const beginnings = [...long[0].matchAll(/[-._]/g)].map(({ index }) => long[0].slice(0, index + 1));
+  const common = beginnings.findLast((start) => long.every((name) => name.startsWith(start) && name !== start));
+  return common ? names.map((name) => (long.includes(name) ? `…${name.slice(common.length)}` : name)) : names;
+}

@@ -40,7 +40,8 @@ $("#kerberos").addEventListener("click", async () => {
 });
 
 await shell(null);
-const { open, kerberos } = await get("login");
+const { open, kerberos, outage } = await get("login");
+$("#outage").hidden = !outage || open;
 $("#kerberos").hidden = !kerberos;
 if (open) {
   fill($("#why"), "This cluster has no users, so its pages need no login.");

@@ -39,7 +39,7 @@ function show(answer) {
       follower: leader && !errors.some((error) => error.endsWith("no leader")) ? `follows ${leader} in term ${term}`
         : "knows no leader",
     };
-    const complaints = errors.filter((error) => !error.endsWith("no leader")).map((error) => [" ", h("b", {}, `${error}.`)]);
+    const complaints = errors.filter((error) => !error.endsWith("no leader")).map((error) => [" ", h("b", {}, complaint(error))]);
     const version = details && `It runs Synod ${details.version}, and started ${time(details.uptime_ms)} ago. `;
     headline(errors.length ? sign("degraded") : roleIcon(member.role), `${member.name} ${doings[member.role]}`,
       version, `Its id is ${member.id}.`, complaints);
@@ -58,3 +58,15 @@ function show(answer) {
 }
 
 watch(`members/${location.pathname.split("/")[2]}`, show);
+
+/** An error of a member's status as a sentence, with the meaning of an alarm. @param {string} error */
+function complaint(error) {
+  const alarm = /^memberID:\d+ alarm:(\w+)/.exec(error)?.[1];
+  if (alarm === "NOSPACE")
+    return "The alarm NOSPACE is raised: a store has reached its quota, so puts are refused. Compact the history or "
+      + "delete keys, and then disarm the alarm.";
+  if (alarm === "CORRUPT")
+    return "The alarm CORRUPT is raised: the data of one member differs from that of the others. Replace that member, "
+      + "and then disarm the alarm.";
+  return `${error.trim()}.`;
+}

@@ -32,7 +32,7 @@ function reword(head, chapter) {
 /** @param {Head} head @returns {Line[]} */
 export function storyOf(head) {
   const deed = (/** @type {Line} */ { kind, n, text }) =>
-    kind === "role" && n !== null ? text.replace(nameOf(head, n), "") : null;
+    ["role", "turn"].includes(kind) && n !== null ? text.replace(nameOf(head, n), "") : null;
   /** @type {Line[][]} */
   const crowds = [];
   for (const line of head.story.flatMap((chapter) => reword(head, chapter))) {

@@ -98,8 +98,8 @@ let latest = 0;
  */
 export async function moveStretch(around, routine = state.routine) {
   const request = ++latest,
-    { head } = state;
-  const stretch = await fetchStretch(head.run, around, routine);
+    { head, way } = state;
+  const stretch = await (way === null ? fetchStretch(head.run, around, routine) : get(`runs/${head.run}/events`, { way }));
   if (request === latest && head === state.head) update({ stretch, routine });
 }
 

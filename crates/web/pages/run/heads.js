@@ -2,6 +2,7 @@
 // them begins a partition.
 
 import { $, fill, h } from "../lib/dom.js";
+import { shortened } from "../lib/words.js";
 import { openFaultDialog } from "./break.js";
 import { roleTone } from "./ink.js";
 import { goToNode } from "./moves.js";
@@ -20,6 +21,8 @@ let columns = null;
 
 function showRoles() {
   const { head, moment } = state;
+  const members = head.nodes.filter(({ id }) => !isClient(head, id));
+  const short = new Map(shortened(members.map(({ name }) => name)).map((name, i) => [members[i].id, name]));
   for (const [n, button] of buttons) {
     const node = moment?.nodes[n],
       name = nameOf(head, n),
@@ -34,7 +37,7 @@ function showRoles() {
     fill(
       button,
       h("i", { class: "glyph" }, letter),
-      h("b", {}, name),
+      h("b", {}, short.get(n) ?? name),
       h("span", {}, role, role && term && h("em", {}, ", "), term && h("small", {}, term)),
     );
   }

@@ -2,12 +2,14 @@
 
 import { $, fill, h } from "../lib/dom.js";
 import { duration, list, number } from "../lib/words.js";
+import { picturesOf } from "../picture/panel.js";
 import { openFaultDialog } from "./break.js";
-import { logsOf, statesOf } from "./logs.js";
-import { compareWith, pick } from "./moves.js";
+
+import { compareWith, followRequest, pick } from "./moves.js";
 import { branch } from "./open.js";
-import { bare, entryText, fateOf, instant, messageSentence, nameOf } from "./phrases.js";
+import { bare, entryText, fateOf, instant, isListed, messageSentence, nameOf } from "./phrases.js";
 import { canBranch, state, update, watch } from "./state.js";
+import { statesOf } from "./states.js";
 import { attempt, eventLink, icon, refill } from "./widgets.js";
 
 /** @import {Child} from "../lib/dom.js" */
@@ -19,6 +21,12 @@ const EFFECTS = /** @type {Record<string, string>} */ ({
   write: "writes",
   work: "starts work",
 });
+
+/** The most nodes with which a vector clock is written out. */
+const VECTOR_NODES_MAX = 16;
+
+/** Whether the machines have logical clocks, beside which those of the observer would confuse. */
+const hasOwnClock = () => state.head.pictures.some(({ slots }) => slots.some(([name]) => name === "cones"));
 
 /** The event that the next chosen one is to be compared with. @type {number|null} */
 let pinned = null;
@@ -51,7 +59,7 @@ function cause({ step, messages }) {
     return h("p", {}, "The cause is ", eventLink(message.e, `“${bare(message.b)}”`), ` ${from}.`);
   }
   const input = { fire: "the timer", command: "the command", done: "the result" }[step.in];
-  return input && step.b && !step.text.includes(`“${step.b}”`) && h("p", {}, `The cause is ${input} “${step.b}”.`);
+  return input && step.b && step.b !== "()" && !step.text.includes(`“${step.b}”`) && h("p", {}, `The cause is ${input} “${step.b}”.`);
 }
 
 /** @param {Message} message */
@@ -92,7 +100,7 @@ function changes({ step }) {
   const isDetail = (/** @type {string} */ key) =>
     key.includes(".") || ("log" in step.set && ["last", "established"].includes(key));
   const rank = (/** @type {string} */ key) => (key === "role" ? 0 : isDetail(key) ? 2 : 1);
-  const entries = Object.entries(step.set).sort(([a], [b]) => rank(a) - rank(b));
+  const entries = Object.entries(step.set).filter(([key]) => isListed(key)).sort(([a], [b]) => rank(a) - rank(b));
   const rows = entries.map(([key, value]) => {
     const was = step.was[key];
     return h(
@@ -188,7 +196,8 @@ function causalOrder({ step }, order) {
       { class: "cones" },
       parts.map((part) => h("span", {}, h("b", {}, number(order[part])), ` ${part}`)),
     ),
-    h("p", { class: "note" }, "Vector clock ", h("code", {}, `[${order.vector.join(", ")}]`)),
+    !hasOwnClock() && order.vector.length <= VECTOR_NODES_MAX &&
+      h("p", { class: "note" }, "Vector clock ", h("code", {}, state.head.nodes.map(({ name }, i) => `${name}: ${order.vector[i]}`).join(", "))),
     h(
       "button",
       { class: "linkish block", "aria-pressed": String(pinned !== null), onclick: pin },
@@ -202,8 +211,7 @@ function show() {
   if (!moment) return refill($("#inspector"), h("p", {}, "This run has no events yet."));
   const { step, causality } = moment,
     message = [...moment.messages, ...state.stretch.messages].find(({ m }) => m === picked);
-  const logs = logsOf(head, moment),
-    states = statesOf(head, moment);
+  const states = statesOf(head, moment);
   refill(
     $("#inspector"),
     message
@@ -213,19 +221,22 @@ function show() {
             "div",
             { class: "id" },
             h("span", {}, `e${step.e} · ${instant(head, step.t)}`),
-            h("span", {}, `Lamport ${number(step.lamport)}`),
+            !hasOwnClock() && h("span", {}, `Lamport ${number(step.lamport)}`),
           ),
-          h("h2", {}, step.text),
+          h("h2", { class: "told" }, step.text),
           cause(moment),
           head.focus.includes(step.e) &&
             h("p", { class: "decisive" }, icon("flag"), "The violation rests on this step."),
         ],
+    state.way !== null
+      ? h("button", { class: "button follow", onclick: attempt(() => followRequest(null)) }, "Show all requests again")
+      : head.has_logs && !head.filling && (step.id !== undefined || step.out.some(({ k }) => k === "reply")) &&
+        h("button", { class: "button follow", onclick: attempt(() => followRequest(step.e)) }, "Follow this request alone"),
     other !== null && causality?.relation && relation(step.e, other, causality),
     !message && changes(moment),
     sent(moment),
-    logs,
     causality && causalOrder(moment, causality),
-    logs ? folded("The state of all nodes", states) : states && section("All nodes at this moment", states),
+    picturesOf(head).length > 0 ? folded("The state of all nodes", states) : states && section("All nodes at this moment", states),
     canBranch() && h("button", { class: "button break", onclick: () => openFaultDialog() }, "Add a fault here"),
   );
   const sentence = message ? messageSentence(head, message) : step.text;
@@ -235,7 +246,7 @@ function show() {
 
 /** Starts the inspector. */
 export function startInspector() {
-  watch(["moment", "picked", "other", "head"], (changed) => {
+  watch(["moment", "picked", "other", "head", "way"], (changed) => {
     if (changed.has("head")) pinned = null;
     const { cursor, moment, other, picked } = state;
     if (pinned !== null && pinned !== cursor && other === null && picked === null && moment?.step.e === cursor) {

@@ -14,6 +14,7 @@ import { openHelp, startKeys } from "./keys.js";
 import { readLink } from "./link.js";
 import { openLink, openTrace } from "./open.js";
 import { startOverview } from "./overview.js";
+import { startPictures } from "./pictures.js";
 import { startSearch } from "./search.js";
 import { startStage } from "./stage.js";
 import { state, update } from "./state.js";
@@ -99,7 +100,7 @@ async function openAddress() {
   }
   try {
     if (!link.recipe && !link.run && !(await site).sections.includes("lab")) return await showBlank("Open a trace");
-    await openLink(link.recipe || link.run ? link : { ...link, recipe: FIRST_RUN });
+    if (!(await openLink(link.recipe || link.run ? link : { ...link, recipe: FIRST_RUN }))) return;
     keepLink(link.recipe || link.run ? hash : "");
   } catch (error) {
     await showBlank("This run cannot be opened", explain(error));
@@ -122,6 +123,7 @@ readInk();
 addEventListener("theme", readInk);
 for (const start of [
   startStage,
+  startPictures,
   startHeads,
   startDiagram,
   startTable,

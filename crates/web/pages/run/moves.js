@@ -147,3 +147,11 @@ export async function showRoutine(routine) {
 export function clearChoice() {
   update({ picked: null, other: null, cones: false });
 }
+
+/** Shows only the way of the request of an event, or all events again. @param {number|null} way */
+export async function followRequest(way) {
+  const before = state.way;
+  update({ way, following: false });
+  await moveStretch(state.cursor).catch((error) => Promise.reject((update({ way: before }), error)));
+  update({ cones: false, reveal: state.reveal + 1 });
+}

@@ -21,11 +21,14 @@ const SHIFT_MAX = 50e6;
 
 /** Counts the runs that were asked for, so that only the last of them is shown. */
 let latest = 0;
+/** Ends the request for the latest link, and with it the search behind that link. */
+let opening = new AbortController();
 
 /** The event with the point of the run, if the head names one. @param {Head} head */
-function pointOf({ story, focus, roles }) {
+function pointOf({ story, focus, roles, blocked, events }) {
   const violation = story.find(({ kind }) => kind === "violation");
   if (violation) return focus.length > 0 ? focus.at(-1) : violation.e;
+  if (blocked) return events - 1;
   const note = story.find(({ kind }) => kind === "note");
   const fault = story.find(({ kind }) => ["fault", "crash", "loss"].includes(kind));
   const successor = story.find(
@@ -114,6 +117,7 @@ async function present(run, link, { time, request = ++latest } = {}) {
     picked: link.message,
     query: link.query,
     playing: false,
+    way: null,
     reveal: state.reveal + 1,
     cones: link.at !== null && link.message === null && head.focus.length === 0,
     following: head.filling && head.source === "recorded" && link.at === null,
@@ -157,6 +161,7 @@ async function refresh(request) {
     moment,
     picked,
     other: null,
+    way: null,
     following: state.following && head.filling,
     silence: silenceIn(head, stretch),
     reveal: reveal + Number(moved),
@@ -177,30 +182,39 @@ function keepFilling(request) {
  * @param {string} recipe
  * @param {number} depth
  * @param {boolean} preview whether the beginning of a long run is enough at first
+ * @param {AbortSignal} signal
  */
-async function simulate(recipe, depth, preview) {
+async function simulate(recipe, depth, preview, signal) {
   const parts = partsOf(recipe);
   let root = parts.length;
   while (root > parts.length - depth && root > 1 && ["f", "x"].includes(keyOf(parts[root - 1]))) root--;
   /** @type {{run: string}} */
-  let { run } = await send("POST", "runs", { recipe: parts.slice(0, root).join("&"), preview });
+  let { run } = await send("POST", "runs", { recipe: parts.slice(0, root).join("&"), preview }, {}, signal);
   for (const part of parts.slice(root)) {
     const change = keyOf(part) === "f" ? { fault: valueOf(part) } : { without: Number(valueOf(part)) };
-    ({ run } = await send("POST", `runs/${run}/branches`, change));
+    ({ run } = await send("POST", `runs/${run}/branches`, change, {}, signal));
   }
   return run;
 }
 
-/** Opens the run that a link names. @param {Link} link */
+/** Opens the run that a link names. Returns false if another link has come first. @param {Link} link */
 export async function openLink(link) {
   const request = ++latest;
-  const run = link.recipe ? await simulate(link.recipe, link.depth, link.at === null) : link.run;
-  await present(run ?? "", link, { request });
+  opening.abort();
+  const { signal } = (opening = new AbortController());
+  try {
+    const run = link.recipe ? await simulate(link.recipe, link.depth, link.at === null, signal) : link.run;
+    await present(run ?? "", link, { request });
+  } catch (error) {
+    if (!signal.aborted) throw error;
+  }
+  return !signal.aborted;
 }
 
 /** Opens a saved trace. @param {File} file */
 export async function openTrace(file) {
   const request = ++latest;
+  opening.abort();
   const { run } = await send("POST", "runs", { trace: await file.text() });
   await present(run, readLink(""), { request });
 }

@@ -16,7 +16,7 @@ export const isClient = (head, n) => head.source !== "simulated" && nameOf(head,
 export const capital = (text) => text.charAt(0).toUpperCase() + text.slice(1);
 
 /** The unit of all times of a run. @param {Head} head */
-export const unitOf = (head) => (head.end >= 1e10 || head.source === "recorded" ? "s" : "ms");
+export const unitOf = (head) => (head.end >= 1e10 ? "s" : "ms");
 
 /** A time of the run without its unit. @param {Head} head @param {number} t */
 export function clock(head, t) {
@@ -29,6 +29,9 @@ export const instant = (head, t) => `${clock(head, t)} ${unitOf(head)}`;
 
 /** A message without its term, which the band of its sender shows. @param {string} text */
 export const bare = (text) => text.replace(/, term \d+$/, "");
+
+/** Whether an entry is meant for people, and not only for pictures. @param {string} key */
+export const isListed = (key) => !/(^|\.)_/.test(key);
 
 /**
  * An entry of a state, with names for nodes and without Rust's notation.

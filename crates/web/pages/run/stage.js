@@ -64,7 +64,7 @@ function showFacts() {
 
 /** Starts the frame. It must watch the state before the diagram does, which measures it. */
 export function startStage() {
-  const markPane = tabs($("#panes"), { story: "Story", diagram: "Diagram", event: "Event" }, (pane) =>
+  const markPane = tabs($("#panes"), { story: "Story", diagram: "Diagram", picture: "Picture", event: "Event" }, (pane) =>
     update({ pane }),
   );
   const markView = tabs($("#views"), { diagram: "Diagram", table: "Table" }, (view) =>

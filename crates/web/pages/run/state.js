@@ -27,10 +27,16 @@ export const state = {
   /** The reader's own choice for `routine`, if there is one. */
   routineChoice: /** @type {boolean|null} */ (null),
   table: false,
+  /** The room of the picture: beside the diagram, in its place, or there with another branch. */
+  size: /** @type {"small"|"large"|"pair"} */ ("small"),
+  /** The chosen one of the run's pictures. */
+  tab: 0,
   pane: "diagram",
   playing: false,
   /** Whether the cursor moves to the news of a recording. The reader's first move ends this. */
   following: false,
+  /** An event of the request whose way is shown alone. */
+  way: /** @type {number|null} */ (null),
   query: "",
   found: /** @type {Set<number>} */ (new Set()),
   /** The times at the top and the bottom of the diagram. */

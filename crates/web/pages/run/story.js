@@ -22,7 +22,7 @@ let clicked = { index: -1, cursor: -1 };
 /** @param {Line} chapter @param {number} index */
 async function visit({ e, t, kind }, index) {
   update({ pane: "diagram" });
-  const ofStep = ["role", "focus", "loss", "violation"].includes(kind);
+  const ofStep = ["role", "turn", "focus", "loss", "violation"].includes(kind);
   // In a recording, the step after a note may come seconds later.
   await (ofStep ? goTo(e, { cones: kind === "role" }) : goToShown(e, state.head.source === "recorded" ? t : undefined));
   if (kind === "loss")
@@ -36,7 +36,7 @@ function item(chapter, index) {
   const { head } = state,
     { kind, role, text, t, lost, others } = chapter;
   const tone =
-    { role: roleTone(head, role), note: "client", focus: "violation", violation: "violation" }[kind] ?? "fault";
+    { role: roleTone(head, role), turn: "follower", note: "client", focus: "violation", violation: "violation" }[kind] ?? "fault";
   return h(
     "button",
     { "data-kind": kind, "data-tone": tone, onclick: attempt(() => visit(chapter, index)) },

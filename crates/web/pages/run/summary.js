@@ -101,7 +101,7 @@ function finding(head, { property, text }) {
 function verdict(head) {
   // A trace without a verdict may still record a violation.
   const told = head.story.filter(({ kind }) => kind === "violation").map(({ text }) => ({ property: "", text }));
-  const { holds = [], unjudged = [], violated = told } = head.verdict ?? {};
+  const { holds = [], unjudged = [], later = [], violated = told } = head.verdict ?? {};
   if (violated.length > 0) return violated.map((violation) => finding(head, violation));
   if (holds.length + unjudged.length === 0) return null;
   const all = unjudged.length === 0 && holds.length > 1 ? "All " : "";
@@ -116,7 +116,8 @@ function verdict(head) {
       unjudged.length > 0 && `, ${unjudged.length} not judged`,
     ),
     holds.length > 0 && h("p", {}, `In this run: ${holds.join(", ")}.`),
-    unjudged.length > 0 && h("p", {}, `Not judged: ${unjudged.join(", ")}.`),
+    unjudged.length > 0 && h("p", {}, `Not judged in this run: ${unjudged.join(", ")}.`),
+    later.length > 0 && h("p", {}, `A longer run, in which all faults end, shows: ${later.join(", ")}.`),
   );
 }
 
@@ -144,6 +145,7 @@ function show() {
     ),
     head.filling && h("p", { class: "filling" }, h("i"), activity),
     form,
+    head.blocked && h("div", { class: "finding blocked" }, h("h2", {}, icon("blocked"), "The run ends blocked"), h("p", {}, head.blocked)),
     verdict(head),
     head.remarks.map((remark) => h("p", { class: "note" }, remark)),
   );

@@ -17,8 +17,8 @@
  *   same_to: number|null, events: number}} Branch
  */
 /**
- * @typedef {{holds: string[], violated: {property: string, text: string}[], unjudged: string[]}}
- *   Verdict
+ * @typedef {{holds: string[], violated: {property: string, text: string}[], unjudged: string[],
+ *   later?: string[]}} Verdict
  */
 
 /**
@@ -28,7 +28,8 @@
  *   roles: Entries, events: number, start: number, end: number, fingerprint: string|null,
  *   filling: boolean, remarks: string[], fates: Record<string, number>, kinds: string[],
  *   verdict: Verdict|null, focus: number[], faults: Fault[], story: Chapter[],
- *   story_omitted: number,
+ *   story_omitted: number, blocked: string|null, has_logs: boolean,
+ *   pictures: import("../picture/types.js").Picture[],
  *   branches: Branch[], exports: string[]}} Head
  */
 
@@ -37,10 +38,10 @@
  *   lanes: {n: number, spans: {from: number, to: number, role: string|null}[]}[]}} Overview
  */
 
-/** @typedef {{k: string, b?: string, most?: number}} Effect */
+/** @typedef {{k: string, b?: string, to?: number, most?: number}} Effect */
 /**
  * One step of one node.
- * @typedef {{e: number, t: number, n: number, in: string, b: string|null, m?: number,
+ * @typedef {{e: number, t: number, n: number, in: string, b: string|null, m?: number, id?: number,
  *   role: string|null, set: Record<string, string|null>, was: Record<string, string|null>,
  *   weight: string, text: string, lamport: number, out: Effect[], hidden: number}} Step
  */

@@ -23,6 +23,8 @@ impl Run {
             "seed": header.seed, "nodes": nodes, "roles": header.roles,
             "events": self.steps.len(), "start": self.start(), "end": self.end, "fingerprint": self.fingerprint,
             "remarks": self.remarks, "fates": fates, "kinds": self.kinds, "verdict": self.verdict,
+            "blocked": self.blocked, "pictures": self.declared.pictures,
+            "has_logs": self.nodes.iter().any(|node| node.state.contains_key("log")),
             "focus": self.focus, "faults": self.faults, "story": story, "story_omitted": story_omitted,
         })
     }

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
+use super::declared::Declared;
 use super::line::Header;
 
 /// The kinds of inputs, as the trace names them.
@@ -23,6 +24,7 @@ pub(super) const NO_ROLE: char = '·';
 pub(super) struct Run {
     pub text: Bytes,
     pub header: Header,
+    pub declared: Declared,
     pub nodes: Vec<Node>,
     pub steps: Vec<Step>,
     /// In the order of sending.
@@ -37,6 +39,8 @@ pub(super) struct Run {
     pub world: Vec<WorldEvent>,
     pub faults: Vec<Fault>,
     pub remarks: Vec<String>,
+    /// Who waits for whom at the end.
+    pub blocked: Option<String>,
     pub verdict: Value,
     pub focus: Vec<usize>,
     pub fingerprint: Option<String>,

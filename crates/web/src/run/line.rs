@@ -17,6 +17,8 @@ pub(super) struct Header {
     pub nodes: Vec<u64>,
     pub names: BTreeMap<u64, String>,
     pub roles: BTreeMap<char, String>,
+    pub pictures: Value,
+    pub says: Value,
 }
 
 /// Any later line. The fields that are present determine its kind.
@@ -49,6 +51,7 @@ pub(super) struct Line<'a> {
     pub nodes: Vec<u64>,
     pub groups: Vec<Vec<u64>>,
     pub remark: Option<String>,
+    pub blocked: Option<String>,
     pub verdict: Value,
     pub focus: Vec<usize>,
     pub fingerprint: Option<String>,

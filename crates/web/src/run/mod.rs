@@ -5,12 +5,18 @@
 //! not depend on the stamps in the trace.
 
 mod causality;
+mod condition;
+mod declared;
 mod head;
 mod index;
 mod line;
+mod pattern;
+mod pictures;
 mod read;
 mod routes;
 mod search;
 pub(crate) mod store;
 mod story;
+mod turns;
+mod way;
 mod window;

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use serde_json::Value;
 use synod_machine::TRACE_VERSION;
 
+use super::declared::Declared;
 use super::index::{
     DOWN, FATES, Fault, INPUTS, Message, NO_ROLE, Node, RoleChange, Run, Step, Weight, WorldEvent,
 };
@@ -17,6 +18,10 @@ use crate::Error;
 const TRACE_BYTES_MAX: usize = 1 << 30;
 /// The most kinds of messages; further ones are counted as the last.
 const KINDS_MAX: usize = 256;
+/// The longest line. A parsed line takes many times its size in memory.
+const LINE_BYTES_MAX: usize = 4 << 20;
+/// The most nodes.
+const NODES_MAX: usize = 2_048;
 
 /// The state while reading.
 #[derive(Default)]
@@ -64,6 +69,12 @@ impl Run {
                 |problem: String| Error::bad(format!("line {number}: {problem}")).with("line", number);
             match &mut reader {
                 _ if line.is_empty() => {}
+                _ if line.len() > LINE_BYTES_MAX => {
+                    let (most, found) = (LINE_BYTES_MAX >> 20, line.len());
+                    return Err(located(format!(
+                        "expected a line of at most {most} MiB, found {found} bytes"
+                    )));
+                }
                 None => reader = Some(Reader::begin(line).map_err(located)?),
                 Some(reader) => match serde_json::from_str(line) {
                     Ok(parsed) => {
@@ -100,21 +111,30 @@ impl Reader {
                     .to_owned());
             }
         }
-        let ids = header.nodes.clone();
-        let mut reader = Reader { run: Run { header, ..Run::default() }, ..Reader::default() };
+        let (ids, declared) = (header.nodes.clone(), Declared::read(&header.pictures, &header.says));
+        let omitted = format!(
+            "Pictures or sentences that are malformed or beyond the limits are left out: {}.",
+            declared.omitted
+        );
+        let remarks = (declared.omitted > 0).then_some(omitted).into_iter().collect();
+        let mut reader =
+            Reader { run: Run { header, declared, remarks, ..Run::default() }, ..Reader::default() };
         for id in ids {
-            reader.node(id);
+            reader.node(id)?;
         }
         Ok(reader)
     }
 
     /// The position of a node. One that the header omits is added.
-    fn node(&mut self, id: u64) -> usize {
-        *self.node_positions.entry(id).or_insert_with(|| {
+    fn node(&mut self, id: u64) -> Result<usize, String> {
+        if self.last.len() == NODES_MAX && !self.node_positions.contains_key(&id) {
+            return Err(format!("expected at most {NODES_MAX} nodes, found more"));
+        }
+        Ok(*self.node_positions.entry(id).or_insert_with(|| {
             self.run.nodes.push(Node { id, name: self.run.name(id), ..Node::default() });
             self.last.push(None);
             self.last.len() as u32 - 1
-        }) as usize
+        }) as usize)
     }
 
     fn add(&mut self, mut line: Line<'_>, range: Range<u32>) -> Result<(), String> {
@@ -125,9 +145,10 @@ impl Reader {
         if !line.fate.is_empty() {
             self.fate(&line);
         } else if let Some(kind) = line.w.take() {
-            self.world(kind, line);
+            self.world(kind, line)?;
         } else {
             self.run.remarks.extend(line.remark);
+            self.run.blocked = line.blocked.or(self.run.blocked.take());
             self.run.focus.extend(line.focus);
             self.run.fingerprint = line.fingerprint.or(self.run.fingerprint.take());
             if line.verdict.is_object() {
@@ -145,7 +166,7 @@ impl Reader {
                 line.e
             ));
         }
-        let position = self.node(line.n.ok_or("expected the node of the step in `n`")?);
+        let position = self.node(line.n.ok_or("expected the node of the step in `n`")?)?;
         let run = &mut self.run;
         // Windows and spans rely on times that never fall.
         let time = line.t.max(run.steps.last().map_or(0, |step| step.time));
@@ -203,7 +224,7 @@ impl Reader {
     }
 
     fn send(&mut self, send: &Item<'_>, step: usize, time: u64) -> Result<(), String> {
-        self.node(send.to);
+        self.node(send.to)?;
         let run = &mut self.run;
         let id = send.m.ok_or("expected the id of the message in `m`")?;
         if run.message_positions.insert(id, run.messages.len() as u32).is_some() {
@@ -239,10 +260,10 @@ impl Reader {
         message.reason = (!line.by.is_empty()).then(|| intern(&mut run.reasons, &line.by));
     }
 
-    fn world(&mut self, kind: String, line: Line<'_>) {
+    fn world(&mut self, kind: String, line: Line<'_>) -> Result<(), String> {
         let next = self.run.steps.len();
         if let (Some(id), "crash" | "lost") = (line.n, kind.as_str()) {
-            let node = self.node(id);
+            let node = self.node(id)?;
             // A state "after step e" is the state before the world's next event.
             self.run.nodes[node].roles.push(RoleChange { steps: next + 1, time: line.t, role: DOWN });
         }
@@ -274,6 +295,7 @@ impl Reader {
             _ => {}
         }
         self.run.world.push(WorldEvent { w: kind, t: line.t, n: line.n, what: line.what, e: next, fault });
+        Ok(())
     }
 
     fn finish(self, text: Bytes) -> Run {

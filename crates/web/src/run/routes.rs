@@ -6,7 +6,8 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::index::Run;
-use super::store::{Open, Runs};
+use super::store::{Open, RECIPE_BYTES_MAX, Runs};
+use super::turns::Visitor;
 use crate::{Answer, Error, File, Recipe, Reply, Request, Routes, blocking};
 
 /// The largest request, which is a trace inside JSON.
@@ -16,7 +17,21 @@ const BUCKETS_MAX: usize = 10_000;
 
 impl Routes for Runs {
     fn answer(self: Arc<Self>, request: Request) -> Answer {
-        Box::pin(blocking(move || self.respond(&request)))
+        Box::pin(async move {
+            // The server drops this future when the browser leaves.
+            let (visitor, _presence) = Visitor::new();
+            blocking(move || self.respond(&request, &visitor)).await
+        })
+    }
+
+    /// Simulations take turns of their own. A small `POST` has a recipe or a branch, and a question
+    /// can be about a run that is closed or incomplete.
+    fn needs_turn(&self, request: &Request) -> bool {
+        match (request.route(), [request.parameter("a"), request.parameter("b")]) {
+            (("POST", _), _) => request.body.len() > RECIPE_BYTES_MAX,
+            ((_, path), _) if path.len() > 1 => self.is_complete(path[1]),
+            (_, sides) => sides.into_iter().flatten().all(|id| self.is_complete(id)),
+        }
     }
 
     fn body_bytes_max(&self) -> usize {
@@ -30,18 +45,20 @@ impl Routes for Runs {
 }
 
 impl Runs {
-    fn respond(self: &Arc<Self>, request: &Request) -> Result<Reply, Error> {
+    fn respond(self: &Arc<Self>, request: &Request, visitor: &Visitor) -> Result<Reply, Error> {
         let (method, path) = request.route();
         let answer = match (method, &path[..]) {
-            ("POST", ["runs"]) => json!({ "run": self.create(request.json()?)? }),
-            ("GET", ["runs", id]) => self.head(&self.open(id)?),
-            ("POST", ["runs", id, "branches"]) => self.add_branch(&self.whole(id)?, &request.json()?)?,
-            ("GET", ["runs", id, "export"]) => {
-                return self.export(&self.whole(id)?, request).map(Reply::file);
+            ("POST", ["runs"]) => json!({ "run": self.create(request.json()?, visitor)? }),
+            ("GET", ["runs", id]) => self.head(&self.open(id, visitor)?),
+            ("POST", ["runs", id, "branches"]) => {
+                self.add_branch(&self.whole(id, visitor)?, &request.json()?, visitor)?
             }
-            ("GET", ["runs", id, question]) => ask(&self.open(id)?.run, question, request)?,
+            ("GET", ["runs", id, "export"]) => {
+                return self.export(&self.whole(id, visitor)?, request).map(Reply::file);
+            }
+            ("GET", ["runs", id, question]) => ask(&self.open(id, visitor)?.run, question, request)?,
             ("GET", ["compare"]) => {
-                let side = |name| self.whole(request.parameter(name).ok_or_else(|| missing(name))?);
+                let side = |name| self.whole(request.parameter(name).ok_or_else(|| missing(name))?, visitor);
                 compare(&side("a")?.run, &side("b")?.run)
             }
             _ => return Err(request.unknown()),
@@ -49,11 +66,11 @@ impl Runs {
         Ok(Reply::json(answer))
     }
 
-    fn create(self: &Arc<Self>, mut body: Value) -> Result<String, Error> {
+    fn create(self: &Arc<Self>, mut body: Value, visitor: &Visitor) -> Result<String, Error> {
         match (body.get_mut("trace").map(Value::take), body["recipe"].as_str()) {
             (Some(Value::String(trace)), None) => self.import(trace),
-            (None, Some(recipe)) if body["preview"] == true => self.start(Recipe::parse(recipe)),
-            (None, Some(recipe)) => self.simulate(&Recipe::parse(recipe)),
+            (None, Some(recipe)) if body["preview"] == true => self.start(Recipe::parse(recipe), visitor),
+            (None, Some(recipe)) => self.make(&Recipe::parse(recipe), visitor).map(|open| open.id),
             _ => Err(Error::bad("expected either `recipe` or `trace`, as a string")),
         }
     }
@@ -71,13 +88,13 @@ impl Runs {
         head
     }
 
-    fn add_branch(&self, parent: &Open, body: &Value) -> Result<Value, Error> {
+    fn add_branch(&self, parent: &Open, body: &Value, visitor: &Visitor) -> Result<Value, Error> {
         let run = &parent.run;
         let at = |time: u64, fault: &str| {
             format!("at {}.{:09}s {fault}", time / 1_000_000_000, time % 1_000_000_000)
         };
         if let Some(id) = body["without"].as_u64() {
-            return self.branch(parent, ("x", id.to_string()), format!("without f{id}"));
+            return self.branch(parent, ("x", id.to_string()), format!("without f{id}"), visitor);
         }
         let line = match (body["lose"].as_u64(), body["after"].as_u64(), body["fault"].as_str()) {
             (Some(id), ..) => {
@@ -94,7 +111,7 @@ impl Runs {
             _ => return Err(Error::bad("expected `fault`, `lose` or `without`")),
         };
         let change = describe_change(run, &line);
-        self.branch(parent, ("f", line), change)
+        self.branch(parent, ("f", line), change, visitor)
     }
 
     fn export(&self, open: &Open, request: &Request) -> Result<File, Error> {
@@ -131,6 +148,9 @@ fn ask(run: &Run, question: &str, request: &Request) -> Result<Value, Error> {
     let at = || step(run, request.number("at")?.ok_or_else(|| missing("at"))?);
     Ok(match question {
         "overview" => run.overview(request.number("buckets")?.unwrap_or(1_000).clamp(1, BUCKETS_MAX)),
+        "events" if request.parameter("way").is_some() => {
+            run.window_of(&run.way(step(run, request.number("way")?.unwrap_or_default())?)?)
+        }
         "events" => {
             let with_routine = request.parameter("routine") != Some("no");
             let range = match request.number("around")? {
@@ -140,6 +160,15 @@ fn ask(run: &Run, question: &str, request: &Request) -> Result<Value, Error> {
                 None => request.number("from")?.unwrap_or(0)..request.number("to")?.unwrap_or(usize::MAX),
             };
             run.window(range, with_routine)
+        }
+        "series" => match (request.parameter("entry"), request.parameter("count")) {
+            (Some(pattern), None) => run.series(pattern),
+            (None, Some(when)) => run.count(when),
+            _ => return Err(Error::bad("expected either `entry` or `count`")),
+        },
+        "event" => {
+            let time: u64 = request.number("t")?.ok_or_else(|| missing("t"))?;
+            json!({ "e": run.steps.partition_point(|step| step.time <= time).saturating_sub(1) })
         }
         "state" => json!({ "nodes": run.states(at()? + 1) }),
         "causality" => {

@@ -1,12 +1,14 @@
 //! [`Runs`]: the runs that are open, and the recipes from which closed ones are made again.
 
 use std::collections::VecDeque;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, mpsc};
 
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::index::Run;
+use super::turns::{Gate, Simulations, Visitor, left};
 use crate::recipe::digest;
 use crate::{Error, Recipe, Simulator};
 
@@ -17,7 +19,7 @@ const OPEN_BYTES_MAX: usize = 256 << 20;
 /// The most recipes that are remembered.
 const RECIPES_MAX: usize = 1_000;
 /// The longest recipe, in bytes.
-const RECIPE_BYTES_MAX: usize = 256 << 10;
+pub(super) const RECIPE_BYTES_MAX: usize = 256 << 10;
 
 /// The origin of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -37,6 +39,7 @@ pub enum Source {
 pub struct Runs {
     simulator: OnceLock<Arc<dyn Simulator>>,
     kept: Mutex<Kept>,
+    simulations: Simulations,
 }
 
 #[derive(Default)]
@@ -45,8 +48,8 @@ struct Kept {
     open: VecDeque<Open>,
     /// A parent comes before its branches.
     recipes: VecDeque<Simulated>,
-    /// The runs that are being simulated, each with a lock that its simulation holds.
-    making: Vec<(String, Arc<Mutex<()>>)>,
+    /// The runs that are being simulated.
+    making: Vec<(String, Arc<Gate>)>,
 }
 
 #[derive(Clone)]
@@ -97,33 +100,40 @@ impl Runs {
     /// # Errors
     /// The simulator's error, or 404 if the site has no simulator.
     pub fn simulate(&self, recipe: &Recipe) -> Result<String, Error> {
-        self.make(recipe).map(|open| open.id)
+        self.make(recipe, &Visitor::default()).map(|open| open.id)
     }
 
     /// Like [`Runs::simulate`], but returns as soon as the beginning of a long run can be shown.
-    pub(super) fn start(self: &Arc<Self>, recipe: Recipe) -> Result<String, Error> {
+    pub(super) fn start(self: &Arc<Self>, recipe: Recipe, visitor: &Visitor) -> Result<String, Error> {
         let id = recipe.id();
         if self.lock().touch(&id).is_some() {
             return Ok(id);
         }
-        let (runs, (sender, receiver)) = (self.clone(), mpsc::channel());
+        let (runs, visitor, (sender, receiver)) = (self.clone(), visitor.clone(), mpsc::channel());
         tokio::task::spawn_blocking(move || {
             let preview = |lines: &str| {
                 let Ok(run) = Run::read(lines.to_owned()) else { return };
+                // The page that shows the beginning asks for the rest in later requests.
+                runs.lock().gate(&recipe.id()).add(Visitor::default());
                 runs.lock().insert(Open::simulated(&recipe, run, true));
                 drop(sender.send(Ok(())));
             };
-            drop(sender.send(runs.make_with_preview(&recipe, &preview).map(drop)));
+            drop(sender.send(runs.make_with_preview(&recipe, &preview, &visitor).map(drop)));
         });
         receiver.recv().unwrap_or_else(|_| Err(Error::new(500, "the simulation has panicked")))?;
         Ok(id)
     }
 
+    /// Whether the run with this id is open, and needs no more simulation.
+    pub(super) fn is_complete(&self, id: &str) -> bool {
+        self.lock().open.iter().any(|open| open.id == id && !(open.is_filling && open.recipe.is_some()))
+    }
+
     /// The run with this id, after its simulation has ended.
-    pub(super) fn whole(&self, id: &str) -> Result<Open, Error> {
-        let open = self.open(id)?;
+    pub(super) fn whole(&self, id: &str, visitor: &Visitor) -> Result<Open, Error> {
+        let open = self.open(id, visitor)?;
         match &open.recipe {
-            Some(recipe) if open.is_filling => self.make(recipe),
+            Some(recipe) if open.is_filling => self.make(recipe, visitor),
             _ => Ok(open),
         }
     }
@@ -138,7 +148,7 @@ impl Runs {
     }
 
     /// The run with this id. A closed one is simulated again.
-    pub(super) fn open(&self, id: &str) -> Result<Open, Error> {
+    pub(super) fn open(&self, id: &str, visitor: &Visitor) -> Result<Open, Error> {
         let mut kept = self.lock();
         if let Some(open) = kept.touch(id) {
             return Ok(open);
@@ -146,14 +156,19 @@ impl Runs {
         let recipe = kept.find(id).map(|simulated| simulated.recipe.clone());
         drop(kept);
         let gone = "the server keeps only its latest runs, and none after a restart";
-        self.make(&recipe.ok_or_else(|| Error::new(404, format!("there is no run {id}: {gone}")))?)
+        self.make(&recipe.ok_or_else(|| Error::new(404, format!("there is no run {id}: {gone}")))?, visitor)
     }
 
-    fn make(&self, recipe: &Recipe) -> Result<Open, Error> {
-        self.make_with_preview(recipe, &|_| {})
+    pub(super) fn make(&self, recipe: &Recipe, visitor: &Visitor) -> Result<Open, Error> {
+        self.make_with_preview(recipe, &|_| {}, visitor)
     }
 
-    fn make_with_preview(&self, recipe: &Recipe, preview: &dyn Fn(&str)) -> Result<Open, Error> {
+    fn make_with_preview(
+        &self,
+        recipe: &Recipe,
+        preview: &dyn Fn(&str),
+        visitor: &Visitor,
+    ) -> Result<Open, Error> {
         let (id, bytes) = (recipe.id(), recipe.to_string().len());
         if bytes > RECIPE_BYTES_MAX {
             return Err(Error::new(
@@ -163,11 +178,18 @@ impl Runs {
         }
         // A page sends several requests at once, and only the first one should simulate.
         let gate = self.lock().gate(&id);
-        let _turn = gate.lock().unwrap_or_else(PoisonError::into_inner);
+        let _turn = gate.enter(visitor)?;
         if let Some(open) = self.lock().touch(&id).filter(|open| !open.is_filling) {
             return Ok(open);
         }
-        let run = self.simulator()?.simulate_with_preview(recipe, preview).and_then(Run::read);
+        let (_place, is_abandoned) = (self.simulations.begin(|| gate.is_wanted())?, AtomicBool::new(false));
+        // A visitor who comes later must not get a run that was cut short.
+        let is_wanted = || {
+            !is_abandoned.fetch_or(!gate.is_wanted(), Ordering::Relaxed)
+                && !is_abandoned.load(Ordering::Relaxed)
+        };
+        let trace = self.simulator()?.simulate_while(recipe, preview, &is_wanted);
+        let run = if is_abandoned.into_inner() { Err(left()) } else { trace.and_then(Run::read) };
         let mut kept = self.lock();
         // The preview of a failed simulation would never end.
         kept.open.retain(|open| open.id != id);
@@ -191,10 +213,11 @@ impl Runs {
         parent: &Open,
         (key, value): (&str, String),
         change: String,
+        visitor: &Visitor,
     ) -> Result<Value, Error> {
         let recipe = parent.recipe.clone().ok_or_else(|| Error::bad("only a simulated run can branch"))?;
         let recipe = recipe.with(key, value);
-        let child = self.make(&recipe)?;
+        let child = self.make(&recipe, visitor)?;
         let same_to = parent.run.common_steps(&child.run);
         if let Some(simulated) = self.lock().recipes.iter_mut().find(|simulated| simulated.id == child.id) {
             simulated.branch = Some(Branch { parent: parent.id.clone(), change, same_to });
@@ -251,12 +274,12 @@ impl Kept {
         Some(open)
     }
 
-    fn gate(&mut self, id: &str) -> Arc<Mutex<()>> {
+    fn gate(&mut self, id: &str) -> Arc<Gate> {
         self.making.retain(|(_, gate)| Arc::strong_count(gate) > 1);
         if let Some((_, gate)) = self.making.iter().find(|(other, _)| other == id) {
             return gate.clone();
         }
-        let gate = Arc::<Mutex<()>>::default();
+        let gate = Arc::<Gate>::default();
         self.making.push((id.to_owned(), gate.clone()));
         gate
     }

@@ -3,13 +3,15 @@
 use serde::Serialize;
 use serde_json::Value;
 
-use super::index::{DOWN, NO_ROLE, Run};
+use super::index::{DOWN, NO_ROLE, Run, Weight};
 
 /// The most moments in a story.
 const MOMENTS_MAX: usize = 200;
 /// The kinds of moments. A story that is too long keeps the earlier kinds.
-const KINDS: [&str; 9] =
-    ["violation", "focus", "note", "fault", "crash", "fault end", "start", "loss", "role"];
+const KINDS: [&str; 10] =
+    ["violation", "focus", "note", "fault", "crash", "fault end", "start", "loss", "role", "turn"];
+/// The most steps that are read in search of turning points, apart from changes of roles.
+const SEARCHED_MAX: usize = 10_000;
 
 /// One line of the story.
 #[derive(Serialize)]
@@ -24,12 +26,13 @@ pub(super) struct Moment {
 }
 
 impl Run {
-    /// One sentence about a step, whose parsed input is `input`.
-    pub(super) fn sentence(&self, step: usize, input: &Value) -> String {
-        if let Some(sentence) = self.role_sentence(step) {
+    /// One sentence about a step, whose parsed line is `line`.
+    pub(super) fn sentence(&self, step: usize, line: &Value) -> String {
+        let declared = self.declared_sentence(step, line).map(|(sentence, _)| sentence);
+        if let Some(sentence) = declared.or_else(|| self.role_sentence(step)) {
             return sentence;
         }
-        let name = &self.node(step).name;
+        let (name, input) = (&self.node(step).name, &line["in"]);
         let body = input["b"].as_str().unwrap_or_default();
         let other = |field: &str| self.name(input[field].as_u64().unwrap_or_default());
         match input["k"].as_str().unwrap_or_default() {
@@ -61,8 +64,11 @@ impl Run {
         Some(match (old, new, node.value("term", step + 1)) {
             (_, Some("leader"), Some(term)) => format!("{name} leads term {term}"),
             (Some("leader"), Some("follower"), Some(term)) => format!("{name} steps down in term {term}"),
-            (_, Some(new), Some(term)) => format!("{name} {} in term {term}", predicate(new)),
-            (_, Some(new), None) => format!("{name} {}", predicate(new)),
+            (_, Some(new @ ("follower" | "candidate" | "pre-candidate" | "learner")), Some(term)) => {
+                format!("{name} is a {new} in term {term}")
+            }
+            (_, Some(new), Some(term)) => format!("{name} enters the state “{new}” in term {term}"),
+            (_, Some(new), None) => format!("{name} enters the state “{new}”"),
             (_, None, _) if role == NO_ROLE => format!("{name} leaves the state “{}”", old?),
             (_, None, _) => format!("{name} takes the role {role}"),
         })
@@ -75,12 +81,26 @@ impl Run {
             let step = &self.steps[e];
             Moment { e, t: step.time, n: Some(self.node(e).id), kind, role: Some(step.role), text }
         };
-        moments.extend(
-            self.focus.iter().map(|e| of_step(*e, "focus", self.sentence(*e, &self.parse(*e)["in"]))),
-        );
+        moments.extend(self.focus.iter().map(|e| of_step(*e, "focus", self.sentence(*e, &self.parse(*e)))));
         let changes = self.nodes.iter().flat_map(|node| &node.roles).filter(|change| change.role != DOWN);
-        let steps = changes.map(|change| change.steps - 1).filter(|e| self.focus.binary_search(e).is_err());
-        moments.extend(steps.filter_map(|e| Some(of_step(e, "role", self.role_sentence(e)?))));
+        let mut steps: Vec<(usize, &str)> = changes.map(|change| (change.steps - 1, "role")).collect();
+        let has_turning_points = self.declared.has_turning_points();
+        if has_turning_points {
+            let shown = (0..self.steps.len()).filter(|e| self.steps[*e].weight != Weight::Routine);
+            steps.truncate(SEARCHED_MAX);
+            steps.extend(shown.take(SEARCHED_MAX).map(|e| (e, "turn")));
+            steps.sort_unstable();
+            steps.dedup_by_key(|(e, _)| *e);
+        }
+        for (e, kind) in steps.into_iter().filter(|(e, _)| self.focus.binary_search(e).is_err()) {
+            let text = match has_turning_points {
+                true => {
+                    self.declared_sentence(e, &self.parse(e)).and_then(|(text, turns)| turns.then_some(text))
+                }
+                false => self.role_sentence(e),
+            };
+            moments.extend(text.map(|text| of_step(e, kind, text)));
+        }
         // Other faults lose many messages, and the list of faults counts them.
         let drops: Vec<u64> =
             self.faults.iter().filter(|fault| fault.kind == "drop").map(|fault| fault.id).collect();
@@ -146,19 +166,5 @@ impl Run {
     fn partition_sentence(&self, groups: &[Vec<u64>]) -> String {
         let names = |group: &Vec<u64>| group.iter().map(|id| self.name(*id)).collect::<Vec<_>>().join(", ");
         format!("A partition separates {}", groups.iter().map(names).collect::<Vec<_>>().join(" from "))
-    }
-}
-
-/// The name of a role as the rest of a sentence: "is in doubt", "knows the value", "is a member".
-fn predicate(role: &str) -> String {
-    let first = role.split(' ').next().unwrap_or_default();
-    let is_adjective = ["ing", "ed", "ive", "ous"].iter().any(|end| first.ends_with(end));
-    match first {
-        "in" | "at" | "stratum" | "up" | "down" | "idle" | "ready" => format!("is {role}"),
-        "decided" | "joined" => format!("has {role}"),
-        _ if is_adjective => format!("is {role}"),
-        _ if first == "will" || first.ends_with('s') => role.to_owned(),
-        _ if role.starts_with(['a', 'e', 'i', 'o']) => format!("is an {role}"),
-        _ => format!("is a {role}"),
     }
 }

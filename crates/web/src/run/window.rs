@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use serde_json::{Map, Value, json};
 
-use super::index::{FATES, Run, Weight};
+use super::index::{FATES, Message, Run, Weight, WorldEvent};
 
 /// The most events in one window.
 const EVENTS_MAX: usize = 5_000;
@@ -18,6 +18,26 @@ impl Run {
         let is_shown = |step: &usize| with_routine || self.steps[*step].weight != Weight::Routine;
         let shown: Vec<usize> = (from..to).filter(is_shown).take(EVENTS_MAX).collect();
         let end = shown.get(EVENTS_MAX - 1).map_or(to.max(from), |last| last + 1);
+        self.window_with(from..end, &shown, &|_| true)
+    }
+
+    /// Some steps of the whole run, with only the messages among them.
+    pub(super) fn window_of(&self, steps: &BTreeSet<usize>) -> Value {
+        let is_inside = |message: &Message| {
+            [Some(message.step), message.received]
+                .iter()
+                .all(|step| step.is_some_and(|step| steps.contains(&(step as usize))))
+        };
+        let shown: Vec<usize> = steps.iter().copied().take(EVENTS_MAX).collect();
+        let mut window = self.window_with(0..self.steps.len(), &shown, &is_inside);
+        let (first, last) = (shown.first().copied().unwrap_or(0), shown.last().copied().unwrap_or(0));
+        let is_near = |event: &&WorldEvent| event.w != "note" && (first..=last).contains(&event.e);
+        window["world"] = json!(self.world.iter().filter(is_near).collect::<Vec<_>>());
+        window
+    }
+
+    fn window_with(&self, range: Range<usize>, shown: &[usize], has: &dyn Fn(&Message) -> bool) -> Value {
+        let (from, end, total) = (range.start, range.end, self.steps.len());
         let lines: BTreeMap<usize, Value> = shown.iter().map(|step| (*step, self.parse(*step))).collect();
         // For each node, the number of steps whose changes the page has been given.
         let mut known = vec![from; self.nodes.len()];
@@ -31,6 +51,7 @@ impl Run {
             events.push(event);
             messages.extend(self.sent(*step).chain(self.steps[*step].cause.map(|cause| cause as usize)));
         }
+        messages.retain(|message| has(&self.messages[*message]));
         let messages: Vec<Value> =
             messages.into_iter().map(|message| self.message(message, &lines)).collect();
         // The events of the world after the last step belong to the last window.
@@ -68,7 +89,7 @@ impl Run {
         let mut event = json!({
             "e": number, "t": step.time, "n": node.id, "in": input["k"], "b": input["b"].as_str().unwrap_or_default(),
             "role": step.role, "set": set, "was": was, "weight": step.weight, "lamport": step.lamport,
-            "text": self.sentence(number, input), "out": line["out"].as_array().unwrap_or(&Vec::new()),
+            "text": self.sentence(number, line), "out": line["out"].as_array().unwrap_or(&Vec::new()),
         });
         for field in ["m", "from", "id", "ticket", "peer", "up"] {
             if let Some(value) = input.get(field) {

@@ -10,11 +10,11 @@ use synod_web::{Error, Method, Recipe, Request, Routes as _, Runs, Site, Source}
 
 use crate::traces::{ELECTION, Player};
 
-struct Api(Arc<Runs>, tokio::runtime::Runtime);
+pub struct Api(Arc<Runs>, tokio::runtime::Runtime);
 
 impl Api {
     /// A site with this trace as the run `r`.
-    fn of(site: Site, trace: &str) -> Api {
+    pub fn of(site: Site, trace: &str) -> Api {
         site.runs().publish("r", Source::Trace, trace.to_owned(), false).expect("a valid trace");
         Api(site.runs(), tokio::runtime::Builder::new_current_thread().build().expect("a runtime"))
     }
@@ -24,12 +24,12 @@ impl Api {
         Ok(self.1.block_on(self.0.clone().answer(request))?.into_json().expect("JSON"))
     }
 
-    fn get(&self, target: &str) -> Value {
+    pub fn get(&self, target: &str) -> Value {
         self.call(Method::GET, &format!("/api/{target}"), &Value::Null).expect(target)
     }
 }
 
-fn column(rows: &Value, field: &str) -> Value {
+pub fn column(rows: &Value, field: &str) -> Value {
     rows.as_array().expect("a list").iter().map(|row| row[field].clone()).collect()
 }
 

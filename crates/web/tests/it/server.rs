@@ -5,7 +5,10 @@ use std::net::{SocketAddr, TcpStream};
 use std::sync::Arc;
 
 use serde_json::json;
-use synod_web::{Admission, Answer, Error, Options, Reply, Request, Routes, Section, Site, serve};
+use synod_web::{
+    Admission, Answer, Error, File, Options, Recipe, Reply, Request, Routes, Section, Simulator, Site,
+    Source, serve,
+};
 use tokio::runtime::Runtime;
 use tokio::sync::mpsc;
 
@@ -140,4 +143,61 @@ fn only_the_sites_own_pages_are_served() {
     assert!(response.contains("content-encoding: gzip"));
     let etag = response.lines().find_map(|line| line.strip_prefix("etag: ")).expect("an ETag");
     assert_eq!(server.status("GET /static/base.css", &[&format!("if-none-match: {etag}")]), 304);
+}
+
+/// Simulates until nobody waits any more, and reports its beginning and its end.
+struct Endless(std::sync::mpsc::Sender<&'static str>);
+
+impl Simulator for Endless {
+    fn simulate(&self, _: &Recipe) -> Result<String, Error> {
+        Err(Error::bad("expected a call of simulate_while"))
+    }
+
+    fn simulate_while(
+        &self,
+        _: &Recipe,
+        _: &dyn Fn(&str),
+        is_wanted: &(dyn Fn() -> bool + Sync),
+    ) -> Result<String, Error> {
+        self.0.send("begun").expect("the test waits");
+        while is_wanted() {
+            std::thread::yield_now();
+        }
+        let _ = self.0.send("ended");
+        Ok(crate::traces::ELECTION.to_owned())
+    }
+
+    fn forms(&self, _: Option<&Recipe>) -> Vec<&'static str> {
+        Vec::new()
+    }
+
+    fn export(&self, form: &str, _: Option<&Recipe>, _: &str, _: &str) -> Result<File, Error> {
+        Err(Error::bad(format!("there is no form {form}")))
+    }
+}
+
+// Guarantee (pages): Visitors who wait for a simulation delay no other page.
+#[test]
+fn waiting_for_a_simulation_takes_no_turn_and_leaving_ends_it() {
+    let (runtime, (sender, news)) = (Runtime::new().expect("a runtime"), std::sync::mpsc::channel());
+    let listener = runtime.block_on(tokio::net::TcpListener::bind("127.0.0.1:0")).expect("a port");
+    let address = listener.local_addr().expect("an address");
+    let site = Site::new().simulator(Arc::new(Endless(sender)));
+    site.runs().publish("r", Source::Trace, crate::traces::ELECTION.to_owned(), false).expect("a trace");
+    runtime.spawn(serve(listener, site, Options::default()));
+    let send = |start: &str, body: &str| {
+        let (mut stream, length) = (TcpStream::connect(address).expect("it listens"), body.len());
+        let head = format!("Host: localhost\r\nOrigin: http://localhost\r\nContent-Length: {length}");
+        write!(stream, "{start} HTTP/1.1\r\n{head}\r\n\r\n{body}").expect("it reads");
+        stream
+    };
+    let visitors: Vec<_> = (0..12).map(|_| send("POST /api/runs", r#"{"recipe":"m=slow"}"#)).collect();
+    let next = || news.recv_timeout(std::time::Duration::from_secs(60));
+    assert_eq!(next(), Ok("begun"));
+    let (mut status, other) = (String::new(), send("GET /api/runs/r/state?at=1", ""));
+    other.set_read_timeout(Some(std::time::Duration::from_secs(60))).expect("a timeout");
+    BufReader::new(other).read_line(&mut status).expect("an answer");
+    assert!(status.contains("200"), "{status}");
+    drop(visitors);
+    assert_eq!(next(), Ok("ended"));
 }

@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 use std::fmt;
 use std::time::Duration;
 
-use synod_machine::{NodeId, Wall};
+use synod_machine::{NodeId, Picture, Sentence, View, Wall};
 use synod_protocols::clocks::{
     HybridClock, HybridTimestamp, LamportClock, LogicalClock, VectorClock, VersionVector,
 };
@@ -28,12 +28,20 @@ pub struct AllStamps {
     hybrid: HybridTimestamp,
 }
 
-impl fmt::Debug for AllStamps {
-    /// `C 10, V {n1:7 n3:7}, l 38.9+2`: `l` in milliseconds since the last full second, and `c`.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl AllStamps {
+    /// `38.9+2`: `l` in milliseconds since the last full second, and `c`.
+    fn hybrid_text(&self) -> String {
         let millis = f64::from(self.hybrid.logical().subsec_micros()) / 1e3;
-        write!(f, "C {}, V {}, l {millis:.1}", self.lamport, self.vector)?;
-        if self.hybrid.counter() == 0 { Ok(()) } else { write!(f, "+{}", self.hybrid.counter()) }
+        match self.hybrid.counter() {
+            0 => format!("{millis:.1}"),
+            counter => format!("{millis:.1}+{counter}"),
+        }
+    }
+}
+
+impl fmt::Debug for AllStamps {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "C {}, V {}, l {}", self.lamport, self.vector, self.hybrid_text())
     }
 }
 
@@ -47,6 +55,27 @@ pub struct AllReadings {
 impl LogicalClock for AllClocks {
     type Stamp = AllStamps;
     type Reading = AllReadings;
+    const PICTURES: &'static [Picture] = &[
+        Picture::marks("Vector clocks").label("vector").cones(),
+        Picture::marks("Lamport").label("Lamport").cones(),
+        Picture::marks("Hybrid").label("hybrid").cones(),
+    ];
+    const SENTENCES: &'static [Sentence] = &[
+        Sentence::new(
+            "gets *",
+            "{node} takes the larger of each counter, its own or the message's, and counts the event.",
+        ),
+        Sentence::new("sends *", "{node} counts the event, and sends its clocks to {to}."),
+        Sentence::new("timer *", "{node} counts an event of its own."),
+    ];
+
+    fn inspect(&self, view: &mut View) {
+        let stamps = self.reading().stamps;
+        view.show("clock", &stamps);
+        view.show("Lamport", stamps.lamport);
+        view.pairs("vector", stamps.vector.iter());
+        view.text("hybrid", stamps.hybrid_text());
+    }
 
     fn local(&mut self, wall: Wall) {
         self.wall = wall.since_epoch;

@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 use std::fmt;
 
-use synod_machine::{NodeId, Wall};
+use synod_machine::{NodeId, Picture, Sentence, View, Wall};
 use synod_protocols::clocks::differential::SOURCE;
 use synod_protocols::clocks::{DifferentialClock, LogicalClock, VectorClock, VersionVector};
 use synod_sim::{Delay, Plan, Swarm};
@@ -37,6 +37,22 @@ impl LogicalClock for Both {
     type Stamp = Stamps;
     type Reading = (VersionVector, VersionVector);
     const NEEDS_CHANNELS: bool = true;
+    const PICTURES: &'static [Picture] = &[Picture::marks("Vector clocks").label("clock").cones()];
+    const SENTENCES: &'static [Sentence] = &[
+        Sentence::new(
+            "gets word {changed} of *",
+            "{node} merges {changed}. The channel has brought it the rest before.",
+        ),
+        Sentence::new(
+            "sends word {changed} of {all}",
+            "Of {all}, {node} sends only what has changed since its last message there: {changed}.",
+        ),
+        Sentence::new("timer *", "{node} counts an event of its own."),
+    ];
+
+    fn inspect(&self, view: &mut View) {
+        view.pairs("clock", self.differential.reading().iter());
+    }
 
     fn local(&mut self, wall: Wall) {
         self.differential.local(wall);

@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
-use synod_machine::{NodeId, Wall};
+use synod_machine::{NodeId, Picture, Sentence, View, Wall};
 use synod_protocols::clocks::matrix::invariants::{claims_are_true, nothing_is_kept_in_vain};
 use synod_protocols::clocks::matrix::{SOURCE, Update};
 use synod_protocols::clocks::{Dot, LogicalClock, ReplicatedLog, VersionVector};
@@ -26,6 +26,12 @@ pub struct Logged {
     appended: Option<Dot>,
 }
 
+/// The pictures of a matrix clock, in a run and in its worked example.
+pub(crate) const MATRIX_PICTURES: &[Picture] = &[
+    Picture::table("The matrices").pairs("_matrix").column("records", "records"),
+    Picture::marks("Own rows").label("clock").cones(),
+];
+
 /// A process after an event.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Reading {
@@ -38,6 +44,34 @@ pub struct Reading {
 impl LogicalClock for Logged {
     type Stamp = Update<()>;
     type Reading = Reading;
+    const PICTURES: &'static [Picture] = MATRIX_PICTURES;
+    const SENTENCES: &'static [Sentence] = &[
+        Sentence::new(
+            "gets *",
+            "{node} learns what {from} knows, and drops the records that all have. It keeps {records}.",
+        ),
+        Sentence::new(
+            "sends *",
+            "{node} sends its matrix to {to}, with the records that may be missing there.",
+        ),
+        Sentence::new("timer *", "{node} appends a record, and must keep it until all have it."),
+    ];
+
+    fn inspect(&self, view: &mut View) {
+        let clock = self.log.clock();
+        view.pairs("clock", clock.now().iter());
+        view.show("records", self.log.len());
+        let row = |known: &VersionVector| {
+            clock.rows().keys().map(|node| known.get(node).to_string()).collect::<Vec<_>>().join(" ")
+        };
+        view.pairs(
+            "_matrix",
+            clock
+                .rows()
+                .iter()
+                .map(|(node, known)| (format!("knows that this node has seen/{node}"), row(known))),
+        );
+    }
 
     fn local(&mut self, _: Wall) {
         self.log.append(());

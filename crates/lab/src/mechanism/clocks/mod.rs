@@ -18,6 +18,8 @@ mod matrix;
 mod measure;
 mod siblings;
 
+pub(crate) use matrix::MATRIX_PICTURES;
+
 use all::AllClocks;
 use chatter::Chatter;
 pub use differential::Differential;

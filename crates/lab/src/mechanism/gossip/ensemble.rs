@@ -44,7 +44,9 @@ struct Counts {
 }
 
 /// The time in which the first write of the story spreads.
-pub(super) const SCENE_LENGTH: Duration = ms(100);
+pub(super) fn scene_length(nodes: u64) -> Duration {
+    ms(if nodes > crate::entry::CROWD { 300 } else { 100 })
+}
 
 impl Sites {
     /// The sites and the workload of these settings.
@@ -87,7 +89,11 @@ impl Ensemble for Sites {
         };
         let id = clients.send(0, site, command);
         self.asked.insert(id, key);
-        let pause = if is_scene { SCENE_LENGTH } else { clients.draw.duration(Duration::ZERO, self.think) };
+        let pause = if is_scene {
+            scene_length(self.group.config.peers.len() as u64)
+        } else {
+            clients.draw.duration(Duration::ZERO, self.think)
+        };
         clients.after(pause, 0);
         self.counts.deletes += u64::from(delete);
         self.counts.writes += u64::from(!delete);

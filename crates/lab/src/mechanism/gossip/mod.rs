@@ -51,7 +51,7 @@ impl Mechanism for RumorMechanism {
     }
 
     fn stage(&self, plan: &mut Plan, _: &Settings) {
-        (plan.workload, plan.safety) = (SCENE_WORKLOAD, ensemble::SCENE_LENGTH);
+        (plan.workload, plan.safety) = (SCENE_WORKLOAD, ensemble::scene_length(plan.nodes));
     }
 }
 
@@ -70,7 +70,7 @@ static ABOUT: About = About {
     ],
     parameters: parameters![
         /// Sites; a hunt draws 2 to 8 if it is not set.
-        integer("nodes", 5, 2..=256),
+        integer("nodes", 5, 2..=1_024),
         /// Whether writes spread as rumors.
         switch("rumor", true),
         /// The counter's limit, or the coin's sides.

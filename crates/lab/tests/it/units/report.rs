@@ -81,7 +81,7 @@ fn a_property_that_was_not_judged_has_no_check_mark() {
     let longer = scenario.continued().expect("a hunt awaits progress");
     let judged = longer.entry.run(longer.plan.clone(), &longer.settings).expect("it can be run");
     run.exercised.judged_by(&judged.exercised);
-    assert!(verdicts(&scenario, &run).contains("✓ liveness: "));
+    assert!(verdicts(&scenario, &run).contains("~ liveness: "));
 }
 
 proptest! {

@@ -84,3 +84,19 @@ fn after_kind(body: &str, transaction: TransactionId) -> String {
     let (kind, rest) = body.split_at(body.find(' ').unwrap_or(body.len()));
     format!("{kind} {transaction}{rest}")
 }
+
+impl Outcome {
+    pub(crate) fn word(self) -> &'static str {
+        match self {
+            Outcome::Commit => "commit",
+            Outcome::Abort => "abort",
+        }
+    }
+}
+
+words! {
+    Accounts {
+        Self { balances } if balances.is_empty() => "no balance";
+        Self { balances } => "{}", balances.iter().map(|(account, sum)| format!("{account}={sum}")).collect::<Vec<_>>().join(" ");
+    }
+}

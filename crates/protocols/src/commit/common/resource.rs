@@ -28,7 +28,7 @@ pub trait Resource: Data + Eq + Default {
 }
 
 /// Accounts that must not be overdrawn. Each has its own lock.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Accounts {
     /// The balances; an account that is missing has 0.
     pub balances: BTreeMap<char, i64>,

@@ -76,7 +76,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, View};
+use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, Picture, Sentence, View};
 
 use super::common::journal::{Journal, Local};
 use super::invariants::CommitNode;
@@ -85,6 +85,7 @@ use super::{
 };
 use crate::consensus::paxos::{Ballot, Proposal};
 use crate::credible::credible_max;
+use crate::pictures;
 pub use config::Config;
 #[doc(hidden)]
 pub use config::Flaws;
@@ -243,6 +244,8 @@ impl<R: Resource> Machine for PaxosCommit<R> {
     type Done = Never;
 
     const NEEDS: Needs = Needs { stable_storage: true, ..Needs::NONE };
+    const PICTURES: &'static [Picture] = pictures::commit::IN_DOUBT;
+    const SENTENCES: &'static [Sentence] = pictures::commit::PAXOS_COMMIT_SAYS;
 
     fn step(&mut self, _: &Context<'_>, input: Input<Self>, fx: &mut Effects<'_, Self>) {
         let mut durable = None;
@@ -272,11 +275,26 @@ impl<R: Resource> Machine for PaxosCommit<R> {
             view.show(&alloc::format!("in doubt {transaction}, locks"), work);
         }
         for (transaction, round) in &self.rounds {
-            view.show(&alloc::format!("waits for {transaction}"), round);
+            let (ballot, answers) = (round.ballot, round.accepted.len());
+            view.text(
+                &alloc::format!("waits for {transaction}"),
+                format_args!("ballot {ballot}, answers: {answers}"),
+            );
         }
         view.show("resource", &self.log_state.participant.resource);
-        view.show("outcomes", &self.log_state.participant.outcomes);
-        view.show("votes", &self.log_state.pledges);
+        view.pairs(
+            "outcomes",
+            self.log_state.participant.outcomes.iter().map(|(id, outcome)| (id, outcome.word())),
+        );
+        view.pairs(
+            "votes",
+            self.log_state.pledges.iter().map(|(id, pledge)| (id, alloc::format!("{pledge:?}"))),
+        );
         view.show("records", self.journal.records);
+        let silent = |round: &Round| {
+            let has_answered = |node: &NodeId| round.promises.contains_key(node) || *node == self.me;
+            self.config.acceptors.iter().copied().filter(|node| !has_answered(node)).collect::<Vec<_>>()
+        };
+        view.waits_for(self.rounds.values().flat_map(silent));
     }
 }

@@ -89,7 +89,9 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, RequestId, View};
+use synod_machine::{
+    Context, Effects, Input, Machine, Needs, Never, NodeId, Picture, RequestId, Sentence, View,
+};
 
 use super::common::journal::{Journal, Local};
 use super::invariants::CommitNode;
@@ -97,6 +99,7 @@ use super::{
     Command, Coordinated, Event, LogState, Message, Outcome, Prepared, Refusal, Reply, Resource, Timeout,
     TransactionId, Vote,
 };
+use crate::pictures;
 pub use config::Config;
 #[doc(hidden)]
 pub use config::Flaws;
@@ -316,6 +319,8 @@ impl<R: Resource> Machine for ThreePhase<R> {
         stable_storage: true,
         ..Needs::NONE
     };
+    const PICTURES: &'static [Picture] = pictures::commit::THREE_PHASES;
+    const SENTENCES: &'static [Sentence] = pictures::commit::THREE_PHASE_SAYS;
 
     fn step(&mut self, _: &Context<'_>, input: Input<Self>, fx: &mut Effects<'_, Self>) {
         let mut durable = None;
@@ -345,10 +350,20 @@ impl<R: Resource> Machine for ThreePhase<R> {
             view.show(&alloc::format!("{} {transaction}, locks", state.name()), work);
         }
         for (transaction, phase) in &self.phases {
-            view.show(&alloc::format!("leads {transaction}"), phase);
+            let activity = match phase {
+                Phase::Voting { .. } => "collects the votes",
+                Phase::Precommitting { .. } => "collects the acknowledgements",
+                Phase::Electing => "looks for a new coordinator",
+                Phase::Collecting { .. } => "collects the states",
+                Phase::Recovering { .. } => "asks for the outcome",
+            };
+            view.text(&alloc::format!("leads {transaction}"), activity);
         }
         view.show("resource", &self.log_state.resource);
-        view.show("outcomes", &self.log_state.outcomes);
+        view.pairs("outcomes", self.log_state.outcomes.iter().map(|(id, outcome)| (id, outcome.word())));
         view.show("records", self.journal.records);
+        // In every other state a timeout lets the node go on by itself.
+        let recovering = self.in_doubt().filter(|(_, state, _)| *state == State::Recovering);
+        view.waits_for(recovering.flat_map(|(id, ..)| self.members(id)).filter(|node| *node != self.me));
     }
 }

@@ -136,10 +136,11 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, View};
+use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, Picture, Sentence, View};
 
 use super::common::journal::{Journal, Local};
 use super::invariants::CommitNode;
+use crate::pictures;
 
 #[doc(hidden)]
 pub use config::Flaws;
@@ -303,6 +304,8 @@ impl<R: Resource> Machine for TwoPhase<R> {
     type Done = Never;
 
     const NEEDS: Needs = Needs { stable_storage: true, ..Needs::NONE };
+    const PICTURES: &'static [Picture] = pictures::commit::IN_DOUBT;
+    const SENTENCES: &'static [Sentence] = pictures::commit::TWO_PHASE_SAYS;
 
     fn step(&mut self, _: &Context<'_>, input: Input<Self>, fx: &mut Effects<'_, Self>) {
         let mut durable = None;
@@ -333,11 +336,25 @@ impl<R: Resource> Machine for TwoPhase<R> {
         for (transaction, prepared) in &self.log_state.prepared {
             view.show(&alloc::format!("in doubt {transaction}, locks"), &prepared.work);
         }
+        let mut awaited: Vec<NodeId> = self.log_state.prepared.keys().map(|id| id.coordinator).collect();
         for (transaction, phase) in &self.coordinating {
-            view.show(&alloc::format!("coordinates {transaction}"), phase);
+            let name = alloc::format!("coordinates {transaction}");
+            match phase {
+                Phase::Voting { work, votes, .. } => {
+                    view.text(&name, format_args!("{} of {} votes", votes.len(), work.len()));
+                    awaited.extend(work.keys().filter(|node| !votes.contains_key(node)));
+                }
+                Phase::Telling { outcome, unacknowledged } => {
+                    view.text(
+                        &name,
+                        format_args!("{}, {} to acknowledge", outcome.word(), unacknowledged.len()),
+                    );
+                }
+            }
         }
         view.show("resource", &self.log_state.resource);
-        view.show("outcomes", &self.log_state.outcomes);
+        view.pairs("outcomes", self.log_state.outcomes.iter().map(|(id, outcome)| (id, outcome.word())));
         view.show("records", self.journal.records);
+        view.waits_for(awaited.into_iter().filter(|node| *node != self.me));
     }
 }

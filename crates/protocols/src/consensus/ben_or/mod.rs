@@ -92,10 +92,13 @@ use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, RequestId, View};
+use synod_machine::{
+    Context, Effects, Input, Machine, Needs, Never, NodeId, Picture, RequestId, Sentence, View,
+};
 
 use super::binary::{BinaryProcess, Bit, Command, REQUESTS_MAX, Reply};
 use crate::credible::credible_max;
+use crate::pictures;
 use crate::position;
 
 mod config;
@@ -321,6 +324,8 @@ impl Machine for Process {
     type Done = Never;
 
     const NEEDS: Needs = Needs { reliable: true, ..Needs::NONE };
+    const PICTURES: &'static [Picture] = pictures::consensus::BEN_OR;
+    const SENTENCES: &'static [Sentence] = pictures::consensus::BEN_OR_SAYS;
 
     fn step(&mut self, _: &Context<'_>, input: Input<Self>, fx: &mut Effects<'_, Self>) {
         match input {
@@ -331,11 +336,22 @@ impl Machine for Process {
     }
 
     fn inspect(&self, view: &mut View) {
-        view.show("decided", self.decision());
-        view.show("value", self.value);
+        view.list("decided", self.decision());
+        view.list("value", self.value);
         view.show("round", self.round);
         view.show("step", self.step);
-        view.show("heard", &self.heard);
+        let heard = self.heard.get(&(self.round, self.step));
+        view.list("heard", heard.into_iter().flat_map(BTreeMap::keys));
         view.show("waiting", self.waiting.len());
+        let own = heard.and_then(|heard| heard.get(&self.me));
+        let said = |value: &Option<Bit>| value.map_or("?".into(), |value| alloc::format!("{value}"));
+        view.pairs(
+            "_said",
+            own.map(|value| (alloc::format!("round {}/{:?}", self.round, self.step), said(value))),
+        );
+        if self.input.is_some() && self.decided.is_none() {
+            let is_silent = |node: &NodeId| heard.is_none_or(|heard| !heard.contains_key(node));
+            view.waits_for(self.config.processes.iter().copied().filter(is_silent));
+        }
     }
 }

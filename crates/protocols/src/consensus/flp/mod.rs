@@ -63,9 +63,12 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, RequestId, View};
+use synod_machine::{
+    Context, Effects, Input, Machine, Needs, Never, NodeId, Picture, RequestId, Sentence, View,
+};
 
 use super::binary::{BinaryProcess, Bit, Command, REQUESTS_MAX, Reply};
+use crate::pictures;
 use crate::quorum::majority;
 
 mod clique;
@@ -218,6 +221,8 @@ impl Machine for Process {
     type Done = Never;
 
     const NEEDS: Needs = Needs { reliable: true, ..Needs::NONE };
+    const PICTURES: &'static [Picture] = pictures::consensus::FLP;
+    const SENTENCES: &'static [Sentence] = pictures::consensus::FLP_SAYS;
 
     fn step(&mut self, _: &Context<'_>, input: Input<Self>, fx: &mut Effects<'_, Self>) {
         match input {
@@ -228,10 +233,34 @@ impl Machine for Process {
     }
 
     fn inspect(&self, view: &mut View) {
-        view.show("decided", self.decision);
-        view.show("input", self.input);
-        view.show("heard", &self.heard);
-        view.show("waits for", self.awaits());
-        view.show("said", &self.said);
+        view.list("decided", self.decision);
+        view.list("input", self.input);
+        view.list("heard", &self.heard);
+        view.pairs("said", self.said.iter().map(|(node, (input, _))| (node, input)));
+        let mut awaited = self.awaits();
+        if self.input.is_some() && !self.said.contains_key(&self.me) {
+            awaited = self
+                .processes
+                .iter()
+                .copied()
+                .filter(|node| *node != self.me && !self.heard.contains(node))
+                .collect();
+        }
+        awaited.retain(|_| self.decision.is_none());
+        let known = |node: &NodeId| match self
+            .said
+            .get(node)
+            .map(|said| said.0)
+            .or(self.input.filter(|_| *node == self.me))
+        {
+            Some(input) => Some(alloc::format!("{input}")),
+            None => awaited.contains(node).then(|| "?".into()),
+        };
+        let inputs = self
+            .processes
+            .iter()
+            .filter_map(|node| Some((alloc::format!("the input of/{node}"), known(node)?)));
+        view.pairs("_knows", inputs);
+        view.waits_for(awaited);
     }
 }

@@ -107,6 +107,13 @@ impl Leadership {
     }
 }
 
+impl Leadership {
+    /// Whether the oldest open slot lacks the vote of a node.
+    pub(super) fn awaits(&self, node: NodeId) -> bool {
+        self.open.values().next().is_some_and(|open| !open.accepted_by.contains(&node))
+    }
+}
+
 impl MultiPaxos {
     /// A client wants a value to be chosen.
     pub(super) fn propose(&mut self, cx: &Context<'_>, id: RequestId, value: Value, fx: &mut Fx) {

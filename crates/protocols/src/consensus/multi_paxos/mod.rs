@@ -125,13 +125,16 @@ use alloc::collections::{BTreeSet, VecDeque};
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use synod_machine::{Context, Effects, Input, Machine, Mono, Needs, Never, NodeId, RequestId, Ticket, View};
+use synod_machine::{
+    Context, Effects, Input, Machine, Mono, Needs, Never, NodeId, Picture, RequestId, Sentence, Ticket, View,
+};
 
 pub use super::paxos::Ballot;
 pub use super::replicated_log::{Slot, Value};
 pub use crate::config_error::ConfigError;
 use crate::credible::credible_max;
 use crate::pacer::Pacer;
+use crate::pictures;
 use acceptor::{Disk, last_slot};
 pub use config::Config;
 #[doc(hidden)]
@@ -365,6 +368,8 @@ impl Machine for MultiPaxos {
     type Done = Never;
 
     const NEEDS: Needs = Needs { stable_storage: true, ..Needs::NONE };
+    const PICTURES: &'static [Picture] = pictures::consensus::MULTI_PAXOS;
+    const SENTENCES: &'static [Sentence] = pictures::consensus::MULTI_PAXOS_SAYS;
 
     fn step(&mut self, cx: &Context<'_>, input: Input<Self>, fx: &mut Effects<'_, Self>) {
         let mut durable = None;
@@ -384,15 +389,32 @@ impl Machine for MultiPaxos {
     }
 
     fn inspect(&self, view: &mut View) {
-        view.show("leader", self.leader.map(|node| node.0));
-        view.show("ballot", self.ballot().map(|ballot| alloc::format!("{ballot}")));
-        view.show("promised", alloc::format!("{}", self.log.promised()));
+        /// The most chosen values that a picture gets.
+        const SHOWN_MAX: u64 = 6;
+
+        view.list("leader", self.leader);
+        view.list("ballot", self.ballot());
+        view.text("promised", self.log.promised());
         view.show("chosen", self.log.chosen());
-        view.show("votes", self.log.votes());
+        view.pairs("votes", self.log.votes().iter().map(|(slot, vote)| (slot.0, alloc::format!("{vote:?}"))));
         view.show("snapshot", self.log.snapshot().slot);
-        view.show("members", self.log.members().at(self.log.chosen().next()));
+        let members = self.log.members().at(self.log.chosen().next());
+        view.list("members", members);
         if let Some(leadership) = self.leadership() {
             view.show("next", leadership.next);
+        }
+        let newest = self.log.chosen().0.saturating_sub(SHOWN_MAX - 1).max(1)..=self.log.chosen().0;
+        let chosen =
+            newest.filter_map(|slot| Some((slot, alloc::format!("{:?}", self.log.value(Slot(slot))?))));
+        let open = self.log.votes().iter().map(|(slot, vote)| (slot.0, alloc::format!("{:?}?", vote.value)));
+        let slots = chosen.chain(open.take(SHOWN_MAX as usize));
+        view.pairs("_slots", slots.map(|(slot, value)| (alloc::format!("slot/{slot}"), value)));
+        if let Some(proposer) = &self.proposer {
+            let has_answered = |node: &NodeId| match &proposer.leadership {
+                Some(leadership) => !leadership.awaits(*node),
+                None => proposer.has_promise(*node),
+            };
+            view.waits_for(members.iter().copied().filter(|node| *node != self.me && !has_answered(node)));
         }
     }
 

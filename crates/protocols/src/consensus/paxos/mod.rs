@@ -113,7 +113,9 @@ mod types;
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 
-use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, RequestId, Ticket, View};
+use synod_machine::{
+    Context, Effects, Input, Machine, Needs, Never, NodeId, Picture, RequestId, Sentence, Ticket, View,
+};
 
 #[doc(hidden)]
 pub use config::Flaws;
@@ -122,6 +124,7 @@ pub use types::*;
 
 pub use crate::config_error::ConfigError;
 use crate::credible::credible_max;
+use crate::pictures;
 use acceptor::Acceptor;
 use learner::Learner;
 pub use proposer::Phase;
@@ -336,6 +339,8 @@ impl<V: Value> Machine for Paxos<V> {
     type Done = Never;
 
     const NEEDS: Needs = Needs { stable_storage: true, ..Needs::NONE };
+    const PICTURES: &'static [Picture] = pictures::consensus::PAXOS;
+    const SENTENCES: &'static [Sentence] = pictures::consensus::PAXOS_SAYS;
 
     fn step(&mut self, _: &Context<'_>, input: Input<Self>, fx: &mut Effects<'_, Self>) {
         let mut durable = None;
@@ -356,12 +361,27 @@ impl<V: Value> Machine for Paxos<V> {
     }
 
     fn inspect(&self, view: &mut View) {
-        view.show("chosen", &self.learner.learned);
-        view.show("promised", self.acceptor.pledge.promised);
-        view.show("accepted", &self.acceptor.pledge.accepted);
-        view.show("phase", &self.proposer.phase);
-        view.show("wanted", &self.proposer.wanted);
+        let Pledge { promised, accepted } = &self.acceptor.pledge;
+        view.list("chosen", &self.learner.learned);
+        view.show("promised", promised);
+        view.list("accepted", accepted);
+        match &self.proposer.phase {
+            Phase::Idle => view.text("phase", "idle"),
+            Phase::BackingOff => view.text("phase", "backs off"),
+            Phase::Preparing { ballot, .. } => view.text("phase", format_args!("prepares {ballot}")),
+            Phase::Accepting(proposal) => view.text("phase", format_args!("proposes {proposal:?}")),
+        }
+        view.list("wanted", &self.proposer.wanted);
         view.show("seen", self.proposer.seen);
         view.show("waiting", self.learner.waiting.len());
+        let promise =
+            (promised.round > 0).then(|| (alloc::format!("Ballot {promised}/promised"), "✓".into()));
+        let vote = accepted
+            .iter()
+            .map(|it| (alloc::format!("Ballot {}/accepted", it.ballot), alloc::format!("{:?}", it.value)));
+        view.pairs("_ballots", promise.into_iter().chain(vote));
+        view.show("_promises needed", self.config.prepare_quorum);
+        view.show("_votes needed", self.config.accept_quorum);
+        view.waits_for(self.unanswered());
     }
 }

@@ -110,7 +110,7 @@ impl<V: Value> Paxos<V> {
     }
 
     /// The other acceptors that have not answered the current request.
-    fn unanswered(&self) -> Vec<NodeId> {
+    pub(super) fn unanswered(&self) -> Vec<NodeId> {
         let answered = |acceptor: &NodeId| match &self.proposer.phase {
             Phase::Idle | Phase::BackingOff => true,
             Phase::Preparing { promises, .. } => promises.contains_key(acceptor),

@@ -376,7 +376,7 @@ impl<L: Consensus, S: StateMachine> Machine for Replicated<L, S> {
     }
 
     fn inspect(&self, view: &mut View) {
-        view.show("leader", self.leader);
+        view.list("leader", self.leader);
         view.show("applied", self.replica.applied);
         view.show("waiting bytes", self.session.bytes());
         view.scope("log", |view| self.log.inspect(view));

@@ -55,7 +55,9 @@
 use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, View};
+use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, Picture, Sentence, View};
+
+use crate::pictures;
 
 pub mod cost;
 mod describe;
@@ -231,6 +233,8 @@ impl Machine for General {
     type Done = Never;
 
     const NEEDS: Needs = Needs { reliable: true, bounded_delay: true, ..Needs::NONE };
+    const PICTURES: &'static [Picture] = pictures::consensus::GENERALS;
+    const SENTENCES: &'static [Sentence] = pictures::consensus::GENERALS_SAY;
 
     fn step(&mut self, _: &Context<'_>, input: Input<Self>, fx: &mut Effects<'_, Self>) {
         match input {
@@ -253,8 +257,8 @@ impl Machine for General {
     }
 
     fn inspect(&self, view: &mut View) {
-        view.show("at dawn", self.done);
-        view.show("would attack", self.is_resolved());
+        view.list("at dawn", self.done);
+        view.flag("would attack", self.is_resolved());
         view.show("received", self.received);
     }
 }

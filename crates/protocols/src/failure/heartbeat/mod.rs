@@ -94,7 +94,9 @@ mod types;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use synod_machine::{Context, Effects, Input, Machine, Mono, Needs, Never, NodeId, View};
+use synod_machine::{Context, Effects, Input, Machine, Mono, Needs, Never, NodeId, Picture, Sentence, View};
+
+use crate::pictures;
 
 pub use config::{Config, Freshness};
 pub use cost::{detection_time_max, messages_per_interval};
@@ -236,6 +238,8 @@ impl Machine for Detector {
     type Done = Never;
 
     const NEEDS: Needs = Needs { wall_clock: true, bounded_drift: true, ..Needs::NONE };
+    const PICTURES: &'static [Picture] = pictures::failure::HEARTBEAT;
+    const SENTENCES: &'static [Sentence] = pictures::failure::HEARTBEAT_SAYS;
 
     fn step(&mut self, cx: &Context<'_>, input: Input<Self>, fx: &mut Effects<'_, Self>) {
         if !matches!(input, Input::Start { .. }) {
@@ -251,11 +255,11 @@ impl Machine for Detector {
     }
 
     fn inspect(&self, view: &mut View) {
-        for (name, state) in
-            [("failed", State::Failed), ("suspected", State::Suspected), ("alive", State::Alive)]
-        {
-            view.show(name, self.in_state(state).map(|node| node.0).collect::<Vec<u64>>());
-        }
+        let states = [("failed", State::Failed), ("suspected", State::Suspected), ("alive", State::Alive)];
+        states.iter().for_each(|(name, state)| view.list(name, self.in_state(*state)));
         view.show("next heartbeat", self.next);
+        let beliefs =
+            states.iter().flat_map(|(name, state)| self.in_state(*state).map(move |node| (node, name)));
+        view.pairs("_beliefs", beliefs.map(|(node, name)| (alloc::format!("about/{node}"), name)));
     }
 }

@@ -71,7 +71,9 @@ use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::vec::Vec;
 
-use synod_machine::{Context, Effects, Input, Machine, Mono, Needs, Never, NodeId, View};
+use synod_machine::{Context, Effects, Input, Machine, Mono, Needs, Never, NodeId, Picture, Sentence, View};
+
+use crate::pictures;
 
 pub use cost::{detection_time, messages_per_interval};
 pub use invariants::Levels;
@@ -215,6 +217,8 @@ impl Machine for Detector {
     type Done = Never;
 
     const NEEDS: Needs = Needs::NONE;
+    const PICTURES: &'static [Picture] = pictures::failure::PHI;
+    const SENTENCES: &'static [Sentence] = pictures::failure::PHI_SAYS;
 
     fn step(&mut self, cx: &Context<'_>, input: Input<Self>, fx: &mut Effects<'_, Self>) {
         match input {
@@ -239,13 +243,29 @@ impl Machine for Detector {
     }
 
     fn inspect(&self, view: &mut View) {
+        /// The points of a course, and the most peers that have one.
+        const POINTS: u32 = 24;
+        const COURSES_MAX: usize = 4;
+
         for (node, peer) in &self.peers {
             let (mean, deviation) = self.config.estimate(&peer.gaps);
             let reached = self.reached(*node).map_or(0.0, Phi::value);
-            let (mean, deviation) = (mean * 1e3, deviation * 1e3);
-            let line =
-                format!("phi {reached} reached, {} gaps of {mean:.1} ± {deviation:.1} ms", peer.gaps.len());
-            view.show(&format!("{node}"), format_args!("{line}"));
+            let (count, mean, deviation) = (peer.gaps.len(), mean * 1e3, deviation * 1e3);
+            view.text(
+                &format!("{node}"),
+                format_args!("phi {reached} reached, {count} gaps of {mean:.1} ± {deviation:.1} ms"),
+            );
+        }
+        let Some(threshold) = self.config.thresholds.last() else { return };
+        view.text("_threshold", threshold.value());
+        for (node, peer) in self.peers.iter().take(COURSES_MAX) {
+            let step = self.config.patience(*threshold, &peer.gaps) / (POINTS - 3);
+            let point = |after| (after, self.phi(*node, peer.last + after).unwrap_or_default());
+            view.course(
+                &format!("_φ of {node}"),
+                peer.last,
+                (0..POINTS).map(|index| point(step.saturating_mul(index))),
+            );
         }
     }
 

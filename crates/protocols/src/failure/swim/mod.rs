@@ -128,7 +128,11 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use bytes::Bytes;
-use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, RequestId, Ticket, View};
+use synod_machine::{
+    Context, Effects, Input, Machine, Needs, Never, NodeId, Picture, RequestId, Sentence, Ticket, View,
+};
+
+use crate::pictures;
 
 #[doc(hidden)]
 pub use config::Flaws;
@@ -336,6 +340,8 @@ impl Machine for Swim {
     type Done = Never;
 
     const NEEDS: Needs = Needs { stable_storage: true, ..Needs::NONE };
+    const PICTURES: &'static [Picture] = pictures::failure::SWIM;
+    const SENTENCES: &'static [Sentence] = pictures::failure::SWIM_SAYS;
 
     fn step(&mut self, cx: &Context<'_>, input: Input<Self>, fx: &mut Effects<'_, Self>) {
         if self.phase == Phase::Left {
@@ -354,17 +360,30 @@ impl Machine for Swim {
     }
 
     fn inspect(&self, view: &mut View) {
-        view.show("phase", self.phase);
+        /// The largest group in which a picture gets each member's belief about each other.
+        const BELIEFS_MAX: usize = 8;
+
+        view.text("phase", alloc::format!("{:?}", self.phase).to_lowercase());
         view.show("incarnation", self.incarnation.0);
         view.show("present", self.table.present());
-        let others = self.table.members().filter(|member| member.state != State::Alive);
-        let listed: Vec<(NodeId, State)> =
-            others.map(|member| (member.node, member.state)).take(LISTED_MAX).collect();
-        view.show("not alive", listed);
-        view.show("probing", self.probe.as_ref().map(|probe| (probe.target, probe.answered)));
-        view.show("suspicions", self.suspicions.keys().take(LISTED_MAX).collect::<Vec<_>>());
+        let belief = |member: &Member| (member.node, alloc::format!("{:?}", member.state));
+        // The counts spare a large group the walk through its table.
+        let is_calm = self.table.present() == self.table.known() && self.suspicions.is_empty();
+        let others =
+            self.table.members().take_while(|_| !is_calm).filter(|member| member.state != State::Alive);
+        let listed: Vec<_> = others.map(belief).take(LISTED_MAX).collect();
+        view.pairs("not alive", listed.iter().cloned());
+        view.list("probing", self.probe.as_ref().map(|probe| probe.target));
+        view.list("suspicions", self.suspicions.keys().take(LISTED_MAX));
         view.show("rumours", self.rumours.len());
         view.show("local health", self.health.score());
+        let beliefs = if self.table.known() <= BELIEFS_MAX {
+            self.table.members().map(belief).collect()
+        } else {
+            listed
+        };
+        let beliefs = beliefs.into_iter().filter(|(node, _)| *node != self.me);
+        view.pairs("_beliefs", beliefs.map(|(node, state)| (alloc::format!("about/{node}"), state)));
     }
 
     fn is_routine_message(message: &Message) -> bool {

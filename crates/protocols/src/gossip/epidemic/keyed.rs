@@ -9,13 +9,14 @@ use core::ops::Deref;
 
 use synod_machine::{
     Arguments, BrokenInvariant, Context, Describe, Effects, Input, Machine, Needs, Never, NodeId, Observed,
-    TextError, View,
+    Picture, Sentence, TextError, View,
 };
 
 use super::describe::{Latest, forget_site};
 use super::{Command, Config, Entry, Epidemic, Event, Message, Reply, Timer};
 use crate::adapter::step_as;
 use crate::data::{Key, Value};
+use crate::pictures;
 
 /// One site. It has the methods of [`Epidemic`].
 // A second description of `Epidemic` itself would make callers name the types of the first.
@@ -51,6 +52,8 @@ impl Machine for Site {
     type Done = Never;
 
     const NEEDS: Needs = Numbers::NEEDS;
+    const PICTURES: &'static [Picture] = pictures::failure::GOSSIP;
+    const SENTENCES: &'static [Sentence] = pictures::failure::GOSSIP_SAYS;
 
     fn step(&mut self, cx: &Context<'_>, input: Input<Self>, fx: &mut Effects<'_, Self>) {
         step_as(input, fx, |input, fx| self.0.step(cx, input, fx));

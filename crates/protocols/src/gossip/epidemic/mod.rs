@@ -53,12 +53,15 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use synod_machine::{Context, Data, Effects, Input, Machine, Needs, Never, NodeId, RequestId, Ticket, View};
+use synod_machine::{
+    Context, Data, Effects, Input, Machine, Needs, Never, NodeId, Picture, RequestId, Sentence, Ticket, View,
+};
 
 use super::anti_entropy::{Exchange, ITEMS_MAX, Message as ExchangeMessage};
 use super::replica::{Applied, Entry, EntryVersion, Replica};
 use super::rumor::{Interest, Policy, Removal};
 use crate::merkle::Range;
+use crate::pictures;
 
 pub use types::{AntiEntropy, Command, Config, Event, Message, Reply, Timer};
 
@@ -362,6 +365,8 @@ impl<K: Data + Ord, V: Data> Machine for Epidemic<K, V> {
     type Done = Never;
 
     const NEEDS: Needs = Needs { stable_storage: true, ..Needs::NONE };
+    const PICTURES: &'static [Picture] = pictures::failure::GOSSIP;
+    const SENTENCES: &'static [Sentence] = pictures::failure::GOSSIP_SAYS;
 
     fn step(&mut self, cx: &Context<'_>, input: Input<Self>, fx: &mut Effects<'_, Self>) {
         let wall = cx.wall.since_epoch;
@@ -398,8 +403,15 @@ impl<K: Data + Ord, V: Data> Machine for Epidemic<K, V> {
 
     fn inspect(&self, view: &mut View) {
         view.show("keys", self.replica.len());
-        view.show("hot", self.hot.keys());
+        view.list("hot", self.hot.keys());
         view.show("digest", self.replica.tree().digest(Range::ALL));
+        let text = |entry: &super::replica::Entry<V>| {
+            entry.value().map_or("deleted".into(), |value| alloc::format!("{value:?}"))
+        };
+        view.pairs(
+            "_copies",
+            self.replica.entries().take(4).map(|(key, entry)| (alloc::format!("key {key:?}"), text(entry))),
+        );
     }
 
     fn is_routine_message(message: &Self::Message) -> bool {

@@ -335,8 +335,10 @@ impl Machine for Adversary {
     }
 
     fn inspect(&self, view: &mut View) {
-        view.show("keys", &self.keys);
+        view.list("keys", &self.keys);
         view.show("recorded", self.recorded.len());
         view.show("held back", self.held_back.len());
+        view.list("_keys", &self.keys);
+        view.text("_party", "spy");
     }
 }

@@ -295,8 +295,15 @@ impl Machine for Client {
         for (server, end) in self.tickets() {
             view.show(&alloc::format!("ticket for {server:?} until"), end);
         }
-        if let Some(access) = &self.current {
-            view.show("asks", (access.service, access.stage, access.attempts));
+        if let Some(Access { service, stage, attempts, .. }) = &self.current {
+            let wanted = match stage {
+                Stage::FirstTicket { .. } => "a first ticket, to reach",
+                Stage::ServiceTicket { .. } => "a ticket for",
+                Stage::Service { .. } => "access to",
+            };
+            view.text("asks", format_args!("for {wanted} {service:?}, attempt {attempts}"));
         }
+        view.show("_keys", self.config.key);
+        view.show("_party", self.config.me);
     }
 }

@@ -95,7 +95,7 @@ mod servers;
 mod symbolic;
 mod types;
 
-use synod_machine::{Context, Effects, Input, Machine, Needs, Never, View};
+use synod_machine::{Context, Effects, Input, Machine, Needs, Never, Picture, Sentence, View};
 
 pub use acceptor::{Accepted, Acceptor, ReplayCache, SEEN_MAX, SKEW};
 pub use adversary::{Adversary, AdversaryConfig, Attack, HELD_BACK_MAX, RECORDED_MAX};
@@ -108,6 +108,7 @@ pub use types::{
     Timer, Write,
 };
 
+use crate::pictures;
 use crate::role::{Same, input};
 
 #[allow(deprecated)]
@@ -154,6 +155,8 @@ impl Machine for Party {
     type Done = Never;
 
     const NEEDS: Needs = NEEDS;
+    const PICTURES: &'static [Picture] = pictures::services::KERBEROS;
+    const SENTENCES: &'static [Sentence] = pictures::services::KERBEROS_SAYS;
 
     fn step(&mut self, cx: &Context<'_>, given: Input<Self>, fx: &mut Effects<'_, Self>) {
         match self {

@@ -161,6 +161,8 @@ impl Machine for Kdc {
     fn inspect(&self, view: &mut View) {
         view.show("principals", self.principals);
         view.show("authenticators remembered", self.granting.remembered());
+        view.text("_keys", "K(*)");
+        view.text("_party", "KDC");
     }
 }
 
@@ -250,5 +252,7 @@ impl Machine for Service {
     fn inspect(&self, view: &mut View) {
         view.show("service", self.acceptor.me);
         view.show("authenticators remembered", self.acceptor.remembered());
+        view.text("_keys", format_args!("K({0:?}), K({0:?} *)", self.acceptor.me));
+        view.show("_party", self.acceptor.me);
     }
 }

@@ -55,9 +55,12 @@
 use alloc::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
-use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, RequestId, View};
+use synod_machine::{
+    Context, Effects, Input, Machine, Needs, Never, NodeId, Picture, RequestId, Sentence, View,
+};
 
 use super::{Command, Reply};
+use crate::pictures;
 
 mod cost;
 mod describe;
@@ -173,6 +176,8 @@ impl Machine for Process {
     type Done = Never;
 
     const NEEDS: Needs = Needs { reliable: true, ..Needs::NONE };
+    const PICTURES: &'static [Picture] = pictures::mutex::CENTRAL;
+    const SENTENCES: &'static [Sentence] = pictures::mutex::CENTRAL_SAYS;
 
     fn step(&mut self, _: &Context<'_>, input: Input<Self>, fx: &mut Effects<'_, Self>) {
         match input {
@@ -200,10 +205,16 @@ impl Machine for Process {
             (false, Some(_)) => "waits",
             (false, None) => "idle",
         };
-        view.show("part", part);
+        view.text("part", part);
         if self.me == self.coordinator {
-            view.show("holder", self.queue.holder);
-            view.show("queue", &self.queue.waiting);
+            view.list("holder", self.queue.holder);
+            view.list("queue", &self.queue.waiting);
+            view.pairs("_queue", super::places(self.queue.holder.iter().chain(&self.queue.waiting)));
         }
+
+        view.waits_for(match self.me == self.coordinator {
+            true => self.queue.holder.filter(|_| !self.queue.waiting.is_empty()),
+            false => self.waits().then_some(self.coordinator),
+        });
     }
 }

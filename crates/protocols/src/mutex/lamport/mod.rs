@@ -64,10 +64,13 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
-use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, RequestId, View};
+use synod_machine::{
+    Context, Effects, Input, Machine, Needs, Never, NodeId, Picture, RequestId, Sentence, View,
+};
 
 use super::{Command, Reply};
 use crate::credible::credible_max;
+use crate::pictures;
 
 mod cost;
 mod describe;
@@ -203,6 +206,8 @@ impl Machine for Process {
     type Done = Never;
 
     const NEEDS: Needs = Needs { fifo: true, reliable: true, ..Needs::NONE };
+    const PICTURES: &'static [Picture] = pictures::mutex::LAMPORT;
+    const SENTENCES: &'static [Sentence] = pictures::mutex::LAMPORT_SAYS;
 
     fn step(&mut self, _: &Context<'_>, input: Input<Self>, fx: &mut Effects<'_, Self>) {
         match input {
@@ -218,9 +223,18 @@ impl Machine for Process {
             (None, Some(_)) => "waits",
             (None, None) => "idle",
         };
-        view.show("part", part);
+        view.text("part", part);
         view.show("clock", self.clock);
-        view.show("queue", &self.queue);
-        view.show("heard", &self.heard);
+        view.pairs("queue", self.queue.iter().map(|(stamp, node)| (node, stamp)));
+        view.pairs("heard", &self.heard);
+        view.pairs(
+            "_queue",
+            super::places(self.queue.iter().map(|(stamp, node)| alloc::format!("{node} at {stamp}"))),
+        );
+        if let Some((_, stamp)) = self.waiting {
+            let ahead = self.queue.range(..(stamp, self.me)).map(|(_, node)| *node);
+            let silent = self.heard.iter().filter(|(node, heard)| (**heard, **node) < (stamp, self.me));
+            view.waits_for(ahead.chain(silent.map(|(node, _)| *node)));
+        }
     }
 }

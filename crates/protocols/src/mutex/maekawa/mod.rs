@@ -98,10 +98,13 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, RequestId, View};
+use synod_machine::{
+    Context, Effects, Input, Machine, Needs, Never, NodeId, Picture, RequestId, Sentence, View,
+};
 
 use super::{Command, Reply};
 use crate::credible::credible_max;
+use crate::pictures;
 use arbiter::Arbiter;
 pub use coterie::{Coterie, CoterieError};
 pub use describe::Setup;
@@ -384,6 +387,8 @@ impl Machine for Maekawa {
     type Done = Never;
 
     const NEEDS: Needs = Needs { fifo: true, reliable: true, ..Needs::NONE };
+    const PICTURES: &'static [Picture] = pictures::mutex::MAEKAWA;
+    const SENTENCES: &'static [Sentence] = pictures::mutex::MAEKAWA_SAYS;
 
     fn step(&mut self, _: &Context<'_>, input: Input<Self>, fx: &mut Effects<'_, Self>) {
         match input {
@@ -400,15 +405,22 @@ impl Machine for Maekawa {
     }
 
     fn inspect(&self, view: &mut View) {
-        view.show("inside", self.is_inside());
+        view.flag("inside", self.is_inside());
         if let Some(attempt) = &self.attempt {
             view.show("request", attempt.request);
-            view.show("grants", &attempt.grants);
-            view.show("failed", &attempt.failed);
-            view.show("inquiries", &attempt.inquiries);
+            view.list("grants", &attempt.grants);
+            view.list("failed", &attempt.failed);
+            view.list("inquiries", &attempt.inquiries);
         }
-        view.show("granted to", self.granted());
-        view.show("queue", self.queue().collect::<Vec<_>>());
+        view.list("granted to", self.granted());
+        view.list("queue", self.queue());
         view.show("clock", self.clock);
+        let has_granted = |node: &NodeId| self.attempt.as_ref().map(|attempt| attempt.grants.contains(node));
+        let mark = |node| has_granted(node).map_or("•", |has| if has { "✓" } else { "?" });
+        view.pairs(
+            "_set",
+            self.request_set().iter().map(|node| (alloc::format!("The arbiters/{node}"), mark(node))),
+        );
+        view.waits_for(self.request_set().iter().copied().filter(|node| has_granted(node) == Some(false)));
     }
 }

@@ -88,10 +88,13 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, RequestId, View};
+use synod_machine::{
+    Context, Effects, Input, Machine, Needs, Never, NodeId, Picture, RequestId, Sentence, View,
+};
 
 use super::{Command, Reply};
 use crate::credible::credible_max;
+use crate::pictures;
 
 mod cost;
 mod describe;
@@ -384,6 +387,8 @@ impl Machine for Process {
     type Done = Never;
 
     const NEEDS: Needs = Needs { reliable: true, ..Needs::NONE };
+    const PICTURES: &'static [Picture] = pictures::mutex::RICART_AGRAWALA;
+    const SENTENCES: &'static [Sentence] = pictures::mutex::RICART_AGRAWALA_SAYS;
 
     fn step(&mut self, _: &Context<'_>, input: Input<Self>, fx: &mut Effects<'_, Self>) {
         match input {
@@ -405,14 +410,25 @@ impl Machine for Process {
             (None, Some(_)) => "waits",
             (None, None) => "idle",
         };
-        view.show("part", part);
-        view.show("request", self.attempt.map(|attempt| attempt.stamp));
-        view.show("permissions", &self.permissions);
-        view.show("deferred", &self.deferred);
+        view.text("part", part);
+        view.list("request", self.attempt.map(|attempt| attempt.stamp));
+        view.list("permissions", &self.permissions);
+        view.pairs("deferred", &self.deferred);
         view.show("clock", self.clock);
         if self.options.detector.is_some() {
-            view.show("suspected", &self.suspected);
-            view.show("silent", self.is_silent);
+            view.list("suspected", &self.suspected);
+            view.flag("silent", self.is_silent);
         }
+        let is_awaited = |peer: &NodeId| self.waiting().is_some() && self.lacks(*peer);
+        let mark = |peer: &NodeId| {
+            if is_awaited(peer) { Some("?") } else { self.permissions.contains(peer).then_some("✓") }
+        };
+        let permissions =
+            self.peers.iter().filter_map(|peer| Some((alloc::format!("permission of/{peer}"), mark(peer)?)));
+        view.pairs(
+            "_peers",
+            permissions.chain(self.deferred.keys().map(|peer| (alloc::format!("reply to/{peer}"), "•"))),
+        );
+        view.waits_for(self.peers.iter().copied().filter(is_awaited));
     }
 }

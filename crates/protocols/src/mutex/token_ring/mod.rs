@@ -92,10 +92,13 @@
 
 use alloc::collections::BTreeSet;
 
-use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, RequestId, View};
+use synod_machine::{
+    Context, Effects, Input, Machine, Needs, Never, NodeId, Picture, RequestId, Sentence, View,
+};
 
 use super::{Command, Reply};
 use crate::credible::credible_max;
+use crate::pictures;
 
 mod config;
 mod cost;
@@ -396,6 +399,8 @@ impl Machine for Process {
     type Done = Never;
 
     const NEEDS: Needs = Needs { bounded_delay: true, bounded_drift: true, ..Needs::NONE };
+    const PICTURES: &'static [Picture] = pictures::mutex::TOKEN_RING;
+    const SENTENCES: &'static [Sentence] = pictures::mutex::TOKEN_RING_SAYS;
 
     fn step(&mut self, _: &Context<'_>, input: Input<Self>, fx: &mut Effects<'_, Self>) {
         match input {
@@ -425,11 +430,12 @@ impl Machine for Process {
             (.., true) => "silent",
             _ => "idle",
         };
-        view.show("part", part);
-        view.show("token", &self.token);
+        view.text("part", part);
+        view.list("token", &self.token);
         view.show("number", self.known.0);
         if let Some(inquiry) = &self.inquiry {
-            view.show("consents", &inquiry.consents);
+            view.list("consents", &inquiry.consents);
+            view.waits_for(self.others().filter(|node| !inquiry.consents.contains(node)));
         }
     }
 }

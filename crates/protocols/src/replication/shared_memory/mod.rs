@@ -109,9 +109,12 @@ mod types;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
-use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, RequestId, View};
+use synod_machine::{
+    Context, Effects, Input, Machine, Needs, Never, NodeId, Picture, RequestId, Sentence, View,
+};
 
 use crate::clocks::VersionVector;
+use crate::pictures;
 
 pub use config::{Config, Level};
 pub use types::*;
@@ -283,6 +286,8 @@ impl Machine for Replica {
     type Done = Never;
 
     const NEEDS: Needs = Needs::NONE;
+    const PICTURES: &'static [Picture] = pictures::replication::MEMORY;
+    const SENTENCES: &'static [Sentence] = pictures::replication::MEMORY_SAYS;
 
     fn step(&mut self, _: &Context<'_>, input: Input<Self>, fx: &mut Fx<'_>) {
         match input {
@@ -303,8 +308,17 @@ impl Machine for Replica {
         }
         view.show("waiting", self.waiting.len());
         if self.config.level == Level::Causal {
-            view.show("applied", alloc::format!("{}", self.applied));
+            view.text("applied", &self.applied);
             view.show("delayed", self.delayed.values().map(VecDeque::len).sum::<usize>());
         }
+        let waiting =
+            (!self.waiting.is_empty()).then(|| ("waiting".into(), alloc::format!("{}", self.waiting.len())));
+        let copies = self.copies().map(|(key, value)| (alloc::format!("{key}"), alloc::format!("{value:?}")));
+        let level = self.config.level;
+        view.pairs(
+            "_copies",
+            copies.chain(waiting).map(|(name, value)| (alloc::format!("{level:?}/{name}"), value)),
+        );
+        view.waits_for(Some(self.sequencer()).filter(|node| *node != self.me && !self.waiting.is_empty()));
     }
 }

@@ -375,10 +375,12 @@ impl Machine for Client {
 
     fn inspect(&self, view: &mut View) {
         view.show("incarnation", self.incarnation.0);
-        view.show("binding", self.binding);
+        view.list("binding", self.binding);
         for (call, open) in &self.open {
             let name = alloc::format!("call {call}");
-            view.show(&name, (open.semantics, open.attempts));
+            view.text(&name, format_args!("{:?}, attempts: {}", open.semantics, open.attempts));
         }
+        let peer = self.binding.map_or(self.config.binder, |binding| binding.server);
+        view.waits_for((!self.open.is_empty()).then_some(peer));
     }
 }

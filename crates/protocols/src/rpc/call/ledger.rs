@@ -9,9 +9,16 @@ use bytes::Bytes;
 use super::{Service, Value, marshal, unmarshal};
 
 /// Counts the postings of each number. A repeated execution shows as a count above one.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+#[derive(Clone, Default, PartialEq, Eq, Hash)]
 pub struct Ledger {
     postings: BTreeMap<i64, u64>,
+}
+
+synod_machine::words! {
+    Ledger {
+        Self { postings } if postings.is_empty() => "no postings";
+        Self { postings } => "{}", postings.iter().map(|(number, count)| alloc::format!("{number}×{count}")).collect::<alloc::vec::Vec<_>>().join(" ");
+    }
 }
 
 /// Procedure: posts the number in its argument, and returns the number of postings.

@@ -100,7 +100,7 @@ mod marshal;
 mod server;
 mod types;
 
-use synod_machine::{Context, Effects, Input, Machine, Needs, Never, View};
+use synod_machine::{Context, Effects, Input, Machine, Needs, Never, Picture, Sentence, View};
 
 pub use binder::{Binder, INTERFACES_MAX};
 pub use client::{CALL_WRITES_MAX, Client, ClientConfig, OPEN_CALLS_MAX};
@@ -109,6 +109,7 @@ pub use marshal::{MARSHALED_BYTES_MAX, MarshalError, VALUES_MAX, Value, marshal,
 pub use server::{ACTIVITIES_MAX, EXECUTED_WRITES_MAX, Orphans, RUNNING_MAX, Server, ServerConfig, Service};
 pub use types::*;
 
+use crate::pictures;
 use crate::role::{Same, input};
 
 /// This file, for programs that print the text above.
@@ -139,6 +140,8 @@ impl<S: Service> Machine for Party<S> {
     type Done = Never;
 
     const NEEDS: Needs = NEEDS;
+    const PICTURES: &'static [Picture] = pictures::services::RPC;
+    const SENTENCES: &'static [Sentence] = pictures::services::RPC_SAYS;
 
     fn step(&mut self, cx: &Context<'_>, given: Input<Self>, fx: &mut Effects<'_, Self>) {
         match self {

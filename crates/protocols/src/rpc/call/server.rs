@@ -386,9 +386,9 @@ impl<S: Service> Machine for Server<S> {
 
     fn inspect(&self, view: &mut View) {
         view.show("incarnation", self.incarnation.0);
-        view.show("ready", self.ready);
+        view.flag("ready", self.ready);
         view.show("service", &self.service);
-        view.show("running", self.running.values().map(|request| request.call).collect::<Vec<_>>());
+        view.list("running", self.running.values().map(|request| request.call));
         view.show("activities remembered", self.volatile.activities() + self.durable.activities());
         view.show("results remembered", self.remembered_results());
     }

@@ -98,7 +98,7 @@ impl Client {
     }
 
     pub(super) fn inspect(&self, view: &mut View) {
-        view.show("binding", self.binding);
+        view.list("binding", self.binding);
         view.show("open calls", self.open.len());
         view.show("waiting calls", self.waiting.len());
     }

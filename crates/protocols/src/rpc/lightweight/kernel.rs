@@ -102,7 +102,13 @@ impl Kernel {
     }
 
     pub(super) fn inspect(&self, view: &mut View) {
-        view.show("bindings", &self.bindings);
-        view.show("linkage records", &self.linkages);
+        view.pairs(
+            "bindings",
+            self.bindings.iter().map(|(client, binding)| (client, alloc::format!("{binding:?}"))),
+        );
+        view.pairs(
+            "linkage records",
+            self.linkages.iter().map(|(stack, (client, _))| (alloc::format!("{stack:?}"), client)),
+        );
     }
 }

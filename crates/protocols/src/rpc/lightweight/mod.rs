@@ -94,7 +94,9 @@ mod kernel;
 mod server;
 mod types;
 
-use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, View};
+use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, Picture, Sentence, View};
+
+use crate::pictures;
 
 pub use client::WAITING_MAX;
 pub use describe::Bindings;
@@ -147,6 +149,8 @@ impl Machine for Domain {
     type Done = Never;
 
     const NEEDS: Needs = Needs { reliable: true, ..Needs::NONE };
+    const PICTURES: &'static [Picture] = pictures::services::LRPC;
+    const SENTENCES: &'static [Sentence] = pictures::services::LRPC_SAYS;
 
     fn step(&mut self, _: &Context<'_>, input: Input<Self>, fx: &mut Fx<'_>) {
         let config = &self.config;
@@ -178,6 +182,7 @@ impl Machine for Domain {
             Role::Server(server) => server.inspect(view),
             Role::Client(client) => client.inspect(view),
         }
+        view.text("_transport", if self.config.transport == Transport::Lrpc { "shared" } else { "messages" });
     }
 
     /// The messages already show their values, and how often these were copied.

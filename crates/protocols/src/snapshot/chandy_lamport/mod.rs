@@ -66,11 +66,13 @@ pub mod invariants;
 mod types;
 
 use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::vec::Vec;
 
-use synod_machine::{Context, Effects, Input, Machine, Needs, NodeId, RequestId, Scope, Ticket, View};
+use synod_machine::{
+    Context, Effects, Input, Machine, Needs, NodeId, Picture, RequestId, Scope, Sentence, Ticket, View,
+};
 
 use crate::credible::credible_max;
+use crate::pictures;
 pub use types::{Command, Event, GlobalState, Message, Part, Recordable, Reply, SnapshotId, Topology};
 
 /// This file, for programs that print the text above.
@@ -304,6 +306,8 @@ impl<M: Recordable> Machine for ChandyLamport<M> {
     type Done = M::Done;
 
     const NEEDS: Needs = Needs { fifo: true, reliable: true, ..M::NEEDS };
+    const PICTURES: &'static [Picture] = pictures::clocks::SNAPSHOT;
+    const SENTENCES: &'static [Sentence] = pictures::clocks::MARKERS_SAY;
 
     fn step(&mut self, cx: &Context<'_>, input: Input<Self>, fx: &mut Effects<'_, Self>) {
         match input {
@@ -330,13 +334,13 @@ impl<M: Recordable> Machine for ChandyLamport<M> {
     }
 
     fn inspect(&self, view: &mut View) {
-        for (id, open) in self.recordings() {
-            view.show("recording", (id, open));
+        let channels = |open| alloc::format!("from {}", crate::words::few(open, usize::MAX));
+        if self.recordings().next().is_some() {
+            view.pairs("recording", self.recordings().map(|(id, open)| (id, channels(open))));
         }
-        let collected: Vec<(SnapshotId, usize)> =
-            self.collections.iter().map(|(id, collection)| (*id, collection.parts.len())).collect();
-        view.show("collected", collected);
+        view.pairs("collected", self.collections.iter().map(|(id, collection)| (id, collection.parts.len())));
         self.application.inspect(view);
+        view.waits_for(self.recordings().flat_map(|(_, open)| open.iter().copied()));
     }
 }
 

@@ -63,10 +63,13 @@ mod types;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use synod_machine::{Context, Effects, Input, Machine, Needs, NodeId, RequestId, Scope, Ticket, View};
+use synod_machine::{
+    Context, Effects, Input, Machine, Needs, NodeId, Picture, RequestId, Scope, Sentence, Ticket, View,
+};
 
 use super::chandy_lamport::{COLLECTIONS_MAX, Command, Event, Recordable, Reply, SnapshotId, Topology};
 use crate::credible::credible_max;
+use crate::pictures;
 use collection::Collection;
 pub use types::{Body, Message, Report};
 
@@ -250,6 +253,8 @@ impl<M: Recordable> Machine for LaiYang<M> {
     type Done = M::Done;
 
     const NEEDS: Needs = Needs { reliable: true, ..M::NEEDS };
+    const PICTURES: &'static [Picture] = pictures::clocks::SNAPSHOT;
+    const SENTENCES: &'static [Sentence] = pictures::clocks::COLOURS_SAY;
 
     fn step(&mut self, cx: &Context<'_>, input: Input<Self>, fx: &mut Effects<'_, Self>) {
         match input {

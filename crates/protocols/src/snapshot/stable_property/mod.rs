@@ -63,12 +63,15 @@
 
 use core::time::Duration;
 
-use synod_machine::{Context, Effects, Input, Machine, Needs, NodeId, RequestId, Scope, Ticket, View};
+use synod_machine::{
+    Context, Effects, Input, Machine, Needs, NodeId, Picture, RequestId, Scope, Sentence, Ticket, View,
+};
 
 use super::chandy_lamport::{
     ChandyLamport, Command, Event as SnapshotEvent, GlobalState, Message, Recordable, Reply, SnapshotId,
     Topology,
 };
+use crate::pictures;
 
 /// This file, for programs that print the text above.
 pub const SOURCE: &str = include_str!("mod.rs");
@@ -181,6 +184,8 @@ impl<M: Recordable, P: StableProperty<M>> Machine for Detector<M, P> {
     type Done = M::Done;
 
     const NEEDS: Needs = ChandyLamport::<M>::NEEDS;
+    const PICTURES: &'static [Picture] = pictures::clocks::SNAPSHOT;
+    const SENTENCES: &'static [Sentence] = pictures::clocks::MARKERS_SAY;
 
     fn step(&mut self, cx: &Context<'_>, input: Input<Self>, fx: &mut Effects<'_, Self>) {
         let input = match input {
@@ -206,7 +211,7 @@ impl<M: Recordable, P: StableProperty<M>> Machine for Detector<M, P> {
     }
 
     fn inspect(&self, view: &mut View) {
-        view.show("detected", self.watch.detected);
+        view.list("detected", self.watch.detected);
         self.snapshots.inspect(view);
     }
 }

@@ -190,6 +190,6 @@ impl Machine for Transfers {
 
     fn inspect(&self, view: &mut View) {
         view.show("balance", self.balance);
-        view.show("tasks", &self.tasks);
+        view.list("tasks", &self.tasks);
     }
 }

@@ -78,10 +78,11 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use synod_machine::{Context, Effects, Input, Machine, Mono, Needs, Never, NodeId, View};
+use synod_machine::{Context, Effects, Input, Machine, Mono, Needs, Never, NodeId, Picture, Sentence, View};
 
 use super::cristian::{AdjustableClock, estimate};
 use super::ntp::{Offset, Timestamp};
+use crate::pictures;
 pub use average::fault_tolerant_average;
 pub use config::Config;
 pub use cost::{messages_per_election, messages_per_round, precision};
@@ -397,6 +398,8 @@ impl Machine for Berkeley {
     type Done = Never;
 
     const NEEDS: Needs = Needs { bounded_drift: true, ..Needs::NONE };
+    const PICTURES: &'static [Picture] = pictures::clocks::BERKELEY;
+    const SENTENCES: &'static [Sentence] = pictures::clocks::BERKELEY_SAYS;
 
     fn step(&mut self, cx: &Context<'_>, input: Input<Self>, fx: &mut Effects<'_, Self>) {
         self.seen = cx.now;
@@ -425,9 +428,9 @@ impl Machine for Berkeley {
     }
 
     fn inspect(&self, view: &mut View) {
-        view.show("role", self.role);
-        view.show("clock", self.time());
-        view.show("correction", self.clock.pending(self.seen));
-        view.show("agreement", self.agreement);
+        view.text("role", alloc::format!("{:?}", self.role).to_lowercase());
+        super::inspect_clock(view, self.time(), self.agreement.map(|agreement| agreement.error));
+        view.text("correction", self.clock.pending(self.seen));
+        view.list("agreement", self.agreement.map(|agreement| agreement.master));
     }
 }

@@ -73,9 +73,10 @@ mod estimate;
 use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use synod_machine::{Context, Effects, Input, Machine, Mono, Needs, Never, NodeId, View};
+use synod_machine::{Context, Effects, Input, Machine, Mono, Needs, Never, NodeId, Picture, Sentence, View};
 
 use super::ntp::{Offset, Reading, STRATUM_MAX, Timestamp};
+use crate::pictures;
 pub(super) use clock::offset;
 pub use clock::{AdjustableClock, SLEW_ONE_IN};
 pub use config::{Config, READING_INTERVAL_MAX};
@@ -278,6 +279,8 @@ impl Machine for Cristian {
     type Done = Never;
 
     const NEEDS: Needs = Needs { bounded_drift: true, wall_clock: true, ..Needs::NONE };
+    const PICTURES: &'static [Picture] = pictures::clocks::CRISTIAN;
+    const SENTENCES: &'static [Sentence] = pictures::clocks::CRISTIAN_SAYS;
 
     fn step(&mut self, cx: &Context<'_>, input: Input<Self>, fx: &mut Effects<'_, Self>) {
         self.seen = (cx.now, Timestamp::since_epoch(cx.wall.since_epoch), cx.wall.error);
@@ -307,10 +310,10 @@ impl Machine for Cristian {
 
     fn inspect(&self, view: &mut View) {
         let reading = self.reading();
-        view.show("error", reading.error);
-        view.show("server", self.server);
-        view.show("rapport", self.is_in_rapport);
+        super::inspect_clock(view, reading.time, reading.error);
+        view.list("server", self.server);
+        view.flag("rapport", self.is_in_rapport);
         view.show("attempts", self.attempts);
-        view.show("correction", self.clock.pending(self.seen.0));
+        view.text("correction", self.clock.pending(self.seen.0));
     }
 }

@@ -122,7 +122,9 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use synod_estimators::ntp::power_of_two;
-use synod_machine::{Context, Effects, Input, Machine, Mono, Needs, Never, NodeId, View};
+use synod_machine::{Context, Effects, Input, Machine, Mono, Needs, Never, NodeId, Picture, Sentence, View};
+
+use crate::pictures;
 
 pub use association::{Association, Refused};
 pub use clock::SoftwareClock;
@@ -539,6 +541,8 @@ impl Machine for Ntp {
     type Done = Never;
 
     const NEEDS: Needs = Needs { bounded_drift: true, wall_clock: true, ..Needs::NONE };
+    const PICTURES: &'static [Picture] = pictures::clocks::NTP;
+    const SENTENCES: &'static [Sentence] = pictures::clocks::NTP_SAYS;
 
     fn step(&mut self, cx: &Context<'_>, input: Input<Self>, fx: &mut Effects<'_, Self>) {
         self.seen = (cx.now, Timestamp::since_epoch(cx.wall.since_epoch), cx.wall.error);
@@ -555,14 +559,23 @@ impl Machine for Ntp {
 
     fn inspect(&self, view: &mut View) {
         let reading = self.reading();
+        let mode = match self.discipline.mode() {
+            discipline::Mode::NeverSet => "never set",
+            discipline::Mode::FrequencySet => "knows its frequency",
+            discipline::Mode::Measuring => "measures its frequency",
+            discipline::Mode::Spike => "doubts a large offset",
+            discipline::Mode::Synchronized => "synchronized",
+        };
         view.show("stratum", reading.stratum);
-        view.show("follows", self.system.follows);
-        view.show("error", reading.error);
-        view.show("mode", self.discipline.mode());
-        view.show("frequency ppm", self.clock.frequency() * 1e6);
+        view.list("follows", self.system.follows);
+        super::inspect_clock(view, reading.time, reading.error);
+        view.text("mode", mode);
+        view.text("frequency ppm", format_args!("{:.1}", self.clock.frequency() * 1e6));
         view.show("poll", self.discipline.poll());
-        let reachable = self.associations.iter().filter(|(_, a)| a.is_reachable());
-        view.show("reachable", reachable.map(|(node, _)| *node).collect::<Vec<_>>());
+        view.list(
+            "reachable",
+            self.associations.iter().filter(|(_, it)| it.is_reachable()).map(|(node, _)| node),
+        );
     }
 
     fn is_routine_message(_: &Packet) -> bool {

@@ -132,11 +132,17 @@ impl Script {
             (_, Some(path)) => format!("{f} happened before {e}: {}", self.names(&path)),
             _ => format!("{e} and {f} are concurrent"),
         };
-        let vectors =
-            of_e.vector.partial_cmp(&of_f.vector).map_or("none smaller".to_owned(), |o| format!("{o:?}"));
+        let word = |order: std::cmp::Ordering| {
+            ["is smaller", "is the same", "is larger"][(order as i8 + 1) as usize]
+        };
+        let vectors = of_e.vector.partial_cmp(&of_f.vector).map_or("is neither smaller nor larger", word);
         let mut out = String::new();
         writeln!(out, "{truth}")?;
-        writeln!(out, "    lamport {:?}, vectors {vectors}", of_e.lamport.cmp(&of_f.lamport))?;
+        writeln!(
+            out,
+            "    the first Lamport time {}; the first vector {vectors}",
+            word(of_e.lamport.cmp(&of_f.lamport))
+        )?;
         Ok(out)
     }
 

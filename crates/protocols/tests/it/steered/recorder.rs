@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use serde_json::{Value, json};
-use synod_machine::{Loss, NodeId, SendId, loss_name};
+use synod_machine::{Loss, Mono, NodeId, SendId, View, loss_name};
 use synod_sim::manual::InFlight;
 
 /// A longer figure keeps only the steps that it prints.
@@ -28,7 +28,9 @@ pub fn record(note: impl FnOnce(&mut Recorder)) {
 
 /// Records the figure that `run` runs, and compares its steps with their golden file.
 pub fn check(script: &Path, run: impl FnOnce()) {
-    RECORDER.set(Some(Recorder::default()));
+    // The level of suspicion is a curve over time.
+    let has_times = script.components().any(|part| part.as_os_str() == "phi_accrual_scripts");
+    RECORDER.set(Some(Recorder { has_times, ..Recorder::default() }));
     run();
     let recorder = RECORDER.take().filter(|recorder| !recorder.messages.is_empty());
     let Some(text) = recorder.map(Recorder::text) else { return };
@@ -56,6 +58,9 @@ pub struct Recorder {
     steps: Vec<Step>,
     messages: Vec<Message>,
     roles: BTreeMap<String, &'static str>,
+    /// Whether the lines get the times of the script, and the time of the last effect.
+    has_times: bool,
+    now: usize,
     command: String,
     is_silent: bool,
     /// The first step of the command.
@@ -75,11 +80,12 @@ enum Entry {
 
 struct Step {
     node: NodeId,
+    time: usize,
     input: Value,
     cause: Option<usize>,
     out: Vec<Value>,
     role: char,
-    state: String,
+    state: BTreeMap<String, String>,
     is_printed: bool,
 }
 
@@ -122,20 +128,23 @@ impl Recorder {
         self.entries.push(Entry::Step(self.steps.len()));
         self.steps.push(Step {
             node,
+            time: self.now,
             input,
             cause,
             out: Vec::new(),
             role: '·',
-            state: String::new(),
+            state: BTreeMap::new(),
             is_printed: false,
         });
     }
 
     /// Begins a step if a script has called a method of a machine, which has no input.
-    pub fn effect(&mut self, node: NodeId) {
+    pub fn effect(&mut self, node: NodeId, now: Mono) {
         if !self.is_open {
             self.input(node, "command", "");
         }
+        self.now = now.since_start().as_nanos() as usize;
+        self.steps.last_mut().into_iter().for_each(|step| step.time = self.now);
     }
 
     /// Adds a reply or an event to the node's last step.
@@ -147,10 +156,11 @@ impl Recorder {
     }
 
     /// Ends the open step. `after` gives the role and the state of a node.
-    pub fn stepped(&mut self, roles: &[(char, &'static str)], after: impl FnOnce(NodeId) -> (char, String)) {
+    pub fn stepped(&mut self, roles: &[(char, &'static str)], after: impl FnOnce(NodeId) -> (char, View)) {
         self.roles.extend(roles.iter().map(|(letter, name)| (letter.to_string(), *name)));
         if let Some(step) = self.steps.last_mut().filter(|_| std::mem::take(&mut self.is_open)) {
-            (step.role, step.state) = after(step.node);
+            let (role, view) = after(step.node);
+            (step.role, step.state) = (role, view.entries.into_iter().collect());
         }
     }
 
@@ -192,7 +202,7 @@ impl Recorder {
         for step in &mut self.steps {
             step.is_printed |= step.cause.is_some_and(|cause| self.messages[cause].is_printed);
         }
-        let keeps_all = self.steps.len() <= STEPS_MAX;
+        let keeps_all = self.has_times || self.steps.len() <= STEPS_MAX;
         let kept = |(_, step): &(usize, &Step)| keeps_all || step.is_printed || step.input["k"] == "start";
         self.steps.iter().enumerate().filter(kept).map(|(index, _)| index).collect()
     }
@@ -205,10 +215,14 @@ impl Recorder {
         let ids: BTreeMap<usize, usize> = (0..self.messages.len()).filter(has).zip(0..).collect();
         let nodes: BTreeSet<u64> = self.steps.iter().map(|step| step.node.0).collect();
         let mut lines = vec![json!({"nodes": nodes, "roles": self.roles})];
+        if self.has_times {
+            lines[0]["has_times"] = json!(true);
+        }
         if omitted > 0 {
             lines[0]["omitted"] = json!(omitted);
         }
         let (mut commands, mut time, mut states) = (0.., 0, BTreeMap::new());
+        let mut times = Vec::new();
         let mut received: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
         for entry in &self.entries {
             match entry {
@@ -224,16 +238,23 @@ impl Recorder {
                 }
                 Entry::Step(index) => {
                     let (Some(number), step) = (numbers.get(index), &self.steps[*index]) else { continue };
-                    time = number * STEP_NANOS;
+                    time = if self.has_times { step.time } else { number * STEP_NANOS };
+                    times.push(time);
                     if step.input["k"] == "start" {
+                        // A reader forgets the entries of a node at its start.
+                        states.remove(&step.node);
                         lines.push(
                             json!({"w": "start", "t": time, "n": step.node.0, "what": "by the script"}),
                         );
                     }
                     let mut line = self.line(*index, &ids);
                     (line["e"], line["t"]) = (json!(number), json!(time));
-                    if states.insert(step.node, &step.state) != Some(&step.state) {
-                        line["set"] = json!({"state": step.state});
+                    let before = states.insert(step.node, &step.state);
+                    let names = before.into_iter().flat_map(BTreeMap::keys).chain(step.state.keys());
+                    for name in
+                        names.filter(|name| before.and_then(|it| it.get(*name)) != step.state.get(*name))
+                    {
+                        line["set"][name] = json!(step.state.get(name));
                     }
                     lines.push(line);
                     step.cause.into_iter().for_each(|cause| received.entry(cause).or_default().push(*number));
@@ -242,7 +263,7 @@ impl Recorder {
         }
         for (message, id) in &ids {
             lines.push(match received.get(message).map(Vec::as_slice) {
-                Some([step]) => json!({"m": id, "t": step * STEP_NANOS, "fate": "delivered", "e": step}),
+                Some([step]) => json!({"m": id, "t": times[*step], "fate": "delivered", "e": step}),
                 Some(steps) => json!({"m": id, "t": time, "fate": "duplicated", "e": steps}),
                 None if self.messages[*message].is_settled => continue,
                 None => json!({"m": id, "t": time, "fate": "in flight"}),

@@ -142,7 +142,7 @@ impl<M: Describe, S: Stage<M>> Environment<M> for Staged<M, S> {
     }
 
     fn effect(&mut self, cx: &Context<'_>, machine: &M, effect: &Effect<M>) -> Result<(), String> {
-        record(|recorder| recorder.effect(cx.me));
+        record(|recorder| recorder.effect(cx.me, cx.now));
         match effect {
             Effect::Emit(event) => {
                 record(|recorder| recorder.output(cx.me, "event", &S::event(machine, event)));
@@ -179,7 +179,11 @@ impl<M: Describe, S: Stage<M>> Environment<M> for Staged<M, S> {
     }
 
     fn check(&mut self, nodes: &BTreeMap<NodeId, Node<M>>) -> Result<(), String> {
-        let shown = |machine: &M| (machine.role_letter(), self.stage.status(machine));
+        let shown = |machine: &M| {
+            let mut view = synod_machine::View::default();
+            machine.inspect(&mut view);
+            (machine.role_letter(), view)
+        };
         record(|recorder| {
             recorder.stepped(M::ROLES, |node| shown(nodes[&node].machine.as_ref().expect("it is up")))
         });

@@ -8,7 +8,8 @@
 use std::time::Duration;
 
 use synod_machine::{
-    Context, Describe, Effects, Input, Machine, Mono, Needs, NodeId, RequestId, Scope, Ticket, View,
+    Context, Describe, Effects, Input, Machine, Mono, Needs, NodeId, Picture, RequestId, Scope, Sentence,
+    Ticket, View,
 };
 use synod_protocols::consensus::raft::{self, Config, Raft, RecoveryFlaw, RecoveryMessage};
 use synod_protocols::consensus::replicated_log::GroupConfig;
@@ -147,6 +148,8 @@ impl Machine for Member {
     type Done = raft::Done;
 
     const NEEDS: Needs = Needs::NONE;
+    const PICTURES: &'static [Picture] = Raft::PICTURES;
+    const SENTENCES: &'static [Sentence] = Raft::SENTENCES;
 
     fn step(&mut self, _: &Context<'_>, input: Input<Self>, fx: &mut Effects<'_, Self>) {
         match input {

@@ -13,8 +13,11 @@ use crate::mechanism::shorthand::*;
 /// How often a client updates a member's metadata.
 const SAY: Duration = ms(1_700);
 
-/// The length of the story in periods. Its clients are silent for that long.
-pub(super) const SCENE_PERIODS: u32 = 13;
+/// The length of the story in periods. Its clients are silent for that long. In a crowd a
+/// suspicion lasts longer, and so does the way of the news.
+pub(super) fn scene_periods(nodes: u64) -> u32 {
+    if nodes > crate::entry::CROWD { 30 } else { 13 }
+}
 
 /// The tokens of client timers.
 const SAY_TOKEN: u64 = 0;
@@ -42,7 +45,8 @@ impl Members {
     pub fn new(plan: &Plan, setup: Setup) -> Self {
         let is_final = |fault: &Fault| matches!(fault.what, FaultKind::Crash(_)) && fault.lasts.is_none();
         let (is_calm, leaves) = (plan.faults.faults.iter().all(is_final), plan.workload.is_multiple_of(4));
-        let first_update = if has_scene(plan) { setup.config.period * SCENE_PERIODS } else { SAY };
+        let first_update =
+            if has_scene(plan) { setup.config.period * scene_periods(plan.nodes) } else { SAY };
         let group = Group::new(Setup { metadata: "life 1".into(), ..setup });
         Members {
             group,

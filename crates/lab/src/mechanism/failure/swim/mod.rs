@@ -63,13 +63,13 @@ impl Mechanism for SwimEntry {
         (plan.workload, plan.nodes) = (SCENE_WORKLOAD, settings.sizes(&[helpers + 2])[0]);
         let what = FaultKind::Crash(NodeId(plan.nodes));
         plan.faults.faults = vec![Fault { at: ALL_STARTED + period * 3, what, lasts: None }];
-        plan.safety = period * ensemble::SCENE_PERIODS;
+        plan.safety = period * ensemble::scene_periods(plan.nodes);
     }
 }
 
 static PARAMETERS: &[Parameter] = parameters![
     /// Members (n); a hunt draws 2 to 8 if it is not set.
-    integer("nodes", 5, 2..=64),
+    integer("nodes", 5, 2..=1_024),
     /// Length of a protocol period (T'); a direct answer may take two fifths of it.
     duration("period", ms(500), ms(10)..=secs(60)),
     /// The number of members that ping a silent member on request (k).

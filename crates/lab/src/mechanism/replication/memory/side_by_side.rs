@@ -4,7 +4,9 @@
 use std::collections::VecDeque;
 use std::fmt;
 
-use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, RequestId, Scope, Ticket, View};
+use synod_machine::{
+    Context, Effects, Input, Machine, Needs, Never, NodeId, Picture, RequestId, Scope, Sentence, Ticket, View,
+};
 use synod_protocols::replication::shared_memory::{self as memory, Command, Config, Level, Replica, Reply};
 
 /// The operations that a client keeps for a store that has not answered the one before. It issues
@@ -162,6 +164,8 @@ impl Machine for SideBySide {
     type Done = Never;
 
     const NEEDS: Needs = Replica::NEEDS;
+    const PICTURES: &'static [Picture] = Replica::PICTURES;
+    const SENTENCES: &'static [Sentence] = Replica::SENTENCES;
 
     fn step(&mut self, cx: &Context<'_>, input: Input<Self>, fx: &mut Effects<'_, Self>) {
         let is_alone = self.stores.len() == 1;
@@ -203,12 +207,24 @@ impl Machine for SideBySide {
     }
 
     fn inspect(&self, view: &mut View) {
-        for Store { replica, .. } in &self.stores {
-            match self.stores.len() {
-                1 => replica.inspect(view),
-                _ => view.scope(replica.level().name(), |view| replica.inspect(view)),
-            }
+        if let [only] = &self.stores[..] {
+            return only.replica.inspect(view);
         }
+        let (mut copies, mut awaited) = (Vec::new(), Vec::new());
+        for Store { replica, .. } in &self.stores {
+            let mut own = View::default();
+            replica.inspect(&mut own);
+            awaited.extend(own.awaited());
+            copies.extend(
+                own.entries
+                    .iter()
+                    .filter(|(name, pairs)| name == "_copies" && pairs != "none")
+                    .map(|(_, pairs)| pairs.clone()),
+            );
+            view.scope(replica.level().name(), |view| view.entries.extend(own.listed().cloned()));
+        }
+        view.text("_copies", copies.join("; "));
+        view.waits_for(awaited);
     }
 }
 

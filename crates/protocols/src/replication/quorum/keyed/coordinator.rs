@@ -43,6 +43,24 @@ enum Purpose {
 }
 
 impl<K: RingKey> Quorum<K> {
+    /// Shows who has answered the newest read and the newest write of each key.
+    pub(super) fn inspect_operations(&self, view: &mut synod_machine::View) {
+        let mut sets = BTreeMap::new();
+        for Operation { key, phase, .. } in self.operations.values() {
+            let (kind, answered): (_, Vec<&NodeId>) = match phase {
+                Phase::Fetch { copies, purpose: Purpose::Read } => ("read", copies.keys().collect()),
+                Phase::Store { at, reply: Reply::Written { .. }, .. } => ("write", at.iter().collect()),
+                Phase::Fetch { .. } | Phase::Store { .. } | Phase::Repair { .. } => continue,
+            };
+            sets.insert(alloc::format!("_{kind} {key:?}"), answered);
+        }
+        sets.into_iter().for_each(|(name, answered)| view.list(&name, answered));
+        // A write that has its quorum goes on to the last copy, but its client no longer waits.
+        let is_open = |operation: &&Operation<K>| !matches!(&operation.phase, Phase::Store { at, .. } if at.len() >= self.config.write);
+        let silent = self.operations.values().filter(is_open).flat_map(Operation::silent);
+        view.waits_for(silent.filter(|node| *node != self.me));
+    }
+
     pub(super) fn command(&mut self, id: RequestId, command: Command<K, K::Value>, fx: &mut Fx<'_, K>) {
         match (command, self.config.versions) {
             (Command::Read { key }, _) => self.collect(id, key, Purpose::Read, fx),

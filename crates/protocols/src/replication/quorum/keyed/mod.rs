@@ -14,10 +14,13 @@ mod types;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, Ticket, View};
+use synod_machine::{
+    Context, Effects, Input, Machine, Needs, Never, NodeId, Picture, Sentence, Ticket, View,
+};
 
 use super::{Config, Serial, Tag, Timer, VersionedValue, Versions};
 use crate::data::Key;
+use crate::pictures;
 use crate::routing::hash_ring::HashRing;
 use coordinator::Operation;
 
@@ -190,6 +193,8 @@ impl<K: RingKey> Machine for Quorum<K> {
     type Done = Never;
 
     const NEEDS: Needs = Needs { stable_storage: true, ..Needs::NONE };
+    const PICTURES: &'static [Picture] = pictures::replication::QUORUM;
+    const SENTENCES: &'static [Sentence] = pictures::replication::QUORUM_SAYS;
 
     fn step(&mut self, _: &Context<'_>, input: Input<Self>, fx: &mut Fx<'_, K>) {
         match input {
@@ -218,12 +223,24 @@ impl<K: RingKey> Machine for Quorum<K> {
     }
 
     fn inspect(&self, view: &mut View) {
+        /// The most keys that a picture gets.
+        const SHOWN_MAX: usize = 8;
+
         let Config { copies, read, write, .. } = self.config;
-        view.show("N, R, W", (copies, read, write));
+        view.list("N, R, W", [copies, read, write]);
         view.show("under way", self.operations.len());
         view.show("hints", self.hints.len());
         for (key, copy) in &self.copies {
             view.show(&alloc::format!("key {}", key.name()), copy);
         }
+        let shown = self.copies.iter().take(SHOWN_MAX);
+        view.pairs(
+            "_copies",
+            shown.map(|(key, copy)| (alloc::format!("{key:?}"), alloc::format!("{copy:?}"))),
+        );
+        [("_N", copies), ("_R", read), ("_W", write)]
+            .into_iter()
+            .for_each(|(name, size)| view.show(name, size));
+        self.inspect_operations(view);
     }
 }

@@ -11,10 +11,13 @@ mod server;
 pub(super) mod service;
 mod types;
 
-use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, View as Inspection};
+use synod_machine::{
+    Context, Effects, Input, Machine, Needs, Never, NodeId, Picture, Sentence, View as Inspection,
+};
 
 use super::{Arrangement, Config, Lsn, Place, Reads, Tick, View};
 use crate::data::{Key, Value};
+use crate::pictures;
 use service::Service;
 
 pub use describe::Setup;
@@ -84,6 +87,8 @@ impl<K: Datum, V: Datum> Machine for Node<K, V> {
     type Done = Never;
 
     const NEEDS: Needs = Needs { bounded_drift: true, stable_storage: true, ..Needs::NONE };
+    const PICTURES: &'static [Picture] = pictures::replication::VIEWS;
+    const SENTENCES: &'static [Sentence] = pictures::replication::VIEWS_SAY;
 
     fn step(&mut self, cx: &Context<'_>, input: Input<Self>, fx: &mut Fx<'_, K, V>) {
         match self {

@@ -214,7 +214,7 @@ words! {
         Self::NotAMember { left: false } => "no member";
         Self::Full => "full";
     }
-    Found { Self { owner, key, hops, .. } => "{} has {key}, {hops} hops", owner.node; }
+    Found { Self { owner, key, hops, .. } => "{} has {key}, hops: {hops}", owner.node; }
     LookupMode { Self::Iterative => "iterative"; Self::Recursive => "recursive"; }
     Command<K, V: AsRef<[u8]>> {
         Self::Lookup { key, manner } => "lookup {key:?}, {manner:?}";

@@ -17,12 +17,13 @@ mod types;
 use alloc::collections::BTreeMap;
 
 use bytes::Bytes;
-use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, View};
+use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, Picture, Sentence, View};
 
 use super::{
     Advice, Call, Config, Departure, Event, Found, Identifier, LookupMode, Membership, Next, Peer, Ring,
     STEPS_MAX, SUCCESSORS_MAX, Search, Table, Timer, advise,
 };
+use crate::pictures;
 use operations::Operation;
 use recursive::Hop;
 
@@ -292,6 +293,8 @@ impl<K: RingKey> Machine for Chord<K> {
     type Done = Never;
 
     const NEEDS: Needs = Needs { reliable: true, bounded_delay: true, ..Needs::NONE };
+    const PICTURES: &'static [Picture] = pictures::routing::CHORD;
+    const SENTENCES: &'static [Sentence] = pictures::routing::CHORD_SAYS;
 
     fn step(&mut self, _: &Context<'_>, input: Input<Self>, fx: &mut Fx<'_, K>) {
         match input {
@@ -325,16 +328,37 @@ impl<K: RingKey> Machine for Chord<K> {
     }
 
     fn inspect(&self, view: &mut View) {
-        let list = |peers: &[Peer]| peers.iter().map(|peer| peer.id.0).collect::<alloc::vec::Vec<_>>();
-        view.show("identifier", self.table.me.id.0);
-        view.show("standing", self.membership);
-        view.show("predecessor", self.table.predecessor.map(|peer| peer.id.0));
-        view.show("successors", list(&self.table.successors));
-        view.show("owned after", self.owned_after.map(|id| id.0));
+        /// The most keys that a picture gets.
+        const SHOWN_MAX: usize = 16;
+
+        let standing = match self.membership {
+            Membership::Outside { left: false } => "outside",
+            Membership::Outside { left: true } => "has left",
+            Membership::Joining => "joining",
+            Membership::Member => "member",
+            Membership::Leaving { .. } => "leaving",
+        };
+        view.show("identifier", self.table.me.id);
+        view.text("standing", standing);
+        view.list("predecessor", self.table.predecessor.map(|peer| peer.id));
+        view.list("successors", self.table.successors.iter().map(|peer| peer.id));
+        view.list("owned after", self.owned_after);
         view.show("keys", self.store.len());
-        let mut fingers: alloc::vec::Vec<Peer> = self.table.fingers.iter().flatten().copied().collect();
-        fingers.dedup();
-        view.show("fingers", list(&fingers));
+        let known = self
+            .table
+            .fingers
+            .iter()
+            .zip(0u32..)
+            .filter_map(|(finger, index)| Some((1u64 << index, (*finger)?.id)));
+        let mut fingers: alloc::vec::Vec<_> = known.collect();
+        // A small ring shows every finger, as the paper does.
+        if fingers.len() > 6 {
+            fingers.dedup_by_key(|(_, id)| *id);
+        }
+        view.list("fingers", fingers.iter().map(|(_, id)| id));
+        view.pairs("_fingers", fingers.iter().map(|(distance, id)| (alloc::format!("+{distance}"), id)));
+        view.show("_ring size", 1u128 << self.config.ring.bits());
+        view.list("_keys", self.store.keys().take(SHOWN_MAX).map(|key| key.position(self.config.ring)));
     }
 
     fn is_routine_message(message: &Message<K>) -> bool {

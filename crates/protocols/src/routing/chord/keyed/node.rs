@@ -4,10 +4,13 @@ use alloc::vec::Vec;
 use core::ops::Deref;
 
 use serde::{Deserialize, Serialize};
-use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, Ticket, View};
+use synod_machine::{
+    Context, Effects, Input, Machine, Needs, Never, NodeId, Picture, Sentence, Ticket, View,
+};
 
 use super::{Call, Chord, Command, Config, Event, Message, Reply, Timer};
 use crate::adapter::Converted;
+use crate::pictures;
 
 /// A [`Chord`] that founds a ring only at its first start, and joins it after a restart. Its keys
 /// are not durable. If all nodes have restarted, give one of them [`Command::FoundRing`].
@@ -67,6 +70,8 @@ impl Machine for Node {
     type Done = Never;
 
     const NEEDS: Needs = Needs { stable_storage: true, ..<Chord>::NEEDS };
+    const PICTURES: &'static [Picture] = pictures::routing::CHORD;
+    const SENTENCES: &'static [Sentence] = pictures::routing::CHORD_SAYS;
 
     fn step(&mut self, cx: &Context<'_>, input: Input<Self>, fx: &mut Effects<'_, Self>) {
         let input = match input {

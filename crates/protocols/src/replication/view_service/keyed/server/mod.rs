@@ -90,11 +90,21 @@ impl<K: Datum, V: Datum> Server<K, V> {
     }
 
     pub(crate) fn inspect(&self, view: &mut Inspection) {
-        view.show("in step", self.place().is_some());
-        view.show("last, committed", (self.log.last(), self.log.committed()));
+        view.flag("in step", self.place().is_some());
+        view.list("last, committed", [self.log.last(), self.log.committed()]);
         for (key, value) in self.log.registers() {
             view.show(&alloc::format!("{key:?}"), value);
         }
+        view.show("_last", self.log.last());
+        view.show("_committed", self.log.committed());
+        let copies = self.log.registers().iter().take(4);
+        view.pairs(
+            "_copies",
+            copies.map(|(key, value)| (alloc::format!("copies/{key:?}"), alloc::format!("{value:?}"))),
+        );
+        let is_behind =
+            |(_, follower): &(&NodeId, &Follower)| follower.counts && follower.acknowledged < self.log.last();
+        view.waits_for(self.followers.iter().filter(is_behind).map(|(node, _)| *node));
     }
 
     pub(crate) fn step(&mut self, cx: &Context<'_>, input: Input<Node<K, V>>, fx: &mut Fx<'_, K, V>) {

@@ -19,12 +19,12 @@ pub(super) struct Follower {
     /// The position after which its first transfer in this view began.
     begins: Lsn,
     sent: Lsn,
-    acknowledged: Lsn,
+    pub(super) acknowledged: Lsn,
     /// The start that it requested before this server was in step itself.
     pub(super) waits: Option<Lsn>,
     in_step: bool,
     /// Whether commits wait for a joining server.
-    counts: bool,
+    pub(super) counts: bool,
     /// Whether a joining server has every committed update.
     is_ready: bool,
     /// When it last acknowledged something, or was sent something to acknowledge.

@@ -1,0 +1,50 @@
+//! The logins of visitors. A cookie holds only a random name for the cluster's token, so that
+//! logging out also ends every copy of the cookie.
+
+use std::collections::VecDeque;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use ring::digest::{SHA256, digest};
+use ring::rand::{SystemRandom, generate};
+use synod_web::Error;
+
+/// The most logins. The one that was used least recently ends first.
+const SESSIONS_MAX: usize = 1_000;
+
+/// The hash of each name, with its token. Comparing hashes tells nothing about the names.
+#[derive(Default)]
+pub struct Sessions(Mutex<VecDeque<(Vec<u8>, String)>>);
+
+impl Sessions {
+    /// Keeps a token, and returns its name.
+    pub fn begin(&self, token: String) -> Result<String, Error> {
+        let random = generate::<[u8; 24]>(&SystemRandom::new());
+        let random = random.map_err(|_| Error::new(500, "the system has no random numbers"))?.expose();
+        let name: String = random.iter().map(|byte| format!("{byte:02x}")).collect();
+        let mut sessions = self.lock();
+        sessions.push_front((hash(&name), token));
+        sessions.truncate(SESSIONS_MAX);
+        Ok(name)
+    }
+
+    pub fn token(&self, name: &str) -> Option<String> {
+        let (mut sessions, wanted) = (self.lock(), hash(name));
+        let position = sessions.iter().position(|(known, _)| *known == wanted)?;
+        let session = sessions.remove(position)?;
+        sessions.push_front(session.clone());
+        Some(session.1)
+    }
+
+    pub fn end(&self, name: &str) {
+        let wanted = hash(name);
+        self.lock().retain(|(known, _)| *known != wanted);
+    }
+
+    fn lock(&self) -> MutexGuard<'_, VecDeque<(Vec<u8>, String)>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn hash(name: &str) -> Vec<u8> {
+    digest(&SHA256, name.as_bytes()).as_ref().to_vec()
+}

@@ -1,0 +1,117 @@
+//! Replication and consistency.
+
+use synod_machine::{Picture, Sentence, Tone};
+
+pub const QUORUM: &[Picture] = &[Picture::table("The quorums")
+    .pairs("_copies")
+    .set("write", "_write {column}", "_W")
+    .set("read", "_read {column}", "_R")
+    .among("_N")
+    .agreement("*")];
+
+pub const QUORUM_SAYS: &[Sentence] = &[
+    Sentence::turning("answers written*", "{_W} copies have the write, so {node} confirms it."),
+    Sentence::turning(
+        "answers value {value}",
+        "{_R} copies have answered. {node} returns the newest: {value}.",
+    ),
+    Sentence::new("answers no value", "{_R} copies have answered, and none has a value."),
+    Sentence::turning("answers unavailable", "Too few copies have answered, so {node} gives up."),
+    Sentence::new(
+        "command read * & sends fetch {key}",
+        "{node} asks the copies of {key}, and needs {_R} answers.",
+    ),
+    Sentence::new("command read *", "{node} reads its own copy."),
+    Sentence::new(
+        "command write * & sends fetch {key}",
+        "Before it writes {key}, {node} asks the copies for their newest tag.",
+    ),
+    Sentence::turning(
+        "gets fetched * & sends store {key} * & not has _write {key}=*",
+        "{node} has {_R} answers, and one is stale. It writes the newest back before it returns it.",
+    ),
+    Sentence::new(
+        "sends store {key} *",
+        "{node} sends the write to the copies of {key}, and needs {_W} of them.",
+    ),
+    Sentence::turning("sends repair {key} *", "{node} repairs the old copy of {key} at {to}."),
+    Sentence::turning(
+        "sends hint {key} * for {owner}",
+        "{owner} is silent, so {to} keeps the write of {key} for it.",
+    ),
+    Sentence::new("gets fetch {key}", "{node} sends its copy of {key}."),
+    Sentence::new("gets store {key} *", "{node} stores the write of {key}."),
+    Sentence::new("gets repair {key} *", "{node} takes the newer copy of {key}."),
+    Sentence::new("gets fetched {copy}", "{from} has answered with {copy}."),
+    Sentence::new("gets stored", "{from} has stored the write."),
+];
+
+pub const MEMORY: &[Picture] = &[Picture::table("The copies")
+    .pairs("_copies")
+    .tone("*waiting=*", Tone::Waiting, "requests without an answer")
+    .agreement("*x")
+    .agreement("*y")
+    .agreement("*z")];
+
+pub const MEMORY_SAYS: &[Sentence] = &[
+    Sentence::turning(
+        "answers unavailable*",
+        "{node} cannot reach the sequencer. It refuses, so that no answer is wrong.",
+    ),
+    Sentence::turning(
+        "command {request} & answers {answer}",
+        "{node} is asked to {request}, and answers at once: {answer}.",
+    ),
+    Sentence::new("command {request}", "{node} is asked to {request}, and must wait for the sequencer."),
+    Sentence::new(
+        "gets request *",
+        "The sequencer {node} gives the request of {from} its place in the order.",
+    ),
+    Sentence::new(
+        "gets order * & answers {answer}",
+        "{node} finds its own request in the order, and answers: {answer}.",
+    ),
+    Sentence::new("gets order *", "{node} applies the next request of the order."),
+    Sentence::new(
+        "gets update *",
+        "{node} applies the write of {from} once it has all writes that came before.",
+    ),
+    Sentence::new("gets mail *", "{node} keeps the write of {from} if its stamp is the latest."),
+    Sentence::new("gets copies *", "{node} merges the copies of {from}: the latest stamp wins."),
+    Sentence::new("gets received *", "{node} learns what {from} has received, and repeats the rest."),
+    Sentence::new("timer exchange*", "{node} tells the others what it has."),
+];
+
+pub const VIEWS: &[Picture] = &[Picture::table("The copies")
+    .column("log/last", "_last")
+    .column("log/committed", "_committed")
+    .pairs("_copies")
+    .agreement("copies/*")];
+
+pub const VIEWS_SAY: &[Sentence] = &[
+    Sentence::turning("is view service & sets view={view}", "{node} announces view {view}."),
+    Sentence::turning(
+        "answers written lsn {lsn}",
+        "All copies have update {lsn}, so {node} answers the client.",
+    ),
+    Sentence::new(
+        "command * & sends replicate {update} lsn *",
+        "{node} gives {update} the next number, and sends it to {to}.",
+    ),
+    Sentence::new(
+        "gets replicate * & sends replicate *",
+        "{node} logs the update, and passes it on to {to}.",
+    ),
+    Sentence::new("gets replicate *", "{node} logs the update, and acknowledges it once it is on disk."),
+    Sentence::new("gets ack lsn {lsn}", "{node} learns that {from} has update {lsn}."),
+    Sentence::new("reports commit {update} lsn *", "{node} commits {update}."),
+    Sentence::new("answers ask {other}", "{node} does not serve this request, and names {other}."),
+    Sentence::new("answers not now", "{node} is not sure of its place in the view, and refuses."),
+    Sentence::new("command read {key} & answers {answer}", "{node} reads {key} from its own copy: {answer}."),
+    Sentence::new("becomes {role}", "{node} takes the place of the {role}."),
+    Sentence::new("timer tick & sends follow *", "{node} is not in step yet, and asks {to} again."),
+    Sentence::new("gets follow *", "{node} sends {from} the updates that it lacks."),
+    Sentence::new("gets transfer *", "{node} is now in step with {from}."),
+    Sentence::new("gets view {view}", "{node} learns of view {view}."),
+    Sentence::new("gets alive*", "The view service hears that {from} is alive."),
+];
