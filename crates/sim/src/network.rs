@@ -96,6 +96,8 @@ pub(crate) struct Network {
     shape: NetworkShape,
     nodes: usize,
     links: Vec<Link>,
+    /// Every start of a node asks for this, and a crowd has a million links.
+    has_detours: bool,
     /// Which nodes are up.
     pub is_up: Vec<bool>,
     packets: Slab<Packet>,
@@ -127,6 +129,7 @@ impl Network {
             shape,
             nodes,
             links: links.collect(),
+            has_detours: false,
             is_up: vec![false; nodes],
             packets: Slab::new(),
             copies: BTreeMap::new(),
@@ -286,6 +289,7 @@ impl Network {
     /// Forgets the detours round links that are not blocked.
     fn end_detours(&mut self) {
         self.links.iter_mut().filter(|link| link.blocked_by().is_none()).for_each(|link| link.detour = None);
+        self.has_detours = self.links.iter().any(|link| link.detour.is_some());
     }
 
     pub(crate) fn add_drop(&mut self, from: usize, to: usize, number: u64, kind: &str, count: u32) {
@@ -320,11 +324,12 @@ impl Network {
         for (from, to) in [(one, other), (other, one)] {
             self.links[from * self.nodes + to].detour = Some(via);
         }
+        self.has_detours = true;
     }
 
     /// Whether some link depends on a third node.
     pub(crate) fn has_detours(&self) -> bool {
-        self.links.iter().any(|link| link.detour.is_some())
+        self.has_detours
     }
 
     fn detour(&self, from: usize, to: usize, now: SimTime) -> Option<usize> {
