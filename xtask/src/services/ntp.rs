@@ -7,7 +7,7 @@ use anyhow::{Context as _, ensure};
 use serde_json::Value;
 use synod_harness::Process;
 
-use super::stage::{Stage, port, stop};
+use super::stage::{Stage, port, stop, until};
 
 const KEYS: &str = "\
 1 MD5 ASCII:first-secret-of-the-check
@@ -118,6 +118,11 @@ pub fn strata(stage: &Stage) -> anyhow::Result<String> {
         chronyd(stage, 0.0, &format!("server 127.0.0.1 port {first} minpoll -4 maxpoll -4"))?;
     let (_third, third) = serve(stage, &format!("127.0.0.1:{second} --poll 250ms"))?;
     stage.eventually(&format!("synod ntp query 127.0.0.1:{third} --samples 1"), "is used")?;
+    // The empty stages of a young server's filter count as dispersion.
+    until("a full filter at the third stratum", || {
+        let found = query(stage, &format!("127.0.0.1:{third} --samples 1"))?;
+        Ok(number(&found["servers"][0]["root_dispersion"]) < 0.04)
+    })?;
     let found =
         query(stage, &format!("127.0.0.1:{first} 127.0.0.1:{second} 127.0.0.1:{third} --interval 10ms"))?;
     let mut distances = Vec::new();
