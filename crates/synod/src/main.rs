@@ -3,6 +3,7 @@
 //! [`command_line`] parses the arguments, and [`commands`] passes them to the crate that has the
 //! command. Data goes to standard output; notes, prompts and errors go to standard error.
 
+mod allocator;
 mod command_line;
 mod commands;
 
@@ -10,12 +11,8 @@ use std::process::ExitCode;
 
 use synod_process::{log, note};
 
-/// Servers allocate many small objects on one thread and free them on another, which is slow with
-/// the system's allocator.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
 fn main() -> ExitCode {
+    allocator::shorten_purge_delay();
     let command_line = match command_line::parse(std::env::args_os(), |name| std::env::var_os(name)) {
         Ok(command_line) => command_line,
         Err(refusal) => return refusal.print().into(),

@@ -83,10 +83,10 @@ const MAY_USE: &[(&str, &[&str])] = &[
 /// Crates that also build without the standard library. The compiler then proves that they reach no
 /// clock, disk or network.
 const WITHOUT_STD: &[&str] = &["machine", "raft", "estimators", "kerberos", "protocols"];
-/// The crate that cannot take the workspace's lints, because they forbid `unsafe`.
-const WITH_OWN_LINTS: &str = "lrpc";
-/// The only file that may have `unsafe`.
-const WITH_UNSAFE: &str = "crates/lrpc/src/stack.rs";
+/// The crates that cannot take the workspace's lints, because they forbid `unsafe`.
+const WITH_OWN_LINTS: &[&str] = &["lrpc", "synod"];
+/// The only files that may have `unsafe`.
+const WITH_UNSAFE: &[&str] = &["crates/lrpc/src/stack.rs", "crates/synod/src/allocator.rs"];
 
 /// Finds dependencies that break the map. Those of tests and examples are free, since they do not
 /// ship.
@@ -124,17 +124,19 @@ pub fn missing_no_std(source: &Source) -> Vec<Finding> {
 pub fn missing_lints(source: &Source) -> Vec<Finding> {
     let is_member = source.path.ends_with("/Cargo.toml")
         && !["benches/", "fuzz/", "generate/"].iter().any(|outside| source.path.starts_with(outside));
-    let has_own = source.path == manifest(WITH_OWN_LINTS) && source.text.contains("unsafe_code = \"deny\"");
+    let has_own = WITH_OWN_LINTS.iter().any(|name| source.path == manifest(name))
+        && source.text.contains("unsafe_code = \"deny\"");
     if !is_member || has_own || source.text.contains("[lints]\nworkspace = true") {
         return Vec::new();
     }
     vec![source.finding(0, "a member of the workspace needs `[lints] workspace = true`")]
 }
 
-/// Finds `unsafe` outside its one module.
+/// Finds `unsafe` outside the files that may have it.
 pub fn stray_unsafe(source: &Source) -> Vec<Finding> {
-    let found = source.words("unsafe").filter(|_| source.path != WITH_UNSAFE);
-    found.map(|at| source.finding(at, format!("only {WITH_UNSAFE} may have this: use safe code"))).collect()
+    let found = source.words("unsafe").filter(|_| !WITH_UNSAFE.contains(&source.path.as_str()));
+    let files = WITH_UNSAFE.join(" and ");
+    found.map(|at| source.finding(at, format!("only {files} may have this: use safe code"))).collect()
 }
 
 fn manifest(name: &str) -> String {
@@ -183,5 +185,5 @@ fn missing_lints_are_found() {
 #[test]
 fn stray_unsafe_is_found() {
     let of = |path| stray_unsafe(&Source::new(path, "fn a() { unsafe { b() } }")).len();
-    assert_eq!([of("crates/lrpc/src/client.rs"), of(WITH_UNSAFE)], [1, 0]);
+    assert_eq!([of("crates/lrpc/src/client.rs"), of(WITH_UNSAFE[0])], [1, 0]);
 }

@@ -87,7 +87,7 @@ fn crates_keep_to_their_boundaries() {
 }
 
 #[test]
-fn one_module_has_all_unsafe_code() {
+fn two_modules_have_all_unsafe_code() {
     apply(&[boundaries::stray_unsafe]);
 }
 

@@ -1,7 +1,7 @@
 //! The program as a process: exit codes, output, and errors without a server.
 
 use std::net::TcpListener;
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 
 use crate::machine::{Machine, PEER};
 
@@ -13,6 +13,16 @@ fn help_and_version_are_data() {
         assert!(code == 0 && !output.is_empty() && errors.is_empty(), "{arguments}: {errors}");
     }
     assert!(machine.ok("synod --help").contains("synod dev"));
+}
+
+/// `src/allocator.rs` finds its option by number and default, which a new mimalloc may change.
+#[test]
+fn the_allocator_has_its_purge_delay_where_the_program_sets_it() {
+    let mut program = Command::new(env!("CARGO_BIN_EXE_synod"));
+    let output = program.arg("--version").env_clear().env("MIMALLOC_VERBOSE", "1").output().unwrap();
+    let report = String::from_utf8_lossy(&output.stderr);
+    let option = report.lines().filter(|line| line.starts_with("option ")).nth(15);
+    assert_eq!(option.map(str::trim), Some("option 'purge_delay': 1000"), "{report}");
 }
 
 // Guarantee (configuration): An invalid command line gives the exit code 64.
