@@ -129,7 +129,13 @@ impl CompareEtcd {
             }
             if self.larger || self.whole {
                 for program in each("more data than memory".into()) {
-                    larger_than_memory::measure(program, &generator, &mut table).await?;
+                    match larger_than_memory::measure(program, &generator, &mut table).await {
+                        // The kernel may kill etcd at the limit, which must not cost the other rows.
+                        Err(error) if program.kind == ServerKind::Etcd => {
+                            eprintln!("etcd has no figures under the memory limit: {error:#}");
+                        }
+                        result => result?,
+                    }
                 }
             }
         }
