@@ -261,7 +261,7 @@ impl Picture {
 /// | `starts` | is the start of a node |
 /// | `gets P`, `command P`, `timer P` | has such a message, command or timer as its input |
 /// | `sends P`, `answers P`, `reports P` | has such a message, reply or event among its effects |
-/// | `was P`, `is P`, `becomes P` | finds its node in such a role, leaves it there, or brings it there |
+/// | `was P`, `is P`, `becomes P` | finds, leaves or puts its node in such a role |
 /// | `has P`, `sets P` | leaves its node with such an `entry=value`, or changes the entry to it |
 ///
 /// The text can use `{node}`, `{from}`, `{to}`, the names from its patterns and the names of
@@ -272,7 +272,7 @@ impl Picture {
 ///
 /// const SENTENCES: &[Sentence] = &[
 ///     Sentence::turning("reports learns {value}", "{node} learns that {value} is chosen."),
-///     Sentence::new("gets prepare {ballot} & sends promise*", "{node} promises {ballot} to {from}."),
+///     Sentence::new("gets prepare {ballot} & sends promise*", "{node} promises {ballot}."),
 /// ];
 /// assert!(SENTENCES[0].is_turning_point);
 /// ```

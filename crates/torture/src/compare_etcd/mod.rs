@@ -130,7 +130,7 @@ impl CompareEtcd {
             if self.larger || self.whole {
                 for program in each("more data than memory".into()) {
                     match larger_than_memory::measure(program, &generator, &mut table).await {
-                        // The kernel may kill etcd at the limit, which must not cost the other rows.
+                        // The kernel may kill etcd at the limit. The other rows still count.
                         Err(error) if program.kind == ServerKind::Etcd => {
                             eprintln!("etcd has no figures under the memory limit: {error:#}");
                         }
