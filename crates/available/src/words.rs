@@ -130,12 +130,12 @@ pub(crate) const PICTURES: &[Picture] = &[
 ];
 
 pub(crate) const SENTENCES: &[Sentence] = &[
-    Sentence::turning("command join {other} & sets members=*", "{node} adds {other} to the group."),
-    Sentence::new("command join {other}", "{node} is asked to add {other}, and changes nothing."),
+    Sentence::new("answers refused, {why}", "{node} refuses the request: {why}."),
+    Sentence::turning("command join {other} & sends roster*", "{node} asks to join the group of {other}."),
+    Sentence::new("command join {other}", "{node} is told to join {other}, and has a group already."),
     Sentence::turning("command leave {other}", "{other} is to hand over its keys, and leave."),
     Sentence::turning("command remove {other}", "{node} removes {other}, which will not return."),
     Sentence::new("command status", "{node} reports its view of the group."),
-    Sentence::new("answers refused, {why}", "{node} refuses the request: {why}."),
     Sentence::turning("answers timed out", "Too few replicas have answered {node} in time."),
     Sentence::turning(
         "answers written with a stand-in",
@@ -147,7 +147,7 @@ pub(crate) const SENTENCES: &[Sentence] = &[
         "{node} returns {count} siblings, because none of these writes has seen the others.",
     ),
     Sentence::new("answers {count} value", "{node} has merged R copies, and returns {count} value."),
-    Sentence::new("sends forward {key}", "{node} is no replica of {key}, and passes the write to {to}."),
+    Sentence::new("sends forward *", "{node} is no replica of the key, and passes the write to {to}."),
     Sentence::new("command get {key}", "{node} asks the replicas of {key} for their copies."),
     Sentence::new("command peek {key}", "{node} reads its own copy of {key}."),
     Sentence::new("command {request}", "{node} coordinates “{request}”, and gives it a new version."),
@@ -170,7 +170,7 @@ pub(crate) const SENTENCES: &[Sentence] = &[
     Sentence::new("sends differ *", "Anti-entropy: {node} tells {to} which digests differ."),
     Sentence::new("gets digests *", "Anti-entropy: {node} compares the digests of {from} with its own."),
     Sentence::new("gets records*", "Anti-entropy: {node} merges the records of {from} into its own."),
-    Sentence::new("gets same", "Anti-entropy: {from} has the same as {node}."),
+    Sentence::new("gets same", "Anti-entropy: {node} learns that {from} has found no difference."),
     Sentence::new("gets differ *", "Anti-entropy: {node} looks closer at the digests that differ."),
     Sentence::new("gets finished", "Anti-entropy: {node} has everything that {from} had for it."),
     Sentence::new("sends ping-req *", "{node} has no answer to its ping, and asks {to} to try."),
