@@ -155,6 +155,18 @@ impl Judge {
         Ok(())
     }
 
+    /// The properties of which the run had no case, each with the reason.
+    pub fn unjudged(&self) -> Vec<(&'static str, &'static str)> {
+        let mut unjudged = Vec::new();
+        if !self.writes.iter().any(|write| self.available.contains(&write.began)) {
+            unjudged.push(("availability", "the faults of this run excuse any refusal"));
+        }
+        if !self.writes.iter().any(|write| write.is_deletion && write.is_acknowledged()) {
+            unjudged.push(("deletion", "no deletion was acknowledged"));
+        }
+        unjudged
+    }
+
     pub fn exercised(&self) -> Vec<(&'static str, u64)> {
         let count = |is_counted: &dyn Fn(&Written) -> bool| {
             self.writes.iter().filter(|write| write.is_acknowledged() && is_counted(write)).count() as u64

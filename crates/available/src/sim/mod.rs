@@ -310,6 +310,14 @@ impl Subject for Simulated {
         [self.judge.exercised(), self.operator.exercised()].concat()
     }
 
+    fn unjudged(&self) -> Vec<(&'static str, &'static str)> {
+        let mut unjudged = self.judge.unjudged();
+        if self.operator.hides_a_loss() {
+            unjudged.push(("absence", "a removal or a restored backup may hide a key for a while"));
+        }
+        unjudged
+    }
+
     fn message_bytes(&self, message: &Message) -> usize {
         postcard::experimental::serialized_size(message).expect("a message can always be encoded")
     }

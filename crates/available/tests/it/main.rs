@@ -67,6 +67,12 @@ fn both_sides_of_a_partition_take_writes() {
     }
 }
 
+#[test]
+fn availability_is_judged_only_where_writes_had_to_succeed() {
+    let is_judged = |seed| run(seed, None).exercised.unjudged("availability").is_none();
+    assert!(is_judged(16) && !is_judged(3));
+}
+
 // Guarantee (available store): A record that merging has made too large for a message is never sent
 // or logged. It can delay convergence, but breaks no other promise.
 #[test]
