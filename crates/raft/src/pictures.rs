@@ -38,12 +38,13 @@ pub(crate) const SENTENCES: &[Sentence] = &[
     Sentence::new("gets rejected *", "{node} goes back to where the log of {from} may match."),
     Sentence::new("gets append nothing *", "{node} checks that its log matches that of {from}."),
     Sentence::new(
-        "gets append {entries}, *",
-        "{node} logs the entries at {entries}, and answers once they are on disk.",
+        "gets append {first}..{last}, *",
+        "{node} logs entries {first} to {last}, and answers once they are on disk.",
     ),
+    Sentence::new("gets append {index}, *", "{node} logs entry {index}, and answers once it is on disk."),
     Sentence::new("gets committed {index}, *", "{node} learns that entry {index} is committed."),
     Sentence::new(
-        "command propose {value} & is leader",
+        "command propose {value} & is leader & not answers refused*",
         "{node} appends {value} to its log, and sends it to the followers.",
     ),
     Sentence::new("answers refused, *lead*", "{node} does not lead, and refuses the client."),

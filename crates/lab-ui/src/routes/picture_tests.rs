@@ -59,6 +59,23 @@ async fn every_run_has_a_picture_whose_entries_exist_and_is_told_in_words() {
     assert!(faults.is_empty(), "{}", faults.join("\n"));
 }
 
+#[tokio::test]
+async fn sentences_stay_true_when_a_parameter_changes_the_mechanism() {
+    let runs = super::mount(Site::new()).runs();
+    for (recipe, right, wrong) in [
+        ("m=quorum&set=read=1&set=write=1", "is on 1 of the copies", "1 copies"),
+        ("m=quorum&set=read=1&set=write=1", "concurrent values: 3, 5", "newest value: 3, 5"),
+        ("m=primary-backup&set=acknowledge=at-once", "has logged update 1,", "All copies"),
+        ("m=chain", "All copies have update 1,", "has logged update"),
+    ] {
+        let (_, events) = open(&runs, recipe).await;
+        let says = |words: &str| {
+            events.iter().filter_map(|event| event["text"].as_str()).any(|text| text.contains(words))
+        };
+        assert!(says(right) && !says(wrong), "{recipe}: expected “{right}”, and no “{wrong}”");
+    }
+}
+
 // Guarantee (pages): A verdict is about the run that is shown, and a blocked run says who waits for
 // whom.
 #[tokio::test]

@@ -45,7 +45,7 @@ macro_rules! with_common {
             Sentence::turning("sends inquire {id}", "{node} is in doubt about {id}, and asks {to}. It must keep its locks."),
             Sentence::turning("reports in doubt about {id}", "{node} has no outcome for {id}, and is in doubt."),
             Sentence::new("gets inquire {id}", "{from} asks {node} about {id}."),
-            Sentence::new("gets vote-commit {id}", "{node} has the yes of {from} on {id}, and waits for the other votes."),
+            Sentence::new("gets vote-commit {id}", "{node} has the yes of {from} on {id}."),
             Sentence::new("gets vote-abort {id}", "{from} has voted no on {id}."),
         ]
     };
@@ -80,6 +80,10 @@ pub const PAXOS_COMMIT_SAYS: &[Sentence] = with_common![
         "sends 1a {id} *",
         "{node} has waited too long for {id}, and takes it over with a new ballot."
     ),
+    Sentence::new("sends rejected {id} *", "The acceptor {node} has promised a higher ballot for {id}."),
+    Sentence::new("gets rejected {id} *", "{node} learns that its ballot for {id} is overtaken."),
+    Sentence::new("gets 1a {id} * & sends commit {id}", "{node} tells {from} that {id} has committed."),
+    Sentence::new("gets 1a {id} * & sends abort {id}", "{node} tells {from} that {id} has aborted."),
     Sentence::new("gets 1a {id} *", "The acceptor {node} reports the votes on {id} that it has."),
     Sentence::new("gets 1b {id} *", "{node} learns which votes on {id} the acceptor {from} has."),
     Sentence::new(

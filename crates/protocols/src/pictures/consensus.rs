@@ -33,7 +33,7 @@ pub const FLP_SAYS: &[Sentence] = &[
     ),
     Sentence::turning(
         "sends heard {others}, input *",
-        "{node} has heard {others}. From now on it cannot decide without them.",
+        "{node} has heard enough nodes. From now on it cannot decide without {others}.",
     ),
     Sentence::new("gets hello", "{node} hears that {from} was alive."),
     Sentence::new(
@@ -68,6 +68,7 @@ pub const BEN_OR_SAYS: &[Sentence] = &[
         "sends report {value}, round {n}",
         "{node} begins round {n} with {value}: a proposed value, or else a coin's.",
     ),
+    Sentence::new("gets proposal ?, round {n}", "{node} notes that {from} proposes nothing in round {n}."),
     Sentence::new("gets {what}, round {n}", "{node} notes the {what} of {from} for round {n}."),
 ];
 
@@ -132,10 +133,22 @@ pub const MULTI_PAXOS_SAYS: &[Sentence] = &[
         "{node} proposes {value} at once: a leader needs no phase 1.",
     ),
     Sentence::new("sends accept *", "{node} asks {to} to accept its open slots."),
-    Sentence::new("sends accepted {ballot} {slots}", "{node} accepts slot {slots} in ballot {ballot}."),
+    Sentence::new(
+        "sends accepted {ballot} {first}..{last}",
+        "{node} accepts slots {first} to {last} in ballot {ballot}.",
+    ),
+    Sentence::new("sends accepted {ballot} {slot}", "{node} accepts slot {slot} in ballot {ballot}."),
+    Sentence::new(
+        "gets accepted * & reports learns {first}..{last}: *",
+        "A majority has accepted slots {first} to {last}, so they are chosen.",
+    ),
     Sentence::new(
         "gets accepted * & reports learns {slot}: *",
         "A majority has accepted slot {slot}, so it is chosen.",
+    ),
+    Sentence::new(
+        "reports learns {first}..{last}: *",
+        "{node} learns the values of slots {first} to {last}.",
     ),
     Sentence::new("reports learns {slot}: *", "{node} learns the value of slot {slot}."),
     Sentence::new(

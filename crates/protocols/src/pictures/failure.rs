@@ -106,9 +106,11 @@ pub const GOSSIP_SAYS: &[Sentence] = &[
         "{node} deletes {key}. A death certificate spreads in its place.",
     ),
     Sentence::turning(
-        "reports loses interest in *",
+        "gets heard knew * & reports loses interest in *",
         "{node} has met too many who knew it, and stops spreading the rumor.",
     ),
+    // A blind site never hears who knew it.
+    Sentence::turning("reports loses interest in *", "{node} loses interest, and stops spreading the rumor."),
     Sentence::turning(
         "gets rumor * & reports news of *",
         "{node} hears the rumor from {from}, and will spread it too.",

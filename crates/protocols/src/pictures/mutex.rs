@@ -123,6 +123,10 @@ pub const TOKEN_RING_SAYS: &[Sentence] = &[
     Sentence::turning("becomes inside", "{node} holds a token, and enters."),
     Sentence::new("command enter", "{node} wants to enter, and waits for the token to come round."),
     Sentence::new("command leave", "{node} leaves, and passes the token on."),
+    Sentence::new(
+        "gets token * & not sends token * & not sets token=*",
+        "{node} discards the token, which may be outdated.",
+    ),
     Sentence::new("gets token *", "{node} does not want to enter, so the token goes on."),
     Sentence::turning(
         "sends inquiry *",

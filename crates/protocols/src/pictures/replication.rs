@@ -10,16 +10,20 @@ pub const QUORUM: &[Picture] = &[Picture::table("The quorums")
     .agreement("*")];
 
 pub const QUORUM_SAYS: &[Sentence] = &[
-    Sentence::turning("answers written*", "{_W} copies have the write, so {node} confirms it."),
+    Sentence::turning("answers written*", "The write is on {_W} of the copies, so {node} confirms it."),
+    Sentence::turning(
+        "answers value {one}, {others}",
+        "{node} has read {_R} of the copies, and returns concurrent values: {one}, {others}.",
+    ),
     Sentence::turning(
         "answers value {value}",
-        "{_R} copies have answered. {node} returns the newest: {value}.",
+        "{node} has read {_R} of the copies, and returns the newest value: {value}.",
     ),
-    Sentence::new("answers no value", "{_R} copies have answered, and none has a value."),
+    Sentence::new("answers no value", "{node} has read {_R} of the copies, and finds no value."),
     Sentence::turning("answers unavailable", "Too few copies have answered, so {node} gives up."),
     Sentence::new(
         "command read * & sends fetch {key}",
-        "{node} asks the copies of {key}, and needs {_R} answers.",
+        "{node} asks the copies of {key}, and needs {_R} of them.",
     ),
     Sentence::new("command read *", "{node} reads its own copy."),
     Sentence::new(
@@ -28,7 +32,7 @@ pub const QUORUM_SAYS: &[Sentence] = &[
     ),
     Sentence::turning(
         "gets fetched * & sends store {key} * & not has _write {key}=*",
-        "{node} has {_R} answers, and one is stale. It writes the newest back before it returns it.",
+        "{node} has met a stale copy. It writes the newest back before it returns it.",
     ),
     Sentence::new(
         "sends store {key} *",
@@ -91,9 +95,15 @@ pub const VIEWS: &[Picture] = &[Picture::table("The copies")
 pub const VIEWS_SAY: &[Sentence] = &[
     Sentence::turning("is view service & sets view={view}", "{node} announces view {view}."),
     Sentence::turning(
-        "answers written lsn {lsn}",
+        "gets ack * & answers written lsn {lsn}",
         "All copies have update {lsn}, so {node} answers the client.",
     ),
+    Sentence::turning(
+        "is tail & answers written lsn {lsn}",
+        "All copies have update {lsn}, so {node} answers the client.",
+    ),
+    // An asynchronous primary waits for no backup.
+    Sentence::turning("answers written lsn {lsn}", "{node} has logged update {lsn}, and answers the client."),
     Sentence::new(
         "command * & sends replicate {update} lsn *",
         "{node} gives {update} the next number, and sends it to {to}.",
