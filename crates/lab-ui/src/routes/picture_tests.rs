@@ -76,6 +76,20 @@ async fn sentences_stay_true_when_a_parameter_changes_the_mechanism() {
     }
 }
 
+#[tokio::test]
+async fn the_story_of_a_larger_group_lasts_until_all_have_the_news() {
+    let runs = super::mount(Site::new()).runs();
+    for (recipe, when, all) in [
+        ("m=swim&n=32", "has%20not%20alive%3D*failed*", "31"),
+        ("m=rumor&n=32", "not%20has%20keys%3D0", "32"),
+    ] {
+        let id = runs.simulate(&Recipe::parse(recipe)).expect(recipe);
+        let counts = ask(runs.clone(), &format!("/api/runs/{id}/series?count={when}"), None).await;
+        let last = counts["series"][0]["points"].as_array().and_then(|points| points.last());
+        assert_eq!(last.expect("a point")[2], all, "{recipe}");
+    }
+}
+
 // Guarantee (pages): A verdict is about the run that is shown, and a blocked run says who waits for
 // whom.
 #[tokio::test]

@@ -378,7 +378,7 @@ impl<M: Mechanism> Entry for M {
 /// The simulated time of a story.
 const STORY: std::time::Duration = std::time::Duration::from_millis(500);
 /// A story with more nodes than this is about a crowd.
-pub(crate) const CROWD: u64 = 64;
+const CROWD: u64 = 64;
 
 /// Adapts a plan to the weakness of the settings.
 fn apply_weakness(plan: &mut Plan, settings: &Settings) {

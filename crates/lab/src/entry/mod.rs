@@ -23,7 +23,6 @@ mod trial;
 mod weakness;
 
 pub use about::{About, Cost, Figure, Property};
-pub(crate) use adaptor::CROWD;
 pub use adaptor::{Entry, Mechanism};
 pub use experiment::{Expected, Experiment, Row, Tolerance, Value};
 pub use exploration::Exploration;

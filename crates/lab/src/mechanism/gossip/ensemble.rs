@@ -45,7 +45,7 @@ struct Counts {
 
 /// The time in which the first write of the story spreads.
 pub(super) fn scene_length(nodes: u64) -> Duration {
-    ms(if nodes > crate::entry::CROWD { 300 } else { 100 })
+    ms(if nodes > 16 { 300 } else { 100 })
 }
 
 impl Sites {

@@ -13,10 +13,15 @@ use crate::mechanism::shorthand::*;
 /// How often a client updates a member's metadata.
 const SAY: Duration = ms(1_700);
 
-/// The length of the story in periods. Its clients are silent for that long. In a crowd a
+/// The length of the story in periods. Its clients are silent for that long. In a larger group a
 /// suspicion lasts longer, and so does the way of the news.
 pub(super) fn scene_periods(nodes: u64) -> u32 {
-    if nodes > crate::entry::CROWD { 30 } else { 13 }
+    match nodes {
+        0..=12 => 13,
+        13..=64 => 20,
+        65..=256 => 30,
+        _ => 38,
+    }
 }
 
 /// The tokens of client timers.
