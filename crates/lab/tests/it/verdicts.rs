@@ -36,6 +36,18 @@ fn faults_without_an_effect_are_named() {
 }
 
 #[test]
+fn a_fault_of_a_process_at_time_zero_strikes_when_it_has_started() {
+    let raft = entry("raft").expect("the catalogue has it");
+    for kind in ["crash", "kill", "pause"] {
+        let mut plan = raft.story(1, &raft.settings());
+        plan.faults = format!("at 0s {kind} n1").parse().expect("a fault line");
+        let run = raft.run(plan, &raft.settings()).expect("it can be run");
+        assert!(run.exercised.idle_faults().is_empty(), "{kind}");
+        assert_eq!(run.exercised.count(&format!("fault.{kind}")), 1, "{kind}");
+    }
+}
+
+#[test]
 fn copies_take_as_many_nodes_as_they_need_or_are_refused() {
     let quorum = entry("quorum").expect("the catalogue has it");
     let with = |values: &[(&str, &str)]| quorum.settings().with(values);

@@ -18,7 +18,8 @@ use crate::Odds;
 /// A fault. As text it is one line: `at 1.25s partition n1 | n2 n3 for 0.8s`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fault {
-    /// Time since the start of the run.
+    /// Time since the start of the run. A crash, kill, upgrade or pause at time zero strikes as
+    /// soon as its node has started, which is within [`ALL_STARTED`](crate::ALL_STARTED).
     pub at: Duration,
     /// The event.
     pub what: FaultKind,

@@ -11,7 +11,7 @@ use crate::clock::Clock;
 use crate::coverage::Counters;
 use crate::disk::{Disk, LogFormat, Recovered, RecoveryError, SyncStart};
 use crate::event_queue::{EventQueue, SimTime};
-use crate::fault::Fault;
+use crate::fault::{Fault, FaultKind};
 use crate::mirror::Mirror;
 use crate::network::Network;
 use crate::outcome::{Found, Phase, Run};
@@ -104,13 +104,27 @@ impl Core {
     }
 
     fn begin(&mut self) {
-        for (index, at) in self.start_times().into_iter().enumerate() {
-            self.events.push(at, Event::Boot(index as u32));
+        let starts = self.start_times();
+        for (index, at) in starts.iter().enumerate() {
+            self.events.push(*at, Event::Boot(index as u32));
         }
         let mut order: Vec<usize> = (0..self.faults.len()).collect();
         order.sort_by_key(|index| self.faults[*index].at);
         for index in order {
-            self.events.push(SimTime::of(self.faults[index].at), Event::Fault(index as u32));
+            let fault = &self.faults[index];
+            let at = match fault.what {
+                // No process exists yet. Only time zero moves, so that seeds keep their runs.
+                FaultKind::Crash(node)
+                | FaultKind::Kill(node)
+                | FaultKind::Upgrade(node)
+                | FaultKind::Pause(node)
+                    if fault.at.is_zero() =>
+                {
+                    starts[self.known(node)]
+                }
+                _ => SimTime::of(fault.at),
+            };
+            self.events.push(at, Event::Fault(index as u32));
         }
     }
 
