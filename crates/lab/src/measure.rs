@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Mutex;
 
+use crate::catalogue;
 use crate::entry::{Expected, Experiment, Measured, Row, Settings, Tolerance, Trial};
 
 /// The result of an experiment with one set of parameters.
@@ -57,12 +58,24 @@ impl Judged {
 impl Measurement {
     /// Whether all figures with an expected value are as expected.
     pub fn ok(&self) -> bool {
-        !self.misses() && !self.figures.iter().any(Judged::is_open)
+        self.figures.iter().all(|figure| figure.expected.is_none() || figure.ok() == Some(true))
     }
 
-    /// Whether a figure differs from its expected value.
+    /// Whether a figure differs from its expected value, in enough runs to say so.
     pub fn misses(&self) -> bool {
-        self.figures.iter().any(|figure| figure.ok() == Some(false))
+        self.figures.iter().any(|figure| self.verdict(figure) == Some(false))
+    }
+
+    /// As [`Judged::ok`], but none for a miss that may be an error of sampling: tolerances are
+    /// chosen for the experiment's own number of runs.
+    pub(crate) fn verdict(&self, figure: &Judged) -> Option<bool> {
+        let is_exact = figure.expected.is_some_and(|expected| expected.tolerance == Tolerance::Exact);
+        figure.ok().filter(|ok| *ok || is_exact || self.runs >= self.runs_needed())
+    }
+
+    /// The experiment's own number of runs.
+    pub(crate) fn runs_needed(&self) -> u64 {
+        catalogue::experiment(self.experiment).map_or(0, |(_, experiment)| experiment.runs)
     }
 }
 

@@ -18,7 +18,7 @@ pub fn measurement(measurement: &Measurement) -> String {
         measurement.figures.iter().map(|figure| figure.measured.name.chars().count()).max().unwrap_or(0);
     let width = width.clamp(6, 30);
     for figure in &measurement.figures {
-        text += &row(figure, width);
+        text += &row(mark(measurement, figure), figure, width);
     }
     let any = |is: fn(&Measured) -> bool| measurement.figures.iter().any(|figure| is(&figure.measured));
     if any(Measured::is_cut_off) {
@@ -27,14 +27,19 @@ pub fn measurement(measurement: &Measurement) -> String {
     if any(|measured| !measured.value.is_finite()) {
         text += &fold("  none: the runs had no case of this; more runs may have one (--runs).", 8);
     }
+    if measurement.figures.iter().any(|figure| measurement.verdict(figure) != figure.ok()) {
+        let runs = super::number(measurement.runs_needed());
+        text +=
+            &fold(&format!("  ?: too few runs to judge; the tolerances are meant for {runs} (--runs)."), 5);
+    }
     text
 }
 
-fn mark(figure: &Judged) -> &'static str {
-    match figure.ok() {
+fn mark(measurement: &Measurement, figure: &Judged) -> &'static str {
+    match measurement.verdict(figure) {
         Some(true) => "✓",
         Some(false) => "✗",
-        None if figure.is_open() || figure.measured.is_cut_off() => "?",
+        None if figure.expected.is_some() || figure.measured.is_cut_off() => "?",
         None => "·",
     }
 }
@@ -48,8 +53,8 @@ fn interval(measured: &Measured) -> Option<f64> {
     measured.ci95.filter(|half| half.is_finite() && measured.result().is_some())
 }
 
-fn row(figure: &Judged, width: usize) -> String {
-    let (mark, measured) = (mark(figure), &figure.measured);
+fn row(mark: &str, figure: &Judged, width: usize) -> String {
+    let measured = &figure.measured;
     let interval = interval(measured).map_or(String::new(), |half| format!("±{}", short(half)));
     let expected = figure.expected.map_or(String::new(), |expected| {
         format!("expected {} {} [{}]", short(expected.value), expected.tolerance, expected.source)
@@ -95,7 +100,7 @@ pub fn json(measurement: &Measurement) -> Value {
                 "expected": figure.expected.map(|expected| expected.value),
                 "tolerance": figure.expected.map(|expected| expected.tolerance.to_string()),
                 "source": figure.expected.map(|expected| expected.source),
-                "ok": figure.ok(),
+                "ok": measurement.verdict(figure),
             })
         })
         .collect();
@@ -187,7 +192,7 @@ fn section(measurement: &Measurement) -> String {
         let Some(expected) = figure.expected else { continue };
         text += &format!(
             "| {} | {} | {} | {} | {} | {} | {} |\n",
-            mark(figure),
+            mark(measurement, figure),
             cell(&figure.measured.name),
             value(&figure.measured),
             interval(&figure.measured).map_or(String::new(), short),

@@ -58,6 +58,17 @@ fn a_figure_without_a_result_has_no_check_mark_and_no_nan() {
 }
 
 #[test]
+fn a_miss_in_fewer_runs_than_the_experiment_has_is_not_judged() {
+    let mut measurement = one("swim", Measured::exact("time", 9.0));
+    assert!(!measurement.ok() && !measurement.misses());
+    assert_eq!(measure::json(&measurement)["figures"][0]["ok"], Value::Null);
+    let text = measure::measurement(&measurement);
+    assert!(text.contains("? time") && text.contains("too few runs to judge"), "{text}");
+    measurement.runs = u64::MAX;
+    assert!(measurement.misses());
+}
+
+#[test]
 fn a_page_is_renewed_one_experiment_at_a_time() {
     let time = |experiment, value| one(experiment, Measured::exact("time", value));
     let old = measure::markdown(&[time("flp", 1.0), time("flp", 11.0), time("rumor", 2.0)]);
