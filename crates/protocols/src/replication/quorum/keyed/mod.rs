@@ -238,7 +238,9 @@ impl<K: RingKey> Machine for Quorum<K> {
             "_copies",
             shown.map(|(key, copy)| (alloc::format!("{key:?}"), alloc::format!("{copy:?}"))),
         );
-        [("_N", copies), ("_R", read), ("_W", write)]
+        // Any node may stand in for a copy, so sloppy quorums need not meet even if R + W > N.
+        let among = if self.config.sloppy { self.ring.members().count() } else { copies };
+        [("_N", among), ("_R", read), ("_W", write)]
             .into_iter()
             .for_each(|(name, size)| view.show(name, size));
         self.inspect_operations(view);
