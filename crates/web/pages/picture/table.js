@@ -1,5 +1,6 @@
 // The kind `table`: a row for each node, and columns from its entries.
 
+import { count } from "../lib/words.js";
 import { orderOf } from "../run/columns.js";
 import { filled, listOf, match, pairsOf, slot, slots } from "./pattern.js";
 import { HEIGHT, WIDTH, widthOf } from "./sheet.js";
@@ -14,6 +15,7 @@ import { HEIGHT, WIDTH, widthOf } from "./sheet.js";
  */
 
 const ROWS_MAX = 12;
+const COLUMNS_MAX = 2048;
 /** The most entries of a log that are shown. */
 const LOG_ENTRIES = 8;
 /** The most rows of a table that may have two bands. */
@@ -37,11 +39,11 @@ function cellsOf(picture, state) {
 
 /** The columns of the whole film, so that none moves. @param {Picture} picture @param {Scene} scene @returns {Column[]} */
 function columnsOf(picture, { start, steps, past, members, step }) {
-  /** The longest text and the slot of each column. @type {Map<string, string>} */
+  /** The longest text of each column. @type {Map<string, string>} */
   const longest = new Map();
   for (const { state } of [...start, ...steps])
     for (const [name, text] of cellsOf(picture, state))
-      if (text.length >= (longest.get(name) ?? "").length) longest.set(name, text);
+      if (longest.has(name) ? text.length >= (longest.get(name) ?? "").length : longest.size < COLUMNS_MAX) longest.set(name, text);
   const fixed = slots(picture, "column").map(([title]) => title);
   const firstPairs = picture.slots.findIndex(([kind]) => kind === "pairs");
   const side = (/** @type {string} */ name) =>
@@ -211,8 +213,9 @@ export function drawTable(sheet, picture, scene) {
   /** @type {number[]} */
   let overlap = [];
   let moral = "";
-  const counted = all.filter(({ id }) => [...scene.start, ...scene.steps].some((it) =>
-    ("n" in it ? it.n : it.id) === id && [...cellsOf(picture, it.state).values()].some((text) => text !== "none")));
+  const withCells = new Set([...scene.start, ...scene.steps].flatMap((it) =>
+    ([...cellsOf(picture, it.state).values()].some((text) => text !== "none") ? ["n" in it ? it.n : it.id] : [])));
+  const counted = all.filter(({ id }) => withCells.has(id));
   for (const column of columns) column.foot = footOf(picture, scene, column, counted);
   if (hasSets) {
     const { column, sets, among } = setsOf(picture, scene);
@@ -248,7 +251,7 @@ export function drawTable(sheet, picture, scene) {
   const tones = new Set(columns.flatMap(({ cells }) => [...cells.values()].map(({ tone }) => tone)));
   if (moral) sheet.text(moral, WIDTH / 2, y, { bold: true });
   else if (legend.length > 0) y = sheet.legend(legend.filter(([tone]) => log || tones.has(tone)), y);
-  const hidden = [all.length > rows.length && `${all.length - rows.length} more nodes`, omitted > 0 && "further columns"].filter(Boolean);
+  const hidden = [all.length > rows.length && count(all.length - rows.length, "more node"), omitted > 0 && "further columns"].filter(Boolean);
   if (hidden.length > 0) sheet.text(`Not shown: ${hidden.join(" and ")}.`, 4, (y += 18), { anchor: "start", tone: "quiet", size: 11 });
   sheet.height = Math.max(HEIGHT, y + 12);
 }
