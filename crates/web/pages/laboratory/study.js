@@ -9,8 +9,8 @@ import { mechanismLink } from "./links.js";
 import { inline } from "./markdown.js";
 
 /**
- * @typedef {{ name: string, measured: number | null, ci95: number[] | null, expected: number | null,
- *   tolerance: string | null, source: string | null, ok: boolean | null }} Figure
+ * @typedef {{ name: string, measured: number | null, at_least: number | null, ok: boolean | null,
+ *   expected: number | null, tolerance: string | null, source: string | null }} Figure
  * @typedef {{ params: Record<string, string | number | boolean>, figures: Figure[] }} Row
  */
 /** @typedef {{ label: string, measured: number | null, expected?: number | null, ok?: boolean | null }} Point */
@@ -83,9 +83,12 @@ function measurements(rows) {
   const varied = Object.keys(rows[0].params).filter((name) => new Set(rows.map(({ params }) => params[name])).size > 1);
   const labelOf = (/** @type {Row} */ { params }) => varied.map((name) => params[name]).join(", ");
   const line = (/** @type {Row} */ row, /** @type {Figure} */ figure) => h("tr", {},
-    varied.length > 0 && h("td", {}, labelOf(row)), h("td", {}, figure.name), h("td", { class: "number" }, shown(figure.measured)),
+    varied.length > 0 && h("td", {}, labelOf(row)), h("td", {}, figure.name),
+    h("td", { class: "number" }, figure.at_least === null ? shown(figure.measured) : `≥ ${shown(figure.at_least)}`),
     h("td", { class: "number" }, shown(figure.expected)), h("td", {}, figure.tolerance),
-    h("td", { class: figure.ok === false ? "violated" : "" }, figure.ok === null ? "" : figure.ok ? "✓" : "✕ missed"), h("td", {}, figure.source));
+    h("td", { class: figure.ok === false ? "violated" : "" },
+      figure.expected === null ? "" : figure.ok === null ? "? no result" : figure.ok ? "✓" : "✕ missed"),
+    h("td", {}, figure.source));
   const titles = [varied.length > 0 && varied.join(", "), "figure", "measured", "expected", "tolerance", "agrees", "source"];
   const drawn = rows.length === 1 ? curvesOf(rows[0]) : chartsOf(rows, varied);
   return [
@@ -104,8 +107,10 @@ function exploration(states, report) {
   const verdict = report && (report.violation ? [h("span", { class: "violated" }, `⚑ ${report.violation.property}`), `: ${report.violation.sentence}`]
     : report.verdict === "holds" ? `Every property holds in all ${size}: ${report.properties.join(", ")}.`
       : `The exploration is no proof: ${report.reason}. It saw ${size}.`);
+  const remarks = report ? [...(report.cut > 0 ? [`a bound has cut off the run in ${count(report.cut, "state")}`] : []), ...report.remarks] : [];
   return [
     verdict && h("p", { class: "paragraph" }, verdict),
+    remarks.map((remark) => h("p", { class: "quiet" }, `Note: ${remark}.`)),
     h("div", { class: "charts" }, points.length > 1 && chart("States found", points, "steps from the start", true)),
     report?.violation && [h("h2", {}, "A shortest way there"),
       h("pre", { class: "script code", tabindex: 0, role: "group", "aria-label": "The steps" }, report.violation.steps.join("\n"))],
