@@ -136,7 +136,8 @@ impl Traced {
         self.text.insert_str(at, &format!("{}\n", json!({ "remark": sentence })));
     }
 
-    /// Adds to the verdict the properties that this run leaves unjudged, and that hold in a longer one.
+    /// Adds to the verdict the properties that this run leaves unjudged, and that hold in a longer
+    /// one.
     pub fn note_judged_later(&mut self, properties: &[String]) {
         let Some(start) = self.text.rfind("\n{\"verdict\"").map(|end| end + 1) else { return };
         let line = start..start + self.text[start..].lines().next().unwrap_or_default().len();

@@ -199,7 +199,8 @@ impl Lesson {
 }
 
 impl Sketch {
-    /// Adds a command of NTP's or Cristian's figure, with its true times. Returns whether it is one.
+    /// Adds a command of NTP's or Cristian's figure, with its true times. Returns whether it is
+    /// one.
     pub(super) fn exchange(&mut self, step: &Step) -> bool {
         let time = |key: &str| {
             let value = step.command.split(' ').find_map(|word| word.strip_prefix(key));

@@ -2,7 +2,10 @@
 // the fields that all of them have. This module uses no part of the browser.
 
 /** @typedef {{ number: number, value: bigint | Uint8Array }} Field */
-/** The names of fields by their numbers, with those of their own fields. @typedef {{ [number: number]: [string, Names?] }} Names */
+/**
+ * The names of fields by their numbers, with those of their own fields.
+ * @typedef {{ [number: number]: [string, Names?] }} Names
+ */
 
 const DEPTH_MAX = 24;
 /** The bytes with which Kubernetes begins a value in protobuf. */
@@ -24,7 +27,10 @@ const ENVELOPE = {
   1: ["type", { 1: ["apiVersion"], 2: ["kind"] }], 2: ["object", { 1: ["metadata", METADATA] }], 3: ["contentEncoding"], 4: ["contentType"],
 };
 
-/** The fields of a message, or null if the bytes are none. @param {Uint8Array} bytes @returns {Field[] | null} */
+/**
+ * The fields of a message, or null if the bytes are none.
+ * @param {Uint8Array} bytes @returns {Field[] | null}
+ */
 function fieldsOf(bytes) {
   let at = 0;
   const varint = () => {

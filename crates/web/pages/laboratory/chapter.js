@@ -65,7 +65,10 @@ async function ideaView({ title, text, recipe, moment }, signal) {
   return section;
 }
 
-/** A question whose every choice has its own explanation. @param {Question} question @param {number} turn where the right choice stands */
+/**
+ * A question whose every choice has its own explanation.
+ * @param {Question} question @param {number} turn where the right choice stands
+ */
 function questionView({ ask, right, wrong }, turn) {
   const feedback = h("p", { class: "feedback", role: "status" });
   const choices = wrong.toSpliced(turn % (wrong.length + 1), 0, right).map((choice) => h("button", {

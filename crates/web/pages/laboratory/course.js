@@ -2,13 +2,15 @@
 
 /**
  * The picture of an idea opens at the first or the last step whose sentence has these words.
- * @typedef {{ title: string, text: string[], recipe: string, moment: { words: string, last?: boolean } }} Idea
+ * @typedef {{ title: string, text: string[], recipe: string,
+ *   moment: { words: string, last?: boolean } }} Idea
  */
 /** @typedef {[answer: string, explanation: string]} Choice */
 /** @typedef {{ ask: string, right: Choice, wrong: Choice[] }} Question */
 /**
  * @typedef {{ title: string, question: string, ideas: Idea[], questions: Question[],
- *   breaks: [mechanism: string, weakness: string][], live: [command: string, sentence: string] }} Chapter
+ *   breaks: [mechanism: string, weakness: string][],
+ *   live: [command: string, sentence: string] }} Chapter
  */
 
 /** @type {Chapter[]} */

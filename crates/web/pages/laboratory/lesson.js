@@ -1,4 +1,5 @@
-// A lesson: a figure step by step. Each step hides its answer at first, so that it can be predicted.
+// A lesson: a figure step by step. Each step hides its answer at first, so that it can be
+// predicted.
 
 import { get, send } from "../lib/api.js";
 import { fill, h } from "../lib/dom.js";

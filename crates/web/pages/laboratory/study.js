@@ -13,7 +13,10 @@ import { inline } from "./markdown.js";
  *   expected: number | null, tolerance: string | null, source: string | null }} Figure
  * @typedef {{ params: Record<string, string | number | boolean>, figures: Figure[] }} Row
  */
-/** @typedef {{ label: string, measured: number | null, expected?: number | null, ok?: boolean | null }} Point */
+/**
+ * @typedef {{ label: string, measured: number | null, expected?: number | null,
+ *   ok?: boolean | null }} Point
+ */
 
 /** The most points that have room for their labels. */
 const LABELS_MAX = 8;
@@ -49,7 +52,10 @@ function chart(title, points, axis, isSeries) {
   return sheet.finish(`${title}${axis && `, by ${axis}`}: ${points.map(({ label, measured }) => `${label}: ${shown(measured)}`).join("; ")}`);
 }
 
-/** The curves within one row: figures whose names differ only in their last number. @param {Row} row */
+/**
+ * The curves within one row: figures whose names differ only in their last number.
+ * @param {Row} row
+ */
 function curvesOf({ figures }) {
   const parts = figures.map((figure) => ({ figure, found: /^(.*?)(\d[\d.]*)(\D*)$/.exec(figure.name) }));
   return [...Map.groupBy(parts.filter(({ found }) => found), ({ found }) => `${found?.[1]}…${found?.[3]}`)]
@@ -117,7 +123,10 @@ function exploration(states, report) {
   ].flat();
 }
 
-/** @param {import("./types.js").Mechanism} mechanism @param {URLSearchParams} keys @param {AbortSignal} signal */
+/**
+ * @param {import("./types.js").Mechanism} mechanism @param {URLSearchParams} keys
+ * @param {AbortSignal} signal
+ */
 export function studyView(mechanism, keys, signal) {
   const [experiment, world] = [keys.get("experiment"), keys.get("world")];
   const study = (experiment ? mechanism.experiments : mechanism.explorations).find(({ name }) => name === (experiment ?? world));

@@ -59,7 +59,10 @@ function show(answer) {
 
 watch(`members/${location.pathname.split("/")[2]}`, show);
 
-/** An error of a member's status as a sentence, with the meaning of an alarm. @param {string} error */
+/**
+ * An error of a member's status as a sentence, with the meaning of an alarm.
+ * @param {string} error
+ */
 function complaint(error) {
   const alarm = /^memberID:\d+ alarm:(\w+)/.exec(error)?.[1];
   if (alarm === "NOSPACE")

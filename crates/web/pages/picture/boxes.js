@@ -21,7 +21,10 @@ function partsOf(picture, message) {
     .map(([, key, content, inner]) => ({ key: filled(key, names), content: filled(content, names), inner: filled(inner, names) }));
 }
 
-/** Who can open which part. A node also has the keys inside the parts that it can open. @param {Sheet} sheet @param {Picture} picture @param {Scene} scene */
+/**
+ * Who can open which part. A node also has the keys inside the parts that it can open.
+ * @param {Sheet} sheet @param {Picture} picture @param {Scene} scene
+ */
 function drawSealed(sheet, picture, scene) {
   const { members, step } = scene, [[keys], [caption]] = ["keys", "caption"].map((name) => slot(picture, name) ?? [""]);
   const sent = scene.messages.filter(({ e }) => e <= step.e).map((message) => ({ message, parts: partsOf(picture, message) }))
@@ -68,7 +71,10 @@ function drawSealed(sheet, picture, scene) {
   sheet.height = Math.max(HEIGHT, y);
 }
 
-/** The places of a call, with its moves so far. @param {Sheet} sheet @param {Picture} picture @param {Scene} scene */
+/**
+ * The places of a call, with its moves so far.
+ * @param {Sheet} sheet @param {Picture} picture @param {Scene} scene
+ */
 function drawStages(sheet, picture, scene) {
   const { step, members } = scene, stages = slots(picture, "stage");
   const moves = picture.slots.filter(([kind]) => kind === "arrow" || kind === "touch")

@@ -8,15 +8,21 @@ import { HEIGHT, WIDTH } from "./sheet.js";
 /** @import {Place, Sheet} from "./sheet.js" */
 /** @import {Picture, Scene} from "./types.js" */
 
-/** `n` is the node, if the line has one. @typedef {{name: string, n: number|null, points: [t: number, value: number][]}} Line */
 /**
- * @typedef {{lines: Line[], top: number, from: number, to: number, unit?: string, isStepped?: boolean,
- *   isSigned?: boolean, level?: [value: number, word: string]}} Chart
+ * `n` is the node, if the line has one.
+ * @typedef {{name: string, n: number|null, points: [t: number, value: number][]}} Line
+ */
+/**
+ * @typedef {{lines: Line[], top: number, from: number, to: number, unit?: string,
+ *   isStepped?: boolean, isSigned?: boolean, level?: [value: number, word: string]}} Chart
  */
 
 const [LEFT, RIGHT, BOTTOM] = [50, WIDTH - 10, HEIGHT - 24];
 
-/** The query for the series that a picture needs, if any. @param {Picture} picture @returns {Record<string, string>|undefined} */
+/**
+ * The query for the series that a picture needs, if any.
+ * @param {Picture} picture @returns {Record<string, string>|undefined}
+ */
 export function seriesQuery(picture) {
   const [count, value] = [slot(picture, "count"), slot(picture, "value")];
   return count ? { count: count[0] } : value && { entry: value[0] };
@@ -31,13 +37,19 @@ export function ticksTo(most, count) {
 /** @param {number} value */
 const short = (value) => number(Math.abs(value) >= 100 ? Math.round(value) : Number(value.toPrecision(2)));
 
-/** The value of a line at a time. @param {Line} line @param {number} t @param {boolean} isStepped */
+/**
+ * The value of a line at a time.
+ * @param {Line} line @param {number} t @param {boolean} isStepped
+ */
 function valueAt({ points }, t, isStepped) {
   const index = points.findLastIndex(([time]) => time <= t), [here, next] = [points[index], points[index + 1]];
   return here && next && !isStepped ? here[1] + ((next[1] - here[1]) * (t - here[0])) / (next[0] - here[0]) : here?.[1];
 }
 
-/** Lines that are solid up to the cursor. @param {Sheet} sheet @param {Scene} scene @param {Chart} chart */
+/**
+ * Lines that are solid up to the cursor.
+ * @param {Sheet} sheet @param {Scene} scene @param {Chart} chart
+ */
 function drawChart(sheet, scene, { lines, top, from, to, unit = "", isStepped = false, isSigned = false, level }) {
   const { head, step, go } = scene;
   const most = lines.reduce((most, { points }) => points.reduce((it, [, value]) => Math.max(it, Math.abs(value)), most), 1);
@@ -96,14 +108,20 @@ function drawChart(sheet, scene, { lines, top, from, to, unit = "", isStepped = 
   });
 }
 
-/** The lines of the series of a scene. @param {Scene} scene @param {string} word @returns {Line[]} */
+/**
+ * The lines of the series of a scene.
+ * @param {Scene} scene @param {string} word @returns {Line[]}
+ */
 const linesOf = (scene, word) =>
   scene.series.map(({ n, points }) => ({
     n, name: n === null ? word : nameIn(scene, n),
     points: points.map(([, t, value]) => /** @type {[number, number]} */ ([t, parseFloat(value ?? "")])).filter(([, value]) => Number.isFinite(value)),
   }));
 
-/** The courses of the first node that stays up. @param {Picture} picture @param {Scene} scene @returns {Chart} */
+/**
+ * The courses of the first node that stays up.
+ * @param {Picture} picture @param {Scene} scene @returns {Chart}
+ */
 function coursesOf(picture, { head, start, steps, step, members }) {
   const [pattern] = slot(picture, "course") ?? [""], [entry, word] = slot(picture, "threshold") ?? [];
   const observer = members.find(({ id }) => !head.story.some(({ kind, n }) => kind === "crash" && n === id)) ?? start[0];

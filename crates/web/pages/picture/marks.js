@@ -26,7 +26,10 @@ const SPAN_WORDS = 78;
 /** How many messages of one kind get a label, besides those of the step. */
 const LABELS_OF_KIND = 2;
 
-/** The nodes that get a column: those nearest to the cursor in time. @param {Scene} scene @param {Step[]} shown */
+/**
+ * The nodes that get a column: those nearest to the cursor in time.
+ * @param {Scene} scene @param {Step[]} shown
+ */
 function columnsOf({ members, step }, shown) {
   if (members.length <= COLUMNS_MAX) return members;
   const near = new Set(shown.toSorted((a, b) => Math.abs(a.e - step.e) - Math.abs(b.e - step.e)).map(({ n }) => n));
@@ -85,7 +88,10 @@ function inRows(scene, bottom, hasWords) {
   };
 }
 
-/** One chain of causes, with heights in proportion to time. @param {Scene} scene @param {number} bottom @returns {Layout} */
+/**
+ * One chain of causes, with heights in proportion to time.
+ * @param {Scene} scene @param {number} bottom @returns {Layout}
+ */
 function toScale(scene, bottom) {
   const shown = chainOf(scene, scene.step);
   for (const next of scene.steps.filter(({ e }) => e > scene.step.e).slice(0, 40))
@@ -97,7 +103,10 @@ function toScale(scene, bottom) {
   return { columns, shown, x: placesOf(columns, 112), y, now: y(scene.step.e), top: TOP, bottom, crashes: [] };
 }
 
-/** The past and the future of the step. @param {Sheet} sheet @param {Scene} scene @param {Layout} layout */
+/**
+ * The past and the future of the step.
+ * @param {Sheet} sheet @param {Scene} scene @param {Layout} layout
+ */
 function drawCones(sheet, { steps, past, step }, { columns, x, y, top, bottom }) {
   const [before, after] = [new Map([[step.n, step.e]]), new Map([[step.n, step.e]])];
   for (const { e, n, cause } of past.toReversed())
@@ -125,7 +134,10 @@ function drawCones(sheet, { steps, past, step }, { columns, x, y, top, bottom })
   })];
 }
 
-/** The bands along the nodes' lines. @param {Sheet} sheet @param {Picture} picture @param {Scene} scene @param {Layout} layout */
+/**
+ * The bands along the nodes' lines.
+ * @param {Sheet} sheet @param {Picture} picture @param {Scene} scene @param {Layout} layout
+ */
 function drawSpans(sheet, picture, { start, past }, { columns, x, y, now, top, bottom, crashes }) {
   /** @type {(() => unknown)[]} */
   const words = [];
@@ -199,7 +211,10 @@ function drawCut(sheet, picture, { past, messages, members, step }, { columns, x
   return crossing;
 }
 
-/** An estimate within its bound. @param {Sheet} sheet @param {string[]} entries @param {Scene} scene */
+/**
+ * An estimate within its bound.
+ * @param {Sheet} sheet @param {string[]} entries @param {Scene} scene
+ */
 function drawBand(sheet, entries, { step }) {
   const [estimate, bound, truth] = entries.map((entry) => parseFloat(step.state[entry])), y = HEIGHT - 30;
   if (!Number.isFinite(estimate + bound)) return;
@@ -213,7 +228,10 @@ function drawBand(sheet, entries, { step }) {
   sheet.text(`true ${step.state[entries[2]]}`, x(truth), y - 19, { tone: "settled", bold: true });
 }
 
-/** An entry as a label. Pairs that are named after nodes become a vector. @param {Scene} scene @param {string} value */
+/**
+ * An entry as a label. Pairs that are named after nodes become a vector.
+ * @param {Scene} scene @param {string} value
+ */
 function labelOf({ head }, value) {
   const pairs = new Map(pairsOf(value));
   const isVector = pairs.size > 0 && [...pairs.keys()].every((key) => head.nodes.some(({ name }) => name === key));

@@ -30,14 +30,17 @@ export function picturesOf(head) {
 }
 
 /**
- * @param {{go?: (e: number) => void, chosen?: (tab: number) => void}} [listeners] `go` gets the event that the
- *   reader clicks, and `chosen` the picture
+ * @param {{go?: (e: number) => void, chosen?: (tab: number) => void}} [listeners] `go` gets the
+ *   event that the reader clicks, and `chosen` the picture
  * @param {...Child} tools
  */
 export function picturePanel({ go = () => {}, chosen = () => {} } = {}, ...tools) {
   const [tabs, paper, sentence] = [h("div", { class: "titles" }), h("div", { class: "drawn" }), h("p", { class: "sentence" })];
   const element = h("div", { class: "picture" }, h("header", {}, tabs, ...tools), paper, sentence);
-  /** The latest answers of the server, for one state of one run. @type {Map<string, Promise<any>>} */
+  /**
+   * The latest answers of the server, for one state of one run.
+   * @type {Map<string, Promise<any>>}
+   */
   const fetched = new Map();
   let [version, tab, latest] = ["", 0, 0];
 
@@ -54,7 +57,10 @@ export function picturePanel({ go = () => {}, chosen = () => {} } = {}, ...tools
     return once(`film ${Math.floor(e / BLOCK)}`, () => fetchFilm(head, Math.floor(e / BLOCK)));
   }
 
-  /** Draws the run at an event. Of several calls, the last one counts. @param {Head} head @param {number} e @param {number} [wanted] the picture */
+  /**
+   * Draws the run at an event. Of several calls, the last one counts.
+   * @param {Head} head @param {number} e @param {number} [wanted] the picture
+   */
   async function show(head, e, wanted = tab) {
     const request = ++latest, pictures = picturesOf(head), picture = pictures[(tab = Math.min(wanted, Math.max(0, pictures.length - 1)))];
     if (!picture || head.events === 0) return void (fill(paper), fill(sentence));

@@ -8,7 +8,10 @@
 /** @type {Map<string, {pieces: string[], gaps: string[]}>} */
 const parsed = new Map();
 
-/** Literal pieces, with one gap between each two. The gap `*` has no name. @param {string} pattern */
+/**
+ * Literal pieces, with one gap between each two. The gap `*` has no name.
+ * @param {string} pattern
+ */
 function parse(pattern) {
   let parts = parsed.get(pattern);
   if (parts) return parts;
@@ -23,7 +26,8 @@ function parse(pattern) {
 
 /**
  * The names of a pattern with their texts, or null if the whole text does not match.
- * @param {string} pattern @param {string} text @param {Names} known names that must keep their texts
+ * @param {string} pattern @param {string} text
+ * @param {Names} known names that must keep their texts
  * @returns {Names|null}
  */
 export function match(pattern, text, known = {}) {
@@ -84,11 +88,17 @@ export function holds(when, step) {
   return names;
 }
 
-/** The values of each slot of that name. Missing values are empty. @param {Picture} picture @param {string} name */
+/**
+ * The values of each slot of that name. Missing values are empty.
+ * @param {Picture} picture @param {string} name
+ */
 export const slots = (picture, name) =>
   picture.slots.filter((slot) => slot[0] === name).map((slot) => [1, 2, 3, 4].map((index) => slot[index] ?? ""));
 
-/** The values of the first slot of that name. @param {Picture} picture @param {string} name @returns {string[]|undefined} */
+/**
+ * The values of the first slot of that name.
+ * @param {Picture} picture @param {string} name @returns {string[]|undefined}
+ */
 export const slot = (picture, name) => slots(picture, name)[0];
 
 /** The items of `14, 21, 42`. @param {string|null|undefined} text */

@@ -27,13 +27,19 @@ function circleAt(x, radius) {
 
 const wrapped = (/** @type {number} */ turn) => ((turn % 1) + 1) % 1;
 
-/** The arc from one turn to another, clockwise. @param {Circle} circle @param {number} from @param {number} to */
+/**
+ * The arc from one turn to another, clockwise.
+ * @param {Circle} circle @param {number} from @param {number} to
+ */
 function arcOf({ radius, at }, from, to) {
   const length = wrapped(to - from) || 0.9999;
   return `M${at(from)} A${radius} ${radius} 0 ${Number(length > 0.5)} 1 ${at(from + length)}`;
 }
 
-/** Places outside the circle, the nearest first. @param {Circle} circle @param {number} turn @param {number} out @returns {Place[]} */
+/**
+ * Places outside the circle, the nearest first.
+ * @param {Circle} circle @param {number} turn @param {number} out @returns {Place[]}
+ */
 const outside = ({ at }, turn, out) =>
   [[0, 0], [0.02, 0], [-0.02, 0], [0, 13]].map(([along, further]) => {
     const side = Math.sin(2 * Math.PI * turn);
@@ -62,7 +68,8 @@ function spreading(turns, least) {
 
 /**
  * The messages that led to the step, and those that it sends. Requests get numbers.
- * @param {Sheet} sheet @param {Scene} scene @param {Circle} circle @param {Map<number, number>} turns
+ * @param {Sheet} sheet @param {Scene} scene @param {Circle} circle
+ * @param {Map<number, number>} turns
  * @param {number} most
  */
 function drawMessages(sheet, scene, { at, middle }, turns, most) {
@@ -114,7 +121,10 @@ function drawNodes(sheet, picture, { members, step }, circle, turns, caption) {
   };
 }
 
-/** A ring on which the nodes are evenly spaced. @param {Sheet} sheet @param {Picture} picture @param {Scene} scene */
+/**
+ * A ring on which the nodes are evenly spaced.
+ * @param {Sheet} sheet @param {Picture} picture @param {Scene} scene
+ */
 function drawEven(sheet, picture, scene) {
   const circle = circleAt(WIDTH / 2, 108), { length } = scene.members;
   const turns = new Map(scene.members.map(({ id }, index) => [id, index / length]));
@@ -126,7 +136,10 @@ function drawEven(sheet, picture, scene) {
   drawMessages(sheet, scene, circle, turns, 1);
 }
 
-/** A ring on which each node knows its arc and its links. @param {Sheet} sheet @param {Picture} picture @param {Scene} scene @param {number} size */
+/**
+ * A ring on which each node knows its arc and its links.
+ * @param {Sheet} sheet @param {Picture} picture @param {Scene} scene @param {number} size
+ */
 function drawRouting(sheet, picture, scene, size) {
   const { members, step } = scene;
   const [[place], [arc], [keys], [title, links]] = ["place", "arc", "keys", "links"].map((name) => slot(picture, name) ?? [""]);
@@ -187,7 +200,10 @@ function drawRouting(sheet, picture, scene, size) {
   drawMessages(sheet, scene, circle, turns, 12);
 }
 
-/** A ring on which each node has several points, and owns the arc before each. @param {Sheet} sheet @param {Picture} picture @param {Scene} scene @param {number} size */
+/**
+ * A ring on which each node has several points, and owns the arc before each.
+ * @param {Sheet} sheet @param {Picture} picture @param {Scene} scene @param {number} size
+ */
 function drawShares(sheet, picture, { members, step }, size) {
   const [[place], [keys]] = ["place", "keys"].map((name) => slot(picture, name) ?? [""]);
   const circle = circleAt(146, 96);

@@ -26,13 +26,19 @@ export function widthOf(text, { size = 12, bold = false } = {}) {
   return ruler.measureText(text.replace(/\d/g, "0")).width + 1;
 }
 
-/** The style, with smaller letters if that saves a cut. @param {string} text @param {Style} style @returns {Style} */
+/**
+ * The style, with smaller letters if that saves a cut.
+ * @param {string} text @param {Style} style @returns {Style}
+ */
 function squeezed(text, style) {
   const { size = 12, most = WIDTH } = style, needed = Math.floor((4 * size * (most - 1)) / widthOf(text, style)) / 4;
   return needed < size && needed >= SIZE_LEAST ? { ...style, size: needed } : style;
 }
 
-/** The lines of a text, which end at commas and where they would be too wide. @param {string} text @param {Style} style */
+/**
+ * The lines of a text, which end at commas and where they would be too wide.
+ * @param {string} text @param {Style} style
+ */
 export function linesOf(text, style) {
   return text.split(", ").flatMap((clause) => clause.split(" ").reduce((/** @type {string[]} */ lines, word) => {
     const joined = `${lines.at(-1)} ${word}`;
@@ -66,7 +72,10 @@ export class Sheet {
     return element;
   }
 
-  /** @param {number} x @param {number} y @param {number} width @param {number} height @param {string} kind @param {string} [tone] @param {0|1|2} layer */
+  /**
+   * @param {number} x @param {number} y @param {number} width @param {number} height
+   * @param {string} kind @param {string} [tone] @param {0|1|2} layer
+   */
   box(x, y, width, height, kind, tone, layer = 1) {
     return this.add(layer, "rect", kind, tone, { x, y, width: Math.max(0, width), height: Math.max(0, height), rx: Math.min(6, height / 4) });
   }
@@ -103,7 +112,10 @@ export class Sheet {
     this.path(`M${x - 4.5} ${y - 4.5}l9 9m0-9-9 9`, `line strong ${kind}`, "fault", 2);
   }
 
-  /** A number in a disc, at the first free place. @param {number} number @param {Point[]} places @param {string} tone */
+  /**
+   * A number in a disc, at the first free place.
+   * @param {number} number @param {Point[]} places @param {string} tone
+   */
   badge(number, places, tone) {
     const at = places.find(([x, y]) => this.isFree(x - 8, y - 8, 16, 16));
     if (!at) return;
@@ -123,7 +135,10 @@ export class Sheet {
     return !this.taken.some((it) => it.left < right && left < it.right && it.top < bottom && top < it.bottom);
   }
 
-  /** Writes a text, and returns its width. @param {string} text @param {number} x @param {number} y @param {Style} style */
+  /**
+   * Writes a text, and returns its width.
+   * @param {string} text @param {number} x @param {number} y @param {Style} style
+   */
   text(text, x, y, style = {}) {
     style = squeezed(text, style);
     const { tone, size = 12, bold, anchor = "middle", kind = "" } = style;
@@ -156,7 +171,10 @@ export class Sheet {
     return false;
   }
 
-  /** Writes lines below each other, at the first place that is free for all. @param {string[]} lines @param {Place[]} places @param {Style} style */
+  /**
+   * Writes lines below each other, at the first place that is free for all.
+   * @param {string[]} lines @param {Place[]} places @param {Style} style
+   */
   paragraph(lines, places, style) {
     const pitch = (style.size ?? 12) * 1.2 + 1.2, height = pitch * lines.length;
     const width = Math.min(style.most ?? WIDTH, Math.max(...lines.map((line) => widthOf(line, style)))) + 2;
@@ -165,7 +183,10 @@ export class Sheet {
     return Boolean(place);
   }
 
-  /** Swatches with their words, from the left. Returns the place of the last line. @param {[tone: string, word: string][]} items @param {number} y */
+  /**
+   * Swatches with their words, from the left. Returns the place of the last line.
+   * @param {[tone: string, word: string][]} items @param {number} y
+   */
   legend(items, y) {
     let x = 4;
     for (const [tone, word] of items) {
@@ -190,6 +211,9 @@ export class Sheet {
 /** @param {number} x @param {number} width @param {string} anchor */
 const leftOf = (x, width, anchor) => (anchor === "start" ? x : anchor === "end" ? x - width : x - width / 2);
 
-/** Places to the right and to the left of a point, the nearest first. @param {Point} at @param {number} by @returns {Place[]} */
+/**
+ * Places to the right and to the left of a point, the nearest first.
+ * @param {Point} at @param {number} by @returns {Place[]}
+ */
 export const beside = ([x, y], by) =>
   [0, -13, 13].flatMap((down) => /** @type {Place[]} */ ([[x + by, y + down, "start"], [x - by, y + down, "end"]]));

@@ -20,7 +20,7 @@ const COLUMNS_MAX = 2048;
 const LOG_ENTRIES = 8;
 /** The most rows of a table that may have two bands. */
 const BAND_ROWS_MAX = 3;
-/** By this factor columns may be too wide. That cuts a few words, which is better than a missing column. */
+/** By this factor columns may be too wide, because a cut word is better than a missing column. */
 const PRESSURE = 1.2;
 
 /** @param {Column[]} columns */
@@ -29,7 +29,10 @@ const widthOfAll = (columns) => columns.reduce((total, { width }) => total + wid
 /** @param {string} name @returns {[group: string, title: string]} */
 const split = (name) => (name.includes("/") ? [name.slice(0, name.indexOf("/")), name.slice(name.indexOf("/") + 1)] : ["", name]);
 
-/** The cells of one state, by column. @param {Picture} picture @param {Record<string, string>} state */
+/**
+ * The cells of one state, by column.
+ * @param {Picture} picture @param {Record<string, string>} state
+ */
 function cellsOf(picture, state) {
   const pairs = picture.slots.flatMap(([kind, first, entry]) =>
     kind === "pairs" ? pairsOf(state[first]) : kind === "column" ? [/** @type {[string, string]} */ ([first, state[entry] ?? "none"])] : []);
@@ -37,7 +40,10 @@ function cellsOf(picture, state) {
   return new Map(pairs.map(([name, text]) => [name, /^\d+( \d+)+$/.test(text) ? text.replaceAll(" ", "\u2003") : text]));
 }
 
-/** The columns of the whole film, so that none moves. @param {Picture} picture @param {Scene} scene @returns {Column[]} */
+/**
+ * The columns of the whole film, so that none moves.
+ * @param {Picture} picture @param {Scene} scene @returns {Column[]}
+ */
 function columnsOf(picture, { start, steps, past, members, step }) {
   /** The longest text of each column. @type {Map<string, string>} */
   const longest = new Map();
@@ -76,7 +82,10 @@ function columnsOf(picture, { start, steps, past, members, step }) {
 const runsOf = (text) =>
   [...(text ?? "").matchAll(/(\d+)(?:-(\d+))?@(\d+)/g)].map((run) => ({ first: +run[1], last: +(run[2] ?? run[1]), term: +run[3] }));
 
-/** The newest entries of the logs, unless they disagree earlier. @param {string[]} log @param {Scene} scene @returns {Column[]} */
+/**
+ * The newest entries of the logs, unless they disagree earlier.
+ * @param {string[]} log @param {Scene} scene @returns {Column[]}
+ */
 function logColumns([entry, commit], { members, step }) {
   const termAt = (/** @type {Record<string, string>} */ state, /** @type {number} */ index) =>
     runsOf(state[entry]).find(({ first, last }) => first <= index && index <= last)?.term;
@@ -122,7 +131,10 @@ function setsOf(picture, { past, members, head }) {
   return { column, sets, among: number(slot(picture, "among")?.[0] ?? "") || head.nodes.length };
 }
 
-/** @param {Picture} picture @param {Scene} scene @param {Column} column @param {Member[]} rows @returns {Cell[]} */
+/**
+ * @param {Picture} picture @param {Scene} scene @param {Column} column @param {Member[]} rows
+ * @returns {Cell[]}
+ */
 function footOf(picture, { members }, { name, cells }, rows) {
   const enough = slots(picture, "enough").find(([pattern]) => match(pattern, name));
   if (enough && cells.size > 0) {
@@ -136,7 +148,10 @@ function footOf(picture, { members }, { name, cells }, rows) {
   return [cells.size < rows.length ? { text: `${cells.size} of ${rows.length}`, tone: "quiet" } : { text: "same", tone: "settled" }];
 }
 
-/** The columns that fit, around the latest change, with their final widths. @param {Column[]} columns @param {number} room */
+/**
+ * The columns that fit, around the latest change, with their final widths.
+ * @param {Column[]} columns @param {number} room
+ */
 function fitting(columns, room) {
   for (const [group, own] of Map.groupBy(columns, ({ name }) => split(name)[0])) {
     const least = Math.min(room, widthOf(group, { bold: true }) + 10) / own.length;
@@ -151,7 +166,10 @@ function fitting(columns, room) {
   return shown;
 }
 
-/** The columns in two bands, if they are too many for one and two bands have room. @param {Column[]} columns @param {number} room @param {number} rows */
+/**
+ * The columns in two bands, if they are too many for one and two bands have room.
+ * @param {Column[]} columns @param {number} room @param {number} rows
+ */
 function bandsOf(columns, room, rows) {
   const groups = [...Map.groupBy(columns, ({ name }) => split(name)[0]).values()], half = Math.ceil(groups.length / 2);
   const bands = [groups.slice(0, half).flat(), groups.slice(half).flat()];

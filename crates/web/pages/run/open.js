@@ -197,7 +197,10 @@ async function simulate(recipe, depth, preview, signal) {
   return run;
 }
 
-/** Opens the run that a link names. Returns false if another link has come first. @param {Link} link */
+/**
+ * Opens the run that a link names. Returns false if another link has come first.
+ * @param {Link} link
+ */
 export async function openLink(link) {
   const request = ++latest;
   opening.abort();

@@ -18,7 +18,7 @@ const otherOf = ({ branches, run }) =>
 
 const nameOf = (/** @type {Head["branches"][0]|undefined} */ branch) => branch?.change || "The original run";
 
-/** Starts the pictures. They must watch the state before the diagram does, which measures its room. */
+/** Starts the pictures. They must watch the state before the diagram, which measures its room. */
 export function startPictures() {
   const toggle = (/** @type {"large"|"pair"} */ size) => () => update({ size: state.size === size ? "small" : size });
   const [pair, large] = [h("button", { class: "button plain", onclick: toggle("pair") }), h("button", { class: "button plain wide-only", onclick: toggle("large") })];

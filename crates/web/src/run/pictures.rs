@@ -44,7 +44,7 @@ impl Run {
         })
     }
 
-    /// The values that each entry whose name matches takes in the whole run, as step, time and text.
+    /// The values that each matching entry takes in the whole run, as step, time and text.
     pub(super) fn series(&self, pattern: &str) -> Value {
         let pattern = Pattern::parse(pattern);
         let entries = self.nodes.iter().flat_map(|node| node.state.iter().map(move |entry| (node, entry)));
