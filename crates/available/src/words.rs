@@ -131,7 +131,10 @@ pub(crate) const PICTURES: &[Picture] = &[
 
 pub(crate) const SENTENCES: &[Sentence] = &[
     Sentence::new("answers refused, {why}", "{node} refuses the request: {why}."),
-    Sentence::turning("command join {other} & sends roster*", "{node} asks to join the group of {other}."),
+    Sentence::turning(
+        "command join {other} & sends roster, members: 0",
+        "{node} asks to join the group of {other}.",
+    ),
     Sentence::new("command join {other}", "{node} is told to join {other}, and has a group already."),
     Sentence::turning("command leave {other}", "{other} is to hand over its keys, and leave."),
     Sentence::turning("command remove {other}", "{node} removes {other}, which will not return."),
