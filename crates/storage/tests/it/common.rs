@@ -32,6 +32,14 @@ impl Random {
         let words: Vec<_> = (0..count.div_ceil(8)).map(|_| self.draw().to_le_bytes()).collect();
         Bytes::from(words.into_flattened()).slice(..count as usize)
     }
+
+    /// Bytes that can be compressed to a half, and that differ from those of other calls only in
+    /// their beginning and their length.
+    pub fn similar_bytes(&mut self, count: u64) -> Bytes {
+        let pieces = Random(0).bytes(count);
+        let common = pieces.chunks(50).flat_map(|piece| piece.repeat(2));
+        self.bytes(16).into_iter().chain(common).take(count as usize).collect()
+    }
 }
 
 /// A directory in memory if there is one: many openings would spend their time in syncs on a disk.
@@ -40,20 +48,48 @@ pub fn quick_directory() -> tempfile::TempDir {
 }
 
 /// Copies the directory of an engine, as a crash would leave it.
+///
+/// The engine's threads may be merging tables. A crash stops them at one instant, but a copy takes
+/// time. So it is repeated until no file has changed meanwhile.
 #[cfg(feature = "disk")]
 pub fn copy(from: &std::path::Path, to: &std::path::Path) {
-    use std::fs;
-    fs::create_dir_all(to).unwrap();
-    for entry in fs::read_dir(from).unwrap() {
-        let (path, target) = (entry.as_ref().unwrap().path(), to.join(entry.unwrap().file_name()));
-        if path.is_dir() {
-            copy(&path, &target);
-        } else if path.extension().is_some_and(|extension| extension == "jnl") {
-            // The journal is 64 MiB of zeros, which the engine never writes.
-            fs::File::create(&target).unwrap().set_len(path.metadata().unwrap().len()).unwrap();
-        } else if fs::copy(&path, &target).is_err() {
-            // A compaction in the background has just removed it. No file names it any more.
-            assert!(!path.exists(), "{} cannot be copied", path.display());
+    use std::{fs, io, os::unix::fs::MetadataExt as _, path::Path, path::PathBuf};
+
+    /// Each path below `directory`, with its inode, its length and the time of its last change.
+    fn list(directory: &Path) -> io::Result<Vec<(PathBuf, [u64; 3])>> {
+        let mut found = Vec::new();
+        for entry in fs::read_dir(directory)? {
+            let path = entry?.path();
+            let metadata = path.metadata()?;
+            found.push((path.clone(), [metadata.ino(), metadata.len(), metadata.mtime_nsec() as u64]));
+            if metadata.is_dir() {
+                found.extend(list(&path)?);
+            }
+        }
+        Ok(found)
+    }
+
+    let attempt = || -> io::Result<bool> {
+        let before = list(from)?;
+        for (path, [_, bytes, _]) in &before {
+            let target = to.join(path.strip_prefix(from).unwrap());
+            if path.is_dir() {
+                fs::create_dir(target)?;
+            } else if path.extension().is_some_and(|extension| extension == "jnl") {
+                // The journal is 64 MiB of zeros, which the engine never writes.
+                fs::File::create(target)?.set_len(*bytes)?;
+            } else {
+                fs::copy(path, target)?;
+            }
+        }
+        Ok(list(from)? == before)
+    };
+    assert!(from.is_dir(), "expected a directory at {}", from.display());
+    loop {
+        match attempt() {
+            Ok(true) => return,
+            Err(error) if error.kind() != io::ErrorKind::NotFound => panic!("{}: {error}", from.display()),
+            _ => fs::remove_dir_all(to).and_then(|()| fs::create_dir(to)).unwrap(),
         }
     }
 }
