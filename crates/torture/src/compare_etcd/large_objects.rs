@@ -22,6 +22,8 @@ use super::table::{Figure, Figures, Table, Targets};
 const LISTS: u32 = 200;
 /// The memory limit of the member with the large store.
 const MEMORY_BYTES: u64 = 1 << 30;
+/// The longest time for which the small store is rewritten.
+const SMALL_STORE_MINUTES: u64 = 5;
 /// The seconds before and of a measurement. The logs reach their usual size in the first.
 const WARM_UP_SECONDS: u64 = 12;
 const MEASURED_SECONDS: u64 = 24;
@@ -86,12 +88,17 @@ pub async fn measure(
 }
 
 /// Rewrites objects of 10 kB, with as much history, in one member with a limit on its memory: first
-/// 100 MB of them, and then 8 GB for so many `seconds`. Returns a table.
-pub async fn churn(program: &Program, seconds: u64) -> anyhow::Result<String> {
-    let mut out = "| objects | p50, ms | p99, ms | restart, s | after kill -9, s | memory, MB | disk, MB |\n\
-                   |---|--:|--:|--:|--:|--:|--:|\n"
-        .to_owned();
-    for (name, keys, seconds) in [("100 MB", 10_000, seconds.min(60)), ("8 GB", 800_000, seconds)] {
+/// 100 MB of them, and then 8 GB for so many `minutes`. Returns a table.
+///
+/// One slow moment of the disk decides a p99 latency. So each minute is measured by itself, and the
+/// table has the median minute and the worst.
+pub async fn churn(program: &Program, minutes: u64) -> anyhow::Result<String> {
+    let mut out =
+        "| objects | p50, ms | p99, ms | p99 of the worst minute, ms | restart, s | after kill -9, s \
+                   | memory, MB | disk, MB |\n|---|--:|--:|--:|--:|--:|--:|--:|\n"
+            .to_owned();
+    let small = ("100 MB", 10_000, minutes.min(SMALL_STORE_MINUTES));
+    for (name, keys, minutes) in [small, ("8 GB", 800_000, minutes)] {
         let load =
             Load { name, keys, value_bytes: 10_000, per_second: 1_000, kept_revisions: keys, ..LOADS[0] };
         let (limit, mut cluster) = (MemoryLimit::new(MEMORY_BYTES)?, Cluster::temporary(program, 1)?);
@@ -99,13 +106,21 @@ pub async fn churn(program: &Program, seconds: u64) -> anyhow::Result<String> {
         let mut server = Server::start(cluster, &program.path)?;
         eprintln!("{name}: writing the objects and their history");
         load.fill(&server, 2).await?;
-        eprintln!("{name}: {} updates per second for {seconds} s", load.per_second);
-        let figures = load.update(&server, seconds).await?;
+        let (mut p50, mut p99) = (Vec::new(), Vec::new());
+        for minute in 1..=minutes {
+            let figures = load.update(&server, 60).await?;
+            eprintln!("{name}: minute {minute} of {minutes}, p99 {} ms", P99.show(figures[&P99]));
+            p50.push(figures[&P50]);
+            p99.push(figures[&P99]);
+        }
+        p50.sort_by(f64::total_cmp);
+        p99.sort_by(f64::total_cmp);
         let (memory, disk) = (server.memory("RssAnon:")?, server.disk()?);
         let killed = server.restart(Signal::KILL).await?;
         let cells = [
-            P50.show(figures[&P50]),
-            P99.show(figures[&P99]),
+            P50.show(p50[p50.len() / 2]),
+            P99.show(p99[p99.len() / 2]),
+            P99.show(p99[p99.len() - 1]),
             Seconds.show(server.restart(Signal::TERM).await?),
             Seconds.show(killed),
             Resident.show(memory),

@@ -88,7 +88,7 @@ impl CompareEtcd {
             return Ok(());
         }
         if let Some(minutes) = self.churn {
-            print!("{}", large_objects::churn(&synod, u64::from(minutes) * 60).await?);
+            print!("{}", large_objects::churn(&synod, u64::from(minutes)).await?);
             return Ok(());
         }
         let etcd =
