@@ -21,6 +21,8 @@ const THINK_MAX_MS: u64 = 24;
 const LARGE_KEYS: u64 = 64;
 /// The sizes of large values, in bytes.
 const LARGE_SIZES: [usize; 4] = [10_000, 100_000, 300_000, 900_000];
+/// The settings in a value that resembles others. They take 1.4 kB.
+const OBJECT_SETTINGS: usize = 100;
 /// The longest pause between two large values. All clients together write some MB per second.
 const LARGE_THINK_MAX_MS: u64 = 250;
 /// An error with this text promises that the change has no effect.
@@ -98,8 +100,19 @@ impl Worker {
             if let Outcome::Answered(_) = self.put(&key).await {
                 self.shared.count("large values written");
             }
+            self.put_object().await;
             sleep(self.generator.rng.milliseconds(0, LARGE_THINK_MAX_MS) * slowdown).await;
         }
+    }
+
+    /// Writes a value that resembles others, as Kubernetes' objects do. The store compresses those
+    /// together.
+    async fn put_object(&mut self) {
+        self.generator.value_bytes = 0;
+        let settings: String = (0..OBJECT_SETTINGS).map(|number| format!(" setting-{number}=on")).collect();
+        let key = format!("{}/object", large_key(&mut self.generator.rng));
+        let value = self.generator.new_value() + &settings;
+        self.perform(Request::put(&key, value)).await;
     }
 
     /// The current connection, or a new one to any member. `None` if that member does not answer.

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use super::{
     Direction, KvError, Space, Span, successor,
     tables::{SEPARATED_SPACES, Tables},
-    value_pointer::{Pointer, Stored},
+    value_pointer::{Extent, Stored},
 };
 
 /// With this many small files, they are merged.
@@ -60,12 +60,13 @@ pub struct LivenessScan {
     marks: BTreeMap<u64, Marks>,
 }
 
-/// The tails of a file that have a pointer.
+/// The tails of a file that have a pointer, or are the base of one that has.
 #[derive(Default)]
 struct Marks {
     /// A bit for each ordinal, so that a shared tail counts once.
     seen: Vec<u64>,
     live_bytes: u64,
+    uncompressed_bytes: u64,
 }
 
 /// A file, as a scan has found it.
@@ -74,6 +75,8 @@ pub struct Usage {
     pub file: u64,
     pub bytes: u64,
     pub live_bytes: u64,
+    /// The length of the live tails before their compression.
+    pub uncompressed_bytes: u64,
 }
 
 impl LivenessScan {
@@ -86,29 +89,35 @@ impl LivenessScan {
         let mut entries = 0;
         let is_done = self.tables.files().is_empty()
             || self.cursor.advance(&self.tables, |_, _, stored| {
-                stored.tail.inspect(|pointer| self.marks.entry(pointer.file).or_default().mark(pointer));
+                if let Some(pointer) = stored.tail {
+                    let marks = self.marks.entry(pointer.file).or_default();
+                    pointer.extents().for_each(|extent| marks.mark(extent));
+                }
                 entries += 1;
                 Ok(entries < entries_max)
             })?;
         let usage = |(&file, bytes): (&u64, &Arc<u64>)| {
-            let (bytes, live_bytes) = (**bytes, self.marks.get(&file).map_or(0, |marks| marks.live_bytes));
+            let (bytes, marks) = (**bytes, self.marks.get(&file));
+            let (live_bytes, uncompressed_bytes) =
+                marks.map_or((0, 0), |marks| (marks.live_bytes, marks.uncompressed_bytes));
             assert!(
                 live_bytes <= bytes,
                 "expected at most {bytes} bytes in value file {file}, found {live_bytes}"
             );
-            Usage { file, bytes, live_bytes }
+            Usage { file, bytes, live_bytes, uncompressed_bytes }
         };
         Ok(is_done.then(|| self.tables.files().iter().map(usage).collect()))
     }
 }
 
 impl Marks {
-    fn mark(&mut self, pointer: &Pointer) {
-        let (word, bit) = (pointer.ordinal as usize / 64, 1 << (pointer.ordinal % 64));
+    fn mark(&mut self, extent: Extent) {
+        let (word, bit) = (extent.ordinal as usize / 64, 1 << (extent.ordinal % 64));
         self.seen.resize(self.seen.len().max(word + 1), 0);
         if self.seen[word] & bit == 0 {
             self.seen[word] |= bit;
-            self.live_bytes += u64::from(pointer.stored_bytes);
+            self.live_bytes += u64::from(extent.stored_bytes);
+            self.uncompressed_bytes += u64::from(extent.tail_bytes);
         }
     }
 }
@@ -139,14 +148,15 @@ pub fn choose_victims(
     files.sort_by_key(|usage| u128::from(usage.live_bytes) * 1_000 / u128::from(usage.bytes.max(1)));
     let allowed = files.iter().map(|usage| usage.live_bytes).sum::<u64>() / 2 + 2 * layer_bytes;
     let mut dead: u64 = files.iter().map(Usage::dead_bytes).sum();
-    let merges_small =
-        files.iter().filter(|usage| is_small(usage.bytes, layer_bytes)).count() >= SMALL_FILES_MAX;
+    // A move fills a memtable with uncompressed values. A file that is small only through their
+    // compression would come out just as small, in every round.
+    let would_grow = |usage: &Usage| is_small(usage.bytes.max(usage.uncompressed_bytes), layer_bytes);
+    let merges_small = files.iter().filter(|usage| would_grow(usage)).count() >= SMALL_FILES_MAX;
     let mut victims = BTreeSet::new();
     for usage in files {
         let pays = dead > allowed && usage.dead_bytes() >= usage.live_bytes;
-        let is_wanted = pays
-            || (is_thorough && usage.dead_bytes() > 0)
-            || (merges_small && is_small(usage.bytes, layer_bytes));
+        let is_wanted =
+            pays || (is_thorough && usage.dead_bytes() > 0) || (merges_small && would_grow(&usage));
         if is_wanted && usage.live_bytes <= room_bytes {
             (room_bytes, dead) = (room_bytes - usage.live_bytes, dead - usage.dead_bytes());
             victims.insert(usage.file);
@@ -160,8 +170,11 @@ mod tests {
     use super::*;
 
     fn chosen(live: &[u64], is_thorough: bool, room_bytes: u64) -> Vec<u64> {
-        let files: Vec<Usage> =
-            live.iter().zip(0..).map(|(&live_bytes, file)| Usage { file, bytes: 100, live_bytes }).collect();
+        let files: Vec<Usage> = live
+            .iter()
+            .zip(0..)
+            .map(|(&live_bytes, file)| Usage { file, bytes: 100, live_bytes, uncompressed_bytes: live_bytes })
+            .collect();
         choose_victims(&files, is_thorough, 0, room_bytes).into_iter().collect()
     }
 
@@ -172,5 +185,15 @@ mod tests {
         assert_eq!(chosen(&[60, 60, 60], false, 1_000), [0; 0], "a move would write more than it frees");
         assert_eq!(chosen(&[99, 100, 10], true, 1_000), [0, 2]);
         assert_eq!(chosen(&[99, 100, 10], true, 100), [2], "the other does not fit");
+    }
+
+    #[test]
+    fn small_files_are_merged_unless_compression_has_made_them_small() {
+        let layer_bytes = 1 << 20;
+        for (uncompressed_bytes, expected) in [(300, SMALL_FILES_MAX), (layer_bytes, 0)] {
+            let usage = |file| Usage { file, bytes: 100, live_bytes: 100, uncompressed_bytes };
+            let files: Vec<Usage> = (0..SMALL_FILES_MAX as u64).map(usage).collect();
+            assert_eq!(choose_victims(&files, false, layer_bytes, u64::MAX).len(), expected);
+        }
     }
 }

@@ -96,6 +96,7 @@ mod separation;
 mod snapshot;
 mod tables;
 mod tree_format;
+mod value_compression;
 mod value_file;
 mod value_pointer;
 mod value_set;

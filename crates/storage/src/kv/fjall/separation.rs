@@ -9,8 +9,8 @@
 //! # How it works
 //! This follows Lu et al., "WiscKey: Separating Keys from Values in SSD-conscious Storage" (FAST
 //! 2016). The owner's [`Layout`] divides a value into a short *head* and a *tail*. A flush writes
-//! the long tails to a new value file (`value_file.rs`). The table gets the head and a pointer
-//! (`value_pointer.rs`). Memtables have whole values.
+//! the long tails to a new value file (`value_file.rs`, `value_compression.rs`). The table gets the
+//! head and a pointer (`value_pointer.rs`). Memtables have whole values.
 //!
 //! The layout also gives each tail a name, and entries with one name share one copy of their tail.
 //! A flush looks for that copy in the file that it writes, in the entry of `Log` that has the name
@@ -26,8 +26,8 @@
 //! complete and valid between any two steps.
 //!
 //! # Cost
-//! Reading a large value that is not in a memtable takes a system call. Its bytes are cached by the
-//! operating system, not by the engine. A flush with large values has two more syncs.
+//! Reading a large value that is not in a memtable takes a system call, or two. Its bytes are
+//! cached by the operating system, not by the engine. A flush with large values has two more syncs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -112,7 +112,10 @@ impl Separator<'_> {
     /// The memtable with the entries that the table gets.
     fn separate(&mut self, layout: Option<Layout>) -> Result<Memtable, KvError> {
         let mut stored = self.memtable.clone();
-        for space in SEPARATED_SPACES {
+        // The newest versions come first and in the order of their keys: lists read them so, and
+        // neighbouring keys have the most similar values.
+        let others = SEPARATED_SPACES.into_iter().filter(|space| *space != Space::Current);
+        for space in [Space::Current].into_iter().chain(others) {
             for (key, value) in self.memtable.changes(space, Span::ALL, Direction::Forward) {
                 let Some(value) = value else { continue };
                 if let Some(layout) = layout

@@ -152,7 +152,7 @@ impl Tables {
             let tail = replaced
                 .filter(|_| self.has_pointers(space))
                 .and_then(|entry| Stored::decode(entry).ok()?.tail);
-            effect.released += every * tail.map_or(0, |pointer| u64::from(pointer.stored_bytes));
+            effect.released += every * tail.map_or(0, |pointer| u64::from(pointer.tail.stored_bytes));
         }
         effect
     }

@@ -18,14 +18,12 @@ use super::{
     early_writeback::{PIECE_BYTES, begin_writing_range},
     errors::{damaged, failed, unreadable},
     retries::Retries,
-    value_pointer::Pointer,
+    value_compression::{Compressor, Form, decompress},
+    value_pointer::{Extent, Pointer},
 };
 
 /// The number of value files that are kept open.
 const OPEN_FILES_MAX: usize = 64;
-/// A tail is stored compressed if that saves at least this fraction. A smaller gain is not worth
-/// the time of each read.
-const SAVED_FRACTION_MIN: usize = 8;
 
 /// The directory of a generation's value files, and the files that are open.
 pub struct Folder {
@@ -49,19 +47,13 @@ impl Folder {
 
     /// The whole value: `head`, and the tail that `pointer` names.
     pub fn read(&self, head: &[u8], pointer: &Pointer) -> Result<Bytes, KvError> {
-        let mut value = Vec::with_capacity(head.len() + pointer.tail_bytes as usize);
-        value.extend_from_slice(head);
-        value.resize(head.len() + pointer.tail_bytes as usize, 0);
-        let tail = &mut value[head.len()..];
-        if pointer.stored_bytes == pointer.tail_bytes {
-            self.read_stored(pointer, tail)?;
-        } else {
-            let mut stored = vec![0; pointer.stored_bytes as usize];
-            self.read_stored(pointer, &mut stored)?;
-            if lz4_flex::block::decompress_into(&stored, tail).ok() != Some(tail.len()) {
-                return Err(self.damage(pointer, "cannot be decompressed"));
-            }
+        let mut base = Vec::new();
+        if let Some(extent) = &pointer.base {
+            self.append_tail(pointer.file, extent, &[], &mut base)?;
         }
+        let mut value = Vec::with_capacity(head.len() + pointer.tail.tail_bytes as usize);
+        value.extend_from_slice(head);
+        self.append_tail(pointer.file, &pointer.tail, &base, &mut value)?;
         Ok(value.into())
     }
 
@@ -74,14 +66,36 @@ impl Folder {
         }
     }
 
-    fn read_stored(&self, pointer: &Pointer, stored: &mut [u8]) -> Result<(), KvError> {
-        match self.open(pointer.file).and_then(|file| file.read_exact_at(stored, pointer.offset)) {
-            Ok(()) if xxh3_64(stored) as u32 == pointer.checksum => Ok(()),
-            Ok(()) => Err(self.damage(pointer, "does not match its checksum")),
+    fn append_tail(
+        &self,
+        number: u64,
+        extent: &Extent,
+        base: &[u8],
+        out: &mut Vec<u8>,
+    ) -> Result<(), KvError> {
+        let start = out.len();
+        out.resize(start + extent.tail_bytes as usize, 0);
+        let tail = &mut out[start..];
+        if extent.stored_bytes == extent.tail_bytes {
+            return self.read_stored(number, extent, tail);
+        }
+        let mut stored = vec![0; extent.stored_bytes as usize];
+        self.read_stored(number, extent, &mut stored)?;
+        if decompress(&stored, base, tail) {
+            Ok(())
+        } else {
+            Err(self.damage(number, extent, "cannot be decompressed"))
+        }
+    }
+
+    fn read_stored(&self, number: u64, extent: &Extent, stored: &mut [u8]) -> Result<(), KvError> {
+        match self.open(number).and_then(|file| file.read_exact_at(stored, extent.offset)) {
+            Ok(()) if xxh3_64(stored) as u32 == extent.checksum => Ok(()),
+            Ok(()) => Err(self.damage(number, extent, "does not match its checksum")),
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
-                Err(self.damage(pointer, "is cut off"))
+                Err(self.damage(number, extent, "is cut off"))
             }
-            Err(error) => Err(unreadable(&self.file_path(pointer.file))(error)),
+            Err(error) => Err(unreadable(&self.file_path(number))(error)),
         }
     }
 
@@ -104,8 +118,8 @@ impl Folder {
         self.open[number as usize % OPEN_FILES_MAX].lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn damage(&self, pointer: &Pointer, evidence: &str) -> KvError {
-        damaged(&self.file_path(pointer.file), format!("the value at offset {} {evidence}", pointer.offset))
+    fn damage(&self, number: u64, extent: &Extent, evidence: &str) -> KvError {
+        damaged(&self.file_path(number), format!("the value at offset {} {evidence}", extent.offset))
     }
 }
 
@@ -119,37 +133,46 @@ pub struct Writer<'f> {
     piece: Vec<u8>,
     written: u64,
     tails: u32,
-    compressed: Vec<u8>,
+    compressor: Compressor,
+    /// The place of the compressor's base.
+    base: Option<Extent>,
 }
 
 impl<'f> Writer<'f> {
     pub fn new(folder: &'f Folder, number: u64) -> Self {
-        Self { folder, number, file: None, piece: Vec::new(), written: 0, tails: 0, compressed: Vec::new() }
+        Self {
+            folder,
+            number,
+            file: None,
+            piece: Vec::new(),
+            written: 0,
+            tails: 0,
+            compressor: Compressor::default(),
+            base: None,
+        }
     }
 
     /// Appends a tail, which must be shorter than 4 GiB.
     pub fn append(&mut self, tail: &[u8]) -> Result<Pointer, KvError> {
         let tail_bytes = u32::try_from(tail.len()).expect("longer values are not separated");
-        let room = lz4_flex::block::get_maximum_output_size(tail.len());
-        self.compressed.resize(room.max(self.compressed.len()), 0);
-        let stored = match lz4_flex::block::compress_into(tail, &mut self.compressed) {
-            Ok(bytes) if bytes < tail.len() - tail.len() / SAVED_FRACTION_MIN => &self.compressed[..bytes],
-            _ => tail,
-        };
-        let pointer = Pointer {
-            file: self.number,
+        let (form, stored) = self.compressor.compress(tail);
+        let extent = Extent {
             offset: self.written + self.piece.len() as u64,
             ordinal: self.tails,
             stored_bytes: stored.len() as u32,
             tail_bytes,
             checksum: xxh3_64(stored) as u32,
         };
+        let base = (form == Form::WithBase).then(|| self.base.expect("the base was written before"));
+        if form == Form::Base {
+            self.base = Some(extent);
+        }
         self.piece.extend_from_slice(stored);
         self.tails += 1;
         if self.piece.len() >= PIECE_BYTES {
             self.write_piece()?;
         }
-        Ok(pointer)
+        Ok(Pointer { file: self.number, tail: extent, base })
     }
 
     /// Makes the file and its name durable, and returns its length. Without a tail there is no

@@ -2,8 +2,9 @@
 //!
 //! ```text
 //! ff 00 value                            a whole value that begins with ff
-//! ff 01 pointer head                     a head, whose tail is in a value file
-//! pointer = file (8) · offset (8) · ordinal (4) · stored bytes (4) · tail bytes (4) · checksum (4)
+//! ff 01 file (8) extent head             a head, whose tail is in a value file
+//! ff 02 file (8) extent extent head      the same for a tail that has a base
+//! extent = offset (8) · ordinal (4) · stored bytes (4) · tail bytes (4) · checksum (4)
 //! ```
 //! Every other entry is a whole value. Numbers are little-endian. The checksum is in the pointer
 //! and not in the file, so an old or misplaced file is refused like a flipped bit.
@@ -15,13 +16,23 @@ use super::{Head, KvError};
 const TAG: u8 = 0xff;
 const ESCAPED: u8 = 0;
 const SEPARATED: u8 = 1;
-const POINTER_BYTES: usize = 32;
+const WITH_BASE: u8 = 2;
+const FILE_BYTES: usize = 8;
+const EXTENT_BYTES: usize = 24;
 
 /// The place of a tail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Pointer {
     /// The number of the value file.
     pub file: u64,
+    pub tail: Extent,
+    /// An earlier tail of the file, which is the dictionary for this one. It has no base itself.
+    pub base: Option<Extent>,
+}
+
+/// The bytes of a tail in its file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Extent {
     pub offset: u64,
     /// The number of tails before it in the file.
     pub ordinal: u32,
@@ -41,13 +52,33 @@ pub struct Stored {
 impl Pointer {
     /// The entry for this tail behind `head`.
     pub fn encode(&self, head: &[u8]) -> Bytes {
-        let mut out = Vec::with_capacity(2 + POINTER_BYTES + head.len());
-        out.extend_from_slice(&[TAG, SEPARATED]);
-        [self.file, self.offset].into_iter().for_each(|number| out.put_u64_le(number));
-        let rest = [self.ordinal, self.stored_bytes, self.tail_bytes, self.checksum];
-        rest.into_iter().for_each(|number| out.put_u32_le(number));
+        let mut out = Vec::with_capacity(2 + FILE_BYTES + 2 * EXTENT_BYTES + head.len());
+        out.extend_from_slice(&[TAG, if self.base.is_some() { WITH_BASE } else { SEPARATED }]);
+        out.put_u64_le(self.file);
+        for extent in self.extents() {
+            out.put_u64_le(extent.offset);
+            let rest = [extent.ordinal, extent.stored_bytes, extent.tail_bytes, extent.checksum];
+            rest.into_iter().for_each(|number| out.put_u32_le(number));
+        }
         out.extend_from_slice(head);
         out.into()
+    }
+
+    /// The parts of the file that a read needs.
+    pub fn extents(&self) -> impl Iterator<Item = Extent> {
+        std::iter::once(self.tail).chain(self.base)
+    }
+}
+
+impl Extent {
+    fn take(entry: &mut Bytes) -> Self {
+        Self {
+            offset: entry.get_u64_le(),
+            ordinal: entry.get_u32_le(),
+            stored_bytes: entry.get_u32_le(),
+            tail_bytes: entry.get_u32_le(),
+            checksum: entry.get_u32_le(),
+        }
     }
 }
 
@@ -59,15 +90,14 @@ impl Stored {
     pub fn decode(mut entry: Bytes) -> Result<Self, KvError> {
         match entry[..] {
             [TAG, ESCAPED, ..] => Ok(Self::whole(entry.slice(2..))),
-            [TAG, SEPARATED, ..] if entry.len() >= 2 + POINTER_BYTES => {
+            [TAG, kind @ (SEPARATED | WITH_BASE), ..]
+                if entry.len() >= 2 + FILE_BYTES + (1 + usize::from(kind == WITH_BASE)) * EXTENT_BYTES =>
+            {
                 entry.advance(2);
                 let pointer = Pointer {
                     file: entry.get_u64_le(),
-                    offset: entry.get_u64_le(),
-                    ordinal: entry.get_u32_le(),
-                    stored_bytes: entry.get_u32_le(),
-                    tail_bytes: entry.get_u32_le(),
-                    checksum: entry.get_u32_le(),
+                    tail: Extent::take(&mut entry),
+                    base: (kind == WITH_BASE).then(|| Extent::take(&mut entry)),
                 };
                 Ok(Self { head: entry, tail: Some(pointer) })
             }
@@ -83,7 +113,10 @@ impl Stored {
     }
 
     pub fn into_head(self) -> Head {
-        Head { bytes: self.head, omitted_bytes: self.tail.map_or(0, |tail| tail.tail_bytes as usize) }
+        Head {
+            bytes: self.head,
+            omitted_bytes: self.tail.map_or(0, |pointer| pointer.tail.tail_bytes as usize),
+        }
     }
 }
 
@@ -108,8 +141,8 @@ mod tests {
     proptest! {
         #[test]
         fn any_bytes_are_a_value_and_decode_without_a_panic(
-            mut value in prop::collection::vec(any::<u8>(), 0..60),
-            beginning in prop::sample::select(vec![&[][..], &[TAG], &[TAG, ESCAPED], &[TAG, SEPARATED]]),
+            mut value in prop::collection::vec(any::<u8>(), 0..80),
+            beginning in prop::sample::select(vec![&[][..], &[TAG], &[TAG, ESCAPED], &[TAG, SEPARATED], &[TAG, WITH_BASE]]),
         ) {
             value.splice(..0, beginning.iter().copied());
             let value = Bytes::from(value);
@@ -121,11 +154,18 @@ mod tests {
 
     #[test]
     fn the_bytes_of_a_pointer_are_fixed() {
-        let pointer = Pointer { file: 1, offset: 2, ordinal: 3, stored_bytes: 4, tail_bytes: 5, checksum: 6 };
-        let entry = pointer.encode(b"head");
-        let expected =
-            b"\xff\x01\x01\0\0\0\0\0\0\0\x02\0\0\0\0\0\0\0\x03\0\0\0\x04\0\0\0\x05\0\0\0\x06\0\0\0head";
-        assert_eq!(entry, expected[..]);
-        assert_eq!(Stored::decode(entry).unwrap().tail, Some(pointer));
+        let tail = Extent { offset: 2, ordinal: 3, stored_bytes: 4, tail_bytes: 5, checksum: 6 };
+        let base = Extent { offset: 7, ordinal: 8, stored_bytes: 9, tail_bytes: 10, checksum: 11 };
+        let first = &b"\x01\0\0\0\0\0\0\0\x02\0\0\0\0\0\0\0\x03\0\0\0\x04\0\0\0\x05\0\0\0\x06\0\0\0"[..];
+        let second = &b"\x07\0\0\0\0\0\0\0\x08\0\0\0\x09\0\0\0\x0a\0\0\0\x0b\0\0\0"[..];
+        for (base, expected) in [
+            (None, [b"\xff\x01", first, b"head"].concat()),
+            (Some(base), [b"\xff\x02", first, second, b"head"].concat()),
+        ] {
+            let pointer = Pointer { file: 1, tail, base };
+            let entry = pointer.encode(b"head");
+            assert_eq!(entry, expected);
+            assert_eq!(Stored::decode(entry).unwrap().tail, Some(pointer));
+        }
     }
 }

@@ -20,9 +20,13 @@ fn range(random: &mut Random) -> KeyRange {
 }
 
 fn put(random: &mut Random) -> PutRequest {
-    let bytes = if random.one_in(4) { random.below(3_000) } else { random.below(40) };
-    // Some values can be compressed.
-    let value = if random.one_in(3) { random.bytes(bytes / 4).repeat(4).into() } else { random.bytes(bytes) };
+    let bytes = if random.one_in(3) { random.below(3_000) } else { random.below(40) };
+    // Some values can be compressed alone, and some much better with another.
+    let value = match random.below(6) {
+        0 => random.bytes(bytes / 4).repeat(4).into(),
+        1..4 => random.similar_bytes(bytes),
+        _ => random.bytes(bytes),
+    };
     common::put(key(random), value)
 }
 

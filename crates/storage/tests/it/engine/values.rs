@@ -90,6 +90,37 @@ fn repetitive_values_are_compressed() {
     assert!(found.len() as u64 == KEYS && found.iter().all(|kv| kv.value == value));
 }
 
+// Guarantee (store): Large values that resemble each other share their bytes, and each outlives the
+// others.
+#[test]
+fn similar_values_take_little_more_space_than_their_differences() {
+    let (directory, mut random) = (quick_directory(), Random(7));
+    let options = FjallOptions { layer_bytes: 8 << 20, cache_bytes: 1 << 20 };
+    let open = || Store::open(FjallKv::open_without_threads(directory.path(), options.clone()).unwrap());
+    let mut store = open().unwrap();
+    store.engine().views().separate_values().unwrap();
+    overwrite(&mut store, || random.similar_bytes(VALUE_BYTES));
+    let bytes = value_bytes(directory.path());
+    assert!(bytes < KEYS * VALUE_BYTES / 10, "expected a fifth of what each takes alone, found {bytes}");
+
+    // The first value is the base of the others.
+    let mut expected = store.view().range(&reading(KeyRange::all())).unwrap().kvs;
+    let first = DeleteRequest { range: KeyRange::key(expected.remove(0).key), prev_kv: false };
+    apply(&mut store, &Operation::Delete(first)).outcome.unwrap();
+    compact(&mut store);
+    store.engine().views().defragment().unwrap();
+    assert_eq!(value_bytes(directory.path()), bytes, "a base is not dead, so nothing was moved");
+    drop(store);
+    assert_eq!(open().unwrap().view().range(&reading(KeyRange::prefix("k"))).unwrap().kvs, expected);
+
+    let file = &value_files(directory.path())[0];
+    let mut damaged = fs::read(file).unwrap();
+    damaged[100] ^= 1;
+    fs::write(file, damaged).unwrap();
+    let error = open().unwrap().view().range(&reading(KeyRange::key("k01"))).unwrap_err().to_string();
+    assert!(error.contains("the value at offset 0 does not match its checksum"), "{error}");
+}
+
 // Guarantee (store): Lists without values, counts and compactions read no large value.
 #[test]
 fn what_needs_no_values_works_while_their_files_are_garbled() {

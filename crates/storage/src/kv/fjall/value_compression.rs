@@ -1,0 +1,82 @@
+//! Compresses the tails of a value file with LZ4, each alone or with an earlier one as its
+//! dictionary.
+//!
+//! Kubernetes' objects resemble each other much more than their parts do. So a tail that was
+//! compressed alone becomes the *base* of the following ones. A read needs at most two tails.
+//!
+//! A base that fits badly makes every later tail longer, and a new one costs its own length once.
+//! As in the ski rental problem, the base is therefore replaced when the tails that use it would be
+//! longer together than it is.
+
+use lz4_flex::block;
+
+/// A tail is stored compressed if that saves at least this fraction. A smaller gain is not worth
+/// the time of each read.
+const SAVED_FRACTION_MIN: usize = 8;
+/// LZ4 does not look back further.
+const BASE_BYTES_MAX: usize = u16::MAX as usize;
+
+/// How a tail is stored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Form {
+    /// Without a dictionary, compressed or not.
+    Alone,
+    /// Compressed without a dictionary. It replaces the base.
+    Base,
+    /// Compressed with the base as its dictionary.
+    WithBase,
+}
+
+/// Compresses the tails of one file, in their order.
+#[derive(Default)]
+pub struct Compressor {
+    /// It is empty at first.
+    base: Vec<u8>,
+    base_stored_bytes: usize,
+    /// The stored bytes of the tails that use the base.
+    spent_bytes: usize,
+    output: Vec<u8>,
+}
+
+impl Compressor {
+    /// The bytes to store. They are compressed if they are fewer than those of `tail`.
+    pub fn compress<'a>(&'a mut self, tail: &'a [u8]) -> (Form, &'a [u8]) {
+        self.output.resize(block::get_maximum_output_size(tail.len()).max(self.output.len()), 0);
+        if let Some(bytes) = self.compress_with_base(tail) {
+            self.spent_bytes += bytes;
+            return (Form::WithBase, &self.output[..bytes]);
+        }
+        let pays = |bytes: &usize| *bytes < tail.len() - tail.len() / SAVED_FRACTION_MIN;
+        match block::compress_into(tail, &mut self.output).ok().filter(pays) {
+            None => (Form::Alone, tail),
+            Some(bytes) if tail.len() > BASE_BYTES_MAX => (Form::Alone, &self.output[..bytes]),
+            Some(bytes) => {
+                tail.clone_into(&mut self.base);
+                (self.base_stored_bytes, self.spent_bytes) = (bytes, 0);
+                (Form::Base, &self.output[..bytes])
+            }
+        }
+    }
+
+    /// The length of the output, if the base is worth a second read: it must be of a similar
+    /// length, and the tail must shrink twice as much as the base did alone.
+    fn compress_with_base(&mut self, tail: &[u8]) -> Option<usize> {
+        if !(self.base.len() / 2..self.base.len() * 2).contains(&tail.len()) {
+            return None;
+        }
+        let bytes = block::compress_into_with_dict(tail, &mut self.output, &self.base).ok()?;
+        let expected_alone = self.base_stored_bytes as u64 * tail.len() as u64 / self.base.len() as u64;
+        (bytes as u64 <= expected_alone / 2 && self.spent_bytes + bytes <= self.base_stored_bytes)
+            .then_some(bytes)
+    }
+}
+
+/// Fills `tail`, and returns whether `stored` has exactly that much. `base` is empty for a tail
+/// without one.
+pub fn decompress(stored: &[u8], base: &[u8], tail: &mut [u8]) -> bool {
+    let bytes = match base {
+        [] => block::decompress_into(stored, tail),
+        _ => block::decompress_into_with_dict(stored, tail, base),
+    };
+    bytes.ok() == Some(tail.len())
+}
