@@ -199,8 +199,30 @@ messages! {
         Self::ApRequest { ticket, authenticator, mutual: true } => "ap-req {ticket:?} {authenticator:?}";
         Self::ApRequest { ticket, authenticator, .. } => "ap-req {ticket:?} {authenticator:?} one-way";
         Self::ApReply { part } => "ap-rep {part:?}";
-        Self::Error(code) => "error {} {code:?}", code.number();
+        Self::Error(code) => "error {}", error(*code);
     }
+}
+
+/// The number of an error, and its meaning.
+fn error(code: ErrorCode) -> String {
+    let meaning = match code {
+        ErrorCode::ClientUnknown => "unknown client",
+        ErrorCode::ServerUnknown => "unknown server",
+        ErrorCode::NeverValid => "never valid",
+        ErrorCode::ProofFailed => "wrong proof",
+        ErrorCode::ProofRequired => "proof required",
+        ErrorCode::BadIntegrity => "cannot decrypt",
+        ErrorCode::TicketExpired => "ticket expired",
+        ErrorCode::TicketNotYetValid => "ticket not yet valid",
+        ErrorCode::Repeat => "replay",
+        ErrorCode::NotUs => "ticket of another server",
+        ErrorCode::BadMatch => "different clients",
+        ErrorCode::Skew => "clock skew",
+        ErrorCode::Modified => "modified request",
+        ErrorCode::BadKeyVersion => "old key",
+        ErrorCode::Generic => "replay cache full",
+    };
+    format!("{} ({meaning})", code.number())
 }
 
 words! {
@@ -223,7 +245,7 @@ words! {
     Reply {
         Self::Authenticated { session, mutual: true, .. } => "authenticated {session:?}";
         Self::Authenticated { mutual: false, .. } => "sent, unanswered";
-        Self::Failed(code) => "failed with {} {code:?}", code.number();
+        Self::Failed(code) => "failed with {}", error(*code);
         Self::NoAnswer => "no answer";
         Self::Busy => "busy";
         Self::Destroyed => "destroyed";
@@ -231,7 +253,7 @@ words! {
     Event {
         Self::Made { client, server, time } => "makes A{} for {server:?} at {time}", client.0;
         Self::Accepted { server, client, time, .. } => "accepts {client:?} at {server:?} by {time}";
-        Self::Refused(code) => "refuses with {} {code:?}", code.number();
+        Self::Refused(code) => "refuses with {}", error(*code);
         Self::Learnt(key) => "learns {key:?}";
     }
     Timer { Self::Retry => "retry"; Self::Release => "release"; }

@@ -243,7 +243,10 @@ impl fmt::Debug for Answer {
             0 => Ok(()),
             _ if self.is_evident => Ok(()),
             count if count == Level::ALL.len() => f.write_str(" by all"),
-            _ => self.stores.iter().try_for_each(|level| write!(f, " {level}")),
+            _ => {
+                let levels: Vec<_> = self.stores.iter().map(|level| level.name()).collect();
+                write!(f, " ({})", levels.join(", "))
+            }
         }
     }
 }
