@@ -1,7 +1,7 @@
 //! The invariants of a group, which hold despite losses, delays and crashes.
 //!
-//! A [`History`] observes a member after each of its steps and must be notified of restarts. The
-//! cost of an observation grows with the number of known members, so it is for small groups.
+//! A [`History`] observes a member after each of its steps and must be notified of restarts. An
+//! observation checks only the entries of the member's table that may have changed since the last.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -10,7 +10,7 @@ use alloc::string::String;
 use bytes::Bytes;
 use synod_machine::NodeId;
 
-use super::{Incarnation, Phase, State, Swim};
+use super::{Incarnation, Member, Phase, State, Swim, Table};
 
 /// The part of a group's past that the properties need.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -18,7 +18,7 @@ pub struct History {
     /// The metadata that each member announced with each incarnation.
     announced: BTreeMap<(NodeId, Incarnation), Bytes>,
     /// Each member's knowledge of the others when it was last observed.
-    past: BTreeMap<NodeId, BTreeMap<NodeId, (Incarnation, State)>>,
+    past: BTreeMap<NodeId, Table>,
 }
 
 impl History {
@@ -33,8 +33,10 @@ impl History {
     /// The name of the property that does not hold, and a sentence.
     pub fn observe(&mut self, member: &Swim) -> Result<(), (&'static str, String)> {
         self.one_metadata(member).map_err(|sentence| (ONE_METADATA, sentence))?;
-        self.owners_alone(member).map_err(|sentence| (OWNERS_ALONE, sentence))?;
-        self.never_back(member).map_err(|sentence| (NEVER_BACK, sentence))?;
+        let changed = member.table().changed_since(self.past.get(&member.id()));
+        self.owners_alone(member, &changed).map_err(|sentence| (OWNERS_ALONE, sentence))?;
+        self.never_back(member, &changed).map_err(|sentence| (NEVER_BACK, sentence))?;
+        self.past.insert(member.id(), member.table().clone());
         suspects_have_a_deadline(member).map_err(|sentence| (SUSPECTS_HAVE_A_DEADLINE, sentence))?;
         health_within_bounds(member).map_err(|sentence| (HEALTH_WITHIN_BOUNDS, sentence))
     }
@@ -57,8 +59,8 @@ impl History {
     }
 
     /// Only its owner raises an incarnation (paper, section 4.2).
-    fn owners_alone(&self, member: &Swim) -> Result<(), String> {
-        for known in member.table().members().filter(|known| known.incarnation > Incarnation(0)) {
+    fn owners_alone(&self, member: &Swim, changed: &[&Member]) -> Result<(), String> {
+        for known in changed.iter().filter(|known| known.incarnation > Incarnation(0)) {
             let Some(announced) = self.announced.get(&(known.node, known.incarnation)) else {
                 let (me, node, incarnation) = (member.id(), known.node, known.incarnation);
                 return Err(format!("{me} knows {node} in {incarnation}, which {node} never announced"));
@@ -77,21 +79,19 @@ impl History {
     /// What a member knows of another is only replaced by a higher incarnation or, within one, by a
     /// later state: Alive < Suspect < Failed < Left (paper, section 4.2, except that Failed holds
     /// for one incarnation).
-    fn never_back(&mut self, member: &Swim) -> Result<(), String> {
-        let past = self.past.entry(member.id()).or_default();
-        let mut now = BTreeMap::new();
-        for known in member.table().members() {
+    fn never_back(&self, member: &Swim, changed: &[&Member]) -> Result<(), String> {
+        let Some(past) = self.past.get(&member.id()) else { return Ok(()) };
+        for known in changed {
             let rank = (known.incarnation, known.state);
-            if let Some(before) = past.get(&known.node).filter(|before| **before > rank) {
+            let before = past.get(known.node).map(|before| (before.incarnation, before.state));
+            if let Some(before) = before.filter(|before| *before > rank) {
                 let (me, node) = (member.id(), known.node);
                 return Err(format!(
                     "{me} knew {node} as {:?} in {}, and now as {:?} in {}",
                     before.1, before.0, rank.1, rank.0
                 ));
             }
-            now.insert(known.node, rank);
         }
-        *past = now;
         Ok(())
     }
 }
@@ -127,9 +127,10 @@ fn suspects_have_a_deadline(member: &Swim) -> Result<(), String> {
         return Ok(());
     }
     let me = member.id();
-    let suspects = member.table().members().filter(|known| known.state == State::Suspect && known.node != me);
-    if let Some(known) = suspects.into_iter().find(|known| !member.suspicions().contains_key(&known.node)) {
-        return Err(format!("{me} suspects {} without a deadline", known.node));
+    if let Some(node) =
+        member.table().suspects().find(|node| *node != me && !member.suspicions().contains_key(node))
+    {
+        return Err(format!("{me} suspects {node} without a deadline"));
     }
     let is_suspect = |node| member.table().get(node).is_some_and(|known| known.state == State::Suspect);
     match member.suspicions().keys().find(|node| !is_suspect(**node)) {

@@ -63,6 +63,23 @@ impl Table {
         (0..self.slots()).filter_map(|slot| self.slot(slot))
     }
 
+    /// The members that may be different in `earlier`, or are missing there. Between two merges
+    /// that takes time proportional to the differences from the base.
+    pub(super) fn changed_since<'a>(&'a self, earlier: Option<&'a Table>) -> Vec<&'a Member> {
+        let Some(earlier) = earlier.filter(|earlier| Arc::ptr_eq(&earlier.base, &self.base)) else {
+            return self.members().collect();
+        };
+        let undone = earlier.changed.keys().filter(|node| !self.changed.contains_key(node));
+        self.changed.values().flatten().chain(undone.filter_map(|node| self.in_base(*node))).collect()
+    }
+
+    /// The suspected members.
+    pub(super) fn suspects(&self) -> impl Iterator<Item = NodeId> {
+        let is_suspect = |member: &&Member| member.state == State::Suspect;
+        let of_base = self.base.iter().filter(is_suspect).filter(|it| !self.changed.contains_key(&it.node));
+        of_base.chain(self.changed.values().flatten().filter(is_suspect)).map(|member| member.node)
+    }
+
     /// Number of present members: alive or suspected.
     pub fn present(&self) -> usize {
         self.present
@@ -185,10 +202,15 @@ mod tests {
             let mut model: BTreeMap<NodeId, Member> =
                 (0..base).map(|node| (NodeId(node), Member::new(NodeId(node)))).collect();
             for (node, state) in acts {
+                let earlier = table.clone();
                 match state {
                     Some(state) => {
-                        table.put(member(node, state));
-                        model.insert(NodeId(node), member(node, state));
+                        // A member that is alive may become what it is in the base again.
+                        let new = if state == State::Alive { Member::new(NodeId(node)) } else { member(node, state) };
+                        table.put(new.clone());
+                        let is_named = table.changed_since(Some(&earlier)).contains(&&new);
+                        prop_assert!(is_named || earlier.get(new.node) == Some(&new));
+                        model.insert(NodeId(node), new);
                     }
                     None => {
                         table.forget(NodeId(node));
@@ -205,6 +227,8 @@ mod tests {
             let failed: Vec<NodeId> =
                 members.iter().filter(|m| m.state == State::Failed).map(|m| m.node).collect();
             prop_assert_eq!(table.failed().collect::<Vec<_>>(), failed);
+            let suspects = members.iter().filter(|m| m.state == State::Suspect).map(|m| m.node);
+            prop_assert_eq!(table.suspects().collect::<BTreeSet<_>>(), suspects.collect::<BTreeSet<_>>());
         }
     }
 
