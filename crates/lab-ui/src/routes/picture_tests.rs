@@ -90,6 +90,18 @@ async fn the_story_of_a_larger_group_lasts_until_all_have_the_news() {
     }
 }
 
+#[tokio::test]
+async fn a_story_with_too_many_moments_is_thinned_out_and_not_cut_off() {
+    let (head, events) = open(&super::mount(Site::new()).runs(), "m=rumor&n=300").await;
+    let story = head["story"].as_array().expect("a story");
+    assert!(story.len() == 200 && head["story_omitted"].as_u64() > Some(100), "{}", head["story_omitted"]);
+    let time = |line: &Value| line["t"].as_u64();
+    let is_turn =
+        |event: &&Value| event["text"].as_str().is_some_and(|text| text.contains("hears the rumor"));
+    let turns: Vec<&Value> = events.iter().filter(is_turn).collect();
+    assert!(story.last().and_then(time) >= time(turns[turns.len() * 9 / 10]));
+}
+
 // Guarantee (pages): A verdict is about the run that is shown, and a blocked run says who waits for
 // whom.
 #[tokio::test]

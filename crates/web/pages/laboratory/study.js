@@ -93,7 +93,7 @@ function measurements(rows) {
     h("td", { class: "number" }, figure.at_least === null ? shown(figure.measured) : `≥ ${shown(figure.at_least)}`),
     h("td", { class: "number" }, shown(figure.expected)), h("td", {}, figure.tolerance),
     h("td", { class: figure.ok === false ? "violated" : "" },
-      figure.expected === null ? "" : figure.ok === null ? "? no result" : figure.ok ? "✓" : "✕ missed"),
+      figure.expected === null ? "" : figure.ok === null ? "? not judged" : figure.ok ? "✓" : "✕ missed"),
     h("td", {}, figure.source));
   const titles = [varied.length > 0 && varied.join(", "), "figure", "measured", "expected", "tolerance", "agrees", "source"];
   const drawn = rows.length === 1 ? curvesOf(rows[0]) : chartsOf(rows, varied);

@@ -114,7 +114,14 @@ impl Run {
         let omitted = moments.len().saturating_sub(MOMENTS_MAX);
         if omitted > 0 {
             moments.sort_by_key(|moment| (KINDS.iter().position(|kind| *kind == moment.kind), moment.t));
-            moments.truncate(MOMENTS_MAX);
+            // The kind that does not fit is thinned out evenly, so that the story reaches the end.
+            let cut = moments[MOMENTS_MAX].kind;
+            moments
+                .truncate(moments.iter().rposition(|moment| moment.kind == cut).map_or(0, |last| last + 1));
+            let surplus = moments.split_off(moments.partition_point(|moment| moment.kind != cut));
+            let (room, count) = (MOMENTS_MAX - moments.len(), surplus.len());
+            let kept = surplus.into_iter().enumerate().filter(|(index, _)| index * room % count < room);
+            moments.extend(kept.map(|(_, moment)| moment));
         }
         moments.sort_by_key(|moment| (moment.t, moment.e, moment.kind == "violation"));
         (moments, omitted)
