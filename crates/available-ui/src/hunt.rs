@@ -79,12 +79,11 @@ impl std::fmt::Write for Text {
 fn save_trace(seed: u64, flaw: Option<Flaw>, path: &Path) -> Result<(), Failure> {
     let text = Text::default();
     sim::trace(seed, flaw, Box::new(text.clone())).expect("memory takes every write");
-    write_trace(path, &text.0.take())
+    std::fs::write(path, text.0.take()).map_err(unwritable(path))
 }
 
-fn write_trace(path: &Path, text: &str) -> Result<(), Failure> {
-    std::fs::write(path, text)
-        .map_err(|error| Failure::usage(format!("cannot write the trace to {}: {error}", path.display())))
+fn unwritable(path: &Path) -> impl FnOnce(std::io::Error) -> Failure {
+    move |error| Failure::usage(format!("cannot write the trace to {}: {error}", path.display()))
 }
 
 fn weakness() -> impl TypedValueParser<Value = Weakness> {
@@ -95,7 +94,9 @@ fn weakness() -> impl TypedValueParser<Value = Weakness> {
 pub fn run(Arguments { runs, seed, weakness, trace }: Arguments) -> Result<Exit, Failure> {
     let flaw = weakness.map(|(_, flaw, _)| flaw);
     // A wrong path is refused before the hunt, whose finding would be lost with the error.
-    trace.as_deref().map(|path| write_trace(path, "")).transpose()?;
+    if let Some(path) = &trace {
+        std::fs::File::options().create(true).append(true).open(path).map_err(unwritable(path))?;
+    }
     let hunt = Hunt { runs: runs.into(), seed, twice: false, ..Hunt::default() };
     let mut progress = ProgressLine::new();
     let report = sim::hunt(&hunt, flaw, &mut |report, _| {
