@@ -32,7 +32,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use fjall::{Database, Keyspace, KeyspaceCreateOptions, PersistMode, compaction::Leveled};
+use fjall::{Database, Keyspace, KeyspaceCreateOptions, PersistMode};
 use lsm_tree::{AbstractTree as _, AnyTree, SeqNo};
 
 use super::{
@@ -41,18 +41,13 @@ use super::{
     current_file::{replace_file, sync_directory},
     errors::{database_error, failed, failure, tree_error},
     format::Format,
+    levels::Levels,
     memtable::Memtable,
     panics::catch_panic,
     tree_format::{CONTENT, KEYSPACES, TREE_POINTER, encode_pointer},
     value_set::ValueSet,
 };
 
-/// The number of first-level tables that are merged at once into the second level. The second level
-/// has the same number of tables of the size of a memtable, and each further level has ten times as
-/// many. A merge rewrites all tables that it overlaps, so merging many small tables at once costs
-/// as little as merging few large ones. But a read that finds nothing in memory has to look into
-/// all of them.
-const TABLES_MERGED: u8 = 8;
 /// With more runs in the first level no memtable is flushed, so that compactions can catch up.
 const RUNS_MAX: usize = 24;
 /// The same limit while all tables are merged, which takes longer. The tree's format counts runs in
@@ -90,6 +85,7 @@ pub struct Generation {
     live_bytes: AtomicU64,
     /// The size of a full memtable, and of the tables that a compaction writes.
     table_bytes: u64,
+    levels: Levels,
     is_merging_all: AtomicBool,
     format: Arc<Format>,
     values: ValueSet,
@@ -102,6 +98,7 @@ impl Generation {
         let control = Arc::new(WriteControl::default());
         let filters = Arc::new(FilterFactory(Arc::clone(&control)));
         let table_bytes = options.layer_bytes;
+        let levels = Levels::new(table_bytes);
         let builder = Database::builder(&path)
             .cache_size(options.cache_bytes)
             .max_cached_files(Some(OPEN_FILES_MAX))
@@ -111,7 +108,7 @@ impl Generation {
         let open = || {
             let database = builder.open()?;
             let content = database.keyspace(CONTENT, || {
-                KeyspaceCreateOptions::default().compaction_strategy(Arc::new(strategy(table_bytes)))
+                KeyspaceCreateOptions::default().compaction_strategy(Arc::new(levels.usual()))
             })?;
             // The state that was read must be durable, including the existence of the keyspace.
             database.persist(PersistMode::SyncAll)?;
@@ -144,6 +141,7 @@ impl Generation {
             readers: Mutex::default(),
             live_bytes: AtomicU64::new(live_bytes.unwrap_or(UNKNOWN)),
             table_bytes,
+            levels,
             is_merging_all: AtomicBool::new(false),
         }))
     }
@@ -238,9 +236,11 @@ impl Generation {
 
     /// Runs the next compaction that the levels need, if there is one.
     pub fn compact(&self) -> Result<(), KvError> {
-        // Old versions of a key are not needed: readers hold on to their tables.
-        let strategy = Arc::new(strategy(self.table_bytes));
-        self.write("merging tables", |tree| tree.compact(strategy, SeqNo::MAX))
+        self.write("merging tables", |tree| match self.levels.next(tree) {
+            // Old versions of a key are not needed: readers hold on to their tables.
+            Some(strategy) => tree.compact(Arc::new(strategy), SeqNo::MAX),
+            None => Ok(()),
+        })
     }
 
     /// Merges all tables into the last level, without the dead data.
@@ -392,10 +392,6 @@ fn should_merge_all(live: u64, dead: u64, needed: u64, free: u64) -> bool {
     let room = needed.saturating_add((needed / 4).max(RESERVE_BYTES).min(needed));
     let is_last_chance = dead > live / DEAD_FRACTION_MIN && free / 3 < room / 2;
     free > room && (dead > live || is_last_chance)
-}
-
-fn strategy(table_bytes: u64) -> Leveled {
-    Leveled::default().with_l0_threshold(TABLES_MERGED).with_table_target_size(table_bytes)
 }
 
 /// The size of the live data, if the newest flush has written it. Another program may have written

@@ -86,6 +86,7 @@ mod errors;
 mod format;
 mod generation;
 mod jobs;
+mod levels;
 mod liveness;
 mod panics;
 mod priority;

@@ -1,6 +1,7 @@
 //! Large values apart from their keys: their space, their files, and the conversion to them.
 
 use std::{
+    collections::BTreeMap,
     fs,
     path::{Path, PathBuf},
 };
@@ -119,6 +120,41 @@ fn similar_values_take_little_more_space_than_their_differences() {
     fs::write(file, damaged).unwrap();
     let error = open().unwrap().view().range(&reading(KeyRange::key("k01"))).unwrap_err().to_string();
     assert!(error.contains("the value at offset 0 does not match its checksum"), "{error}");
+}
+
+// Guarantee (store): The small tables that large values leave do not make merges rewrite the store
+// again and again.
+#[test]
+fn merges_of_small_tables_rewrite_little() {
+    const SMALL_KEYS: u64 = 3_000;
+    const FLUSHES: u64 = 160;
+    let (directory, mut random) = (quick_directory(), Random(8));
+    let mut store = open_separated(directory.path());
+    let put = |store: &mut Store<FjallKv>, key: u64, value| {
+        apply(store, &Operation::Put(common::put(format!("k{key:04}"), value))).outcome.unwrap();
+    };
+    (0..SMALL_KEYS).for_each(|key| put(&mut store, key, random.bytes(100)));
+    store.persist().unwrap();
+    store.engine().views().defragment().unwrap();
+    let tables = || -> BTreeMap<PathBuf, u64> {
+        let files = fs::read_dir(directory.path().join("generation-1/keyspaces/1/tables")).unwrap();
+        files
+            .map(|file| file.unwrap().path())
+            .map(|path| (path.clone(), path.metadata().unwrap().len()))
+            .collect()
+    };
+    let mut seen = tables();
+    let store_bytes: u64 = seen.values().sum();
+    for _ in 0..FLUSHES {
+        put(&mut store, random.below(SMALL_KEYS), random.bytes(VALUE_BYTES));
+        store.persist().unwrap();
+        for _ in 0..3 {
+            store.engine().step(Job::Compact);
+            seen.extend(tables());
+        }
+    }
+    let written = seen.values().sum::<u64>() - store_bytes;
+    assert!(written < 4 * store_bytes, "merges wrote {written} bytes into a store of {store_bytes}");
 }
 
 // Guarantee (store): Lists without values, counts and compactions read no large value.
