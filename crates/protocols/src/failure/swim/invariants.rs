@@ -127,10 +127,9 @@ fn suspects_have_a_deadline(member: &Swim) -> Result<(), String> {
         return Ok(());
     }
     let me = member.id();
-    if let Some(node) =
-        member.table().suspects().find(|node| *node != me && !member.suspicions().contains_key(node))
-    {
-        return Err(format!("{me} suspects {node} without a deadline"));
+    let suspects = member.table().members().filter(|known| known.state == State::Suspect && known.node != me);
+    if let Some(known) = suspects.into_iter().find(|known| !member.suspicions().contains_key(&known.node)) {
+        return Err(format!("{me} suspects {} without a deadline", known.node));
     }
     let is_suspect = |node| member.table().get(node).is_some_and(|known| known.state == State::Suspect);
     match member.suspicions().keys().find(|node| !is_suspect(**node)) {

@@ -60,7 +60,13 @@ impl Table {
 
     /// All members, in the order of slots.
     pub fn members(&self) -> impl Iterator<Item = &Member> {
-        (0..self.slots()).filter_map(|slot| self.slot(slot))
+        // Both are ordered by node, so one pass over each is enough.
+        let mut changed = self.changed.iter().peekable();
+        let of_base = self.base.iter().filter_map(move |member| {
+            while changed.next_if(|(node, _)| **node < member.node).is_some() {}
+            changed.next_if(|(node, _)| **node == member.node).map_or(Some(member), |(_, new)| new.as_ref())
+        });
+        of_base.chain(self.joined.iter().filter_map(|node| self.get(*node)))
     }
 
     /// The members that may be different in `earlier`, or are missing there. Between two merges
@@ -71,13 +77,6 @@ impl Table {
         };
         let undone = earlier.changed.keys().filter(|node| !self.changed.contains_key(node));
         self.changed.values().flatten().chain(undone.filter_map(|node| self.in_base(*node))).collect()
-    }
-
-    /// The suspected members.
-    pub(super) fn suspects(&self) -> impl Iterator<Item = NodeId> {
-        let is_suspect = |member: &&Member| member.state == State::Suspect;
-        let of_base = self.base.iter().filter(is_suspect).filter(|it| !self.changed.contains_key(&it.node));
-        of_base.chain(self.changed.values().flatten().filter(is_suspect)).map(|member| member.node)
     }
 
     /// Number of present members: alive or suspected.
@@ -104,8 +103,7 @@ impl Table {
     pub(super) fn slot(&self, slot: u32) -> Option<&Member> {
         let slot = slot as usize;
         match self.base.get(slot) {
-            Some(member) if self.changed.is_empty() => Some(member),
-            Some(member) => self.get(member.node),
+            Some(member) => self.changed.get(&member.node).map_or(Some(member), Option::as_ref),
             None => self.get(*self.joined.get(slot - self.base.len())?),
         }
     }
@@ -227,8 +225,7 @@ mod tests {
             let failed: Vec<NodeId> =
                 members.iter().filter(|m| m.state == State::Failed).map(|m| m.node).collect();
             prop_assert_eq!(table.failed().collect::<Vec<_>>(), failed);
-            let suspects = members.iter().filter(|m| m.state == State::Suspect).map(|m| m.node);
-            prop_assert_eq!(table.suspects().collect::<BTreeSet<_>>(), suspects.collect::<BTreeSet<_>>());
+            prop_assert!(table.members().eq((0..table.slots()).filter_map(|slot| table.slot(slot))));
         }
     }
 

@@ -42,6 +42,8 @@ pub struct Members {
     /// The members that have left since their last start.
     left: BTreeSet<NodeId>,
     crashes: u64,
+    /// A member, and a node about which it was wrong at the last check of progress.
+    mistaken: Option<(NodeId, NodeId)>,
     tally: Tally,
 }
 
@@ -60,6 +62,7 @@ impl Members {
             leaves,
             left: BTreeSet::new(),
             crashes: 0,
+            mistaken: None,
             tally: Tally::default(),
         }
     }
@@ -145,8 +148,13 @@ impl Ensemble for Members {
             (Some(known), None) => !known.state.is_present(),
             (None, member) => member.is_none(),
         };
-        survivors.iter().all(has_started)
-            && nodes.nodes().filter_map(member).all(|viewer| nodes.nodes().all(|node| knows(viewer, node)))
+        // Most steps do not end that mistake, and a search for another takes quadratic time.
+        if self.mistaken.is_some_and(|(viewer, node)| member(viewer).is_some_and(|it| !knows(it, node))) {
+            return false;
+        }
+        let mistake = |viewer: &Swim| Some((viewer.id(), nodes.nodes().find(|node| !knows(viewer, *node))?));
+        self.mistaken = nodes.nodes().filter_map(member).find_map(mistake);
+        self.mistaken.is_none() && survivors.iter().all(has_started)
     }
 
     fn exercised(&self) -> Vec<(&'static str, u64)> {
