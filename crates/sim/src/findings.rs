@@ -5,8 +5,11 @@
 //! build that found it, the violation, and the plan's faults as a script.
 
 use std::fs;
-use std::io;
+use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
+
+/// The largest file of a finding.
+const FILE_BYTES_MAX: u64 = 16 << 20;
 
 /// A saved violation.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -120,7 +123,16 @@ fn read(file: &Path) -> io::Result<Finding> {
     let named = |problem: &dyn std::fmt::Display| {
         io::Error::new(io::ErrorKind::InvalidData, format!("{}: {problem}", file.display()))
     };
-    let text = fs::read_to_string(file).map_err(|error| named(&error))?;
+    let mut bytes = Vec::new();
+    let read =
+        fs::File::open(file).and_then(|opened| opened.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes));
+    if read.map_err(|error| named(&error))? as u64 > FILE_BYTES_MAX {
+        return Err(named(&format!(
+            "expected a finding of at most {} MiB, found more",
+            FILE_BYTES_MAX >> 20
+        )));
+    }
+    let text = String::from_utf8(bytes).map_err(|error| named(&error))?;
     text.parse().map_err(|problem: String| named(&problem))
 }
 
@@ -129,6 +141,12 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    #[test]
+    fn an_endless_file_is_refused() {
+        let error = read(Path::new("/dev/zero")).unwrap_err().to_string();
+        assert_eq!(error, "/dev/zero: expected a finding of at most 16 MiB, found more");
+    }
 
     fn finding() -> Finding {
         Finding {

@@ -53,6 +53,11 @@ fn exit_codes_depend_on_the_name() {
 }
 
 #[test]
+fn an_endless_line_for_an_interactive_watch_is_refused() {
+    Machine::new().fails("synod watch -i </dev/zero", 64, "expected lines of at most 4 MiB");
+}
+
+#[test]
 fn an_endpoint_is_healthy_without_rights_and_unhealthy_with_an_alarm() {
     let site = Machine::new();
     let _member = start(&site);

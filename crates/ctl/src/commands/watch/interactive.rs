@@ -7,7 +7,7 @@ use std::rc::Rc;
 use clap::Parser;
 use synod_client::Client;
 use synod_process::{Exit, Failure, note};
-use tokio::io::{AsyncBufReadExt as _, BufReader};
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
 use tokio::sync::mpsc;
 use tokio::task::{JoinSet, LocalSet};
 
@@ -19,6 +19,8 @@ use crate::format::Printer;
 
 /// Most watches of a session.
 const WATCHES_MAX: usize = 1024;
+/// The longest line, with its end. Standard input may be a file without any line end.
+const LINE_BYTES_MAX: u64 = 4 << 20;
 
 /// A `watch` line, without its first word.
 #[derive(Debug, Parser)]
@@ -34,7 +36,7 @@ pub async fn run(client: Client, printer: Printer<'static>) -> Result<Exit, Fail
 }
 
 async fn follow(client: Rc<Client>, printer: Rc<RefCell<Printer<'static>>>) -> Result<Exit, Failure> {
-    let mut lines = BufReader::new(tokio::io::stdin()).lines();
+    let mut lines = BufReader::new(tokio::io::stdin()).take(LINE_BYTES_MAX + 1).lines();
     let mut watches = JoinSet::new();
     let mut progress: Vec<mpsc::Sender<()>> = Vec::new();
     let mut has_input = false;
@@ -46,6 +48,11 @@ async fn follow(client: Rc<Client>, printer: Rc<RefCell<Printer<'static>>>) -> R
                 continue;
             }
         };
+        if lines.get_ref().limit() == 0 {
+            let most = LINE_BYTES_MAX >> 20;
+            return Err(Failure::usage(format!("expected lines of at most {most} MiB, found a longer one")));
+        }
+        lines.get_mut().set_limit(LINE_BYTES_MAX + 1);
         let Some(line) = line.map_err(|error| Failure::usage(format!("reading standard input: {error}")))?
         else {
             let empty = "standard input is empty: expected lines such as `watch greeting`";
