@@ -377,11 +377,11 @@ fn describe(error: &KvError, since: Duration) -> EngineTrouble {
 
 /// Recording and reporting failures.
 impl EngineState {
-    /// An operation that fails and is retried, or the failure that has ended the engine.
+    /// The failure that has ended the engine, or else the operation that has been retried longest.
     pub fn trouble(&self) -> Option<EngineTrouble> {
         let status = self.status();
         let failed = status.failure.as_ref().map(|failure| describe(failure, Duration::ZERO));
-        failed.or_else(|| status.troubles.iter().flatten().next().map(Trouble::describe))
+        failed.or_else(|| status.troubles.iter().flatten().min_by_key(|it| it.began).map(Trouble::describe))
     }
 
     /// The failure of the collector's last round.

@@ -521,6 +521,16 @@ mod tests {
     }
 
     #[test]
+    fn a_new_trouble_does_not_hide_an_older_one() {
+        let (_directory, kv) = create(1 << 20, true);
+        for (job, doing) in [(Job::Compact, "merging"), (Job::Flush, "flushing")] {
+            kv.state.record_result(job, &Err(errors::failure(doing, "no space")));
+        }
+        let trouble = format!("{:?}", kv.state.trouble());
+        assert!(trouble.contains("merging"), "{trouble}");
+    }
+
+    #[test]
     fn what_was_persisted_is_there_again() {
         let (directory, mut kv) = create(1 << 20, false);
         kv.write(put("a", "1")).unwrap();
