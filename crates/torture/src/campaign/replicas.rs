@@ -1,6 +1,6 @@
 //! Checks each member after a window: its history, keys, hash and alarms, and its large answers.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use synod_api::etcdserverpb as wire;
@@ -22,6 +22,8 @@ const PAUSE_MAX: Duration = Duration::from_secs(5);
 const USUAL_PAUSE_MAX: Duration = Duration::from_secs(1);
 /// Such answers per member after a window.
 const LARGE_ANSWERS: usize = 4;
+/// The pause before a member is asked for its history again.
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 impl Campaign {
     /// The members that the cluster has.
@@ -34,8 +36,19 @@ impl Campaign {
         let mut histories = Vec::new();
         for member in self.present() {
             let (name, endpoint) = (&member.name, member.endpoint());
-            let connecting = self.shared.connect_with_retries(&endpoint);
-            let history = history_of(connecting, self.base.revision, until, CATCH_UP_MAX).await;
+            let began = Instant::now();
+            let history = loop {
+                let connecting = self.shared.connect_with_retries(&endpoint);
+                match history_of(connecting, self.base.revision, until, CATCH_UP_MAX).await {
+                    // A member that was stalled sends its clients away until a moment after it is
+                    // healthy again.
+                    Err(error) if error.is::<tonic::Status>() && began.elapsed() < CATCH_UP_MAX => {
+                        self.shared.count("histories read again");
+                        tokio::time::sleep(RETRY_PAUSE).await;
+                    }
+                    history => break history,
+                }
+            };
             let history = history.with_context(|| format!("cannot read the window's history from {name}"))?;
             histories.push((name.clone(), history));
         }
