@@ -17,6 +17,7 @@ use super::memory::MemoryLimit;
 use super::server::Server;
 use super::table::Figure::{Cpu, Disk, P50, P99, Rate, Resident, Seconds, Written};
 use super::table::{Figure, Figures, Table, Targets};
+use crate::compare_faults::figures::median;
 
 /// The number of lists without values that are timed.
 const LISTS: u32 = 200;
@@ -113,14 +114,13 @@ pub async fn churn(program: &Program, minutes: u64) -> anyhow::Result<String> {
             p50.push(figures[&P50]);
             p99.push(figures[&P99]);
         }
-        p50.sort_by(f64::total_cmp);
-        p99.sort_by(f64::total_cmp);
+        let worst = p99.iter().copied().fold(0.0, f64::max);
         let (memory, disk) = (server.memory("RssAnon:")?, server.disk()?);
         let killed = server.restart(Signal::KILL).await?;
         let cells = [
-            P50.show(p50[p50.len() / 2]),
-            P99.show(p99[p99.len() / 2]),
-            P99.show(p99[p99.len() - 1]),
+            P50.show(median(p50)),
+            P99.show(median(p99)),
+            P99.show(worst),
             Seconds.show(server.restart(Signal::TERM).await?),
             Seconds.show(killed),
             Resident.show(memory),

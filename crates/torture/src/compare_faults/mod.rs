@@ -6,7 +6,7 @@
 //! the members' packets, `clients.rs` makes the load, and `figures.rs` has the columns.
 
 mod clients;
-mod figures;
+pub(crate) mod figures;
 mod relay;
 mod scenario;
 mod slow_syncs;
