@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use synod_machine::{NodeId, SendId};
+use synod_machine::{Mono, NodeId, SendId};
 
 use crate::Stream;
 use crate::clock::Clock;
@@ -43,6 +43,8 @@ pub(crate) struct Node {
     pub crash_at_sync: bool,
     /// When to restart after a failed sync.
     pub back_after: Option<std::time::Duration>,
+    /// The true time at which it read its clocks for its last step.
+    pub stepped_at: Mono,
     pub paused_until: Option<SimTime>,
     /// Events that arrived while it was paused.
     pub backlog: VecDeque<Event>,
@@ -74,6 +76,7 @@ impl Node {
             rotten: false,
             crash_at_sync: false,
             back_after: None,
+            stepped_at: Mono::ZERO,
             paused_until: None,
             backlog: VecDeque::new(),
             timer_draw: draw("timers"),

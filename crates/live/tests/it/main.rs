@@ -44,6 +44,9 @@ impl Machine for Relay {
                 let drawn = fx.entropy() ^ u64::from(fx.choose("test", 1000));
                 fx.emit(drawn ^ cx.wall.since_epoch.as_nanos() as u64 ^ cx.credit.bytes(NodeId(2)) as u64);
             }
+            Input::Command { .. } if self.bug == "slow" => {
+                fx.emit((0..1_000_000_u64).map(std::hint::black_box).sum());
+            }
             Input::Command { .. } if self.bug == "impure" => fx.emit(std::process::id().into()),
             Input::Command { .. } if self.bug == "panic" => panic!("as planted"),
             Input::Command { .. } if self.bug == "exit" => std::process::exit(3),
@@ -63,11 +66,14 @@ impl Machine for Relay {
     fn inspect(&self, _: &mut View) {}
 }
 
+#[derive(Default)]
 struct Client {
     bug: String,
     sent: u64,
     acknowledged: u64,
     sent_before_heal: u64,
+    /// Whether a step was reported after the world had gone past its beginning.
+    has_late_report: bool,
 }
 
 impl Ensemble for Client {
@@ -99,7 +105,13 @@ impl Ensemble for Client {
         Ok(())
     }
 
-    fn observe(&mut self, nodes: &Nodes<'_, Self>, _: &synod_sim::Step<'_, Relay>) -> Result<(), Violation> {
+    fn observe(
+        &mut self,
+        nodes: &Nodes<'_, Self>,
+        step: &synod_sim::Step<'_, Relay>,
+    ) -> Result<(), Violation> {
+        assert_eq!(step.time, nodes.now());
+        self.has_late_report |= nodes.stepped_at(step.node) < step.time;
         match nodes.machine(NodeId(1)) {
             Some(relay) if relay.saved < self.acknowledged => {
                 Err(Violation::new("durability", [], "a number is lost"))
@@ -119,7 +131,7 @@ impl Ensemble for Client {
 }
 
 fn subject(bug: &str) -> EnsembleSubject<Client> {
-    EnsembleSubject::portable(Client { bug: bug.to_owned(), sent: 0, acknowledged: 0, sent_before_heal: 0 })
+    EnsembleSubject::portable(Client { bug: bug.to_owned(), ..Client::default() })
 }
 
 /// A world that lasts longer than any test. `real_bug` is that of the processes.
@@ -207,6 +219,15 @@ fn a_violation_after_a_late_timer_says_so() {
     let mut world = World::live(plan, subject("late"), host("late"), 1.0).unwrap();
     let run = world.run();
     assert!(run.broken_needs.iter().any(|text| text.contains("a real timer was")), "{run:?}");
+}
+
+// Guarantee (runtime): The time of a live run's steps never goes back, however late a report is.
+#[test]
+fn a_step_that_is_reported_late_has_the_time_of_the_world() {
+    let mut world = world("slow", "slow");
+    while !world.subject().ensemble().has_late_report {
+        assert!(world.advance(), "{:?}", world.report());
+    }
 }
 
 #[test]

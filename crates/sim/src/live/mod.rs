@@ -15,6 +15,9 @@
 //! computer cannot promise. So the clocks of a live run may run slower than real ones. They also
 //! have the offsets and drifts of the plan, since all processes share one real clock.
 //!
+//! A step gets the time at which the world plays it, so histories and traces are in order.
+//! [`ClusterView::stepped_at`](crate::ClusterView::stepped_at) has the time at which it began.
+//!
 //! # Faults
 //!
 //! `kill` and `crash` both kill the process, so unsynced writes may survive. `wipe` also deletes

@@ -288,6 +288,13 @@ impl<'a, S: Subject> ClusterView<'a, S> {
         self.now
     }
 
+    /// The true time at which a node read its clocks for its last step; zero before the first. In a
+    /// simulated run this is [`Step::time`]. In a [live](crate::live) one it may be earlier, because
+    /// a real process can report its step after later steps of others.
+    pub fn stepped_at(&self, node: NodeId) -> Mono {
+        self.node(node).map_or(Mono::ZERO, |node| node.stepped_at)
+    }
+
     /// Every node, up or down.
     pub fn nodes(&self) -> impl Iterator<Item = NodeId> + use<'a, S> {
         (1..=self.nodes.len() as u64).map(NodeId)
@@ -389,7 +396,8 @@ pub struct Step<'a, M: Machine> {
     pub number: u64,
     /// The node.
     pub node: NodeId,
-    /// True time.
+    /// True time, which never goes back from one step to the next. To judge a node's clock, use
+    /// [`ClusterView::stepped_at`].
     pub time: Mono,
     /// The message that was received, if one was.
     pub cause: Option<SendId>,

@@ -69,9 +69,8 @@ impl<S: Subject> World<S> {
             Some(played) => self.compare(index, played, &effects)?,
             None => self.check_encoding(me, &effects)?,
         }
-        // A real step may be reported after later ones, and clocks are judged by its own time.
-        let true_time = played.map_or(time, |played| played.time.mono());
-        let step = Step { number, node: me, time: true_time, cause, given, effects: &effects };
+        self.core.nodes[index].stepped_at = played.map_or(time, |played| played.time.mono());
+        let step = Step { number, node: me, time, cause, given, effects: &effects };
         self.subject
             .check(&ClusterView { nodes: &self.core.nodes, software: &self.software, now: time }, &step)?;
         for effect in effects.drain(..) {

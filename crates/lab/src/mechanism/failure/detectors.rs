@@ -65,7 +65,8 @@ impl<D: Detector> Ensemble for Detectors<D> {
     synod_sim::described!(group);
 
     fn observe(&mut self, nodes: &Nodes<'_, Self>, step: &Step<'_, D>) -> Result<(), Violation> {
-        let Step { node: me, time, number, .. } = *step;
+        let Step { node: me, number, .. } = *step;
+        let time = nodes.stepped_at(me);
         if step.given == InputKind::Start {
             self.down.remove(&me);
             self.started.insert(me, time);
@@ -73,7 +74,7 @@ impl<D: Detector> Ensemble for Detectors<D> {
         let Some(detector) = nodes.machine(me) else { return Ok(()) };
         let started = self.started.get(&me).copied().unwrap_or_default();
         for (node, since) in &mut self.down {
-            let since = started.max(*since.get_or_insert(time));
+            let since = started.max(*since.get_or_insert(step.time));
             if let Some(bound) = self.detection_time_max.filter(|bound| time > since + *bound)
                 && !detector.suspects(*node)
             {

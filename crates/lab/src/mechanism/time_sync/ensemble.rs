@@ -139,6 +139,7 @@ impl<M: Timekeeper> Ensemble for Clocks<M> {
     }
 
     fn observe(&mut self, nodes: &Nodes<'_, Self>, step: &Step<'_, M>) -> Result<(), Violation> {
+        let step = &Step { time: nodes.stepped_at(step.node), ..*step };
         for effect in step.effects {
             match effect {
                 Effect::Emit(event) => M::count(event).into_iter().for_each(|name| self.past.tally.add(name)),

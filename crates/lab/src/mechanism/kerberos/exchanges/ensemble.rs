@@ -137,17 +137,18 @@ impl Ensemble for Parties {
         Ok(())
     }
 
-    fn observe(&mut self, _: &Nodes<'_, Self>, step: &Step<'_, Party>) -> Result<(), Violation> {
+    fn observe(&mut self, nodes: &Nodes<'_, Self>, step: &Step<'_, Party>) -> Result<(), Violation> {
+        let now = nodes.stepped_at(step.node);
         for effect in step.effects {
             match *effect {
                 Effect::Send { .. } => self.tally.add("kerberos.packets"),
                 Effect::Emit(Event::Refused(ErrorCode::Repeat)) => self.tally.add("kerberos.replays_refused"),
                 Effect::Emit(Event::Refused(ErrorCode::Skew)) => self.tally.add("kerberos.skews_refused"),
                 Effect::Emit(Event::Made { client, server, time }) => {
-                    self.made.insert((client, server, time), step.time);
+                    self.made.insert((client, server, time), now);
                 }
                 Effect::Emit(Event::Accepted { server, client, time, .. }) => {
-                    let age = step.time - *self.made.get(&(client, server, time)).unwrap_or(&step.time);
+                    let age = now - *self.made.get(&(client, server, time)).unwrap_or(&now);
                     if age > self.group.config.acceptor.skew + CLOCK_ERROR {
                         let sentence = format!(
                             "{server:?} has accepted an authenticator of {client:?} that is {age:?} old (e{})",
