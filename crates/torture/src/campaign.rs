@@ -98,7 +98,8 @@ pub struct Campaign {
     pub nemesis: Nemesis,
     base: Replay,
     carried: Vec<KvOperation>,
-    windows: u64,
+    /// How many windows have begun.
+    pub windows: u64,
 }
 
 impl Campaign {
@@ -307,7 +308,8 @@ impl Campaign {
         if let Some(reshaper) = self.nemesis.reshaper.clone() {
             clients.spawn(reshaper.run(rng(190), stop.clone()));
         }
-        clients.spawn(compact(shared, self.base.revision, rng(200), stop.clone()));
+        let root = self.shared.as_user(login(&self.plan.kinds, users::ROOT));
+        clients.spawn(compact(root, self.base.revision, rng(200), stop.clone()));
         clients
     }
 
@@ -376,8 +378,12 @@ async fn compact(shared: Shared, revision: u64, mut rng: Rng, stop: StopFlag) {
             shared.journal().compaction_requested = revision;
             let request = wire::CompactionRequest { revision: signed(revision), physical: rng.percent(50) };
             let compacting = connection.kv.compact(request);
-            if let Ok(Ok(_)) = tokio::time::timeout(ANSWER_TIMEOUT, compacting).await {
-                return shared.count("compactions");
+            match tokio::time::timeout(ANSWER_TIMEOUT, compacting).await {
+                Ok(Ok(_)) => return shared.count("compactions"),
+                Ok(Err(status)) if status.message().starts_with("etcdserver: permission denied") => {
+                    return shared.journal().finding("root was not allowed to compact".to_owned());
+                }
+                _ => {}
             }
         }
         tokio::time::sleep(rng.milliseconds(100, 1_000)).await;

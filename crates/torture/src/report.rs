@@ -73,6 +73,12 @@ pub fn check_coverage(campaign: &Campaign, kinds: &[FaultKind]) -> anyhow::Resul
             "the run exercised too little: {found} {what}, expected at least {expected}"
         );
     }
+    // A fault may keep one window from compacting, and a short run has few windows.
+    let (found, expected) = (campaign.shared.journal().total("compactions"), campaign.windows / 4);
+    ensure!(
+        found >= expected,
+        "the run exercised too little: {found} compactions, expected at least {expected}"
+    );
     println!("\nEvery promise was kept.");
     Ok(())
 }
