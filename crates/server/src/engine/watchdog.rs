@@ -14,6 +14,8 @@
 //! - The parts are in an order in which each may wait for those before it. So the first stalled
 //!   part is the cause. A disk may recover. If the cause is not a disk, it is a bug, and the member
 //!   stops after a while.
+//! - A store in which a read has found damage counts as stalled, because other members can answer
+//!   what this one cannot.
 //! - Only the time between checks counts. A machine that slept, or a process that was suspended, is
 //!   not stalled.
 
@@ -56,9 +58,9 @@ struct Part {
     fatal_after: Option<Duration>,
     /// [`Progress::steps`].
     steps: Box<dyn FnMut() -> Option<u64> + Send>,
-    /// An operation that the part keeps retrying, and since how long.
-    retries: Box<dyn FnMut() -> Option<(String, Duration)> + Send>,
-    retry_complaint: Option<String>,
+    /// What is wrong with the part although it makes steps.
+    trouble: Box<dyn FnMut() -> Option<String> + Send>,
+    last_trouble: Option<String>,
     last_steps: Option<u64>,
     stalled: Duration,
     /// How long it has been the first stalled part.
@@ -78,8 +80,8 @@ impl Part {
             timeout,
             fatal_after: None,
             steps: Box::new(steps),
-            retries: Box::new(|| None),
-            retry_complaint: None,
+            trouble: Box::new(|| None),
+            last_trouble: None,
             last_steps: None,
             stalled: Duration::ZERO,
             stalled_first: Duration::ZERO,
@@ -90,8 +92,16 @@ impl Part {
         Part { fatal_after: Some(time), ..self }
     }
 
-    fn with_retries(self, retries: impl FnMut() -> Option<(String, Duration)> + Send + 'static) -> Part {
-        Part { retries: Box::new(retries), ..self }
+    fn with_trouble(self, trouble: impl FnMut() -> Option<String> + Send + 'static) -> Part {
+        Part { trouble: Box::new(trouble), ..self }
+    }
+
+    /// `retries` returns an operation that the part keeps retrying, and since how long.
+    fn with_retries(self, mut retries: impl FnMut() -> Option<(String, Duration)> + Send + 'static) -> Part {
+        self.with_trouble(move || {
+            let (what, since) = retries().filter(|(_, since)| *since >= TIMEOUT_MIN)?;
+            Some(format!("{what}, tried again for {} s", since.as_secs()))
+        })
     }
 
     /// `elapsed` is the time since the last check.
@@ -100,14 +110,12 @@ impl Part {
         let is_stalled = steps.is_some() && steps == self.last_steps;
         self.stalled = if is_stalled { self.stalled + elapsed } else { Duration::ZERO };
         self.last_steps = steps;
-        let retries = (self.retries)().filter(|(_, since)| *since >= TIMEOUT_MIN);
-        self.retry_complaint =
-            retries.map(|(what, since)| format!("{what}, tried again for {} s", since.as_secs()));
+        self.last_trouble = (self.trouble)();
     }
 
     fn complaint(&self) -> Option<Complaint> {
         let stalled = || format!("{} for {} s", self.complaint, self.stalled.as_secs());
-        let text = self.retry_complaint.clone().or_else(|| (self.stalled >= self.timeout).then(stalled))?;
+        let text = self.last_trouble.clone().or_else(|| (self.stalled >= self.timeout).then(stalled))?;
         Some(Complaint { part: self.name, text })
     }
 }
@@ -157,7 +165,7 @@ impl Watchdog {
         let timeout = TIMEOUT_MIN.max(handle.config.election * TIMEOUT_ELECTIONS);
         let long = timeout * LONG_TIMEOUT_FACTOR;
         let [disk, apply, core] = [(); 3].map(|()| Arc::clone(&handle.shared));
-        let views = handle.shared.store.views.clone();
+        let [views, data] = [(); 2].map(|()| handle.shared.store.views.clone());
         let (metrics, mut first) = (Arc::clone(&handle.shared.metrics), responses_of(runtime));
         let mut others = responses_of_all(move || metrics.health.io_threads().clone());
         let responses = now_and_then(move || first().or(others()));
@@ -181,6 +189,8 @@ impl Watchdog {
                 .fatal_after(FATAL_AFTER),
             Part::new("io", "a thread that serves sockets has not answered", long, responses)
                 .fatal_after(FATAL_AFTER),
+            // It has no steps. It is the last, since it is never the cause of another's stall.
+            Part::new("data", "", long, || None).with_trouble(move || Some(data.damage()?.to_string())),
         ]);
         Watchdog { handle, parts, is_unfit: false, collector_fails: false }
     }
@@ -200,7 +210,7 @@ impl Watchdog {
         let metrics = &shared.metrics;
         let complaints = self.parts.check(elapsed);
         for part in &self.parts.0 {
-            // A part that keeps retrying makes steps, but counts as stalled.
+            // A part in trouble may make steps, but counts as stalled.
             let seconds = part.complaint().map_or(0, |_| part.stalled.as_secs().max(1));
             metrics.stalled_seconds.get_or_create(&[("part", part.name)]).set(seconds as i64);
         }

@@ -4,6 +4,8 @@ use std::{fmt::Display, io, path::Path};
 
 use super::KvError;
 
+const REPLACE: &str = "replace this member, or restore the whole cluster from a snapshot";
+
 pub fn failure(doing: impl Display, cause: impl Display) -> KvError {
     KvError::Failed { doing: doing.to_string(), cause: cause.to_string() }
 }
@@ -19,7 +21,12 @@ pub fn failed(doing: &'static str, path: &Path) -> impl Fn(io::Error) -> KvError
 
 /// The error for damage that only another copy of the data repairs.
 pub fn damaged(path: &Path, evidence: impl Display) -> KvError {
-    damage(path, format!("{evidence}; replace this member, or restore the whole cluster from a snapshot"))
+    damage(path, format!("{evidence}; {REPLACE}"))
+}
+
+/// Whether the disk has reported that it cannot read, as it does for a bad sector.
+pub fn is_bad_sector(error: &io::Error) -> bool {
+    error.raw_os_error() == Some(libc::EIO)
 }
 
 pub fn missing(path: &Path) -> KvError {
@@ -48,6 +55,19 @@ pub fn table_error(path: &Path) -> impl Fn(lsm_tree::Error) -> KvError {
         lsm_tree::Error::ChecksumMismatch { .. } => damaged(path, "a checksum does not match"),
         error => damaged(path, format!("expected a table, found {error:?}")),
     }
+}
+
+/// Describes an error in reading the entries of the tree in `path`. It does not name the table.
+pub fn entry_error(path: &Path, error: lsm_tree::Error) -> KvError {
+    let cause = match error {
+        lsm_tree::Error::Io(error) if error.raw_os_error().is_some() && !is_bad_sector(&error) => {
+            return failed("reading a table in", path)(error);
+        }
+        lsm_tree::Error::Io(error) => error.to_string(),
+        lsm_tree::Error::ChecksumMismatch { .. } => "a checksum does not match".to_owned(),
+        error => format!("expected a block, found {error:?}"),
+    };
+    KvError::Damaged { what: format!("a table in {}", path.display()), cause: format!("{cause}; {REPLACE}") }
 }
 
 pub fn database_error(doing: String, error: fjall::Error) -> KvError {

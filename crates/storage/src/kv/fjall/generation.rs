@@ -26,7 +26,7 @@ use std::{
     fs, io,
     path::{Path, PathBuf},
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError, RwLock, Weak,
+        Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock, Weak,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
 };
@@ -39,7 +39,7 @@ use super::{
     FjallOptions, KvError, Space,
     compaction_filter::{FilterFactory, WriteControl},
     current_file::{replace_file, sync_directory},
-    errors::{database_error, failed, failure, tree_error},
+    errors::{database_error, entry_error, failed, failure, tree_error},
     format::Format,
     levels::Levels,
     memtable::Memtable,
@@ -89,6 +89,8 @@ pub struct Generation {
     is_merging_all: AtomicBool,
     format: Arc<Format>,
     values: ValueSet,
+    /// The first damage that a read has found.
+    damage: OnceLock<KvError>,
 }
 
 impl Generation {
@@ -143,7 +145,26 @@ impl Generation {
             table_bytes,
             levels,
             is_merging_all: AtomicBool::new(false),
+            damage: OnceLock::new(),
         }))
+    }
+
+    /// The first damage that a read has found.
+    pub fn damage(&self) -> Option<&KvError> {
+        self.damage.get()
+    }
+
+    /// Remembers the error of a read if it shows damage, and returns it.
+    pub fn note_damage(&self, error: KvError) -> KvError {
+        if matches!(error, KvError::Damaged { .. }) {
+            self.damage.get_or_init(|| error.clone());
+        }
+        error
+    }
+
+    /// Describes and notes an error in reading an entry of a table.
+    pub fn read_error(&self, error: lsm_tree::Error) -> KvError {
+        self.note_damage(entry_error(&self.path, error))
     }
 
     /// Sets whether its files are removed with its last user.

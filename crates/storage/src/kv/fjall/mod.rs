@@ -51,7 +51,8 @@
 //! # Failures
 //! A failed flush or compaction is tried again (`jobs.rs`), and [`FjallViews::trouble`] reports
 //! it meanwhile. The engine fails when there are so many changes in memory that the writer must
-//! wait, and the flush still fails after half a minute.
+//! wait, and the flush still fails after half a minute. A read that finds damage fails, and
+//! [`FjallViews::damage`] reports it from then on.
 //!
 //! # Priority
 //! No thread waits for a flush or a compaction before the memtable reaches [`MEMTABLES_MAX`], while
@@ -242,6 +243,12 @@ impl FjallViews {
     /// there is neither.
     pub fn trouble(&self) -> Option<EngineTrouble> {
         self.state.trouble()
+    }
+
+    /// The first damage that a read has found in a table or a value file. It is kept until the
+    /// engine is opened again or its content is replaced. Other data can still be read.
+    pub fn damage(&self) -> Option<KvError> {
+        self.state.with_snapshot(|visible| visible.tables.generation().damage().cloned())
     }
 
     /// Why the space of dead values is not freed, or a conversion does not advance. That is tried

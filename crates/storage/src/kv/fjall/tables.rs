@@ -14,7 +14,7 @@ use lsm_tree::{AbstractTree as _, InternalValue, SeqNo, UserValue, table::filter
 
 use super::{
     Direction, Entry, KvError, Space, Span,
-    errors::{damaged, tree_error},
+    errors::damaged,
     generation::{Generation, prefixed},
     memtable::Memtable,
     retries::Retries,
@@ -166,11 +166,13 @@ impl Tables {
     pub fn whole(&self, stored: Stored) -> Result<Bytes, KvError> {
         let Some(pointer) = stored.tail else { return Ok(stored.head) };
         let folder = &self.generation.values().folder;
-        if !self.files.contains_key(&pointer.file) {
+        let value = if self.files.contains_key(&pointer.file) {
+            folder.read(&stored.head, &pointer)
+        } else {
             let evidence = "expected it in the list of value files, since a table points to it";
-            return Err(damaged(&folder.file_path(pointer.file), evidence));
-        }
-        folder.read(&stored.head, &pointer)
+            Err(damaged(&folder.file_path(pointer.file), evidence))
+        };
+        value.map_err(|error| self.generation.note_damage(error))
     }
 
     /// An entry as [`Tables::get`] gives it, for callers that can do without it after an error.
@@ -194,7 +196,7 @@ impl Tables {
         loop {
             match self.get_without_retries(space, key) {
                 Err(error) if should_retry(&mut retries, &error) => {}
-                Err(error) => return Err(tree_error(format!("reading space {}", space.name()), error)),
+                Err(error) => return Err(self.generation.read_error(error)),
                 Ok(found) => return Ok(found),
             }
         }
@@ -289,7 +291,7 @@ impl Iterator for Scan {
                 Some(Err(error)) if should_retry(&mut self.retries, &error) => self.seek(),
                 Some(Err(error)) => {
                     self.found = None;
-                    return Some(Err(tree_error(format!("scanning space {}", self.space.name()), error)));
+                    return Some(Err(self.tables.generation.read_error(error)));
                 }
                 None => {
                     self.found = None;

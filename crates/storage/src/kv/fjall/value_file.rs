@@ -16,7 +16,7 @@ use super::{
     KvError,
     current_file::sync_directory,
     early_writeback::{PIECE_BYTES, begin_writing_range},
-    errors::{damaged, failed, unreadable},
+    errors::{damaged, failed, is_bad_sector, unreadable},
     retries::Retries,
     value_compression::{Compressor, Form, decompress},
     value_pointer::{Extent, Pointer},
@@ -94,6 +94,9 @@ impl Folder {
             Ok(()) => Err(self.damage(number, extent, "does not match its checksum")),
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
                 Err(self.damage(number, extent, "is cut off"))
+            }
+            Err(error) if is_bad_sector(&error) => {
+                Err(self.damage(number, extent, &format!("cannot be read: {error}")))
             }
             Err(error) => Err(unreadable(&self.file_path(number))(error)),
         }

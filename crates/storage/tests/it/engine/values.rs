@@ -118,8 +118,11 @@ fn similar_values_take_little_more_space_than_their_differences() {
     let mut damaged = fs::read(file).unwrap();
     damaged[100] ^= 1;
     fs::write(file, damaged).unwrap();
-    let error = open().unwrap().view().range(&reading(KeyRange::key("k01"))).unwrap_err().to_string();
+    let store = open().unwrap();
+    assert_eq!(store.engine().views().damage(), None, "a start does not read the values");
+    let error = store.view().range(&reading(KeyRange::key("k01"))).unwrap_err().to_string();
     assert!(error.contains("the value at offset 0 does not match its checksum"), "{error}");
+    assert!(error.ends_with(&store.engine().views().damage().unwrap().to_string()), "{error}");
 }
 
 // Guarantee (store): The small tables that large values leave do not make merges rewrite the store
