@@ -19,7 +19,7 @@ use anyhow::{Context as _, bail, ensure};
 use synod_api::etcdserverpb as wire;
 use synod_check::etcd::Change;
 use synod_check::specification::key_value::Request;
-use synod_harness::{Cluster, POLL, ServerKind};
+use synod_harness::{Cluster, POLL, ServerKind, Signal};
 use synod_load::Rng;
 use synod_load::convert::signed;
 
@@ -34,12 +34,16 @@ use crate::workload::{Outcome, Worker};
 const VICTIM: usize = 2;
 /// Writes before the first case.
 const WRITES: u64 = 400;
+/// The size of some of their values: enough for the value files.
+const LARGE_VALUE_BYTES: usize = 5_000;
 /// Number of cases.
 const CASES: usize = 32;
 /// How long the member may take to serve or to refuse.
 const DECISION_MAX: Duration = Duration::from_secs(20);
 /// How long a member may take to send its history.
 const HISTORY_MAX: Duration = Duration::from_secs(15);
+/// The words of Synod's errors about damage.
+const DAMAGED: &str = "is damaged";
 
 /// The result of a case.
 #[derive(Debug)]
@@ -60,6 +64,8 @@ pub async fn run(mut cluster: Cluster, seed: u64, kind: ServerKind) -> anyhow::R
     let shared = Shared::new(cluster.endpoints());
     let mut writer = Worker::new(&shared, Rng::new(seed, 2));
     let mut until = fill(&mut writer, &mut rng).await?;
+    agreed_history(&cluster, &[0, 1, VICTIM], until).await?;
+    flush_victim(&mut cluster).await?;
     agreed_history(&cluster, &[0, 1, VICTIM], until).await?;
 
     let data = cluster.members[VICTIM].data.clone();
@@ -112,12 +118,28 @@ pub async fn run(mut cluster: Cluster, seed: u64, kind: ServerKind) -> anyhow::R
 async fn fill(writer: &mut Worker, rng: &mut Rng) -> anyhow::Result<u64> {
     for number in 0..WRITES {
         let key = format!("fill/{:03}", rng.below(WRITES / 4));
-        let request =
-            if rng.percent(20) { Request::delete(key) } else { Request::put(key, number.to_string()) };
+        let value = if rng.percent(10) {
+            (0..LARGE_VALUE_BYTES).map(|_| char::from(b'a' + rng.below(26) as u8)).collect()
+        } else {
+            number.to_string()
+        };
+        let request = if rng.percent(20) { Request::delete(key) } else { Request::put(key, value) };
         let outcome = writer.perform(request).await;
         ensure!(matches!(outcome, Outcome::Answered(_)), "a healthy cluster refused a write: {outcome:?}");
     }
     write(writer, "filled").await
+}
+
+/// Stops and starts the member, so that its store has tables and value files to damage.
+async fn flush_victim(cluster: &mut Cluster) -> anyhow::Result<()> {
+    let (member, began) = (&mut cluster.members[VICTIM], Instant::now());
+    member.process.as_ref().context("the member runs")?.signal(Signal::TERM)?;
+    while member.exit_status().is_none() {
+        ensure!(began.elapsed() < DECISION_MAX, "the member does not stop; {}", member.log_tail());
+        tokio::time::sleep(POLL).await;
+    }
+    member.kill();
+    cluster.start(VICTIM)
 }
 
 /// Writes one key. Returns the revision.
@@ -182,12 +204,28 @@ async fn try_case(cluster: &mut Cluster, case: &Damage, expected: &[Change]) -> 
             if let Some(end) = refusal(&mut cluster.members[VICTIM])? {
                 return Ok(end);
             }
-            return prefix(&endpoint, expected, &error).await;
+            let (end, text) = (prefix(&endpoint, expected, &error).await?, format!("{error:#}"));
+            return if text.contains(DAMAGED) { refused_reads(cluster, text).await } else { Ok(end) };
         }
     };
     ensure!(found == expected, "the member SERVED WRONG DATA: its history is not that of the others");
-    same_keys_and_hash(cluster, until).await?;
-    Ok(End::Recovered)
+    match same_keys_and_hash(cluster, until).await {
+        // The damage may be in a block that the history does not need.
+        Err(error) if error.is::<tonic::Status>() && error.to_string().contains(DAMAGED) => {
+            refused_reads(cluster, error.to_string()).await
+        }
+        compared => compared.map(|()| End::Recovered),
+    }
+}
+
+/// A member that tells a client of damage must tell its operator too.
+async fn refused_reads(cluster: &Cluster, message: String) -> anyhow::Result<End> {
+    let began = Instant::now();
+    while !cluster.members[VICTIM].output().contains(DAMAGED) {
+        ensure!(began.elapsed() < DECISION_MAX, "the member does not log the damage: {message}");
+        tokio::time::sleep(POLL).await;
+    }
+    Ok(End::RefusedReads(message))
 }
 
 /// Compares the keys of a member that lags with the history of the others.

@@ -1,7 +1,8 @@
 //! Damage to the store's files that can be undone: a missing file, a flipped bit, a foreign name.
 //!
 //! These are the accidents of backups, clean-ups and network file systems. Bits are flipped in
-//! small files only: they say which tables count, and they are read at the start.
+//! small files only: they say which tables count, and they are read at the start. A value file is
+//! not, so damage to it is left to `corrupt.rs`.
 
 use std::fmt;
 use std::fs;
@@ -84,7 +85,7 @@ impl StoreDamage {
         let store = data.join(STORE);
         let size = |file: &Path| fs::metadata(store.join(file)).map_or(0, |metadata| metadata.len());
         let mut files = files_in_use(&store)?;
-        files.retain(|file| (1..=SMALL_BYTES).contains(&size(file)));
+        files.retain(|file| (1..=SMALL_BYTES).contains(&size(file)) && Role::of(file) != Role::Values);
         let file = pick_by_role(files, rng)?;
         let harm = Harm::Flip { offset: rng.below(size(&file)), bit: rng.below(8) };
         Ok(Self { data: data.to_owned(), file, harm })
