@@ -48,26 +48,33 @@ pub fn unreadable(path: &Path) -> impl Fn(io::Error) -> KvError {
     }
 }
 
-/// Describes an error of the table in `path`.
+/// Describes an error in opening the table in `path`.
 pub fn table_error(path: &Path) -> impl Fn(lsm_tree::Error) -> KvError {
     move |error| match error {
         lsm_tree::Error::Io(error) if error.raw_os_error().is_some() => unreadable(path)(error),
-        lsm_tree::Error::ChecksumMismatch { .. } => damaged(path, "a checksum does not match"),
-        error => damaged(path, format!("expected a table, found {error:?}")),
+        error => damaged(path, evidence_of(error)),
     }
 }
 
 /// Describes an error in reading the entries of the tree in `path`. It does not name the table.
 pub fn entry_error(path: &Path, error: lsm_tree::Error) -> KvError {
-    let cause = match error {
+    match error {
         lsm_tree::Error::Io(error) if error.raw_os_error().is_some() && !is_bad_sector(&error) => {
-            return failed("reading a table in", path)(error);
+            failed("reading a table in", path)(error)
         }
+        error => KvError::Damaged {
+            what: format!("a table in {}", path.display()),
+            cause: format!("{}; {REPLACE}", evidence_of(error)),
+        },
+    }
+}
+
+fn evidence_of(error: lsm_tree::Error) -> String {
+    match error {
         lsm_tree::Error::Io(error) => error.to_string(),
         lsm_tree::Error::ChecksumMismatch { .. } => "a checksum does not match".to_owned(),
-        error => format!("expected a block, found {error:?}"),
-    };
-    KvError::Damaged { what: format!("a table in {}", path.display()), cause: format!("{cause}; {REPLACE}") }
+        error => format!("expected a part of a table, found {error:?}"),
+    }
 }
 
 pub fn database_error(doing: String, error: fjall::Error) -> KvError {
