@@ -99,7 +99,8 @@ impl Exchange {
                 }
             }
         });
-        response.await?.map(|response| json::decode(self.output.clone(), response)).transpose()
+        let Some(response) = response.await? else { return Ok(None) };
+        json::decode(self.output.clone(), response).await.map(Some)
     }
 
     /// Sends the requests that have arrived, while the call has room.

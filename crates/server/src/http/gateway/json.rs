@@ -17,6 +17,10 @@ use tonic::Status;
 
 use crate::api::Limits;
 
+/// A larger response is written on another thread. This one also serves other clients, and may carry
+/// the messages between members.
+const INLINE_BYTES_MAX: usize = 256 * 1024;
+
 static POOL: LazyLock<DescriptorPool> =
     LazyLock::new(|| DescriptorPool::decode(DESCRIPTORS).expect("the generator wrote valid descriptors"));
 
@@ -48,7 +52,15 @@ pub fn encode(message: MessageDescriptor, value: Value) -> Result<Vec<u8>, Statu
 ///
 /// # Errors
 /// `Internal` for bytes that are not such a message.
-pub fn decode(message: MessageDescriptor, bytes: Bytes) -> Result<String, Status> {
+pub async fn decode(message: MessageDescriptor, bytes: Bytes) -> Result<String, Status> {
+    if bytes.len() <= INLINE_BYTES_MAX {
+        return decode_here(message, bytes);
+    }
+    let decoding = tokio::task::spawn_blocking(move || decode_here(message, bytes));
+    decoding.await.map_err(|error| Status::internal(format!("synod: {error}")))?
+}
+
+fn decode_here(message: MessageDescriptor, bytes: Bytes) -> Result<String, Status> {
     let options = SerializeOptions::new().use_proto_field_name(true);
     let internal = |error: String| Status::internal(format!("synod: {error}"));
     let message = DynamicMessage::decode(message, bytes).map_err(|error| internal(error.to_string()))?;
@@ -57,4 +69,31 @@ pub fn decode(message: MessageDescriptor, bytes: Bytes) -> Result<String, Status
         .serialize_with_options(&mut serde_json::Serializer::new(&mut json), &options)
         .map_err(|error| internal(error.to_string()))?;
     String::from_utf8(json).map_err(|error| internal(error.to_string()))
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt as _;
+
+    use super::*;
+    use crate::proto::{etcdserverpb::RangeResponse, mvccpb::KeyValue};
+
+    #[test]
+    fn a_large_response_does_not_occupy_the_thread_that_serves_connections() {
+        let json_of = |value_bytes: usize| {
+            let kvs = vec![KeyValue { value: vec![0; value_bytes].into(), ..Default::default() }];
+            let response = RangeResponse { kvs, ..Default::default() };
+            Box::pin(decode(descriptor(RpcMethod::Range).output(), response.encode_to_vec().into()))
+        };
+        let runtime = tokio::runtime::Builder::new_current_thread().max_blocking_threads(1).build().unwrap();
+        runtime.block_on(async {
+            let (release, released) = std::sync::mpsc::channel::<()>();
+            let _occupied = tokio::task::spawn_blocking(move || released.recv());
+            assert_eq!(json_of(3).await.unwrap(), r#"{"kvs":[{"value":"AAAA"}]}"#);
+            let mut large = json_of(3 * INLINE_BYTES_MAX);
+            assert!((&mut large).now_or_never().is_none(), "expected it to wait for the other thread");
+            drop(release);
+            assert_eq!(large.await.unwrap().matches('A').count(), 4 * INLINE_BYTES_MAX);
+        });
+    }
 }
