@@ -14,6 +14,9 @@ use tokio::sync::watch;
 /// A watchdog that has not reported for this long is dead itself.
 const WATCHDOG_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// The part that complains when a read has found damage in the store.
+pub(crate) const DATA_PART: &str = "data";
+
 /// Why a member of a divided keyspace is not ready.
 pub(crate) const CUT_OFF: &str = "this member reaches no replica of a shard that the leader reaches";
 
@@ -64,10 +67,19 @@ impl Health {
         self.lock().complaints.clone()
     }
 
-    /// Whether no part is stalled, and the watchdog works.
+    /// The complaints that a restart might end. It would only hide damage.
+    pub(crate) fn stalls(&self) -> Vec<Complaint> {
+        self.complaints().into_iter().filter(|complaint| complaint.part != DATA_PART).collect()
+    }
+
+    /// The damage that a read has found in the store.
+    pub(crate) fn damage(&self) -> Option<Complaint> {
+        self.complaints().into_iter().find(|complaint| complaint.part == DATA_PART)
+    }
+
+    /// Whether the member needs no restart: the watchdog works, and reports at most damage.
     pub fn is_well(&self) -> bool {
-        let last = self.lock();
-        last.complaints.is_empty() && last.at.elapsed() < WATCHDOG_TIMEOUT
+        self.stalls().is_empty() && self.lock().at.elapsed() < WATCHDOG_TIMEOUT
     }
 
     /// Replaces the last report.
@@ -143,12 +155,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_member_is_well_while_the_watchdog_reports_no_complaints() {
+    fn a_member_is_well_while_the_watchdog_reports_no_stalls() {
         let health = Health::default();
         assert!(health.is_well());
         let complaint = Complaint { part: "log", text: "the disk hangs".to_owned() };
         health.report(vec![complaint.clone()]);
         assert_eq!((health.is_well(), health.complaints()), (false, vec![complaint]));
+        health.report(vec![Complaint { part: DATA_PART, text: "a file is damaged".to_owned() }]);
+        assert!(health.is_well(), "a restart would not repair it");
         health.report(Vec::new());
         assert!(health.is_well());
         health.lock().at -= WATCHDOG_TIMEOUT;

@@ -29,7 +29,7 @@ use tokio::runtime::Handle;
 
 use super::handle::MemberHandle;
 use super::state::inputs::CoreInput;
-use crate::health::Complaint;
+use crate::health::{Complaint, DATA_PART};
 
 const CHECK_EVERY: Duration = Duration::from_millis(500);
 /// The timeout of a part that the other members depend on, in election timeouts.
@@ -190,7 +190,7 @@ impl Watchdog {
             Part::new("io", "a thread that serves sockets has not answered", long, responses)
                 .fatal_after(FATAL_AFTER),
             // It has no steps. It is the last, since it is never the cause of another's stall.
-            Part::new("data", "", long, || None).with_trouble(move || Some(data.damage()?.to_string())),
+            Part::new(DATA_PART, "", long, || None).with_trouble(move || Some(data.damage()?.to_string())),
         ]);
         Watchdog { handle, parts, is_unfit: false, collector_fails: false }
     }

@@ -6,6 +6,7 @@
 //! ([`crate::health`]), and then read nothing: the disk may hang. The alarm CORRUPT fails
 //! `/health`, but not `/livez`: a restart does not repair it. Unlike in etcd it fails `/readyz`
 //! only on the members that refuse clients because of it, so that a load balancer keeps the others.
+//! Damage that a read has found in the store counts like that alarm, on this member alone.
 
 use std::io::Write as _;
 
@@ -71,7 +72,12 @@ impl Check {
                 let binds =
                     |alarm: &Alarm| alarm.kind == AlarmKind::Corrupt && own.contains(&alarm.member_id);
                 let corrupt = edge.backend.alarms().iter().any(binds);
-                if corrupt { Err("alarm activated: CORRUPT".to_owned()) } else { Ok(()) }
+                let health = &edge.metrics.health;
+                match health.damage() {
+                    _ if corrupt => Err("alarm activated: CORRUPT".to_owned()),
+                    Some(damage) if health.is_shedding() => Err(damage.to_string()),
+                    _ => Ok(()),
+                }
             }
             Check::SerializableRead => read(edge, Consistency::Serializable).await,
             Check::LinearizableRead => read(edge, Consistency::Linearizable).await,
@@ -127,6 +133,9 @@ async fn check_health<B: MemberApi>(edge: &Edge<B>, uri: &Uri, serializable: boo
     let counts = |kind: AlarmKind| values(uri, "exclude").all(|excluded| excluded != kind.to_string());
     if let Some(alarm) = edge.backend.alarms().iter().find(|alarm| counts(alarm.kind)) {
         return Err(format!("ALARM {}", alarm.kind));
+    }
+    if let Some(damage) = edge.metrics.health.damage().filter(|_| counts(AlarmKind::Corrupt)) {
+        return Err(format!("DAMAGED {damage}"));
     }
     if !serializable && edge.backend.position().leader.is_none() {
         return Err("RAFT NO LEADER".to_owned());
@@ -231,7 +240,7 @@ fn version(etcd: EtcdVersion) -> String {
 
 /// Fails while a part of the member is stalled.
 fn check_progress<B: MemberApi>(edge: &Edge<B>) -> Result<(), String> {
-    let complaints: Vec<String> = edge.metrics.health.complaints().iter().map(ToString::to_string).collect();
+    let complaints: Vec<String> = edge.metrics.health.stalls().iter().map(ToString::to_string).collect();
     if complaints.is_empty() { Ok(()) } else { Err(complaints.join("; ")) }
 }
 

@@ -4,6 +4,7 @@ mod alarms;
 mod answers;
 pub mod auth;
 mod backups;
+mod damage;
 mod etcd_files;
 mod inspect;
 mod lives;

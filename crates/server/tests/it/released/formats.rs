@@ -1,4 +1,4 @@
-//! Which format a member gives its store, and what it reports about its value files.
+//! Which format a member gives its store, and what it reports when a conversion fails.
 
 use std::fs;
 
@@ -46,32 +46,6 @@ async fn a_metric_shows_that_values_cannot_be_moved_until_they_can() {
     ok(MaintenanceClient::new(channel).defragment(pb::DefragmentRequest {})).await;
     wait_until("the collector to work", async || !collector_fails(&running)).await;
     has_format(&running, 4).await;
-}
-
-// Guarantee (store): A member reports a damaged value when a read has found it.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_that_has_read_a_damaged_value_is_not_healthy() {
-    const METRIC: &str = r#"synod_server_part_stalled_seconds{part="data"} 1"#;
-    let free = Cluster::down(1);
-    let config = free.config(0);
-    let (running, channel) = start_as(&config, StoreFormat::Newest).await;
-    has_format(&running, 4).await;
-    ok(Kv::new(channel.clone()).put(put("large", &"v".repeat(5_000)))).await;
-    ok(Kv::new(channel).put(put("small", "v"))).await;
-    running.stop().await;
-    for file in fs::read_dir(config.data_dir.join("member/store/generation-1/values")).unwrap() {
-        let path = file.unwrap().path();
-        let mut bytes = fs::read(&path).unwrap();
-        bytes[0] ^= 1;
-        fs::write(path, bytes).unwrap();
-    }
-
-    let (running, channel) = start_as(&config, StoreFormat::Newest).await;
-    let (mut kv, large) = (Kv::new(channel), pb::RangeRequest { key: "large".into(), ..Default::default() });
-    let refusal = kv.range(large).await.expect_err("the value is damaged");
-    assert!(refusal.message().contains("does not match its checksum"), "{refusal}");
-    wait_until("the report", async || running.metrics().expose().contains(METRIC)).await;
-    assert_eq!(value(&mut kv, "small").await.as_deref(), Some(&b"v"[..]), "no other member could serve");
 }
 
 fn collector_fails(running: &Running) -> bool {
