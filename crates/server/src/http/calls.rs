@@ -16,7 +16,7 @@ use bytes::{Bytes, BytesMut};
 use futures_util::FutureExt as _;
 use futures_util::stream::FuturesUnordered;
 use prost::Message;
-use synod_api::RpcMethod;
+use synod_api::{Kind, RpcMethod};
 use synod_grpc::{Connection, Encoding, Event, Request, StreamId};
 use tokio::sync::oneshot;
 use tonic::Status;
@@ -314,9 +314,15 @@ impl<B: MemberApi> Calls<B> {
                 return self.shed(http);
             }
         }
-        let encoding = match self.admit(&mut rpc, &request) {
+        let encoding = match self.read_head(&mut rpc, &request) {
             Ok(encoding) => encoding,
             Err(status) => return end(http, stream, rpc, &status),
+        };
+        // As in etcd, a single request is read before it is refused. An earlier response has to
+        // reset the stream, and some clients then lose the response.
+        let refusal = match self.dispatch.admit(method, &request) {
+            Err(status) if method.kind() == Kind::BidiStream => return end(http, stream, rpc, &status),
+            admitted => admitted.err(),
         };
         // This is all that authentication costs while it is disabled.
         let credentials = self.dispatch.edge.backend.is_guarded().then(|| self.credentials(&request));
@@ -336,22 +342,21 @@ impl<B: MemberApi> Calls<B> {
                 );
             }
             _ => {
-                let request = PartialRequest::new(&request, encoding, credentials, requires_leader);
+                let mut request = PartialRequest::new(&request, encoding, credentials, requires_leader);
+                request.refusal = refusal;
                 self.insert(stream, rpc, CallState::Receiving(request));
             }
         }
     }
 
     /// Checks the head of a call and sets its deadline. Returns the encoding of its messages.
-    fn admit(&mut self, rpc: &mut ActiveRpc, request: &Request) -> Result<Encoding, Status> {
+    fn read_head(&mut self, rpc: &mut ActiveRpc, request: &Request) -> Result<Encoding, Status> {
         rpc.has_codes_of_3_6 = request.field("client-api-version").is_some_and(errors::has_codes_of_3_6);
         rpc.deadline = deadlines::deadline(request)?;
         if let Some(deadline) = rpc.deadline {
             self.deadline_timer.cover(deadline);
         }
-        let encoding = unary::encoding(request)?;
-        self.dispatch.admit(rpc.method, request)?;
-        Ok(encoding)
+        unary::encoding(request)
     }
 
     /// The credentials of this call, or else those of its connection. etcd's gateway sends a token

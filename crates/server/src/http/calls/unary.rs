@@ -19,6 +19,8 @@ pub struct PartialRequest {
     message: Option<Bytes>,
     /// The bytes received so far, or more if the message was compressed.
     pub bytes: usize,
+    /// The response that it gets when it has arrived, if its call was not admitted.
+    pub refusal: Option<Status>,
     /// Present while authentication is enabled.
     credentials: Option<Credentials>,
     /// The format, if this is a request for a snapshot.
@@ -61,6 +63,7 @@ impl PartialRequest {
     }
 
     fn finish(self) -> Result<Bytes, Status> {
+        self.refusal.map_or(Ok(()), Err)?;
         self.messages.end().map_err(message_status)?;
         self.message.ok_or_else(|| Status::internal("grpc: the request has no message"))
     }

@@ -27,6 +27,7 @@ pub struct Scripted {
     pub is_prompt: AtomicBool,
     /// Whether calls wait for their user.
     pub is_guarded: AtomicBool,
+    pub is_learner: AtomicBool,
     /// Watch streams in the order in which they were opened.
     pub watches: Mutex<Vec<Watches>>,
     /// Snapshots in the order of their requests.
@@ -133,7 +134,12 @@ impl MemberApi for Scripted {
     }
 
     fn position(&self) -> Position {
-        Position { revision: 1, term: 1, leader: Some(1), is_learner: false }
+        Position {
+            revision: 1,
+            term: 1,
+            leader: Some(1),
+            is_learner: self.is_learner.load(Ordering::Relaxed),
+        }
     }
 
     fn is_guarded(&self) -> bool {

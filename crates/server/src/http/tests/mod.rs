@@ -5,6 +5,7 @@
 //! step [`World::check`] checks what must hold while the task sleeps: nothing is unsent that the
 //! client would take, and every byte of a window is accounted for.
 
+mod admission;
 mod client;
 mod deadlines;
 mod large_requests;
