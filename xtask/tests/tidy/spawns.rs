@@ -51,6 +51,7 @@ const KNOWN: &[(&str, usize, &str)] = &[
     ("server/src/engine/watchdog.rs", 2, "the watchdog misses its answer, and stops the member"),
     ("server/src/http/dispatch.rs", 4, "the call fails"),
     ("server/src/http/gateway/call.rs", 1, "the call fails"),
+    ("server/src/http/gateway/json.rs", 1, "the call fails"),
     ("server/src/http/io_threads.rs", 3, "the connections are closed, and other threads get new ones"),
     ("server/src/http/mod.rs", 3, "a connection is closed; without a listener the member fails"),
     ("server/src/released/conversions.rs", 2, "the stream of pieces ends"),
