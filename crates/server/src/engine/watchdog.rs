@@ -178,7 +178,8 @@ impl Watchdog {
             }),
             Part::new("store", "the store has not flushed its changes to disk", long, move || store.steps())
                 .with_retries(move || {
-                    let trouble = views.trouble()?;
+                    // A merge fails at a damaged table again after every restart.
+                    let trouble = views.trouble().filter(|_| views.damage().is_none())?;
                     Some((format!("the store fails at {}: {}", trouble.doing, trouble.cause), trouble.since))
                 }),
             Part::new("apply", "committed entries have not been applied", long, move || {

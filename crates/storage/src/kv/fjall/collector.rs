@@ -18,7 +18,8 @@
 //!
 //! # Cost
 //! A scan reads the tables, which have no large values. It begins when the values that have lost
-//! a pointer amount to a quarter of the store.
+//! a pointer amount to a quarter of the store. A dictionary that outlives its own pointer is not
+//! counted again when it dies, so its space waits for a later scan or a defragmentation.
 
 use std::{
     collections::BTreeSet,

@@ -89,7 +89,7 @@ pub struct Generation {
     is_merging_all: AtomicBool,
     format: Arc<Format>,
     values: ValueSet,
-    /// The first damage that a read has found.
+    /// The first damage that a read or a merge has found.
     damage: OnceLock<KvError>,
 }
 
@@ -149,12 +149,12 @@ impl Generation {
         }))
     }
 
-    /// The first damage that a read has found.
+    /// The first damage that a read or a merge has found.
     pub fn damage(&self) -> Option<&KvError> {
         self.damage.get()
     }
 
-    /// Remembers the error of a read if it shows damage, and returns it.
+    /// Remembers an error if it shows damage, and returns it.
     pub fn note_damage(&self, error: KvError) -> KvError {
         if matches!(error, KvError::Damaged { .. }) {
             self.damage.get_or_init(|| error.clone());
@@ -359,7 +359,7 @@ impl Generation {
             // If this fails, too, it is tried again before the next attempt.
             let _ = self.remove_leftovers();
         }
-        result.map_err(failed)
+        result.map_err(|error| self.note_damage(failed(error)))
     }
 
     /// Removes the files of failed attempts: incomplete tables, and complete ones that no version

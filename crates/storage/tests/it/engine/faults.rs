@@ -1,6 +1,7 @@
 //! Persistent failures: how they are reported, and when they end.
 
 use std::{
+    fs,
     ops::Range,
     path::Path,
     thread,
@@ -69,6 +70,26 @@ fn a_disk_that_is_full_for_a_moment_ends_nothing() {
     kv.persist().unwrap();
     drop(kv);
     assert_eq!(count(&FjallKv::open(directory.path(), options()).unwrap()), 4_000);
+}
+
+#[test]
+fn a_merge_reports_the_damage_that_it_finds() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut kv = FjallKv::open_without_threads(directory.path(), options()).unwrap();
+    for layer in 0..9 {
+        fill(&mut kv, layer * 70..(layer + 1) * 70);
+        kv.step(Job::Flush);
+    }
+    for table in fs::read_dir(directory.path().join("generation-1/keyspaces/1/tables")).unwrap() {
+        let path = table.unwrap().path();
+        let mut bytes = fs::read(&path).unwrap();
+        bytes[100] ^= 1;
+        fs::write(path, bytes).unwrap();
+    }
+    assert_eq!(kv.views().damage(), None);
+    kv.step(Job::Compact);
+    let damage = kv.views().damage().expect("the merge has read the block").to_string();
+    assert!(damage.contains("a checksum does not match"), "{damage}");
 }
 
 // Guarantee (store): If the disk stays full, a write fails with that reason after a bounded time.

@@ -71,7 +71,7 @@ pub fn bytes_of(directory: &Path) -> u64 {
     entries.map(|path| if path.is_dir() { bytes_of(&path) } else { fs::metadata(path).unwrap().len() }).sum()
 }
 
-// Guarantee (store): Defragmentation frees the space of all deleted and compacted data.
+// Guarantee (store): Defragmentation frees the space of deleted and compacted data.
 #[test]
 fn a_defragmentation_gives_back_the_room_of_what_was_deleted_last() {
     for mut on_disk in OnDisk::of_each_format() {
