@@ -14,7 +14,7 @@ use tokio::sync::watch;
 /// A watchdog that has not reported for this long is dead itself.
 const WATCHDOG_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The part that complains when a read has found damage in the store.
+/// The part that complains when a read or a merge has found damage in the store.
 pub(crate) const DATA_PART: &str = "data";
 
 /// Why a member of a divided keyspace is not ready.
@@ -72,7 +72,7 @@ impl Health {
         self.complaints().into_iter().filter(|complaint| complaint.part != DATA_PART).collect()
     }
 
-    /// The damage that a read has found in the store.
+    /// The damage that a read or a merge has found in the store.
     pub(crate) fn damage(&self) -> Option<Complaint> {
         self.complaints().into_iter().find(|complaint| complaint.part == DATA_PART)
     }

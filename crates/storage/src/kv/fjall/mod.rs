@@ -245,8 +245,8 @@ impl FjallViews {
         self.state.trouble()
     }
 
-    /// The first damage that a read has found in a table or a value file. It is kept until the
-    /// engine is opened again or its content is replaced. Other data can still be read.
+    /// The first damage that a read or a merge has found in a table or a value file. It is kept
+    /// until the engine is opened again or its content is replaced. Other data can still be read.
     pub fn damage(&self) -> Option<KvError> {
         self.state.with_snapshot(|visible| visible.tables.generation().damage().cloned())
     }
