@@ -249,8 +249,9 @@ fn a_development_cluster_takes_another_port_and_ends_while_its_member_is_stopped
     let _taken = TcpListener::bind(machine.endpoint()).expect("a free port");
     let mut cluster = machine.start("exec synod dev --nodes 1 --data data --listen 127.0.0.1:$PEER");
     cluster.wait_until_ready();
+    // The note goes to standard error, whose thread may write it later.
+    cluster.wait_for_words("the pages use another port");
     let log = cluster.log();
-    assert!(log.contains("the pages use another port"), "{log}");
     let port = log.lines().find_map(|line| line.strip_prefix("http://127.0.0.1:")).expect("an address");
     let port = port.parse().expect("a port");
     let mut visitor = Visitor::new(port);
