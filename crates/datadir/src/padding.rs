@@ -2,8 +2,9 @@
 //!
 //! A sync writes whole blocks, so it writes the last block of the sync before it again. Padding
 //! prevents that, at the price of space in the log. At a steady load of 2 kB values it saves a
-//! quarter of the bytes that the log writes. Versions before 0.1.3 refuse a padded record, so only
-//! a member whose store they refuse too writes one.
+//! quarter of the bytes that the log writes. It saves half a block for each sync on average, so a
+//! large sync is not padded. Versions before 0.1.3 refuse a padded record, so only a member whose
+//! store they refuse too writes one.
 //!
 //! ```text
 //! padded record = ff · length of the write (4, little-endian) · write · zeros
@@ -11,20 +12,21 @@
 
 use bytes::{Buf as _, BufMut as _, Bytes};
 use synod_storage::wal::Log;
-use synod_storage::wal::format::{FRAME_HEADER_BYTES, frame_bytes};
+use synod_storage::wal::format::{BLOCK_BYTES, FRAME_HEADER_BYTES, frame_bytes};
 
 /// No write begins with it, because its first byte is its version.
 const TAG: u8 = 0xff;
 const HEAD_BYTES: usize = 5;
-/// A longer write is not worth a copy.
-const WRITE_BYTES_MAX: usize = 64 << 10;
+/// Beyond this, padding saves less than a sixth of the writes, and still makes the log longer.
+const SYNC_BYTES_MAX: usize = 2 * BLOCK_BYTES;
 
 /// Pads the last of the `writes` that are about to be appended and synced, if as many bytes again
-/// would not fit into its block. So padding at most doubles their size.
-pub fn pad(log: &Log, writes: &mut [Bytes]) {
+/// would not fit into its block. So padding at most doubles their size. `appended` is the number of
+/// bytes that were appended for the same sync before.
+pub fn pad(log: &Log, appended: usize, writes: &mut [Bytes]) {
     let bytes = writes.iter().map(|write| frame_bytes(write.len())).sum();
     let room = log.room_in_block(bytes).filter(|room| (HEAD_BYTES..bytes).contains(room));
-    let last = writes.last_mut().filter(|last| last.len() <= WRITE_BYTES_MAX);
+    let last = writes.last_mut().filter(|_| appended + bytes <= SYNC_BYTES_MAX);
     let (Some(room), Some(last)) = (room, last) else { return };
     let length = frame_bytes(last.len()) - FRAME_HEADER_BYTES + room;
     let mut padded = Vec::with_capacity(length);
@@ -48,7 +50,6 @@ pub(crate) fn unpad(mut record: Bytes) -> Option<Bytes> {
 #[cfg(test)]
 mod tests {
     use synod_storage::wal::LogOptions;
-    use synod_storage::wal::format::BLOCK_BYTES;
 
     use super::*;
 
@@ -62,7 +63,7 @@ mod tests {
         for length in (1..9_000).step_by(173) {
             let mut writes = [Bytes::from(vec![1; 9]), Bytes::from(vec![2; length])];
             written.extend(writes.clone());
-            pad(&log, &mut writes);
+            pad(&log, 0, &mut writes);
             log.append(&writes).unwrap();
             assert!(writes[1].len() < 2 * length + 100, "{length} bytes became {}", writes[1].len());
             if writes[1].len() > length {
@@ -75,6 +76,18 @@ mod tests {
         drop(log);
         let (_, recovered) = Log::open(directory.path(), options()).unwrap();
         assert!(recovered.map(|record| unpad(record.unwrap().1).unwrap()).eq(written));
+    }
+
+    #[test]
+    fn a_large_sync_is_not_padded() {
+        let directory = tempfile::tempdir().unwrap();
+        let options = LogOptions { segment_bytes: 16 * BLOCK_BYTES, ..LogOptions::default() };
+        let (log, _) = Log::open(directory.path(), options).unwrap();
+        for (appended, length, is_padded) in [(0, 3_000, true), (6_000, 3_000, false), (0, 9_000, false)] {
+            let mut writes = [Bytes::from(vec![1; length])];
+            pad(&log, appended, &mut writes);
+            assert_eq!(writes[0].len() > length, is_padded, "{length} bytes after {appended}");
+        }
     }
 
     #[test]

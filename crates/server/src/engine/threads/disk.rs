@@ -45,6 +45,7 @@ impl Disk {
     fn write(&mut self, works: &mut VecDeque<DiskWork>) -> Result<(), LogError> {
         let mut forget = None;
         let mut last = None;
+        let mut appended = 0;
         let woke = Instant::now();
         self.may_pad = self.may_pad || self.shared.store.views.separates_values();
         while let Some(work) = works.pop_front() {
@@ -54,8 +55,9 @@ impl Disk {
                     let bytes: usize = writes.iter().map(|write| frame_bytes(write.len())).sum();
                     self.shared.metrics.wal_write_bytes.inc_by(signed(bytes as u64));
                     if self.may_pad && works.is_empty() {
-                        padding::pad(&self.log, &mut writes);
+                        padding::pad(&self.log, appended, &mut writes);
                     }
+                    appended += bytes;
                     append(&mut self.log, &writes)?;
                     self.shared.disk.progress().step();
                     last = Some(Ticket(self.log.next_number().0 - 1));
