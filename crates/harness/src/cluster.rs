@@ -196,6 +196,20 @@ impl Cluster {
         Ok(())
     }
 
+    /// Ends a member with a signal, and waits until it has exited.
+    pub fn stop(&mut self, index: usize, signal: Signal) -> anyhow::Result<()> {
+        let (member, began) = (&mut self.members[index], Instant::now());
+        member.process.as_ref().context("only a running member can be stopped")?.signal(signal)?;
+        while member.exit_status().is_none() {
+            if began.elapsed() > READY_WAIT_MAX {
+                return Err(member.error(format!("did not exit within {READY_WAIT_MAX:?}")));
+            }
+            std::thread::sleep(POLL);
+        }
+        member.kill();
+        Ok(())
+    }
+
     /// Starts all members and waits until they are ready. Returns how long that took.
     pub fn start_all(&mut self) -> anyhow::Result<Duration> {
         let began = Instant::now();

@@ -65,7 +65,9 @@ pub async fn run(mut cluster: Cluster, seed: u64, kind: ServerKind) -> anyhow::R
     let mut writer = Worker::new(&shared, Rng::new(seed, 2));
     let mut until = fill(&mut writer, &mut rng).await?;
     agreed_history(&cluster, &[0, 1, VICTIM], until).await?;
-    flush_victim(&mut cluster).await?;
+    // After a restart its store has tables and value files to damage.
+    cluster.stop(VICTIM, Signal::TERM)?;
+    cluster.start(VICTIM)?;
     agreed_history(&cluster, &[0, 1, VICTIM], until).await?;
 
     let data = cluster.members[VICTIM].data.clone();
@@ -128,18 +130,6 @@ async fn fill(writer: &mut Worker, rng: &mut Rng) -> anyhow::Result<u64> {
         ensure!(matches!(outcome, Outcome::Answered(_)), "a healthy cluster refused a write: {outcome:?}");
     }
     write(writer, "filled").await
-}
-
-/// Stops and starts the member, so that its store has tables and value files to damage.
-async fn flush_victim(cluster: &mut Cluster) -> anyhow::Result<()> {
-    let (member, began) = (&mut cluster.members[VICTIM], Instant::now());
-    member.process.as_ref().context("the member runs")?.signal(Signal::TERM)?;
-    while member.exit_status().is_none() {
-        ensure!(began.elapsed() < DECISION_MAX, "the member does not stop; {}", member.log_tail());
-        tokio::time::sleep(POLL).await;
-    }
-    member.kill();
-    cluster.start(VICTIM)
 }
 
 /// Writes one key. Returns the revision.

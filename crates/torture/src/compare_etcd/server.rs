@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, ensure};
 use synod_check::specification::key_value::Span;
 use synod_harness::command::checked;
-use synod_harness::{Cluster, POLL, Process, READY_WAIT_MAX, Signal};
+use synod_harness::{Cluster, Process, READY_WAIT_MAX, Signal};
 
 use super::table::{Figure, Figures};
 use crate::connection::{Connection, leader};
@@ -67,13 +67,7 @@ impl Server {
     /// Ends the first member, starts it again, and returns the seconds until it answers a
     /// linearizable read.
     pub async fn restart(&mut self, signal: Signal) -> anyhow::Result<f64> {
-        let (member, began) = (&mut self.cluster.members[0], Instant::now());
-        member.process.as_ref().context("the member does not run")?.signal(signal)?;
-        while member.exit_status().is_none() {
-            ensure!(began.elapsed() < READY_WAIT_MAX, "the member did not end within {READY_WAIT_MAX:?}");
-            tokio::time::sleep(POLL).await;
-        }
-        member.kill();
+        self.cluster.stop(0, signal)?;
         let began = Instant::now();
         self.cluster.start(0)?;
         let read = async || anyhow::Ok(self.connect().await?.count(&Span::key("k")).await?);
