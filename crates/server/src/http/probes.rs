@@ -31,13 +31,15 @@ enum Check {
     Shards,
     DataCorruption,
     SerializableRead,
+    /// The same read, which is left out once damage is reported: a restart would not repair that.
+    ReadOrDamage,
     LinearizableRead,
     /// A learner refuses most calls, so a load balancer must send it no clients.
     NonLearner,
 }
 
 impl Check {
-    const LIVE: &[Check] = &[Check::Progress, Check::SerializableRead];
+    const LIVE: &[Check] = &[Check::Progress, Check::ReadOrDamage];
     const READY: &[Check] = &[
         Check::Progress,
         Check::Shards,
@@ -52,7 +54,7 @@ impl Check {
             Check::Progress => "progress",
             Check::Shards => "shards",
             Check::DataCorruption => "data_corruption",
-            Check::SerializableRead => "serializable_read",
+            Check::SerializableRead | Check::ReadOrDamage => "serializable_read",
             Check::LinearizableRead => "linearizable_read",
             Check::NonLearner => "non_learner",
         }
@@ -80,6 +82,8 @@ impl Check {
                 }
             }
             Check::SerializableRead => read(edge, Consistency::Serializable).await,
+            Check::ReadOrDamage if edge.metrics.health.damage().is_some() => Ok(()),
+            Check::ReadOrDamage => read(edge, Consistency::Serializable).await,
             Check::LinearizableRead => read(edge, Consistency::Linearizable).await,
             Check::NonLearner if edge.backend.position().is_learner => {
                 Err("not supported for learner".to_owned())
