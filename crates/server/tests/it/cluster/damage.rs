@@ -1,6 +1,7 @@
-//! A member in whose store a read finds a damaged value.
+//! A member in whose store a read finds damage.
 
 use std::fs;
+use std::os::unix::fs::FileExt as _;
 
 use synod_server::member_api::MemberApi as _;
 
@@ -15,12 +16,7 @@ async fn cluster_with_damage(members: usize) -> Cluster {
     cluster.put(0, "large", &"v".repeat(5_000)).await;
     cluster.put(0, "small", "v").await;
     cluster.stop(0).await;
-    for file in fs::read_dir(cluster.directory(0).join("member/store/generation-1/values")).unwrap() {
-        let path = file.unwrap().path();
-        let mut bytes = fs::read(&path).unwrap();
-        bytes[0] ^= 1;
-        fs::write(path, bytes).unwrap();
-    }
+    flip_a_bit(&cluster, "values", 0);
     cluster.restart(0).await;
     let mut kv = cluster.kv(0).await;
     wait_until("a read to find the damage", async || {
@@ -30,6 +26,16 @@ async fn cluster_with_damage(members: usize) -> Cluster {
     wait_until("the report", async || fails(&cluster, "/health").await).await;
     assert_eq!(cluster.figure(0, r#"synod_server_part_stalled_seconds{part="data"}"#).await, 1.0);
     cluster
+}
+
+/// Damages each file in a folder of the first member's store.
+fn flip_a_bit(cluster: &Cluster, folder: &str, offset: u64) {
+    for file in fs::read_dir(cluster.directory(0).join("member/store/generation-1").join(folder)).unwrap() {
+        let file = fs::File::options().read(true).write(true).open(file.unwrap().path()).unwrap();
+        let mut byte = [0];
+        file.read_exact_at(&mut byte, offset).unwrap();
+        file.write_all_at(&[byte[0] ^ 1], offset).unwrap();
+    }
 }
 
 /// Whether a probe of the first member fails because of the damage.
@@ -47,6 +53,22 @@ async fn a_single_member_with_damage_asks_for_no_restart_and_stays_ready() {
         let answer = cluster.fetch(0, path).await;
         assert!(answer.contains("200 OK"), "{path}: {answer}");
     }
+}
+
+// Guarantee (store): A member whose probe meets damage asks for no restart.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_that_cannot_read_its_first_key_is_alive_but_not_ready() {
+    let mut cluster = Cluster::start(1).await;
+    for key in 0..50 {
+        cluster.put(0, &format!("k{key}"), &"v".repeat(500)).await;
+    }
+    cluster.stop(0).await;
+    cluster.restart(0).await;
+    // A start would have found this, because it checks all of a small table.
+    flip_a_bit(&cluster, "keyspaces/1/tables", 100);
+    let answer = cluster.fetch(0, "/readyz/serializable_read").await;
+    assert!(answer.contains("503 ") && answer.contains("checksum"), "{answer}");
+    wait_until("the probe to pass", async || cluster.fetch(0, "/livez").await.contains("200 OK")).await;
 }
 
 // Guarantee (store): A member with a damaged value sends its clients to the other members.
