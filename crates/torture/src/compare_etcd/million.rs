@@ -36,7 +36,9 @@ pub async fn measure(program: &Program, generator: &Path, table: &mut Table) -> 
     let (kind, mut server) = (program.kind, Server::start(Cluster::temporary(program, 1)?, generator)?);
     let keys = Keys { prefix: "m/".to_owned(), count: KEYS, per_range: KEYS };
     let rate = KEYS as f64 / load(&server, &keys).await?;
-    let figures = [(Rate, rate), (Resident, server.resident()?), (Disk, server.disk()?)];
+    let resident = server.resident()?;
+    server.wait_until_idle().await?;
+    let figures = [(Rate, rate), (Resident, resident), (Disk, server.disk()?)];
     table.add(NAME, &[(Resident, 250e6), (Disk, 200e6)], kind, figures);
 
     for (name, signal) in [("million: restart n1", Signal::TERM), ("million: kill -9 n1", Signal::KILL)] {
@@ -44,6 +46,7 @@ pub async fn measure(program: &Program, generator: &Path, table: &mut Table) -> 
         table.add(name, &[(Seconds, 1.0)], kind, figures);
     }
 
+    server.wait_until_idle().await?;
     let (mut connection, mut times) = (server.connect().await?, Vec::new());
     for turn in 0..READS {
         times.push(read(&mut connection, &keys, turn.wrapping_mul(0x9e37_79b9_7f4a_7c15) % KEYS, 1).await?);

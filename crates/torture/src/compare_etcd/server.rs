@@ -78,6 +78,21 @@ impl Server {
         Ok(began.elapsed().as_secs_f64())
     }
 
+    /// Waits until the members use less than a tenth of a core. A merge that follows a load holds
+    /// two copies of its tables, so a figure taken meanwhile depends on the moment.
+    pub async fn wait_until_idle(&self) -> anyhow::Result<()> {
+        const PERIOD: Duration = Duration::from_secs(1);
+        let began = Instant::now();
+        loop {
+            let before = self.cpu_seconds()?;
+            tokio::time::sleep(PERIOD).await;
+            if self.cpu_seconds()? - before < PERIOD.as_secs_f64() / 10.0 {
+                return Ok(());
+            }
+            ensure!(began.elapsed() < READY_WAIT_MAX, "the members were not idle within {READY_WAIT_MAX:?}");
+        }
+    }
+
     /// User and system time of all members.
     pub fn cpu_seconds(&self) -> anyhow::Result<f64> {
         Ok(self.cpu_seconds_of_each()?.iter().sum())
