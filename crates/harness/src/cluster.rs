@@ -196,7 +196,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Ends a member with a signal, and waits until it has exited.
+    /// Ends a member with a signal, and waits until it has exited. Fails if it does not run, or
+    /// still runs after [`READY_WAIT_MAX`].
     pub fn stop(&mut self, index: usize, signal: Signal) -> anyhow::Result<()> {
         let (member, began) = (&mut self.members[index], Instant::now());
         member.process.as_ref().context("only a running member can be stopped")?.signal(signal)?;

@@ -181,8 +181,8 @@ pub struct Member {
 }
 
 impl Member {
-    /// Its standard output and standard error.
-    /// Both of its outputs. Each has a thread of its own, so their lines can overtake each other.
+    /// Its standard output and standard error. Each has a thread of its own, so their lines can
+    /// overtake each other.
     pub fn log(&self) -> String {
         fs::read_to_string(&self.log).expect("its log")
     }
