@@ -136,7 +136,8 @@ fn a_flood_of_silent_connections_keeps_no_peer_out() {
     let mut flood: Vec<TcpStream> = (0..50).map(|_| connect(node.address)).collect();
     let (_peer, answer) = greet(node.address, &hello());
     assert!(answer.verdict.is_ok());
-    assert_eq!(node.transport.counts().accept.evicted, 50 + 1 - 8);
+    // The peer can have its answer before the connection that made room for it is counted.
+    until("all but 8 to be evicted", || (node.transport.counts().accept.evicted == 50 + 1 - 8).then_some(()));
     until_closed(flood.remove(0));
 }
 
