@@ -10,6 +10,7 @@ mod generator;
 mod history;
 mod released;
 mod rng;
+mod supply;
 pub mod value;
 mod workload;
 
@@ -17,4 +18,5 @@ pub use convert::Call;
 pub use generator::{Generator, Keys};
 pub use history::History;
 pub use rng::Rng;
+pub use supply::Values;
 pub use workload::{Client, Distribution, Load, Workload};

@@ -9,6 +9,7 @@ use crate::convert::{self, Call};
 use crate::generator::{Generator, Keys};
 use crate::history::History;
 use crate::rng::Rng;
+use crate::supply::Values;
 
 /// Leases live longer than any run, so that none expires during it.
 const LEASE_SECONDS: i64 = 3_600;
@@ -58,7 +59,8 @@ pub struct Load {
     pub distribution: Distribution,
     /// The share of reads in a mix, in percent.
     pub reads_percent: u64,
-    /// The value of unrecorded puts. Recorded values are unique, and have the same size.
+    /// The value of unrecorded puts, unless a client has [others](Client::with_values). Recorded
+    /// values are unique, and have the same size.
     pub value: Bytes,
     /// The number of clients.
     pub clients: u64,
@@ -72,6 +74,7 @@ pub struct Client {
     load: Load,
     number: u64,
     generator: Generator,
+    values: Values,
     turn: u64,
     /// The request in flight, if its answer matters.
     pending: Option<Request>,
@@ -84,7 +87,14 @@ impl Client {
     /// Creates the client with this number, which is below [`Load::clients`].
     pub fn new(number: u64, load: Load) -> Self {
         let generator = Generator::new(number, Rng::new(0, number), load.keys.clone(), load.value.len());
-        Self { load, number, generator, turn: number, pending: None, is_granting: false, lease: None }
+        let values = Values::same(load.value.clone());
+        Self { load, number, generator, values, turn: number, pending: None, is_granting: false, lease: None }
+    }
+
+    /// Takes the values of unrecorded puts from `values`.
+    #[must_use]
+    pub fn with_values(self, values: Values) -> Self {
+        Self { values, ..self }
     }
 
     /// The history that this client has recorded.
@@ -95,7 +105,7 @@ impl Client {
     /// The next request. [`Client::complete`] takes its response.
     pub fn next_call(&mut self) -> Call {
         let number = self.choose();
-        let Load { workload, ref keys, reads_percent, ref value, clients, ref history, .. } = self.load;
+        let Load { workload, ref keys, reads_percent, clients, ref history, .. } = self.load;
         let generator = &mut self.generator;
         let is_get = matches!(workload, Workload::Get | Workload::GetSerializable)
             || workload == Workload::Mixed && generator.rng.percent(reads_percent);
@@ -109,7 +119,9 @@ impl Client {
                 generator.swap(&keys.key(number), value)
             }
             // Each client swaps its own keys, so that only keys of an earlier run make a swap fail.
-            Workload::Cas => generator.swap(&keys.key(number - number % clients + self.number), value),
+            Workload::Cas => {
+                generator.swap(&keys.key(number - number % clients + self.number), self.values.take())
+            }
             _ if history.is_some() && is_get => Request::get(keys.key(number)),
             _ if history.is_some() => generator.put(&keys.key(number)),
             // Unrecorded puts and gets skip the model and their responses, which saves CPU time.
@@ -120,7 +132,7 @@ impl Client {
                     ..Default::default()
                 });
             }
-            _ => return Call::put(keys.key(number), value.clone()),
+            _ => return Call::put(keys.key(number), self.values.take()),
         };
         self.load.history.iter_mut().for_each(|history| history.invoke(self.number, &request));
         match Call::of(self.pending.insert(request)) {

@@ -9,7 +9,7 @@ use synod_api::etcdserverpb::{CompactionRequest, DefragmentRequest, RangeRequest
 use synod_check::specification::key_value::{Request, Span};
 use synod_harness::{Cluster, Program, Signal};
 use synod_load::convert::range;
-use synod_load::{Call, Keys};
+use synod_load::{Call, Keys, Values};
 use tokio::task::JoinSet;
 use tonic::{Code, Status};
 
@@ -74,12 +74,13 @@ pub async fn measure(program: &Program, generator: &Path, table: &mut Table) -> 
 
 /// Writes the keys, and returns how many seconds it took.
 pub async fn load(server: &Server, keys: &Keys) -> anyhow::Result<f64> {
+    let values = Values::letters(VALUE_BYTES);
     let (began, mut clients) = (Instant::now(), JoinSet::new());
     for client in 0..LOAD_IN_FLIGHT {
-        let (service, keys) = (server.connect().await?.service, keys.clone());
+        let (service, keys, values) = (server.connect().await?.service, keys.clone(), values.clone());
         clients.spawn(async move {
             for first in (client * LOAD_PUTS..keys.count).step_by((LOAD_IN_FLIGHT * LOAD_PUTS) as usize) {
-                let put = |number| Request::put(keys.key(number), [b'v'; VALUE_BYTES]);
+                let put = |number| Request::put(keys.key(number), values.take());
                 let success = (first..keys.count.min(first + LOAD_PUTS)).map(put).collect();
                 let request = Request::Txn { compares: Vec::new(), success, failure: Vec::new() };
                 Call::of(&request).send(service.clone()).await?;

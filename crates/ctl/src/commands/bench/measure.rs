@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use synod_client::{self as client, Dialer, Options};
-use synod_load::{Call, Client, Load, Workload};
+use synod_load::{Call, Client, Load, Values, Workload};
 use synod_process::Failure;
 use synod_process::progress::show_while;
 use tokio::task::JoinSet;
@@ -32,7 +32,8 @@ pub struct Sending {
     pub is_round_robin: bool,
 }
 
-/// Connects and measures.
+/// Connects and measures. Unrecorded values have the length of `load.value`, but are random letters,
+/// so that compression does not flatter a store.
 pub async fn measure(options: &Options, load: &Load, sending: &Sending) -> Result<Measurement, Failure> {
     let by_default = if load.clients <= 64 { 9 } else { 18 };
     let count = load.clients.min(sending.connections.unwrap_or(by_default).into()) as usize;
@@ -45,8 +46,12 @@ pub async fn measure(options: &Options, load: &Load, sending: &Sending) -> Resul
             callers.push(Caller::dial(&dialer, number).await?);
         }
     }
+    let values = Values::letters(load.value.len());
     let clients = |first: usize, step| -> Vec<Client> {
-        (first as u64..load.clients).step_by(step).map(|number| Client::new(number, load.clone())).collect()
+        (first as u64..load.clients)
+            .step_by(step)
+            .map(|number| Client::new(number, load.clone()).with_values(values.clone()))
+            .collect()
     };
     let (plan, cpu_before) = (Plan::new(sending.time, sending.rate), own_cpu());
     let running = async {
@@ -80,9 +85,10 @@ pub async fn measure(options: &Options, load: &Load, sending: &Sending) -> Resul
     Ok(measurement)
 }
 
-/// Writes all keys once.
+/// Writes all keys once, with values like those of [`measure`].
 pub async fn fill(options: &Options, load: &Load) -> Result<(), Failure> {
     let (dialer, count) = (Dialer::new(options)?, load.keys.count.min(FILL_CONNECTIONS));
+    let values = Values::letters(load.value.len());
     let fill_part = async |first: u64| {
         let mut caller = Caller::dial(&dialer, first as usize).await?;
         let mut numbers = (first..load.keys.count).step_by(count as usize);
@@ -92,7 +98,7 @@ pub async fn fill(options: &Options, load: &Load) -> Result<(), Failure> {
                 && caller.connection.http().may_open()
                 && let Some(number) = numbers.next()
             {
-                caller.send(&Call::put(load.keys.key(number), load.value.clone()));
+                caller.send(&Call::put(load.keys.key(number), values.take()));
                 in_flight += 1;
             }
             if in_flight == 0 {

@@ -67,7 +67,7 @@ pub struct Arguments {
     /// endpoints then get equal shares
     #[arg(long, conflicts_with_all = ["history", "client"])]
     round_robin: bool,
-    /// Size of each value, in bytes. Values are random letters
+    /// Size of each value, in bytes. Values are random letters, except with --history
     #[arg(long, default_value_t = 256, value_parser = clap::value_parser!(u32).range(0..=1_000_000))]
     value_bytes: u32,
     /// Number of different keys
@@ -131,14 +131,12 @@ impl Arguments {
             }
             history = Some(History::new(revision));
         }
-        // Random letters, which a store cannot compress with LZ4.
-        let mut letters = synod_load::Rng::new(0, 0);
         Ok(Load {
             workload: self.workload,
             keys: Keys { prefix, count: self.keys.into(), per_range: self.list_keys.into() },
             distribution: self.distribution,
             reads_percent: self.reads.into(),
-            value: (0..self.value_bytes).map(|_| b'a' + letters.below(26) as u8).collect(),
+            value: vec![b'v'; self.value_bytes as usize].into(),
             clients: self.in_flight.into(),
             history,
         })

@@ -9,7 +9,7 @@ use synod_api::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
 use synod_check::specification::key_value::Span;
 use synod_client::{ClientConnection, Dialer, PreciseSleep};
 use synod_grpc::{Event, Messages, StreamId};
-use synod_load::{Call, Load, convert};
+use synod_load::{Call, Load, Values, convert};
 use synod_process::Failure;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
@@ -54,6 +54,7 @@ pub async fn measure(
     for _ in 0..load.clients {
         ready.recv().await;
     }
+    let rests = Values::letters(load.value.len().saturating_sub(TIME_DIGITS));
     // The writer's time begins when all watchers are ready.
     let (writing, mut puts) = (Plan::new(plan.until - plan.began, rate), 0);
     loop {
@@ -65,7 +66,7 @@ pub async fn measure(
             break;
         }
         let mut value = format!("{:0TIME_DIGITS$x}", plan.began.elapsed().as_nanos()).into_bytes();
-        value.resize(load.value.len().max(TIME_DIGITS), b'v');
+        value.extend_from_slice(&rests.take());
         writer.send(&Call::put(load.keys.key(0), value.into()));
         while writer.wait_for_ends().await? == 0 {}
         puts += 1;
