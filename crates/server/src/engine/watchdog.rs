@@ -14,8 +14,8 @@
 //! - The parts are in an order in which each may wait for those before it. So the first stalled
 //!   part is the cause. A disk may recover. If the cause is not a disk, it is a bug, and the member
 //!   stops after a while.
-//! - A store in which a read has found damage counts as stalled, because other members can answer
-//!   what this one cannot.
+//! - A store in which a read or a merge has found damage counts as stalled, because other members
+//!   can answer what this one cannot.
 //! - Only the time between checks counts. A machine that slept, or a process that was suspended, is
 //!   not stalled.
 
