@@ -21,6 +21,7 @@ pub mod founding;
 mod free_space;
 mod identity;
 pub mod lives;
+pub mod log_compression;
 mod log_directory;
 pub mod membership;
 mod new_member;

@@ -20,6 +20,7 @@ use synod_storage::wal::{Log, LogOptions};
 
 use crate::config::{MemberConfig, StartError};
 use crate::lives::LivesRecord;
+use crate::log_compression::Decompressor;
 use crate::membership::Membership;
 use crate::set_aside::set_diverged_aside;
 use crate::timed_kv::{Engine, TimedKv};
@@ -142,12 +143,11 @@ fn open_log(
              later part of the log is set aside; delete it when you no longer need it"
         );
     }
-    let mut saved = Vec::new();
+    let (mut saved, mut decompressor) = (Vec::new(), Decompressor::default());
     for record in recovered {
         let (number, bytes) = record?;
-        saved.push(
-            padding::unpad(bytes).and_then(Write::decode).ok_or(StartError::Record { record: number.0 })?,
-        );
+        let write = padding::unpad(bytes).and_then(|record| decompressor.decompress(record));
+        saved.push(write.and_then(Write::decode).ok_or(StartError::Record { record: number.0 })?);
     }
     Ok((id, log, saved))
 }

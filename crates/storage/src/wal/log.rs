@@ -301,6 +301,13 @@ impl Log {
         self.segments.front().map_or(self.next, |segment| segment.first)
     }
 
+    /// The number of the first record of the active segment. The records of a segment are removed
+    /// together.
+    #[must_use]
+    pub fn segment_start(&self) -> RecordNumber {
+        self.active().first
+    }
+
     /// The number of the next record.
     #[must_use]
     pub fn next_number(&self) -> RecordNumber {

@@ -129,7 +129,8 @@ fn it_ends_though_its_disk_hangs() {
     // The segment after the next one of its log is a pipe that is never read.
     wait_until(|| machine.path("a.etcd/member/wal/0000000000000002.wal").exists());
     machine.ok("mkfifo a.etcd/member/wal/preparing.tmp");
-    fs::write(machine.path("value"), vec![b'v'; 1 << 20]).expect("a file");
+    // The log would compress equal bytes, and take longer to fill.
+    machine.ok("head -c 1000000 /dev/urandom >value");
     let is_stalled = || member.log().contains("a write to the log has not completed");
     for _ in (0..100).take_while(|_| !is_stalled()) {
         let mut put = machine.start("exec synod put k <value");

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use synod_datadir::log_compression::Compressor;
 use synod_datadir::{padding, records_of};
 use synod_machine::Ticket;
 use synod_storage::wal::format::frame_bytes;
@@ -26,8 +27,10 @@ pub struct Disk {
     log: Log,
     shared: Arc<Shared>,
     settle_at: Option<Instant>,
-    /// Whether records may be padded, because no older version opens the store any more.
-    may_pad: bool,
+    /// Whether records may be compressed and padded, because no older version opens the store any
+    /// more.
+    has_new_format: bool,
+    compressor: Compressor,
     /// Once set, nothing more is written.
     failure: Option<LogError>,
 }
@@ -39,7 +42,14 @@ pub fn is_quick(writes: &[Bytes]) -> bool {
 
 impl Disk {
     pub fn new(log: Log, shared: Arc<Shared>) -> Disk {
-        Disk { log, shared, settle_at: None, may_pad: false, failure: None }
+        Disk {
+            log,
+            shared,
+            settle_at: None,
+            has_new_format: false,
+            compressor: Compressor::default(),
+            failure: None,
+        }
     }
 
     fn write(&mut self, works: &mut VecDeque<DiskWork>) -> Result<(), LogError> {
@@ -47,14 +57,17 @@ impl Disk {
         let mut last = None;
         let mut appended = 0;
         let woke = Instant::now();
-        self.may_pad = self.may_pad || self.shared.store.views.separates_values();
+        self.has_new_format = self.has_new_format || self.shared.store.views.separates_values();
         while let Some(work) = works.pop_front() {
             match work {
                 DiskWork::Append { first, mut writes } => {
                     assert_eq!(self.log.next_number().0, first.0, "a ticket is its record's number");
+                    if self.has_new_format {
+                        self.compressor.compress(&self.log, &mut writes);
+                    }
                     let bytes: usize = writes.iter().map(|write| frame_bytes(write.len())).sum();
                     self.shared.metrics.wal_write_bytes.inc_by(signed(bytes as u64));
-                    if self.may_pad && works.is_empty() {
+                    if self.has_new_format && works.is_empty() {
                         padding::pad(&self.log, appended, &mut writes);
                     }
                     appended += bytes;

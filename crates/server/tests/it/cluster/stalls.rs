@@ -5,15 +5,18 @@ use std::path::PathBuf;
 
 use rustix::fs::{CWD, FileType, Mode, OFlags, mknodat, open};
 use synod_server::member_api::MemberApi as _;
-use synod_server::proto::etcdserverpb::WatchCreateRequest;
+use synod_server::proto::etcdserverpb::{PutRequest, WatchCreateRequest};
 use synod_server::proto::health::health_check_response::ServingStatus;
 use synod_server::proto::health::{HealthCheckRequest, health_client::HealthClient};
 use tonic::Code;
 
+use super::shards::noise;
 use super::support::*;
 
-/// A few dozen of these values fill the segments that are prepared.
-const VALUE_BYTES: usize = 1 << 20;
+/// A few dozen of these puts fill the segments that are prepared.
+fn large_put() -> PutRequest {
+    PutRequest { value: noise(1, 1 << 20), ..put("large", "") }
+}
 
 /// Blocks the preparation of segments until it is dropped.
 struct Hang(PathBuf);
@@ -46,12 +49,12 @@ async fn a_leader_whose_disk_hangs_says_so_and_another_leads() {
     assert!(cluster.fetch(hung, "/livez").await.contains("200 OK"));
     // Dropped first, since a member that hangs cannot be stopped.
     let hang = Hang::of(&cluster, hung).await;
-    let large = "v".repeat(VALUE_BYTES);
+    let large = large_put();
     let other = (hung + 1) % 3;
     let mut kv = cluster.kv(other).await;
     wait_for("another leader", async || {
         // Some puts fail while the leader changes.
-        let _ = soon(kv.put(put("large", &large))).await;
+        let _ = soon(kv.put(large.clone())).await;
         let leader = cluster.running(other).handle().position().leader?;
         // A busy machine may have brought about another leader earlier.
         let is_reported =
@@ -85,9 +88,9 @@ async fn a_follower_whose_disk_hangs_ends_its_watches_and_does_not_serve() {
     let mut next_state = async || soon(states.message()).await.unwrap().unwrap().status();
     assert_eq!(next_state().await, ServingStatus::Serving);
     let hang = Hang::of(&cluster, hung).await;
-    let (large, mut kv) = ("v".repeat(VALUE_BYTES), cluster.kv((hung + 1) % 3).await);
+    let (large, mut kv) = (large_put(), cluster.kv((hung + 1) % 3).await);
     wait_until("the disk to hang", async || {
-        let _ = soon(kv.put(put("large", &large))).await;
+        let _ = soon(kv.put(large.clone())).await;
         cluster.fetch(hung, "/livez").await.contains("503 ")
     })
     .await;

@@ -28,6 +28,28 @@ async fn a_store_whose_changes_are_all_in_the_log_is_not_new() {
     has_format(&running, 3).await;
 }
 
+// Guarantee (store): The log is compressed only with format 4, which earlier versions refuse.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_log_is_compressed_with_the_newest_format_and_is_read_after_a_crash() {
+    for (format, number) in [(StoreFormat::Kept, 3), (StoreFormat::Automatic, 4)] {
+        let free = Cluster::down(1);
+        let (running, channel) = start_as(&free.config(0), format).await;
+        has_format(&running, number).await;
+        let object = |key: usize| format!("object {key} ").repeat(500);
+        for key in 0..20 {
+            ok(Kv::new(channel.clone()).put(put(&key.to_string(), &object(key)))).await;
+        }
+        let written = figure_in(&running.metrics().expose(), "etcd_disk_wal_write_bytes_total");
+        assert_eq!(written < 20.0 * 4_500.0, number == 4, "{written} bytes with format {number}");
+        drop(running);
+        let (_running, channel) = start_as(&free.config(0), format).await;
+        for key in 0..20 {
+            let found = value(&mut Kv::new(channel.clone()), &key.to_string()).await;
+            assert_eq!(found.as_deref(), Some(object(key).as_bytes()));
+        }
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_metric_shows_that_values_cannot_be_moved_until_they_can() {
     let free = Cluster::down(1);

@@ -1,0 +1,324 @@
+//! Compresses the large writes of the log with LZ4.
+//!
+//! Kubernetes' objects resemble each other much more than their parts do. So the writes of a
+//! segment form one *stream*, an LZ4 frame with linked blocks, in which a write may refer to the
+//! 64 KiB before it. That costs a reader nothing, because the log is only read in order. A stream
+//! ends with its segment, because segments are removed as a whole. Writes that are not compressed
+//! stand between those of the stream, and are no part of it.
+//!
+//! Versions before 0.1.3 refuse a compressed record, so only a member whose store they refuse too
+//! writes one.
+//!
+//! ```text
+//! first record of a stream = fe · frame header · blocks
+//! later record             = fd · blocks
+//! ```
+
+use std::io::{BufRead as _, Cursor, Write as _};
+
+use bytes::{Buf as _, Bytes};
+use lz4_flex::frame::{BlockMode, BlockSize, FrameDecoder, FrameEncoder, FrameInfo};
+use synod_storage::wal::format::{RECORD_BYTES_MAX, frame_bytes};
+use synod_storage::wal::{Log, RecordNumber};
+
+/// No write begins with a tag, because its first byte is its version.
+const FIRST_TAG: u8 = 0xfe;
+const LATER_TAG: u8 = 0xfd;
+/// A shorter write seldom adds a block to its sync.
+const WRITE_BYTES_MIN: usize = 1 << 10;
+/// Compression is judged after at least this many bytes, since the first object of a kind gains
+/// little.
+const SAMPLE_BYTES_MIN: usize = 64 << 10;
+/// It pays if it saves at least this fraction of them.
+const SAVED_FRACTION_MIN: usize = 4;
+/// Otherwise this multiple of them is not compressed. So encrypted values cost little time.
+const PAUSE_FACTOR: usize = 16;
+/// When the stream has saved this multiple of its segment's size, the rest of the segment is not
+/// compressed. A start holds all writes of the log in memory, and a segment of zeros would otherwise
+/// have gigabytes of them.
+const SAVED_SEGMENTS_MAX: usize = 2;
+
+/// Compresses the writes of one log, in their order.
+#[derive(Default)]
+pub struct Compressor {
+    /// The first record of the stream's segment.
+    segment: Option<RecordNumber>,
+    stream: Option<FrameEncoder<Vec<u8>>>,
+    /// The bytes that the stream has saved.
+    saved_bytes: usize,
+    /// For writes below the size of a sample, and for the others. With only one, a single archive
+    /// would stop the compression of thousands of objects.
+    samplers: [Sampler; 2],
+}
+
+impl Compressor {
+    /// Replaces large `writes` by compressed records. The caller must append all of them next, since
+    /// later records refer to them.
+    pub fn compress(&mut self, log: &Log, writes: &mut [Bytes]) {
+        let segment = Some(log.segment_start());
+        if self.segment != segment {
+            (self.segment, self.stream, self.saved_bytes) = (segment, None, 0);
+        }
+        let bytes_max = writes.iter().map(|write| frame_bytes(record_bytes_max(write.len()))).sum();
+        if log.room_in_block(bytes_max).is_none() {
+            // Some of them may go to the next segment.
+            return;
+        }
+        let saved_bytes_max = SAVED_SEGMENTS_MAX * log.options().segment_bytes;
+        for write in writes.iter_mut().filter(|write| write.len() >= WRITE_BYTES_MIN) {
+            let size = usize::from(write.len() >= SAMPLE_BYTES_MIN);
+            if self.saved_bytes < saved_bytes_max && self.samplers[size].admits(write.len()) {
+                let record = self.record_of(write);
+                let saved_bytes = write.len().saturating_sub(record.len());
+                self.saved_bytes += saved_bytes;
+                self.samplers[size].count(write.len(), saved_bytes);
+                *write = record;
+            }
+        }
+    }
+
+    /// Adds a write to the stream.
+    fn record_of(&mut self, write: &[u8]) -> Bytes {
+        let bytes_max = record_bytes_max(write.len());
+        let mut record = Vec::with_capacity(bytes_max);
+        record.push(if self.stream.is_some() { LATER_TAG } else { FIRST_TAG });
+        let stream = self.stream.get_or_insert_with(|| {
+            let frame = FrameInfo::new().block_mode(BlockMode::Linked).block_size(BlockSize::Max64KB);
+            FrameEncoder::with_frame_info(frame, Vec::new())
+        });
+        *stream.get_mut() = record;
+        stream.write_all(write).and_then(|()| stream.flush()).expect("a vector takes all bytes");
+        let record = std::mem::take(stream.get_mut());
+        assert!(record.len() <= bytes_max, "expected at most {bytes_max} bytes, found {}", record.len());
+        record.into()
+    }
+}
+
+/// LZ4 stores a block as it is if it does not shrink, so a record grows only by its headers.
+fn record_bytes_max(write_bytes: usize) -> usize {
+    write_bytes + write_bytes / 1024 + 32
+}
+
+/// Pauses compression while it does not pay.
+#[derive(Default)]
+struct Sampler {
+    /// The bytes that were compressed since the last sample ended.
+    bytes: usize,
+    saved_bytes: usize,
+    /// The bytes that are left as they are before the next sample.
+    pause_bytes: usize,
+}
+
+impl Sampler {
+    /// Whether to compress a write of this length. If not, it shortens the pause.
+    fn admits(&mut self, bytes: usize) -> bool {
+        let is_paused = self.pause_bytes > 0;
+        self.pause_bytes = self.pause_bytes.saturating_sub(bytes);
+        !is_paused
+    }
+
+    /// Counts a compressed write.
+    fn count(&mut self, bytes: usize, saved_bytes: usize) {
+        self.bytes += bytes;
+        self.saved_bytes += saved_bytes;
+        if self.bytes >= SAMPLE_BYTES_MIN {
+            let has_paid = self.saved_bytes >= self.bytes / SAVED_FRACTION_MIN;
+            let pause_bytes = if has_paid { 0 } else { PAUSE_FACTOR * self.bytes };
+            *self = Sampler { pause_bytes, ..Sampler::default() };
+        }
+    }
+}
+
+/// Reads the records of one log, in their order.
+#[derive(Default)]
+pub(crate) struct Decompressor {
+    stream: Option<FrameDecoder<Cursor<Bytes>>>,
+}
+
+impl Decompressor {
+    /// The write in the next record, which may be compressed. `None` if the record is malformed.
+    pub fn decompress(&mut self, record: Bytes) -> Option<Bytes> {
+        match record.first() {
+            Some(&FIRST_TAG) => self.stream = Some(FrameDecoder::new(Cursor::default())),
+            Some(&LATER_TAG) => {}
+            _ => return Some(record),
+        }
+        let stream = self.stream.as_mut()?;
+        *stream.get_mut() = Cursor::new(record.slice(1..));
+        let mut write = Vec::new();
+        while write.is_empty() || stream.get_ref().has_remaining() {
+            let block = stream.fill_buf().ok()?;
+            let bytes = block.len();
+            if bytes == 0 || write.len() + bytes > RECORD_BYTES_MAX {
+                return None;
+            }
+            write.extend_from_slice(block);
+            stream.consume(bytes);
+        }
+        Some(write.into_boxed_slice().into())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use synod_storage::wal::LogOptions;
+    use tempfile::TempDir;
+
+    use super::*;
+    use crate::padding;
+
+    const SEGMENT_BYTES: usize = 1 << 20;
+
+    fn options() -> LogOptions {
+        LogOptions { segment_bytes: SEGMENT_BYTES, background: false, ..LogOptions::default() }
+    }
+
+    /// A log that is written as a member writes it.
+    struct Writer {
+        log: Log,
+        compressor: Compressor,
+        writes: Vec<Bytes>,
+        directory: TempDir,
+    }
+
+    impl Writer {
+        fn new() -> Writer {
+            let directory = tempfile::tempdir().unwrap();
+            let (log, _) = Log::open(directory.path(), options()).unwrap();
+            Writer { log, compressor: Compressor::default(), writes: Vec::new(), directory }
+        }
+
+        /// Returns the records, without their padding.
+        fn append(&mut self, mut writes: Vec<Bytes>) -> Vec<Bytes> {
+            self.writes.extend(writes.clone());
+            self.compressor.compress(&self.log, &mut writes);
+            let records = writes.clone();
+            padding::pad(&self.log, 0, &mut writes);
+            self.log.append(&writes).unwrap();
+            records
+        }
+
+        /// Opens the log again, and compares its records with the writes. Returns the first one.
+        fn read_back(self) -> RecordNumber {
+            self.log.close().unwrap();
+            let (_, recovered) = Log::open(self.directory.path(), options()).unwrap();
+            let first = recovered.first();
+            assert_eq!(recovered.next_number().0 - 1, self.writes.len() as u64);
+            let mut decompressor = Decompressor::default();
+            for (number, record) in recovered.map(Result::unwrap) {
+                let write = decompressor.decompress(padding::unpad(record).unwrap());
+                assert!(write.as_ref() == Some(&self.writes[number.0 as usize - 1]), "{number:?} differs");
+            }
+            first
+        }
+    }
+
+    /// A write whose bytes do not repeat.
+    fn noise(seed: u64, length: usize) -> Vec<u8> {
+        let mut state = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
+        let mut next = || {
+            state ^= state << 13;
+            state ^= state >> 7;
+            state ^= state << 17;
+            (state >> 32) as u8
+        };
+        (0..length).map(|at| if at == 0 { 1 } else { next() }).collect()
+    }
+
+    /// A write that shares three quarters with all others of its kind, and nothing with itself.
+    fn object(kind: u64, seed: u64, length: usize) -> Bytes {
+        [noise(kind, length - length / 4), noise(seed, length / 4)].concat().into()
+    }
+
+    fn bytes_of(records: &[Bytes]) -> usize {
+        records.iter().map(Bytes::len).sum()
+    }
+
+    // Guarantee (store): Large writes that resemble each other take less room in the log.
+    #[test]
+    fn similar_writes_shrink_though_each_alone_does_not() {
+        let mut writer = Writer::new();
+        let records: Vec<Bytes> =
+            (0..1000).flat_map(|seed| writer.append(vec![object(1, 100 + seed, 4000)])).collect();
+        assert!(bytes_of(&records) < bytes_of(&writer.writes) / 3, "{} bytes", bytes_of(&records));
+        writer.read_back();
+    }
+
+    #[test]
+    fn one_byte_in_seventeen_is_tried_while_nothing_shrinks() {
+        let mut writer = Writer::new();
+        let records: Vec<Bytes> =
+            (0..3 * 17 * 32).flat_map(|seed| writer.append(vec![noise(seed, 2048).into()])).collect();
+        assert_eq!(records.iter().filter(|record| record.len() != 2048).count(), 3 * 32);
+        writer.read_back();
+    }
+
+    #[test]
+    fn a_large_write_that_does_not_shrink_does_not_pause_the_small_ones() {
+        let mut writer = Writer::new();
+        let records = writer.append(vec![noise(1, 200_000).into(), vec![1; 2000].into()]);
+        assert!(records[1].len() < 100, "{} bytes", records[1].len());
+        writer.read_back();
+    }
+
+    // Guarantee (store): A segment of the log holds at most a few times its size in writes.
+    #[test]
+    fn a_segment_of_equal_bytes_is_bounded() {
+        let mut writer = Writer::new();
+        while writer.log.segments() == 1 {
+            writer.append(vec![vec![1; 50_000].into()]);
+            let bytes = bytes_of(&writer.writes);
+            assert!(bytes <= 3 * SEGMENT_BYTES + 100_000, "a segment holds {bytes} bytes");
+        }
+        writer.read_back();
+    }
+
+    // Guarantee (store): A compressed write can be read whichever segments are removed before it.
+    #[test]
+    fn each_segment_can_be_read_without_those_before_it() {
+        for seed in 0..6 {
+            let mut writer = Writer::new();
+            let mut draws = noise(seed, 100_000).into_iter().map(usize::from);
+            let mut draw = || draws.next().unwrap();
+            while writer.log.segments() < 4 {
+                let writes = (0..=draw() % 3).map(|_| {
+                    let length = 1 + draw() * [1, 8, 40, 40, 40, 40, 40, 600][draw() % 8];
+                    let text = noise(draw() as u64 % 2, 500).into_iter().cycle().take(length);
+                    text.chain(noise(1000 + 256 * draw() as u64 + draw() as u64, length)).collect()
+                });
+                writer.append(writes.collect());
+                // Otherwise the last writes of a segment would not be compressed anyway.
+                assert!(writer.compressor.saved_bytes < SAVED_SEGMENTS_MAX * SEGMENT_BYTES);
+            }
+            let forgotten = RecordNumber(writer.log.next_number().0 * (seed % 3 + 2) / 5);
+            writer.log.forget(forgotten).unwrap();
+            assert!(writer.read_back() > RecordNumber::FIRST, "no segment was removed");
+        }
+    }
+
+    #[test]
+    fn a_record_without_its_stream_or_with_a_partial_block_is_refused() {
+        let mut writer = Writer::new();
+        let records = writer.append(vec![vec![1; 2000].into(); 2]);
+        let decompress = |record: &[u8]| Decompressor::default().decompress(Bytes::copy_from_slice(record));
+        assert_eq!(decompress(&records[0]), Some(writer.writes[0].clone()));
+        assert_eq!(decompress(&records[1]), None);
+        assert_eq!(decompress(&[&records[0][..], &[0]].concat()), None);
+        for length in 1..records[0].len() {
+            assert_eq!(decompress(&records[0][..length]), None, "{length} bytes");
+        }
+    }
+
+    #[test]
+    fn a_damaged_record_causes_no_panic() {
+        let write = [noise(1, 200), noise(1, 200), vec![1; 900]].concat();
+        let record = Compressor::default().record_of(&write);
+        let mut refused = 0;
+        for (at, flipped) in (0..record.len()).flat_map(|at| [1, 0x10, 0xff].map(|bits| (at, bits))) {
+            let mut damaged = record.to_vec();
+            damaged[at] ^= flipped;
+            refused += usize::from(Decompressor::default().decompress(damaged.into()).is_none());
+        }
+        assert!(refused > 30, "only {refused} were refused");
+    }
+}
