@@ -65,8 +65,15 @@ pub(super) fn write_blocks(file: &dyn File, bytes: &[u8], offset: u64) -> io::Re
 
 /// Reads up to `bytes_max` bytes from the beginning of the file.
 pub(super) fn read_start(file: &dyn File, bytes_max: usize) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    read_start_into(file, bytes_max, &mut bytes)?;
+    Ok(bytes)
+}
+
+/// Like [`read_start`], but replaces the content of `bytes`.
+pub(super) fn read_start_into(file: &dyn File, bytes_max: usize, bytes: &mut Vec<u8>) -> io::Result<()> {
     let size = file.size()?.min(bytes_max as u64) as usize;
-    let mut bytes = vec![0u8; size];
+    bytes.resize(size, 0);
     let mut done = 0;
     while done < size {
         match file.read_at(&mut bytes[done..], done as u64) {
@@ -77,7 +84,7 @@ pub(super) fn read_start(file: &dyn File, bytes_max: usize) -> io::Result<Vec<u8
         }
     }
     bytes.truncate(done);
-    Ok(bytes)
+    Ok(())
 }
 
 /// A directory of the operating system. It is locked while this value exists.

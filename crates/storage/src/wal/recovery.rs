@@ -3,9 +3,9 @@
 //!
 //! Opening reads the headers of all segments and the whole last segment, which has the end of the
 //! log. Earlier segments are read and verified one at a time while the caller iterates. So recovery
-//! holds one segment in memory, and reads each byte once.
+//! holds one segment and the records of the last in memory, and reads each byte once.
 
-use super::directory::{Directory, read_start};
+use super::directory::{Directory, read_start, read_start_into};
 use super::error::LogError;
 use super::extent::{EXTENT_NAME, Extent};
 use super::format::{
@@ -28,9 +28,13 @@ pub struct Recovered {
     directory: Arc<dyn Directory>,
     /// Segments that are not read yet, each with the first record number of the next one.
     waiting: VecDeque<(SegmentHeader, RecordNumber)>,
-    /// The last segment, read when the log was opened.
-    last: Option<LoadedSegment>,
-    current: Option<LoadedSegment>,
+    /// The records of the last segment, which was read when the log was opened.
+    last: VecDeque<(RecordNumber, Bytes)>,
+    /// The segment that was read last. All use it in turn, because touching new memory takes longer
+    /// than reading into it.
+    buffer: Vec<u8>,
+    /// The records in the buffer that are not returned yet.
+    current: Option<Records>,
     first: RecordNumber,
     next: RecordNumber,
     torn: Option<TornTail>,
@@ -47,12 +51,6 @@ pub struct TornTail {
     pub file: String,
     /// The end of the valid records, in bytes.
     pub offset: u64,
-}
-
-#[derive(Debug)]
-struct LoadedSegment {
-    bytes: Vec<u8>,
-    records: Records,
 }
 
 impl Recovered {
@@ -100,7 +98,8 @@ impl Recovered {
         let mut recovered = Recovered {
             directory,
             waiting,
-            last: None,
+            last: VecDeque::new(),
+            buffer: Vec::new(),
             current: None,
             first,
             next: first,
@@ -110,20 +109,19 @@ impl Recovered {
             _reading: reading,
         };
         let Some(header) = headers.last() else { return Ok((recovered, DATA_OFFSET)) };
-        let (segment, found) = load(&*recovered.directory, header, None)?;
+        let found = load(&*recovered.directory, header, None, &mut recovered.buffer)?;
         let file = segment_name(header.sequence);
         recovered.next = found.next;
         recovered.clean = found.closed;
         recovered.torn = found.torn.then_some(TornTail { file, offset: found.end as u64 });
-        recovered.last = Some(segment);
+        recovered.current = Some(Records::new(header, found.next));
+        recovered.last = std::iter::from_fn(|| recovered.next_in_buffer()).collect();
         Ok((recovered, found.end))
     }
 
-    fn load_next(&mut self) -> Result<Option<LoadedSegment>, LogError> {
-        match self.waiting.pop_front() {
-            Some((header, continues_at)) => Ok(Some(load(&*self.directory, &header, Some(continues_at))?.0)),
-            None => Ok(self.last.take()),
-        }
+    fn next_in_buffer(&mut self) -> Option<(RecordNumber, Bytes)> {
+        let (number, payload) = self.current.as_mut()?.next(&self.buffer)?;
+        Some((number, Bytes::copy_from_slice(payload)))
     }
 }
 
@@ -132,45 +130,45 @@ impl Iterator for Recovered {
 
     fn next(&mut self) -> Option<Self::Item> {
         loop {
-            if let Some(segment) = &mut self.current {
-                if let Some((number, payload)) = segment.records.next(&segment.bytes) {
-                    return Some(Ok((number, Bytes::copy_from_slice(payload))));
-                }
-                self.current = None;
+            if let Some(record) = self.next_in_buffer() {
+                return Some(Ok(record));
             }
-            match self.load_next() {
-                Ok(Some(segment)) => self.current = Some(segment),
-                Ok(None) => return None,
-                Err(error) => {
-                    self.waiting.clear();
-                    self.last = None;
-                    return Some(Err(error));
-                }
+            let Some((header, continues_at)) = self.waiting.pop_front() else {
+                return self.last.pop_front().map(Ok);
+            };
+            if let Err(error) = load(&*self.directory, &header, Some(continues_at), &mut self.buffer) {
+                self.waiting.clear();
+                self.last.clear();
+                return Some(Err(error));
             }
+            self.current = Some(Records::new(&header, continues_at));
         }
     }
 }
 
+/// Reads a segment into `bytes`, and verifies it.
 fn load(
     directory: &dyn Directory,
     header: &SegmentHeader,
     continues_at: Option<RecordNumber>,
-) -> Result<(LoadedSegment, Scan), LogError> {
+    bytes: &mut Vec<u8>,
+) -> Result<Scan, LogError> {
     let file = segment_name(header.sequence);
-    let bytes = directory
+    directory
         .open_to_read(&file)
-        .and_then(|opened| read_start(&*opened, SEGMENT_BYTES_MAX))
+        .and_then(|opened| read_start_into(&*opened, SEGMENT_BYTES_MAX, bytes))
         .map_err(LogError::io(format!("reading {file}")))?;
     if continues_at.is_none() && bytes.len() as u64 != header.segment_bytes {
         let reason =
             format!("the last segment has {} bytes instead of {}", bytes.len(), header.segment_bytes);
         return Err(LogError::Unusable { file, offset: bytes.len() as u64, reason });
     }
-    let found = scan(&bytes, header, continues_at).map_err(|Corruption { offset, record, evidence }| {
-        LogError::Corrupt { file, offset, record, evidence }
-    })?;
-    let records = Records::new(header, continues_at.unwrap_or(found.next));
-    Ok((LoadedSegment { bytes, records }, found))
+    scan(bytes, header, continues_at).map_err(|Corruption { offset, record, evidence }| LogError::Corrupt {
+        file,
+        offset,
+        record,
+        evidence,
+    })
 }
 
 /// The files in a log directory.
@@ -223,10 +221,12 @@ impl LogFiles {
         let Some(newest) = newest.filter(|header| header.log_id == extent.log_id) else { return };
         self.unused.extend(segments.extract_if(.., |sequence| *sequence < extent.first));
         // Only a segment that was not cut can be loaded as the last one.
-        let is_end = |(_, found): (_, Scan)| {
+        let is_end = |found: Scan| {
             if newest.sequence == extent.last { found.closed } else { segments.contains(&extent.last) }
         };
-        if segments.last() > Some(&extent.last) && load(directory, &newest, None).is_ok_and(is_end) {
+        if segments.last() > Some(&extent.last)
+            && load(directory, &newest, None, &mut Vec::new()).is_ok_and(is_end)
+        {
             self.later.extend(segments.extract_if(.., |sequence| *sequence > extent.last));
         }
     }
@@ -235,7 +235,7 @@ impl LogFiles {
     fn check_skipped(&self, directory: &dyn Directory, next: &SegmentHeader) -> Result<(), LogError> {
         let Some(skipped) = self.skipped else { return Ok(()) };
         let fits = match self.headers.last() {
-            Some(previous) => load(directory, previous, Some(next.first)).is_ok(),
+            Some(previous) => load(directory, previous, Some(next.first), &mut Vec::new()).is_ok(),
             None => next.first == RecordNumber::FIRST,
         };
         let reason = "its header is unreadable, but a later segment was written".into();
