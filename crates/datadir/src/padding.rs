@@ -19,13 +19,16 @@ const TAG: u8 = 0xff;
 const HEAD_BYTES: usize = 5;
 /// Beyond this, padding saves less than a sixth of the writes, and still makes the log longer.
 const SYNC_BYTES_MAX: usize = 2 * BLOCK_BYTES;
+/// The more of a block is padding, the less likely it is to save the next sync a block.
+const PADDING_BYTES_MAX: usize = BLOCK_BYTES / 4 * 3;
 
 /// Pads the last of the `writes` that are about to be appended and synced, if as many bytes again
 /// would not fit into its block. So padding at most doubles their size. `appended` is the number of
 /// bytes that were appended for the same sync before.
 pub fn pad(log: &Log, appended: usize, writes: &mut [Bytes]) {
     let bytes = writes.iter().map(|write| frame_bytes(write.len())).sum();
-    let room = log.room_in_block(bytes).filter(|room| (HEAD_BYTES..bytes).contains(room));
+    let room =
+        log.room_in_block(bytes).filter(|room| (HEAD_BYTES..bytes.min(PADDING_BYTES_MAX)).contains(room));
     let last = writes.last_mut().filter(|_| appended + bytes <= SYNC_BYTES_MAX);
     let (Some(room), Some(last)) = (room, last) else { return };
     let length = frame_bytes(last.len()) - FRAME_HEADER_BYTES + room;
@@ -79,11 +82,13 @@ mod tests {
     }
 
     #[test]
-    fn a_large_sync_is_not_padded() {
+    fn a_sync_that_is_large_or_has_hardly_begun_a_block_is_not_padded() {
         let directory = tempfile::tempdir().unwrap();
         let options = LogOptions { segment_bytes: 16 * BLOCK_BYTES, ..LogOptions::default() };
         let (log, _) = Log::open(directory.path(), options).unwrap();
-        for (appended, length, is_padded) in [(0, 3_000, true), (6_000, 3_000, false), (0, 9_000, false)] {
+        for (appended, length, is_padded) in
+            [(0, 3_000, true), (6_000, 3_000, false), (0, 9_000, false), (0, 4_200, false)]
+        {
             let mut writes = [Bytes::from(vec![1; length])];
             pad(&log, appended, &mut writes);
             assert_eq!(writes[0].len() > length, is_padded, "{length} bytes after {appended}");
