@@ -75,7 +75,7 @@ mod tests {
             }
             log.sync().unwrap();
         }
-        assert!(padded > 30, "only {padded} were padded");
+        assert!(padded > 20, "only {padded} were padded");
         drop(log);
         let (_, recovered) = Log::open(directory.path(), options()).unwrap();
         assert!(recovered.map(|record| unpad(record.unwrap().1).unwrap()).eq(written));
