@@ -34,8 +34,8 @@ const SAVED_FRACTION_MIN: usize = 4;
 /// Otherwise this multiple of them is not compressed. So encrypted values cost little time.
 const PAUSE_FACTOR: usize = 16;
 /// When the stream has saved this multiple of its segment's size, the rest of the segment is not
-/// compressed. A start holds all writes of the log in memory, and a segment of zeros would otherwise
-/// have gigabytes of them.
+/// compressed. A start holds all writes of the log in memory, and a segment of zeros would
+/// otherwise have gigabytes of them.
 const SAVED_SEGMENTS_MAX: usize = 2;
 
 /// Compresses the writes of one log, in their order.
@@ -52,14 +52,14 @@ pub struct Compressor {
 }
 
 impl Compressor {
-    /// Replaces large `writes` by compressed records. The caller must append all of them next, since
-    /// later records refer to them.
+    /// Replaces large `writes` by compressed records. The caller must append all of them next,
+    /// since later records refer to them.
     pub fn compress(&mut self, log: &Log, writes: &mut [Bytes]) {
         let segment = Some(log.segment_start());
         if self.segment != segment {
             (self.segment, self.stream, self.saved_bytes) = (segment, None, 0);
         }
-        let bytes_max = writes.iter().map(|write| frame_bytes(record_bytes_max(write.len()))).sum();
+        let bytes_max = writes.iter().map(|write| frame_bytes(compressed_bytes_max(write.len()))).sum();
         if log.room_in_block(bytes_max).is_none() {
             // Some of them may go to the next segment.
             return;
@@ -79,7 +79,7 @@ impl Compressor {
 
     /// Adds a write to the stream.
     fn record_of(&mut self, write: &[u8]) -> Bytes {
-        let bytes_max = record_bytes_max(write.len());
+        let bytes_max = compressed_bytes_max(write.len());
         let mut record = Vec::with_capacity(bytes_max);
         record.push(if self.stream.is_some() { LATER_TAG } else { FIRST_TAG });
         let stream = self.stream.get_or_insert_with(|| {
@@ -95,7 +95,7 @@ impl Compressor {
 }
 
 /// LZ4 stores a block as it is if it does not shrink, so a record grows only by its headers.
-fn record_bytes_max(write_bytes: usize) -> usize {
+fn compressed_bytes_max(write_bytes: usize) -> usize {
     write_bytes + write_bytes / 1024 + 32
 }
 

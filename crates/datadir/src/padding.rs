@@ -23,8 +23,8 @@ const SYNC_BYTES_MAX: usize = 2 * BLOCK_BYTES;
 const PADDING_BYTES_MAX: usize = BLOCK_BYTES / 4 * 3;
 
 /// Pads the last of the `writes` that are about to be appended and synced, if as many bytes again
-/// would not fit into its block. So padding at most doubles their size. `appended` is the number of
-/// bytes that were appended for the same sync before.
+/// would not fit into its block and over a quarter of the block is used. So padding at most doubles
+/// their size. `appended` is the number of bytes that were appended for the same sync before.
 pub fn pad(log: &Log, appended: usize, writes: &mut [Bytes]) {
     let bytes = writes.iter().map(|write| frame_bytes(write.len())).sum();
     let room =

@@ -21,7 +21,7 @@ pub struct Values {
 
 impl Values {
     /// The same value each time.
-    pub fn same(value: Bytes) -> Values {
+    pub(crate) fn same(value: Bytes) -> Values {
         Values { value_bytes: value.len(), pool: value, given_bytes: Arc::default() }
     }
 

@@ -111,8 +111,8 @@
 //!
 //! Encryption, more than one writer, and reading records while the log is written: the owner keeps
 //! in memory, or in the store, what it still needs. The owner may also compress its records, one
-//! segment at a time ([`Log::segment_start`]). Without direct writes, a log that is reopened after a
-//! failed sync *without a reboot* may read data from the page cache that the disk does not have.
+//! segment at a time ([`Log::segment_start`]). Without direct writes, a log that is reopened after
+//! a failed sync *without a reboot* may read data from the page cache that the disk does not have.
 //! After a failed sync, restart the machine or rely on the other replicas.
 
 pub mod exercise;

@@ -32,8 +32,8 @@ pub struct Sending {
     pub is_round_robin: bool,
 }
 
-/// Connects and measures. Unrecorded values have the length of `load.value`, but are random letters,
-/// so that compression does not flatter a store.
+/// Connects and measures. Unrecorded values have the length of `load.value`, but are random
+/// letters, so that compression does not flatter a store.
 pub async fn measure(options: &Options, load: &Load, sending: &Sending) -> Result<Measurement, Failure> {
     let by_default = if load.clients <= 64 { 9 } else { 18 };
     let count = load.clients.min(sending.connections.unwrap_or(by_default).into()) as usize;

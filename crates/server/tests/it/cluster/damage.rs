@@ -55,7 +55,7 @@ async fn a_single_member_with_damage_asks_for_no_restart_and_stays_ready() {
     }
 }
 
-// Guarantee (store): A member that has reported damage asks for no restart, though its probe meets it.
+// Guarantee (store): A member that has reported damage asks for no restart.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_that_cannot_read_its_first_key_is_alive_but_not_ready() {
     let mut cluster = Cluster::start(1).await;
