@@ -13,19 +13,41 @@ const ENTRY_BYTES: u64 = 128;
 #[derive(Clone, Debug, Default)]
 pub struct Memtable {
     spaces: [Tree<Option<Bytes>>; Space::COUNT],
+    bounds: [ValueBounds; Space::COUNT],
+}
+
+/// Upper bounds for the values of a space. They can save a scan.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ValueBounds {
+    pub bytes_max: usize,
+    pub first_byte_max: u8,
 }
 
 impl Memtable {
     /// Adds a batch's changes.
     pub fn apply(&mut self, batch: Batch) {
         for write in batch.into_writes() {
-            self.spaces[write.space as usize].insert(write.key, write.value);
+            self.set(write.space, write.key, write.value);
         }
     }
 
     /// Sets the value of a key.
     pub fn insert(&mut self, space: Space, key: Bytes, value: Bytes) {
-        self.spaces[space as usize].insert(key, Some(value));
+        self.set(space, key, Some(value));
+    }
+
+    fn set(&mut self, space: Space, key: Bytes, value: Option<Bytes>) {
+        if let Some(value @ [first, ..]) = value.as_deref() {
+            let bounds = &mut self.bounds[space as usize];
+            bounds.bytes_max = bounds.bytes_max.max(value.len());
+            bounds.first_byte_max = bounds.first_byte_max.max(*first);
+        }
+        self.spaces[space as usize].insert(key, value);
+    }
+
+    /// Bounds for the values of a space, including those that were replaced.
+    pub fn value_bounds(&self, space: Space) -> ValueBounds {
+        self.bounds[space as usize]
     }
 
     /// The change of a key, if there is one: a value, or `None` for a removal.

@@ -116,6 +116,11 @@ impl Separator<'_> {
         // neighbouring keys have the most similar values.
         let others = SEPARATED_SPACES.into_iter().filter(|space| *space != Space::Current);
         for space in [Space::Current].into_iter().chain(others) {
+            // With small values only, this scan would take a fifth of the flush.
+            let bounds = self.memtable.value_bounds(space);
+            if bounds.bytes_max < TAIL_BYTES_MIN && !needs_escape(&[bounds.first_byte_max]) {
+                continue;
+            }
             for (key, value) in self.memtable.changes(space, Span::ALL, Direction::Forward) {
                 let Some(value) = value else { continue };
                 if let Some(layout) = layout

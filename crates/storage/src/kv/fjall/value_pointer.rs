@@ -13,7 +13,8 @@ use bytes::{Buf as _, BufMut as _, Bytes};
 
 use super::{Head, KvError};
 
-const TAG: u8 = 0xff;
+/// The highest byte, so the highest first byte of some values shows whether any begins with it.
+const TAG: u8 = u8::MAX;
 const ESCAPED: u8 = 0;
 const SEPARATED: u8 = 1;
 const WITH_BASE: u8 = 2;

@@ -8,7 +8,7 @@ use std::{
 
 use bytes::Bytes;
 use synod_storage::{
-    kv::{FjallKv, FjallOptions, Job, KvError},
+    kv::{Batch, FjallKv, FjallOptions, Job, Kv as _, KvError, Reader as _, Space},
     mvcc::*,
 };
 
@@ -76,6 +76,27 @@ fn each_version_is_written_once_and_stays_out_of_the_tables() {
     store.engine().views().defragment().unwrap();
     let left = value_bytes(directory.path());
     assert!(left <= (KEYS + 1) * VALUE_BYTES, "{left} bytes are left");
+}
+
+#[test]
+fn a_short_value_that_looks_like_a_pointer_stays_a_value() {
+    let directory = quick_directory();
+    let mut engine = try_open(directory.path()).unwrap();
+    engine.views().separate_values().unwrap();
+    let values: [&[u8]; 4] = [b"\xff\x01pointer", b"\xff\x00escaped", b"\xff", b"plain"];
+    let mut batch = Batch::default();
+    for space in Space::ALL {
+        values.iter().for_each(|value| batch.push(space, (*value).into(), Some((*value).into())));
+    }
+    engine.write(batch).unwrap();
+    engine.persist().unwrap();
+    drop(engine);
+    let engine = try_open(directory.path()).unwrap();
+    for space in Space::ALL {
+        for value in values {
+            assert_eq!(engine.get(space, value).unwrap().as_deref(), Some(value), "{space:?}");
+        }
+    }
 }
 
 // Guarantee (store): Large values are compressed where that saves space.
