@@ -177,6 +177,8 @@ impl Supervisor {
                         continue;
                     }
                     self.check_livez(cluster, index).await?;
+                }
+                if cluster.members[index].process.is_some() {
                     let problem =
                         format!("has no fault, but takes no write for {HANG_MAX:?} and fails /livez");
                     ensure!(self.has_fault(index), cluster.members[index].error(problem));
@@ -228,14 +230,28 @@ impl Supervisor {
         self.check_livez(cluster, index).await
     }
 
-    /// Fails if a member does not report on `/livez` that it does not serve.
-    async fn check_livez(&self, cluster: &Cluster, index: usize) -> anyhow::Result<()> {
-        let member = &cluster.members[index];
-        match tokio::time::timeout(PROBE_MAX, probe(member.place.client, "/livez")).await {
-            Ok(Ok(status)) if status != 200 => Ok(()),
-            said => Err(member.error(format!(
-                "HANGS: for {HANG_MAX:?} it accepted no write and did not exit, and /livez gave {said:?}"
-            ))),
+    /// Fails unless a member reports on `/livez` that it does not serve, or exits.
+    async fn check_livez(&mut self, cluster: &mut Cluster, index: usize) -> anyhow::Result<()> {
+        let began = Instant::now();
+        let said =
+            tokio::time::timeout(PROBE_MAX, probe(cluster.members[index].place.client, "/livez")).await;
+        if matches!(said, Ok(Ok(status)) if status != 200) {
+            return Ok(());
+        }
+        // It may have failed during the last write or the probe, and it closes its port before it
+        // exits.
+        loop {
+            self.reap(cluster)?;
+            let member = &cluster.members[index];
+            if member.process.is_none() {
+                return Ok(());
+            }
+            if !matches!(said, Ok(Err(_))) || began.elapsed() > PROBE_MAX {
+                return Err(member.error(format!(
+                    "HANGS: for {HANG_MAX:?} it accepted no write and did not exit, and /livez gave {said:?}"
+                )));
+            }
+            tokio::time::sleep(POLL).await;
         }
     }
 
@@ -271,4 +287,29 @@ pub async fn probe(address: SocketAddr, path: &str) -> anyhow::Result<u16> {
     socket.read_to_string(&mut answer).await?;
     let status = answer.split(' ').nth(1).and_then(|status| status.parse().ok());
     status.with_context(|| format!("{path} was answered by {answer:?}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use synod_harness::{Program, ServerKind};
+
+    use super::*;
+
+    /// Judges a member with a full disk. A script stands in for it, so its port is closed.
+    async fn verdict_on(script: &str) -> anyhow::Result<()> {
+        let program = Program { kind: ServerKind::Synod, path: "member".into() };
+        let mut cluster = Cluster::temporary(&program, 1)?;
+        cluster.wrapper = ["sh", "-c", script].map(Into::into).into();
+        cluster.start(0)?;
+        let mut supervisor = Supervisor::new(Shared::new(cluster.endpoints()));
+        supervisor.allow_exit(0, Fault::FullForLong);
+        supervisor.check_livez(&mut cluster, 0).await
+    }
+
+    #[tokio::test]
+    async fn a_member_that_exits_just_before_the_probe_is_judged_by_its_reason() {
+        verdict_on("echo 'Error: No space left on device (os error 28)'; exit 1").await.unwrap();
+        let error = format!("{:#}", verdict_on("exit 1").await.unwrap_err());
+        assert!(error.contains("ended without naming the operating system's error"), "{error}");
+    }
 }
