@@ -86,3 +86,17 @@ pub enum MaintenanceFlaw {
     /// A member hashes its keys although it has compacted since the comparison began.
     HashIgnoresCompaction,
 }
+
+/// A known bug of a replica whose store is damaged. Tests switch one on and require the simulator
+/// to find it.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum DamageFlaw {
+    /// A member that knows of damage of its own answers no question of another.
+    DamagedMemberHelpsNobody,
+    /// Damage that the read of a snapshot meets counts as a failure of the engine.
+    SnapshotEndsMember,
+    /// A key that no member has supplied yet counts as absent, although there are other copies.
+    GapsAreEmpty,
+}

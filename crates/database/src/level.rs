@@ -66,8 +66,10 @@ impl Level {
     pub const TICKETS: Level = Level(10);
     /// The mode of the planner, and shards that are given up.
     pub const PLANNER: Level = Level(11);
+    /// The messages with which members repair each other's stores. No store has this level.
+    pub const REPAIR: Level = Level(12);
     /// The highest that this program reads.
-    pub const NEWEST: Level = Level::PLANNER;
+    pub const NEWEST: Level = Level::REPAIR;
 
     /// The level that a cluster has at least after an entry of this level.
     ///

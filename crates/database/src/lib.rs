@@ -50,6 +50,10 @@
 //! The node measures heartbeats, links and disks. From these it decides when to suspect its leader,
 //! when to hand over, and when to go round a bad link (see [`detector`]).
 //!
+//! # Damage
+//! A replica whose store is damaged fetches what it has lost from the others, and goes on
+//! meanwhile as far as it can (see [`replica::DamageReport`]).
+//!
 //! # Maintenance
 //! A driver steps a small machine beside the node, which decides about alarms, comparisons and the
 //! votes of founders, and asks it whether a change has room (see [`maintenance`]).
@@ -84,6 +88,7 @@ pub mod peers;
 pub mod query;
 mod quota;
 mod released;
+mod repair_message;
 pub mod replica;
 mod session;
 pub mod shard_map;
@@ -93,7 +98,7 @@ pub mod watch;
 
 pub use attributes::Attributes;
 pub use cluster::{Alarm, AlarmKind, ClusterState, Comparison, MemberChange};
-pub use flaws::{Flaws, ShardFlaw};
+pub use flaws::{DamageFlaw, Flaws, ShardFlaw};
 pub use lessor::LeaseTime;
 pub use level::Level;
 pub use membership::{

@@ -32,6 +32,7 @@ mod placeholder;
 pub mod requests;
 mod restore;
 mod restore_error;
+pub mod salvage;
 pub mod set_aside;
 pub mod snapshot_file;
 mod timed_kv;

@@ -97,6 +97,18 @@ pub fn write<S: Reader, E: From<StoreError>>(
     Ok(())
 }
 
+/// Reads all that a snapshot of the whole view has.
+///
+/// # Errors
+/// When the store cannot be read.
+pub fn check<S: Reader>(view: &View<S>) -> Result<(), StoreError> {
+    let mut cursor = Some(SnapshotCursor::default());
+    while let Some(at) = cursor {
+        cursor = view.snapshot_chunk(&at, CHUNK_BYTES)?.next;
+    }
+    Ok(())
+}
+
 /// Zeros that follow this many bytes.
 fn padding_bytes(bytes: u64) -> u64 {
     bytes.next_multiple_of(BLOCK_BYTES) - bytes

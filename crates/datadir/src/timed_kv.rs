@@ -6,7 +6,9 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use synod_storage::Progress;
-use synod_storage::kv::{Batch, Direction, Entry, FjallKv, Head, Kv, KvError, Layout, Reader, Space, Span};
+use synod_storage::kv::{
+    Batch, Direction, Entry, Findings, FjallKv, Head, Kv, KvError, Layout, Reader, RecordLoss, Space, Span,
+};
 use synod_storage::mvcc::View;
 
 /// The storage engine of the replica.
@@ -130,6 +132,14 @@ impl Kv for TimedKv {
 
     fn size_bytes(&self) -> u64 {
         self.engine.size_bytes()
+    }
+
+    fn take_findings(&mut self) -> Findings {
+        self.engine.take_findings()
+    }
+
+    fn excise(&mut self, record: RecordLoss<'_>) -> Result<(), KvError> {
+        self.timed(|engine| engine.excise(record))
     }
 
     fn set_layout(&mut self, layout: Layout) {

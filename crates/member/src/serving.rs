@@ -154,6 +154,7 @@ pub async fn start_with(
     member.votes.replace_after = config.replace_voter_after;
     member.learners_max = Some(config.learners_max);
     member.store_format = config.store_format;
+    member.scrub_bytes_per_second = Some(config.scrub_bytes_per_second);
     member.kerberos = kerberos(config)?;
     member.etcd_version = config.etcd_version;
     member.retained_entries_max = Some(config.retained_entries);

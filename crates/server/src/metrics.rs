@@ -216,6 +216,20 @@ metrics! {
     store_converting: Gauge = "synod_store_converting";
     /// Whether the store fails to free the space of dead values, or to convert its values.
     store_collector_failing: Gauge = "synod_store_collector_failing";
+    /// Values and spans of the store that are damaged, and not repaired yet.
+    damaged_items: Gauge = "synod_store_damaged_items";
+    /// Damaged entries of the store that other members have restored.
+    repaired_entries: Counter = "synod_repair_restored_entries";
+    /// Bytes that other members have sent for repairs.
+    repair_bytes: Counter = "synod_repair_received_bytes";
+    /// Complete passes of the scrubber over the store.
+    scrub_passes: Counter = "synod_scrub_passes";
+    /// Bytes that the scrubber has read.
+    scrub_bytes: Counter = "synod_scrub_read_bytes";
+    /// Damaged tables and values that the scrubber has found.
+    scrub_findings: Counter = "synod_scrub_findings";
+    /// Damaged tables and values that the scrubber has found in its last complete pass.
+    scrub_last_findings: Gauge = "synod_scrub_last_pass_findings";
     /// Ranges read in this member's store, also by transactions and their comparisons.
     ranges: Counter = "etcd_mvcc_range" | "etcd_debugging_mvcc_range";
     /// Puts applied to this member's store, also in transactions.

@@ -78,6 +78,8 @@ pub(crate) struct Detector {
     /// Tells this process's pings from those of earlier ones.
     life: u64,
     own: Own,
+    /// Whether the driver has found a fault, and whether the store is damaged.
+    faults: (bool, bool),
     peers: BTreeMap<NodeId, Peer>,
     /// The heartbeats of the present or the last leader.
     heartbeats: Option<Heartbeats>,
@@ -102,6 +104,7 @@ impl Detector {
             unit: config.election_least,
             life: 0,
             own: Own::new(config),
+            faults: (false, false),
             peers: BTreeMap::new(),
             heartbeats: None,
             elections: LocalHealth::new(ELECTION_SCORE_MAX),
@@ -133,7 +136,13 @@ impl Detector {
     }
 
     pub(crate) fn set_unfit(&mut self, is_unfit: bool) {
-        self.own.is_unfit = is_unfit;
+        self.faults.0 = is_unfit;
+        self.own.is_unfit = self.faults != (false, false);
+    }
+
+    pub(crate) fn set_damaged(&mut self, is_damaged: bool) {
+        self.faults.1 = is_damaged;
+        self.set_unfit(self.faults.0);
     }
 
     pub(crate) fn take_notice(&mut self) -> Option<Notice> {

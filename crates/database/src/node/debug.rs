@@ -91,6 +91,7 @@ impl Debug for Message {
             Message::Raft(message) => message.fmt(f),
             Message::Forward(envelopes) => write!(f, "forward {}", proposals(envelopes)),
             Message::Expedite => f.write_str("send the delayed entries"),
+            Message::Repair(message) => message.fmt(f),
             Message::Shards(messages) => messages.fmt(f),
             Message::Lease { lease, renew: true, .. } => write!(f, "lease? {lease:x}, renew"),
             Message::Lease { lease, renew: false, .. } => write!(f, "lease? {lease:x}"),
@@ -119,6 +120,7 @@ impl Debug for Timer {
             Timer::Resend => f.write_str("resend"),
             Timer::Lease => f.write_str("lease"),
             Timer::ShardTick => f.write_str("shard tick"),
+            Timer::Repair => f.write_str("repair"),
         }
     }
 }
@@ -313,6 +315,8 @@ impl Debug for Job {
             Job::Snapshot(job) => job.fmt(f),
             Job::Persist { .. } => f.write_str("persist"),
             Job::LastBoot => f.write_str("find the last boot"),
+            Job::Repair => f.write_str("repair"),
+            Job::RepairMessage { message, .. } => message.fmt(f),
             Job::ShardTick { .. } => f.write_str("shard tick"),
             Job::ShardMessages { messages, .. } => messages.fmt(f),
             Job::Link { peer, up } => write!(f, "{peer} is {}", if *up { "up" } else { "down" }),
@@ -336,6 +340,8 @@ impl Debug for Done {
             Done::ShardChange(_) => f.write_str("plan shards"),
             Done::Awaited(index) => write!(f, "a call waits for {index:?}"),
             Done::Decided { decided, .. } => write!(f, "decided {}", operation(&decided.operation)),
+            Done::Damage { is_damaged, .. } => f.write_str(if *is_damaged { "damaged" } else { "repaired" }),
+            Done::RepairMessage { to, message } => write!(f, "for {to}: {message:?}"),
             Done::Denied(_) => f.write_str("transaction denied"),
         }
     }

@@ -17,6 +17,8 @@ pub enum Timer {
     Lease,
     /// The replica of a divided keyspace gets its next tick.
     ShardTick,
+    /// The repair of the store takes its next step.
+    Repair,
 }
 
 /// An event for the driver.

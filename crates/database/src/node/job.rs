@@ -12,6 +12,7 @@ use synod_storage::mvcc::{CopyCursor, LeaseId, RangeRequest, Revision};
 use crate::auth::{Caller, Login};
 use crate::change::ChangeName;
 use crate::decided::Decided;
+use crate::repair_message::RepairMessage;
 use crate::shard_map::{Holders, NO_KEYS, ShardChange};
 use crate::shard_messages::ShardMessages;
 use crate::watch::WatchControl;
@@ -127,6 +128,16 @@ pub enum Job {
         /// Whether it is up.
         up: bool,
     },
+    /// Continue the repair of the store. A driver gives this job when one of its own reads has met
+    /// damage.
+    Repair,
+    /// The replica of a peer has sent a message about a repair.
+    RepairMessage {
+        /// The peer.
+        from: NodeId,
+        /// Its message.
+        message: RepairMessage,
+    },
 }
 
 /// The result of a [`Job`].
@@ -182,6 +193,20 @@ pub enum Done {
     },
     /// No decision will follow this transaction, because its caller lacks a permission.
     Denied(ChangeName),
+    /// The store is damaged or sound again, or its repair needs a [`Job::Repair`].
+    Damage {
+        /// Whether it is damaged.
+        is_damaged: bool,
+        /// The time until that job, in place of an earlier one.
+        tick_in: Option<Duration>,
+    },
+    /// A message about a repair, for the replica of a peer.
+    RepairMessage {
+        /// The peer.
+        to: NodeId,
+        /// The message.
+        message: RepairMessage,
+    },
 }
 
 /// The results of applied entries that the node needs.

@@ -6,6 +6,7 @@ use synod_raft as raft;
 use synod_storage::mvcc::LeaseId;
 
 use crate::detector::Probe;
+use crate::repair_message::RepairMessage;
 use crate::shard_messages::ShardMessages;
 use crate::{LeaseTime, Level};
 
@@ -54,6 +55,8 @@ pub enum Message {
     },
     /// A message about the sender itself.
     Member(MemberMessage),
+    /// A question of a replica whose store is damaged, or the response.
+    Repair(RepairMessage),
 }
 
 /// A message of a member about itself.
@@ -89,7 +92,7 @@ impl Message {
                     | Snapshot { .. }
                     | TimeoutNow { .. }
             ),
-            Message::Forward(_) | Message::Expedite => false,
+            Message::Forward(_) | Message::Expedite | Message::Repair(_) => false,
             Message::Shards(messages) => messages.are_quick(),
             _ => true,
         }

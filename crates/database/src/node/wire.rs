@@ -1,7 +1,7 @@
 //! The binary form of messages to peers and of writes to the log.
 //!
 //! A version byte and a kind byte come first. Most kinds continue with a *channel* of 32 bits,
-//! which is 0 except for the messages of shards. All numbers are little-endian. Decoded payloads
+//! which is 0 except for the messages of shards and repairs. All numbers are little-endian. Decoded payloads
 //! are slices of the input.
 
 use bytes::{BufMut, Bytes, BytesMut};
@@ -14,10 +14,12 @@ use crate::{LeaseTime, Level};
 /// The version of the encoding of messages and writes.
 pub const WIRE_VERSION: u8 = 1;
 
-/// The channel of all but the messages of shards.
+/// The channel of all but the messages of shards and repairs.
 const MAIN: u32 = 0;
 /// The channel of the messages of shards.
 const SHARDS: u32 = u32::MAX;
+/// The channel of the messages of repairs.
+const REPAIRS: u32 = u32::MAX - 1;
 
 impl Message {
     /// Appends the binary form.
@@ -34,6 +36,7 @@ impl Message {
             }
             Message::LeaseRefused { boot, id } => put(4, MAIN, &(*boot, *id), out),
             Message::Member(message) => (5u8, *message).encode(out),
+            Message::Repair(message) => put(1, REPAIRS, &vec![message.to_bytes()], out),
         }
     }
 
@@ -48,6 +51,9 @@ impl Message {
             (1, channel) => match (channel, envelopes::decode(&mut bytes).filter(|_| bytes.is_empty())?) {
                 (MAIN, envelopes) if envelopes.is_empty() => Some(Message::Expedite),
                 (MAIN, envelopes) => Some(Message::Forward(envelopes)),
+                (REPAIRS, one) => {
+                    <[_; 1]>::try_from(one).ok().and_then(|[it]| Codec::from_bytes(it)).map(Message::Repair)
+                }
                 (SHARDS, one) => <[_; 1]>::try_from(one).ok().map(|[it]| Message::Shards(ShardMessages(it))),
                 _ => None,
             },

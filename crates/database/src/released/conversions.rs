@@ -19,6 +19,8 @@ use crate::node::{self, ShardMessages, ShardStatus};
 use crate::{Answer, Consistency};
 
 const FIRST: GroupId = GroupId(0);
+/// The group whose messages and timers stand for those of repairs.
+const REPAIRS: GroupId = GroupId(u32::MAX - 1);
 
 /// Converts a type in both directions, and gives it the text of its successor `New`. The arms
 /// after `up` and `down` come before the pairs that hold in both directions, or after them.
@@ -135,6 +137,7 @@ grouped! {
 }
 
 convert!(Message {
+    up Message::Forward { group: REPAIRS, envelopes } => Codec::from_bytes(envelopes.concat().into()).map_or(New::Expedite, New::Repair);
     up Message::Forward { group: ROUTER, envelopes } => New::Shards(ShardMessages(envelopes.concat().into()));
     up Message::Forward { envelopes, .. } if envelopes.is_empty() => New::Expedite;
     [Raft { group: FIRST, message }] = [Raft(message)];
@@ -144,17 +147,20 @@ convert!(Message {
     [LeaseRefused { group: FIRST, boot, id }] = [LeaseRefused { boot, id }];
     [Member(message)] = [Member(message)];
     last up other => other.moved_to(FIRST).into();
+    down New::Repair(message) => Message::Forward { group: REPAIRS, envelopes: vec![message.to_bytes()] };
     down New::Expedite => Message::Forward { group: FIRST, envelopes: Vec::new() };
     down New::Shards(ShardMessages(bytes)) => Message::Forward { group: ROUTER, envelopes: vec![bytes] };
 });
 
 convert!(Timer {
+    up Timer::Shard(REPAIRS, _) => New::Repair;
     up Timer::Shard(ROUTER, _) => New::ShardTick;
     [Raft(FIRST, timer)] = [Raft(timer)];
     [Shard(FIRST, GroupTimer::Request)] = [Request];
     [Shard(FIRST, GroupTimer::Resend)] = [Resend];
     [Shard(FIRST, GroupTimer::Lease)] = [Lease];
     last up other => other.moved_to(FIRST).into();
+    down New::Repair => Timer::Shard(REPAIRS, GroupTimer::Resend);
     down New::ShardTick => Timer::Shard(ROUTER, GroupTimer::Resend);
 });
 
@@ -259,6 +265,8 @@ carried!(encode_job, decode_job: node::Job {
     9 => ReadPage { id, span, revision, limit, keys_only, consistency },
     15 => BackupPage { id, span, cursor, compacted, until },
     30 => LastBoot,
+    31 => Repair,
+    32 => RepairMessage { from, message },
 });
 carried!(encode_done, decode_done: node::Done {
     0 => ShardStatus(status),
@@ -269,6 +277,8 @@ carried!(encode_done, decode_done: node::Done {
     20 => Awaited(index),
     21 => Denied(name),
     30 => LastBoot(boot),
+    31 => Damage { is_damaged, tick_in },
+    32 => RepairMessage { to, message },
 });
 variants!(Consistency { 0 => Linearizable, 1 => Serializable });
 record!(ShardMessages { 0 });

@@ -9,7 +9,7 @@ use synod_storage::mvcc::{Operation, Revision};
 use super::base::{Base, reply_to_watches};
 use super::batch::{Batch, RevisionEvents};
 use super::sharding::Sharding;
-use super::state::State;
+use super::state::{Damaged, State};
 use crate::Level;
 use crate::change::{Change, Envelope};
 use crate::level::{exit_with, too_new};
@@ -33,22 +33,32 @@ pub(super) fn apply<K: Kv>(
             out.done(Done::Applied(recorded));
         }
     }
+    if let Some(stalled) = &mut base.impairment.stalled {
+        return stalled.extend(entries);
+    }
     let (applied, again) = (state.point.index, state.config.flaws.apply_again_after_restart);
     let mut entries = entries.into_iter().filter(|entry| entry.index > applied || again).peekable();
     while let Some(first) = entries.next() {
-        if is_blocked_compaction(&base.state, &first) {
-            base.send_deferred_events(out);
+        if is_blocked_compaction(&base.state, &first) && base.send_deferred_events(out).is_err() {
+            base.impairment.stalled = Some([first].into_iter().chain(entries).collect());
+            return;
         }
         let (published, list_version) = (base.state.store.revision(), base.state.cluster.list_version());
         let mut batch = Batch { is_watched: base.hub.watches() > 0, ..Batch::default() };
-        apply_entry(base, sharding, first, &mut batch);
+        let mut result = apply_entry(base, sharding, first, &mut batch);
         // A batch ends before a compaction that could remove events which watches still need.
         while let Some(entry) = entries.next_if(|entry| {
-            batch.abandoned.is_none() && !(batch.is_watched && is_blocked_compaction(&base.state, entry))
+            result.is_ok()
+                && batch.abandoned.is_none()
+                && !(batch.is_watched && is_blocked_compaction(&base.state, entry))
         }) {
-            apply_entry(base, sharding, entry, &mut batch);
+            result = apply_entry(base, sharding, entry, &mut batch);
         }
         finish_batch(base, sharding, batch, published, list_version, out);
+        if let Err(entry) = result {
+            base.impairment.stalled = Some([entry].into_iter().chain(entries).collect());
+            return;
+        }
     }
 }
 
@@ -68,7 +78,13 @@ fn is_blocked_compaction<K: Kv>(state: &State<K>, entry: &Entry) -> bool {
     state.store.has_range_tombstones() && Envelope::of(entry).is_some_and(is_compaction)
 }
 
-fn apply_entry<K: Kv>(base: &mut Base<K>, sharding: &mut Sharding, entry: Entry, batch: &mut Batch) {
+/// Returns the entry if it needs damaged data. Then nothing has changed.
+fn apply_entry<K: Kv>(
+    base: &mut Base<K>,
+    sharding: &mut Sharding,
+    entry: Entry,
+    batch: &mut Batch,
+) -> Result<(), Entry> {
     let (Entry { term, index, payload }, state) = (entry, &mut base.state);
     let SnapshotMeta { index: last, term: last_term, .. } = state.point;
     assert!(
@@ -84,24 +100,36 @@ fn apply_entry<K: Kv>(base: &mut Base<K>, sharding: &mut Sharding, entry: Entry,
             state.point.configuration = configuration;
             state.cluster.members_changed += 1;
         }
-        Payload::Command(bytes) => apply_command(base, sharding, index, bytes, batch),
+        Payload::Command(bytes) => {
+            let answered = batch.applied.sequences.len();
+            if apply_command(base, sharding, index, &bytes, batch).is_err() {
+                let state = &mut base.state;
+                (state.point.index, state.point.term) = (last, last_term);
+                if let Some((origin, _, sequence)) = Envelope::peek_name(&bytes) {
+                    state.sessions.forget(origin, sequence);
+                }
+                batch.applied.sequences.truncate(answered);
+                return Err(Entry { term, index, payload: Payload::Command(bytes) });
+            }
+        }
     }
+    Ok(())
 }
 
 fn apply_command<K: Kv>(
     base: &mut Base<K>,
     sharding: &mut Sharding,
     index: Index,
-    bytes: Bytes,
+    bytes: &Bytes,
     batch: &mut Batch,
-) {
+) -> Result<(), Damaged> {
     let (size, state) = (bytes.len(), &mut base.state);
     base.persistence.bytes += size;
-    let level = Envelope::peek_level(&bytes);
+    let level = Envelope::peek_level(bytes);
     if level > Level::NEWEST {
         exit_with(too_new(&format!("the entry at {index}"), level));
     }
-    let envelope = Envelope::decode(bytes).expect("a committed entry holds an envelope");
+    let envelope = Envelope::decode(bytes.clone()).expect("a committed entry holds an envelope");
     if level.lasting() > state.cluster.own.level {
         state.cluster.own.level = level.lasting();
         // Persist soon, so that an older program refuses the store at its start.
@@ -113,9 +141,9 @@ fn apply_command<K: Kv>(
         return sharding.apply(base, index, size, envelope, batch);
     }
     if !state.sessions.record(&envelope) {
-        return;
+        return Ok(());
     }
-    let reply = state.change(index, envelope.origin, envelope.change, batch);
+    let reply = state.change(index, envelope.origin, envelope.change, batch)?;
     if state.map.is_divided() && state.map.version == index {
         sharding.copies.review(state);
     }
@@ -123,6 +151,7 @@ fn apply_command<K: Kv>(
         batch.applied.sequences.push(envelope.sequence);
         batch.replies.push((RequestId(envelope.sequence), reply));
     }
+    Ok(())
 }
 
 /// Writes a batch to the engine, and then notifies clients, watches and the node. `published` and

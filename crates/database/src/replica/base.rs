@@ -1,14 +1,17 @@
 //! The parts of a replica that all its work needs, and the work that needs nothing else:
 //! persistence, sweeps and local watches.
 
+use std::cell::Cell;
+
 use synod_machine::{Output, RequestId};
 use synod_storage::kv::Kv;
-use synod_storage::mvcc::{StoreError, Sweep};
+use synod_storage::mvcc::{StoreError, Sweep, Tolerance};
 
 use super::ReplicaConfig;
+use super::impairment::{Impairment, PatientHistory};
 use super::persistence::{Persisted, Persistence};
 use super::reports::Reports;
-use super::state::{State, expect_engine};
+use super::state::{Damaged, State, expect_engine, unless_damaged};
 use crate::node::{Done, Node, Reply};
 use crate::shard_map::Shard;
 use crate::watch::{Hub, HubOutput, WatchControl};
@@ -24,6 +27,7 @@ pub(super) struct Base<K: Kv> {
     pub persistence: Persistence,
     pub reports: Reports,
     pub hub: Hub,
+    pub impairment: Impairment,
 }
 
 impl<K: Kv> Base<K> {
@@ -34,6 +38,7 @@ impl<K: Kv> Base<K> {
             persistence: Persistence::default(),
             reports: Reports::default(),
             hub: Hub::default(),
+            impairment: Impairment::default(),
         })
     }
 
@@ -77,38 +82,50 @@ impl<K: Kv> Base<K> {
     }
 
     pub fn may_sweep(&self) -> bool {
-        self.state.compacting && self.persistence.allows_sweep()
+        self.state.compacting && self.persistence.allows_sweep() && !self.impairment.pauses_upkeep
+    }
+
+    /// Whether [`Base::catch_up_watches`] has something to do now.
+    pub fn may_catch_up(&self) -> bool {
+        self.hub.wants_history() && !self.impairment.pauses_watches
     }
 
     /// Removes some compacted changes. Returns whether there is more to do now.
     pub fn sweep(&mut self, out: &mut Output<Node>) -> bool {
         let State { store, config, compacting, .. } = &mut self.state;
         let had_tombstones = store.has_range_tombstones();
-        *compacting = expect_engine(store.compact_step(config.compact_step_changes)) == Sweep::Unfinished;
+        store.set_tolerance(self.impairment.tolerance);
+        *compacting =
+            self.impairment.upkeep(store.compact_step(config.compact_step_changes)) != Some(Sweep::Done);
+        store.set_tolerance(Tolerance::Strict);
         self.persistence.sweep_steps += if had_tombstones { EXPANSION_STEPS } else { 1 };
         if self.persistence.is_due_after_sweep() {
             self.begin_persist(out);
         }
         // Watches may have waited for the events of a range tombstone.
-        (had_tombstones && self.hub.wants_history()) || self.may_sweep()
+        (had_tombstones && self.may_catch_up()) || self.may_sweep()
     }
 
     /// Whether [`Base::clear`] has something to do now. A removed member leaves its keys on the
     /// disk: whether they are needed any more is the operator's decision.
     pub fn may_clear(&self) -> bool {
         let State { holdings, cluster, config, .. } = &self.state;
-        holdings.is_clearing() && !self.persistence.is_under_way() && !cluster.is_former(config.me)
+        let is_impaired = self.impairment.has_holes || self.impairment.pauses_upkeep;
+        holdings.is_clearing()
+            && !is_impaired
+            && !self.persistence.is_under_way()
+            && !cluster.is_former(config.me)
     }
 
     /// Removes some keys of dropped shards. Like the sweep, it waits for the engine now and then.
     pub fn clear(&mut self, out: &mut Output<Node>) -> Sweep {
         let State { store, config, holdings, .. } = &mut self.state;
-        let sweep = holdings.clear_step(store, config.compact_step_changes);
+        let sweep = self.impairment.upkeep(holdings.clear_step(store, config.compact_step_changes));
         self.persistence.sweep_steps += 1;
         if self.persistence.is_due_after_sweep() {
             self.begin_persist(out);
         }
-        sweep
+        sweep.unwrap_or(Sweep::Unfinished)
     }
 
     pub fn watch(&mut self, stream: RequestId, control: WatchControl, out: &mut Output<Node>) {
@@ -119,24 +136,26 @@ impl<K: Kv> Base<K> {
 
     /// Feeds the watches that are behind some history. Returns whether there is more.
     pub fn catch_up_watches(&mut self, out: &mut Output<Node>) -> bool {
-        let mut outputs = HubOutput::new();
-        let has_more = self.hub.catch_up(&self.state.store.view(), CATCH_UP_OUTPUTS_MAX, &mut outputs);
+        let (view, waits) = (self.state.store.view(), !self.impairment.is_lost);
+        let (history, mut outputs) =
+            (PatientHistory { view, waits, has_met_damage: Cell::default() }, HubOutput::new());
+        let has_more = self.hub.catch_up(&history, CATCH_UP_OUTPUTS_MAX, &mut outputs);
+        self.impairment.pauses_watches = history.has_met_damage.get() && !has_more;
         reply_to_watches(outputs, out);
         has_more
     }
 
     /// Expands range tombstones if watches wait for their events, and sends these.
-    pub fn send_deferred_events(&mut self, out: &mut Output<Node>) {
+    pub fn send_deferred_events(&mut self, out: &mut Output<Node>) -> Result<(), Damaged> {
         if !self.hub.has_deferred() {
-            return;
+            return Ok(());
         }
         let State { store, config, .. } = &mut self.state;
         while store.has_range_tombstones() {
-            expect_engine(store.compact_step(config.compact_step_changes));
+            unless_damaged(store.compact_step(config.compact_step_changes))?;
         }
-        let (view, mut outputs) = (store.view(), HubOutput::new());
-        while self.hub.catch_up(&view, CATCH_UP_OUTPUTS_MAX, &mut outputs) {}
-        reply_to_watches(outputs, out);
+        while self.catch_up_watches(out) {}
+        Ok(())
     }
 
     fn report_persisted(&mut self, (point, held): Persisted, out: &mut Output<Node>) {

@@ -6,7 +6,7 @@ use synod_machine::NodeId;
 use synod_raft as raft;
 use synod_storage::mvcc::RANGE_TOMBSTONE_KEYS_MIN;
 
-use crate::flaws::{Flaws, MaintenanceFlaw, ShardFlaw};
+use crate::flaws::{DamageFlaw, Flaws, MaintenanceFlaw, ShardFlaw};
 use crate::shard_map::PlannerConfig;
 
 /// The configuration of a replica. Begin with [`ReplicaConfig::new`].
@@ -42,6 +42,9 @@ pub struct ReplicaConfig {
     /// A known bug of the quota or the maintenance, switched on by tests.
     #[doc(hidden)]
     pub maintenance_flaw: Option<MaintenanceFlaw>,
+    /// A known bug of the repair, switched on by tests.
+    #[doc(hidden)]
+    pub damage_flaw: Option<DamageFlaw>,
 }
 
 impl ReplicaConfig {
@@ -60,6 +63,7 @@ impl ReplicaConfig {
             sharding: ShardingConfig::default(),
             flaws: Flaws::default(),
             maintenance_flaw: None,
+            damage_flaw: None,
         }
     }
 }

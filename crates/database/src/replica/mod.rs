@@ -10,16 +10,20 @@
 // The parts, each of which knows only those above it:
 // - `state`: the store, and what the entries of the log change in it;
 // - `persistence`, `pace` and `reports`: what is durable, and how far the peers have come;
+// - `impairment`: the work that waits because the store is damaged;
 // - `base`: these with the watches, which all further parts work on;
 // - `sharding`: the work in a divided keyspace;
-// - `apply` and `snapshots`: the two ways in which the state advances.
+// - `apply` and `snapshots`: the two ways in which the state advances;
+// - `repairs`: the repair of the store from other members.
 mod apply;
 mod base;
 mod batch;
 mod config;
 mod force;
+mod impairment;
 mod pace;
 mod persistence;
+mod repairs;
 mod replay;
 mod reports;
 mod restore;
@@ -37,9 +41,9 @@ use synod_storage::kv::Kv;
 use synod_storage::mvcc::{RangeRequest, Revision, StoreError, Sweep, View};
 
 use self::base::Base;
+use self::repairs::Repairs;
 use self::sharding::Sharding;
 use self::snapshots::Snapshots;
-use self::state::expect_engine;
 use crate::auth::AuthState;
 use crate::node::{Done, Job, Node, Reply, StartState, Write};
 use crate::quota::{Quota, Usage};
@@ -51,17 +55,20 @@ use crate::{Answer, Attributes, ClusterState, ListedMember, MemberList, Query, q
 
 pub use self::config::{ReplicaConfig, ShardingConfig};
 pub use self::force::{ForceRefusal, Survivor};
+pub use self::repairs::DamageReport;
 pub use self::replay::Replayed;
 pub use self::restore::{Founding, Importing, Restored, Restoring};
 pub use self::tally::Tally;
 
 /// The state of the database at one node. It is the [`Worker`] of a [`Node`].
 ///
-/// Its work panics when the engine fails: a replica that cannot write must stop.
+/// Its work panics when the engine fails: a replica that cannot write must stop. Damage is no
+/// failure, and is repaired from the other members.
 pub struct Replica<K: Kv> {
     base: Base<K>,
     sharding: Box<Sharding>,
     snapshots: Snapshots<K>,
+    repairs: Box<Repairs>,
     awaiting_compaction: Vec<(RequestId, Revision)>,
 }
 
@@ -75,6 +82,7 @@ impl<K: Kv> Replica<K> {
             base: Base::open(config, engine)?,
             sharding: Box::default(),
             snapshots: Snapshots::default(),
+            repairs: Box::default(),
             awaiting_compaction: Vec::new(),
         })
     }
@@ -216,6 +224,28 @@ impl<K: Kv> Replica<K> {
     /// Whether the store is so close to its quota that this member takes no further shards.
     pub fn lacks_room_for_copies(&self) -> bool {
         self.base.state.lacks_room_for_copies()
+    }
+
+    /// The damage of the store, and the progress of its repair.
+    pub fn damage(&self) -> DamageReport {
+        self.repairs.report(&self.base)
+    }
+
+    /// Whether the store has damage, or an entry waits for its repair.
+    pub fn is_damaged(&self) -> bool {
+        self.base.state.store.is_damaged() || self.base.impairment.stalled.is_some()
+    }
+
+    /// The engine, for simulated damage.
+    #[doc(hidden)]
+    pub fn engine(&self) -> &K {
+        self.base.state.store.engine()
+    }
+
+    /// The same.
+    #[doc(hidden)]
+    pub fn engine_mut(&mut self) -> &mut K {
+        self.base.state.store.engine_mut()
     }
 
     /// The number of watches that are behind.
@@ -372,10 +402,11 @@ impl<K: Kv> Replica<K> {
     pub fn has_idle_work(&self) -> bool {
         self.base.may_sweep()
             || self.base.may_clear()
-            || self.base.state.store.is_counting()
+            || self.repairs.has_work
+            || (self.base.state.store.is_counting() && !self.base.impairment.pauses_upkeep)
             || self.base.state.store.has_census()
             || !self.awaiting_compaction.is_empty()
-            || self.base.hub.wants_history()
+            || self.base.may_catch_up()
             || self.sharding.has_idle_work(&self.base.state)
     }
 
@@ -390,7 +421,7 @@ impl<K: Kv> Replica<K> {
 }
 
 impl<K: Kv> Worker<Node> for Replica<K> {
-    fn work(&mut self, _: Mono, job: Job, out: &mut Output<Node>) {
+    fn work(&mut self, now: Mono, job: Job, out: &mut Output<Node>) {
         let Replica { base, sharding, .. } = self;
         // These jobs may let a copy go on, and so end its pause.
         let concerns_copies = matches!(
@@ -434,7 +465,10 @@ impl<K: Kv> Worker<Node> for Replica<K> {
             Job::ShardTick { leader, is_log_large } => sharding.tick(base, leader, is_log_large, out),
             Job::ShardMessages { from, messages } => sharding.receive(base, from, &messages, out),
             Job::Link { peer, up } => sharding.link(base, peer, up, out),
+            Job::Repair => {}
+            Job::RepairMessage { from, message } => self.repairs.receive(base, from, message, out),
         }
+        self.repairs.step(now, base, sharding, out);
         while concerns_copies && sharding.copies.advance(base, &mut sharding.calls, out) {
             apply::resume(base, sharding, out);
             if sharding.copies.is_reviewed() {
@@ -448,11 +482,11 @@ impl<K: Kv> Worker<Node> for Replica<K> {
 
     /// Feeds watches that are behind, removes compacted changes and dropped shards, counts the
     /// store's size, and checks what has become durable.
-    fn idle(&mut self, _: Mono, out: &mut Output<Node>) -> bool {
+    fn idle(&mut self, now: Mono, out: &mut Output<Node>) -> bool {
         let Replica { base, sharding, .. } = self;
         base.note_persisted(out);
         let mut more = base.state.map.is_divided() && sharding.idle(base, out);
-        if base.hub.wants_history() {
+        if base.may_catch_up() {
             more |= base.catch_up_watches(out);
         }
         if base.may_sweep() {
@@ -464,9 +498,16 @@ impl<K: Kv> Worker<Node> for Replica<K> {
             }
             more |= base.may_clear();
         }
-        let state = &mut base.state;
-        more |= expect_engine(state.store.count_step(state.config.compact_step_changes)) == Sweep::Unfinished;
-        if !state.compacting {
+        if !base.impairment.pauses_upkeep {
+            let counted = base.state.store.count_step(base.state.config.compact_step_changes);
+            more |= base.impairment.upkeep(counted) == Some(Sweep::Unfinished);
+        }
+        let applied = base.state.point.index;
+        more |= self.repairs.step(now, base, sharding, out);
+        if base.state.map.is_divided() && base.state.point.index > applied {
+            sharding.finish_job(base, out);
+        }
+        if !base.state.compacting {
             let sweepable = sharding.sweep_delay.sweepable();
             for (id, _) in self.awaiting_compaction.extract_if(.., |(_, revision)| *revision <= sweepable) {
                 out.reply(id, Reply::Completed);

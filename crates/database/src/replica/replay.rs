@@ -54,6 +54,9 @@ pub(super) fn replay<K: Kv>(
             &mut Output::default(),
         );
     }
+    // The node passes the entries again that need damaged data, when it can be repaired.
+    let unapplied = base.impairment.stalled.take().map_or(0, |entries| entries.len());
+    let known = known - unapplied;
     base.reports.forget_status();
     let may_be_behind =
         base.state.point.index < committed.index || log[known..].iter().any(|entry| is_change(entry));

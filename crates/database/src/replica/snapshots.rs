@@ -27,7 +27,7 @@ use crate::lives::REPLACE;
 use crate::metadata::{META_SESSIONS, is_local};
 use crate::node::{Applied, Done, Node, Refusal, Reply};
 use crate::session::Sessions;
-use crate::{Level, ShardFlaw};
+use crate::{DamageFlaw, Level, ShardFlaw};
 
 /// A disk that was full for a moment fails one transfer, and the next one begins by itself. A
 /// member whose engine fails again has to stop, since it would never catch up.
@@ -71,8 +71,9 @@ impl<K: Kv> Snapshots<K> {
         point: Option<SnapshotMeta>,
         cursor: Bytes,
     ) -> raft::Done {
-        // Corrupt data must not spread.
-        if state.is_corrupt() {
+        // Corrupt data must not spread, and a transfer that meets damage has to begin again.
+        let is_flawed = state.has_damage_flaw(DamageFlaw::SnapshotEndsMember);
+        if state.is_corrupt() || (state.store.is_damaged() && !state.map.is_divided() && !is_flawed) {
             return raft::Done::Unreadable { peer };
         }
         // A first chunk that is read again belongs to the same snapshot. If each retry began
@@ -108,6 +109,7 @@ impl<K: Kv> Snapshots<K> {
                 }
                 raft::Done::Read { peer, point, chunk }
             }
+            Ok(Err(error)) if error.is_damage() && !is_flawed => raft::Done::Unreadable { peer },
             Ok(Err(error)) => {
                 self.transfer_failed("read a snapshot for another member", &error);
                 raft::Done::Unreadable { peer }

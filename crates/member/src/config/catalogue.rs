@@ -298,6 +298,12 @@ const LIMITS: &[Flag] = &[
          and an old one gets it a day after the cluster's upgrade.",
     ),
     value(
+        "scrub-bytes-per-second",
+        "16777216",
+        "The rate at which the member reads its store from the disk to find damage. It pauses between two passes. \
+         0 turns that off.",
+    ),
+    value(
         "max-request-bytes",
         "1572864",
         "The size limit of a request, in bytes. It can be at most 16777216.",

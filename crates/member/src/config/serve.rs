@@ -112,6 +112,8 @@ pub struct ServeConfig {
     pub(crate) etcd_version: EtcdVersion,
     /// When the store gets its newest format.
     pub(crate) store_format: StoreFormat,
+    /// The rate of the scrubber; 0 for none.
+    pub(crate) scrub_bytes_per_second: u64,
     /// Size limit of the store, if there is one.
     pub(crate) quota_bytes: Option<u64>,
     pub(crate) request_bytes_max: u32,
@@ -179,6 +181,8 @@ impl ServeConfig {
             learners_max: read.number("max-learners", "a number of learners, such as 3")?,
             etcd_version: read.etcd_version()?,
             store_format: read.store_format()?,
+            scrub_bytes_per_second: read
+                .number("scrub-bytes-per-second", "a number of bytes, such as 16777216")?,
             quota_bytes: read.quota()?,
             request_bytes_max: read.request_bytes_max()?,
             transaction_operations_max: read.transaction_operations_max()?,

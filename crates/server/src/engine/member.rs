@@ -34,6 +34,7 @@ use super::tasks::{leader_log, maintenance, members, recovery, store_format};
 use super::threads::apply::{Applier, Reporter};
 use super::threads::core::Core;
 use super::threads::disk::Disk;
+use super::threads::scrub::{self, SCRUB_BYTES_PER_SECOND};
 use super::watchdog::Watchdog;
 use crate::member_api::{Consistency, RequestError};
 use crate::metrics::Metrics;
@@ -65,8 +66,8 @@ pub struct Member {
 struct Threads {
     shared: Arc<Shared>,
     handles: Vec<JoinHandle<()>>,
-    /// The watchdog ends when its sender is dropped.
-    watchdog: Option<(mpsc::Sender<()>, JoinHandle<()>)>,
+    /// The watchdog and the scrubber, each of which ends when its sender is dropped.
+    monitors: Vec<(mpsc::Sender<()>, JoinHandle<()>)>,
 }
 
 impl Threads {
@@ -101,9 +102,9 @@ impl Drop for Threads {
         self.shared.recovery.must_restart();
         self.shared.lives.close();
         // The watchdog ends last, since it reports a thread that hangs.
-        if let Some((sender, watchdog)) = self.watchdog.take() {
+        while let Some((sender, monitor)) = self.monitors.pop() {
             drop(sender);
-            let _ = watchdog.join();
+            let _ = monitor.join();
         }
     }
 }
@@ -190,11 +191,15 @@ impl Member {
         shared.members.set_new(known != Some(directory_id));
         let transport =
             Arc::new(start_transport(&config, tls.clone(), &peer_sockets, directory_id, &shared, runtime)?);
-        let threads = Threads { shared: Arc::clone(&shared), handles: Vec::new(), watchdog: None };
+        let threads = Threads { shared: Arc::clone(&shared), handles: Vec::new(), monitors: Vec::new() };
         let mut member = Member { config, shared, transport, threads };
         let segment_progress = Arc::clone(log.preparation());
         member.start_threads(node, saved, log, replica, reporter)?;
         member.start_watchdog([segment_progress, commit_progress], runtime)?;
+        let rate = options.scrub_bytes_per_second.unwrap_or(SCRUB_BYTES_PER_SECOND);
+        if rate > 0 {
+            member.start_monitor("synod-scrub", move |shared, ended| scrub::run(shared, rate, ended))?;
+        }
         member.start_tasks(directory_id, tls, convert_after, runtime);
         if opened.may_be_behind && !is_recovering {
             tracing::info!("{}", freshness::BEHIND);
@@ -227,8 +232,9 @@ impl Member {
             let disk = shared.disk.run(Disk::new(log, Arc::clone(shared)));
             disk.map_or(Ok(()), |disk| disk.close())
         })?;
+        let data_dir = self.config.data_dir.clone();
         self.spawn_thread("synod-apply", move |shared| {
-            drop(shared.apply.run(Applier::new(replica, reporter, Arc::clone(shared))));
+            drop(shared.apply.run(Applier::new(replica, reporter, Arc::clone(shared), data_dir)));
             Ok(())
         })
     }
@@ -245,12 +251,20 @@ impl Member {
     /// `storage` is the progress of the log's and the engine's own threads.
     fn start_watchdog(&mut self, storage: [Arc<Progress>; 2], runtime: &Handle) -> Result<(), StartError> {
         let watchdog = Watchdog::new(self.handle(), storage, runtime.clone());
+        self.start_monitor("synod-watch", move |_, ended| watchdog.run(ended))
+    }
+
+    fn start_monitor(
+        &mut self,
+        name: &'static str,
+        run: impl FnOnce(&Shared, &mpsc::Receiver<()>) + Send + 'static,
+    ) -> Result<(), StartError> {
         let (sender, ended) = mpsc::channel();
-        let thread = essential_thread("synod-watch", &self.shared, move |_| {
-            watchdog.run(&ended);
+        let thread = essential_thread(name, &self.shared, move |shared| {
+            run(shared, &ended);
             Ok(())
         })?;
-        self.threads.watchdog = Some((sender, thread));
+        self.threads.monitors.push((sender, thread));
         Ok(())
     }
 

@@ -28,6 +28,8 @@ pub struct MemberOptions {
     pub etcd_version: EtcdVersion,
     /// When the store gets its newest format.
     pub store_format: StoreFormat,
+    /// The rate at which the scrubber reads the store; `None` for 16 MiB, and 0 for no scrubber.
+    pub scrub_bytes_per_second: Option<u64>,
     /// The keys and rules for logins with Kerberos tickets; `None` for no such logins.
     pub kerberos: Option<Arc<Kerberos>>,
 }

@@ -14,8 +14,8 @@
 //! - The parts are in an order in which each may wait for those before it. So the first stalled
 //!   part is the cause. A disk may recover. If the cause is not a disk, it is a bug, and the member
 //!   stops after a while.
-//! - A store in which a read or a merge has found damage counts as stalled, because other members
-//!   can answer what this one cannot.
+//! - A store whose damage is not repaired at once counts as stalled, because other members can
+//!   answer what this one cannot.
 //! - Only the time between checks counts. A machine that slept, or a process that was suspended, is
 //!   not stalled.
 
@@ -164,8 +164,8 @@ impl Watchdog {
         let [segments, store] = storage;
         let timeout = TIMEOUT_MIN.max(handle.config.election * TIMEOUT_ELECTIONS);
         let long = timeout * LONG_TIMEOUT_FACTOR;
-        let [disk, apply, core] = [(); 3].map(|()| Arc::clone(&handle.shared));
-        let [views, data] = [(); 2].map(|()| handle.shared.store.views.clone());
+        let [disk, apply, core, data] = [(); 4].map(|()| Arc::clone(&handle.shared));
+        let views = handle.shared.store.views.clone();
         let (metrics, mut first) = (Arc::clone(&handle.shared.metrics), responses_of(runtime));
         let mut others = responses_of_all(move || metrics.health.io_threads().clone());
         let responses = now_and_then(move || first().or(others()));
@@ -178,7 +178,7 @@ impl Watchdog {
             }),
             Part::new("store", "the store has not flushed its changes to disk", long, move || store.steps())
                 .with_retries(move || {
-                    // A merge fails at a damaged table again after every restart.
+                    // A merge fails at a damaged table until that is repaired.
                     let trouble = views.trouble().filter(|_| views.damage().is_none())?;
                     Some((format!("the store fails at {}: {}", trouble.doing, trouble.cause), trouble.since))
                 }),
@@ -191,7 +191,7 @@ impl Watchdog {
             Part::new("io", "a thread that serves sockets has not answered", long, responses)
                 .fatal_after(FATAL_AFTER),
             // It has no steps. It is the last, since it is never the cause of another's stall.
-            Part::new(DATA_PART, "", long, || None).with_trouble(move || Some(data.damage()?.to_string())),
+            Part::new(DATA_PART, "", long, || None).with_trouble(move || data.damage.complaint()),
         ]);
         Watchdog { handle, parts, is_unfit: false, collector_fails: false }
     }
@@ -209,6 +209,8 @@ impl Watchdog {
     pub(super) fn check(&mut self, elapsed: Duration) {
         let shared = Arc::clone(&self.handle.shared);
         let metrics = &shared.metrics;
+        // A merge may have found some.
+        shared.review_damage();
         let complaints = self.parts.check(elapsed);
         for part in &self.parts.0 {
             // A part in trouble may make steps, but counts as stalled.

@@ -29,10 +29,10 @@ pub type Layout = fn(Space, key: &Bytes, value: &Bytes) -> Option<Split>;
 pub type TailName = [u8; 12];
 
 /// The place where a value may be divided.
-#[cfg_attr(not(feature = "disk"), allow(dead_code))]
 pub struct Split {
     /// The length of the head.
     pub(crate) head_bytes: usize,
+    #[cfg_attr(not(feature = "disk"), allow(dead_code))]
     pub(crate) name: TailName,
 }
 

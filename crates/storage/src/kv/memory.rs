@@ -10,7 +10,12 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 
-use super::{Batch, Direction, Entry, Kv, KvError, Reader, Space, Span, Staging, tree::Tree};
+use super::{
+    Batch, Blocks, Direction, Entry, Findings, Head, Kv, KvError, Layout, Reader, RecordLoss, Space, Span,
+    Staging,
+    memory_faults::{Fault, before},
+    tree::Tree,
+};
 
 /// The engine. A clone is independent, and has the same content and pending batches.
 #[derive(Clone, Debug, Default)]
@@ -19,6 +24,7 @@ pub struct MemoryKv {
     persisted: MemorySnapshot,
     /// Written since, oldest first.
     pending: VecDeque<Batch>,
+    layout: Option<Layout>,
 }
 
 impl MemoryKv {
@@ -40,6 +46,48 @@ impl MemoryKv {
             self.live.apply(batch);
         }
         // The restart has read this state from the disk.
+        self.persisted = self.live.clone();
+        self.pending.clear();
+    }
+
+    /// Simulates a flipped bit in the value of an entry, which a flush has written. Returns whether
+    /// the entry has a value of a user.
+    #[doc(hidden)]
+    pub fn damage_value(&mut self, space: Space, key: &Bytes) -> bool {
+        let Some((layout, value)) = self.layout.zip(self.live.spaces[space as usize].get(key)) else {
+            return false;
+        };
+        let split = layout(space, key, value).filter(|split| split.head_bytes < value.len());
+        split.map(|split| self.add_fault(Fault::value(space, key.clone(), split.head_bytes))).is_some()
+    }
+
+    /// Simulates the loss of the block that has the entries of a span, which a flush has written.
+    #[doc(hidden)]
+    pub fn damage_block(&mut self, space: Space, span: Span) {
+        self.add_fault(Fault::block(space, span));
+    }
+
+    /// Finds all damage, as a scrubber does. Returns whether there is any.
+    #[doc(hidden)]
+    pub fn scrub(&self) -> bool {
+        self.live.faults.iter().for_each(|fault| drop(fault.meet()));
+        !self.live.faults.is_empty()
+    }
+
+    /// Whether it has damage, found or not.
+    #[doc(hidden)]
+    pub fn has_faults(&self) -> bool {
+        !self.live.faults.is_empty()
+    }
+
+    /// The content as it would be without that damage.
+    #[doc(hidden)]
+    pub fn without_faults(&self) -> MemorySnapshot {
+        MemorySnapshot { spaces: self.live.spaces.clone(), faults: Vec::new() }
+    }
+
+    fn add_fault(&mut self, fault: Fault) {
+        self.live.faults.push(fault);
         self.persisted = self.live.clone();
         self.pending.clear();
     }
@@ -85,11 +133,44 @@ impl Kv for MemoryKv {
     fn size_bytes(&self) -> u64 {
         self.live.spaces.iter().map(Tree::bytes).sum()
     }
+
+    fn set_layout(&mut self, layout: Layout) {
+        self.layout = Some(layout);
+    }
+
+    fn take_findings(&mut self) -> Findings {
+        let (values, blocks): (Vec<_>, Vec<_>) =
+            self.live.faults.iter().partition(|it| it.head_bytes.is_some());
+        let values = values.into_iter().filter(|fault| fault.take_found());
+        Findings {
+            values: values.map(|fault| (fault.space, fault.span.start.clone())).collect(),
+            blocks: if blocks.into_iter().any(Fault::is_found) { Blocks::Lost } else { Blocks::Sound },
+        }
+    }
+
+    fn excise(&mut self, record: RecordLoss<'_>) -> Result<(), KvError> {
+        let lost = Vec::from_iter(self.live.faults.extract_if(.., |fault| fault.head_bytes.is_none()));
+        for fault in &lost {
+            for (key, _) in
+                self.live.spaces[fault.space as usize].scan(fault.span.clone(), Direction::Forward)
+            {
+                if fault.hits(fault.space, &key) {
+                    self.live.set(fault.space, key, None);
+                }
+            }
+        }
+        self.live.apply(&record(&Vec::from_iter(lost.into_iter().map(|fault| (fault.space, fault.span)))));
+        self.persist()
+    }
 }
 
 impl Reader for MemoryKv {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, KvError> {
         self.live.get(space, key)
+    }
+
+    fn get_head(&self, space: Space, key: &[u8]) -> Result<Option<Head>, KvError> {
+        self.live.get_head(space, key)
     }
 
     fn scan(
@@ -100,29 +181,83 @@ impl Reader for MemoryKv {
     ) -> impl Iterator<Item = Result<Entry, KvError>> {
         self.live.scan(space, span, direction)
     }
+
+    fn scan_heads(
+        &self,
+        space: Space,
+        span: Span,
+        direction: Direction,
+    ) -> impl Iterator<Item = Result<(Bytes, Head), KvError>> {
+        self.live.scan_heads(space, span, direction)
+    }
 }
 
 /// A snapshot of the engine, or its staged content.
 #[derive(Clone, Debug, Default)]
 pub struct MemorySnapshot {
     spaces: [Tree<Bytes>; Space::COUNT],
+    faults: Vec<Fault>,
 }
 
 impl MemorySnapshot {
     fn apply(&mut self, batch: &Batch) {
         for write in batch.writes() {
-            let tree = &mut self.spaces[write.space as usize];
-            match &write.value {
-                Some(value) => tree.insert(write.key.clone(), value.clone()),
-                None => tree.remove(&write.key),
+            self.set(write.space, write.key.clone(), write.value.clone());
+        }
+    }
+
+    pub(crate) fn set(&mut self, space: Space, key: Bytes, value: Option<Bytes>) {
+        self.faults.retain(|fault| fault.head_bytes.is_none() || !fault.hits(space, &key));
+        for fault in self.faults.iter_mut().filter(|fault| fault.hits(space, &key)) {
+            fault.newer.insert(key.clone(), None);
+        }
+        match value {
+            Some(value) => self.spaces[space as usize].insert(key, value),
+            None => self.spaces[space as usize].remove(&key),
+        }
+    }
+
+    fn head(&self, space: Space, key: &[u8], value: Bytes) -> Head {
+        let mut hits = self.faults.iter().filter(|fault| fault.hits(space, key));
+        let length = hits.find_map(|fault| fault.head_bytes).unwrap_or(value.len());
+        Head { omitted_bytes: value.len() - length, bytes: value.slice(..length) }
+    }
+
+    /// The entries of a span up to the first damaged block, and then its error.
+    fn entries(
+        &self,
+        space: Space,
+        mut span: Span,
+        direction: Direction,
+    ) -> impl Iterator<Item = Result<Entry, KvError>> {
+        let mut met = None;
+        for fault in self.faults.iter().filter(|fault| fault.space == space && fault.head_bytes.is_none()) {
+            if !span.is_empty() && fault.span.overlaps(&span) {
+                (span, met) = (before(span, &fault.span, direction), Some(fault));
             }
         }
+        self.spaces[space as usize]
+            .scan(span, direction)
+            .map(Ok)
+            .chain(met.into_iter().map(|it| Err(it.meet())))
     }
 }
 
 impl Reader for MemorySnapshot {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, KvError> {
-        Ok(self.spaces[space as usize].get(key).cloned())
+        match self.faults.iter().find(|fault| fault.hits(space, key)) {
+            Some(fault) => Err(fault.meet()),
+            None => Ok(self.spaces[space as usize].get(key).cloned()),
+        }
+    }
+
+    fn get_head(&self, space: Space, key: &[u8]) -> Result<Option<Head>, KvError> {
+        match self.faults.iter().find(|fault| fault.head_bytes.is_none() && fault.hits(space, key)) {
+            Some(fault) => Err(fault.meet()),
+            None => {
+                Ok(self.spaces[space as usize].get(key).map(|value| self.head(space, key, value.clone())))
+            }
+        }
     }
 
     fn scan(
@@ -131,7 +266,20 @@ impl Reader for MemorySnapshot {
         span: Span,
         direction: Direction,
     ) -> impl Iterator<Item = Result<Entry, KvError>> {
-        self.spaces[space as usize].scan(span, direction).map(Ok)
+        self.entries(space, span, direction).map(move |entry| {
+            let (key, value) = entry?;
+            self.faults.iter().find(|it| it.hits(space, &key)).map_or(Ok((key, value)), |it| Err(it.meet()))
+        })
+    }
+
+    fn scan_heads(
+        &self,
+        space: Space,
+        span: Span,
+        direction: Direction,
+    ) -> impl Iterator<Item = Result<(Bytes, Head), KvError>> {
+        let head = move |(key, value): Entry| (key.clone(), self.head(space, &key, value));
+        self.entries(space, span, direction).map(move |entry| entry.map(head))
     }
 }
 

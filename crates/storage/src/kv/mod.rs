@@ -21,8 +21,10 @@
 //! Concurrent writers (one thread applies), transactions across batches, expiring keys.
 
 mod count_cache;
+mod damage;
 mod heads;
 mod memory;
+mod memory_faults;
 mod merge;
 mod tree;
 
@@ -33,21 +35,23 @@ mod memtable;
 
 use bytes::Bytes;
 
+#[doc(hidden)]
+pub use self::damage::{Blocks, Findings, RecordLoss};
+#[cfg(feature = "disk")]
+pub use self::fjall::{EngineTrouble, FjallKv, FjallOptions, FjallViews, Scrubbed, lower_priority};
 #[cfg(feature = "disk")]
 #[doc(hidden)]
-pub use self::fjall::Job;
-#[cfg(feature = "disk")]
-pub use self::fjall::{EngineTrouble, FjallKv, FjallOptions, FjallViews, lower_priority};
+pub use self::fjall::{Job, correct_flipped_bits};
 pub use self::heads::Head;
 pub(crate) use self::heads::HeadReader;
 #[doc(hidden)]
 pub use self::heads::{Layout, Split, TailName};
-pub(crate) use self::merge::merged;
 pub use self::tree::successor;
 pub use self::{
     count_cache::CountCache,
     memory::{MemoryKv, MemorySnapshot},
 };
+pub(crate) use self::{damage::describe_value, memory_faults::before, merge::merged};
 
 #[cfg(feature = "disk")]
 #[allow(deprecated)]
@@ -351,6 +355,20 @@ pub trait Kv: Reader + Sized {
     /// Tells the engine where values may be divided. [`Store`](crate::mvcc::Store) calls this.
     #[doc(hidden)]
     fn set_layout(&mut self, _layout: Layout) {}
+
+    /// The damage that was found since the last call. [`Store`](crate::mvcc::Store) repairs it.
+    #[doc(hidden)]
+    fn take_findings(&mut self) -> Findings {
+        Findings::default()
+    }
+
+    /// Gives up the lost blocks, and writes the batch that `record` makes for their spans, in one
+    /// atomic and durable step. Afterwards every entry in these spans is right, but some may be
+    /// missing. It may also do nothing for now.
+    #[doc(hidden)]
+    fn excise(&mut self, _record: RecordLoss<'_>) -> Result<(), KvError> {
+        Ok(())
+    }
 }
 
 /// New content that is written beside the present one, see [`Kv::stage`].

@@ -15,7 +15,7 @@ use super::{
     changes::place_in,
     record::{LoggedChange, Version, attachment_key, damaged, milestone_span},
 };
-use crate::kv::{Direction, Entry, Kv, Reader as _, Space, Span, successor};
+use crate::kv::{Direction, Head, Kv, Reader as _, Space, Span, successor};
 
 /// The spaces that are searched, in order.
 const SPACES: [Space; 3] = [Space::Log, Space::Milestone, Space::Current];
@@ -53,43 +53,46 @@ impl<K: Kv> Store<K> {
         self.flush()?;
         let engine = self.overlay.engine.snapshot();
         let (entries, is_last) = if space == Space::Log {
-            take(engine.scan(space, cursor.rest.clone(), Direction::Backward), entries_max)
+            take(engine.scan_heads(space, cursor.rest.clone(), Direction::Backward), entries_max)
         } else {
             let stored =
                 |span: &Span| if space == Space::Milestone { milestone_span(span) } else { span.clone() };
             let left = spans.iter().map(|span| stored(span).intersection(&cursor.rest));
             take(
-                left.filter(|span| !span.is_empty()).flat_map(|span| engine.scan_uncached(space, span)),
+                left.filter(|span| !span.is_empty())
+                    .flat_map(|span| engine.scan_heads(space, span, Direction::Forward)),
                 entries_max,
             )
         }?;
+        let mut next = cursor.clone();
         match entries.last().filter(|_| !is_last) {
-            Some((key, _)) if space == Space::Log => cursor.rest.end = Some(Bytes::copy_from_slice(key)),
-            Some((key, _)) => cursor.rest.start = successor(key),
-            None => *cursor = ClearCursor { spaces: cursor.spaces + 1, rest: Span::ALL },
+            Some((key, _)) if space == Space::Log => next.rest.end = Some(Bytes::copy_from_slice(key)),
+            Some((key, _)) => next.rest.start = successor(key),
+            None => next = ClearCursor { spaces: cursor.spaces + 1, rest: Span::ALL },
         }
         let mut deleted = Vec::new();
-        for (key, value) in entries {
+        for (key, head) in entries {
             // The key is a slice of a block of a table. A copy lets that be freed.
             let key = Bytes::copy_from_slice(&key);
             if space == Space::Log {
-                let change = LoggedChange::decode((key.clone(), value)).map_err(damaged(space))?;
+                let change = LoggedChange::decode_head((key.clone(), head)).map_err(damaged(space))?;
                 if place_in(spans, &change.key).is_none() {
                     continue;
                 }
                 self.clear_versions_of(&change)?;
             } else if space == Space::Current {
-                let version = Version::decode_current(value).map_err(damaged(space))?;
+                let version = Version::decode_current(head.bytes).map_err(damaged(space))?;
                 if version.lease != 0 {
                     self.overlay.remove(Space::LeaseKey, attachment_key(version.lease, &key));
                 }
-                self.overlay.account(&key, -version_bytes(&key, &version));
+                self.overlay.account(&key, -version_bytes(&key, &version) - head.omitted_bytes as i64);
                 deleted.push((key.clone(), false));
             }
             self.overlay.remove(space, key);
         }
         self.counts.update(&mut self.overlay, &deleted)?;
         self.flush()?;
+        *cursor = next;
         Ok(if cursor.spaces < SPACES.len() { Sweep::Unfinished } else { Sweep::Done })
     }
 
@@ -111,16 +114,16 @@ impl<K: Kv> Store<K> {
 
 /// The entries of a step, and whether they are the last ones.
 fn take<E: Into<StoreError>>(
-    entries: impl Iterator<Item = Result<Entry, E>>,
+    entries: impl Iterator<Item = Result<(Bytes, Head), E>>,
     entries_max: usize,
-) -> Result<(Vec<Entry>, bool), StoreError> {
+) -> Result<(Vec<(Bytes, Head)>, bool), StoreError> {
     let (mut taken, mut bytes) = (Vec::new(), 0);
     for entry in entries {
         if taken.len() >= entries_max.max(1) || bytes >= STEP_BYTES_MAX {
             return Ok((taken, false));
         }
         let (key, value) = entry.map_err(Into::into)?;
-        bytes += key.len() + value.len();
+        bytes += key.len() + value.bytes.len();
         taken.push((key, value));
     }
     Ok((taken, true))

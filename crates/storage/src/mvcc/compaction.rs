@@ -18,6 +18,7 @@
 use super::{
     StoreError,
     accounting::{deletion_bytes, logged_version_bytes, superseded_bytes},
+    overlay::Ignored,
     range_tombstones::RangeTombstone,
     record::{LoggedChange, Position, Version, damaged, milestone_key},
     state::State,
@@ -47,7 +48,9 @@ impl<K: Kv> Store<K> {
     pub fn compact_step(&mut self, changes_max: usize) -> Result<Sweep, StoreError> {
         let State { compacted, swept, .. } = self.state;
         if !self.overlay.tombstones.is_empty() {
-            self.expand_oldest(changes_max, EXPANDED_BYTES_MAX)?;
+            let expanded = self.expand_oldest(changes_max, EXPANDED_BYTES_MAX);
+            self.settle_concessions(self.state.revision, &mut []);
+            expanded?;
             self.flush()?;
             return Ok(Sweep::Unfinished);
         }
@@ -61,7 +64,15 @@ impl<K: Kv> Store<K> {
         if let Some(next) = self.sweep_from.take() {
             span.start = next;
         }
-        let (changes, done) = self.sweep_changes(span, changes_max.max(1))?;
+        // A step that meets damage is repeated, and must not subtract a size twice.
+        self.overlay.begin(true);
+        self.overlay.ignored = Ignored::Log;
+        let swept = self.sweep_changes(span.clone(), changes_max.max(1));
+        self.overlay.ignored = Ignored::None;
+        let (changes, done) = swept.inspect_err(|_| {
+            self.overlay.rollback();
+            self.sweep_from = Some(span.start);
+        })?;
         let next = changes.get(done);
         self.sweep_from = next.map(|change| change.log_key.clone());
         self.state.swept = match next.map(|change| change.position) {
@@ -124,18 +135,21 @@ impl<K: Kv> Store<K> {
             return Ok(());
         };
         let (mut taken, mut bytes, mut next) = (Vec::new(), 0, None);
-        for (seen, entry) in self.overlay.scan(Space::Current, span.clone(), Direction::Forward).enumerate() {
-            let (key, value) = entry?;
+        for (seen, entry) in
+            self.overlay.scan_heads(Space::Current, span.clone(), Direction::Forward).enumerate()
+        {
+            let (key, head) = entry?;
             if seen > 0 && (seen >= keys_max || bytes >= bytes_max) {
                 next = Some(key);
                 break;
             }
-            if Version::decode_position(value.clone()).map_err(damaged(Space::Current))? < position {
-                bytes += key.len() + value.len();
-                taken.push((key, value));
+            if Version::decode_position(head.bytes.clone()).map_err(damaged(Space::Current))? < position {
+                bytes += key.len() + head.bytes.len() + head.omitted_bytes;
+                taken.push((key, head));
             }
         }
-        for (key, value) in taken {
+        for entry in taken {
+            let (key, value) = self.overlay.whole(entry)?;
             expand_key(&mut self.overlay, &self.state, &key, value, position)?;
         }
         let done = Span { start: span.start, end: next.clone().or(span.end) };

@@ -393,7 +393,7 @@ impl CopyPage {
     }
 }
 
-fn take_version(decoder: &mut Decoder, position: Position) -> Result<Version, DecodeError> {
+pub(super) fn take_version(decoder: &mut Decoder, position: Position) -> Result<Version, DecodeError> {
     Ok(Version {
         position,
         create_revision: decoder.signed("create revision")?,

@@ -74,7 +74,8 @@ impl<K: Kv> Store<K> {
         for change in page.changes {
             // The key is a slice of the page. A copy lets that be freed.
             let change = CopiedChange { key: Bytes::copy_from_slice(&change.key), ..change };
-            let previous = if adds_keys { None } else { self.previous_of(&change, cursor.base)? };
+            let previous = if adds_keys { Ok(None) } else { self.previous_of(&change, cursor.base) };
+            let previous = previous.inspect_err(|_| self.overlay.rollback())?;
             if previous.is_some() != change.version.is_some() {
                 created_or_deleted.push((change.key.clone(), change.version.is_some()));
             }
@@ -129,8 +130,7 @@ impl<K: Kv> Store<K> {
         Ok(())
     }
 
-    /// The version that a change supersedes, decoded and as it is in `Current`. If the change does
-    /// not follow it, the page is rolled back.
+    /// The version that a change supersedes, decoded and as it is in `Current`.
     fn previous_of(
         &mut self,
         change: &CopiedChange,
@@ -156,13 +156,13 @@ impl<K: Kv> Store<K> {
             None => number == Some(1) || position.main == base,
         };
         if !follows {
-            self.overlay.rollback();
             return Err(refused("the next version of a key", &describe(key, *position)));
         }
         Ok(previous)
     }
 
-    fn write_change(&mut self, change: CopiedChange, previous: Option<(Version, Bytes)>) {
+    /// Writes a change on top of the key's `previous` version, decoded and as it is in `Current`.
+    pub(super) fn write_change(&mut self, change: CopiedChange, previous: Option<(Version, Bytes)>) {
         let CopiedChange { key, position, version } = change;
         let (overlay, state) = (&mut self.overlay, &self.state);
         let detached = previous.as_ref().map_or(0, |(previous, _)| previous.lease);

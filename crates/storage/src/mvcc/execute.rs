@@ -18,7 +18,7 @@ use bytes::Bytes;
 use super::{
     Compare, CompareResult, CompareTarget, DeleteRequest, DeleteResponse, Event, EventKind, KeyValue,
     LeaseId, PutRequest, PutResponse, RangeRequest, RangeResponse, RequestOp, ResponseOp, Revision,
-    StoreError, TxnRequest, TxnResponse,
+    StoreError, Tolerance, TxnRequest, TxnResponse,
     accounting::{LEASE_BYTES, deletion_bytes, version_bytes},
     check::check_key,
     overlay::Overlay,
@@ -29,7 +29,7 @@ use super::{
         split_lease_key,
     },
     state::{State, Window},
-    versions::{expand_key, newest_version, newest_without_value, supersede},
+    versions::{as_damage, expand_key, newest_version, newest_without_value, supersede},
 };
 use crate::kv::{Direction, Entry, HeadReader, Reader, Space, Span};
 
@@ -79,6 +79,14 @@ impl<'a, K: Reader> Execution<'a, K> {
         check_key(&request.key)?;
         let with_value = request.ignore_value || self.needs_previous_value(request.prev_kv);
         let (previous, replaced) = self.newest(&request.key, with_value)?.unzip();
+        if let Some(error) = self.unread_because(previous.as_ref()) {
+            if request.ignore_value {
+                return Err(error);
+            }
+            if request.prev_kv {
+                self.overlay.concessions.incomplete = Some(error);
+            }
+        }
         // The checks are in etcd's order, which differs in transactions: those are checked before
         // they run.
         check_lease(&self.overlay.live(), request)?;
@@ -145,14 +153,26 @@ impl<'a, K: Reader> Execution<'a, K> {
             let previous = self.delete_key(key, value, request.prev_kv)?;
             prev_kvs.extend(previous);
         }
+        self.overlay.note_deleted(|| request.range.span());
         Ok(DeleteResponse { deleted, prev_kvs })
     }
 
-    pub fn range(&self, request: &RangeRequest) -> Result<RangeResponse, StoreError> {
+    pub fn range(&mut self, request: &RangeRequest) -> Result<RangeResponse, StoreError> {
         // The counts of blocks are updated after the operation.
         let counts_are_current = self.created_or_deleted.is_empty();
         let window = Window { newest: self.revision(), counts_are_current, ..Window::of(&self.before) };
-        range(&self.overlay.live(), window, request)
+        // An answer never takes a lost key for an absent one.
+        let tolerance = std::mem::take(&mut self.overlay.tolerance);
+        let response =
+            range(&self.overlay.live(), Window { gaps: Some(&self.overlay.gaps), ..window }, request);
+        self.overlay.tolerance = tolerance;
+        match response.map_err(|error| as_damage(error, &self.overlay.gaps)) {
+            Err(error) if error.is_damage() && tolerance > Tolerance::Strict => {
+                self.overlay.concessions.incomplete = Some(error);
+                Ok(RangeResponse::default())
+            }
+            response => response,
+        }
     }
 
     /// Ends a lease, and deletes its keys for which `is_held` is true.
@@ -161,7 +181,9 @@ impl<'a, K: Reader> Execution<'a, K> {
             return Err(StoreError::LeaseNotFound(id));
         }
         for key in attached_keys(&self.overlay.live(), id)?.into_iter().filter(|key| is_held(key)) {
-            if let Some((_, value)) = self.newest(&key, self.needs_previous_value(false))? {
+            // A key that was lost and created again has its old attachment, too.
+            let newest = self.newest(&key, self.needs_previous_value(false))?;
+            if let Some((_, value)) = newest.filter(|(version, _)| version.lease == id) {
                 self.delete_key(key, value, false)?;
             }
         }
@@ -219,6 +241,9 @@ impl<'a, K: Reader> Execution<'a, K> {
     ) -> Result<Option<KeyValue>, StoreError> {
         let version = Version::decode_current(replaced.clone()).map_err(damaged(Space::Current))?;
         let position = self.next_position();
+        if let Some(error) = self.unread_because(Some(&version)).filter(|_| wanted) {
+            self.overlay.concessions.incomplete = Some(error);
+        }
         let pointer = supersede(self.overlay, &self.before, &version, replaced);
         self.detach(version.lease, &key);
         self.overlay.remove(Space::Current, key.clone());
@@ -250,9 +275,16 @@ impl<'a, K: Reader> Execution<'a, K> {
         }
         // These may be slices of blocks of tables, and keep the blocks in memory. Keys of a range
         // are neighbours in the blocks too, so little else is kept.
-        let live = self.overlay.live();
-        let entries = live.scan(Space::Current, keys.span(), Direction::Forward);
-        Ok(entries.collect::<Result<_, _>>()?)
+        let heads: Result<Vec<_>, _> =
+            self.overlay.live().scan_heads(Space::Current, keys.span(), Direction::Forward).collect();
+        heads?.into_iter().map(|entry| self.overlay.whole(entry)).collect()
+    }
+
+    /// The damage for which a version was read without its value.
+    fn unread_because(&self, version: Option<&Version>) -> Option<StoreError> {
+        let concessions = &self.overlay.concessions;
+        let error = concessions.unread_because.as_ref()?;
+        concessions.unread.contains(&version?.position).then(|| error.clone())
     }
 
     /// Whether the value of a superseded version is needed.
@@ -264,7 +296,9 @@ impl<'a, K: Reader> Execution<'a, K> {
     /// unless it is requested or has to move to `Past`. A version that a range tombstone deleted is
     /// expanded, and then there is none.
     fn newest(&mut self, key: &Bytes, with_value: bool) -> Result<Option<(Version, Bytes)>, StoreError> {
-        let Some(value) = self.overlay.newest(key, with_value)? else { return Ok(None) };
+        let value =
+            if with_value { self.overlay.superseded(key)? } else { self.overlay.newest(key, false)? };
+        let Some(value) = value else { return Ok(None) };
         let version = Version::decode_current(value.clone()).map_err(damaged(Space::Current))?;
         let deletion = self.overlay.tombstones.deletion(key, &value).map_err(damaged(Space::Current))?;
         if !with_value && (deletion.is_some() || self.before.pointer_to(&version).in_past) {

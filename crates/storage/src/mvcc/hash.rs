@@ -11,6 +11,8 @@ use super::{
     CopyCursor, Revision, StoreError, View,
     changes::place_in,
     copy::put_change,
+    damage::VALUES_KEY,
+    gaps::GAPS_KEY,
     quota::SIZE_KEY,
     record::{Position, Version},
     state::{STATE_KEY, Window},
@@ -118,7 +120,7 @@ impl<S: Reader> View<S> {
             hasher.number(space as u64);
             for entry in self.live().scan(space, Span::ALL, Direction::Forward) {
                 let (key, value) = entry?;
-                if space != Space::Meta || (key != STATE_KEY && key != SIZE_KEY) {
+                if space != Space::Meta || ![STATE_KEY, SIZE_KEY, GAPS_KEY, VALUES_KEY].contains(&key) {
                     hasher.bytes(&key);
                     hasher.bytes(&value);
                 }

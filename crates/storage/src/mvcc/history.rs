@@ -10,7 +10,7 @@
 use super::{
     Event, EventKind, KeyRange, KeyValue, Revision, StoreError, View,
     record::{LoggedChange, Position, damaged},
-    versions::{superseded_version, version_at, written_version},
+    versions::{as_damage, superseded_version, version_at, written_version},
 };
 use crate::kv::{Direction, Reader, Space};
 
@@ -76,7 +76,8 @@ impl<S: Reader> View<S> {
             at = change.position.main;
             changes += 1;
             if range.contains(&change.key) {
-                let event = self.event(change, prev_kv && at > compacted)?;
+                let event = self.event(change, prev_kv && at > compacted);
+                let event = event.map_err(|error| as_damage(error, &self.snapshot.gaps))?;
                 bytes += event_bytes(&event);
                 page.events.push(event);
             }

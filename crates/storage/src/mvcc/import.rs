@@ -168,7 +168,7 @@ impl<T: Staging> Importer<T> {
                 revision: compacted.max(1),
                 compacted,
                 swept: Position { main: compacted + 1, sub: 0 },
-                applied_index: 0,
+                ..State::default()
             },
             last: None,
             leases: BTreeSet::new(),

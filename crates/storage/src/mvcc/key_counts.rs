@@ -89,12 +89,26 @@ impl KeyCounts {
         for fence in touched {
             let Some(count) = self.blocks.get(&fence).copied() else { continue };
             match count as usize {
-                count if count > self.block_keys_max => self.split(overlay, &fence)?,
+                count if count > self.block_keys_max => match self.split(overlay, &fence) {
+                    // A block that is too large is only slow, and its next change tries again.
+                    Err(error) if error.is_damage() => {
+                        overlay.put(Space::Count, block_key(&fence), encode(count as u32));
+                    }
+                    split => split?,
+                },
                 count if count < self.block_keys_max / 8 => self.merge(overlay, &fence),
                 _ => overlay.put(Space::Count, block_key(&fence), encode(count)),
             }
         }
         Ok(())
+    }
+
+    /// Counts the blocks of a span again, whose lost keys are given up. A block that cannot be read
+    /// keeps its count.
+    pub fn recount<K: Reader>(&mut self, overlay: &mut Overlay<K>, span: &Span) {
+        for fence in Vec::from_iter(self.overlapping(span).map(|(fence, _)| fence.clone())) {
+            let _ = self.split(overlay, &fence);
+        }
     }
 
     /// An upper bound for the number of keys in a span.

@@ -5,7 +5,8 @@
 //! readers. The layout in the engine is described in `record.rs`, the rules for transactions in
 //! `check.rs` and `execute.rs`, those for ranges in `range.rs`. A store of a divided keyspace
 //! applies its part of each operation (`parts.rs`), gains spans by copies (`copy.rs`), and clears
-//! those that it loses (`clear.rs`). The size that a quota counts is defined in `quota.rs`.
+//! those that it loses (`clear.rs`). The size that a quota counts is defined in `quota.rs`. A
+//! damaged store goes on (`damage.rs`), and repairs itself from others (`repair.rs`).
 
 mod accounting;
 mod arena;
@@ -16,9 +17,11 @@ mod clear;
 mod compaction;
 mod copy;
 mod copy_import;
+mod damage;
 mod encoding;
 mod event_pages;
 mod execute;
+mod gaps;
 mod hash;
 mod history;
 mod import;
@@ -32,7 +35,10 @@ mod range_counts;
 mod range_pages;
 mod range_tombstones;
 mod record;
+mod repair;
+mod repair_messages;
 mod retention;
+mod salvage;
 mod sizes;
 mod snapshot;
 mod state;
@@ -50,6 +56,7 @@ pub use self::{
     clear::ClearCursor,
     compaction::Sweep,
     copy::{CopyCursor, CopyPage},
+    damage::{Damage, Tolerance},
     encoding::DecodeError,
     event_pages::{EventCursor, EventPage},
     hash::RevisionHash,
@@ -59,6 +66,8 @@ pub use self::{
     parts::{AppliedParts, Part},
     range_pages::{RangeCursor, RangePage, RangeTotal},
     record::KEY_BYTES_MAX,
+    repair::RepairStep,
+    repair_messages::RepairAnswer,
     sizes::SpanSize,
     snapshot::{ChunkSummary, Installer, SnapshotChunk, SnapshotCursor},
     steps::{Decision, Step},

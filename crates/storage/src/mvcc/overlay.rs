@@ -11,14 +11,27 @@ use std::{collections::BTreeMap, ops::Bound};
 use bytes::Bytes;
 
 use super::{
+    StoreError, Tolerance,
     arena::Arena,
     census::SpanSums,
+    damage::{Concessions, RESIDENT},
+    gaps::Gaps,
     range_tombstones::{LiveReader, RangeTombstones},
+    record::{Version, damaged},
     version_cache::VersionCache,
 };
-use crate::kv::{Batch, Direction, Entry, Head, KvError, Reader, Space, Span, merged};
+use crate::kv::{Batch, Direction, Entry, Head, KvError, MemorySnapshot, Reader, Space, Span, merged};
 
 type Changes = BTreeMap<Bytes, Option<Bytes>>;
+
+/// The gaps that reads pass as if nothing were missing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Ignored {
+    None,
+    /// The sweep does without the changes that are lost.
+    Log,
+    All,
+}
 
 #[derive(Clone, Debug)]
 pub(super) struct Overlay<K> {
@@ -27,6 +40,12 @@ pub(super) struct Overlay<K> {
     cache: VersionCache,
     pub arena: Arena,
     pub tombstones: RangeTombstones,
+    pub gaps: Gaps,
+    pub ignored: Ignored,
+    pub tolerance: Tolerance,
+    pub concessions: Concessions,
+    /// The second copy of the small spaces, as of the last batch (`damage.rs`).
+    pub resident: Option<MemorySnapshot>,
     /// Whether the sweep is held, so that range tombstones must keep compacted versions too.
     pub keeps_compacted: bool,
     /// The size that a quota counts, with these changes (`quota.rs`).
@@ -48,6 +67,11 @@ impl<K> Overlay<K> {
             cache: VersionCache::default(),
             arena: Arena::default(),
             tombstones: RangeTombstones::default(),
+            gaps: Gaps::default(),
+            ignored: Ignored::None,
+            tolerance: Tolerance::Strict,
+            concessions: Concessions::default(),
+            resident: None,
             keeps_compacted: false,
             sum_bytes: 0,
             spans: SpanSums::default(),
@@ -65,6 +89,7 @@ impl<K> Overlay<K> {
 
     /// Undoes the operation that was begun with `may_roll_back`.
     pub fn rollback(&mut self) {
+        self.concessions = Concessions::default();
         let Some(undo) = self.undo.take() else { return };
         self.sum_bytes = self.sum_bytes_before;
         self.spans.rollback();
@@ -91,7 +116,7 @@ impl<K> Overlay<K> {
         self.change(space, key, None);
     }
 
-    fn change(&mut self, space: Space, key: Bytes, value: Option<Bytes>) {
+    pub fn change(&mut self, space: Space, key: Bytes, value: Option<Bytes>) {
         let changes = &mut self.changes[space as usize];
         match &mut self.undo {
             None => drop(changes.insert(key, value)),
@@ -114,8 +139,80 @@ impl<K> Overlay<K> {
         let copy = |value: Bytes| Bytes::copy_from_slice(&value);
         match self.known(Space::Current, key, with_value) {
             Some(known) => Ok(known),
-            None if with_value => Ok(self.engine.get(Space::Current, key)?.map(copy)),
-            None => Ok(self.engine.get_beginning(Space::Current, key)?.map(copy)),
+            None if with_value => {
+                self.guard(Space::Current, key, self.engine.get(Space::Current, key)?.map(copy))
+            }
+            None => {
+                self.guard(Space::Current, key, self.engine.get_beginning(Space::Current, key)?.map(copy))
+            }
+        }
+    }
+
+    /// As [`Overlay::newest`] with the value, for a version that is superseded. If the tolerance
+    /// allows it, a damaged value is left out, and noted as unread.
+    pub fn superseded(&mut self, key: &[u8]) -> Result<Option<Bytes>, StoreError>
+    where
+        K: Reader,
+    {
+        match self.newest(key, true).map_err(StoreError::from) {
+            Err(error) if error.is_damage() && self.tolerance > Tolerance::Strict => {
+                let Some(head) = self.newest(key, false)? else { return Err(error) };
+                let position = Version::decode_position(head.clone()).map_err(damaged(Space::Current))?;
+                self.concessions.unread.insert(position);
+                self.concessions.unread_because = Some(error);
+                Ok(Some(head))
+            }
+            found => found,
+        }
+    }
+
+    /// The same for an entry of which a scan has read the head.
+    pub fn whole(&mut self, (key, head): (Bytes, Head)) -> Result<Entry, StoreError>
+    where
+        K: Reader,
+    {
+        let whole = if head.omitted_bytes == 0 { None } else { self.superseded(&key)? };
+        Ok((key, whole.unwrap_or(head.bytes)))
+    }
+
+    /// Takes over the gaps after the engine has lost blocks. The cache must lose their keys, too:
+    /// an operation would change one of them, and the repair would then bring back the old version.
+    pub fn set_gaps(&mut self, gaps: Gaps) {
+        self.gaps = gaps;
+        self.cache.clear();
+    }
+
+    /// Notes that no key of a span exists any more, whatever a gap has lost there.
+    pub fn note_deleted(&mut self, span: impl FnOnce() -> Span) {
+        if !self.gaps.is_empty() {
+            self.concessions.deleted.push(span());
+        }
+    }
+
+    /// The gaps that reads of a space must not pass.
+    #[inline]
+    fn guards(&self, space: Space) -> Option<&Gaps> {
+        let is_ignored = match (self.ignored, space) {
+            _ if self.gaps.is_empty() => true,
+            (Ignored::All, _) | (Ignored::Log, Space::Log) => true,
+            (_, Space::Current) => self.tolerance >= Tolerance::LastCopy,
+            _ => false,
+        };
+        (!is_ignored).then_some(&self.gaps)
+    }
+
+    #[inline]
+    fn guard<T>(&self, space: Space, key: &[u8], found: Option<T>) -> Result<Option<T>, KvError> {
+        match self.guards(space) {
+            Some(gaps) => gaps.guard(space, key, found),
+            None => Ok(found),
+        }
+    }
+
+    fn limit<T>(&self, space: Space, span: Span, direction: Direction) -> (Span, Option<Result<T, KvError>>) {
+        match self.guards(space) {
+            Some(gaps) => gaps.limit(space, span, direction),
+            None => (span, None),
         }
     }
 
@@ -124,6 +221,7 @@ impl<K> Overlay<K> {
         let changed = self.changes[space as usize].get(key).cloned();
         changed.or_else(|| match space {
             Space::Current => self.cache.get(key, with_value).map(Some),
+            _ if RESIDENT.contains(&space) => self.resident.as_ref()?.get(space, key).ok(),
             _ => None,
         })
     }
@@ -140,6 +238,8 @@ impl<K> Overlay<K> {
             for (key, value) in std::mem::take(changes) {
                 if space == Space::Current {
                     self.cache.update(&key, value.as_ref());
+                } else if let Some(resident) = self.resident.as_mut().filter(|_| RESIDENT.contains(&space)) {
+                    resident.set(space, key.clone(), value.clone());
                 }
                 batch.push(space, key, value);
             }
@@ -151,22 +251,27 @@ impl<K> Overlay<K> {
         self.undo = None;
         self.changes = Default::default();
         self.tombstones = RangeTombstones::default();
+        self.gaps = Gaps::default();
         self.cache.clear();
     }
 }
 
 impl<K: Reader> Reader for Overlay<K> {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, KvError> {
-        self.known(space, key, true).map_or_else(|| self.engine.get(space, key), Ok)
+        self.known(space, key, true).map_or_else(|| self.guard(space, key, self.engine.get(space, key)?), Ok)
     }
 
     fn get_beginning(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, KvError> {
-        self.known(space, key, false).map_or_else(|| self.engine.get_beginning(space, key), Ok)
+        self.known(space, key, false)
+            .map_or_else(|| self.guard(space, key, self.engine.get_beginning(space, key)?), Ok)
     }
 
     fn get_head(&self, space: Space, key: &[u8]) -> Result<Option<Head>, KvError> {
         let known = self.known(space, key, true);
-        known.map_or_else(|| self.engine.get_head(space, key), |known| Ok(known.map(Head::from)))
+        known.map_or_else(
+            || self.guard(space, key, self.engine.get_head(space, key)?),
+            |known| Ok(known.map(Head::from)),
+        )
     }
 
     fn scan(
@@ -175,11 +280,9 @@ impl<K: Reader> Reader for Overlay<K> {
         span: Span,
         direction: Direction,
     ) -> impl Iterator<Item = Result<Entry, KvError>> {
-        merged(
-            self.engine.scan(space, span.clone(), direction),
-            self.changed(space, &span, direction),
-            direction,
-        )
+        let (span, end) = self.limit(space, span, direction);
+        let changed = self.changed(space, &span, direction);
+        merged(self.engine.scan(space, span, direction), changed, direction).chain(end)
     }
 
     fn scan_heads(
@@ -188,8 +291,9 @@ impl<K: Reader> Reader for Overlay<K> {
         span: Span,
         direction: Direction,
     ) -> impl Iterator<Item = Result<(Bytes, Head), KvError>> {
+        let (span, end) = self.limit(space, span, direction);
         let changed = self.changed(space, &span, direction).map(|(key, value)| (key, value.map(Head::from)));
-        merged(self.engine.scan_heads(space, span, direction), changed, direction)
+        merged(self.engine.scan_heads(space, span, direction), changed, direction).chain(end)
     }
 }
 

@@ -57,8 +57,7 @@ impl<K: Kv> Store<K> {
         spans: &[Span],
         events: Events,
     ) -> Result<AppliedParts, StoreError> {
-        self.skip(index);
-        self.overlay.begin(false);
+        let before = self.begin_operation(index, operation);
         let revision = self.state.revision + 1;
         let mut applied = AppliedParts { parts: Ok(Vec::new()), revision, events: Vec::new(), later: None };
         applied.parts = match (operation, spans) {
@@ -73,11 +72,15 @@ impl<K: Kv> Store<K> {
                 .map(|()| vec![Part::default()]),
             _ => self.run_parts(operation, decision, spans, events, &mut applied),
         };
-        self.state.revision = revision;
-        match applied.parts {
-            Err(error) if error.is_fatal() => Err(error),
-            _ => Ok(applied),
+        if let Some(error) = applied.parts.as_ref().err().filter(|error| error.is_fatal()) {
+            self.take_back(before, error.clone())?;
+            (applied.events, applied.later) = Default::default();
         }
+        self.state.revision = revision;
+        if let Some(error) = self.settle_concessions(revision, &mut applied.events) {
+            applied.parts = Err(error);
+        }
+        Ok(applied)
     }
 
     /// Runs an operation that has one step and no results.

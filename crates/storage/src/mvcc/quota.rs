@@ -70,7 +70,11 @@ impl<K: Kv> Store<K> {
     /// A fatal one of the engine.
     pub fn count_step(&mut self, entries_max: usize) -> Result<Sweep, StoreError> {
         let Some(recount) = &mut self.sizing.recount else { return Ok(Sweep::Done) };
-        self.overlay.sum_bytes += recount.advance(entries_max, &mut |_, _| {})?;
+        match recount.advance(entries_max, &mut |_, _| {}) {
+            // Its snapshot keeps the damage, whatever is repaired.
+            Err(error) if error.is_damage() => return self.restart_count().and(Err(error)),
+            bytes => self.overlay.sum_bytes += bytes?,
+        }
         if !recount.is_done() {
             return Ok(Sweep::Unfinished);
         }
@@ -87,7 +91,20 @@ impl<K: Kv> Store<K> {
         self.overlay.sum_bytes = stored.map_or(0, u64::cast_signed);
         self.overlay.spans = SpanSums::default();
         self.sizing = Sizing { recount, stored, ceiling: None, census: None };
-        self.count_step(FIRST_STEP_ENTRIES).map(drop)
+        match self.count_step(FIRST_STEP_ENTRIES) {
+            Err(error) if !error.is_damage() => Err(error),
+            _ => Ok(()),
+        }
+    }
+
+    /// Flushes, and counts anew, because entries were lost or restored.
+    pub(super) fn restart_count(&mut self) -> Result<(), StoreError> {
+        self.flush()?;
+        let recount = Some(Recount::of(self.overlay.engine.snapshot(), self.state));
+        (self.overlay.sum_bytes, self.overlay.spans) = Default::default();
+        self.sizing = Sizing { recount, ..Sizing::default() };
+        self.overlay.remove(Space::Meta, SIZE_KEY);
+        Ok(())
     }
 
     /// Whether the engine lacks the present sum.

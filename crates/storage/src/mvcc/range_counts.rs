@@ -34,6 +34,7 @@ pub(super) fn count_at<R: Reader>(
     span: &Span,
     revision: Revision,
 ) -> Result<u64, StoreError> {
+    window.gaps.map_or(Ok(()), |gaps| gaps.check(Space::Current, span))?;
     let Some(cache) = window.count_cache.filter(|_| revision < window.newest) else {
         return count_uncached(reader, window, span, revision);
     };

@@ -79,6 +79,10 @@ impl RangeTombstones {
         self.0.is_empty()
     }
 
+    pub fn iter(&self) -> impl DoubleEndedIterator<Item = &RangeTombstone> {
+        self.0.iter()
+    }
+
     pub fn oldest(&self) -> Option<&RangeTombstone> {
         self.0.first()
     }

@@ -13,6 +13,8 @@
 //! |           | 1 and a name                            | an entry of the owner                                   |
 //! |           | 3                                       | where the history of copied spans begins (`retention.rs`) |
 //! |           | 4                                       | the size that a quota counts (`quota.rs`)               |
+//! |           | 5                                       | the spans in which entries may be missing (`gaps.rs`)   |
+//! |           | 6                                       | the entries whose values are damaged (`damage.rs`)      |
 //! | Count     | 0 and the lowest key of a block         | number of user keys in the block (`key_counts.rs`)      |
 //!
 //! A read of newest versions touches `Current` only, and a page only its own entries. Older

@@ -13,7 +13,7 @@ use super::{
     Revision, Store, StoreError, View,
     encoding::{Decoder, put_signed, put_span},
     record::damaged,
-    versions::is_missing,
+    versions::{as_damage, is_missing},
 };
 use crate::kv::{Kv, Reader, Space, Span};
 
@@ -97,7 +97,8 @@ impl<S: Reader> View<S> {
             return Err(gone);
         }
         // Without a hold, a range tombstone drops compacted versions ahead of the sweep.
-        read(oldest).map_err(|error| if from < compacted && is_missing(&error) { gone } else { error })
+        let error = |error| if from < compacted && is_missing(&error) { gone } else { error };
+        read(oldest).map_err(error).map_err(|error| as_damage(error, &self.snapshot.gaps))
     }
 }
 

@@ -102,7 +102,10 @@ impl<K: Kv> Store<K> {
     /// A fatal one of the engine.
     pub fn census_step(&mut self, entries_max: usize) -> Result<Option<Census>, StoreError> {
         let Some((recount, census)) = &mut self.sizing.census else { return Ok(None) };
-        recount.advance(entries_max, &mut |key, bytes| census.add(key, bytes))?;
+        if let Err(error) = recount.advance(entries_max, &mut |key, bytes| census.add(key, bytes)) {
+            // Its snapshot keeps any damage, whatever is repaired.
+            return self.count_spans(self.counted_starts().to_vec()).and(Err(error));
+        }
         let done = self.sizing.census.take_if(|(recount, _)| recount.is_done());
         let Some((_, census)) = done else { return Ok(None) };
         self.overlay.spans.add_census(&census);

@@ -36,6 +36,7 @@ use bytes::Bytes;
 use super::{
     Revision, StoreError, View,
     accounting::LEASE_BYTES,
+    damage::VALUES_KEY,
     encoding::{
         CHECKSUM_BYTES, DecodeError, Decoder, put_bytes, put_varint, with_checksum, without_checksum,
     },
@@ -102,6 +103,7 @@ impl<S: Reader> View<S> {
         cursor: &SnapshotCursor,
         bytes_max: usize,
     ) -> Result<SnapshotChunk, StoreError> {
+        self.check_whole()?;
         let mut head = vec![VERSION];
         put_bytes(&mut head, &self.state.encode_with(&self.tombstones));
         let parts = Space::ALL.into_iter().filter(|space| is_sent(*space)).map(|space| (space, Span::ALL));
@@ -119,7 +121,7 @@ impl<S: Reader> View<S> {
         bytes_max: usize,
     ) -> Result<SnapshotChunk, StoreError> {
         let mut head = vec![VERSION_SHARED];
-        put_bytes(&mut head, &State { swept: Position::default(), ..self.state }.encode());
+        put_bytes(&mut head, &State { swept: Position::default(), has_gaps: false, ..self.state }.encode());
         self.chunk(head, shared_parts().into_iter(), cursor, bytes_max)
     }
 
@@ -141,7 +143,7 @@ impl<S: Reader> View<S> {
             let span = span.intersection(&span_after(space, after.as_ref()));
             for entry in self.snapshot.scan(space, span, Direction::Forward) {
                 let (key, value) = entry?;
-                if space == Space::Meta && key == SIZE_KEY {
+                if space == Space::Meta && (key == SIZE_KEY || key == VALUES_KEY) {
                     continue;
                 }
                 self.check_revisions(space, &key, &value)?;

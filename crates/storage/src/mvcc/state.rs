@@ -5,6 +5,7 @@ use bytes::Bytes;
 use super::{
     Revision, StoreError,
     encoding::{DecodeError, Decoder, put_signed, put_varint},
+    gaps::Gaps,
     range_tombstones::RangeTombstones,
     record::{FORMAT, Position, Version, VersionPointer, damaged},
 };
@@ -24,11 +25,19 @@ pub(super) struct State {
     /// Compacted changes below this position have been removed from the engine. Answers and hashes
     /// do not depend on it.
     pub swept: Position,
+    /// Whether entries may be missing (`gaps.rs`).
+    pub has_gaps: bool,
 }
 
 impl Default for State {
     fn default() -> Self {
-        Self { applied_index: 0, revision: 1, compacted: 0, swept: Position { main: 1, sub: 0 } }
+        Self {
+            applied_index: 0,
+            revision: 1,
+            compacted: 0,
+            swept: Position { main: 1, sub: 0 },
+            has_gaps: false,
+        }
     }
 }
 
@@ -69,7 +78,7 @@ impl State {
     }
 
     pub fn encode(&self) -> Bytes {
-        let mut out = vec![FORMAT];
+        let mut out = vec![FORMAT + u8::from(self.has_gaps)];
         put_varint(&mut out, self.applied_index);
         put_signed(&mut out, self.revision);
         put_signed(&mut out, self.compacted);
@@ -86,8 +95,12 @@ impl State {
     }
 
     fn decode_from(decoder: &mut Decoder) -> Result<Self, DecodeError> {
-        decoder.format("the store's state", FORMAT)?;
+        let (what, supported) = ("the store's state", FORMAT + 1);
         let state = Self {
+            has_gaps: match decoder.byte(what)? {
+                found if (FORMAT..=supported).contains(&found) => found == supported,
+                found => return Err(DecodeError::UnknownVersion { what, found, supported }),
+            },
             applied_index: decoder.varint("applied index")?,
             revision: decoder.signed("revision")?,
             compacted: decoder.signed("compacted revision")?,
@@ -96,7 +109,7 @@ impl State {
         let sound = (1..=REVISION_MAX).contains(&state.revision)
             && (0..=state.revision).contains(&state.compacted)
             && (0..=state.compacted + 1).contains(&state.swept.main);
-        if sound { Ok(state) } else { Err(DecodeError::OutOfRange { what: "the store's state" }) }
+        if sound { Ok(state) } else { Err(DecodeError::OutOfRange { what }) }
     }
 }
 
@@ -110,6 +123,8 @@ pub(super) struct Window<'c> {
     pub counts_are_current: bool,
     /// Earlier counts at old revisions.
     pub count_cache: Option<&'c CountCache>,
+    /// The counts of blocks with lost keys may be wrong.
+    pub gaps: Option<&'c Gaps>,
 }
 
 impl Window<'_> {
@@ -120,6 +135,7 @@ impl Window<'_> {
             compacted: state.compacted,
             counts_are_current: true,
             count_cache: None,
+            gaps: None,
         }
     }
 

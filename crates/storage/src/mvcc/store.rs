@@ -15,24 +15,29 @@
 //!   compaction. Events of a deletion of many keys come later (`range_tombstones.rs`).
 //! - A refused operation changes the applied index and nothing else.
 //! - An `Err` of `apply` or `flush` is a failure of the engine. The store must not be used any
-//!   more, because the state on disk is unknown. Open it again after a restart.
+//!   more, because the state on disk is unknown. Open it again after a restart. The exception is
+//!   damage, which can be repaired (`damage.rs`).
 
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 
 use super::{
-    DeleteRequest, DeleteResponse, Event, KeyRange, LeaseId, Operation, Outcome, Revision, StoreError, View,
+    DeleteRequest, DeleteResponse, Event, KeyRange, LeaseId, Operation, Outcome, Revision, StoreError,
+    Tolerance, View,
     accounting::{LEASE_BYTES, Sizing},
     check::{TXN_NESTING_MAX, check_txn},
+    damage::{DamagedValues, load_resident},
     execute::{Execution, attached_keys},
+    gaps::Gaps,
     key_counts::{KeyCounts, count},
     overlay::Overlay,
     range_tombstones::{RANGE_TOMBSTONES_MAX, RangeTombstone, RangeTombstones},
     record::{Lease, Position, damaged, lease_key, meta_key, split},
+    repair::Repair,
     state::{STATE_KEY, State, load_state},
 };
-use crate::kv::{Kv, Reader, Space, Span};
+use crate::kv::{Blocks, Kv, Reader, Space, Span};
 
 /// A multi-version store over an engine.
 #[derive(Clone, Debug)]
@@ -44,6 +49,12 @@ pub struct Store<K> {
     /// The state as of the last flush.
     pub(super) flushed: State,
     flushed_tombstones: RangeTombstones,
+    pub(super) flushed_gaps: Gaps,
+    pub(super) values: DamagedValues,
+    pub(super) blocks: Blocks,
+    pub(super) repair: Repair,
+    /// The entries that repairs have restored since this number was last taken.
+    pub(super) restored: u64,
     range_tombstone_keys_min: u64,
     /// A known bug: a page of a copy may end after the newest revision.
     pub(super) imports_later_pages: bool,
@@ -59,6 +70,13 @@ pub struct Store<K> {
     persisted_index: u64,
     /// Flushes that are becoming durable: the engine's sequence number, and the applied index.
     persisting: VecDeque<(u64, u64)>,
+}
+
+/// What an operation may change beside the overlay's entries.
+pub(super) struct Before {
+    applied_index: u64,
+    /// The counts and the range tombstones, if it may add one.
+    marks: Option<Box<(KeyCounts, RangeTombstones)>>,
 }
 
 /// Whether to return events.
@@ -102,8 +120,15 @@ impl<K: Kv> Store<K> {
         let (state, tombstones) = load_state(&engine)?;
         let mut overlay = Overlay::new(engine);
         overlay.tombstones = tombstones.clone();
+        overlay.resident = Some(load_resident(&overlay.engine)?);
+        overlay.gaps = if state.has_gaps { Gaps::load(&overlay.engine)? } else { Gaps::default() };
         let counts = KeyCounts::load(&mut overlay)?;
         let mut store = Self {
+            flushed_gaps: overlay.gaps.clone(),
+            values: DamagedValues::load(&overlay.engine)?,
+            blocks: Blocks::Sound,
+            repair: Repair::default(),
+            restored: 0,
             overlay,
             state,
             counts,
@@ -155,25 +180,61 @@ impl<K: Kv> Store<K> {
         operation: &Operation,
         events: Events,
     ) -> Result<Applied, StoreError> {
-        self.skip(index);
-        // All others are refused before they change anything.
-        self.overlay.begin(matches!(operation, Operation::Txn(_)));
+        let before = self.begin_operation(index, operation);
         match self.execute(operation, events) {
-            Ok(applied) => {
+            Ok(mut applied) => {
                 let (before, found) = (self.state.revision, applied.revision);
                 assert!(
                     found == before || found == before + 1,
                     "expected revision {before} or the next, found {found}"
                 );
                 self.state.revision = applied.revision;
+                if let Some(error) = self.settle_concessions(found, &mut applied.events) {
+                    applied.outcome = Err(error);
+                }
                 Ok(applied)
             }
-            Err(error) if error.is_fatal() => Err(error),
+            Err(error) if error.is_fatal() => {
+                let refusal = self.take_back(before, error)?;
+                Ok(Applied::without_change(Err(refusal), self.state.revision))
+            }
             Err(error) => {
                 self.overlay.rollback();
                 Ok(Applied::without_change(Err(error), self.state.revision))
             }
         }
+    }
+
+    /// Begins the operation at `index`, and returns what is needed to take it back.
+    pub(super) fn begin_operation(&mut self, index: u64, operation: &Operation) -> Before {
+        let applied_index = self.state.applied_index;
+        self.skip(index);
+        let range = match operation {
+            Operation::Delete(request) if !request.range.is_single() => Some(request.range.span()),
+            _ => None,
+        };
+        // All others have read everything before they change anything.
+        self.overlay
+            .begin(range.is_some() || matches!(operation, Operation::Txn(_) | Operation::LeaseRevoke { .. }));
+        let is_large =
+            |span: &Span| !span.is_empty() && self.counts.upper_bound(span) >= self.range_tombstone_keys_min;
+        let marks =
+            range.filter(is_large).map(|_| Box::new((self.counts.clone(), self.overlay.tombstones.clone())));
+        Before { applied_index, marks }
+    }
+
+    /// Takes back the operation that has failed with this error. The error is `Ok` if the operation
+    /// counts as applied and refused.
+    pub(super) fn take_back(&mut self, before: Before, error: StoreError) -> Result<StoreError, StoreError> {
+        self.overlay.rollback();
+        if let Some(marks) = before.marks {
+            (self.counts, self.overlay.tombstones) = *marks;
+        }
+        if error.is_damage() && self.overlay.tolerance == Tolerance::Refusing {
+            return Ok(error);
+        }
+        self.state.applied_index = before.applied_index;
+        Err(error)
     }
 
     /// Skips `index`: the entry of the log does not concern the store.
@@ -199,6 +260,11 @@ impl<K: Kv> Store<K> {
         Ok(self.overlay.get(Space::Meta, &meta_key(name))?)
     }
 
+    /// Whether a lease exists, with what was not flushed yet.
+    pub fn has_lease(&self, id: LeaseId) -> Result<bool, StoreError> {
+        Ok(self.overlay.get(Space::Lease, &lease_key(id))?.is_some())
+    }
+
     /// The keys attached to a lease, in order, with what was not flushed yet.
     pub fn lease_keys(&self, id: LeaseId) -> Result<Vec<Bytes>, StoreError> {
         attached_keys(&self.overlay.live(), id)
@@ -222,6 +288,7 @@ impl<K: Kv> Store<K> {
     /// Writes everything since the last flush to the engine as one atomic batch. Later views show
     /// it; it is durable after [`Store::persist`].
     pub fn flush(&mut self) -> Result<(), StoreError> {
+        self.put_damage();
         let has_changed = self.state != self.flushed || self.overlay.tombstones != self.flushed_tombstones;
         if has_changed || self.has_size_changed() {
             let state = self.state.encode_with(&self.overlay.tombstones);
@@ -236,6 +303,7 @@ impl<K: Kv> Store<K> {
         }
         self.flushed = self.state;
         self.flushed_tombstones.clone_from(&self.overlay.tombstones);
+        self.flushed_gaps.clone_from(&self.overlay.gaps);
         Ok(())
     }
 
@@ -270,7 +338,12 @@ impl<K: Kv> Store<K> {
 
     /// A snapshot of the flushed state, for readers on any thread.
     pub fn view(&self) -> View<K::Snapshot> {
-        View::new(self.overlay.engine.snapshot(), self.flushed, self.flushed_tombstones.clone())
+        View::new(
+            self.overlay.engine.snapshot(),
+            self.flushed,
+            self.flushed_tombstones.clone(),
+            self.flushed_gaps.clone(),
+        )
     }
 
     /// Changes [`RANGE_TOMBSTONE_KEYS_MIN`], for tests. All replicas need the same number, for as
@@ -290,6 +363,12 @@ impl<K: Kv> Store<K> {
         &self.overlay.engine
     }
 
+    /// The engine, for simulated damage.
+    #[doc(hidden)]
+    pub fn engine_mut(&mut self) -> &mut K {
+        &mut self.overlay.engine
+    }
+
     /// Returns the engine. What was not flushed is lost, as in a crash.
     pub fn into_engine(self) -> K {
         self.overlay.engine
@@ -301,6 +380,8 @@ impl<K: Kv> Store<K> {
         self.flushed = state;
         self.overlay.tombstones = tombstones.clone();
         self.flushed_tombstones = tombstones;
+        (self.flushed_gaps, self.values, self.blocks, self.repair) = Default::default();
+        self.overlay.resident = Some(load_resident(&self.overlay.engine)?);
         self.sweep_from = None;
         self.persisting.clear();
         self.persisted_index = state.applied_index;
@@ -365,6 +446,10 @@ impl<K: Kv> Store<K> {
         }
         let deleted = self.counts.clear(&mut self.overlay, &span)? as i64;
         let position = Position { main: self.state.revision + 1, sub: 0 };
+        // Other members have the events of the lost keys, which the expansion needs.
+        if self.overlay.tolerance >= Tolerance::LastCopy {
+            self.overlay.note_deleted(|| span.clone());
+        }
         self.overlay.tombstones.push(RangeTombstone { span, position });
         Ok(deleted)
     }

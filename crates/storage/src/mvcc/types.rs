@@ -365,11 +365,21 @@ impl StoreError {
     pub fn is_fatal(&self) -> bool {
         matches!(self, Self::Engine(_))
     }
+
+    /// Whether data on disk is damaged, and the store is otherwise as it was. Such an error is also
+    /// [fatal](Self::is_fatal) for an owner that does not [repair](super::Store::repair_step) it.
+    pub fn is_damage(&self) -> bool {
+        matches!(self, Self::Engine(text) if text.starts_with(DAMAGE))
+    }
 }
+
+/// The beginning of the text of damage. The released type cannot take another variant.
+const DAMAGE: &str = "bad data on disk: ";
 
 impl From<KvError> for StoreError {
     fn from(error: KvError) -> Self {
-        Self::Engine(error.to_string())
+        let kind = if matches!(error, KvError::Damaged { .. }) { DAMAGE } else { "" };
+        Self::Engine(format!("{kind}{error}"))
     }
 }
 

@@ -28,6 +28,7 @@ use bytes::Bytes;
 use super::{
     Revision, StoreError,
     accounting::{deletion_bytes, version_bytes},
+    gaps::Gaps,
     overlay::Overlay,
     range_tombstones::LiveReader,
     record::{
@@ -60,7 +61,7 @@ pub(super) fn supersede<K>(
     value: Bytes,
 ) -> VersionPointer {
     let pointer = state.pointer_to(version);
-    if pointer.in_past {
+    if pointer.in_past && !overlay.concessions.unread.contains(&pointer.position) {
         overlay.put(Space::Past, pointer.position.key(), value);
     }
     pointer
@@ -287,6 +288,12 @@ fn missing(what: &str, Position { main, sub }: Position) -> StoreError {
 /// Whether the error is that a pointer leads to nothing.
 pub(super) fn is_missing(error: &StoreError) -> bool {
     matches!(error, StoreError::Engine(text) if text.ends_with(IS_MISSING))
+}
+
+/// Turns the error for a pointer that leads to nothing into damage, if a gap explains it.
+pub(super) fn as_damage(error: StoreError, gaps: &Gaps) -> StoreError {
+    let gap = gaps.of(Space::Past).chain(gaps.iter()).next();
+    gap.filter(|_| is_missing(&error)).map_or(error, |gap| gap.error().into())
 }
 
 fn decode_current(value: Bytes) -> Result<Version, StoreError> {

@@ -7,10 +7,12 @@ use bytes::Bytes;
 use super::{
     LeaseId, RangeRequest, RangeResponse, Revision, StoreError, TxnRequest, TxnResponse,
     execute::{attached_keys, read_only_txn},
+    gaps::{Gaps, Guarded},
     range::range,
     range_tombstones::{LiveReader, RangeTombstones},
     record::{Lease, damaged, lease_key, meta_key, split_lease_key},
     state::{State, Window, load_state},
+    versions::as_damage,
 };
 use crate::kv::{CountCache, Direction, Reader, Space, Span};
 
@@ -18,21 +20,22 @@ use crate::kv::{CountCache, Direction, Reader, Space, Span};
 /// memory and on disk.
 #[derive(Clone, Debug)]
 pub struct View<S> {
-    pub(super) snapshot: S,
+    pub(super) snapshot: Guarded<S>,
     pub(super) state: State,
     pub(super) tombstones: RangeTombstones,
     count_cache: Option<Arc<CountCache>>,
 }
 
 impl<S: Reader> View<S> {
-    pub(super) fn new(snapshot: S, state: State, tombstones: RangeTombstones) -> Self {
-        Self { snapshot, state, tombstones, count_cache: None }
+    pub(super) fn new(snapshot: S, state: State, tombstones: RangeTombstones, gaps: Gaps) -> Self {
+        Self { snapshot: Guarded { inner: snapshot, gaps }, state, tombstones, count_cache: None }
     }
 
     /// The store as of the last flush that is in a snapshot of its engine.
     pub fn of(snapshot: S) -> Result<Self, StoreError> {
         let (state, tombstones) = load_state(&snapshot)?;
-        Ok(Self::new(snapshot, state, tombstones))
+        let gaps = if state.has_gaps { Gaps::load(&snapshot)? } else { Gaps::default() };
+        Ok(Self::new(snapshot, state, tombstones, gaps))
     }
 
     /// Shares counts at old revisions with other views of the same store, which makes paged lists
@@ -59,12 +62,13 @@ impl<S: Reader> View<S> {
 
     /// Reads a range.
     pub fn range(&self, request: &RangeRequest) -> Result<RangeResponse, StoreError> {
-        range(&self.live(), self.window(), request)
+        range(&self.live(), self.window(), request).map_err(|error| as_damage(error, &self.snapshot.gaps))
     }
 
     /// Runs a transaction whose chosen path only reads.
     pub fn txn(&self, request: &TxnRequest) -> Result<TxnResponse, StoreError> {
         read_only_txn(&self.live(), self.window(), request)
+            .map_err(|error| as_damage(error, &self.snapshot.gaps))
     }
 
     /// The time to live that a lease was granted, in seconds; `None` if there is no such lease.
@@ -117,12 +121,16 @@ impl<S: Reader> View<S> {
     }
 
     /// A reader without the versions that range tombstones deleted.
-    pub(super) fn live(&self) -> LiveReader<'_, S> {
+    pub(super) fn live(&self) -> LiveReader<'_, Guarded<S>> {
         LiveReader { inner: &self.snapshot, tombstones: &self.tombstones }
     }
 
     pub(super) fn window(&self) -> Window<'_> {
-        Window { count_cache: self.count_cache.as_deref(), ..Window::of(&self.state) }
+        Window {
+            count_cache: self.count_cache.as_deref(),
+            gaps: Some(&self.snapshot.gaps),
+            ..Window::of(&self.state)
+        }
     }
 }
 
@@ -149,7 +157,7 @@ mod tests {
         };
         let (before, _) = put(1);
         let (_, later) = put(2);
-        let changed = View::new(later, before.state, before.tombstones.clone());
+        let changed = View::new(later, before.state, before.tombstones.clone(), Gaps::default());
         for refused in [
             changed.range(&RangeRequest { range: KeyRange::all(), ..RangeRequest::default() }).err(),
             changed.snapshot_chunk(&SnapshotCursor::default(), 1_000).err(),

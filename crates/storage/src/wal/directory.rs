@@ -215,6 +215,8 @@ fn sync_directory(path: &Path) -> io::Result<()> {
     fs::File::open(path)?.sync_all()
 }
 
+pub(crate) use self::direct::request as request_direct;
+
 /// Writes past the page cache, where the system and the file system support it.
 mod direct {
     use crate::wal::buffer::AlignedBuffer;

@@ -5,6 +5,7 @@ mod engine;
 mod etcd_semantics;
 mod fjall_power_loss;
 mod quota;
+mod repair;
 mod spans;
 mod store_model;
 mod strategies;

@@ -142,6 +142,7 @@ impl Group {
             Message::Raft(message) => return self.step_raft(cx, Input::Receive { from, message }, fx),
             Message::Shards(_) if self.recovery.is_under_way() => {}
             Message::Shards(messages) => fx.work(Job::ShardMessages { from, messages }),
+            Message::Repair(message) => fx.work(Job::RepairMessage { from, message }),
             // The sender sends it again when it knows the leader.
             Message::Forward(_) | Message::Expedite if consensus.role != Role::Leader => {
                 fx.note("forward to a node that does not lead", 1)
@@ -217,6 +218,16 @@ impl Group {
                 self.send_proposals(cx, None, fx);
             }
             Done::Denied(name) => self.reservations.release(consensus, name),
+            Done::Damage { is_damaged, tick_in } => {
+                self.detector.set_damaged(is_damaged);
+                tick_in.into_iter().for_each(|time| fx.arm(Timer::Repair, time..=time));
+            }
+            Done::RepairMessage { to, message } => match message.bounce() {
+                Some(message) if !fx.peers.is_connected(to) || !fx.peers.reads(to, Level::REPAIR) => {
+                    fx.work(Job::RepairMessage { from: to, message });
+                }
+                _ => fx.send(to, Message::Repair(message)),
+            },
         }
         self.run_raft(cx, fx);
     }
@@ -226,6 +237,7 @@ impl Group {
         match timer {
             Timer::Raft(timer) => return self.step_raft(cx, Input::Fire(timer), fx),
             Timer::ShardTick => return self.tick(cx, fx),
+            Timer::Repair => fx.work(Job::Repair),
             Timer::Request => self.expire_requests(cx, fx),
             Timer::Resend => self.resend(cx, fx),
             Timer::Lease => self.leases.fire(cx, &mut self.consensus, fx),

@@ -14,7 +14,7 @@ use crate::change::{Change, Envelope};
 use crate::node::Reply;
 use crate::replica::base::Base;
 use crate::replica::batch::Batch;
-use crate::replica::state::{State, expect_engine};
+use crate::replica::state::{Damaged, State, unless_damaged};
 use crate::session::INTERNAL;
 use crate::shard_map::{NO_KEYS, ShardMap};
 
@@ -28,7 +28,7 @@ impl Sharding {
         size: usize,
         envelope: Envelope,
         batch: &mut Batch,
-    ) {
+    ) -> Result<(), Damaged> {
         let (caller, decided) = match &envelope.change {
             Change::Decided(caller, decided) => (caller, Some(decided)),
             Change::Guarded(caller, _) => (caller, None),
@@ -36,9 +36,9 @@ impl Sharding {
             _ => (&Caller::Nobody, None),
         };
         let counts_again = decided.is_some() && base.state.has(ShardFlaw::LastDecisionCounts);
-        let Some(operation) = envelope.change.operation() else { return };
+        let Some(operation) = envelope.change.operation() else { return Ok(()) };
         if !base.state.sessions.is_new(&envelope) && !counts_again {
-            return;
+            return Ok(());
         }
 
         let own = ((envelope.origin, envelope.boot) == (base.state.config.me, base.state.boot))
@@ -60,7 +60,7 @@ impl Sharding {
             if spans.is_empty() {
                 base.persistence.discount_foreign_entry(&base.state.config, index.0, size);
             }
-            return drop(self.apply_parts(base, index, operation, None, spans, batch));
+            return self.apply_parts(base, index, operation, None, spans, batch).map(drop);
         }
         let ranks = ranks_of(&base.state.map, operation, decided.map(|decided| &decided.decision));
         let is_open = decided
@@ -69,7 +69,7 @@ impl Sharding {
             if let Some(sequence) = own {
                 self.reads.begin_decision(&base.state, sequence, caller.clone(), operation.clone());
             }
-            return;
+            return Ok(());
         }
         base.state.sessions.record(&envelope);
         if let Some(sequence) = own {
@@ -80,7 +80,8 @@ impl Sharding {
         if let Err(error) = permitted.and(if is_denied { Err(AuthError::Denied) } else { Ok(()) }) {
             base.state.tally.count(operation, None, 0);
             batch.denied.extend(matches!(operation, Operation::Txn(_)).then(|| envelope.name()));
-            return batch.replies.extend(own.map(|sequence| (RequestId(sequence), Reply::Denied(error))));
+            batch.replies.extend(own.map(|sequence| (RequestId(sequence), Reply::Denied(error))));
+            return Ok(());
         }
         let decision = decided.map(|decided| &decided.decision);
         let (held, mut lacked): (Vec<usize>, Vec<usize>) = ranks
@@ -98,7 +99,7 @@ impl Sharding {
             // This part is the course of the operation, without any results.
             spans.push(NO_KEYS);
         }
-        let parts = self.apply_parts(base, index, operation, decision, &spans, batch);
+        let parts = self.apply_parts(base, index, operation, decision, &spans, batch)?;
         match own {
             Some(sequence) => {
                 let known = parts.map(|parts| spans.into_iter().zip(parts).collect());
@@ -109,6 +110,7 @@ impl Sharding {
             }
             None => {}
         }
+        Ok(())
     }
 
     fn apply_parts<K: Kv>(
@@ -119,11 +121,11 @@ impl Sharding {
         decision: Option<&Decision>,
         spans: &[Span],
         batch: &mut Batch,
-    ) -> Result<Vec<Part>, StoreError> {
+    ) -> Result<Result<Vec<Part>, StoreError>, Damaged> {
         let State { store, config, .. } = &mut base.state;
         let index = index.0.max(store.applied_index() + u64::from(config.flaws.apply_again_after_restart));
         let before = store.revision();
-        let applied = expect_engine(store.apply_parts(index, operation, decision, spans, batch.events()));
+        let applied = unless_damaged(store.apply_parts(index, operation, decision, spans, batch.events()))?;
         // Members that apply different parts agree on the revisions only because of this.
         let after = store.revision();
         assert!(after == before + 1, "expected the revision after {before} for entry {index}, found {after}");
@@ -137,7 +139,7 @@ impl Sharding {
         }
         base.state.compacting |= applied.later.is_some();
         batch.add_revision(applied.revision, applied.events, applied.later);
-        applied.parts
+        Ok(applied.parts)
     }
 }
 

@@ -152,6 +152,8 @@ impl Copies {
             return;
         };
         let next = match state.store.import_page(&span, &cursor, &page) {
+            // The page is asked for again after the repair.
+            Err(error) if error.is_damage() => return copy.waits = true,
             Err(error) if !error.is_fatal() => {
                 copy.failed.insert(source, false);
                 return;
@@ -275,6 +277,8 @@ impl Copies {
         let is_replica =
             |copy: &ShardCopy| map.shards[map.rank(&copy.span.start)].replicas.contains(&config.me);
         !self.is_suspended
+            && !base.impairment.has_holes
+            && base.impairment.stalled.is_none()
             && (!base.state.lacks_room_for_copies() || self.open.get(&number).is_some_and(is_replica))
             && self.debt < config.sharding.copy_bytes_per_tick()
             && base.persistence.bytes < config.persist_bytes.saturating_mul(UNPERSISTED_FACTOR_MAX)

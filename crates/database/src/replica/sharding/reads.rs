@@ -371,7 +371,7 @@ fn read_point<K: Kv>(base: &Base<K>, is_serializable: bool) -> (Index, Revision)
 
 /// The scans for the keys of a lease. Those for a `writer` leave out the keys that it may write.
 fn lease_scans<K: Kv>(state: &mut State<K>, lease: LeaseId, writer: Option<&Caller>) -> Vec<Scan> {
-    if expect_engine(state.store.view().lease_ttl_seconds(lease)).is_none() {
+    if !expect_engine(state.store.has_lease(lease)) {
         return Vec::new();
     }
     let scan = |range| Scan::new(RangeRequest { range, ..RangeRequest::default() }, Some(lease), &state.map);

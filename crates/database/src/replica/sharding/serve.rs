@@ -7,7 +7,7 @@ use synod_storage::mvcc::{
 };
 
 use crate::ShardFlaw;
-use crate::replica::state::{State, expect_engine};
+use crate::replica::state::{State, expect_engine, unless_damaged};
 use crate::shard_messages::{EventsRequest, PageRequest, Response, bytes_of};
 
 /// The most keys in a page that is read backward. Their size is known only afterwards.
@@ -55,7 +55,8 @@ pub(super) fn narrowed<K: Kv>(
 
 /// The first keys of a lease in a span.
 pub(super) fn lease_keys<K: Kv>(state: &State<K>, lease: LeaseId, span: &Span, bytes_max: usize) -> Response {
-    let keys = expect_engine(state.store.lease_keys(lease)).into_iter().filter(|key| span.contains(key));
+    let Ok(keys) = unless_damaged(state.store.lease_keys(lease)) else { return Response::Lacking };
+    let keys = keys.into_iter().filter(|key| span.contains(key));
     let mut kvs = keys.map(|key: Bytes| KeyValue { key, lease, ..KeyValue::default() }).collect();
     let more = cut(&mut kvs, bytes_max);
     Response::Page(RangeResponse { kvs, more, count: 0 })
@@ -67,8 +68,7 @@ pub(super) fn events<K: Kv>(state: &State<K>, request: &EventsRequest, page_byte
     let bytes_max = (*bytes_max).min(page_bytes as u64) as usize;
     match state.store.view().event_page(spans.spans(), from, *to, *prev_kv, bytes_max) {
         Ok(page) => Response::Events(page),
-        Err(StoreError::Compacted { compacted, .. }) => Response::Compacted(compacted),
-        Err(error) => expect_engine(Err(error)),
+        Err(error) => refusal(error),
     }
 }
 
@@ -88,7 +88,7 @@ pub(super) fn copy<K: Kv>(
 fn refusal(error: StoreError) -> Response {
     match error {
         StoreError::Compacted { compacted, .. } => Response::Compacted(compacted),
-        error if error.is_fatal() => expect_engine(Err(error)),
+        error if error.is_fatal() && !error.is_damage() => expect_engine(Err(error)),
         _ => Response::Lacking,
     }
 }

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use synod_raft::Index;
 use synod_storage::kv::{Kv, Span};
 
-use crate::replica::state::{State, expect_engine};
+use crate::replica::state::{State, expect_engine, unless_damaged};
 use crate::shard_map::{AutoMode, ShardLoad, placement};
 
 /// The entries that an idle step of a census reads.
@@ -71,7 +71,7 @@ impl Sizes {
 
     /// Continues the census. Returns whether this step has ended it.
     pub fn count<K: Kv>(&mut self, state: &mut State<K>) -> bool {
-        let Some(census) = expect_engine(state.store.census_step(STEP_ENTRIES)) else { return false };
+        let Ok(Some(census)) = unless_damaged(state.store.census_step(STEP_ENTRIES)) else { return false };
         for (shard, bytes) in self.shards.iter_mut().zip(census.bytes()) {
             shard.cut = (bytes, placement::halve(&census.quantiles(&shard.span, placement::HALVING_PIECES)));
         }

@@ -1,5 +1,6 @@
 //! What each change does to the state, and which permission it needs.
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
@@ -8,7 +9,7 @@ use synod_raft::Index;
 use synod_storage::kv::{Kv, Span};
 use synod_storage::mvcc::{LeaseId, Operation, Outcome};
 
-use super::{State, expect_engine, seconds};
+use super::{Damaged, State, expect_engine, seconds, unless_damaged};
 use crate::auth::{AuthError, Caller, META_STATE, META_VERSION, Replays, TicketLogin, UserChange};
 use crate::change::Change;
 use crate::codec::{Codec, decode_stored};
@@ -22,7 +23,25 @@ use crate::{MembershipAction, MembershipChange};
 impl<K: Kv> State<K> {
     /// Applies the change of the entry at `index`, and returns the reply for its client. The
     /// operations on a divided keyspace are left to [`Sharding`](crate::replica::sharding).
-    pub fn change(&mut self, index: Index, origin: NodeId, change: Change, batch: &mut Batch) -> Reply {
+    pub fn change(
+        &mut self,
+        index: Index,
+        origin: NodeId,
+        change: Change,
+        batch: &mut Batch,
+    ) -> Result<Reply, Damaged> {
+        match change {
+            Change::Store(operation) => {
+                let caller = if origin == INTERNAL { Caller::Member } else { Caller::Nobody };
+                self.operate(index, &caller, &operation, batch)
+            }
+            Change::Guarded(caller, operation) => self.operate(index, &caller, &operation, batch),
+            change => Ok(self.change_metadata(index, origin, change, batch)),
+        }
+    }
+
+    /// The store has its metadata in memory too, so these changes meet no damage.
+    fn change_metadata(&mut self, index: Index, origin: NodeId, change: Change, batch: &mut Batch) -> Reply {
         if let Change::Membership(Some(caller), _)
         | Change::Cluster(Some(caller), _)
         | Change::FurtherLearner { caller, .. }
@@ -35,11 +54,7 @@ impl<K: Kv> State<K> {
         let learners_max = change.learners_max();
         let State { store, cluster, map, point, .. } = self;
         match change {
-            Change::Store(operation) => {
-                let caller = if origin == INTERNAL { Caller::Member } else { Caller::Nobody };
-                return self.operate(index, &caller, &operation, batch);
-            }
-            Change::Guarded(caller, operation) => return self.operate(index, &caller, &operation, batch),
+            Change::Store(_) | Change::Guarded(..) => unreachable!("operations are applied to the keys"),
             // Only a divided keyspace has decisions. Here one has no effect.
             Change::Decided(caller, _) => {
                 return self
@@ -91,19 +106,32 @@ impl<K: Kv> State<K> {
     }
 
     /// Does an operation, if its caller may.
-    fn operate(&mut self, index: Index, caller: &Caller, operation: &Operation, batch: &mut Batch) -> Reply {
-        if let Err(error) = self.permits(caller, operation, &|id| expect_engine(self.store.lease_keys(id))) {
+    fn operate(
+        &mut self,
+        index: Index,
+        caller: &Caller,
+        operation: &Operation,
+        batch: &mut Batch,
+    ) -> Result<Reply, Damaged> {
+        let (keys_of, has_met_damage) = (|id| unless_damaged(self.store.lease_keys(id)), Cell::new(false));
+        let permitted = self.permits(caller, operation, &|id| {
+            keys_of(id).inspect_err(|_| has_met_damage.set(true)).unwrap_or_default()
+        });
+        if has_met_damage.get() {
+            return Err(Damaged);
+        }
+        if let Err(error) = permitted {
             self.tally.count(operation, None, 0);
-            return Reply::Denied(error);
+            return Ok(Reply::Denied(error));
         }
         let lease_keys = match operation {
-            Operation::LeaseRevoke { id } => expect_engine(self.store.lease_keys(*id)).len() as u64,
+            Operation::LeaseRevoke { id } => keys_of(*id)?.len() as u64,
             _ => 0,
         };
         let is_repeated = self.config.flaws.apply_again_after_restart;
         let index = if is_repeated { index.0.max(self.store.applied_index() + 1) } else { index.0 };
         let before = self.store.revision();
-        let done = expect_engine(self.store.apply(index, operation, batch.events()));
+        let done = unless_damaged(self.store.apply(index, operation, batch.events()))?;
         let after = self.store.revision();
         assert!(
             after == before || after == before + 1,
@@ -125,7 +153,7 @@ impl<K: Kv> State<K> {
         }
         self.compacting |= done.later.is_some();
         batch.add_revision(after, done.events, done.later);
-        Reply::Applied { revision: done.revision, outcome: done.outcome }
+        Ok(Reply::Applied { revision: done.revision, outcome: done.outcome })
     }
 
     fn checkpoint_leases(&mut self, leases: Vec<(LeaseId, u64)>, applied: &mut Applied) {
@@ -228,7 +256,9 @@ impl<K: Kv> State<K> {
                 self.holdings.abandon(&mut self.store, &span);
                 while self.holdings.is_dropped(&span) {
                     self.flush();
-                    self.holdings.clear_step(&mut self.store, self.config.compact_step_changes);
+                    expect_engine(
+                        self.holdings.clear_step(&mut self.store, self.config.compact_step_changes),
+                    );
                 }
                 self.holdings.hold_empty(&mut self.store, &span);
             }

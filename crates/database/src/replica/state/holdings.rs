@@ -121,19 +121,19 @@ impl Holdings {
     }
 
     /// Removes some dropped keys.
-    pub fn clear_step<K: Kv>(&mut self, store: &mut Store<K>, changes: usize) -> Sweep {
+    pub fn clear_step<K: Kv>(&mut self, store: &mut Store<K>, changes: usize) -> Result<Sweep, StoreError> {
         let (keys, cursor) =
             self.clearing.get_or_insert_with(|| (self.dropped.clone(), ClearCursor::default()));
         let kept = keys.without(&self.dropped);
         assert!(kept.spans().is_empty(), "expected to clear only dropped keys, found {kept:?} among them");
-        let sweep = expect_engine(store.clear_step(keys.spans(), cursor, changes));
+        let sweep = store.clear_step(keys.spans(), cursor, changes)?;
         if sweep == Sweep::Done {
             self.dropped = self.dropped.without(keys);
             self.clearing = None;
             self.store_unheld(store);
             expect_engine(store.flush());
         }
-        sweep
+        Ok(sweep)
     }
 
     pub fn set_held<K: Kv>(&mut self, store: &mut Store<K>, held: SpanSet) {

@@ -21,7 +21,7 @@ use self::lease_spans::LeaseSpans;
 use super::{ReplicaConfig, ShardingConfig, Tally};
 use crate::auth::{AuthState, META_STATE};
 use crate::codec::{decode_stored, unknown_version};
-use crate::flaws::{MaintenanceFlaw, ShardFlaw};
+use crate::flaws::{DamageFlaw, MaintenanceFlaw, ShardFlaw};
 use crate::lessor::LEASE_SECONDS_MAX;
 use crate::level::{exit_with, too_new};
 use crate::metadata::{self, META_POINT, META_SESSIONS};
@@ -151,6 +151,10 @@ impl<K: Kv> State<K> {
         self.config.sharding.flaw == Some(flaw)
     }
 
+    pub fn has_damage_flaw(&self, flaw: DamageFlaw) -> bool {
+        self.config.damage_flaw == Some(flaw)
+    }
+
     /// When a request fails that makes no progress from now on.
     pub fn patience_ends(&self) -> Duration {
         self.now + self.config.sharding.patience
@@ -201,6 +205,18 @@ impl<K: Kv> State<K> {
 /// full disk is not a bug.
 pub(super) fn expect_engine<T>(result: Result<T, StoreError>) -> T {
     result.unwrap_or_else(|error| exit_with(format!("the store cannot go on: {error}")))
+}
+
+/// The work has met damage, and has changed nothing.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Damaged;
+
+/// As [`expect_engine`], but damage does not end the member.
+pub(super) fn unless_damaged<T>(result: Result<T, StoreError>) -> Result<T, Damaged> {
+    match result {
+        Err(error) if error.is_damage() => Err(Damaged),
+        result => Ok(expect_engine(result)),
+    }
 }
 
 fn seconds(ttl: i64) -> Duration {

@@ -17,6 +17,7 @@ use synod_machine::{Mono, NodeId, Output, RequestId, Worker};
 use synod_sim::Violation;
 use synod_storage::kv::MemoryKv;
 
+use super::bit_rot::Orders;
 use super::oracle::{IN_MEMORY, Oracle};
 use super::properties::AUTHORIZATION;
 
@@ -79,10 +80,12 @@ pub struct GuardedReplica {
     /// The database's own worker.
     pub replica: Replica<MemoryKv>,
     pub(super) readers: Readers,
+    pub(super) rot: Option<Orders>,
 }
 
 impl Worker<Node> for GuardedReplica {
     fn work(&mut self, now: Mono, job: Job, out: &mut Output<Node>) {
+        self.rot.iter().for_each(|orders| orders.carry_out(&mut self.replica));
         if let Job::Read { id, query, .. } = &job
             && let Err(error) = self.readers.permit(&self.replica, *id, query)
         {

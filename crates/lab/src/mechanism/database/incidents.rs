@@ -86,7 +86,7 @@ impl Incidents {
             (_, Stage::Repairing(node)) => self.await_repair(view, node, driver, operator),
             (_, Stage::Lost(node, left)) => self.remove_healthy(view, (node, left), driver, operator),
             (_, Stage::BackedUp(backup)) => self.restore(&backup, driver, operator, clients),
-            (Scenario::Ordinary, Stage::Calm) | (_, Stage::Over) => Stage::Over,
+            (Scenario::Ordinary | Scenario::BitRot, Stage::Calm) | (_, Stage::Over) => Stage::Over,
         };
         self.scenario.ends_cluster() && !was_over && matches!(self.stage, Stage::Over)
     }

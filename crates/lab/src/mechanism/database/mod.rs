@@ -66,6 +66,10 @@
 //! They have the server's default times. The sound members must answer within a bound, with no more
 //! elections than the ailment calls for, and an ill leader must be relieved.
 //!
+//! # Bit rot
+//! In one world of ten, the stores of running members lose values and blocks. Every item keeps one
+//! sound copy. So all of the above must hold, and in the end no store has any damage.
+//!
 //! # Quotas and comparisons
 //! Some worlds have quotas that hold a few dozen versions, and a third compare their replicas. Each
 //! member decides about these with the code of the server:
@@ -82,6 +86,7 @@
 
 mod about;
 mod administration;
+mod bit_rot;
 mod bursts;
 mod clients;
 mod disk;
@@ -185,6 +190,7 @@ impl DatabaseMechanism {
         database.driver.flaw = bug.and_then(Planted::driver_flaw);
         database.maintainers.flaw = bug.and_then(Planted::maintenance_flaw);
         database.detector_flaw = bug.and_then(Planted::detector_flaw);
+        database.damage_flaw = bug.and_then(Planted::damage_flaw);
         database.sharding.flaw = bug.and_then(Planted::shard_flaw);
         database
     }

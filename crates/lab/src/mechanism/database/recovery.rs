@@ -9,6 +9,7 @@ use synod_database::{Consistency, Query, raft};
 use synod_machine::NodeId;
 use synod_storage::mvcc::{KeyRange, Operation, PutRequest, RangeRequest};
 
+use super::bit_rot::is_sound;
 use super::clients::ClientPool;
 use super::driver::Driver;
 use super::nodes::Nodes;
@@ -52,6 +53,10 @@ impl Recovery {
         watchers: &mut Watchers,
     ) -> Result<(), String> {
         self.find_members(view, driver, oracle)?;
+        let mut replicas = self.survivors.iter().filter_map(|node| view.replica(*node));
+        if let Some(replica) = replicas.find(|replica| !is_sound(replica)) {
+            return Err(format!("{} is not repaired: {:?}", replica.node(), replica.damage()));
+        }
         oracle.shard_map().map_or(Ok(()), |map| copies::are_complete(map, view, &self.survivors))?;
         if !pool.probes_done(&self.survivors) {
             return Err("not every survivor has answered a write and a read".to_owned());

@@ -150,7 +150,7 @@ impl Subject for Database {
         draw: &mut Stream,
     ) -> MemoryKv {
         let replica = worker.replicas.into_inner().remove(&GROUP).expect("every node has the group").into();
-        self.0.crash_worker(node, GuardedReplica { replica, readers: worker.readers }, crash, draw)
+        self.0.crash_worker(node, GuardedReplica { replica, readers: worker.readers, rot: None }, crash, draw)
     }
 
     fn check(&mut self, view: &View<'_>, step: &Step<'_, Node>) -> Checked {
@@ -201,7 +201,7 @@ impl Nodes for Successors<'_, '_> {
 }
 
 fn wrap(
-    (node, GuardedReplica { replica, readers }): (node::Node, GuardedReplica),
+    (node, GuardedReplica { replica, readers, .. }): (node::Node, GuardedReplica),
 ) -> (Node, GuardedReplicas) {
     (node.into(), GuardedReplicas { replicas: Replicas::new([(GROUP, replica.into())]), readers })
 }

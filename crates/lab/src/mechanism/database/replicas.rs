@@ -14,6 +14,7 @@ use synod_sim::Violation;
 use synod_storage::kv::{MemoryKv, MemorySnapshot};
 use synod_storage::mvcc::View;
 
+use super::bit_rot::is_sound;
 use super::nodes::Nodes;
 use super::oracle::{IN_MEMORY, Oracle, differs};
 use super::properties::EQUAL_REPLICAS;
@@ -50,9 +51,9 @@ impl ReplicaComparison {
         self.hashes.clear();
     }
 
-    /// Compares the replica of a node with the oracle, if the node is up.
+    /// Compares the replica of a node with the oracle, if the node is up and not damaged.
     pub fn compare(&mut self, oracle: &Oracle, nodes: &dyn Nodes, node: NodeId) -> Result<(), Violation> {
-        let Some(replica) = nodes.replica(node) else { return Ok(()) };
+        let Some(replica) = nodes.replica(node).filter(|replica| is_sound(replica)) else { return Ok(()) };
         let violation = |sentence: String| Err(Violation::new(EQUAL_REPLICAS, [node], sentence));
         let view = replica.view();
         let applied = view.applied_index();

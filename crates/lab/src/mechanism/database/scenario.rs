@@ -37,6 +37,8 @@ pub enum Scenario {
     Restore,
     /// Voters are lost one after the other, and observers take their votes.
     Takeover,
+    /// The stores of running members are damaged, and repaired from the others.
+    BitRot,
 }
 
 impl Scenario {
@@ -57,6 +59,7 @@ impl Scenario {
             3 => Scenario::ForcedNewCluster,
             4 => Scenario::Restore,
             5..=7 if plan.nodes > VOTERS_MAX as u64 => Scenario::Takeover,
+            8 if plan.nodes >= 3 => Scenario::BitRot,
             _ => Scenario::Ordinary,
         }
     }

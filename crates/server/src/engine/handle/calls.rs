@@ -17,6 +17,9 @@ use synod_storage::mvcc::{
     StoreError, TxnRequest,
 };
 
+use futures_util::future::BoxFuture;
+
+use super::reads::RepairWait;
 use crate::engine::inspect::{SlowRequest, Stage, Words, counted, shorten};
 use crate::engine::state::Shared;
 use crate::member_api::{Applied, Consistency, RangeView, RequestError};
@@ -213,13 +216,32 @@ fn first_key(txn: &TxnRequest) -> Bytes {
 /// client that is slow to receive them does not make it slow.
 pub struct MeasuredRange {
     view: Arc<StoreView>,
+    shared: Arc<Shared>,
     /// The request, and the keys that were read so far.
     call: Mutex<(Call<Arc<Shared>>, u64)>,
 }
 
 impl MeasuredRange {
-    pub fn new(view: Arc<StoreView>, call: Call<Arc<Shared>>) -> MeasuredRange {
-        MeasuredRange { view, call: Mutex::new((call, 0)) }
+    pub fn new(view: Arc<StoreView>, call: Call<Arc<Shared>>, shared: Arc<Shared>) -> MeasuredRange {
+        MeasuredRange { view, shared, call: Mutex::new((call, 0)) }
+    }
+
+    /// Reads the view. After damage it reads the same revision in a view that has the repair.
+    async fn read<T>(
+        &self,
+        request: &RangeRequest,
+        read: impl Fn(&StoreView, &RangeRequest) -> Result<T, StoreError>,
+    ) -> Result<T, RequestError> {
+        let (mut result, mut wait) = (read(&self.view, request).map_err(Into::into), RepairWait::default());
+        while wait.repeats(&self.shared, result.as_ref().err()).await {
+            let revision = if request.revision > 0 { request.revision } else { self.view.revision() };
+            let held = self.shared.held_view()?;
+            if !held.holds(&request.range) || held.view.compacted() > revision {
+                break;
+            }
+            result = read(&held.view, &RangeRequest { revision, ..request.clone() }).map_err(Into::into);
+        }
+        result
     }
 }
 
@@ -238,10 +260,27 @@ impl RangeView for MeasuredRange {
         cursor: &RangeCursor,
         bytes_max: usize,
     ) -> Result<RangePage, StoreError> {
-        let page = RangeView::range_piece(&self.view, request, cursor, bytes_max);
-        let (call, keys) = &mut *self.call.lock().unwrap_or_else(PoisonError::into_inner);
-        let error = |error: &StoreError| RequestError::from(error.clone());
-        call.count_page(keys, self.revision(), request, page.as_ref().map_err(error).as_ref().copied());
-        page
+        RangeView::range_piece(&self.view, request, cursor, bytes_max)
+    }
+
+    fn fetch_total<'f>(
+        &'f self,
+        request: &'f RangeRequest,
+    ) -> BoxFuture<'f, Result<RangeTotal, RequestError>> {
+        Box::pin(self.read(request, StoreView::range_total))
+    }
+
+    fn fetch_piece<'f>(
+        &'f self,
+        request: &'f RangeRequest,
+        cursor: &'f RangeCursor,
+        bytes_max: usize,
+    ) -> BoxFuture<'f, Result<RangePage, RequestError>> {
+        Box::pin(async move {
+            let page = self.read(request, |view, request| view.range_page(request, cursor, bytes_max)).await;
+            let (call, keys) = &mut *self.call.lock().unwrap_or_else(PoisonError::into_inner);
+            call.count_page(keys, self.revision(), request, page.as_ref());
+            page
+        })
     }
 }

@@ -13,6 +13,7 @@ mod leadership;
 mod leases;
 mod members;
 mod pages;
+mod reads;
 mod recovery;
 mod shards;
 mod snapshots;
@@ -26,10 +27,10 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use synod_database::auth::{AuthError, AuthState, Caller, Rights, UserChange};
 use synod_database::change::Change;
+use synod_database::maintenance;
 use synod_database::node::{Command, Refusal, Reply};
 use synod_database::shard_map::{Abandonment, AutoMode, Plan, ShardChange};
-use synod_database::{LeaseTime, MemberChange, MembershipAction, Query, Tally};
-use synod_database::{maintenance, query};
+use synod_database::{LeaseTime, MemberChange, MembershipAction, Query};
 use synod_datadir::{MemberConfig, StoreView};
 use synod_machine::{NodeId, RequestId};
 use synod_storage::kv::Span;
@@ -42,6 +43,7 @@ use tokio::sync::oneshot;
 
 use self::calls::{Call, MeasuredRange};
 use self::gather::GatheredRange;
+pub(crate) use self::reads::read_view;
 pub use self::snapshots::hash_file;
 pub use self::sums::answer_questions;
 use super::auth::AuthOptions;
@@ -322,22 +324,7 @@ impl MemberApi for MemberHandle {
         request: RangeRequest,
         consistency: Consistency,
     ) -> Result<Read<RangeResponse>, RequestError> {
-        self.shared.alarms.check_read()?;
-        let mut call = self.follow(&*self.shared, |shared| Call::range(shared, &request.range, consistency));
-        let held = self.view_for(&mut call, consistency, |rights| rights.read(&request.range)).await?;
-        self.shared.metrics.ranges.inc();
-        let visits_all = !request.is_pageable();
-        let read = if held.holds(&request.range) {
-            read_view(held.view, is_slow_range(&request), move |view| view.range(&request)).await
-        } else {
-            drop(held);
-            // Boxed, so that it does not enlarge the future of every read.
-            Box::pin(self.gather_range(request, consistency)).await
-        };
-        call.end_read(read.as_ref().map(|Read { revision, response }| {
-            (*revision, Some(if visits_all { response.count as u64 } else { response.kvs.len() as u64 }))
-        }));
-        read
+        self.read_range(request, consistency).await
     }
 
     async fn range_view(
@@ -351,7 +338,7 @@ impl MemberApi for MemberHandle {
         let held = self.view_for(&mut call, consistency, |rights| rights.read(range)).await?;
         self.shared.metrics.ranges.inc();
         if held.holds(range) {
-            return Ok(Box::new(MeasuredRange::new(held.view, call)));
+            return Ok(Box::new(MeasuredRange::new(held.view, call, Arc::clone(&self.shared))));
         }
         self.shared.metrics.passed_on.inc();
         Ok(Box::new(GatheredRange::new(self.clone(), held.view.revision(), consistency, call).await?))
@@ -362,25 +349,7 @@ impl MemberApi for MemberHandle {
         request: TxnRequest,
         consistency: Consistency,
     ) -> Result<Read<TxnResponse>, RequestError> {
-        self.shared.alarms.check_read()?;
-        let mut call = self.follow(&*self.shared, |shared| Call::read_txn(shared, &request, consistency));
-        // It attaches nothing to leases.
-        let HeldView { view, held } =
-            self.view_for(&mut call, consistency, |rights| rights.txn(&request, &|_| Vec::new())).await?;
-        let read = if held.is_none_or(|held| query::is_within(&request, &held)) {
-            let is_slow = is_slow_txn(&request);
-            let read = move |view: &StoreView| {
-                view.txn(&request).map(|response| (Tally::of_read(&request, &response), response))
-            };
-            read_view(view, is_slow, read).await
-        } else {
-            drop(view);
-            Box::pin(self.gather_txn(request, consistency)).await
-        };
-        call.end_read(read.as_ref().map(|read| (read.revision, None)));
-        let Read { revision, response: (tally, response) } = read?;
-        self.shared.metrics.count_accesses(&tally);
-        Ok(Read { revision, response })
+        self.read_transaction(request, consistency).await
     }
 
     async fn compaction_finished(&self, revision: Revision) -> Result<(), RequestError> {
@@ -690,22 +659,6 @@ impl MemberApi for MemberHandle {
     async fn plan_shards(&self, plan: Plan) -> Result<(), RequestError> {
         self.propose_shards(ShardChange::Plan(plan)).await
     }
-}
-
-/// Reads a view. With `is_slow` another thread does it: this one serves connections.
-pub(crate) async fn read_view<T: Send + 'static>(
-    view: Arc<StoreView>,
-    is_slow: bool,
-    read: impl FnOnce(&StoreView) -> Result<T, StoreError> + Send + 'static,
-) -> Result<Read<T>, RequestError> {
-    let revision = view.revision();
-    let response = if is_slow {
-        let reading = tokio::task::spawn_blocking(move || read(&view));
-        reading.await.map_err(|error| RequestError::Internal(format!("the read failed: {error}")))?
-    } else {
-        read(&view)
-    };
-    Ok(Read { revision, response: response? })
 }
 
 /// The core answers it once the published view shows all that was acknowledged before.

@@ -28,7 +28,7 @@ impl MemberHandle {
         let own = self.shared.recovery.is_recovering().then(|| RECOVERING.to_owned());
         let is_diverged = self.shared.lives.record().guard.condition == Condition::Diverged;
         let own = own.map(|own| if is_diverged { format!("{own}; {DIVERGED}") } else { own });
-        own.into_iter().chain(self.advice()).collect()
+        own.into_iter().chain(self.advice()).chain(self.shared.damage.remark()).collect()
     }
 
     /// What the operator has to do, if the cluster cannot repair itself.

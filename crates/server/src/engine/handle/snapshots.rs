@@ -2,12 +2,13 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use synod_database::held_keys_of;
 use synod_database::shard_map::{ShardError, ShardMap, SpanSet};
 use synod_datadir::etcd_files::{ExportError, export, export_changes};
+use synod_datadir::salvage::Salvaged;
 use synod_datadir::{RestoreError, StoreView, snapshot_file};
 use synod_storage::mvcc::{Revision, RevisionHash};
 use tokio::sync::mpsc;
@@ -16,6 +17,10 @@ use super::pages::Pages;
 use super::{MemberHandle, fold};
 use crate::engine::background;
 use crate::member_api::{HashKv, Pieces, RequestError, SnapshotFormat};
+
+/// How long a snapshot waits for repairs, and how often it looks whether they have ended.
+const REPAIR_WAIT: Duration = Duration::from_secs(120);
+const REPAIR_POLL: Duration = Duration::from_millis(50);
 
 /// The hash of the keys in a snapshot or in a file of etcd, up to `revision` (0 for the newest), as
 /// a member would give it. The file is unpacked in the directory for temporary files.
@@ -38,6 +43,7 @@ impl MemberHandle {
         let busy = |_| RequestError::TooManyRequests;
         let permit = Arc::clone(&self.shared.store.snapshots).try_acquire_owned().map_err(busy)?;
         let view = self.shared.view()?;
+        let is_whole = held_keys_of(&*view)?.is_none();
         let lost = lost.map_or_else(|| Ok(SpanSet::default()), |lost| keys_of(&view, lost))?;
         let (pieces, receiver) = mpsc::channel(1);
         let handle = self.clone();
@@ -49,8 +55,11 @@ impl MemberHandle {
                 is_taken
             };
             // Without an error, the client would take the pieces so far for the whole snapshot.
-            let copied = background::catch_panic(|| save(handle, &view, (format, lost), write))
-                .unwrap_or_else(|panic| Err(RequestError::Internal(format!("the copy failed: {panic}"))));
+            let copied = background::catch_panic(|| {
+                let view = if is_whole { readable(&handle, view)? } else { Readable::Own(view) };
+                save(handle, view.view(), (format, lost), write)
+            })
+            .unwrap_or_else(|panic| Err(RequestError::Internal(format!("the copy failed: {panic}"))));
             metrics.backup_seconds.observe(began.elapsed().as_secs_f64());
             if let Err(error) = copied {
                 // The receiver may be gone.
@@ -59,6 +68,63 @@ impl MemberHandle {
             drop(permit);
         })?;
         Ok(receiver)
+    }
+}
+
+/// A view that can be read to its end.
+enum Readable {
+    Own(Arc<StoreView>),
+    Salvaged(Salvaged),
+}
+
+impl Readable {
+    fn view(&self) -> &StoreView {
+        match self {
+            Readable::Own(view) => view,
+            Readable::Salvaged(salvaged) => salvaged.view(),
+        }
+    }
+}
+
+/// Reads a view once, because a snapshot that has begun cannot take another one. After damage it
+/// waits for the repair. If there is none, it leaves out what is lost, and logs that.
+fn readable(handle: &MemberHandle, mut view: Arc<StoreView>) -> Result<Readable, RequestError> {
+    let (shared, began) = (&handle.shared, Instant::now());
+    loop {
+        let error = match snapshot_file::check(&view) {
+            Err(error) if error.is_damage() => error,
+            checked => return Ok(checked.map(|()| Readable::Own(view))?),
+        };
+        drop(view);
+        let is_settled = || {
+            let report = shared.damage.report();
+            shared.store.views.damage().is_none() && (report.is_unrepaired || report.damage.is_none())
+        };
+        loop {
+            if began.elapsed() > REPAIR_WAIT || shared.failure().borrow().is_some() {
+                return Err(error.into());
+            }
+            shared.review_damage();
+            std::thread::sleep(REPAIR_POLL);
+            if is_settled() {
+                break;
+            }
+        }
+        view = shared.view()?;
+        let report = shared.damage.report();
+        if report.is_unrepaired && report.is_last_copy {
+            match Salvaged::of(&view, &handle.config.data_dir.join("member")) {
+                // It has met another block.
+                Err(error) if error.is_damage() => continue,
+                salvaged => {
+                    let salvaged = salvaged?;
+                    salvaged.left_out.iter().for_each(|part| tracing::error!("the snapshot lacks {part}"));
+                    return Ok(Readable::Salvaged(salvaged));
+                }
+            }
+        } else if report.is_unrepaired {
+            return Err(error.into());
+        }
     }
 }
 

@@ -5,6 +5,7 @@ pub mod backlogs;
 mod batcher;
 pub mod clients;
 pub mod combiner;
+mod damage;
 pub mod freshness;
 mod hashes;
 pub mod inputs;
@@ -35,6 +36,7 @@ use self::backlogs::Backlogs;
 use self::batcher::Batcher;
 use self::clients::Clients;
 use self::combiner::Combiner;
+use self::damage::PublishedDamage;
 use self::freshness::Freshness;
 use self::hashes::AnsweredHashes;
 use self::inputs::{CoreInput, DiskWork};
@@ -70,6 +72,7 @@ pub struct Shared {
     pub metrics: Arc<Metrics>,
     pub etcd_version: EtcdVersion,
     pub store: PublishedStore,
+    pub damage: PublishedDamage,
     pub alarms: Alarms,
     pub auth: Auth,
     pub members: Members,
@@ -152,6 +155,7 @@ impl Shared {
             metrics,
             etcd_version,
             store: PublishedStore::new(views),
+            damage: PublishedDamage::default(),
             alarms: Alarms::default(),
             auth: Auth::default(),
             members,

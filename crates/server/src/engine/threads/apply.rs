@@ -4,6 +4,7 @@ mod meter;
 mod shards;
 
 use std::collections::VecDeque;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -18,10 +19,10 @@ use synod_storage::mvcc::Operation;
 
 use self::meter::Meter;
 pub use self::shards::Reporter;
-use crate::engine::state::Shared;
 use crate::engine::state::clients::ClientResponse;
 use crate::engine::state::combiner::QueueWorker;
 use crate::engine::state::inputs::CoreInput;
+use crate::engine::state::{Shared, recovery};
 use crate::metrics::signed;
 
 /// Entries of consecutive jobs that are applied as one batch.
@@ -49,6 +50,9 @@ pub struct Applier {
     reporter: Reporter,
     /// The last entry whose effects are published.
     published: raft::Index,
+    /// Whether the last report of the replica had damage.
+    is_damaged: bool,
+    data_dir: PathBuf,
     began: Instant,
     /// The replica has work for when no jobs wait.
     has_idle_work: bool,
@@ -96,8 +100,15 @@ fn is_quick_entry(entry: &raft::Entry) -> bool {
 }
 
 impl Applier {
-    pub fn new(replica: Replica<Engine>, reporter: Reporter, shared: Arc<Shared>) -> Applier {
+    pub fn new(
+        replica: Replica<Engine>,
+        reporter: Reporter,
+        shared: Arc<Shared>,
+        data_dir: PathBuf,
+    ) -> Applier {
         Applier {
+            is_damaged: false,
+            data_dir,
             replica,
             reporter,
             published: raft::Index(0),
@@ -151,6 +162,10 @@ impl Applier {
     fn publish(&mut self, changes: bool, began: Instant) {
         let replica = &mut self.replica;
         self.shared.store.set_size_bytes(replica.quota_bytes());
+        // A repair changes the store too, and applies the entries that have waited for it.
+        let is_damaged = replica.is_damaged();
+        let repairs = std::mem::replace(&mut self.is_damaged, is_damaged) || is_damaged;
+        let changes = changes || repairs;
         if !changes && !replica.is_divided() {
             return;
         }
@@ -165,6 +180,9 @@ impl Applier {
                 shared.clients.end_watches();
             }
             shared.members.publish(replica);
+        }
+        if repairs {
+            publish_damage(replica, shared, &self.data_dir);
         }
         self.reporter.follow(replica, shared, began);
         let (tally, took) = (replica.take_tally(), began.elapsed());
@@ -237,6 +255,16 @@ impl QueueWorker for Applier {
         let persisted = self.persisting_since.map(|_| Instant::now() + CHECK_PERSISTED_EVERY);
         [self.drop_view_at, persisted].into_iter().flatten().min()
     }
+}
+
+fn publish_damage(replica: &Replica<Engine>, shared: &Shared, data_dir: &Path) {
+    let report = replica.damage();
+    if report.must_recover && shared.raft_status().leader.is_some() && shared.failure().borrow().is_none() {
+        let reason =
+            format!("the disk has lost {}, and the other members have compacted it", report.damage.first);
+        recovery::begin(shared, data_dir, &reason, true);
+    }
+    shared.damage.publish(report, &shared.metrics);
 }
 
 /// Merges the applies that follow into this one: one batch and one flush of the engine.

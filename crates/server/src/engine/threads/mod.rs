@@ -5,3 +5,4 @@ pub mod core;
 mod detection;
 pub mod disk;
 mod outbox;
+pub mod scrub;

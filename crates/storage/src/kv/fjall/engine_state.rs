@@ -82,6 +82,8 @@ struct Status {
     failure: Option<KvError>,
     /// Whether waiting for an operation ends at its first failure.
     is_closing: bool,
+    /// The damaged tables that were corrected or replaced.
+    mended_tables: u64,
 }
 
 #[derive(Default)]
@@ -409,6 +411,14 @@ impl EngineState {
             let began = trouble.as_ref().map_or_else(Instant::now, |trouble| trouble.began);
             *trouble = result.clone().err().map(|error| Trouble { error, began });
         });
+    }
+
+    pub fn count_mended(&self, tables: usize) {
+        self.change(|status| status.mended_tables += tables as u64);
+    }
+
+    pub fn mended_tables(&self) -> u64 {
+        self.status().mended_tables
     }
 
     /// Ends the engine with a reason. The first reason is kept.

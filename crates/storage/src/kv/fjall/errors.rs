@@ -59,13 +59,16 @@ pub fn table_error(path: &Path) -> impl Fn(lsm_tree::Error) -> KvError {
 /// Describes an error in reading the entries of the tree in `path`. It does not name the table.
 pub fn entry_error(path: &Path, error: lsm_tree::Error) -> KvError {
     match error {
-        lsm_tree::Error::Io(error) if error.raw_os_error().is_some() && !is_bad_sector(&error) => {
+        lsm_tree::Error::Io(error)
+            if error.raw_os_error().is_some()
+                && !is_bad_sector(&error)
+                && error.kind() != io::ErrorKind::NotFound =>
+        {
             failed("reading a table in", path)(error)
         }
-        error => KvError::Damaged {
-            what: format!("a table in {}", path.display()),
-            cause: format!("{}; {REPLACE}", evidence_of(error)),
-        },
+        error => {
+            KvError::Damaged { what: format!("a table in {}", path.display()), cause: evidence_of(error) }
+        }
     }
 }
 
@@ -88,10 +91,7 @@ pub fn database_error(doing: String, error: fjall::Error) -> KvError {
 
 pub fn tree_error(doing: String, error: lsm_tree::Error) -> KvError {
     match error {
-        lsm_tree::Error::ChecksumMismatch { .. } => {
-            KvError::Damaged { what: doing, cause: "a checksum does not match".to_owned() }
-        }
         lsm_tree::Error::Io(error) => failure(doing, error),
-        error => failure(doing, format!("{error:?}")),
+        error => KvError::Damaged { what: doing, cause: evidence_of(error) },
     }
 }

@@ -26,7 +26,7 @@ use std::{
     fs, io,
     path::{Path, PathBuf},
     sync::{
-        Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock, Weak,
+        Arc, Mutex, MutexGuard, PoisonError, RwLock, Weak,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
 };
@@ -40,6 +40,7 @@ use super::{
     compaction_filter::{FilterFactory, WriteControl},
     current_file::{replace_file, sync_directory},
     errors::{database_error, entry_error, failed, failure, tree_error},
+    findings::Found,
     format::Format,
     levels::Levels,
     memtable::Memtable,
@@ -62,7 +63,7 @@ const OPEN_FILES_MAX: usize = 64;
 /// The key of the size of the live data. It is behind all spaces, so scans do not reach it.
 const LIVE_BYTES_KEY: [u8; 1] = [Space::COUNT as u8];
 /// The key of the ledger of value files (`value_set.rs`).
-const LEDGER_KEY: [u8; 1] = [Space::COUNT as u8 + 1];
+pub const LEDGER_KEY: [u8; 1] = [Space::COUNT as u8 + 1];
 /// Stands for a missing size of the live data.
 const UNKNOWN: u64 = u64::MAX;
 
@@ -89,8 +90,7 @@ pub struct Generation {
     is_merging_all: AtomicBool,
     format: Arc<Format>,
     values: ValueSet,
-    /// The first damage that a read or a merge has found.
-    damage: OnceLock<KvError>,
+    found: Found,
 }
 
 impl Generation {
@@ -145,26 +145,18 @@ impl Generation {
             table_bytes,
             levels,
             is_merging_all: AtomicBool::new(false),
-            damage: OnceLock::new(),
+            found: Found::default(),
         }))
     }
 
-    /// The first damage that a read or a merge has found.
-    pub fn damage(&self) -> Option<&KvError> {
-        self.damage.get()
+    /// The damage that has been found in it.
+    pub fn found(&self) -> &Found {
+        &self.found
     }
 
-    /// Remembers an error if it shows damage, and returns it.
-    pub fn note_damage(&self, error: KvError) -> KvError {
-        if matches!(error, KvError::Damaged { .. }) {
-            self.damage.get_or_init(|| error.clone());
-        }
-        error
-    }
-
-    /// Describes and notes an error in reading an entry of a table.
-    pub fn read_error(&self, error: lsm_tree::Error) -> KvError {
-        self.note_damage(entry_error(&self.path, error))
+    /// Describes and notes an error in reading an entry of a table, near this key.
+    pub fn read_error(&self, space: Space, key: &[u8], error: lsm_tree::Error) -> KvError {
+        self.found.note_table(prefixed(space, key), entry_error(&self.path, error))
     }
 
     /// Sets whether its files are removed with its last user.
@@ -359,7 +351,7 @@ impl Generation {
             // If this fails, too, it is tried again before the next attempt.
             let _ = self.remove_leftovers();
         }
-        result.map_err(|error| self.note_damage(failed(error)))
+        result.map_err(|error| self.found.note_table(Bytes::new(), failed(error)))
     }
 
     /// Removes the files of failed attempts: incomplete tables, and complete ones that no version

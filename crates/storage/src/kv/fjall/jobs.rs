@@ -262,6 +262,12 @@ impl BackgroundThreads {
         Ok(background)
     }
 
+    /// Adds a thread that ends when the generation is interrupted.
+    pub fn add(&mut self, thread: JoinHandle<()>) {
+        self.threads.retain(|thread| !thread.is_finished());
+        self.threads.push(thread);
+    }
+
     /// Stops both jobs.
     pub fn stop(&mut self) {
         if self.generation.is_interrupted() {

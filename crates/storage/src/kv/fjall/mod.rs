@@ -52,7 +52,7 @@
 //! A failed flush or compaction is tried again (`jobs.rs`), and [`FjallViews::trouble`] reports
 //! it meanwhile. The engine fails when there are so many changes in memory that the writer must
 //! wait, and the flush still fails after half a minute. A read that finds damage fails, and
-//! [`FjallViews::damage`] reports it from then on.
+//! [`FjallViews::damage`] reports it.
 //!
 //! # Priority
 //! No thread waits for a flush or a compaction before the memtable reaches [`MEMTABLES_MAX`], while
@@ -62,7 +62,8 @@
 //! # Damage
 //! Tables and versions have checksums. Damaged data is refused when it is opened or read, and never
 //! replaced by other data. fjall does not ensure that by itself, so its files are checked before it
-//! opens them (`recovery_check.rs`).
+//! opens them (`recovery_check.rs`). The scrubber finds damage early and corrects flipped bits
+//! (`scrub.rs`), and lost blocks are cut out of their tables (`excision.rs`).
 //!
 //! # Memory
 //! Two memtables, or up to [`MEMTABLES_MAX`] of the usual size if the disk is slow (then the writer
@@ -78,12 +79,15 @@
 //! disk: 98 against 272 MiB. Resident memory: 144 against 75 MiB. Applying is the bottleneck of a
 //! database, and disk space costs money.
 
+mod blocks;
 mod collector;
 mod compaction_filter;
 mod current_file;
 mod early_writeback;
 mod engine_state;
 mod errors;
+mod excision;
+mod findings;
 mod format;
 mod generation;
 mod jobs;
@@ -94,6 +98,7 @@ mod priority;
 mod recovery_check;
 mod retries;
 mod scan_cache;
+mod scrub;
 mod separation;
 mod snapshot;
 mod tables;
@@ -112,6 +117,12 @@ use std::{
 
 use bytes::Bytes;
 
+pub use self::{
+    blocks::correct_flipped_bits,
+    engine_state::{EngineTrouble, Job},
+    priority::lower_priority,
+    scrub::Scrubbed,
+};
 use self::{
     current_file::{
         CURRENT, Current, GENERATION_PREFIX, generation_path, generations, point_to_none, read_current,
@@ -126,13 +137,9 @@ use self::{
     snapshot::{FjallSnapshot, Lookup},
     tables::Tables,
 };
-pub use self::{
-    engine_state::{EngineTrouble, Job},
-    priority::lower_priority,
-};
 use super::{
-    Batch, Direction, Entry, Head, Kv, KvError, Layout, Reader, Space, Span, Split, Staging, TailName,
-    memtable, merged, tree::successor,
+    Batch, Blocks, Direction, Entry, Findings, Head, Kv, KvError, Layout, Reader, RecordLoss, Space, Span,
+    Split, Staging, TailName, damage::name_value, memtable, merged, tree::successor,
 };
 
 /// The memtable may grow to this multiple of [`FjallOptions::layer_bytes`] while the one before it
@@ -245,10 +252,26 @@ impl FjallViews {
         self.state.trouble()
     }
 
-    /// The first damage that a read or a merge has found in a table or a value file. It is kept
-    /// until the engine is opened again or its content is replaced. Other data can still be read.
+    /// The last damage that a read, a merge or the scrubber has found in a table or a value file,
+    /// until it is corrected or a [`Store`](crate::mvcc::Store) has begun its repair. Other data can
+    /// still be read.
     pub fn damage(&self) -> Option<KvError> {
-        self.state.with_snapshot(|visible| visible.tables.generation().damage().cloned())
+        self.state.tables().generation().found().last()
+    }
+
+    /// Reads all tables and values from the disk itself, corrects what it can, and notes the rest
+    /// as [damage](FjallViews::damage). `pace` gets the result so far after each read. It may sleep,
+    /// and ends the pass by returning `false`.
+    ///
+    /// # Errors
+    /// When a file cannot be read for another reason than damage.
+    pub fn scrub(&self, mut pace: impl FnMut(Scrubbed) -> bool) -> Result<Scrubbed, KvError> {
+        scrub::scrub(&self.state, &mut pace)
+    }
+
+    /// The number of damaged tables that were corrected or replaced since the engine was opened.
+    pub fn mended_tables(&self) -> u64 {
+        self.state.mended_tables()
     }
 
     /// Why the space of dead values is not freed, or a conversion does not advance. That is tried
@@ -392,6 +415,14 @@ impl Kv for FjallKv {
 
     fn size_bytes(&self) -> u64 {
         self.state.size_bytes()
+    }
+
+    fn take_findings(&mut self) -> Findings {
+        scrub::take_findings(&self.state, &mut self.background, self.manual)
+    }
+
+    fn excise(&mut self, record: RecordLoss<'_>) -> Result<(), KvError> {
+        self.excise_tables(record).inspect_err(|error| self.state.fail(error.clone()))
     }
 
     fn set_layout(&mut self, layout: Layout) {

@@ -47,7 +47,7 @@ impl FjallSnapshot {
     ) -> impl Iterator<Item = Result<Entry, KvError>> + use<> {
         let (has_pointers, tables) = (self.tables.has_pointers(space), Arc::clone(&self.tables));
         let entries = self.stored_entries(space, span, direction, has_pointers);
-        entries.map(move |entry| whole(&tables, has_pointers, entry))
+        entries.map(move |entry| whole(&tables, space, has_pointers, entry))
     }
 
     /// The same without the tails that are in value files.
@@ -73,7 +73,7 @@ impl FjallSnapshot {
         let (has_pointers, tables) = (self.tables.has_pointers(space), Arc::clone(&self.tables));
         let beneath = self.tables.scan(space, span.clone(), Direction::Forward);
         let entries = self.with_changes(beneath, space, span, Direction::Forward, has_pointers);
-        entries.map(move |entry| whole(&tables, has_pointers, entry))
+        entries.map(move |entry| whole(&tables, space, has_pointers, entry))
     }
 
     /// A scan of entries in the form that the tables have.
@@ -120,7 +120,7 @@ pub type Lookup<T> = Result<Option<Bytes>, T>;
 pub fn get(lookup: Lookup<impl AsRef<Tables>>, space: Space, key: &[u8]) -> Result<Option<Bytes>, KvError> {
     lookup.or_else(|tables| {
         let tables = tables.as_ref();
-        stored(tables, space, key)?.map(|stored| tables.whole(stored)).transpose()
+        stored(tables, space, key)?.map(|stored| tables.value(space, key, stored)).transpose()
     })
 }
 
@@ -142,10 +142,15 @@ fn stored(tables: &Tables, space: Space, key: &[u8]) -> Result<Option<Stored>, K
 
 /// A list passes every entry through here, so a plain one is not taken apart.
 #[inline]
-fn whole(tables: &Tables, has_pointers: bool, entry: Result<Entry, KvError>) -> Result<Entry, KvError> {
+fn whole(
+    tables: &Tables,
+    space: Space,
+    has_pointers: bool,
+    entry: Result<Entry, KvError>,
+) -> Result<Entry, KvError> {
     match entry {
         Ok((key, entry)) if has_pointers && needs_escape(&entry) => {
-            Ok((key, tables.whole(Stored::decode(entry)?)?))
+            tables.value(space, &key, Stored::decode(entry)?).map(|value| (key, value))
         }
         plain => plain,
     }

@@ -17,6 +17,7 @@ use super::{
     errors::damaged,
     generation::{Generation, prefixed},
     memtable::Memtable,
+    name_value,
     retries::Retries,
     scan_cache::{CachedScan, ScanCache},
     successor,
@@ -166,13 +167,18 @@ impl Tables {
     pub fn whole(&self, stored: Stored) -> Result<Bytes, KvError> {
         let Some(pointer) = stored.tail else { return Ok(stored.head) };
         let folder = &self.generation.values().folder;
-        let value = if self.files.contains_key(&pointer.file) {
+        if self.files.contains_key(&pointer.file) {
             folder.read(&stored.head, &pointer)
         } else {
             let evidence = "expected it in the list of value files, since a table points to it";
             Err(damaged(&folder.file_path(pointer.file), evidence))
-        };
-        value.map_err(|error| self.generation.note_damage(error))
+        }
+    }
+
+    /// The same for an entry whose damage is noted, so that it gets repaired.
+    pub fn value(&self, space: Space, key: &[u8], stored: Stored) -> Result<Bytes, KvError> {
+        let note = |error| self.generation.found().note_value(space, key, name_value(error, space, key));
+        self.whole(stored).map_err(note)
     }
 
     /// An entry as [`Tables::get`] gives it, for callers that can do without it after an error.
@@ -196,7 +202,7 @@ impl Tables {
         loop {
             match self.get_without_retries(space, key) {
                 Err(error) if should_retry(&mut retries, &error) => {}
-                Err(error) => return Err(self.generation.read_error(error)),
+                Err(error) => return Err(self.generation.read_error(space, key, error)),
                 Ok(found) => return Ok(found),
             }
         }
@@ -291,7 +297,8 @@ impl Iterator for Scan {
                 Some(Err(error)) if should_retry(&mut self.retries, &error) => self.seek(),
                 Some(Err(error)) => {
                     self.found = None;
-                    return Some(Err(self.tables.generation.read_error(error)));
+                    let near = self.last.as_ref().unwrap_or(&self.span.start);
+                    return Some(Err(self.tables.generation.read_error(self.space, near, error)));
                 }
                 None => {
                     self.found = None;

@@ -16,7 +16,7 @@ use super::{
     KvError,
     current_file::sync_directory,
     early_writeback::{PIECE_BYTES, begin_writing_range},
-    errors::{damaged, failed, is_bad_sector, unreadable},
+    errors::{damage, failed, is_bad_sector},
     retries::Retries,
     value_compression::{Compressor, Form, decompress},
     value_pointer::{Extent, Pointer},
@@ -57,9 +57,13 @@ impl Folder {
         Ok(value.into())
     }
 
+    pub fn close(&self, number: u64) {
+        self.slot(number).take_if(|(open, _)| *open == number);
+    }
+
     /// Closes and removes a file.
     pub fn remove(&self, number: u64) -> io::Result<()> {
-        self.slot(number).take_if(|(open, _)| *open == number);
+        self.close(number);
         match fs::remove_file(self.file_path(number)) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
             _ => Ok(()),
@@ -98,7 +102,10 @@ impl Folder {
             Err(error) if is_bad_sector(&error) => {
                 Err(self.damage(number, extent, &format!("cannot be read: {error}")))
             }
-            Err(error) => Err(unreadable(&self.file_path(number))(error)),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                Err(self.damage(number, extent, "is missing with its file"))
+            }
+            Err(error) => Err(failed("reading", &self.file_path(number))(error)),
         }
     }
 
@@ -122,7 +129,7 @@ impl Folder {
     }
 
     fn damage(&self, number: u64, extent: &Extent, evidence: &str) -> KvError {
-        damaged(&self.file_path(number), format!("the value at offset {} {evidence}", extent.offset))
+        damage(&self.file_path(number), format!("the value at offset {} {evidence}", extent.offset))
     }
 }
 

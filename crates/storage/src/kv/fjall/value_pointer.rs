@@ -66,7 +66,7 @@ impl Pointer {
     }
 
     /// The parts of the file that a read needs.
-    pub fn extents(&self) -> impl Iterator<Item = Extent> {
+    pub fn extents(&self) -> impl Iterator<Item = Extent> + use<> {
         std::iter::once(self.tail).chain(self.base)
     }
 }

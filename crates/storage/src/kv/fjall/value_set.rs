@@ -63,18 +63,14 @@ pub struct Ledger {
 }
 
 impl ValueSet {
-    /// Checks the files that `encoded` lists, and then removes the others.
+    /// Removes the files that `encoded` does not list. One that is missing or too short costs only
+    /// its values, when they are read.
     pub fn open(generation: &Path, encoded: Option<&[u8]>) -> Result<Self, KvError> {
         let folder = Folder::new(generation.join(VALUES));
         let unknown = || damaged(generation, "expected a list of value files, found other bytes");
         let mut ledger = encoded.map_or(Some(Ledger::default()), Ledger::decode).ok_or_else(unknown)?;
-        for (number, expected) in ledger.files.iter() {
-            let path = folder.file_path(*number);
-            let found = fs::metadata(&path).map_err(unreadable(&path))?.len();
-            if found != **expected {
-                return Err(damaged(&path, format!("expected {expected} bytes, found {found}")));
-            }
-        }
+        // A listed file may be missing, and its number is still taken.
+        ledger.next_number = ledger.files.keys().last().map_or(0, |last| last.saturating_add(1));
         for number in numbers_in(folder.path())? {
             ledger.next_number = ledger.next_number.max(number.saturating_add(1));
             if !ledger.files.contains_key(&number) {

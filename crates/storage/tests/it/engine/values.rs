@@ -202,15 +202,16 @@ fn what_needs_no_values_works_while_their_files_are_garbled() {
     compact(&mut store);
 }
 
-// Guarantee (store): A store with a missing or shortened value file does not open, and names it.
+// Guarantee (store): A store with a missing or shortened value file opens. A read of a lost value fails,
+// and names the file.
 #[test]
-fn a_missing_or_short_value_file_is_refused_and_a_leftover_is_removed() {
+fn a_missing_or_short_value_file_costs_only_its_values_and_a_leftover_is_removed() {
     let (directory, mut random) = (quick_directory(), Random(4));
     overwrite(&mut open_separated(directory.path()), || random.bytes(VALUE_BYTES));
     let files = value_files(directory.path());
     let (file, whole) = (&files[0], fs::read(&files[0]).unwrap());
-    let refusal = || try_open(directory.path()).map(drop).unwrap_err().to_string();
-    fs::write(file, &whole[1..]).unwrap();
+    let refusal = || open(directory.path()).view().hash().unwrap_err().to_string();
+    fs::write(file, &whole[..whole.len() / 2]).unwrap();
     assert!(refusal().contains(file.to_str().unwrap()), "{}", refusal());
     fs::remove_file(file).unwrap();
     assert!(refusal().contains(file.to_str().unwrap()), "{}", refusal());

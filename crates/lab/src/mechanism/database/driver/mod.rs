@@ -222,7 +222,8 @@ impl Driver {
         self.violation.take().map_or_else(|| Ok(self.interventions.pop_front()), Err)
     }
 
-    fn read(&mut self, node: NodeId, clients: &mut Clients<Node>) -> RequestId {
+    /// Requests a linearizable read, whose answer no client gets.
+    pub fn read(&mut self, node: NodeId, clients: &mut Clients<Node>) -> RequestId {
         let read = Command::Read { query: Query::Revision, consistency: Consistency::Linearizable };
         let id = clients.send(LANE, node, read);
         self.own_reads.insert(id);

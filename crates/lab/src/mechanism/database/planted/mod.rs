@@ -4,9 +4,9 @@
 //! or in the driver. Each bug has the faults, limits and workload that a tester of that part of the
 //! system would choose for a hunt. They do not give the exact run.
 
-use synod_database::ShardFlaw;
 use synod_database::detector::DetectorFlaw;
 use synod_database::maintenance::MaintenanceFlaw;
+use synod_database::{DamageFlaw, ShardFlaw};
 use synod_sim::{Plan, Run, Swarm};
 
 use super::RunConfig;
@@ -14,6 +14,7 @@ use super::driver::DriverFlaw;
 use crate::entry::{Origin, Weakness};
 
 mod catalogue;
+mod damage;
 mod detector;
 mod focus;
 mod maintenance;
@@ -24,14 +25,16 @@ pub const BUGS: &[Planted] = &{
     const WHOLE: usize = catalogue::BUGS.len();
     const SHARDED: usize = WHOLE + shards::BUGS.len();
     const MAINTAINED: usize = SHARDED + maintenance::BUGS.len();
-    let mut all = [catalogue::BUGS[0]; MAINTAINED + detector::BUGS.len()];
+    const DETECTED: usize = MAINTAINED + detector::BUGS.len();
+    let mut all = [catalogue::BUGS[0]; DETECTED + damage::BUGS.len()];
     let mut next = 0;
     while next < all.len() {
         all[next] = match next {
             ..WHOLE => catalogue::BUGS[next],
             WHOLE..SHARDED => shards::BUGS[next - WHOLE].1,
             SHARDED..MAINTAINED => maintenance::BUGS[next - SHARDED].1,
-            _ => detector::BUGS[next - MAINTAINED].1,
+            MAINTAINED..DETECTED => detector::BUGS[next - MAINTAINED].1,
+            _ => damage::BUGS[next - DETECTED].1,
         };
         next += 1;
     }
@@ -79,6 +82,11 @@ impl Planted {
     /// The switch in the failure detector, if the bug is there.
     pub(super) fn detector_flaw(&self) -> Option<DetectorFlaw> {
         detector::BUGS.iter().find(|(_, bug)| bug.name == self.name).map(|(flaw, _)| *flaw)
+    }
+
+    /// The switch in the repair of a damaged store, if the bug is there.
+    pub(super) fn damage_flaw(&self) -> Option<DamageFlaw> {
+        damage::BUGS.iter().find(|(_, bug)| bug.name == self.name).map(|(flaw, _)| *flaw)
     }
 
     /// The bug as a weakness of the catalogue. Its `setting` is looked up by name.

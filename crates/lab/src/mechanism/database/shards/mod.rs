@@ -67,7 +67,9 @@ impl Layout {
             SHARDS_MARK << 40 | self.shards << 36 | self.copies << 32 | plan.workload & 0x7fff_ffff;
         let scenario = Scenario::drawn(plan);
         let is_possible = match scenario {
-            Scenario::Replacement | Scenario::Takeover | Scenario::ForcedNewCluster => self.copies > 1,
+            Scenario::Replacement | Scenario::Takeover | Scenario::ForcedNewCluster | Scenario::BitRot => {
+                self.copies > 1
+            }
             other => other == Scenario::Restore,
         };
         if has_incidents && is_possible {

@@ -12,7 +12,7 @@ use synod_database::detector::DetectorFlaw;
 use synod_database::node::{Job, Message, Node, NodeConfig, Refusal, Reply, Write};
 use synod_database::raft::{self, invariants};
 use synod_database::replica::{Replica, ReplicaConfig};
-use synod_database::{MemberMessage, ShardingConfig};
+use synod_database::{DamageFlaw, MemberMessage, ShardingConfig};
 use synod_machine::{Describe, Kinds, Machine, NodeId, RequestId};
 use synod_sim::{
     Boot, Clients, ClusterView, Crash, Intervention, LogFormat, Plan, RoleNames, SavedLog, Step, Stream,
@@ -20,6 +20,7 @@ use synod_sim::{
 };
 use synod_storage::kv::MemoryKv;
 
+use super::bit_rot::BitRot;
 use super::bursts::Bursts;
 use super::clients::{ClientPool, NextTimer};
 use super::disk::WalFormat;
@@ -52,8 +53,8 @@ use crate::client_history::ClientHistory;
 const BEFORE_THE_END: Duration = Duration::from_secs(2);
 
 /// The kinds of Raft's messages, and those of the database itself.
-const MESSAGE_KINDS: [&str; raft::Message::KINDS.len() + 8] = {
-    let mut kinds = [""; raft::Message::KINDS.len() + 8];
+const MESSAGE_KINDS: [&str; raft::Message::KINDS.len() + 9] = {
+    let mut kinds = [""; raft::Message::KINDS.len() + 9];
     let (of_raft, own) = kinds.split_at_mut(raft::Message::KINDS.len());
     of_raft.copy_from_slice(raft::Message::KINDS);
     own.copy_from_slice(&[
@@ -65,6 +66,7 @@ const MESSAGE_KINDS: [&str; raft::Message::KINDS.len() + 8] = {
         "shard-call",
         "recovery",
         "probe",
+        "repair",
     ]);
     kinds
 };
@@ -89,6 +91,8 @@ pub struct DatabaseSubject {
     judge: Option<ProgressJudge>,
     illness: Option<Illness>,
     strain: Option<Strain>,
+    rot: Option<BitRot>,
+    pub(super) damage_flaw: Option<DamageFlaw>,
     /// Whether a cluster that will be restored stays whole until then.
     is_restored_whole: bool,
     pub(super) detector_flaw: Option<DetectorFlaw>,
@@ -159,6 +163,8 @@ impl DatabaseSubject {
             judge,
             illness: Illness::of(plan),
             detector_flaw: None,
+            rot: BitRot::of(plan),
+            damage_flaw: None,
             durability: Durability::default(),
             comparison: ReplicaComparison::default(),
             pool,
@@ -189,6 +195,9 @@ impl DatabaseSubject {
         let is_tick_due = std::mem::take(&mut self.is_tick_due);
         if is_tick_due {
             self.driver.tick(view);
+            if let Some(rot) = &mut self.rot {
+                rot.tick(view, &self.operator.members, self.recovery.is_some(), &mut self.driver, clients);
+            }
             let probes = self.judge.as_mut().map(|judge| judge.look(view, &mut self.pool)).transpose()?;
             let illness = self.illness.as_mut().filter(|_| self.recovery.is_none());
             let more = illness.map(|illness| illness.look(view, &mut self.pool)).transpose()?;
@@ -318,6 +327,7 @@ impl DatabaseSubject {
         config.chunk_bytes = self.config.chunk_bytes;
         config.marked_keys_min = MARKED_KEYS_MIN;
         config.flaws = self.config.flaws;
+        config.damage_flaw = self.damage_flaw;
         config.sharding = self.sharding.clone();
         self.maintainers.set_up(&mut config);
         config.quota_bytes_max = self.strain.as_ref().map_or(config.quota_bytes_max, |it| it.quota_bytes(me));
@@ -345,7 +355,9 @@ impl DatabaseSubject {
             self.consensus.lost_data(me);
             self.pool.applied.remove(&me);
         }
-        (Node::new(config, state), GuardedReplica { replica, readers: self.pool.logins.readers.clone() })
+        let (readers, rot) =
+            (self.pool.logins.readers.clone(), self.rot.as_ref().map(|it| it.orders.clone()));
+        (Node::new(config, state), GuardedReplica { replica, readers, rot })
     }
 
     /// Copies the operator's list of members to the clients.
@@ -462,6 +474,10 @@ impl Subject for DatabaseSubject {
             return Err(Violation::new(super::properties::LIMITS, [from], sentence));
         }
         if self.maintainers.takes_reply(id, &reply, clients.now()) || self.driver.takes_reply(from, id) {
+            return Ok(());
+        }
+        if self.rot.as_ref().is_some_and(|rot| rot.explains(&reply)) {
+            self.driver.count("damage.requests failed");
             return Ok(());
         }
         if self.operator.awaits(id) {
@@ -582,6 +598,7 @@ impl Subject for DatabaseSubject {
             Message::LeaseAnswer { .. } | Message::LeaseRefused { .. } => "lease",
             Message::Member(MemberMessage::Recovery(_)) => "recovery",
             Message::Member(MemberMessage::Probe(_)) => "probe",
+            Message::Repair(_) => "repair",
             _ => "level",
         }
     }

@@ -1,0 +1,371 @@
+//! Repairs the replica's store from the other members, and decides what happens without them.
+//!
+//! # Rules
+//! 1. Damage never ends the member. An entry that needs damaged data waits, with all after it.
+//! 2. The store has one question at a time. It goes to one member after the other, until an answer
+//!    helps. Every member answers as far as it can read, also a damaged one.
+//! 3. When all have been asked in vain, the work goes on as far as its effect does not depend on
+//!    the lost data. So a damaged key can be overwritten and deleted. The questions are repeated at
+//!    growing intervals.
+//! 4. An entry whose effect depends on the lost data is refused only where no other replica can
+//!    apply it: there is none, or each says that it is stuck at the same entry.
+//! 5. If the others are sound and have compacted what this member needs, it gives up its data
+//!    directory and [recovers](crate::guard).
+//!
+//! The node is told while the store is damaged, so that a leader hands over if that lasts.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use synod_machine::{Mono, NodeId, Output};
+use synod_raft::Index;
+use synod_storage::kv::{Kv, Span};
+use synod_storage::mvcc::{Damage, RepairAnswer, RepairStep, Tolerance};
+
+use super::apply::apply;
+use super::base::Base;
+use super::sharding::Sharding;
+use super::state::{State, expect_engine, unless_damaged};
+use crate::flaws::DamageFlaw;
+use crate::node::{Done, Node, RepairMessage};
+use crate::repair_message::{Repair, Response, Standing, name_of};
+use crate::shard_map::{Shard, SpanSet};
+
+/// How often the engine is asked whether it has examined its tables, and a member that is behind
+/// whether it has caught up.
+const POLL: Duration = Duration::from_millis(20);
+/// How long a question waits for members that are behind.
+const LATER_MAX: Duration = Duration::from_secs(2);
+/// The time for an answer. It doubles with the pause, in case the link or the member is only slow.
+const ANSWER_TIME: Duration = Duration::from_secs(1);
+/// The first pause after all members were asked in vain, and the longest.
+const PAUSE_MIN: Duration = Duration::from_millis(250);
+const PAUSE_MAX: Duration = Duration::from_secs(30);
+/// The longest pause while entries wait.
+const STALLED_PAUSE_MAX: Duration = Duration::from_secs(2);
+
+/// The damage of a replica's store, and the progress of its repair.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct DamageReport {
+    /// What is known to be damaged.
+    pub damage: Damage,
+    /// Whether all members have been asked for it in vain.
+    pub is_unrepaired: bool,
+    /// Whether this member has the only copy of its keys.
+    pub is_last_copy: bool,
+    /// The committed entry that waits for the repair.
+    pub stalled_at: Option<Index>,
+    /// Whether the member should give up its data directory, and recover in a new one.
+    pub must_recover: bool,
+    /// The entries that other members have restored since the start.
+    pub restored: u64,
+    /// The bytes of their answers.
+    pub fetched_bytes: u64,
+}
+
+#[derive(Default)]
+pub(super) struct Repairs {
+    asked: Option<Asked>,
+    /// The member that has helped last is asked first.
+    helper: NodeId,
+    /// When the postponed questions are asked again, once nothing else is left to do.
+    retry_at: Option<Mono>,
+    pause: Duration,
+    /// What the members have said about the questions that were postponed since the last retry.
+    refusals: Vec<Option<Standing>>,
+    stuck_at: Index,
+    /// Whether another step is due at once.
+    pub has_work: bool,
+    /// What the node was told last.
+    is_reported: bool,
+    tick_at: Option<Mono>,
+    must_recover: bool,
+    restored: u64,
+    fetched_bytes: u64,
+}
+
+struct Asked {
+    question: Bytes,
+    since: Mono,
+    /// The member whose response is due, if any, and the time until which nothing else is done.
+    waits: (Option<NodeId>, Mono),
+    /// The responses that have not helped. `None` stands for silence.
+    responses: BTreeMap<NodeId, Option<Response>>,
+}
+
+impl Repairs {
+    pub fn report<K: Kv>(&self, Base { state, impairment, .. }: &Base<K>) -> DamageReport {
+        DamageReport {
+            damage: state.store.damage(),
+            is_unrepaired: impairment.tolerance > Tolerance::Strict,
+            is_last_copy: is_last_copy(state),
+            stalled_at: impairment.stalled.as_ref().map(|_| state.point.index.next()),
+            must_recover: self.must_recover,
+            restored: self.restored,
+            fetched_bytes: self.fetched_bytes,
+        }
+    }
+
+    /// Answers a question, or takes a response.
+    pub fn receive<K: Kv>(
+        &mut self,
+        base: &mut Base<K>,
+        from: NodeId,
+        message: RepairMessage,
+        out: &mut Output<Node>,
+    ) {
+        let state = &mut base.state;
+        let (name, response) = match message.0 {
+            Repair::Question(question) => {
+                let response = Repair::Response(name_of(&question), self.answer(state, &question));
+                return out.done(Done::RepairMessage { to: from, message: RepairMessage(response) });
+            }
+            Repair::Response(name, response) => (name, response),
+        };
+        let Some(asked) = self.asked.as_mut().filter(|asked| name_of(&asked.question) == name) else {
+            return;
+        };
+        if asked.waits.0 == Some(from) {
+            asked.waits = (None, Mono::ZERO);
+        }
+        let Response::Found(answer) = response else {
+            return drop(asked.responses.insert(from, Some(response)));
+        };
+        self.fetched_bytes += answer.len() as u64;
+        if unless_damaged(state.store.take_repair(&asked.question, &answer)).unwrap_or(true) {
+            (self.asked, self.helper, self.pause) = (None, from, Duration::ZERO);
+            self.restored += state.store.take_restored();
+            // The memory of the engine is bounded by the applied entries alone.
+            base.persistence.bytes += answer.len();
+        } else {
+            asked.responses.insert(from, None);
+        }
+    }
+
+    fn answer<K: Kv>(&self, state: &State<K>, question: &Bytes) -> Response {
+        let is_sound = !state.store.is_damaged() && !state.is_corrupt();
+        let lacking =
+            Response::Lacking(Standing { applied: state.point.index, is_sound, stuck_at: self.stuck_at });
+        // Corrupt data must not spread.
+        if state.is_corrupt() || (!is_sound && state.has_damage_flaw(DamageFlaw::DamagedMemberHelpsNobody)) {
+            return lacking;
+        }
+        match state.store.view().answer_repair(question, state.holdings.held().spans()) {
+            RepairAnswer::Found(answer) => Response::Found(answer),
+            RepairAnswer::Later => Response::Later,
+            _ => lacking,
+        }
+    }
+
+    /// Takes over what the engine has found, and does the next step of the repair. Returns whether
+    /// the replica may have more to do at once.
+    pub fn step<K: Kv>(
+        &mut self,
+        now: Mono,
+        base: &mut Base<K>,
+        sharding: &mut Sharding,
+        out: &mut Output<Node>,
+    ) -> bool {
+        let is_news = expect_engine(base.state.store.review_damage());
+        let impairment = &base.impairment;
+        let is_impaired =
+            impairment.stalled.is_some() || impairment.pauses_upkeep || impairment.pauses_watches;
+        if !is_news && !is_impaired && !self.is_reported && !base.state.store.is_damaged() {
+            return false;
+        }
+        if is_news {
+            self.begin(base, sharding, out);
+        }
+        let is_ticking = self.tick_at.take_if(|at| *at <= now).is_none() && self.tick_at.is_some();
+        let wake_at = self.advance(now, base, sharding, out);
+        let damage = base.state.store.is_damaged().then(|| base.state.store.damage()).unwrap_or_default();
+        base.impairment.has_holes = damage.has_gaps || damage.has_bad_blocks;
+        let is_damaged = !damage.is_none() || base.impairment.stalled.is_some();
+        if base.persistence.is_due(&base.state.config) || (self.is_reported && !is_damaged) {
+            base.begin_persist(out);
+        }
+        if !is_damaged {
+            (base.impairment.tolerance, base.impairment.is_lost) = (Tolerance::Strict, false);
+            *self = Repairs {
+                restored: self.restored,
+                fetched_bytes: self.fetched_bytes,
+                stuck_at: self.stuck_at,
+                is_reported: self.is_reported,
+                ..Repairs::default()
+            };
+        }
+        let tick_at = wake_at.filter(|at| !is_ticking || self.tick_at.is_none_or(|tick| *at < tick));
+        if std::mem::replace(&mut self.is_reported, is_damaged) != is_damaged || tick_at.is_some() {
+            self.tick_at = tick_at.or(self.tick_at);
+            out.done(Done::Damage { is_damaged, tick_in: tick_at.map(|at| at.since(now)) });
+        }
+        self.has_work || base.may_sweep() || (is_impaired && base.may_catch_up())
+    }
+
+    /// Follows the news of damage.
+    fn begin<K: Kv>(&mut self, base: &mut Base<K>, sharding: &mut Sharding, out: &mut Output<Node>) {
+        (self.retry_at, base.impairment.tolerance, base.impairment.is_lost) =
+            (None, Tolerance::Strict, false);
+        self.refusals.clear();
+        let State { store, holdings, map, .. } = &mut base.state;
+        if map.is_divided() && store.damage().has_gaps {
+            // Only keys that are complete up to the store's revision can be asked for.
+            holdings.drop_partial(store, &SpanSet::all());
+            sharding.copies.abandon(&Span::ALL);
+            expect_engine(store.flush());
+        }
+        // The record of the damage has to survive a crash.
+        if store.is_damaged() {
+            base.begin_persist(out);
+        }
+    }
+
+    /// Returns the time of the next step, unless a message or an idle moment brings it.
+    fn advance<K: Kv>(
+        &mut self,
+        now: Mono,
+        base: &mut Base<K>,
+        sharding: &mut Sharding,
+        out: &mut Output<Node>,
+    ) -> Option<Mono> {
+        self.has_work = false;
+        if base.state.store.is_damaged() && base.state.store.damage().has_bad_blocks {
+            return Some(now + POLL);
+        }
+        if let Some(until) = self.asked.as_ref().map(|asked| asked.waits.1).filter(|until| now < *until) {
+            return Some(until);
+        }
+        let is_stalled = base.impairment.stalled.is_some();
+        if self.retry_at.take_if(|at| *at <= now).is_some() {
+            base.state.store.retry_repairs(!is_last_copy(&base.state));
+            self.refusals.clear();
+        }
+        let State { store, holdings, .. } = &mut base.state;
+        match unless_damaged(store.repair_step(holdings.held().spans())) {
+            Ok(RepairStep::Ask(question)) => {
+                if self.asked.as_ref().is_none_or(|asked| asked.question != question) {
+                    self.asked =
+                        Some(Asked { question, since: now, waits: (None, now), responses: BTreeMap::new() });
+                    resume(base, sharding, Tolerance::Strict, out);
+                }
+                self.ask_next(now, base, out)
+            }
+            Ok(RepairStep::Idle) if !store.is_damaged() => {
+                resume(base, sharding, Tolerance::Strict, out);
+                base.impairment.stalled.as_ref().map(|_| now + POLL)
+            }
+            Ok(RepairStep::Idle) => Some(self.go_on_without(now, is_stalled, base, sharding, out)),
+            Ok(_) | Err(_) => {
+                (self.asked, self.has_work) = (None, true);
+                None
+            }
+        }
+    }
+
+    fn ask_next<K: Kv>(&mut self, now: Mono, base: &mut Base<K>, out: &mut Output<Node>) -> Option<Mono> {
+        let (asked, state) = (self.asked.as_mut()?, &mut base.state);
+        asked.responses.extend(asked.waits.0.take().map(|silent| (silent, None)));
+        let untried = peers(state).filter(|peer| !asked.responses.contains_key(peer));
+        if let Some(to) = untried.min_by_key(|peer| (*peer < self.helper, *peer)) {
+            asked.waits = (Some(to), now + ANSWER_TIME + self.pause);
+            out.done(Done::RepairMessage {
+                to,
+                message: RepairMessage(Repair::Question(asked.question.clone())),
+            });
+            return Some(asked.waits.1);
+        }
+        let responses = asked.responses.len();
+        if now.since(asked.since) < LATER_MAX {
+            asked.responses.retain(|_, response| *response != Some(Response::Later));
+        }
+        if asked.responses.len() < responses {
+            asked.waits = (None, now + POLL);
+            return Some(asked.waits.1);
+        }
+        let standing =
+            |response| if let Some(Response::Lacking(standing)) = response { Some(standing) } else { None };
+        for standing in std::mem::take(&mut asked.responses).into_values().map(standing) {
+            if !self.refusals.contains(&standing) {
+                self.refusals.push(standing);
+            }
+        }
+        state.store.postpone_repair();
+        (self.asked, self.has_work) = (None, true);
+        None
+    }
+
+    /// Does what can be done without the data that nobody has supplied. Returns the time of the retry.
+    fn go_on_without<K: Kv>(
+        &mut self,
+        now: Mono,
+        is_stalled: bool,
+        base: &mut Base<K>,
+        sharding: &mut Sharding,
+        out: &mut Output<Node>,
+    ) -> Mono {
+        let is_last_copy = is_last_copy(&base.state) || base.state.has_damage_flaw(DamageFlaw::GapsAreEmpty);
+        let tolerance = if is_last_copy { Tolerance::LastCopy } else { Tolerance::Lenient };
+        let is_new_round = self.retry_at.is_none();
+        if is_new_round {
+            self.pause = (self.pause * 2).clamp(PAUSE_MIN, PAUSE_MAX);
+        }
+        (base.impairment.tolerance, base.impairment.is_lost) = (tolerance, !self.refusals.contains(&None));
+        let entry = base.state.point.index.next();
+        if is_new_round || is_stalled {
+            resume(base, sharding, tolerance, out);
+        }
+        let is_stuck = base.impairment.stalled.is_some() && base.state.point.index < entry;
+        if is_stuck && expect_engine(base.state.store.review_damage()) {
+            // The entry has met other damage, which may be repaired.
+            self.begin(base, sharding, out);
+        } else if is_stuck {
+            let all = |holds: &dyn Fn(Standing) -> bool| {
+                !self.refusals.is_empty() && self.refusals.iter().all(|it| it.is_some_and(holds))
+            };
+            let is_final = !base.state.store.damage().has_gaps && all(&|_| true);
+            let is_refused = is_last_copy || (is_final && all(&|peer| peer.stuck_at == entry));
+            self.must_recover =
+                all(&|peer| peer.is_sound && peer.applied >= entry) && has_other_copies(&base.state);
+            self.stuck_at = if is_final { entry } else { self.stuck_at };
+            if is_refused {
+                resume(base, sharding, Tolerance::Refusing, out);
+            }
+        }
+        let is_stalled = base.impairment.stalled.is_some();
+        self.has_work =
+            is_stalled && (base.state.point.index >= entry || base.impairment.tolerance == Tolerance::Strict);
+        let due = now + if is_stalled { self.pause.min(STALLED_PAUSE_MAX) } else { self.pause };
+        *self.retry_at.insert(self.retry_at.map_or(due, |at| at.min(due)))
+    }
+}
+
+/// Tries all work again that has met damage. `tolerance` is for the first entry that waits.
+fn resume<K: Kv>(base: &mut Base<K>, sharding: &mut Sharding, tolerance: Tolerance, out: &mut Output<Node>) {
+    (base.impairment.pauses_upkeep, base.impairment.pauses_watches) = (false, false);
+    let Some(mut first) = base.impairment.stalled.take() else { return };
+    first.retain(|entry| entry.index > base.state.point.index);
+    let rest = first.split_off(first.len().min(1));
+    base.state.store.set_tolerance(tolerance);
+    apply(base, sharding, base.state.boot, first, out);
+    base.state.store.set_tolerance(Tolerance::Strict);
+    apply(base, sharding, base.state.boot, rest, out);
+}
+
+fn peers<K: Kv>(state: &State<K>) -> impl Iterator<Item = NodeId> {
+    state.point.configuration.members().filter(|member| *member != state.config.me)
+}
+
+/// Whether no other member has any of this one's keys, or will apply its entries to them.
+fn is_last_copy<K: Kv>(state: &State<K>) -> bool {
+    let mut own = state.map.shards.iter().filter(|shard| shard.names(state.config.me));
+    let is_shared = |shard: &Shard| peers(state).any(|peer| shard.names(peer));
+    peers(state).next().is_none() || (state.map.is_divided() && !own.any(is_shared))
+}
+
+/// Whether other members have all of this one's keys.
+fn has_other_copies<K: Kv>(state: &State<K>) -> bool {
+    let mut own = state.map.shards.iter().filter(|shard| shard.replicas.contains(&state.config.me));
+    !state.map.is_divided() || own.all(|shard| shard.replicas.len() > 1)
+}

@@ -1,0 +1,162 @@
+//! [`BitRot`]: damages the stores of running members, such that every item keeps a sound copy.
+//!
+//! In half of these worlds all members have damaged values at once, each in other keys. In the
+//! others, one member after the other loses values and whole blocks of any space. A scrubber finds
+//! the damage after some time, unless a read, an entry or a snapshot has met it before.
+//!
+//! No check is relaxed for these worlds, except that a read may fail while its store is damaged.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+
+use synod_database::node::{Node, Reply};
+use synod_database::replica::Replica;
+use synod_machine::NodeId;
+use synod_sim::{Clients, Plan, Stream};
+use synod_storage::kv::{Direction, MemoryKv, Reader, Space, Span};
+
+use super::driver::{Driver, Start};
+use super::nodes::Nodes;
+use super::scenario::Scenario;
+
+/// The spaces that are read from the engine. The store has the others in memory too.
+const SPACES: [Space; 7] =
+    [Space::Current, Space::Current, Space::Log, Space::Log, Space::Past, Space::Milestone, Space::LeaseKey];
+
+/// What happens to an engine before the next job of its replica.
+#[derive(Clone, Copy, Debug)]
+enum Order {
+    /// A value is damaged, of those whose last byte has this remainder and divisor.
+    Value(u64, u64),
+    Block,
+    Scrub,
+}
+
+/// The orders of each node, which the workers share with the subject. Each has a seed.
+#[derive(Clone, Default)]
+pub struct Orders(Rc<RefCell<BTreeMap<NodeId, Vec<(Order, u64)>>>>);
+
+impl Orders {
+    /// Carries out those of a replica.
+    pub fn carry_out(&self, replica: &mut Replica<MemoryKv>) {
+        let orders = self.0.borrow_mut().remove(&replica.node());
+        for (order, seed) in orders.into_iter().flatten() {
+            let (engine, mut draw) = (replica.engine_mut(), Stream::named(seed, "place"));
+            let space = *draw.pick(&SPACES);
+            // A scan of the engine itself would find the damage that is there already.
+            let mut entries =
+                Vec::from_iter(engine.without_faults().scan(space, Span::ALL, Direction::Forward).flatten());
+            if let Order::Value(remainder, divisor) = order {
+                entries.retain(|(_, entry)| {
+                    entry.last().is_some_and(|it| u64::from(*it) % divisor == remainder)
+                });
+            }
+            let at = draw.below(entries.len() as u64 + 1) as usize;
+            let key = |at: usize| entries.get(at).map(|(key, _)| key.clone());
+            match order {
+                Order::Value(..) => _ = key(at).map(|key| engine.damage_value(space, &key)),
+                Order::Block => {
+                    let end = key(at + 1 + draw.below(12) as usize);
+                    engine.damage_block(space, Span { start: key(at).unwrap_or_default(), end });
+                }
+                Order::Scrub => _ = engine.scrub(),
+            }
+        }
+    }
+}
+
+/// Whether a replica has no damage, known or not.
+pub fn is_sound(replica: &Replica<MemoryKv>) -> bool {
+    !replica.engine().has_faults() && !replica.is_damaged()
+}
+
+/// Whether all members of a plan with bit rot are damaged at once.
+pub fn is_everywhere(plan: &Plan) -> bool {
+    Stream::named(plan.workload, "rot everywhere").below(2) == 0
+}
+
+/// The damage of a run.
+pub struct BitRot {
+    pub orders: Orders,
+    is_everywhere: bool,
+    /// One tick in this many brings damage, and one in this many a scrub.
+    ticks_between: (u64, u64),
+    /// The member that was damaged last.
+    victim: Option<NodeId>,
+    draw: Stream,
+}
+
+impl BitRot {
+    /// The damage of a plan, if it has any.
+    pub fn of(plan: &Plan) -> Option<BitRot> {
+        let mut draw = Stream::named(plan.workload, "bit rot");
+        (Scenario::of(plan) == Scenario::BitRot).then(|| BitRot {
+            orders: Orders::default(),
+            is_everywhere: is_everywhere(plan),
+            ticks_between: (*draw.pick(&[1, 2, 6]), *draw.pick(&[2, 8, 40])),
+            victim: None,
+            draw,
+        })
+    }
+
+    /// Damages and scrubs at each tick. While the world `heals`, it only scrubs.
+    pub fn tick(
+        &mut self,
+        view: &dyn Nodes,
+        members: &[NodeId],
+        heals: bool,
+        driver: &mut Driver,
+        clients: &mut Clients<Node>,
+    ) {
+        let nodes = view.ids();
+        for (node, replica) in nodes.iter().filter_map(|node| Some((*node, view.replica(*node)?))) {
+            if replica.is_damaged() && replica.damage().must_recover {
+                driver.count("damage.directories given up");
+                return driver.restart(node, Start::Rejoined);
+            }
+            if !is_sound(replica) && (heals || self.draw.below(self.ticks_between.1) == 0) {
+                self.order(node, Order::Scrub);
+                // The worker needs a job.
+                driver.read(node, clients);
+            }
+        }
+        let has_lost_data = members.iter().any(|node| driver.has_lost_data(*node));
+        if heals || has_lost_data || view.time() < Duration::from_secs(1) {
+            return;
+        }
+        let is_over = |node: NodeId| {
+            view.replica(node).is_some_and(is_sound) && !self.orders.0.borrow().contains_key(&node)
+        };
+        let victim = self.victim.filter(|victim| !self.is_everywhere && !is_over(*victim));
+        let node = victim.unwrap_or_else(|| *self.draw.pick(members));
+        // A member that is damaged again and again would never be the only one.
+        if self.draw.below(self.ticks_between.0) > 0 || (victim.is_some() && self.draw.below(3) > 0) {
+            return;
+        }
+        for _ in 0..self.draw.between(1, 4) {
+            let (order, name) = match self.draw.below(2) {
+                _ if self.is_everywhere => (Order::Value(node.0 - 1, nodes.len() as u64), "damage.values"),
+                0 => (Order::Value(0, 1), "damage.values"),
+                _ => (Order::Block, "damage.blocks"),
+            };
+            self.order(node, order);
+            driver.count(name);
+        }
+        self.victim = Some(node);
+    }
+
+    fn order(&mut self, node: NodeId, order: Order) {
+        self.orders.0.borrow_mut().entry(node).or_default().push((order, self.draw.below(u64::MAX)));
+    }
+
+    /// Whether a reply only says that damage was met. Its client learns nothing from it.
+    pub fn explains(&self, reply: &Reply) -> bool {
+        let error = match reply {
+            Reply::Read { answer: Err(error), .. } | Reply::Applied { outcome: Err(error), .. } => error,
+            _ => return false,
+        };
+        self.victim.is_some() && error.to_string().contains("bad data on disk")
+    }
+}

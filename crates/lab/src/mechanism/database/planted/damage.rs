@@ -1,0 +1,64 @@
+//! The known bugs of members whose stores are damaged, with the worlds of their hunts.
+
+use synod_database::DamageFlaw;
+use synod_sim::{FaultKind, Plan};
+
+use super::Planted;
+use super::focus::{installing, isolated, ms, only, repeat_fault, replicated};
+use crate::mechanism::consensus::raft::guarantees::NO_PANIC;
+use crate::mechanism::database::bit_rot::is_everywhere;
+use crate::mechanism::database::properties::{
+    DENSE_REVISIONS, EQUAL_REPLICAS, FITTING_ANSWERS, LINEARIZABILITY, LIVENESS, WATCHES,
+};
+use crate::mechanism::database::scenario::Scenario;
+
+/// Each bug, with its switch.
+pub const BUGS: &[(DamageFlaw, Planted)] = &[
+    (
+        DamageFlaw::SnapshotEndsMember,
+        Planted {
+            name: "damage-ends-the-sender",
+            sentence: "A leader that meets a damaged value while it reads a snapshot takes its engine for broken.",
+            breaks: &[NO_PANIC.name],
+            space: replicated,
+            plan: |plan| {
+                rotting(plan, true);
+                repeat_fault(plan, ms(2_000), ms(1_000), FaultKind::Pause);
+            },
+            setting: installing,
+        },
+    ),
+    (
+        DamageFlaw::DamagedMemberHelpsNobody,
+        Planted {
+            name: "damaged-members-help-nobody",
+            sentence: "A member with damage of its own sends no repairs, so three damaged members stay damaged.",
+            breaks: &[LIVENESS, EQUAL_REPLICAS, WATCHES],
+            space: replicated,
+            plan: |plan| rotting(plan, true),
+            setting: |setting| setting.load.think = ms(200),
+        },
+    ),
+    (
+        DamageFlaw::GapsAreEmpty,
+        Planted {
+            name: "lost-keys-are-absent",
+            sentence: "A member that cannot reach the others takes the keys of a lost block for absent.",
+            breaks: &[EQUAL_REPLICAS, LINEARIZABILITY, DENSE_REVISIONS, FITTING_ANSWERS, WATCHES],
+            space: replicated,
+            plan: |plan| {
+                rotting(plan, false);
+                repeat_fault(plan, ms(2_000), ms(2_500), isolated(plan.nodes));
+            },
+            setting: |setting| setting.load.think = ms(20),
+        },
+    ),
+];
+
+/// A quiet world with bit rot, at all members at once or at one after the other.
+fn rotting(plan: &mut Plan, everywhere: bool) {
+    while is_everywhere(plan) != everywhere || Scenario::drawn(plan) != Scenario::BitRot {
+        plan.workload = plan.workload.wrapping_add(1);
+    }
+    only(plan, Scenario::BitRot);
+}

@@ -1,0 +1,44 @@
+//! The damage that an engine has found, for the store that repairs it.
+
+use bytes::Bytes;
+
+use super::{Batch, KvError, Space, Span};
+
+/// What an engine has found since it was last asked.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Findings {
+    /// Entries whose heads could be read, and whose tails could not.
+    pub values: Vec<(Space, Bytes)>,
+    /// The state of the blocks that hold the keys.
+    pub blocks: Blocks,
+}
+
+/// The state of the blocks that hold an engine's keys.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Blocks {
+    /// No damage is known.
+    #[default]
+    Sound,
+    /// A read has failed, and the engine is finding out how far the damage reaches.
+    Suspect,
+    /// Some are lost, and [`Kv::excise`](super::Kv::excise) removes them.
+    Lost,
+}
+
+/// Makes the batch that records the spans whose entries may have been lost.
+pub type RecordLoss<'r> = &'r mut dyn FnMut(&[(Space, Span)]) -> Batch;
+
+/// Names the entry in the error for its damaged value.
+pub(super) fn name_value(error: KvError, space: Space, key: &[u8]) -> KvError {
+    let KvError::Damaged { what, cause } = error else { return error };
+    KvError::Damaged { what: format!("{} in {what}", describe_value(space, key)), cause }
+}
+
+/// The words for the value of an entry. The keys of the history begin with their revision.
+pub(crate) fn describe_value(space: Space, key: &[u8]) -> String {
+    match key.first_chunk().filter(|_| space != Space::Current) {
+        Some(revision) => format!("a value of revision {}", i64::from_be_bytes(*revision)),
+        None => format!("the value of \"{}\"", key.escape_ascii()),
+    }
+}

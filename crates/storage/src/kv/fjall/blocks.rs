@@ -1,0 +1,91 @@
+//! Reads the blocks of a table without its index, and corrects single flipped bits in them.
+//!
+//! A block has a header with a checksum of its own, and a payload with one of 128 bits. If exactly
+//! one bit is wrong, trying each bit finds it, and the checksum confirms the result. That takes
+//! about 10 ms for a block of 4 kB, and needs no other copy.
+
+use std::{
+    fs::{self, File},
+    io,
+    ops::Range,
+    os::unix::fs::FileExt as _,
+    path::Path,
+};
+
+use lsm_tree::{coding::Decode as _, file::MAGIC_BYTES, table::block::Header};
+use xxhash_rust::xxh3::xxh3_128;
+
+const HEADER_BYTES: usize = Header::serialized_len();
+/// The time of a search grows with the square of the size, to some seconds for this one.
+const SEARCHED_BYTES_MAX: usize = 96 << 10;
+
+/// The places of the sound blocks of a table, in order. Corrects flipped bits on the way.
+pub fn sound_blocks(table: &mut [u8]) -> Vec<Range<usize>> {
+    let (mut blocks, mut offset) = (Vec::new(), 0);
+    while offset < table.len() {
+        let rest = &mut table[offset..];
+        let header = header_of(rest).or_else(|| {
+            flip_until(rest.get_mut(..HEADER_BYTES)?, |header| header_of(header).is_some());
+            header_of(rest)
+        });
+        let Some(header) = header else {
+            let next = rest[1..].windows(MAGIC_BYTES.len()).position(|bytes| bytes == MAGIC_BYTES);
+            offset += next.map_or(rest.len(), |next| next + 1);
+            continue;
+        };
+        let length = HEADER_BYTES + header.data_length as usize;
+        let is_sound = |payload: &[u8]| xxh3_128(payload) == header.checksum.into_u128();
+        if rest.get_mut(HEADER_BYTES..length).is_some_and(|it| is_sound(it) || flip_until(it, is_sound)) {
+            blocks.push(offset..offset + length);
+        }
+        offset += length;
+    }
+    blocks
+}
+
+/// Corrects the flipped bits in the tables below a directory. Returns their number.
+///
+/// # Errors
+/// When a file cannot be read or written.
+pub fn correct_flipped_bits(directory: &Path) -> io::Result<usize> {
+    let mut corrected = 0;
+    for entry in fs::read_dir(directory)? {
+        let entry = entry?;
+        if entry.file_type()?.is_dir() {
+            corrected += correct_flipped_bits(&entry.path())?;
+        } else if directory.ends_with("tables") {
+            let found = fs::read(entry.path())?;
+            let mut table = found.clone();
+            sound_blocks(&mut table);
+            for offset in (0..table.len()).filter(|offset| table[*offset] != found[*offset]) {
+                overwrite(&entry.path(), offset as u64, &table[offset..=offset])?;
+                corrected += 1;
+            }
+        }
+    }
+    Ok(corrected)
+}
+
+/// Writes the bytes that a file should have at an offset, durably.
+pub fn overwrite(path: &Path, offset: u64, bytes: &[u8]) -> io::Result<()> {
+    let file = File::options().write(true).open(path)?;
+    file.write_all_at(bytes, offset)?;
+    file.sync_data()
+}
+
+fn header_of(mut bytes: &[u8]) -> Option<Header> {
+    Header::decode_from(&mut bytes).ok()
+}
+
+/// Flips the one bit with which `bytes` are sound. Returns whether there is one.
+fn flip_until(bytes: &mut [u8], is_sound: impl Fn(&[u8]) -> bool) -> bool {
+    let bits = if bytes.len() <= SEARCHED_BYTES_MAX { 8 * bytes.len() } else { 0 };
+    for bit in 0..bits {
+        bytes[bit / 8] ^= 1 << (bit % 8);
+        if is_sound(bytes) {
+            return true;
+        }
+        bytes[bit / 8] ^= 1 << (bit % 8);
+    }
+    false
+}

@@ -1,0 +1,103 @@
+//! The damage that reads, merges and the scrubber have found in a generation, until the store has
+//! taken it over.
+
+use std::{
+    collections::BTreeSet,
+    sync::{Mutex, MutexGuard, PoisonError},
+};
+
+use bytes::Bytes;
+
+use super::{Blocks, Findings, KvError, Space};
+
+/// The most values that wait for the store. The scrubber finds further ones again.
+const VALUES_MAX: usize = 1 << 16;
+
+/// The findings of a generation.
+#[derive(Default)]
+pub struct Found(Mutex<State>);
+
+#[derive(Default)]
+struct State {
+    last: Option<KvError>,
+    values: BTreeSet<(Space, Bytes)>,
+    /// A table has failed since the last examination began, near this key of the tree.
+    suspicion: Option<Bytes>,
+    is_examining: bool,
+    /// The tables that have damage which a corrected bit does not explain.
+    broken: BTreeSet<u64>,
+}
+
+impl Found {
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The last damage, unless the store has taken over all of it.
+    pub fn last(&self) -> Option<KvError> {
+        let state = self.state();
+        state.last.clone().filter(|_| !state.values.is_empty() || state.blocks() != Blocks::Sound)
+    }
+
+    /// Remembers an error of a table near a key of the tree if it shows damage, and returns it.
+    pub fn note_table(&self, near: Bytes, error: KvError) -> KvError {
+        if matches!(error, KvError::Damaged { .. }) {
+            let mut state = self.state();
+            (state.last, state.suspicion) = (Some(error.clone()), Some(near));
+        }
+        error
+    }
+
+    /// The same for the value of an entry.
+    pub fn note_value(&self, space: Space, key: &[u8], error: KvError) -> KvError {
+        let mut state = self.state();
+        if matches!(error, KvError::Damaged { .. }) && state.values.len() < VALUES_MAX {
+            state.last = Some(error.clone());
+            state.values.insert((space, Bytes::copy_from_slice(key)));
+        }
+        error
+    }
+
+    pub fn note_broken(&self, table: u64) {
+        self.state().broken.insert(table);
+    }
+
+    pub fn broken(&self) -> BTreeSet<u64> {
+        self.state().broken.clone()
+    }
+
+    /// Forgets broken tables that no longer exist.
+    pub fn forget_broken(&self) {
+        self.state().broken.clear();
+    }
+
+    /// Begins an examination if one is due, and returns the key at which to look first. Broken
+    /// tables fail until they are excised, so these come first.
+    pub fn begin_examination(&self) -> Option<Bytes> {
+        let mut state = self.state();
+        if state.is_examining || !state.broken.is_empty() {
+            return None;
+        }
+        state.is_examining = state.suspicion.is_some();
+        state.suspicion.take()
+    }
+
+    pub fn end_examination(&self) {
+        self.state().is_examining = false;
+    }
+
+    pub fn take(&self) -> Findings {
+        let mut state = self.state();
+        Findings { values: std::mem::take(&mut state.values).into_iter().collect(), blocks: state.blocks() }
+    }
+}
+
+impl State {
+    fn blocks(&self) -> Blocks {
+        match (self.is_examining, self.broken.is_empty(), &self.suspicion) {
+            (false, false, _) => Blocks::Lost,
+            (false, true, None) => Blocks::Sound,
+            _ => Blocks::Suspect,
+        }
+    }
+}

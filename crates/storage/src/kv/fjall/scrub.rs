@@ -1,0 +1,285 @@
+//! The scrubber, which finds damage before a client needs the data, and the examination of tables
+//! after a read has failed.
+//!
+//! A table is compared with the checksum that the manifest has for the whole file. A value file has
+//! no checksums of its own: the scrubber collects them from the pointers, and then reads the files
+//! in order. It reads past the page cache, which may have a sound copy of what the disk has lost.
+//! Such a copy, or a table with its bits corrected (`blocks.rs`), is written back in place.
+
+use std::{
+    collections::BTreeSet, fs::File, io, ops::Range, os::unix::fs::FileExt as _, path::Path, sync::Arc,
+    thread,
+};
+
+use bytes::Bytes;
+use lsm_tree::{AbstractTree as _, Table};
+use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
+
+use super::{
+    BackgroundThreads, Findings, KvError, Space,
+    blocks::{overwrite, sound_blocks},
+    engine_state::EngineState,
+    errors::{damaged, failed, is_bad_sector},
+    generation::Generation,
+    liveness::Cursor,
+    tables::Tables,
+    value_pointer::{Extent, Stored},
+};
+use crate::wal::{directory::request_direct, format::BLOCK_BYTES};
+
+/// The bytes of one read.
+const PIECE_BYTES: u64 = 1 << 20;
+/// The most tails that one walk over the pointers collects, which take about 10 MB.
+const TAILS_MAX: usize = 1 << 18;
+/// The entries that a walk reads between two pauses.
+const STEP_ENTRIES: u64 = 4_096;
+/// What such an entry counts, in bytes.
+const ENTRY_BYTES: u64 = 64;
+
+/// The result of a pass of the scrubber.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Scrubbed {
+    /// The bytes that were read.
+    pub bytes: u64,
+    /// The tables and values that were damaged.
+    pub damaged: u64,
+}
+
+/// The file, offset, length and checksum of a tail.
+type Tail = (u64, u64, u32, u32);
+
+/// Is told the result so far. It may pause, and returns whether to go on.
+type Pace<'p> = &'p mut dyn FnMut(Scrubbed) -> bool;
+
+struct Pass<'p> {
+    state: &'p EngineState,
+    pace: Pace<'p>,
+    result: Scrubbed,
+    is_ended: bool,
+}
+
+/// Reads all tables and all values in use.
+pub fn scrub(state: &EngineState, pace: Pace<'_>) -> Result<Scrubbed, KvError> {
+    let mut pass = Pass { state, pace, result: Scrubbed::default(), is_ended: false };
+    pass.check_tables()?;
+    let mut after = None;
+    loop {
+        let mut tails = BTreeSet::new();
+        pass.walk(|_, _, _, stored| {
+            tails.extend(tails_of(&stored).filter(|tail| Some(*tail) > after));
+            while tails.len() > TAILS_MAX {
+                tails.pop_last();
+            }
+        })?;
+        let damaged = pass.check_tails(&Vec::from_iter(tails.iter().copied()))?;
+        if !damaged.is_empty() {
+            pass.walk(|tables, space, key, stored| {
+                if tails_of(&stored).any(|tail| damaged.contains(&tail)) {
+                    // The read notes the entry.
+                    let _ = tables.value(space, key, stored);
+                }
+            })?;
+        }
+        if tails.len() < TAILS_MAX || pass.is_ended {
+            return Ok(pass.result);
+        }
+        after = tails.last().copied();
+    }
+}
+
+/// What the engine has found. Begins an examination if that is due, on a thread of its own unless
+/// the engine is `manual`.
+pub fn take_findings(state: &Arc<EngineState>, background: &mut BackgroundThreads, manual: bool) -> Findings {
+    let generation = Arc::clone(state.tables().generation());
+    if let Some(near) = generation.found().begin_examination() {
+        let (state, examined) = (Arc::clone(state), Arc::clone(&generation));
+        let run = move || examine(&state, &examined, &near);
+        if manual {
+            run();
+        } else if let Ok(thread) = thread::Builder::new().name("synod-examine".to_owned()).spawn(run) {
+            background.add(thread);
+        } else {
+            generation.found().end_examination();
+        }
+    }
+    generation.found().take()
+}
+
+/// Looks for the tables that make reads fail, beginning with those that may have the key `near`.
+fn examine(state: &EngineState, generation: &Generation, near: &Bytes) {
+    let mut tables = tables_of(generation);
+    tables.sort_by_key(|table| !table.metadata.key_range.contains_key(near));
+    for table in tables.iter().take_while(|_| !generation.is_interrupted()) {
+        // After a failure that is no damage, the next read asks for another examination.
+        if read_table(table, false).is_ok_and(|bytes| !is_sound(table, &bytes)) {
+            let _ = mend(state, generation, table);
+        }
+    }
+    generation.found().end_examination();
+}
+
+/// The tables of the newest version, in the order in which a read looks into them.
+pub fn tables_of(generation: &Generation) -> Vec<Table> {
+    generation.tree().current_version().iter_tables().cloned().collect()
+}
+
+/// The content of a table, with zeros for what is missing or cannot be read.
+pub fn read_table(table: &Table, is_direct: bool) -> Result<Vec<u8>, KvError> {
+    let length = table.path.metadata().map_or(0, |found| found.len());
+    read(&table.path, 0..length, is_direct)
+}
+
+impl Pass<'_> {
+    /// Counts bytes that were read. Returns whether to go on.
+    fn count(&mut self, bytes: u64) -> bool {
+        self.result.bytes += bytes;
+        self.is_ended = self.is_ended || !(self.pace)(self.result);
+        !self.is_ended
+    }
+
+    fn check_tables(&mut self) -> Result<(), KvError> {
+        // A table that is held during a pause would keep its space after a merge.
+        let ids = Vec::from_iter(tables_of(self.state.tables().generation()).iter().map(Table::id));
+        for id in ids {
+            let generation = Arc::clone(self.state.tables().generation());
+            let Some(table) = tables_of(&generation).into_iter().find(|it| it.id() == id) else { continue };
+            let bytes = read_table(&table, true)?;
+            if !is_sound(&table, &bytes) {
+                self.result.damaged += 1;
+                if !mend(self.state, &generation, &table)? {
+                    let error = damaged(&table.path, "its checksum does not match");
+                    generation.found().note_table(Bytes::new(), error);
+                }
+            }
+            let length = bytes.len() as u64;
+            drop((bytes, table, generation));
+            if !self.count(length) {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Visits the entries that may have pointers. It ends early at a damaged table, which the next
+    /// pass no longer meets.
+    fn walk(&mut self, mut visit: impl FnMut(&Tables, Space, &Bytes, Stored)) -> Result<(), KvError> {
+        let mut cursor = Cursor::default();
+        while !self.is_ended {
+            let (tables, mut entries) = (self.state.tables(), 0);
+            let is_done = tables.files().is_empty()
+                || match cursor.advance(&tables, |space, key, stored| {
+                    visit(&tables, space, key, stored);
+                    entries += 1;
+                    Ok(entries < STEP_ENTRIES)
+                }) {
+                    Err(KvError::Damaged { .. }) => true,
+                    is_done => is_done?,
+                };
+            drop(tables);
+            if !self.count(entries * ENTRY_BYTES) || is_done {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the tails that are damaged, and that the page cache does not have either.
+    fn check_tails(&mut self, mut tails: &[Tail]) -> Result<BTreeSet<Tail>, KvError> {
+        let mut damaged = BTreeSet::new();
+        let place = |(_, offset, bytes, _): &Tail| *offset..offset + u64::from(*bytes);
+        while let Some(&(file, start, ..)) = tails.first() {
+            let near = tails.partition_point(|tail| (tail.0, tail.1) < (file, start + PIECE_BYTES));
+            let (piece, rest) = tails.split_at(near);
+            let (tables, end) = (self.state.tables(), piece.iter().map(|tail| place(tail).end).max());
+            tails = rest;
+            if !tables.files().contains_key(&file) {
+                continue;
+            }
+            let path = tables.generation().values().folder.file_path(file);
+            let bytes = read(&path, start..end.unwrap_or(start), true)?;
+            for tail in piece {
+                let is_sound = |bytes: &[u8]| xxh3_64(bytes) as u32 == tail.3;
+                if is_sound(&bytes[(tail.1 - start) as usize..][..tail.2 as usize]) {
+                    continue;
+                }
+                self.result.damaged += 1;
+                let cached = read(&path, place(tail), false)?;
+                if !is_sound(&cached) || overwrite(&path, tail.1, &cached).is_err() {
+                    // A file that was deleted can still be read while it is open.
+                    tables.generation().values().folder.close(file);
+                    damaged.insert(*tail);
+                }
+            }
+            drop(tables);
+            if !self.count(bytes.len() as u64) {
+                break;
+            }
+        }
+        Ok(damaged)
+    }
+}
+
+fn tails_of(stored: &Stored) -> impl Iterator<Item = Tail> + use<> {
+    let tail = |file, it: Extent| (file, it.offset, it.stored_bytes, it.checksum);
+    stored.tail.into_iter().flat_map(move |pointer| pointer.extents().map(move |it| tail(pointer.file, it)))
+}
+
+fn is_sound(table: &Table, bytes: &[u8]) -> bool {
+    xxh3_128(bytes) == table.checksum().into_u128()
+}
+
+/// Writes a damaged table again if its content can be restored, and notes it as broken otherwise.
+/// Returns whether it is sound now.
+fn mend(state: &EngineState, generation: &Generation, table: &Table) -> Result<bool, KvError> {
+    let mut bytes = read_table(table, false)?;
+    sound_blocks(&mut bytes);
+    let is_mended = is_sound(table, &bytes) && overwrite(&table.path, 0, &bytes).is_ok();
+    if is_mended {
+        state.count_mended(1);
+    } else {
+        generation.found().note_broken(table.id());
+    }
+    Ok(is_mended)
+}
+
+/// Reads a part of a file, with zeros for what is missing or cannot be read.
+fn read(path: &Path, part: Range<u64>, is_direct: bool) -> Result<Vec<u8>, KvError> {
+    let (skipped, length) = (part.start as usize % BLOCK_BYTES, (part.end - part.start) as usize);
+    let whole = (skipped + length).next_multiple_of(BLOCK_BYTES);
+    let mut buffer = vec![0; whole + BLOCK_BYTES];
+    let aligned = buffer.as_ptr().align_offset(BLOCK_BYTES);
+    let mut options = File::options();
+    if is_direct {
+        request_direct(&mut options);
+    }
+    let blocks = &mut buffer[aligned..][..whole];
+    match options.read(true).open(path).and_then(|file| fill(&file, part.start - skipped as u64, blocks)) {
+        // Some file systems have no direct reads.
+        Err(error) if is_direct && error.kind() == io::ErrorKind::InvalidInput => {
+            return read(path, part, false);
+        }
+        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(failed("reading", path)(error)),
+        _ => {}
+    }
+    buffer.drain(..aligned + skipped);
+    buffer.truncate(length);
+    Ok(buffer)
+}
+
+fn fill(file: &File, offset: u64, blocks: &mut [u8]) -> io::Result<()> {
+    let (mut done, mut piece) = (0, PIECE_BYTES as usize);
+    while done < blocks.len() {
+        let end = blocks.len().min(done + piece);
+        match file.read_at(&mut blocks[done..end], offset + done as u64) {
+            Ok(read) if read == 0 || read % BLOCK_BYTES != 0 => break,
+            Ok(read) => done += read,
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+            Err(error) if !is_bad_sector(&error) => return Err(error),
+            // A bad sector costs only its block.
+            Err(_) if piece > BLOCK_BYTES => piece = BLOCK_BYTES,
+            Err(_) => done = end,
+        }
+    }
+    Ok(())
+}

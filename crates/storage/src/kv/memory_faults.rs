@@ -1,0 +1,66 @@
+//! Damage in the engine in memory, as the engine on disk shows it to its readers.
+
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering},
+};
+
+use bytes::Bytes;
+
+use super::{Direction, KvError, Space, Span, damage::name_value, successor, tree::Tree};
+
+/// A damaged value, or a damaged block with the entries of a span.
+#[derive(Clone, Debug)]
+pub(super) struct Fault {
+    pub space: Space,
+    pub span: Span,
+    /// The length of the head that can still be read; `None` for a block.
+    pub head_bytes: Option<usize>,
+    /// The keys that were written since, and so are in other blocks.
+    pub newer: Tree<Option<Bytes>>,
+    /// Snapshots share it, so that the engine learns what their readers have met.
+    is_found: Arc<AtomicBool>,
+}
+
+impl Fault {
+    pub fn block(space: Space, span: Span) -> Self {
+        Self { space, span, head_bytes: None, newer: Tree::default(), is_found: Arc::default() }
+    }
+
+    pub fn value(space: Space, key: Bytes, head_bytes: usize) -> Self {
+        let span = Span { end: Some(successor(&key)), start: key };
+        Self { head_bytes: Some(head_bytes), ..Self::block(space, span) }
+    }
+
+    /// Whether the entry of this key is damaged.
+    pub fn hits(&self, space: Space, key: &[u8]) -> bool {
+        self.space == space && self.span.contains(key) && self.newer.get(key).is_none()
+    }
+
+    /// Notes that a reader has met it, and returns the error.
+    pub fn meet(&self) -> KvError {
+        self.is_found.store(true, Ordering::Relaxed);
+        let cause = "a checksum does not match".to_owned();
+        let error = KvError::Damaged { what: format!("a block of space {}", self.space.name()), cause };
+        if self.head_bytes.is_some() { name_value(error, self.space, &self.span.start) } else { error }
+    }
+
+    pub fn is_found(&self) -> bool {
+        self.is_found.load(Ordering::Relaxed)
+    }
+
+    /// Whether it was met since the last call.
+    pub fn take_found(&self) -> bool {
+        self.is_found.swap(false, Ordering::Relaxed)
+    }
+}
+
+/// The part of `span` that a scan in this direction passes before it reaches `obstacle`.
+pub(crate) fn before(span: Span, obstacle: &Span, direction: Direction) -> Span {
+    let passed = match (direction, &obstacle.end) {
+        (Direction::Forward, _) => Span { start: Bytes::new(), end: Some(obstacle.start.clone()) },
+        (Direction::Backward, Some(end)) => Span { start: end.clone(), end: None },
+        (Direction::Backward, None) => Span { start: Bytes::new(), end: Some(Bytes::new()) },
+    };
+    span.intersection(&passed)
+}

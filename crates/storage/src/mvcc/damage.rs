@@ -1,0 +1,272 @@
+//! What a store knows of its own damage, and what its operations do when they meet some.
+//!
+//! # What is known
+//! A *damaged value* is an entry whose head can be read, so its key and revision are known. A *gap*
+//! is a span in which entries may be missing (`gaps.rs`). Both are recorded in `Meta`. The leases,
+//! the counts and `Meta` itself are small and have no history that a peer could answer from. So the
+//! store keeps a second copy of them in memory, and they never have gaps.
+//!
+//! # Operations
+//! An operation that meets damage fails with [`StoreError::is_damage`] and has changed nothing, not
+//! even the applied index. Its owner repairs the store (`repair.rs`) and applies it again. If no
+//! copy is to be had, the owner chooses a [`Tolerance`].
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+
+use super::{
+    Event, Revision, Store, StoreError, View,
+    encoding::{Decoder, put_bytes},
+    gaps::{GAPS_KEY, Gap, Gaps, revision_of, revisions},
+    record::{Position, milestone_span},
+    state::{STATE_KEY, State},
+};
+use crate::kv::{Batch, Blocks, Direction, Kv, MemorySnapshot, Reader, Space, Span, describe_value};
+
+/// The `Meta` key of the damaged values. Snapshots and hashes leave it out.
+pub(super) const VALUES_KEY: Bytes = Bytes::from_static(&[6]);
+/// The spaces of which the store has a second copy.
+pub(super) const RESIDENT: [Space; 3] = [Space::Lease, Space::Meta, Space::Count];
+/// The most damaged values that are recorded. The scrubber finds further ones again.
+const VALUES_MAX: usize = 1 << 16;
+
+/// What an operation or a sweep does without data that is damaged.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum Tolerance {
+    /// It fails.
+    #[default]
+    Strict,
+    /// It has the same effect as in a sound store, or fails. Events may lack their previous
+    /// versions, and an answer that would be incomplete is an error.
+    Lenient,
+    /// The same, and a key that is missing in a gap counts as absent. So the effect may differ from
+    /// that in a sound store: this is only for the last copy.
+    LastCopy,
+    /// The same, and an operation that depends on a damaged value is refused.
+    Refusing,
+}
+
+/// The damage that a store knows of.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub struct Damage {
+    /// The damaged values and the gaps among the newest versions.
+    pub newest: u64,
+    /// Those in the history.
+    pub history: u64,
+    /// The words for the first of them; empty if there is none.
+    pub first: String,
+    /// Whether the engine has damaged blocks that are not recorded as gaps yet.
+    pub has_bad_blocks: bool,
+    /// Whether entries may be missing.
+    pub has_gaps: bool,
+}
+
+impl Damage {
+    /// Whether no damage is known.
+    pub fn is_none(&self) -> bool {
+        self.newest == 0 && self.history == 0 && !self.has_bad_blocks
+    }
+}
+
+/// What the present operation has done about damage.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Concessions {
+    /// The versions that it has superseded without their values.
+    pub unread: BTreeSet<Position>,
+    pub unread_because: Option<StoreError>,
+    /// The keys that it has deleted, if there are gaps.
+    pub deleted: Vec<Span>,
+    /// Why its answer is incomplete.
+    pub incomplete: Option<StoreError>,
+}
+
+/// The damaged values of a store.
+#[derive(Clone, Debug, Default)]
+pub(super) struct DamagedValues {
+    pub entries: BTreeSet<(Space, Bytes)>,
+    /// Whether `Meta` has other ones.
+    pub has_changed: bool,
+}
+
+impl DamagedValues {
+    /// The list is only a hint, so one that cannot be read is an empty one.
+    pub fn load(reader: &impl Reader) -> Result<Self, StoreError> {
+        let mut decoder = Decoder::new(reader.get(Space::Meta, &VALUES_KEY)?.unwrap_or_default());
+        let next = || Some((Space::from_number(decoder.byte("").ok()?)?, decoder.bytes("").ok()?));
+        Ok(Self { entries: std::iter::from_fn(next).collect(), has_changed: false })
+    }
+
+    fn encode(&self) -> Option<Bytes> {
+        let mut out = Vec::new();
+        for (space, key) in &self.entries {
+            out.push(*space as u8);
+            put_bytes(&mut out, key);
+        }
+        (!out.is_empty()).then(|| out.into())
+    }
+}
+
+/// Reads the spaces of which the store keeps a second copy.
+pub(super) fn load_resident(engine: &impl Reader) -> Result<MemorySnapshot, StoreError> {
+    let mut resident = MemorySnapshot::default();
+    for space in RESIDENT {
+        for entry in engine.scan(space, Span::ALL, Direction::Forward) {
+            // Copies do not keep the blocks of tables in memory.
+            let (key, value) = entry?;
+            resident.set(space, Bytes::copy_from_slice(&key), Some(Bytes::copy_from_slice(&value)));
+        }
+    }
+    Ok(resident)
+}
+
+impl<K: Kv> Store<K> {
+    /// Takes over the damage that the engine has found, and cuts lost blocks out of it. Returns
+    /// whether some is new. That is flushed, and should be made durable.
+    ///
+    /// # Errors
+    /// A fatal one of the engine.
+    pub fn review_damage(&mut self) -> Result<bool, StoreError> {
+        let mut findings = self.overlay.engine.take_findings();
+        let (known, was_sound) = (self.values.entries.len(), self.blocks == Blocks::Sound);
+        self.values.entries.extend(findings.values.drain(..).take(VALUES_MAX.saturating_sub(known)));
+        let has_values = self.values.entries.len() > known;
+        if has_values {
+            self.values.has_changed = true;
+            self.repair.recheck_values();
+            self.flush()?;
+        }
+        self.blocks = findings.blocks;
+        if self.blocks == Blocks::Lost {
+            self.excise()?;
+            // The engine may have put it off, or have found more.
+            let findings = self.overlay.engine.take_findings();
+            self.values.entries.extend(findings.values);
+            self.blocks = findings.blocks;
+            return Ok(true);
+        }
+        Ok(has_values || was_sound != (self.blocks == Blocks::Sound))
+    }
+
+    /// The damage as of the last [`Store::review_damage`] and the repairs since.
+    pub fn damage(&self) -> Damage {
+        let (values, gaps) = (&self.values.entries, &self.overlay.gaps);
+        let newest_values = values.range((Space::Current, Bytes::new())..(Space::Past, Bytes::new()));
+        let newest = newest_values.clone().count() + gaps.of(Space::Current).count();
+        let value = |(space, key): &(Space, Bytes)| describe_value(*space, key);
+        let first = (newest_values.map(value).chain(gaps.of(Space::Current).map(Gap::describe)))
+            .chain(values.iter().map(value).chain(gaps.iter().map(Gap::describe)))
+            .next();
+        Damage {
+            newest: newest as u64,
+            history: (values.len() + gaps.iter().count() - newest) as u64,
+            first: first.unwrap_or_default(),
+            has_bad_blocks: self.blocks != Blocks::Sound,
+            has_gaps: !gaps.is_empty(),
+        }
+    }
+
+    /// Whether [`Store::damage`] has any.
+    pub fn is_damaged(&self) -> bool {
+        !self.values.entries.is_empty() || !self.overlay.gaps.is_empty() || self.blocks != Blocks::Sound
+    }
+
+    /// Sets what the next operations and sweeps do without data that is damaged.
+    pub fn set_tolerance(&mut self, tolerance: Tolerance) {
+        self.overlay.tolerance = tolerance;
+    }
+
+    /// Adds what has changed about the damage to the next batch.
+    pub(super) fn put_damage(&mut self) {
+        self.state.has_gaps = !self.overlay.gaps.is_empty();
+        if self.overlay.gaps != self.flushed_gaps {
+            self.overlay.change(Space::Meta, GAPS_KEY, self.overlay.gaps.encode());
+        }
+        if std::mem::take(&mut self.values.has_changed) {
+            self.overlay.change(Space::Meta, VALUES_KEY, self.values.encode());
+        }
+    }
+
+    /// Records what an operation of this `revision`, or a sweep, has done about damage. Returns why
+    /// its answer is incomplete.
+    pub(super) fn settle_concessions(
+        &mut self,
+        revision: Revision,
+        events: &mut [Event],
+    ) -> Option<StoreError> {
+        if self.overlay.tolerance == Tolerance::Strict && self.overlay.concessions.deleted.is_empty() {
+            return None;
+        }
+        let Concessions { unread, deleted, incomplete, .. } = std::mem::take(&mut self.overlay.concessions);
+        if let Some((first, last)) = unread.first().zip(unread.last()) {
+            self.overlay.gaps.add(Space::Past, revisions(first.main, last.main + 1), 0);
+            let is_unread =
+                |main| unread.range(Position { main, sub: 0 }..).next().is_some_and(|it| it.main == main);
+            events.iter_mut().for_each(|event| drop(event.prev_kv.take_if(|it| is_unread(it.mod_revision))));
+            self.repair.recheck_values();
+        }
+        if self.overlay.tolerance >= Tolerance::LastCopy {
+            // A key may have been given up, and a read of its past must not say that it was absent.
+            for gap in self.overlay.gaps.clone().of(Space::Current) {
+                self.overlay.gaps.add(Space::Milestone, milestone_span(&gap.span), revision + 1);
+            }
+        }
+        for span in deleted.iter().filter(|span| !span.is_empty()) {
+            if self.overlay.gaps.check(Space::Current, span).is_err() {
+                self.overlay.gaps.close(Space::Current, span);
+                if self.overlay.tolerance >= Tolerance::LastCopy {
+                    self.counts.recount(&mut self.overlay, span);
+                }
+            }
+        }
+        let explain = |error| format!("the change is done, but its answer is not known: {error}");
+        incomplete.map(|error| StoreError::Engine(explain(error)))
+    }
+
+    fn excise(&mut self) -> Result<(), StoreError> {
+        self.flush()?;
+        let (overlay, state) = (&mut self.overlay, self.state);
+        let (mut gaps, mut is_done) = (overlay.gaps.clone(), false);
+        overlay.engine.excise(&mut |lost| {
+            is_done = true;
+            let mut batch = Batch::default();
+            for (space, span) in lost.iter().cloned() {
+                if RESIDENT.contains(&space) {
+                    let entries = overlay
+                        .resident
+                        .iter()
+                        .flat_map(|it| it.scan(space, span.clone(), Direction::Forward));
+                    entries.flatten().for_each(|(key, value)| batch.push(space, key, Some(value)));
+                } else if matches!(space, Space::Log | Space::Past) {
+                    // The future is not lost, and members may have other keys for one revision.
+                    let last = span.end.map_or(state.revision, |end| revision_of(&end).min(state.revision));
+                    gaps.add(space, revisions(revision_of(&span.start), last + 1), 0);
+                } else {
+                    // No key is empty, and no deletion would close a gap before the first one.
+                    gaps.add(space, Span { start: span.start.max(Bytes::from_static(&[0])), ..span }, 0);
+                }
+            }
+            let state = State { has_gaps: !gaps.is_empty(), ..state };
+            batch.push(Space::Meta, GAPS_KEY, gaps.encode());
+            batch.push(Space::Meta, STATE_KEY, Some(state.encode_with(&overlay.tombstones)));
+            batch
+        })?;
+        if !is_done {
+            return Ok(());
+        }
+        overlay.set_gaps(gaps);
+        self.repair = Default::default();
+        // A count that is under way reads the lost blocks.
+        self.restart_count()
+    }
+}
+
+impl<S: Reader> View<S> {
+    /// Fails if entries may be missing anywhere.
+    pub(super) fn check_whole(&self) -> Result<(), StoreError> {
+        let gaps: &Gaps = &self.snapshot.gaps;
+        Ok(Space::ALL.into_iter().try_for_each(|space| gaps.check(space, &Span::ALL))?)
+    }
+}

@@ -1,0 +1,223 @@
+//! Gaps: the spans of the engine in which entries may be missing, because a block was lost.
+//!
+//! An entry that is there is right, also within a gap. But a reader must not take the absence of
+//! one for the truth: a read of a missing key fails there, and so does a scan that reaches a gap.
+//! Versions in `Past` are only read through pointers, which notice a missing one by themselves.
+//!
+//! Gaps are in `Meta`, so they survive a restart. While there are any, the store's state has
+//! another format byte, which older programs refuse. `repair.rs` closes them.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::{
+    Revision, StoreError,
+    encoding::{DecodeError, Decoder, put_signed, put_span},
+    record::{LoggedChange, Position, damaged},
+};
+use crate::kv::{Direction, Entry, Head, KvError, Reader, Space, Span, before};
+
+/// The `Meta` key of the gaps.
+pub(super) const GAPS_KEY: Bytes = Bytes::from_static(&[5]);
+/// From this number on, no gap is divided: each read compares its keys with all of them.
+const GAPS_MAX: usize = 1_024;
+
+/// A span of a space in which entries may be missing.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Gap {
+    pub space: Space,
+    pub span: Span,
+    /// It cannot be closed before the history is compacted up to this revision.
+    pub until: Revision,
+}
+
+/// The gaps of a store, by space and start. Those of one space do not overlap.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Gaps(Option<Arc<Vec<Gap>>>);
+
+impl Gaps {
+    #[inline]
+    pub fn is_empty(&self) -> bool {
+        self.0.is_none()
+    }
+
+    pub fn iter(&self) -> impl DoubleEndedIterator<Item = &Gap> {
+        self.0.iter().flat_map(|gaps| gaps.iter())
+    }
+
+    pub fn of(&self, space: Space) -> impl DoubleEndedIterator<Item = &Gap> {
+        self.iter().filter(move |gap| gap.space == space)
+    }
+
+    pub fn contains(&self, space: Space, key: &[u8]) -> bool {
+        self.of(space).any(|gap| gap.span.contains(key))
+    }
+
+    /// Adds a gap, and merges it with those that it overlaps. Those of `Past` only say where to
+    /// look, so one suffices.
+    pub fn add(&mut self, space: Space, span: Span, until: Revision) {
+        let is_merged = |it: &Gap| it.space == space && (space == Space::Past || it.span.overlaps(&span));
+        let (merged, mut gaps): (Vec<Gap>, Vec<Gap>) = self.iter().cloned().partition(is_merged);
+        gaps.push(merged.into_iter().fold(Gap { space, span, until }, |one, other| {
+            let end = one.span.end.zip(other.span.end).map(|(one, other)| one.max(other));
+            let span = Span { start: one.span.start.min(other.span.start), end };
+            Gap { space, span, until: one.until.max(other.until) }
+        }));
+        self.set(gaps);
+    }
+
+    /// Records that no entry of a span is missing any more.
+    pub fn close(&mut self, space: Space, span: &Span) {
+        let may_divide = self.iter().count() < GAPS_MAX;
+        let left = |gap: &Gap| {
+            let parts =
+                [Direction::Forward, Direction::Backward].map(|it| before(gap.span.clone(), span, it));
+            let stays = gap.space != space || (!may_divide && !parts.iter().any(Span::is_empty));
+            let parts = if stays { vec![gap.span.clone()] } else { parts.to_vec() };
+            Vec::from_iter(parts.into_iter().map(|span| Gap { span, ..gap.clone() }))
+        };
+        self.set(self.iter().flat_map(left).collect());
+    }
+
+    fn set(&mut self, mut gaps: Vec<Gap>) {
+        gaps.retain(|gap| !gap.span.is_empty());
+        gaps.sort_by(|one, other| (one.space, &one.span.start).cmp(&(other.space, &other.span.start)));
+        self.0 = (!gaps.is_empty()).then(|| Arc::new(gaps));
+    }
+
+    /// Fails if entries of a span may be missing.
+    pub fn check(&self, space: Space, span: &Span) -> Result<(), KvError> {
+        self.of(space).find(|gap| gap.span.overlaps(span)).map_or(Ok(()), |gap| Err(gap.error()))
+    }
+
+    /// Passes on the result of a read of one key, unless it may be wrong.
+    #[inline]
+    pub fn guard<T>(&self, space: Space, key: &[u8], found: Option<T>) -> Result<Option<T>, KvError> {
+        if self.is_empty() || found.is_some() || space == Space::Past {
+            return Ok(found);
+        }
+        self.of(space).find(|gap| gap.span.contains(key)).map_or(Ok(None), |gap| Err(gap.error()))
+    }
+
+    /// The part of a span that a scan may read, and the error with which it then ends.
+    #[inline]
+    pub fn limit<T>(
+        &self,
+        space: Space,
+        span: Span,
+        direction: Direction,
+    ) -> (Span, Option<Result<T, KvError>>) {
+        if self.is_empty() || space == Space::Past || span.is_empty() {
+            return (span, None);
+        }
+        let mut met = self.of(space).filter(|gap| gap.span.overlaps(&span));
+        match if direction == Direction::Forward { met.next() } else { met.next_back() } {
+            Some(gap) => (before(span.clone(), &gap.span, direction), Some(Err(gap.error()))),
+            None => (span.clone(), None),
+        }
+    }
+
+    pub fn encode(&self) -> Option<Bytes> {
+        let mut out = Vec::new();
+        for gap in self.iter() {
+            out.push(gap.space as u8);
+            put_span(&mut out, &gap.span);
+            put_signed(&mut out, gap.until);
+        }
+        (!out.is_empty()).then(|| out.into())
+    }
+
+    pub fn load(reader: &impl Reader) -> Result<Self, StoreError> {
+        let decode = |bytes: Option<Bytes>| {
+            const WHAT: &str = "a gap";
+            let (mut decoder, mut gaps) = (Decoder::new(bytes?), Vec::new());
+            while !decoder.is_empty() {
+                let space = Space::from_number(decoder.byte(WHAT).ok()?)?;
+                gaps.push(Gap { space, span: decoder.span(WHAT).ok()?, until: decoder.signed(WHAT).ok()? });
+            }
+            Some(Self(Some(Arc::new(gaps))))
+        };
+        let unknown = || damaged(Space::Meta)(DecodeError::OutOfRange { what: "the list of gaps" });
+        decode(reader.get(Space::Meta, &GAPS_KEY)?).ok_or_else(unknown)
+    }
+}
+
+impl Gap {
+    /// The words for what may be missing.
+    pub fn describe(&self) -> String {
+        let Span { start, end } = &self.span;
+        match self.space {
+            Space::Current => match end.as_ref().map(|end| end.escape_ascii()) {
+                Some(end) => format!("the keys from \"{}\" to before \"{end}\"", start.escape_ascii()),
+                None => format!("the keys from \"{}\" on", start.escape_ascii()),
+            },
+            Space::Log | Space::Past => {
+                let Some(end) = end else { return "the history".to_owned() };
+                format!("the history of revisions {} to {}", revision_of(start), revision_of(end) - 1)
+            }
+            Space::LeaseKey => "the keys of some leases".to_owned(),
+            _ => "the history of some keys".to_owned(),
+        }
+    }
+
+    /// The error of a read that needs it.
+    pub fn error(&self) -> KvError {
+        let cause = "some of them may be missing, and no other member has supplied them yet".to_owned();
+        KvError::Damaged { what: format!("the block with {}", self.describe()), cause }
+    }
+}
+
+/// The revision with which a key of `Log` or `Past` begins, or a bound of such keys.
+pub(super) fn revision_of(key: &[u8]) -> Revision {
+    let mut revision = [0; 8];
+    key.iter().zip(&mut revision).for_each(|(from, to)| *to = *from);
+    Revision::from_be_bytes(revision)
+}
+
+/// The keys of `Log` and `Past` from a revision up to another, exclusive.
+pub(super) fn revisions(from: Revision, end: Revision) -> Span {
+    LoggedChange::span(Position { main: from, sub: 0 }, end)
+}
+
+/// A reader that fails where its entries may be missing.
+#[derive(Clone, Debug)]
+pub(super) struct Guarded<S> {
+    pub inner: S,
+    pub gaps: Gaps,
+}
+
+impl<S: Reader> Reader for Guarded<S> {
+    fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, KvError> {
+        self.gaps.guard(space, key, self.inner.get(space, key)?)
+    }
+
+    fn get_head(&self, space: Space, key: &[u8]) -> Result<Option<Head>, KvError> {
+        self.gaps.guard(space, key, self.inner.get_head(space, key)?)
+    }
+
+    fn scan(
+        &self,
+        space: Space,
+        span: Span,
+        direction: Direction,
+    ) -> impl Iterator<Item = Result<Entry, KvError>> {
+        let (span, end) = self.gaps.limit(space, span, direction);
+        self.inner.scan(space, span, direction).chain(end)
+    }
+
+    fn scan_heads(
+        &self,
+        space: Space,
+        span: Span,
+        direction: Direction,
+    ) -> impl Iterator<Item = Result<(Bytes, Head), KvError>> {
+        let (span, end) = self.gaps.limit(space, span, direction);
+        self.inner.scan_heads(space, span, direction).chain(end)
+    }
+
+    fn scan_uncached(&self, space: Space, span: Span) -> impl Iterator<Item = Result<Entry, KvError>> {
+        let (span, end) = self.gaps.limit(space, span, Direction::Forward);
+        self.inner.scan_uncached(space, span).chain(end)
+    }
+}

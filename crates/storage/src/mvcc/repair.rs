@@ -1,0 +1,543 @@
+//! Repairs a damaged store with the answers of other stores (`repair_messages.rs`).
+//!
+//! # Problem
+//! Equal stores have different entries in their engines: they have swept, expanded and copied to
+//! different points, and are at different revisions. So a store cannot copy a peer's block. It asks
+//! for facts that are the same everywhere, and makes its own entries from them.
+//!
+//! | damage | the question | what is made of the answer |
+//! |---|---|---|
+//! | a value | the version at a position | every entry that has this value |
+//! | a gap in `Current` | the keys of a span at this store's revision | the newest versions |
+//! | a gap in `Log` | the changes of some revisions | the changes, and their milestones |
+//! | a gap in `Past` | the versions to which a change points in vain | these versions |
+//! | a gap in `Milestone` | none: `Log` has the pointers | the milestones |
+//! | a gap in `LeaseKey` | none: `Current` has the leases | the attachments |
+//!
+//! A question about a gap lists the entries that are still there, so only missing ones are sent.
+//!
+//! # Why it is safe beside operations
+//! No operation changes a key that is missing in a gap: it fails, because it cannot read the key.
+//! So the answer for an earlier revision is still right for these keys when it arrives.
+//!
+//! Compacted changes are not fetched. A gap among them becomes one in `Past` when the sweep has
+//! passed it, because from then on only pointers lead there.
+
+use std::ops::Bound;
+
+use bytes::Bytes;
+
+use super::{
+    Revision, Store, StoreError,
+    copy::CopiedChange,
+    encoding::DecodeError,
+    gaps::{Gap, revision_of, revisions},
+    import::COMPACTED_VERSION,
+    overlay::Ignored,
+    record::{LoggedChange, Position, Version, VersionPointer, attachment_key, damaged, milestone_key},
+    repair_messages::{Answer, Question, Wanted, fingerprint},
+    state::State,
+};
+use crate::kv::{Blocks, Direction, Head, Kv, Reader as _, Space, Span, before, successor};
+
+/// The entries that a step reads, and that a question lists.
+const STEP_ENTRIES: usize = 1_024;
+/// The most versions in a question.
+const VERSIONS_MAX: usize = 256;
+
+/// What a step of the repair has done.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum RepairStep {
+    /// Nothing: all damage is repaired, or postponed.
+    Idle,
+    /// Some work. There may be more.
+    Worked,
+    /// It needs the answer to this question, which [`View::answer_repair`](super::View::answer_repair)
+    /// gives at another store. It asks until [`Store::take_repair`] accepts one, or until
+    /// [`Store::postpone_repair`].
+    Ask(Bytes),
+}
+
+/// The progress of the repair. A restart loses it, and the repair begins again.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Repair {
+    asked: Option<Question>,
+    /// The last damaged value that was tried.
+    last_value: Option<(Space, Bytes)>,
+    /// The damaged values for which no answer was to be had just now.
+    unanswered: Vec<(Space, Bytes)>,
+    /// The gaps for which no answer was to be had, and the compacted revision at that time.
+    postponed: (Vec<Gap>, Revision),
+    fill: Option<Fill>,
+    /// The next key of the walk over `Current` for the attachments.
+    next_attached: Bytes,
+    walk: Option<Walk>,
+}
+
+/// A gap of `Log` that is being filled, for one span of keys after the other.
+#[derive(Clone, Debug)]
+struct Fill {
+    gap: Gap,
+    /// The part of the gap that is not compacted, and its next key for the first of `keys`.
+    changes: Span,
+    next: Bytes,
+    keys: Vec<Span>,
+}
+
+/// A walk over `Log` for these gaps of `Past` and `Milestone`.
+#[derive(Clone, Debug)]
+struct Walk {
+    gaps: Vec<Gap>,
+    next: Bytes,
+    /// Where it continues if the question about its present step is postponed.
+    after_step: Option<Bytes>,
+    is_complete: bool,
+}
+
+impl Repair {
+    pub fn recheck_values(&mut self) {
+        self.last_value = None;
+    }
+
+    fn is_due(&self, gap: &Gap) -> bool {
+        !self.postponed.0.contains(gap)
+    }
+}
+
+impl<K: Kv> Store<K> {
+    /// Does the next step of the repair of a store that has the keys of `held`, and flushes.
+    ///
+    /// # Errors
+    /// A fatal one of the engine, or further damage. Then [`Store::review_damage`] is due.
+    pub fn repair_step(&mut self, held: &[Span]) -> Result<RepairStep, StoreError> {
+        if self.blocks != Blocks::Sound {
+            return Ok(RepairStep::Idle);
+        }
+        if self.repair.postponed.1 != self.state.compacted {
+            self.retry_repairs(true);
+        }
+        let has_worked = self.repair.asked.is_some()
+            || self.repairing(|store| {
+                Ok(store.check_values()?
+                    || store.ask_for_keys(held)?
+                    || store.restore_attachments()?
+                    || store.ask_for_changes(held)?
+                    || store.walk_history(held)?)
+            })?;
+        let worked = if has_worked { RepairStep::Worked } else { RepairStep::Idle };
+        Ok(self.repair.asked.as_ref().map_or(worked, |question| RepairStep::Ask(question.encode())))
+    }
+
+    /// Takes the answer to the open question, and flushes. Returns whether it was of any use.
+    ///
+    /// # Errors
+    /// As [`Store::repair_step`].
+    pub fn take_repair(&mut self, question: &Bytes, answer: &Bytes) -> Result<bool, StoreError> {
+        let asked = self.repair.asked.clone().filter(|asked| asked.encode() == *question);
+        let Some((asked, answer)) = asked.zip(Answer::decode(answer).ok()) else { return Ok(false) };
+        let is_useful = self.repairing(|store| match asked {
+            Question::Versions(wanted) => store.take_versions(&wanted, answer),
+            Question::Keys { span, .. } => store.take_keys(span, answer),
+            Question::Changes { changes, keys, .. } => store.take_changes(&changes, &keys, answer),
+        })?;
+        self.repair.asked.take_if(|_| is_useful);
+        Ok(is_useful)
+    }
+
+    /// Gives up the open question for now, and continues with the other damage.
+    pub fn postpone_repair(&mut self) {
+        let repair = &mut self.repair;
+        match repair.asked.take() {
+            Some(Question::Versions(wanted)) => {
+                match repair.walk.as_mut().filter(|it| it.after_step.is_some()) {
+                    Some(walk) => {
+                        (walk.next, walk.is_complete) = (walk.after_step.take().unwrap_or_default(), false)
+                    }
+                    None => {
+                        repair.unanswered = wanted.iter().map(Wanted::entry).collect();
+                        repair.last_value = repair.unanswered.last().cloned();
+                    }
+                }
+            }
+            Some(Question::Keys { span, .. }) => {
+                let gaps = self.overlay.gaps.of(Space::Current);
+                repair.postponed.0.extend(gaps.filter(|gap| gap.span.overlaps(&span)).cloned());
+            }
+            Some(Question::Changes { .. }) => repair.postponed.0.extend(repair.fill.take().map(|it| it.gap)),
+            None => {}
+        }
+    }
+
+    /// Tries the postponed values again, which may have been overwritten or compacted. With
+    /// `asks_again` the gaps, too.
+    pub fn retry_repairs(&mut self, asks_again: bool) {
+        self.repair.recheck_values();
+        if asks_again {
+            self.repair.postponed = (Vec::new(), self.state.compacted);
+        }
+    }
+
+    /// Runs work that sees the entries as they are, gaps or not.
+    fn repairing(
+        &mut self,
+        work: impl FnOnce(&mut Self) -> Result<bool, StoreError>,
+    ) -> Result<bool, StoreError> {
+        self.flush()?;
+        let had_gaps = !self.overlay.gaps.is_empty();
+        self.overlay.begin(false);
+        self.overlay.ignored = Ignored::All;
+        // What a failing step has restored until then is right, too.
+        let result = work(self);
+        self.overlay.ignored = Ignored::None;
+        if had_gaps && self.overlay.gaps.is_empty() { self.restart_count() } else { self.flush() }?;
+        result
+    }
+
+    /// Drops the next values that are no longer damaged, and asks for the others.
+    fn check_values(&mut self) -> Result<bool, StoreError> {
+        // The sweep never removes a version whose pointer was lost, and nobody else has kept it.
+        // The walk for a gap finds out whether a pointer still leads there.
+        let passed = self.state.compacted.min(self.state.swept.main);
+        for (space, key) in std::mem::take(&mut self.repair.unanswered) {
+            if let Some(revision) =
+                Some(revision_of(&key)).filter(|it| space != Space::Current && *it < passed)
+            {
+                self.overlay.remove(space, key.clone());
+                self.overlay.gaps.add(Space::Past, revisions(revision, revision + 1), 0);
+                self.values.has_changed |= self.values.entries.remove(&(space, key));
+            }
+        }
+        let after = self.repair.last_value.clone().map_or(Bound::Unbounded, Bound::Excluded);
+        let entries = self.values.entries.range((after, Bound::Unbounded)).take(VERSIONS_MAX);
+        let (entries, mut wanted) = (Vec::from_iter(entries.cloned()), Vec::new());
+        for (space, key) in &entries {
+            match self.head_of_damaged(*space, key)? {
+                Some((_, user_key, version)) => {
+                    wanted.push(Wanted { space: *space, key: user_key, position: version.position });
+                }
+                None => self.values.has_changed |= self.values.entries.remove(&(*space, key.clone())),
+            }
+        }
+        self.repair.asked = (!wanted.is_empty()).then_some(Question::Versions(wanted));
+        self.repair.walk.iter_mut().for_each(|walk| walk.after_step = None);
+        Ok(!entries.is_empty())
+    }
+
+    /// The head of an entry whose value is damaged, with its user key if it has one, and its version.
+    fn head_of_damaged(
+        &self,
+        space: Space,
+        key: &Bytes,
+    ) -> Result<Option<(Head, Bytes, Version)>, StoreError> {
+        // The overlay may have a copy of what the engine has lost.
+        let engine = &self.overlay.engine;
+        let Some(head) = engine.get_head(space, key)?.filter(|head| head.omitted_bytes > 0) else {
+            return Ok(None);
+        };
+        match engine.get(space, key).map_err(StoreError::from) {
+            Err(error) if error.is_damage() => {}
+            whole => return whole.map(|_| None),
+        }
+        let (user_key, version) = match space {
+            Space::Log => {
+                let change =
+                    LoggedChange::decode((key.clone(), head.bytes.clone())).map_err(damaged(space))?;
+                (change.key, change.version.unwrap_or_default())
+            }
+            Space::Current => (key.clone(), head.bytes.clone()),
+            _ => (Bytes::new(), head.bytes.clone()),
+        };
+        Ok(Some((head, user_key, Version::decode_current(version).map_err(damaged(space))?)))
+    }
+
+    fn take_versions(&mut self, wanted: &[Wanted], answer: Answer) -> Result<bool, StoreError> {
+        let mut is_useful = false;
+        for (CopiedChange { position, version, .. }, _) in answer.changes {
+            let Some(version) = version else { continue };
+            for wanted in wanted.iter().filter(|wanted| wanted.position == position) {
+                self.restore_version(wanted, &version)?;
+                is_useful = true;
+            }
+        }
+        Ok(is_useful)
+    }
+
+    fn restore_version(&mut self, wanted: &Wanted, version: &Version) -> Result<(), StoreError> {
+        let (at, bare) = (version.position.key(), Version { value: Bytes::new(), ..version.clone() });
+        // The entries of a version share their value in the engine, and so its damage.
+        for (space, key) in [(Space::Current, &wanted.key), (Space::Log, &at), (Space::Past, &at)] {
+            let found = if key.is_empty() { None } else { self.head_of_damaged(space, key)? };
+            if let Some((head, ..)) =
+                found.filter(|it| it.2 == bare && it.0.omitted_bytes == version.value.len())
+            {
+                self.overlay.put(space, key.clone(), [&head.bytes[..], &version.value].concat().into());
+                self.values.has_changed |= self.values.entries.remove(&(space, key.clone()));
+                self.restored += 1;
+            }
+        }
+        let is_walked = self.repair.walk.as_ref().is_some_and(|walk| walk.after_step.is_some());
+        if is_walked && self.overlay.get_head(wanted.space, &at)?.is_none() {
+            // A change that only a pointer leads to needs no pointer of its own.
+            let logged = LoggedChange::encode_put(
+                &mut self.overlay.arena,
+                Some(COMPACTED_VERSION),
+                &wanted.key,
+                version,
+            );
+            let entry = if wanted.space == Space::Log { logged.logged.1 } else { logged.current.1 };
+            self.overlay.put(wanted.space, at, entry);
+            self.restored += 1;
+        } else if !is_walked && self.values.entries.contains(&wanted.entry()) {
+            // It is gone by now, or the answer does not fit. Neither must be asked for again at once.
+            self.repair.last_value = self.repair.last_value.clone().max(Some(wanted.entry()));
+        }
+        Ok(())
+    }
+
+    fn ask_for_keys(&mut self, held: &[Span]) -> Result<bool, StoreError> {
+        let Some(gap) = self.overlay.gaps.of(Space::Current).find(|gap| self.repair.is_due(gap)).cloned()
+        else {
+            return Ok(false);
+        };
+        let own = held.iter().find(|span| span.overlaps(&gap.span));
+        let foreign = own.map_or(gap.span.clone(), |own| before(gap.span.clone(), own, Direction::Forward));
+        let Some(own) = own.filter(|_| foreign.is_empty()) else {
+            // The owner clears these keys.
+            self.overlay.gaps.close(Space::Current, &foreign);
+            self.counts.recount(&mut self.overlay, &foreign);
+            return Ok(true);
+        };
+        let position = |(key, head): (Bytes, Head)| Ok((key, Version::decode_position(head.bytes)?));
+        let (span, known) = self.known(Space::Current, gap.span.intersection(own), position)?;
+        let State { revision, compacted, .. } = self.state;
+        // A version that a range tombstone hides is in `Current`, too.
+        let hidden = self.overlay.tombstones.iter().rev().filter(|it| it.position.main >= compacted);
+        let hidden = hidden.map(|it| (it.position.main - 1, it.span.intersection(&span)));
+        let parts = [(revision, span.clone())].into_iter().chain(hidden).filter(|it| !it.1.is_empty());
+        self.repair.asked = Some(Question::Keys { parts: parts.collect(), span, known });
+        Ok(true)
+    }
+
+    /// The first part of a span that has a limited number of entries, and their fingerprints.
+    fn known(
+        &self,
+        space: Space,
+        mut span: Span,
+        name: impl Fn((Bytes, Head)) -> Result<(Bytes, Position), DecodeError>,
+    ) -> Result<(Span, Vec<u64>), StoreError> {
+        let mut known = Vec::new();
+        for entry in self.overlay.scan_heads(space, span.clone(), Direction::Forward) {
+            let entry = entry?;
+            if known.len() == STEP_ENTRIES {
+                span.end = Some(Bytes::copy_from_slice(&entry.0));
+                break;
+            }
+            let (key, position) = name(entry).map_err(damaged(space))?;
+            known.push(fingerprint(&key, position));
+        }
+        Ok((span, known))
+    }
+
+    fn take_keys(&mut self, span: Span, answer: Answer) -> Result<bool, StoreError> {
+        let Some(span) = answer.covered(&span) else { return Ok(false) };
+        for (CopiedChange { key, version, .. }, _) in answer.changes {
+            let Some(version) = version.filter(|_| span.contains(&key)) else { continue };
+            let (key, entry) = (Bytes::copy_from_slice(&key), version.encode_current());
+            let is_expanded =
+                match self.overlay.tombstones.deletion(&key, &entry).map_err(damaged(Space::Current))? {
+                    Some(at) => self
+                        .overlay
+                        .get_head(Space::Log, &LoggedChange::expanded_log_key(at, &key))?
+                        .is_some(),
+                    None => false,
+                };
+            if !is_expanded
+                && self.overlay.gaps.contains(Space::Current, &key)
+                && self.overlay.newest(&key, false)?.is_none()
+            {
+                if version.lease != 0 {
+                    self.overlay.put(Space::LeaseKey, attachment_key(version.lease, &key), Bytes::new());
+                }
+                self.overlay.put(Space::Current, key, entry);
+                self.restored += 1;
+            }
+        }
+        self.overlay.gaps.close(Space::Current, &span);
+        Ok(true)
+    }
+
+    fn restore_attachments(&mut self) -> Result<bool, StoreError> {
+        if self.overlay.gaps.of(Space::LeaseKey).next().is_none() {
+            return Ok(false);
+        }
+        let rest = Span { start: self.repair.next_attached.clone(), end: None };
+        let entries = self.overlay.scan_heads(Space::Current, rest, Direction::Forward).take(STEP_ENTRIES);
+        let entries: Vec<(Bytes, Head)> = entries.collect::<Result<_, _>>()?;
+        for (key, head) in &entries {
+            let lease = Version::decode_current(head.bytes.clone()).map_err(damaged(Space::Current))?.lease;
+            let attachment = attachment_key(lease, key);
+            if lease != 0 && self.overlay.gaps.contains(Space::LeaseKey, &attachment) {
+                self.overlay.put(Space::LeaseKey, attachment, Bytes::new());
+            }
+        }
+        self.repair.next_attached = entries.last().map(|(key, _)| successor(key)).unwrap_or_default();
+        if entries.is_empty() {
+            self.overlay.gaps.close(Space::LeaseKey, &Span::ALL);
+        }
+        Ok(true)
+    }
+
+    fn ask_for_changes(&mut self, held: &[Span]) -> Result<bool, StoreError> {
+        let State { compacted, swept, .. } = self.state;
+        let passed = revisions(0, compacted.min(swept.main));
+        let first = self.overlay.gaps.of(Space::Log).next().map(|gap| gap.span.intersection(&passed));
+        if let Some(span) = first.filter(|span| !span.is_empty()) {
+            self.overlay.gaps.close(Space::Log, &span);
+            self.overlay.gaps.add(Space::Past, span, 0);
+            return Ok(true);
+        }
+        // Pointers lead into earlier gaps, and the log has no deletions of a range tombstone yet.
+        let live = Span { start: revisions(compacted, compacted).start, end: None };
+        let first = self.overlay.gaps.of(Space::Log).find(|gap| gap.span.overlaps(&live));
+        let Some(gap) = first.filter(|gap| self.repair.is_due(gap) && self.overlay.tombstones.is_empty())
+        else {
+            return Ok(false);
+        };
+        let changes = gap.span.intersection(&live);
+        let fill = self.repair.fill.take().filter(|fill| fill.changes == changes);
+        let fill = fill.unwrap_or_else(|| Fill {
+            gap: gap.clone(),
+            next: changes.start.clone(),
+            changes,
+            keys: held.to_vec(),
+        });
+        let Some(keys) = fill.keys.first().cloned() else {
+            self.overlay.gaps.close(Space::Log, &fill.changes);
+            // Other members must not copy compacted history from here, since it has a hole.
+            return self.record_base(&Span::ALL, compacted).map(|()| true);
+        };
+        let name = |entry| LoggedChange::decode_head(entry).map(|change| (change.key, change.position));
+        let rest = Span { start: fill.next.clone(), ..fill.changes.clone() };
+        let (changes, known) = self.known(Space::Log, rest, name)?;
+        self.repair.asked = Some(Question::Changes { changes, keys, compacted, known });
+        self.repair.fill = Some(fill);
+        Ok(true)
+    }
+
+    fn take_changes(&mut self, changes: &Span, keys: &Span, answer: Answer) -> Result<bool, StoreError> {
+        let answered = Answer { next: answer.keys_end.clone(), ..Answer::default() }.covered(keys);
+        let Some((changes, answered)) = answer.covered(changes).zip(answered) else { return Ok(false) };
+        for (change, previous) in answer.changes {
+            // The sweep may have passed since the question.
+            if change.position.main >= self.state.compacted && answered.contains(&change.key) {
+                self.restore_change(change, previous)?;
+            }
+        }
+        let Some(fill) = &mut self.repair.fill else { return Ok(true) };
+        let rest = before(keys.clone(), &answered, Direction::Backward);
+        fill.keys.splice(..1, [answered, rest].into_iter().filter(|span| !span.is_empty()));
+        fill.next = changes.end.clone().unwrap_or_default();
+        if changes.end == fill.changes.end {
+            fill.keys.remove(0);
+            fill.next = fill.changes.start.clone();
+        }
+        Ok(true)
+    }
+
+    fn restore_change(&mut self, change: CopiedChange, previous: Option<Position>) -> Result<(), StoreError> {
+        let CopiedChange { key, position, version } = change;
+        let logged = |store: &Self, log_key: Bytes| -> Result<Option<LoggedChange>, StoreError> {
+            let head = store.overlay.get_head(Space::Log, &log_key)?;
+            head.map(|head| LoggedChange::decode_head((log_key, head)))
+                .transpose()
+                .map_err(damaged(Space::Log))
+        };
+        let expanded = LoggedChange::expanded_log_key(position, &key);
+        if logged(self, position.key())?.is_some_and(|it| it.key == key)
+            || logged(self, expanded.clone())?.is_some()
+        {
+            return Ok(());
+        }
+        let mut pointer = previous.map(|position| VersionPointer { position, in_past: true });
+        if let Some(pointer) = &mut pointer {
+            pointer.in_past = logged(self, pointer.position.key())?.is_none_or(|it| it.version.is_none());
+        }
+        if let Some(pointer) = pointer.filter(|_| version.as_ref().is_none_or(Version::leaves_milestone)) {
+            self.overlay.put(Space::Milestone, milestone_key(&key, position), pointer.encode_milestone());
+        }
+        let (log_key, entry) = match version {
+            Some(version) => {
+                LoggedChange::encode_put(&mut self.overlay.arena, pointer, &key, &version).logged
+            }
+            None => (expanded, LoggedChange::encode_delete(pointer.unwrap_or(COMPACTED_VERSION), &[])),
+        };
+        self.overlay.put(Space::Log, log_key, entry);
+        self.restored += 1;
+        Ok(())
+    }
+
+    /// Restores the milestones of the next changes, and asks for the versions to which they point.
+    fn walk_history(&mut self, held: &[Span]) -> Result<bool, StoreError> {
+        let compacted = self.state.compacted;
+        let gaps = self.overlay.gaps.iter().filter(|gap| matches!(gap.space, Space::Past | Space::Milestone));
+        let gaps = Vec::from_iter(gaps.filter(|gap| gap.until <= compacted).cloned());
+        if !gaps.iter().any(|gap| self.repair.is_due(gap)) {
+            return Ok(false);
+        }
+        let is_complete = self.overlay.gaps.of(Space::Log).next().is_none();
+        let begun = Walk { gaps: gaps.clone(), next: Bytes::new(), after_step: None, is_complete };
+        let mut walk = self.repair.walk.take().filter(|walk| walk.gaps == gaps).unwrap_or(begun);
+        let rest = Span { start: walk.next.clone().max(revisions(compacted, compacted).start), end: None };
+        let entries = self.overlay.scan_heads(Space::Log, rest, Direction::Forward).take(STEP_ENTRIES);
+        let (mut wanted, mut next) = (Vec::new(), None);
+        for entry in entries.collect::<Result<Vec<_>, _>>()? {
+            let change = LoggedChange::decode_head(entry).map_err(damaged(Space::Log))?;
+            next = Some(successor(&change.log_key));
+            if held.iter().any(|span| span.contains(&change.key)) {
+                wanted.extend(self.follow_pointer(&change)?);
+            }
+            if wanted.len() == VERSIONS_MAX {
+                break;
+            }
+        }
+        match next {
+            None if walk.is_complete => {
+                gaps.iter().for_each(|gap| self.overlay.gaps.close(gap.space, &gap.span))
+            }
+            None => self.repair.postponed.0.extend(gaps),
+            Some(next) => {
+                // After an answer the step is repeated, for what that has left out.
+                (walk.next, walk.after_step) =
+                    if wanted.is_empty() { (next, None) } else { (walk.next, Some(next)) };
+                self.repair.asked = (!wanted.is_empty()).then_some(Question::Versions(wanted));
+                self.repair.walk = Some(walk);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Restores the milestone of a change. Returns its previous version if that is missing.
+    fn follow_pointer(&mut self, change: &LoggedChange) -> Result<Option<Wanted>, StoreError> {
+        let Some(pointer) = change.previous else { return Ok(None) };
+        let (milestone, at) = (milestone_key(&change.key, change.position), pointer.position.key());
+        if change.milestone && self.overlay.gaps.contains(Space::Milestone, &milestone) {
+            self.overlay.put(Space::Milestone, milestone, pointer.encode_milestone());
+        }
+        let space = if pointer.in_past { Space::Past } else { Space::Log };
+        let is_needed =
+            change.position.main > self.state.compacted || revision_of(&at) == change.position.main;
+        let is_missing = is_needed
+            && pointer != COMPACTED_VERSION
+            && self.overlay.gaps.contains(Space::Past, &at)
+            // A change in a gap of `Log` comes with its own pointer.
+            && (pointer.in_past || !self.overlay.gaps.contains(Space::Log, &at))
+            && self.overlay.get_head(space, &at)?.is_none();
+        Ok(is_missing.then(|| Wanted { space, key: change.key.clone(), position: pointer.position }))
+    }
+
+    /// The number of entries that answers have restored since the last call.
+    pub fn take_restored(&mut self) -> u64 {
+        std::mem::take(&mut self.restored)
+    }
+}

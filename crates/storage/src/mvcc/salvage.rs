@@ -1,0 +1,159 @@
+//! Makes a sound store of what can be read of a damaged one.
+//!
+//! A key whose newest version is lost is left out with all its history. Where an older version or a
+//! change is lost, the new store is compacted up to the revision from which its history is whole.
+//! So a client is told that the past is compacted, and never gets a past with a hole.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+
+use super::{
+    Revision, Store, StoreError, View,
+    copy::CopiedChange,
+    gaps::{revision_of, revisions},
+    import::COMPACTED_VERSION,
+    record::{LoggedChange, Position, Version, damaged, meta_key},
+    versions::{is_missing, newest_version, superseded_version, written_version},
+};
+use crate::kv::{Direction, Kv, Reader, Space, Span, describe_value};
+
+/// The new store flushes after this many bytes.
+const BATCH_BYTES: usize = 4 << 20;
+/// The memory of a change beside its key and value.
+const CHANGE_BYTES: usize = 256;
+
+impl<S: Reader> View<S> {
+    /// Fills an empty engine with all of this view that can be read. Returns its store, and the words
+    /// for each part that is left out.
+    ///
+    /// # Errors
+    /// When an engine fails, or this view has damaged blocks that are not recorded as gaps. Also
+    /// [`StoreError::Snapshot`] while the keys of a large deletion are being removed.
+    pub fn salvage<K: Kv>(&self, engine: K) -> Result<(Store<K>, Vec<String>), StoreError> {
+        if !self.tombstones.is_empty() {
+            return Err(StoreError::Snapshot("a large deletion is under way; try again".to_owned()));
+        }
+        let (compacted, mut lost) = self.find_losses()?;
+        let mut target = Target { store: Store::open(engine)?, bytes: 0 };
+        let state = &mut target.store.state;
+        (state.applied_index, state.compacted) = (self.state.applied_index, compacted);
+        state.revision = self.state.revision.max(compacted);
+        state.swept = Position { main: compacted + 1, sub: 0 };
+        let reader = &self.snapshot.inner;
+        for change in self.changes_from(compacted) {
+            let change = change?;
+            if lost.contains(&change.key) {
+                continue;
+            }
+            let is_base = |at: Position| at.main < compacted && change.position.main > compacted;
+            if let Some(pointer) =
+                change.previous.filter(|it| *it != COMPACTED_VERSION && is_base(it.position))
+            {
+                target.add(&change.key, pointer.position, Some(superseded_version(reader, pointer)?))?;
+            }
+            let version = (!change.deleted).then(|| any_copy(reader, &change)).transpose()?;
+            target.add(&change.key, change.position, version)?;
+        }
+        for entry in reader.scan_heads(Space::Current, Span::ALL, Direction::Forward) {
+            let (key, head) = entry?;
+            let position = Version::decode_position(head.bytes).map_err(damaged(Space::Current))?;
+            if position.main >= compacted {
+                continue;
+            }
+            match if_sound(reader.get(Space::Current, &key).map_err(StoreError::from))?.flatten() {
+                Some(entry) => {
+                    let version = Version::decode_current(entry).map_err(damaged(Space::Current))?;
+                    target.add(&key, position, Some(version))?;
+                }
+                None => _ = lost.insert(key),
+            }
+        }
+        let mut store = target.store;
+        for (space, span) in [(Space::Lease, Span::ALL), (Space::Meta, Span::prefix(meta_key(&[])))] {
+            for entry in reader.scan(space, span, Direction::Forward) {
+                let (key, value) = entry?;
+                store.overlay.put(space, key, value);
+            }
+        }
+        store.restart_count()?;
+        let gaps = self.snapshot.gaps.of(Space::Current).map(|gap| format!("some of {}", gap.describe()));
+        let history =
+            (compacted > self.state.compacted).then(|| format!("the history before revision {compacted}"));
+        Ok((
+            store,
+            lost.iter().map(|key| describe_value(Space::Current, key)).chain(gaps).chain(history).collect(),
+        ))
+    }
+
+    /// The revision from which the history is whole, and the keys whose newest change is lost.
+    fn find_losses(&self) -> Result<(Revision, BTreeSet<Bytes>), StoreError> {
+        let ends = self.snapshot.gaps.of(Space::Log).filter_map(|gap| gap.span.end.as_ref());
+        let mut whole_from = ends.map(|end| revision_of(end)).fold(self.state.compacted, Revision::max);
+        let (reader, mut lost) = (&self.snapshot.inner, BTreeSet::new());
+        for change in self.changes_from(whole_from) {
+            let change = change?;
+            let (main, was_lost) = (change.position.main, lost.remove(&change.key));
+            if let Some(pointer) = change.previous.filter(|pointer| *pointer != COMPACTED_VERSION) {
+                if if_sound(superseded_version(reader, pointer))?.is_none() {
+                    whole_from = whole_from.max(main + Revision::from(pointer.position.main == main));
+                }
+            } else if was_lost {
+                // The key was given up, and then created again.
+                whole_from = whole_from.max(main + 1);
+            }
+            if !change.deleted && if_sound(any_copy(reader, &change))?.is_none() {
+                lost.insert(Bytes::copy_from_slice(&change.key));
+            }
+        }
+        // Keys were given up and deleted until then, which their history does not show.
+        let given_up = self.snapshot.gaps.of(Space::Milestone).map(|gap| gap.until);
+        Ok((given_up.fold(whole_from, Revision::max), lost))
+    }
+
+    fn changes_from(&self, revision: Revision) -> impl Iterator<Item = Result<LoggedChange, StoreError>> {
+        let span = revisions(revision, self.state.revision + 1);
+        let entries = self.snapshot.inner.scan_heads(Space::Log, span, Direction::Forward);
+        entries.map(|entry| LoggedChange::decode_head(entry?).map_err(damaged(Space::Log)))
+    }
+}
+
+/// The version that a put has written. The newest one has a second entry, which may be sound.
+fn any_copy(reader: &impl Reader, change: &LoggedChange) -> Result<Version, StoreError> {
+    written_version(reader, change).or_else(|error| {
+        let newest = newest_version(reader, &change.key).ok().flatten();
+        newest.filter(|version| version.position == change.position).ok_or(error)
+    })
+}
+
+/// `None` for what is damaged or missing.
+fn if_sound<T>(read: Result<T, StoreError>) -> Result<Option<T>, StoreError> {
+    match read {
+        Err(error) if error.is_damage() || is_missing(&error) => Ok(None),
+        read => read.map(Some),
+    }
+}
+
+/// The new store, and the bytes that it has not flushed.
+struct Target<K> {
+    store: Store<K>,
+    bytes: usize,
+}
+
+impl<K: Kv> Target<K> {
+    fn add(&mut self, key: &[u8], position: Position, version: Option<Version>) -> Result<(), StoreError> {
+        let (key, store) = (Bytes::copy_from_slice(key), &mut self.store);
+        self.bytes += CHANGE_BYTES + key.len() + version.as_ref().map_or(0, |version| version.value.len());
+        let decode = |entry: Bytes| Version::decode_current(entry.clone()).map(|version| (version, entry));
+        let previous =
+            store.overlay.newest(&key, true)?.map(decode).transpose().map_err(damaged(Space::Current))?;
+        let counted = (previous.is_some() != version.is_some()).then(|| (key.clone(), version.is_some()));
+        store.write_change(CopiedChange { key, position, version }, previous);
+        store.counts.update(&mut store.overlay, counted.as_slice())?;
+        if self.bytes >= BATCH_BYTES {
+            self.bytes = 0;
+            store.flush()?;
+        }
+        Ok(())
+    }
+}

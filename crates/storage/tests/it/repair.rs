@@ -1,0 +1,369 @@
+//! A store is damaged again and again while it applies a log, and repairs itself from one that is
+//! ahead of it and sweeps at other times. It never gives another answer than a sound store.
+
+use std::{fs, os::unix::fs::FileExt as _, path::Path, path::PathBuf};
+
+use bytes::Bytes;
+use synod_storage::{
+    kv::{Direction, FjallKv, FjallOptions, Job, Kv, MemoryKv, Reader, Space, Span},
+    mvcc::*,
+};
+
+use crate::common::{Random, apply, put, quick_directory, reading, recount, sweep};
+
+const KEYS: u64 = 24;
+const LEASES: i64 = 3;
+
+fn key(random: &mut Random) -> Bytes {
+    format!("k{:02}", random.below(KEYS)).into()
+}
+
+fn operation(random: &mut Random, revision: Revision, value_bytes: u64) -> Operation {
+    let write = |random: &mut Random| {
+        let (lease, bytes) = ((random.below(9) as i64 - 5).max(0), 1 + random.below(value_bytes));
+        let request =
+            PutRequest { lease, prev_kv: random.one_in(4), ..put(key(random), random.bytes(bytes)) };
+        if random.one_in(12) {
+            PutRequest { ignore_value: true, value: Bytes::new(), ..request }
+        } else {
+            request
+        }
+    };
+    let delete = |random: &mut Random| {
+        let end = if random.one_in(3) { key(random) } else { Bytes::new() };
+        DeleteRequest { range: KeyRange { key: key(random), end }, prev_kv: random.one_in(4) }
+    };
+    match random.below(24) {
+        0..3 => Operation::Delete(delete(random)),
+        3 => Operation::Compact { revision: revision - random.below(30) as i64 },
+        4 | 5 => Operation::LeaseGrant { id: 1 + random.below(LEASES as u64) as i64, ttl_seconds: 9 },
+        6 => Operation::LeaseRevoke { id: 1 + random.below(LEASES as u64) as i64 },
+        7..10 => {
+            let target = CompareTarget::Value(vec![128].into());
+            let compare =
+                vec![Compare { range: KeyRange::key(key(random)), result: CompareResult::Less, target }];
+            let read = RangeRequest { revision: revision - 2, ..reading(KeyRange::key(key(random))) };
+            let failure = vec![RequestOp::Range(read), RequestOp::Delete(delete(random))];
+            Operation::Txn(TxnRequest { compare, success: vec![RequestOp::Put(write(random))], failure })
+        }
+        _ => Operation::Put(write(random)),
+    }
+}
+
+fn open<K: Kv>(engine: K) -> Store<K> {
+    let mut store = Store::open(engine).unwrap();
+    store.set_range_tombstone_keys_min(4);
+    store
+}
+
+fn unless_damaged<T>(result: Result<T, StoreError>) -> Option<T> {
+    result.inspect_err(|error| assert!(error.is_damage(), "{error}")).ok()
+}
+
+/// One step of the repair. The peer answers for one half of the keys, as the replica of a shard.
+fn repair_step<K: Kv>(store: &mut Store<K>, peer: Option<&Store<MemoryKv>>) -> bool {
+    store.review_damage().unwrap();
+    let question = match unless_damaged(store.repair_step(&[Span::ALL])) {
+        Some(RepairStep::Ask(question)) => question,
+        step => return step != Some(RepairStep::Idle),
+    };
+    let middle = Bytes::from("k12");
+    let halves = [Span { start: Bytes::new(), end: Some(middle.clone()) }, Span { start: middle, end: None }];
+    for half in halves {
+        if let Some(RepairAnswer::Found(answer)) = peer.map(|it| it.view().answer_repair(&question, &[half]))
+            && unless_damaged(store.take_repair(&question, &answer)) != Some(false)
+        {
+            return true;
+        }
+    }
+    store.postpone_repair();
+    true
+}
+
+/// Repairs and sweeps until no damage is known.
+fn repair<K: Kv>(store: &mut Store<K>, peer: &mut Store<MemoryKv>) {
+    sweep(peer, 100);
+    for round in 0..2_000 {
+        if !repair_step(store, Some(peer)) {
+            if !store.is_damaged() {
+                return;
+            }
+            // The peer may have compacted a version that a range tombstone hides here.
+            store.set_tolerance(if round < 1_000 { Tolerance::Strict } else { Tolerance::Lenient });
+            unless_damaged(store.compact_step(100));
+            store.set_tolerance(Tolerance::Strict);
+            store.retry_repairs(true);
+        }
+    }
+    panic!("expected a repair, found {:?}", store.damage());
+}
+
+/// Compares all that can be read. Returns whether all could be.
+fn compare(found: &View<impl Reader>, sound: &View<impl Reader>, random: &mut Random) -> bool {
+    fn same<T: PartialEq>(found: Result<T, StoreError>, sound: Result<T, StoreError>, what: &str) -> bool {
+        let is_read = !found.as_ref().is_err_and(StoreError::is_fatal);
+        assert!(!is_read || found == sound, "{what} differs");
+        is_read
+    }
+    let mut is_whole = same(found.hash_content(), sound.hash_content(), "the hash");
+    for revision in sound.compacted().max(1)..=sound.revision() {
+        let range = if random.one_in(2) { KeyRange::all() } else { KeyRange::key(key(random)) };
+        let request = RangeRequest { revision, count_only: random.one_in(4), ..reading(range) };
+        is_whole &= same(found.range(&request), sound.range(&request), &format!("{request:?}"));
+    }
+    (1..=LEASES).fold(is_whole, |is_whole, id| {
+        same(found.lease_keys(id), sound.lease_keys(id), "a lease") && is_whole
+    })
+}
+
+/// `harm` damages the engine, `scrub` finds all damage, and `restart` crashes the engine.
+fn run<K: Kv>(
+    seed: u64,
+    (engine, value_bytes, entries): (K, u64, usize),
+    mut harm: impl FnMut(&mut Store<K>, &mut Random),
+    scrub: impl Fn(&K),
+    restart: impl Fn(K) -> K,
+) -> u64 {
+    let (mut random, mut log, mut restored) = (Random(seed), Vec::<Operation>::new(), 0);
+    let (mut store, mut sound, mut peer) = (open(engine), open(MemoryKv::new()), open(MemoryKv::new()));
+    for index in 0..entries {
+        while log.len() <= index + (seed % 4) as usize {
+            log.push(operation(&mut random, peer.revision(), value_bytes));
+            peer.hold_sweep(
+                "test",
+                Some(store.view().oldest_revision(&Span::ALL).unwrap_or(0) - 1).filter(|_| seed % 4 > 0),
+            );
+            apply(&mut peer, &log[log.len() - 1]);
+            peer.compact_step(random.below(20) as usize).unwrap();
+        }
+        let applied = loop {
+            match unless_damaged(store.apply(index as u64 + 1, &log[index], Events::Collect)) {
+                Some(applied) => break applied,
+                None => {
+                    store.flush().unwrap();
+                    // An entry waits only for what it needs, but the peer is at hand.
+                    repair(&mut store, &mut peer);
+                }
+            }
+        };
+        store.flush().unwrap();
+        assert_eq!(applied, apply(&mut sound, &log[index]), "seed {seed}, entry {index}");
+        match random.below(12) {
+            0 | 1 => harm(&mut store, &mut random),
+            2..5 => _ = unless_damaged(store.compact_step(1 + random.below(6) as usize)),
+            5..9 => _ = repair_step(&mut store, Some(&peer)),
+            9 => _ = compare(&store.view(), &sound.view(), &mut random),
+            10 => {
+                // Damage in the small spaces can be repaired only from memory.
+                scrub(store.engine());
+                store.review_damage().unwrap();
+                store.persist().unwrap();
+                restored += store.take_restored();
+                let was_damaged = store.is_damaged();
+                store = open(restart(store.into_engine()));
+                assert_eq!(store.is_damaged(), was_damaged, "seed {seed}: a restart keeps the record");
+            }
+            _ => {}
+        }
+    }
+    for _ in 0..2 {
+        scrub(store.engine());
+        repair(&mut store, &mut peer);
+    }
+    assert!(compare(&store.view(), &sound.view(), &mut random), "seed {seed}: some damage is left");
+    sweep(&mut store, 100);
+    sweep(&mut sound, 100);
+    let history =
+        |view: &View<_>| view.history(&KeyRange::all(), sound.compacted(), true, HistoryLimits::default());
+    let found = store.view().history(&KeyRange::all(), sound.compacted(), true, HistoryLimits::default());
+    assert!(found == history(&sound.view()), "seed {seed}: the events differ");
+    while store.count_step(1_000).unwrap() == Sweep::Unfinished {}
+    assert!(store.quota_bytes() <= recount(&store.view()) * 2 + 1_000, "seed {seed}: the size has drifted");
+    restored + store.take_restored()
+}
+
+fn harm_in_memory(store: &mut Store<MemoryKv>, random: &mut Random) {
+    let space = Space::ALL[if random.one_in(2) { random.below(3) } else { random.below(8) } as usize];
+    let entries = store.engine().scan_heads(space, Span::ALL, Direction::Forward).map_while(Result::ok);
+    let keys = Vec::from_iter(entries.map(|(key, _)| key));
+    let at = random.below(keys.len() as u64 + 1) as usize;
+    let start = keys.get(at).cloned().filter(|_| at > 0 || random.one_in(2)).unwrap_or_default();
+    if random.one_in(2) || !store.engine_mut().damage_value(space, &start) {
+        let end = keys.get(at + 1 + random.below(8) as usize).cloned();
+        store.engine_mut().damage_block(space, Span { start, end });
+    }
+}
+
+fn runs(usual: u64) -> std::ops::Range<u64> {
+    0..std::env::var("SYNOD_REPAIR_RUNS").map_or(usual, |runs| runs.parse().unwrap())
+}
+
+// Guarantee (damage): A store that has lost values and blocks of any space gives no wrong answer,
+// and repairs itself from a peer while it applies the log.
+#[test]
+fn a_store_in_memory_is_repaired() {
+    let restart = |mut engine: MemoryKv| {
+        engine.crash(0);
+        engine
+    };
+    let run = |seed| run(seed, (MemoryKv::new(), 8, 150), harm_in_memory, |it| _ = it.scrub(), restart);
+    let restored: u64 = runs(150).map(run).sum();
+    assert!(restored > 1_000, "expected many repairs, found {restored}");
+}
+
+fn open_on_disk(directory: &Path) -> FjallKv {
+    let options = FjallOptions { layer_bytes: 64 << 10, cache_bytes: 0 };
+    let engine = FjallKv::open_without_threads(directory, options).unwrap();
+    engine.views().separate_values().unwrap();
+    engine
+}
+
+/// The tables of the content, or the value files, of the live generation.
+fn files(directory: &Path, are_tables: bool) -> Vec<PathBuf> {
+    let current = fs::read_to_string(directory.join("CURRENT")).unwrap();
+    let generation = directory.join(format!("generation-{}", current.split(' ').nth(1).unwrap()));
+    let folder = generation.join(if are_tables { "keyspaces/1/tables" } else { "values" });
+    let mut files = Vec::from_iter(fs::read_dir(folder).into_iter().flatten().map(|it| it.unwrap().path()));
+    files.sort();
+    files
+}
+
+/// Flips a bit of a file, zeroes a part of it, cuts it or deletes it.
+fn harm_file(path: &Path, kind: u64, random: &mut Random) {
+    let file = fs::File::options().read(true).write(true).open(path).unwrap();
+    let (length, mut byte) = (file.metadata().unwrap().len(), [0]);
+    let at = random.below(length.max(1));
+    match kind {
+        _ if length == 0 => {}
+        0..4 => {
+            file.read_exact_at(&mut byte, at).unwrap();
+            file.write_all_at(&[byte[0] ^ (1 << random.below(8))], at).unwrap();
+        }
+        4..8 => file.write_all_at(&vec![0; (length - at).min(1 + random.below(4_096)) as usize], at).unwrap(),
+        8 => file.set_len(at).unwrap(),
+        _ => fs::remove_file(path).unwrap(),
+    }
+}
+
+// Guarantee (damage): Tables and value files that are flipped, zeroed, cut or deleted while the
+// store is open are repaired from a peer.
+#[test]
+fn a_store_on_disk_is_repaired() {
+    let run = |seed| {
+        let directory = quick_directory();
+        let harm = |store: &mut Store<FjallKv>, random: &mut Random| {
+            store.persist().unwrap();
+            store.engine().step(Job::Compact);
+            let files = files(directory.path(), random.one_in(2));
+            if !files.is_empty() {
+                harm_file(&files[random.below(files.len() as u64) as usize], random.below(10), random);
+            }
+        };
+        let scrub = |engine: &FjallKv| _ = engine.views().scrub(|_| true).unwrap();
+        let restart = |engine| {
+            drop(engine);
+            open_on_disk(directory.path())
+        };
+        run(seed, (open_on_disk(directory.path()), 2_000, 200), harm, scrub, restart)
+    };
+    let restored: u64 = runs(4).map(run).sum();
+    assert!(restored > 50, "expected many repairs, found {restored}");
+}
+
+// Guarantee (damage): One flipped bit in a block of a table is corrected without another copy.
+#[test]
+fn a_flipped_bit_in_a_table_is_corrected_in_place() {
+    let (directory, mut random) = (quick_directory(), Random(1));
+    let mut store = open(open_on_disk(directory.path()));
+    for key in 0..100 {
+        apply(&mut store, &Operation::Put(put(format!("k{key}"), random.bytes(100))));
+    }
+    store.persist().unwrap();
+    let table = files(directory.path(), true).remove(0);
+    let sound = fs::read(&table).unwrap();
+    // The last bytes are the table of contents, which is no block.
+    for at in (0..sound.len() - 300).step_by(701) {
+        fs::write(&table, [&sound[..at], &[sound[at] ^ 4], &sound[at + 1..]].concat()).unwrap();
+        assert_eq!(store.engine().views().scrub(|_| true).unwrap().damaged, 1);
+        assert!(fs::read(&table).unwrap() == sound, "byte {at} of {}", sound.len());
+        assert!(!store.review_damage().unwrap());
+    }
+}
+
+/// Applies an operation as the only copy does.
+fn apply_alone(store: &mut Store<MemoryKv>, operation: &Operation) -> Applied {
+    for tolerance in [Tolerance::Strict, Tolerance::LastCopy, Tolerance::LastCopy, Tolerance::Refusing] {
+        store.set_tolerance(tolerance);
+        let applied = unless_damaged(store.apply(store.applied_index() + 1, operation, Events::Collect));
+        store.set_tolerance(Tolerance::Strict);
+        store.flush().unwrap();
+        store.engine().scrub();
+        while repair_step(store, None) {}
+        if let Some(applied) = applied {
+            return applied;
+        }
+    }
+    panic!("expected the only copy to go on, found {:?} at {operation:?}", store.damage());
+}
+
+// Guarantee (damage): Without another copy, a damaged key can be overwritten or deleted, and then
+// reads again. A salvage has all sound keys, and names the others.
+#[test]
+fn the_only_copy_goes_on_and_can_be_salvaged() {
+    for seed in runs(150) {
+        let (mut random, mut store) = (Random(seed), open(MemoryKv::new()));
+        for _ in 0..100 {
+            let operation = operation(&mut random, store.revision(), 8);
+            apply_alone(&mut store, &operation);
+            store.set_tolerance(Tolerance::LastCopy);
+            unless_damaged(store.compact_step(3));
+            store.set_tolerance(Tolerance::Strict);
+            if random.one_in(15) {
+                harm_in_memory(&mut store, &mut random);
+            }
+        }
+        apply_alone(&mut store, &Operation::Put(put("last", "v")));
+        store.set_tolerance(Tolerance::LastCopy);
+        sweep(&mut store, 100);
+        let get = |view: &View<_>, key: &Bytes| view.range(&reading(KeyRange::key(key.clone())));
+        let (salvaged, left_out) = store.view().salvage(MemoryKv::new()).unwrap();
+        let (view, salvaged) = (store.view(), salvaged.view());
+        salvaged.hash().expect("it is sound");
+        for key in (0..KEYS).map(|key| Bytes::from(format!("k{key:02}"))) {
+            match get(&view, &key) {
+                Ok(found) => assert_eq!(get(&salvaged, &key), Ok(found), "seed {seed}"),
+                Err(error) => {
+                    assert!(error.is_damage() && error.to_string().contains("\""), "{error}");
+                    let is_saved = get(&salvaged, &key).unwrap().count == 1;
+                    assert!(is_saved || !left_out.is_empty(), "seed {seed}: nothing is said of {key:?}");
+                    let delete = DeleteRequest { range: KeyRange::key(key.clone()), prev_kv: false };
+                    let is_put = random.one_in(2);
+                    let cure = if is_put {
+                        Operation::Put(put(key.clone(), "new"))
+                    } else {
+                        Operation::Delete(delete)
+                    };
+                    apply_alone(&mut store, &cure).outcome.unwrap();
+                    assert_eq!(
+                        get(&store.view(), &key).unwrap().kvs.len(),
+                        usize::from(is_put),
+                        "seed {seed}"
+                    );
+                }
+            }
+        }
+        apply_alone(&mut store, &crate::common::delete_all()).outcome.unwrap();
+        for _ in 0..2 {
+            let revision = apply_alone(&mut store, &Operation::Put(put("k00", "v"))).revision;
+            apply_alone(&mut store, &Operation::Compact { revision }).outcome.unwrap();
+            sweep(&mut store, 100);
+        }
+        store.retry_repairs(false);
+        while repair_step(&mut store, None) {}
+        assert!(
+            !store.is_damaged(),
+            "seed {seed}: deleting and compacting ends it, found {:?}",
+            store.damage()
+        );
+    }
+}
