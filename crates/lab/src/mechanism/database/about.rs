@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::properties::PROPERTIES;
 use super::shards::{COPIES_MAX, SHARDS_MAX};
-use super::{COPIES, LENGTH, SHARDS, planted};
+use super::{COPIES, LENGTH, ROT, SHARDS, planted};
 use crate::entry::{About, Family, Figure, Parameter};
 
 pub(super) static ABOUT: About = About {
@@ -22,6 +22,7 @@ pub(super) static ABOUT: About = About {
         "a minority of disks that are lost or corrupted for good",
         "members that are added, promoted and removed meanwhile",
         "members that come back on an empty disk, an older copy or a damaged store, if peers can notice it",
+        "damaged values and lost blocks in the stores, while each item has one sound copy",
         "voters that are lost for good, one after the other, while observers are left",
         "a forced new cluster, and a restore, while old members keep running",
         "permissions that are granted and revoked meanwhile",
@@ -41,6 +42,11 @@ pub(super) static ABOUT: About = About {
             2,
             1..=COPIES_MAX,
             "The least number of copies of a shard; it is drawn if it is not set.",
+        ),
+        Parameter::switch(
+            ROT,
+            false,
+            "Damage the stores in every run of three nodes or more, and not only in some.",
         ),
         Parameter::duration(
             LENGTH,
@@ -88,6 +94,8 @@ pub(super) static ABOUT: About = About {
         "quota.alarms raised",
         "quota.alarms lowered",
         "comparison.hashes reported",
+        "damage.values",
+        "damage.blocks",
         "shards.keyspaces divided",
         "shards.splits",
         "shards.merges",

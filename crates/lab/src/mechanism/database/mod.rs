@@ -67,7 +67,7 @@
 //! elections than the ailment calls for, and an ill leader must be relieved.
 //!
 //! # Bit rot
-//! In one world of ten, the stores of running members lose values and blocks. Every item keeps one
+//! In one world of ten, and with `--set rot=true`, the stores of running members lose values and blocks. Every item keeps one
 //! sound copy. So all of the above must hold, and in the end no store has any damage.
 //!
 //! # Quotas and comparisons
@@ -149,6 +149,8 @@ const LENGTH: &str = "length";
 const SHARDS: &str = "shards";
 /// The parameter for the least number of copies of a shard.
 const COPIES: &str = "copies";
+/// The parameter for bit rot in every run.
+const ROT: &str = "rot";
 /// The longest first phase that a hunt draws.
 const USUAL_LENGTH_MAX: Duration = Duration::from_secs(20);
 
@@ -231,6 +233,13 @@ impl Mechanism for DatabaseMechanism {
         let is_free = length_of(settings).is_none() && settings.weakness().is_none();
         let has_incidents = is_free && settings.keeps("wipe");
         match layout_of(plan, settings, is_free) {
+            layout if settings.switch(ROT) => {
+                // A shard with one copy has no sound one left.
+                layout
+                    .into_iter()
+                    .for_each(|it| Layout { copies: it.copies.max(2), ..it }.impose(plan, false));
+                Scenario::BitRot.impose(plan);
+            }
             Some(layout) => layout.impose(plan, has_incidents),
             None if has_incidents => Scenario::drawn(plan).impose(plan),
             None => {}

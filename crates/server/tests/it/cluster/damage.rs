@@ -1,84 +1,149 @@
-//! A member in whose store a read finds damage.
+//! Members in whose stores a read or the scrubber finds damage.
 
 use std::fs;
 use std::os::unix::fs::FileExt as _;
 
-use synod_server::member_api::MemberApi as _;
-
 use super::support::*;
 
-const DAMAGE: &str = "does not match its checksum";
+const DAMAGE: &str = r#"the disk has lost the value of \"large0\""#;
+const VALUE_BYTES: usize = 5_000;
 
-/// Starts a cluster, damages a value of its first member, and reads that value there.
-async fn cluster_with_damage(members: usize) -> Cluster {
+/// Starts a cluster with one large value for each member, all in value files.
+async fn cluster_with_values(members: usize) -> Cluster {
     let mut cluster = Cluster::start(members).await;
-    wait_until("value files", async || cluster.figure(0, "synod_store_format").await == 4.0).await;
-    cluster.put(0, "large", &"v".repeat(5_000)).await;
+    for member in cluster.members() {
+        wait_until("value files", async || cluster.figure(member, "synod_store_format").await == 4.0).await;
+    }
+    for member in cluster.members() {
+        cluster.put(0, &format!("large{member}"), &large(member)).await;
+    }
     cluster.put(0, "small", "v").await;
-    cluster.stop(0).await;
-    flip_a_bit(&cluster, "values", 0);
-    cluster.restart(0).await;
-    let mut kv = cluster.kv(0).await;
-    wait_until("a read to find the damage", async || {
-        soon(kv.range(get("large"))).await.expect_err("the value is damaged").message().contains(DAMAGE)
-    })
-    .await;
-    wait_until("the report", async || fails(&cluster, "/health").await).await;
-    assert_eq!(cluster.figure(0, r#"synod_server_part_stalled_seconds{part="data"}"#).await, 1.0);
+    for member in cluster.members() {
+        assert!(cluster.value(member, "small").await.is_some());
+    }
+    for member in cluster.members() {
+        cluster.stop(member).await;
+    }
     cluster
 }
 
-/// Damages each file in a folder of the first member's store.
-fn flip_a_bit(cluster: &Cluster, folder: &str, offset: u64) {
-    for file in fs::read_dir(cluster.directory(0).join("member/store/generation-1").join(folder)).unwrap() {
-        let file = fs::File::options().read(true).write(true).open(file.unwrap().path()).unwrap();
-        let mut byte = [0];
-        file.read_exact_at(&mut byte, offset).unwrap();
-        file.write_all_at(&[byte[0] ^ 1], offset).unwrap();
+fn large(number: usize) -> String {
+    char::from(b'a' + number as u8).to_string().repeat(VALUE_BYTES)
+}
+
+/// Changes each file in a folder of a member's store.
+fn damage(cluster: &Cluster, member: usize, folder: &str, change: impl Fn(&mut Vec<u8>)) {
+    for file in
+        fs::read_dir(cluster.directory(member).join("member/store/generation-1").join(folder)).unwrap()
+    {
+        let path = file.unwrap().path();
+        let mut bytes = fs::read(&path).unwrap();
+        change(&mut bytes);
+        fs::File::options().write(true).open(path).unwrap().write_all_at(&bytes, 0).unwrap();
     }
 }
 
-/// Whether a probe of the first member fails because of the damage.
-async fn fails(cluster: &Cluster, path: &str) -> bool {
-    let answer = cluster.fetch(0, path).await;
-    answer.contains("503 ") && answer.contains(DAMAGE)
+/// Flips a bit of a large value at a member.
+fn damage_value(cluster: &Cluster, member: usize, number: usize) {
+    damage(cluster, member, "values", |bytes| {
+        let at = bytes.len() * number / cluster.members().len();
+        bytes[at + 5] ^= 1;
+    });
 }
 
-// Guarantee (store): A single member reports a damaged value, and serves the other values.
+/// Whether a probe of a member fails because of the damage.
+async fn fails(cluster: &Cluster, member: usize, path: &str) -> bool {
+    let answer = cluster.fetch(member, path).await;
+    answer.contains("503 ") && answer.replace('\\', "").contains(&DAMAGE.replace('\\', ""))
+}
+
+async fn read_fails(cluster: &Cluster, member: usize) {
+    let error = soon(cluster.kv(member).await.range(get("large0"))).await.expect_err("the value is lost");
+    assert!(error.message().contains("\"large0\"") && error.message().contains("checksum"), "{error}");
+}
+
+// Guarantee (damage): A single member names a damaged value, serves and saves the other values, and
+// is sound again when the key is overwritten and compacted.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_single_member_with_damage_asks_for_no_restart_and_stays_ready() {
-    let cluster = cluster_with_damage(1).await;
+async fn a_single_member_with_damage_goes_on() {
+    let mut cluster = cluster_with_values(1).await;
+    damage_value(&cluster, 0, 0);
+    cluster.restart(0).await;
+    read_fails(&cluster, 0).await;
+    wait_until("the report", async || fails(&cluster, 0, "/health").await).await;
+    assert_eq!(cluster.figure(0, r#"synod_server_part_stalled_seconds{part="data"}"#).await, 1.0);
     assert_eq!(cluster.value(0, "small").await.unwrap(), "v");
     for path in ["/livez", "/readyz", "/health?exclude=CORRUPT"] {
         let answer = cluster.fetch(0, path).await;
         assert!(answer.contains("200 OK"), "{path}: {answer}");
     }
-}
+    let saved = cluster.save(0).await;
+    assert_eq!(synod_datadir::snapshot_file::status(saved.path()).unwrap().keys, 1);
 
-// Guarantee (store): A member that has reported damage asks for no restart.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_that_cannot_read_its_first_key_is_alive_but_not_ready() {
-    let mut cluster = Cluster::start(1).await;
-    for key in 0..50 {
-        cluster.put(0, &format!("k{key}"), &"v".repeat(500)).await;
-    }
     cluster.stop(0).await;
     cluster.restart(0).await;
-    // A start would have found this, because it checks all of a small table.
-    flip_a_bit(&cluster, "keyspaces/1/tables", 100);
-    let answer = cluster.fetch(0, "/readyz/serializable_read").await;
-    assert!(answer.contains("503 ") && answer.contains("checksum"), "{answer}");
-    wait_until("the probe to pass", async || cluster.fetch(0, "/livez").await.contains("200 OK")).await;
+    wait_until("the report after a restart", async || fails(&cluster, 0, "/health").await).await;
+    let revision = cluster.put(0, "large0", "new").await;
+    assert_eq!(cluster.value(0, "large0").await.unwrap(), "new");
+    wait_until("health", async || cluster.fetch(0, "/health").await.contains("200 OK")).await;
+    let revision = revision.max(cluster.put(0, "small", "w").await);
+    ok(cluster.kv(0).await.compact(pb::CompactionRequest { revision, physical: true })).await;
+    wait_until("no damage", async || cluster.figure(0, "synod_store_damaged_items").await == 0.0).await;
 }
 
-// Guarantee (store): A member with a damaged value sends its clients to the other members.
+// Guarantee (damage): Members that all have damaged values, each another, repair each other.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_with_damage_is_not_ready_while_the_others_serve() {
-    let cluster = cluster_with_damage(3).await;
-    wait_until("the member to send its clients away", async || fails(&cluster, "/readyz").await).await;
+async fn three_damaged_members_repair_each_other() {
+    let mut cluster = cluster_with_values(3).await;
+    cluster.members().for_each(|member| damage_value(&cluster, member, member));
+    cluster.start_all().await;
+    // The last member is not read until its scrubber has found the damage.
+    for member in [0, 1] {
+        assert_eq!(cluster.value(member, &format!("large{member}")).await.unwrap(), large(member));
+    }
+    for member in cluster.members() {
+        wait_until("a repair", async || {
+            cluster.figure(member, "synod_repair_restored_entries_total").await > 0.0
+        })
+        .await;
+        for number in cluster.members() {
+            assert_eq!(cluster.value(member, &format!("large{number}")).await.unwrap(), large(number));
+        }
+    }
+}
+
+// Guarantee (damage): A member that has lost the blocks of its tables gets their keys from the others.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn lost_blocks_are_repaired() {
+    let mut cluster = cluster_with_values(3).await;
+    cluster.start_all().await;
+    damage(&cluster, 0, "keyspaces/1/tables", |bytes| bytes.fill(0));
+    let (is_restored, store) = ("synod_repair_restored_entries_total", "synod_store_damaged_items");
+    wait_until("a repair", async || {
+        cluster.figure(0, is_restored).await > 0.0 && cluster.figure(0, store).await == 0.0
+    })
+    .await;
+    let revision = cluster.put(0, "last", "v").await;
+    assert!(cluster.value(1, "last").await.is_some());
+    assert_eq!(cluster.hash_kv(0, revision).await.hash, cluster.hash_kv(1, revision).await.hash);
+}
+
+// Guarantee (damage): A member whose damage nobody repairs sends its clients away, asks for no
+// restart, and is repaired when a member with a sound copy returns.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_waits_for_the_last_sound_copy() {
+    let mut cluster = cluster_with_values(3).await;
+    for member in [0, 1] {
+        damage_value(&cluster, member, 0);
+        cluster.restart(member).await;
+    }
+    cluster.put(0, "small", "w").await;
+    read_fails(&cluster, 0).await;
+    wait_until("the report", async || fails(&cluster, 0, "/health").await).await;
     let answer = cluster.fetch(0, "/livez").await;
-    assert!(answer.contains("200 OK"), "a restart would only hide the damage: {answer}");
-    let is_led_by_another = async || cluster.running(1).handle().position().leader.is_some_and(|id| id != 1);
-    wait_until("another leader", is_led_by_another).await;
-    assert_eq!(cluster.value(1, "large").await.unwrap().len(), 5_000);
+    assert!(answer.contains("200 OK"), "a restart would not help: {answer}");
+    cluster.put(0, "small", "x").await;
+    cluster.restart(2).await;
+    wait_until("health", async || cluster.fetch(0, "/health").await.contains("200 OK")).await;
+    assert_eq!(cluster.value(0, "large0").await.unwrap(), large(0));
 }

@@ -1,7 +1,7 @@
 //! The known bugs of members whose stores are damaged, with the worlds of their hunts.
 
 use synod_database::DamageFlaw;
-use synod_sim::{FaultKind, Plan};
+use synod_sim::{Delay, FaultKind, Plan};
 
 use super::Planted;
 use super::focus::{installing, isolated, ms, only, repeat_fault, replicated};
@@ -35,8 +35,11 @@ pub const BUGS: &[(DamageFlaw, Planted)] = &[
             sentence: "A member with damage of its own sends no repairs, so three damaged members stay damaged.",
             breaks: &[LIVENESS, EQUAL_REPLICAS, WATCHES],
             space: replicated,
-            plan: |plan| rotting(plan, true),
-            setting: |setting| setting.load.think = ms(200),
+            plan: |plan| {
+                rotting(plan, true);
+                plan.network.delay = Delay::micros(30_000, 40_000);
+            },
+            setting: |setting| (setting.load.think, setting.load.mix.compact) = (ms(200), 0),
         },
     ),
     (
