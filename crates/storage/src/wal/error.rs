@@ -18,8 +18,7 @@ pub enum LogError {
     },
     /// A segment has damage that no crash explains. No record of the log is returned.
     #[error(
-        "{file} is corrupt at offset {offset}, where record {record} is expected: {evidence}. \
-         Check the disk, then replace this member, or restore the whole cluster from a snapshot"
+        "{file} is corrupt at offset {offset}, where record {record} is expected: {evidence}. Check the disk"
     )]
     Corrupt {
         /// The name of the segment file in the log directory.
@@ -32,10 +31,7 @@ pub enum LogError {
         evidence: Evidence,
     },
     /// A segment file does not belong to this log or this place.
-    #[error(
-        "{file} is unusable at offset {offset}: {reason}. \
-         Check the disk, then replace this member, or restore the whole cluster from a snapshot"
-    )]
+    #[error("{file} is unusable at offset {offset}: {reason}. Check the disk")]
     Unusable {
         /// The name of the segment file in the log directory.
         file: String,

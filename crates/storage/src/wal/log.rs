@@ -94,6 +94,17 @@ pub struct Log {
     preparation: Arc<Progress>,
 }
 
+/// A log that [`Log::check`] has read, and that is not open yet.
+#[derive(Debug)]
+pub struct CheckedLog {
+    directory: Arc<dyn Directory>,
+    files: LogFiles,
+    next: RecordNumber,
+    /// Where the records of the last segment end.
+    end: usize,
+    reading: Arc<()>,
+}
+
 impl Log {
     /// Opens or creates the log in `path`, and returns its records.
     ///
@@ -112,15 +123,37 @@ impl Log {
     /// # Panics
     /// If the segment size is not a multiple of [`BLOCK_BYTES`], or exceeds the limits.
     pub fn open_in(directory: Arc<dyn Directory>, options: LogOptions) -> Result<(Log, Recovered), LogError> {
+        let (checked, recovered) = Log::check(directory)?;
+        Ok((Log::open_checked(checked, options)?, recovered))
+    }
+
+    /// The first half of [`Log::open_in`], which changes nothing. An owner that may still refuse
+    /// the records reads them before the second half.
+    ///
+    /// # Errors
+    /// As [`Log::open`].
+    pub fn check(directory: Arc<dyn Directory>) -> Result<(CheckedLog, Recovered), LogError> {
+        let files = LogFiles::of(&*directory)?;
+        let reading = Arc::new(());
+        let (recovered, end) = Recovered::begin(directory.clone(), &files, reading.clone())?;
+        Ok((CheckedLog { directory, files, next: recovered.next_number(), end, reading }, recovered))
+    }
+
+    /// The second half of [`Log::open_in`]: makes the records durable, tidies the directory and
+    /// begins a new segment.
+    ///
+    /// # Errors
+    /// As [`Log::open`].
+    ///
+    /// # Panics
+    /// As [`Log::open_in`].
+    pub fn open_checked(checked: CheckedLog, options: LogOptions) -> Result<Log, LogError> {
+        let CheckedLog { directory, files, next, end, reading } = checked;
         let size = options.segment_bytes;
         let usable =
             size.is_multiple_of(BLOCK_BYTES) && (SEGMENT_BYTES_MIN..=SEGMENT_BYTES_MAX).contains(&size);
         assert!(usable, "a segment of {size} bytes is not whole blocks or out of the limits");
 
-        let files = LogFiles::of(&*directory)?;
-        let reading = Arc::new(());
-        let (recovered, end) = Recovered::begin(directory.clone(), &files, reading.clone())?;
-        let next = recovered.next_number();
         let previous = match files.headers.last() {
             Some(header) => Some((*header, open_durable(&*directory, header.sequence)?)),
             None => None,
@@ -157,7 +190,7 @@ impl Log {
             }
         }
         segments.push_back(header);
-        Ok((Log::start(directory, options, pool, segments, file, reading)?, recovered))
+        Log::start(directory, options, pool, segments, file, reading)
     }
 
     /// Starts the log in a new segment, the last of `segments`.
@@ -519,7 +552,7 @@ fn create_pool(
 
 /// A random identity. The standard library's only source of randomness is the seed of its hash
 /// tables, which gives 64 bits at a time.
-fn random_log_id() -> LogId {
+pub(super) fn random_log_id() -> LogId {
     let draw = || u128::from(RandomState::new().build_hasher().finish());
     LogId(draw() << 64 | draw())
 }

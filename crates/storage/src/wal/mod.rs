@@ -69,17 +69,20 @@
 //!   log is cut there. Valid records behind the damage belong to the same unsynced batch, and are
 //!   cut with it.
 //!
-//! **What cannot be detected.** Damage of more than one bit, such as a sector that the disk has
-//! zeroed, looks exactly like a torn write if it reaches from the *last synced write* to the end of
-//! the log, so that no mark is left behind it. It is cut. Before the next write, settle or close,
-//! this is any such damage to the last write. After a settle, both the last sector of the write and
-//! the next one must be lost. No scheme with one sync for each write can do better, because the
-//! evidence that a write was acknowledged needs a later write. A log that settles when it is idle
-//! has this gap only while it is busy. Four other faults are not detected: deleted segment files at
-//! the newest or oldest end, a directory that was rolled back as a whole, two or more faults in
-//! places that protect each other (both copies of a header), and one in 2^32 errors for each
-//! checksum. The reader of the log knows from which record on it needs them, and has to check that
-//! the log does not begin after it.
+//! **What the log cannot detect.** Damage of more than one bit, such as a block that the disk has
+//! zeroed, looks exactly like a torn write if it reaches to the end of the log, so that no mark is
+//! left behind it. It is cut, with every record and mark in that block. Deleted segments at the
+//! newest or the oldest end are not detected either. So an owner should note elsewhere how far the
+//! log has reached, and check that it has the records that it needs, between [`Log::check`] and
+//! [`Log::open_checked`]. Three more faults remain: a directory that was rolled back as a whole,
+//! two or more faults in places that protect each other (both copies of a header), and one in 2^32
+//! errors for each checksum.
+//!
+//! # After damage
+//!
+//! [`Remains`] has the records that a refused log still holds, on both sides of the damage. Only
+//! the owner knows what they are worth. If it goes on, [`replace_damaged`] begins a new log with
+//! the records of its choice, and keeps the old segments as `<sequence>.damaged`.
 //!
 //! # One copy over another
 //!
@@ -132,6 +135,8 @@ mod log;
 #[cfg(feature = "disk")]
 mod recovery;
 #[cfg(feature = "disk")]
+mod remains;
+#[cfg(feature = "disk")]
 mod segment_pool;
 
 pub use format::{LogId, RecordNumber};
@@ -139,8 +144,10 @@ pub use format::{LogId, RecordNumber};
 #[cfg(feature = "disk")]
 pub use error::LogError;
 #[cfg(feature = "disk")]
-pub use log::{Log, LogOptions};
+pub use log::{CheckedLog, Log, LogOptions};
 #[cfg(feature = "disk")]
 pub use recovery::{Recovered, TornTail};
+#[cfg(feature = "disk")]
+pub use remains::{Remains, replace_damaged};
 
 pub use crate::Progress;

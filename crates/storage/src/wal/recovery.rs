@@ -188,11 +188,21 @@ pub(super) struct LogFiles {
     pub preparing: bool,
     /// The highest sequence number in any name; 0 in an empty directory.
     pub highest: u64,
+    pub extent: Option<Extent>,
 }
 
 impl LogFiles {
     /// Reads the names and the headers of all segments, and refuses those that do not fit together.
     pub fn of(directory: &dyn Directory) -> Result<LogFiles, LogError> {
+        let (mut files, segments) = LogFiles::list(directory)?;
+        for sequence in segments {
+            files.add(directory, sequence)?;
+        }
+        Ok(files)
+    }
+
+    /// Reads the names. Also returns the segments that are no leftovers, which are not added yet.
+    pub fn list(directory: &dyn Directory) -> Result<(LogFiles, Vec<u64>), LogError> {
         let names = directory.list().map_err(LogError::io("listing the log directory"))?;
         let sequences = |extension| {
             let mut found: Vec<u64> = names.iter().filter_map(|name| sequence_of(name, extension)).collect();
@@ -204,14 +214,11 @@ impl LogFiles {
         let highest = segments.last().max(spares.last()).copied().unwrap_or(0);
         let preparing = names.iter().any(|name| name == PREPARING_NAME);
         let mut files = LogFiles { spares, highest, preparing, ..LogFiles::default() };
-        let extent = Extent::read(directory).map_err(LogError::io(format!("reading {EXTENT_NAME}")))?;
-        if let Some(extent) = extent {
+        files.extent = Extent::read(directory).map_err(LogError::io(format!("reading {EXTENT_NAME}")))?;
+        if let Some(extent) = files.extent {
             files.take_leftovers(directory, &extent, &mut segments);
         }
-        for sequence in segments {
-            files.add(directory, sequence)?;
-        }
-        Ok(files)
+        Ok((files, segments))
     }
 
     /// Takes the segments that are outside the extent, as far as it can be trusted.
@@ -242,7 +249,7 @@ impl LogFiles {
         if fits { Ok(()) } else { Err(LogError::Unusable { file: segment_name(skipped), offset: 0, reason }) }
     }
 
-    fn add(&mut self, directory: &dyn Directory, sequence: u64) -> Result<(), LogError> {
+    pub fn add(&mut self, directory: &dyn Directory, sequence: u64) -> Result<(), LogError> {
         let file = segment_name(sequence);
         let start = directory
             .open_to_read(&file)
@@ -294,7 +301,7 @@ impl LogFiles {
 }
 
 /// The header of a segment that was begun, if it can be read.
-fn header_of(directory: &dyn Directory, sequence: u64) -> Option<SegmentHeader> {
+pub(super) fn header_of(directory: &dyn Directory, sequence: u64) -> Option<SegmentHeader> {
     let start = read_start(&*directory.open_to_read(&segment_name(sequence)).ok()?, DATA_OFFSET).ok()?;
     SegmentHeader::decode(&start).ok().filter(|header| header.sequence == sequence)
 }

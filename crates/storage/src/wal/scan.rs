@@ -4,6 +4,8 @@
 //! The rules, and what they cannot detect, are described in the module above. This file implements
 //! them for bytes in memory, so that the simulator and the fuzzer run the same code as the server.
 
+use std::ops::Range;
+
 use super::format::{
     DATA_OFFSET, FLIP_SEARCH_BYTES_MAX, FRAME_ALIGNMENT_BYTES, FRAME_HEADER_BYTES, FrameDamage, FrameKind,
     Framer, RecordNumber, SECTOR_BYTES, SegmentHeader, flipped_payload_bit, u64_at,
@@ -80,10 +82,62 @@ pub fn scan(
     header: &SegmentHeader,
     continues_at: Option<RecordNumber>,
 ) -> Result<Scan, Corruption> {
+    scan_from(bytes, header, (DATA_OFFSET, 0), continues_at)
+}
+
+/// The records of a segment that may be damaged.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SoundRecords {
+    /// Their numbers, and the positions of their payloads.
+    pub records: Vec<(RecordNumber, Range<usize>)>,
+    /// The first damage.
+    pub damage: Option<Corruption>,
+    /// The end of the segment, unless that is damaged.
+    pub end: Option<Scan>,
+}
+
+/// Like [`scan`], but continues at the next valid frame behind any damage.
+#[must_use]
+pub fn sound_records(
+    bytes: &[u8],
+    header: &SegmentHeader,
+    continues_at: Option<RecordNumber>,
+) -> SoundRecords {
     let framer = Framer::new(header.log_id, header.sequence);
-    let mut state =
-        Scan { next: header.first, end: DATA_OFFSET, durable_to: header.first, closed: false, torn: false };
-    let mut index = 0u32;
+    let (mut found, mut start) = (SoundRecords::default(), Some((DATA_OFFSET, 0)));
+    while let Some((offset, index)) = start.take() {
+        let scanned = scan_from(bytes, header, (offset, index), continues_at);
+        let until = scanned.as_ref().map_or_else(|damage| damage.record, |end| end.next);
+        let mut records =
+            Records { next: header.first.after(index.into()), offset, ..Records::new(header, until) };
+        while let Some((number, payload)) = records.next(bytes) {
+            let begin = payload.as_ptr().addr() - bytes.as_ptr().addr();
+            found.records.push((number, begin..begin + payload.len()));
+        }
+        match scanned {
+            Ok(end) => found.end = Some(end),
+            Err(damage) => {
+                let behind = (damage.offset as usize..bytes.len()).step_by(FRAME_ALIGNMENT_BYTES).skip(1);
+                start = behind
+                    .filter_map(|offset| Some((offset, framer.decode(bytes, offset).ok()?.index)))
+                    .find(|(_, index)| header.first.after((*index).into()) >= until);
+                found.damage.get_or_insert(damage);
+            }
+        }
+    }
+    found
+}
+
+/// Scans from the frame at the offset `end` on, which has this `index`.
+fn scan_from(
+    bytes: &[u8],
+    header: &SegmentHeader,
+    (end, mut index): (usize, u32),
+    continues_at: Option<RecordNumber>,
+) -> Result<Scan, Corruption> {
+    let (framer, next) = (Framer::new(header.log_id, header.sequence), header.first.after(index.into()));
+    let mut state = Scan { next, end, durable_to: header.first, closed: false, torn: false };
     let corrupt =
         |state: &Scan, evidence| Corruption { offset: state.end as u64, record: state.next, evidence };
     loop {
@@ -250,6 +304,26 @@ mod tests {
         let ahead = segment(&[(FrameKind::Record, 0, b"a"), (FrameKind::Mark, 1, &mark)]);
         let refused = scan(&ahead, &HEADER, None).unwrap_err();
         assert!(matches!(refused.evidence, Evidence::Mark { durable_to: RecordNumber(12), .. }));
+    }
+
+    #[test]
+    fn damage_costs_only_the_records_that_it_touches() {
+        let (record, mark) = (|index| (FrameKind::Record, index, &b"payload"[..]), 13u64.to_le_bytes());
+        let whole = segment(&[record(0), record(1), record(2), (FrameKind::Mark, 3, &mark)]);
+        let found = |frame: usize| {
+            let mut bytes = whole.clone();
+            bytes[DATA_OFFSET + frame * frame_bytes(7) + FRAME_HEADER_BYTES] ^= 1;
+            let found = sound_records(&bytes, &HEADER, None);
+            assert!(found.damage.is_some());
+            assert!(found.records.iter().all(|(_, payload)| bytes[payload.clone()] == *b"payload"));
+            (
+                Vec::from_iter(found.records.iter().map(|(number, _)| number.0)),
+                found.end.map(|end| end.next.0),
+            )
+        };
+        assert_eq!(found(0), (vec![11, 12], Some(13)));
+        assert_eq!(found(2), (vec![10, 11], Some(13)));
+        assert_eq!(found(3), (vec![10, 11, 12], None));
     }
 
     #[test]

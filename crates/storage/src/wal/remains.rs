@@ -1,0 +1,136 @@
+//! Reads what is sound of a damaged log, and replaces such a log by a new one.
+
+use super::buffer::AlignedBuffer;
+use super::directory::{Directory, read_start_into, write_blocks};
+use super::error::LogError;
+use super::extent::Extent;
+use super::format::{
+    BLOCK_BYTES, FrameKind, Framer, RECORD_BYTES_MAX, RecordNumber, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN,
+    SegmentHeader, frame_bytes,
+};
+use super::log::random_log_id;
+use super::recovery::{LogFiles, header_of};
+use super::scan::sound_records;
+use super::segment_pool::{PREPARING_NAME, segment_name, sequence_of};
+use bytes::Bytes;
+use std::io;
+
+/// The sound records of a log that may be damaged.
+#[derive(Debug, Default)]
+#[non_exhaustive]
+pub struct Remains {
+    /// The records, oldest first. Their numbers show what is missing between them.
+    pub records: Vec<(RecordNumber, Bytes)>,
+    /// The number after the last record that the log has had, unless its end is damaged.
+    pub next: Option<RecordNumber>,
+}
+
+impl Remains {
+    /// Reads a log directory, and changes nothing.
+    ///
+    /// # Errors
+    /// [`LogError::Io`] if it cannot be read, and [`LogError::Version`] for another format.
+    pub fn read(directory: &dyn Directory) -> Result<Remains, LogError> {
+        let (mut files, mut segments) = LogFiles::list(directory)?;
+        // The extent may be of a later time than the segments, and these may still be needed.
+        segments.splice(..0, files.unused.drain(..));
+        let mut headers =
+            Vec::from_iter(segments.iter().filter_map(|segment| header_of(directory, *segment)));
+        if headers.windows(2).any(|pair| pair[0].log_id != pair[1].log_id) {
+            // The records of another log must never count, and only the extent knows which it is.
+            headers.retain(|header| files.extent.is_some_and(|extent| extent.log_id == header.log_id));
+        }
+        let (mut remains, mut bytes) = (Remains::default(), Vec::new());
+        for (place, header) in headers.iter().enumerate() {
+            let file = segment_name(header.sequence);
+            directory
+                .open_to_read(&file)
+                .and_then(|opened| read_start_into(&*opened, SEGMENT_BYTES_MAX, &mut bytes))
+                .map_err(LogError::io(format!("reading {file}")))?;
+            let found = sound_records(&bytes, header, headers.get(place + 1).map(|next| next.first));
+            remains.records.retain(|(number, _)| *number < header.first);
+            let copy = |(number, payload)| (number, Bytes::copy_from_slice(&bytes[payload]));
+            remains.records.extend(found.records.into_iter().map(copy));
+            // An opening cuts a segment behind its records, when it has begun a later one.
+            let is_whole = bytes.len() as u64 == header.segment_bytes;
+            let end = found
+                .end
+                .filter(|end| is_whole || (!end.torn && bytes.len() > end.end.next_multiple_of(BLOCK_BYTES)));
+            remains.next = end.map(|end| end.next);
+        }
+        let last = headers.last().map_or(0, |header| header.sequence);
+        files.headers = headers;
+        for sequence in segments.into_iter().filter(|sequence| *sequence > last) {
+            match files.add(directory, sequence) {
+                Err(LogError::Unusable { .. }) => remains.next = None,
+                added => added?,
+            }
+        }
+        Ok(remains)
+    }
+}
+
+/// Replaces a log by one that has these records, from the number `first` on. After a crash the
+/// directory has the old records or the new ones, though it may still count as damaged. Returns the
+/// names under which the old segments are kept.
+///
+/// # Errors
+/// [`LogError::Io`], and [`LogError::TooLarge`] if the records do not fit into the largest segment.
+pub fn replace_damaged<P: AsRef<[u8]>>(
+    directory: &dyn Directory,
+    first: RecordNumber,
+    payloads: &[P],
+) -> Result<Vec<String>, LogError> {
+    let (files, _) = LogFiles::list(directory)?;
+    // The name of a segment that is missing stays free, in case it is put back.
+    let sequence = files.highest.max(files.extent.map_or(0, |extent| extent.last)) + 1;
+    let header = SegmentHeader { log_id: random_log_id(), sequence, first, segment_bytes: 0 };
+    let segment = closed_segment(header, payloads)?;
+    let replace = || -> io::Result<Vec<String>> {
+        let mut old = Vec::from_iter(directory.list()?.iter().filter_map(|name| sequence_of(name, "wal")));
+        old.sort_unstable();
+        let file = directory.create(PREPARING_NAME)?;
+        write_blocks(&*file, segment.bytes(), 0)?;
+        file.sync()?;
+        directory.rename(PREPARING_NAME, &segment_name(sequence))?;
+        directory.sync()?;
+        // From here on the new segment counts. The extent includes the old ones, or an opening
+        // would recycle them.
+        Extent { log_id: header.log_id, first: 0, last: sequence }.write(directory)?;
+        directory.sync()?;
+        let kept = Vec::from_iter(old.iter().map(|sequence| format!("{sequence:016x}.damaged")));
+        for (sequence, name) in old.iter().zip(&kept) {
+            directory.rename(&segment_name(*sequence), name)?;
+        }
+        directory.sync()?;
+        Ok(kept)
+    };
+    replace().map_err(LogError::io("replacing the damaged log"))
+}
+
+/// A segment that is just large enough for these records.
+fn closed_segment<P: AsRef<[u8]>>(
+    mut header: SegmentHeader,
+    payloads: &[P],
+) -> Result<AlignedBuffer, LogError> {
+    let next = header.first.after(payloads.len() as u64).0.to_le_bytes();
+    let records = payloads.iter().map(|payload| (FrameKind::Record, payload.as_ref()));
+    let (framer, mut bytes) = (Framer::new(header.log_id, header.sequence), header.encode());
+    for (index, (kind, payload)) in (0..).zip(records.chain([(FrameKind::Closed, &next[..])])) {
+        let end = bytes.len() + frame_bytes(payload.len());
+        for (bytes, bytes_max) in [(payload.len(), RECORD_BYTES_MAX), (end, SEGMENT_BYTES_MAX)] {
+            if bytes > bytes_max {
+                return Err(LogError::TooLarge { bytes, bytes_max });
+            }
+        }
+        bytes.extend(framer.header(bytes.len(), kind, index, payload));
+        bytes.extend(payload);
+        bytes.resize(end, 0);
+    }
+    let mut segment = AlignedBuffer::zeroed(bytes.len().next_multiple_of(BLOCK_BYTES).max(SEGMENT_BYTES_MIN));
+    header.segment_bytes = segment.bytes().len() as u64;
+    for part in [bytes, header.encode()] {
+        segment.bytes_mut()[..part.len()].copy_from_slice(&part);
+    }
+    Ok(segment)
+}
