@@ -37,7 +37,7 @@ use bytes::Bytes;
 #[doc(hidden)]
 pub use self::fjall::Job;
 #[cfg(feature = "disk")]
-pub use self::fjall::{EngineTrouble, FjallKv, FjallOptions, FjallViews, lower_priority};
+pub use self::fjall::{CheckedStore, EngineTrouble, FjallKv, FjallOptions, FjallViews, lower_priority};
 pub use self::heads::Head;
 pub(crate) use self::heads::HeadReader;
 #[doc(hidden)]

@@ -43,6 +43,8 @@ mod version_cache;
 mod versions;
 mod view;
 
+#[doc(hidden)]
+pub use self::record::meta_key;
 pub use self::{
     census::Census,
     changes::KeyChange,

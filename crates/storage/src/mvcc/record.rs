@@ -440,7 +440,7 @@ fn sortable(id: LeaseId) -> [u8; 8] {
 }
 
 /// The `Meta` key of the owner's entry `name`.
-pub(super) fn meta_key(name: &[u8]) -> Bytes {
+pub fn meta_key(name: &[u8]) -> Bytes {
     [&[1], name].concat().into()
 }
 

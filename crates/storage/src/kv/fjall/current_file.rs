@@ -8,7 +8,7 @@ use std::{
 
 use super::{
     KvError,
-    errors::{damage, failed},
+    errors::{failed, failure},
 };
 
 /// The file's name.
@@ -19,6 +19,8 @@ pub const GENERATION_PREFIX: &str = "generation-";
 const FORMAT_WHOLE: &str = "format 3";
 /// The format with value files. Older programs refuse it, and their error quotes this text.
 const FORMAT_SEPARATED: &str = "format 4, for Synod 0.1.3 or later";
+/// An error quotes this much of a damaged file.
+const FOUND_CHARS_MAX: usize = 80;
 
 /// The content of `CURRENT`.
 pub enum Current {
@@ -26,27 +28,42 @@ pub enum Current {
     Missing,
     /// The first generation was being created.
     Creating,
+    /// It has this text, which no version writes.
+    Damaged(String),
     /// The live generation.
     Generation { number: u64, separates_values: bool },
 }
 
 pub fn read_current(directory: &Path) -> Result<Current, KvError> {
     let path = directory.join(CURRENT);
-    let text = match fs::read_to_string(&path) {
+    let text = match fs::read(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Current::Missing),
         result => result.map_err(failed("reading", &path))?,
     };
+    let text = String::from_utf8_lossy(&text);
     if text == "creating\n" {
         return Ok(Current::Creating);
     }
-    let parse = || {
-        let (number, format) = text.strip_prefix("generation ")?.strip_suffix('\n')?.split_once(' ')?;
-        let separates_values =
-            [FORMAT_WHOLE, FORMAT_SEPARATED].iter().position(|known| *known == format)? == 1;
-        Some(Current::Generation { number: number.parse().ok()?, separates_values })
+    let fields = text.strip_prefix("generation ").and_then(|rest| rest.strip_suffix('\n')?.split_once(' '));
+    Ok(match fields.and_then(|(number, format)| Some((number.parse().ok()?, format))) {
+        Some((number, FORMAT_WHOLE)) => Current::Generation { number, separates_values: false },
+        Some((number, FORMAT_SEPARATED)) => Current::Generation { number, separates_values: true },
+        Some((_, format)) if is_later(format) => {
+            let cause = format!("expected format 3 or 4, found {format:?}; use the version that wrote it");
+            return Err(failure(format!("reading {}", path.display()), cause));
+        }
+        _ => Current::Damaged(text.chars().take(FOUND_CHARS_MAX).collect()),
+    })
+}
+
+/// Whether a text names the format of a later version, and is no known one with a flipped bit.
+fn is_later(format: &str) -> bool {
+    let is_flipped = |known: &&str| {
+        let bits = known.bytes().zip(format.bytes()).map(|(one, other)| (one ^ other).count_ones());
+        known.len() == format.len() && bits.sum::<u32>() == 1
     };
-    let expected = format!("expected `generation`, a number and `{FORMAT_WHOLE}` or `{FORMAT_SEPARATED}`");
-    parse().ok_or_else(|| damage(&path, format!("{expected}, found {text:?}")))
+    let number = format.strip_prefix("format ").and_then(|rest| rest.split(',').next()?.parse::<u32>().ok());
+    number.is_some_and(|number| number > 4) && ![FORMAT_WHOLE, FORMAT_SEPARATED].iter().any(is_flipped)
 }
 
 /// Names the live generation and its format, atomically and durably.
@@ -67,11 +84,15 @@ fn write_current(directory: &Path, text: &str) -> Result<(), KvError> {
 
 /// Replaces the content of a file, atomically and durably.
 pub fn replace_file(path: &Path, content: &[u8]) -> io::Result<()> {
-    let fresh = path.with_extension("new");
-    let mut file = File::create(&fresh)?;
+    replace_file_through(&path.with_extension("new"), path, content)
+}
+
+/// The same with this temporary file.
+pub fn replace_file_through(fresh: &Path, path: &Path, content: &[u8]) -> io::Result<()> {
+    let mut file = File::create(fresh)?;
     file.write_all(content)?;
     file.sync_all()?;
-    fs::rename(&fresh, path)?;
+    fs::rename(fresh, path)?;
     path.parent().map_or(Ok(()), |directory| File::open(directory)?.sync_all())
 }
 
@@ -85,6 +106,9 @@ pub fn generation_path(directory: &Path, number: u64) -> PathBuf {
 
 pub fn generations(directory: &Path) -> Result<Vec<u64>, KvError> {
     let mut numbers = Vec::new();
+    if !directory.try_exists().map_err(failed("listing", directory))? {
+        return Ok(numbers);
+    }
     for entry in fs::read_dir(directory).map_err(failed("listing", directory))? {
         let name = entry.map_err(failed("listing", directory))?.file_name();
         let number: Option<u64> =

@@ -44,6 +44,7 @@ use super::{
     levels::Levels,
     memtable::Memtable,
     panics::catch_panic,
+    spare_manifest,
     tree_format::{CONTENT, KEYSPACES, TREE_POINTER, encode_pointer},
     value_set::ValueSet,
 };
@@ -60,9 +61,9 @@ const RESERVE_BYTES: u64 = 256 << 20;
 /// The number of table files that are kept open.
 const OPEN_FILES_MAX: usize = 64;
 /// The key of the size of the live data. It is behind all spaces, so scans do not reach it.
-const LIVE_BYTES_KEY: [u8; 1] = [Space::COUNT as u8];
+pub const LIVE_BYTES_KEY: [u8; 1] = [Space::COUNT as u8];
 /// The key of the ledger of value files (`value_set.rs`).
-const LEDGER_KEY: [u8; 1] = [Space::COUNT as u8 + 1];
+pub const LEDGER_KEY: [u8; 1] = [Space::COUNT as u8 + 1];
 /// Stands for a missing size of the live data.
 const UNKNOWN: u64 = u64::MAX;
 
@@ -121,6 +122,7 @@ impl Generation {
         // fjall does not sync the names of new keyspaces, and a missing one is refused as damage.
         sync_directory(&path.join(KEYSPACES))?;
         control.begin(open.1.path());
+        spare_manifest::renew(open.1.path());
         // An error here means damage, which the readers of other entries will report.
         let live_bytes = match open.1.tree.table_count() {
             0 => Some(0),
@@ -350,6 +352,7 @@ impl Generation {
     ) -> Result<(), KvError> {
         let failed = |error| tree_error(format!("{doing} of {}", self.path.display()), error);
         self.remove_leftovers().map_err(|error| failed(error.into()))?;
+        let before = self.version();
         let result = {
             let _shared = self.writing.read().unwrap_or_else(PoisonError::into_inner);
             write(self.tree())
@@ -358,6 +361,8 @@ impl Generation {
             self.has_leftovers.store(true, Ordering::Relaxed);
             // If this fails, too, it is tried again before the next attempt.
             let _ = self.remove_leftovers();
+        } else if self.version() != before {
+            spare_manifest::renew(&self.tree().tree_config().path);
         }
         result.map_err(|error| self.note_damage(failed(error)))
     }

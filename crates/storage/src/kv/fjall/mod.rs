@@ -62,7 +62,7 @@
 //! # Damage
 //! Tables and versions have checksums. Damaged data is refused when it is opened or read, and never
 //! replaced by other data. fjall does not ensure that by itself, so its files are checked before it
-//! opens them (`recovery_check.rs`).
+//! opens them (`recovery_check.rs`). [`CheckedStore`] rebuilds those that follow from the others.
 //!
 //! # Memory
 //! Two memtables, or up to [`MEMTABLES_MAX`] of the usual size if the disk is slow (then the writer
@@ -89,13 +89,16 @@ mod generation;
 mod jobs;
 mod levels;
 mod liveness;
+mod open;
 mod panics;
 mod priority;
 mod recovery_check;
+mod remains;
 mod retries;
 mod scan_cache;
 mod separation;
 mod snapshot;
+mod spare_manifest;
 mod tables;
 mod tree_format;
 mod value_compression;
@@ -105,7 +108,6 @@ mod value_set;
 
 use std::{
     collections::BTreeSet,
-    fs,
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -113,21 +115,18 @@ use std::{
 use bytes::Bytes;
 
 use self::{
-    current_file::{
-        CURRENT, Current, GENERATION_PREFIX, generation_path, generations, point_to_none, read_current,
-        remove_generations, sync_directory,
-    },
+    current_file::{generation_path, sync_directory},
     engine_state::EngineState,
-    errors::{damage, failed, failure},
+    errors::failure,
     format::Format,
     generation::Generation,
     jobs::BackgroundThreads,
-    recovery_check::check_and_repair,
     snapshot::{FjallSnapshot, Lookup},
     tables::Tables,
 };
 pub use self::{
     engine_state::{EngineTrouble, Job},
+    open::CheckedStore,
     priority::lower_priority,
 };
 use super::{
@@ -138,7 +137,6 @@ use super::{
 /// The memtable may grow to this multiple of [`FjallOptions::layer_bytes`] while the one before it
 /// is flushed. Then the writer waits.
 const MEMTABLES_MAX: u64 = 6;
-const FIRST_GENERATION: u64 = 1;
 
 /// The options of the engine.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -281,50 +279,6 @@ impl FjallKv {
     #[doc(hidden)]
     pub fn step(&self, job: Job) {
         self.state.step(job);
-    }
-
-    fn open_with(directory: &Path, options: FjallOptions, manual: bool) -> Result<Self, KvError> {
-        fs::create_dir_all(directory).map_err(failed("creating", directory))?;
-        let current = read_current(directory)?;
-        let (newest, separates_values) = match current {
-            Current::Generation { number, separates_values } => (number, separates_values),
-            Current::Creating | Current::Missing => (FIRST_GENERATION, false),
-        };
-        let format = Arc::new(Format::new(directory, newest, separates_values));
-        let live = match current {
-            Current::Generation { number, .. } => {
-                let path = generation_path(directory, number);
-                // Checked before anything is removed: the other generations may be all there is.
-                if !path.is_dir() {
-                    return Err(damage(&path, format!("{CURRENT} names it, and it does not exist")));
-                }
-                check_and_repair(&path)?;
-                let live = Generation::open(path, &options, &format)?;
-                // This comes first, or an error below would remove its files.
-                live.retire(false);
-                // A `CURRENT` whose sync has failed could still go back to another generation.
-                sync_directory(directory)?;
-                remove_generations(directory, Some(number))?;
-                live
-            }
-            Current::Creating => {
-                remove_generations(directory, None)?;
-                create_first(directory, &options, &format)?
-            }
-            Current::Missing => {
-                if let Some(number) = generations(directory)?.first() {
-                    let found = format!("it is missing although there is {GENERATION_PREFIX}{number}");
-                    return Err(damage(
-                        &directory.join(CURRENT),
-                        format!("{found}; restore it, or remove the directory"),
-                    ));
-                }
-                create_first(directory, &options, &format)?
-            }
-        };
-        let state = Arc::new(EngineState::new(FjallSnapshot::of(&live)));
-        let background = BackgroundThreads::start(&state, &live, options.layer_bytes, manual)?;
-        Ok(Self { directory: directory.to_owned(), options, background, state, format, newest, manual })
     }
 
     /// Takes snapshots on other threads.
@@ -478,18 +432,6 @@ impl Reader for FjallStaging {
     }
 }
 
-fn create_first(
-    directory: &Path,
-    options: &FjallOptions,
-    format: &Arc<Format>,
-) -> Result<Arc<Generation>, KvError> {
-    point_to_none(directory)?;
-    let generation = Generation::open(generation_path(directory, FIRST_GENERATION), options, format)?;
-    sync_directory(directory)?;
-    make_live(FIRST_GENERATION, &generation)?;
-    Ok(generation)
-}
-
 /// Makes `CURRENT` name a generation. After a failure it may name that one or the one before, so
 /// both keep their files. The next opening removes the other.
 fn make_live(number: u64, generation: &Generation) -> Result<(), KvError> {
@@ -499,7 +441,12 @@ fn make_live(number: u64, generation: &Generation) -> Result<(), KvError> {
 
 #[cfg(test)]
 mod tests {
-    use super::{current_file::point_to, *};
+    use std::fs;
+
+    use super::{
+        current_file::{CURRENT, generations, point_to, point_to_none},
+        *,
+    };
 
     fn open(directory: &Path) -> Result<FjallKv, KvError> {
         FjallKv::open(directory, FjallOptions::default())
@@ -753,7 +700,7 @@ mod tests {
         fs::write(&pointer, "generation x\n").unwrap();
         refused("CURRENT is damaged");
         fs::write(&pointer, "generation 1\n").unwrap();
-        refused("and `format 3`");
+        refused("CURRENT is damaged");
         fs::write(&pointer, "generation 5 format 3\n").unwrap();
         refused("CURRENT names it, and it does not exist");
         assert_eq!(generations(directory.path()).unwrap(), [1], "nothing is removed then");

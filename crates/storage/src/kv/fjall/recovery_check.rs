@@ -15,9 +15,10 @@
 //! A generation is complete before `CURRENT` names it, so no crash explains a missing file.
 //!
 //! # Repairs
-//! Nothing is changed unless all checks pass. Then a missing journal is created, and files that NFS
-//! or FUSE kept of removed tables are removed. Other foreign names are left alone: they are ignored
-//! where fjall ignores them, and refused elsewhere.
+//! The checks change nothing. Afterwards a missing journal is created, and files that NFS or FUSE
+//! kept of removed tables are removed. Other foreign names are left alone: they are ignored where
+//! fjall ignores them, and refused elsewhere. Files whose content follows from the others can be
+//! rebuilt ([`Mend`]).
 //!
 //! # Left out
 //! The blocks of large tables: reading them all would delay each start, and each is checked when it
@@ -33,14 +34,16 @@ use std::{
     time::Duration,
 };
 
+use bytes::Bytes;
 use lsm_tree::{Cache, Checksum, KeyRange, SeqNo, Table, table::filter::standard_bloom};
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::{
     KvError,
-    current_file::sync_directory,
+    current_file::{replace_file_through, sync_directory},
     errors::{damage, damaged, failed, foreign, missing, table_error, unreadable},
     panics::catch_panic,
+    spare_manifest,
     tree_format::{
         CONTENT, KEYSPACES, ListedTable, TRAILER_BYTES, TREE_POINTER, Trailer, decode_manifest,
         encode_pointer,
@@ -60,24 +63,118 @@ const REMOVED_FILE_PREFIXES: [&str; 2] = [".nfs", ".fuse_hidden"];
 const LOCK_RETRIES_MAX: u32 = 2;
 const LOCK_PAUSE: Duration = Duration::from_millis(100);
 
-/// Refuses a generation that fjall cannot open safely, and makes the repairs that lose nothing.
-pub fn check_and_repair(generation: &Path) -> Result<(), KvError> {
-    // The files of a running engine change, which would look like damage.
-    let _lock = Lock::acquire(&generation.join("lock"))?;
-    check_format(&generation.join("version"))?;
-    let has_journal = check_journals(generation)?;
+/// A generation that fjall can open safely, after [`CheckedGeneration::repair`].
+pub struct CheckedGeneration {
+    path: PathBuf,
+    /// The damaged files that can be rebuilt, each with its error.
+    pub mends: Vec<(Mend, KvError)>,
+    has_journal: bool,
+    leftovers: Vec<PathBuf>,
+    content: Tree,
+    /// The files of a running engine change, which would look like damage.
+    _lock: Option<Lock>,
+}
+
+/// How a damaged file is rebuilt.
+pub enum Mend {
+    /// It gets this content.
+    File(PathBuf, Vec<u8>),
+    /// The catalog is the same in all generations, so it is taken from a new one.
+    Catalog,
+}
+
+impl CheckedGeneration {
+    /// Checks a generation, and changes nothing.
+    pub fn of(generation: &Path) -> Result<Self, KvError> {
+        let mut mends = Vec::new();
+        let (lock, version) = (generation.join("lock"), generation.join("version"));
+        let _lock = or_mend(Lock::acquire(&lock), Mend::File(lock, Vec::new()), &mut mends)?;
+        or_mend(check_format(&version), Mend::File(version, FORMAT_MARKER.to_vec()), &mut mends)?;
+        let has_journal = check_journals(generation)?;
+        let keyspaces = generation.join(KEYSPACES);
+        let catalog = Tree::check(keyspaces.join("0"), read_manifest)
+            .and_then(|catalog| Ok((content_keyspace(&keyspaces, &catalog)?, catalog.leftovers)));
+        let usual = (keyspaces.join("1"), Vec::new());
+        let (directory, mut leftovers) = match catalog {
+            // A new catalog names only the usual keyspace, and fjall would delete any other.
+            Err(error) if keyspace_numbers(&keyspaces)?.filter(|id| *id > 0).ne([1]) => return Err(error),
+            catalog => or_mend(catalog, Mend::Catalog, &mut mends)?.unwrap_or(usual),
+        };
+        let content = Tree::check(directory, |tree| {
+            read_manifest(tree).or_else(|error| {
+                let (path, bytes, tables) = spare_manifest::mend(tree).ok_or_else(|| error.clone())?;
+                or_mend::<()>(Err(error), Mend::File(path, bytes), &mut mends).map(|_| tables)
+            })
+        })?;
+        leftovers.extend(content.leftovers.iter().cloned());
+        Ok(Self { path: generation.to_owned(), mends, has_journal, leftovers, content, _lock })
+    }
+
+    /// The value of a key in the tree of the content.
+    pub fn get(&self, key: &[u8]) -> Result<Option<Bytes>, KvError> {
+        self.content.get(key)
+    }
+
+    /// Makes the repairs. `new_catalog` creates a catalog, and returns its directory.
+    pub fn repair(self, new_catalog: impl Fn() -> Result<PathBuf, KvError>) -> Result<(), KvError> {
+        for (mend, _) in &self.mends {
+            match mend {
+                Mend::File(path, content) => {
+                    // The usual name of a temporary file would look like a manifest.
+                    let fresh = self.path.join("mended.new");
+                    replace_file_through(&fresh, path, content).map_err(failed("rebuilding", path))?;
+                }
+                Mend::Catalog => {
+                    let (new, catalog) = (new_catalog()?, self.path.join(KEYSPACES).join("0"));
+                    if catalog.exists() {
+                        let aside = new.with_extension("damaged");
+                        fs::rename(&catalog, aside).map_err(failed("moving", &catalog))?;
+                    }
+                    fs::rename(new, &catalog).map_err(failed("rebuilding", &catalog))?;
+                    sync_directory(&self.path.join(KEYSPACES))?;
+                }
+            }
+        }
+        for leftover in &self.leftovers {
+            fs::remove_file(leftover).map_err(failed("removing", leftover))?;
+        }
+        if !self.has_journal {
+            let journal = self.path.join("0.jnl");
+            File::create_new(&journal).map_err(failed("creating", &journal))?;
+            sync_directory(&self.path)?;
+        }
+        Ok(())
+    }
+}
+
+/// Whether a generation has any table of content, sound or not.
+pub fn has_content(generation: &Path) -> bool {
     let keyspaces = generation.join(KEYSPACES);
-    let catalog = Tree::check(keyspaces.join("0"))?;
-    let content = Tree::check(content_keyspace(&keyspaces, &catalog)?)?;
-    for leftover in catalog.leftovers.iter().chain(&content.leftovers) {
-        fs::remove_file(leftover).map_err(failed("removing", leftover))?;
+    let has_tables =
+        |id| list(&keyspaces.join(format!("{id}/tables"))).is_ok_and(|tables| !tables.is_empty());
+    keyspace_numbers(&keyspaces).is_ok_and(|ids| ids.filter(|id| *id > 0).any(has_tables))
+}
+
+/// The result of a check. If that has found damage, the `mend` is noted instead.
+fn or_mend<T>(
+    checked: Result<T, KvError>,
+    mend: Mend,
+    mends: &mut Vec<(Mend, KvError)>,
+) -> Result<Option<T>, KvError> {
+    match checked {
+        Err(error @ KvError::Damaged { .. }) => {
+            mends.push((mend, error));
+            Ok(None)
+        }
+        checked => checked.map(Some),
     }
-    if !has_journal {
-        let journal = generation.join("0.jnl");
-        File::create_new(&journal).map_err(failed("creating", &journal))?;
-        sync_directory(generation)?;
-    }
-    Ok(())
+}
+
+fn keyspace_numbers(keyspaces: &Path) -> Result<impl Iterator<Item = u64>, KvError> {
+    Ok(list(keyspaces)?
+        .into_iter()
+        .filter(|entry| !entry.kind.is_file())
+        .filter_map(|entry| number(&entry.name)))
 }
 
 struct Lock(File);
@@ -167,12 +264,17 @@ fn content_keyspace(keyspaces: &Path, catalog: &Tree) -> Result<PathBuf, KvError
 struct Tree {
     directory: PathBuf,
     tables: Vec<ListedTable>,
+    /// The keys of each table.
+    keys: Vec<KeyRange>,
     /// Removed tables that the file system has kept under another name.
     leftovers: Vec<PathBuf>,
 }
 
 impl Tree {
-    fn check(directory: PathBuf) -> Result<Self, KvError> {
+    fn check(
+        directory: PathBuf,
+        list_tables: impl FnOnce(&Path) -> Result<Vec<ListedTable>, KvError>,
+    ) -> Result<Self, KvError> {
         for Entry { name, path, kind } in list(&directory)? {
             // lsm-tree deletes all files that begin like a manifest, and those in `blobs`.
             let is_foreign = |rest| number(rest).is_none() || kind.is_dir();
@@ -180,16 +282,17 @@ impl Tree {
                 return Err(foreign(&path));
             }
         }
-        let tables = read_manifest(&directory)?;
+        let tables = list_tables(&directory)?;
         let leftovers = check_table_names(&directory.join("tables"))?;
-        let tree = Self { directory, tables, leftovers };
-        tree.check_tables()?;
+        let mut tree = Self { directory, tables, keys: Vec::new(), leftovers };
+        tree.keys = tree.check_tables()?;
         Ok(tree)
     }
 
     /// Checks each table, and their order: a read of one key takes the value of the first table, a
     /// scan or a merge the one with the highest sequence number, and both must be the same.
-    fn check_tables(&self) -> Result<(), KvError> {
+    fn check_tables(&self) -> Result<Vec<KeyRange>, KvError> {
+        let mut ranges = Vec::new();
         let mut first_level: Vec<(u64, KeyRange, SeqNo)> = Vec::new();
         for listed in &self.tables {
             let table = self.open_table(listed)?;
@@ -209,8 +312,9 @@ impl Tree {
             if listed.level == 0 {
                 first_level.push((listed.id, keys.clone(), sequence));
             }
+            ranges.push(keys.clone());
         }
-        Ok(())
+        Ok(ranges)
     }
 
     /// Opens a table as fjall will, but outside its locks and with the file's name in errors.
@@ -235,14 +339,18 @@ impl Tree {
     /// Whether this tree, the catalog, says that keyspace `id` has the content.
     fn names_content(&self, id: u64) -> Result<bool, KvError> {
         let key = [b"n".as_slice(), &id.to_be_bytes()].concat();
-        for listed in &self.tables {
-            let found =
-                self.open_table(listed)?.get(&key, SeqNo::MAX, standard_bloom::Builder::get_hash(&key));
-            if let Some(found) = found.map_err(table_error(&self.table_path(listed.id)))? {
-                return Ok(*found.value == *CONTENT.as_bytes());
+        Ok(self.get(&key)?.is_some_and(|name| name == CONTENT.as_bytes()))
+    }
+
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, KvError> {
+        for (listed, _) in self.tables.iter().zip(&self.keys).filter(|(_, keys)| keys.contains_key(key)) {
+            let (table, path) = (self.open_table(listed)?, self.table_path(listed.id));
+            let get = || table.get(key, SeqNo::MAX, standard_bloom::Builder::get_hash(key));
+            if let Some(found) = catch_panic(&path, get)?.map_err(table_error(&path))? {
+                return Ok((!found.key.is_tombstone()).then(|| Bytes::copy_from_slice(&found.value)));
             }
         }
-        Ok(false)
+        Ok(None)
     }
 
     fn table_path(&self, id: u64) -> PathBuf {

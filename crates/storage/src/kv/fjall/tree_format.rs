@@ -19,6 +19,8 @@ pub const KEYSPACES: &str = "keyspaces";
 pub const TREE_POINTER: &str = "current";
 /// The length of an archive's trailer.
 pub const TRAILER_BYTES: usize = 38;
+/// The length of a table's id, kind of checksum, checksum and sequence offset in a manifest.
+const LISTED_TABLE_BYTES: usize = 8 + 1 + 16 + 8;
 /// The only kind of checksum.
 const XXH3: u8 = 0;
 
@@ -71,6 +73,29 @@ pub fn decode_manifest(manifest: &[u8]) -> Option<Vec<ListedTable>> {
         }
     }
     Some(tables)
+}
+
+/// A manifest that no longer lists this table. `None` if it has not listed it.
+pub fn without_table(manifest: &[u8], id: u64) -> Option<Vec<u8>> {
+    let mut list = section(manifest, b"tables")?;
+    let (start, levels) = (manifest.len() - list.len(), list.try_get_u8().ok()?);
+    let mut shorter = vec![levels];
+    for _level in 0..levels {
+        let runs_at = shorter.len();
+        shorter.push(0);
+        for _run in 0..list.try_get_u8().ok()? {
+            let bytes = list.try_get_u32_le().ok()? as usize * LISTED_TABLE_BYTES;
+            let run = list.split_off(..bytes)?.chunks(LISTED_TABLE_BYTES);
+            let kept = Vec::from_iter(run.filter(|table| !table.starts_with(&id.to_le_bytes())));
+            if !kept.is_empty() {
+                shorter[runs_at] += 1;
+                shorter.extend((kept.len() as u32).to_le_bytes().into_iter().chain(kept.concat()));
+            }
+        }
+    }
+    // The other sections keep their offsets, and nothing reads the gap before them.
+    let is_shorter = start + shorter.len() < manifest.len() - list.len();
+    is_shorter.then(|| [&manifest[..start], &shorter, &manifest[start + shorter.len()..]].concat())
 }
 
 /// The archive from the beginning of a section on.

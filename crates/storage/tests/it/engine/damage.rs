@@ -10,7 +10,9 @@ use std::{
 };
 
 use bytes::Bytes;
-use synod_storage::kv::{Batch, Direction, Entry, FjallKv, FjallOptions, Kv, KvError, Reader, Space, Span};
+use synod_storage::kv::{
+    Batch, CheckedStore, Direction, Entry, FjallKv, FjallOptions, Kv, KvError, Reader, Space, Span,
+};
 use tempfile::TempDir;
 
 use crate::common::quick_directory;
@@ -20,6 +22,7 @@ const FLUSHES: u8 = 4;
 const JOURNAL: &str = "generation-1/0.jnl";
 const CATALOG: &str = "generation-1/keyspaces/0";
 const CONTENT: &str = "generation-1/keyspaces/1";
+const SPARE: &str = "generation-1/keyspaces/1/spare";
 
 /// Files with their content, and directories, by their relative paths.
 type Files = BTreeMap<PathBuf, Option<Vec<u8>>>;
@@ -169,7 +172,7 @@ impl Store {
 fn each_flipped_bit_of_a_pointer_or_a_manifest_is_refused() {
     let store = Store::new(8);
     let mut bits = 0;
-    for (name, length) in store.lengths(false) {
+    for (name, length) in store.lengths(false).filter(|(name, _)| *name != Path::new(SPARE)) {
         for bit in 0..8 * length {
             assert!(store.is_flip_refused(name, bit), "bit {bit} of {} was accepted", name.display());
             bits += 1;
@@ -225,7 +228,7 @@ fn each_missing_file_or_directory_is_refused_except_the_journal() {
         }
         store.restore();
     }
-    assert_eq!(accepted, [JOURNAL, "generation-4"]);
+    assert_eq!(accepted, [JOURNAL, SPARE, "generation-4"]);
 }
 
 // Guarantee (recovery): A missing journal file never brings back old values.
@@ -340,7 +343,10 @@ fn any_part_of_a_generation_that_was_being_created_is_discarded() {
                 remove(&unfinished);
             }
             fs::create_dir(&unfinished).unwrap();
-            for (name, content) in parts.iter().take(count) {
+            // The first generation gets no content before `CURRENT` names it.
+            let is_content = |name: &Path| name.parent().is_some_and(|tables| tables.ends_with("1/tables"));
+            for (name, content) in parts.iter().take(count).filter(|(name, _)| !is_first || !is_content(name))
+            {
                 match content {
                     Some(content) => fs::write(unfinished.join(name), &content[..content.len() / 2]).unwrap(),
                     None => fs::create_dir(unfinished.join(name)).unwrap(),
@@ -353,4 +359,74 @@ fn any_part_of_a_generation_that_was_being_created_is_discarded() {
             store.restore();
         }
     }
+}
+
+/// Opens the store with repairs, after a check that has changed nothing.
+fn mended(store: &Store, case: &str) -> FjallKv {
+    let before = files(store.root());
+    let checked = CheckedStore::of(store.root()).unwrap_or_else(|error| panic!("{case}: {error}"));
+    assert!(files(store.root()) == before, "{case}: the check has changed files");
+    checked.open(FjallOptions::default()).unwrap_or_else(|error| panic!("{case}: {error}"))
+}
+
+// Guarantee (recovery): Every file of the store that holds no content is rebuilt from the others.
+#[test]
+fn each_file_without_content_is_rebuilt() {
+    let store = Store::new(8);
+    let catalog_tables = store.lengths(true).filter(|(name, _)| name.starts_with(CATALOG));
+    for (name, length) in store.lengths(false).chain(catalog_tables) {
+        for harm in ["flipped", "zeroed", "cut", "deleted"] {
+            let (path, case) = (store.path(name), format!("{} {harm}", name.display()));
+            match harm {
+                "flipped" if length > 0 => flip(&path, 4 * length),
+                "zeroed" => fs::write(path, vec![0; length]).unwrap(),
+                "cut" => fs::write(path, &store.intact[name].as_ref().unwrap()[..length / 2]).unwrap(),
+                _ => remove(&path),
+            }
+            store.assert_works(mended(&store, &case), &case);
+            store.restore();
+        }
+    }
+}
+
+// Guarantee (recovery): No text in `CURRENT` makes the store delete its content.
+#[test]
+fn a_wrong_current_deletes_nothing() {
+    let store = Store::new(8);
+    for text in ["creating\n", "generation 2 format 3\n", "generation 1 format 7\n"] {
+        fs::write(store.path("CURRENT"), text).unwrap();
+        assert!(store.refusal(Path::new("CURRENT"), text).is_some());
+        store.assert_works(mended(&store, text), text);
+        store.restore();
+    }
+    fs::write(store.path("CURRENT"), "generation 1 format 5, for Synod 0.2.0 or later\n").unwrap();
+    assert!(matches!(CheckedStore::of(store.root()), Err(KvError::Failed { .. })), "it is no damage");
+}
+
+#[test]
+fn an_older_spare_manifest_is_not_used() {
+    let store = Store::new(8);
+    for is_pointer in [true, false] {
+        store.overwrite(&mut open(store.root()).unwrap(), FLUSHES + 1);
+        let pointer = store.path(CONTENT).join("current");
+        let manifest = store.path(CONTENT).join(format!("v{}", fs::read(&pointer).unwrap()[0]));
+        fs::write(store.path(SPARE), store.intact[Path::new(SPARE)].as_ref().unwrap()).unwrap();
+        fs::write(if is_pointer { pointer } else { manifest }, "").unwrap();
+        assert!(matches!(CheckedStore::of(store.root()), Err(KvError::Damaged { .. })));
+        store.restore();
+    }
+}
+
+#[test]
+fn the_remains_of_a_store_lack_only_its_damaged_tables() {
+    let (store, scratch) = (Store::new(8), quick_directory());
+    let (newest, _) = store.lengths(true).last().unwrap();
+    remove(&store.path(newest));
+    let before = files(store.root());
+    let (kv, left_out) = FjallKv::open_remains(store.root(), scratch.path()).unwrap();
+    store.assert_values(&kv, FLUSHES - 1, "without the newest table");
+    assert!(
+        matches!(&left_out[..], [KvError::Damaged { what, .. }] if Path::new(what) == store.path(newest))
+    );
+    assert!(files(store.root()) == before);
 }

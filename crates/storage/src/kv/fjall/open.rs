@@ -1,0 +1,197 @@
+//! Opens an engine in two steps: all checks first, and then all changes.
+//!
+//! `CURRENT` has no checksum, and may have been put back from another time. So the tree has the
+//! last word on the format, and no generation with content is discarded as an unfinished first one.
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+use bytes::Bytes;
+
+use super::{
+    FjallKv, FjallOptions, KvError, Space,
+    current_file::{
+        CURRENT, Current, GENERATION_PREFIX, generation_path, generations, point_to, point_to_none,
+        read_current, remove_generations, sync_directory,
+    },
+    engine_state::EngineState,
+    errors::{damage, failed},
+    format::Format,
+    generation::{Generation, LEDGER_KEY, LIVE_BYTES_KEY, prefixed},
+    jobs::BackgroundThreads,
+    make_live,
+    recovery_check::{CheckedGeneration, has_content},
+    snapshot::FjallSnapshot,
+    tree_format::KEYSPACES,
+};
+
+const FIRST_GENERATION: u64 = 1;
+
+/// The directory of an engine that has passed its checks, and is not changed yet.
+///
+/// Unlike [`FjallKv::open`], this accepts damage to files whose content follows from the others.
+/// That needs an owner which keeps other processes out by a lock of its own, and which checks with
+/// [`CheckedStore::get`] that the content is as new as it must be.
+pub struct CheckedStore {
+    directory: PathBuf,
+    /// `None` in a new directory.
+    live: Option<Live>,
+}
+
+struct Live {
+    number: u64,
+    separates_values: bool,
+    generation: CheckedGeneration,
+    /// What is wrong with `CURRENT`.
+    misnamed: Option<KvError>,
+}
+
+impl CheckedStore {
+    /// Checks the files in `directory`, which need not exist.
+    ///
+    /// # Errors
+    /// [`KvError::Damaged`] for damage that only another copy of the data repairs.
+    pub fn of(directory: &Path) -> Result<Self, KvError> {
+        let (numbers, current) = (generations(directory)?, directory.join(CURRENT));
+        let filled = numbers.iter().find(|number| has_content(&generation_path(directory, **number)));
+        let live = match (read_current(directory)?, numbers.first(), filled) {
+            (Current::Generation { number, separates_values }, ..) if numbers.contains(&number) => {
+                Some(Live::check(directory, number, separates_values)?)
+            }
+            (Current::Missing, None, _) | (Current::Creating, _, None) => None,
+            (found, first, _) => {
+                let there =
+                    first.map_or("no generation".to_owned(), |first| format!("{GENERATION_PREFIX}{first}"));
+                let error = match found {
+                    Current::Generation { number, .. } => {
+                        let path = generation_path(directory, number);
+                        damage(&path, format!("{CURRENT} names it, and it does not exist"))
+                    }
+                    Current::Missing => damage(&current, format!("it is missing although there is {there}")),
+                    Current::Creating => {
+                        damage(&current, format!("it says `creating` although there is {there}"))
+                    }
+                    Current::Damaged(text) => {
+                        damage(&current, format!("expected a generation and its format, found {text:?}"))
+                    }
+                };
+                Some(Live::newest_complete(directory, &numbers, error)?)
+            }
+        };
+        Ok(Self { directory: directory.to_owned(), live })
+    }
+
+    /// The damage that [`CheckedStore::open`] repairs.
+    pub fn damage(&self) -> impl Iterator<Item = &KvError> {
+        self.live
+            .iter()
+            .flat_map(|live| live.misnamed.iter().chain(live.generation.mends.iter().map(|mend| &mend.1)))
+    }
+
+    /// Reads an entry of a space that has no values in value files, such as [`Space::Meta`].
+    ///
+    /// # Errors
+    /// When a table cannot be read.
+    pub fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, KvError> {
+        self.live.as_ref().map_or(Ok(None), |live| live.generation.get(&prefixed(space, key)))
+    }
+
+    /// Repairs and tidies the directory, and opens or creates the engine.
+    ///
+    /// # Errors
+    /// When the directory cannot be written, or a value file is missing or has another length.
+    pub fn open(self, options: FjallOptions) -> Result<FjallKv, KvError> {
+        self.open_with(options, false)
+    }
+
+    pub(super) fn open_with(self, options: FjallOptions, manual: bool) -> Result<FjallKv, KvError> {
+        let Self { directory, live } = self;
+        let (newest, separates_values) =
+            live.as_ref().map_or((FIRST_GENERATION, false), |live| (live.number, live.separates_values));
+        let format = Arc::new(Format::new(&directory, newest, separates_values));
+        let live = match live {
+            Some(live) => live.open(&directory, &options, &format)?,
+            None => create_first(&directory, &options, &format)?,
+        };
+        let state = Arc::new(EngineState::new(FjallSnapshot::of(&live)));
+        let background = BackgroundThreads::start(&state, &live, options.layer_bytes, manual)?;
+        Ok(FjallKv { directory, options, background, state, format, newest, manual })
+    }
+}
+
+impl FjallKv {
+    pub(super) fn open_with(directory: &Path, options: FjallOptions, manual: bool) -> Result<Self, KvError> {
+        let checked = CheckedStore::of(directory)?;
+        let damage = checked.damage().next().cloned();
+        damage.map_or_else(|| checked.open_with(options, manual), Err)
+    }
+}
+
+impl Live {
+    fn check(directory: &Path, number: u64, is_named_separating: bool) -> Result<Self, KvError> {
+        let generation = CheckedGeneration::of(&generation_path(directory, number))?;
+        let separates_values = is_named_separating || generation.get(&LEDGER_KEY)?.is_some();
+        let misnamed = (separates_values != is_named_separating)
+            .then(|| damage(&directory.join(CURRENT), "it names format 3, but the store has format 4"));
+        Ok(Self { number, separates_values, generation, misnamed })
+    }
+
+    /// Finds the live generation without `CURRENT`, whose `error` stands if there is none.
+    fn newest_complete(directory: &Path, numbers: &[u64], error: KvError) -> Result<Self, KvError> {
+        for number in numbers.iter().rev() {
+            match Live::check(directory, *number, false) {
+                // Only the last flush of a transfer writes this key.
+                Ok(live)
+                    if *number == FIRST_GENERATION || live.generation.get(&LIVE_BYTES_KEY)?.is_some() =>
+                {
+                    return Ok(Self { misnamed: Some(error), ..live });
+                }
+                Ok(_) | Err(KvError::Damaged { .. }) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Err(error)
+    }
+
+    fn open(
+        self,
+        directory: &Path,
+        options: &FjallOptions,
+        format: &Arc<Format>,
+    ) -> Result<Arc<Generation>, KvError> {
+        self.generation.repair(|| {
+            // Like any generation that `CURRENT` does not name, it is removed below.
+            let unused = generations(directory)?.last().map_or(FIRST_GENERATION, |last| last + 1);
+            let path = generation_path(directory, unused);
+            Generation::open(path.clone(), options, format)?.retire(false);
+            Ok(path.join(KEYSPACES).join("0"))
+        })?;
+        let live = Generation::open(generation_path(directory, self.number), options, format)?;
+        // This comes first, or an error below would remove its files.
+        live.retire(false);
+        if self.misnamed.is_some() {
+            point_to(directory, self.number, self.separates_values)?;
+        }
+        // A `CURRENT` whose sync has failed could still go back to another generation.
+        sync_directory(directory)?;
+        remove_generations(directory, Some(self.number))?;
+        Ok(live)
+    }
+}
+
+fn create_first(
+    directory: &Path,
+    options: &FjallOptions,
+    format: &Arc<Format>,
+) -> Result<Arc<Generation>, KvError> {
+    fs::create_dir_all(directory).map_err(failed("creating", directory))?;
+    remove_generations(directory, None)?;
+    point_to_none(directory)?;
+    let generation = Generation::open(generation_path(directory, FIRST_GENERATION), options, format)?;
+    sync_directory(directory)?;
+    make_live(FIRST_GENERATION, &generation)?;
+    Ok(generation)
+}
