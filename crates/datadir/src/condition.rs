@@ -15,12 +15,14 @@ use crate::config::{StartError, directory_error};
 const FILE: &str = "condition";
 const RECOVERING: &str = "recovering";
 
-/// The condition of the member in this directory. A damaged file counts as the worst one.
-pub fn read(directory: &Path) -> Result<Condition, StartError> {
+/// The condition of the member in this directory. The `copy` in its lives counts if the file is
+/// missing or damaged. Damage that the copy does not explain counts as the worst condition.
+pub fn read(directory: &Path, copy: Condition) -> Result<Condition, StartError> {
     let path = directory.join(FILE);
     Ok(match checked_file::read(&path).map_err(directory_error(&path))? {
-        None => Condition::Sound,
+        None => copy,
         Some(text) if checked_file::verify(&text) == Some(RECOVERING) => Condition::Recovering,
+        Some(text) if checked_file::verify(&text).is_none() && copy != Condition::Sound => copy,
         Some(_) => Condition::Diverged,
     })
 }

@@ -150,7 +150,7 @@ pub enum StartError {
         path: PathBuf,
     },
     /// The directory's identity file is damaged.
-    #[error("{} is damaged, it says {found:?}; check the disk, then replace this member, or restore the whole cluster from a snapshot", path.display())]
+    #[error("{} is damaged, it says {found:?}, and no other file names the directory's owner. Check the disk", path.display())]
     IdentityDamaged {
         /// The file.
         path: PathBuf,
@@ -158,14 +158,14 @@ pub enum StartError {
         found: String,
     },
     /// The directory has data but no log.
-    #[error("the log in {} is gone: its votes are lost, so it must not start: the other members go on without it. Replace it: `synod member remove`, `synod member add`, and a start on an empty directory", path.display())]
+    #[error("the log in {} is gone. Mount its disk, or put it back. To go on with the store alone, without the writes that only the log had, start once with --force-new-cluster", path.display())]
     LogLost {
         /// Where the log should be.
         path: PathBuf,
     },
     /// The store has lost entries that were durable.
     #[error(
-        "the store has entries up to {applied} but the log begins after {base}: the store is damaged, and this member must not start: the other members go on without it. Replace it: `synod member remove`, `synod member add`, and a start on an empty directory"
+        "the store has entries up to {applied} but the log begins after {base}: the store is damaged, missing or older than the log. Put the current one back if you have it"
     )]
     StoreLost {
         /// The last entry in the store.
@@ -185,7 +185,7 @@ pub enum StartError {
         record: u64,
     },
     /// The store's engine cannot be opened.
-    #[error("the store in {} cannot be opened: {source}. Check the disk; the other members go on without this one", path.display())]
+    #[error("the store in {} cannot be opened: {source}. Check the disk", path.display())]
     Engine {
         /// Its directory.
         path: PathBuf,
@@ -204,4 +204,17 @@ pub enum StartError {
     /// A thread cannot be started.
     #[error("cannot start a thread: {0}")]
     Thread(#[source] io::Error),
+}
+
+impl StartError {
+    /// Whether the directory has damage that only the data of other members makes up for.
+    #[doc(hidden)]
+    pub fn is_damage(&self) -> bool {
+        matches!(
+            self,
+            StartError::IdentityDamaged { .. }
+                | StartError::StoreLost { .. }
+                | StartError::Engine { source: KvError::Damaged { .. }, .. }
+        )
+    }
 }

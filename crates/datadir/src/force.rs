@@ -12,10 +12,11 @@ use synod_database::node::Write;
 use synod_database::{ForceRefusal, Survivor};
 use synod_machine::NodeId;
 
+use crate::check::Checked;
 use crate::config::{MemberConfig, StartError};
 use crate::force_mark::{can_be_forced, mark};
 use crate::membership::{self, Membership};
-use crate::open::{DataDir, open};
+use crate::open::{DataDir, open_checked};
 use crate::{condition, peer_url};
 
 /// The other members of a divided keyspace that run, by their ids.
@@ -39,7 +40,8 @@ pub fn force_new_cluster_with(config: &MemberConfig, survivors: &Survivors) -> R
         return Ok(false);
     }
     let directory = config.data_dir.join("member");
-    let DataDir { mut log, saved, replica, mut lives, .. } = open(config, |_| ())?;
+    let DataDir { mut log, saved, replica, mut lives, .. } =
+        open_checked(config, Checked::of(config, true)?, |_| ())?;
     let mut members = config.listed();
     for url in members.values_mut().flat_map(|member| &mut member.peer_urls) {
         *url = peer_url::normalize(url).unwrap_or_else(|| url.clone());
@@ -55,7 +57,7 @@ pub fn force_new_cluster_with(config: &MemberConfig, survivors: &Survivors) -> R
     };
     log.append(&writes.iter().map(Write::to_record).collect::<Vec<_>>())?;
     log.sync()?;
-    lives.committed = last;
+    (lives.committed, lives.stopped_at) = (last, None);
     // The operator overrules every peer that knows of a loss.
     lives.guard.reinstate(last.index);
     lives.write(&directory)?;

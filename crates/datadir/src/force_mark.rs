@@ -6,7 +6,7 @@
 
 use std::fs;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use crate::checked_file;
 use crate::config::{StartError, directory_error};
@@ -16,7 +16,12 @@ const MARK: &str = "forced";
 /// Whether a member has started in this directory without the flag since it was last forced, or
 /// since it was restored.
 pub fn can_be_forced(data_dir: &Path) -> bool {
-    !data_dir.join("member").join(MARK).exists()
+    !path(data_dir).exists()
+}
+
+/// The file in a data directory.
+pub(crate) fn path(data_dir: &Path) -> PathBuf {
+    data_dir.join("member").join(MARK)
 }
 
 /// Makes the flag do nothing in this directory, durably.

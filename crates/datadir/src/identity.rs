@@ -11,42 +11,76 @@ use std::path::Path;
 
 use synod_transport::random;
 
+use crate::checked_file;
 use crate::config::{MemberConfig, StartError, directory_error};
 use crate::lives::LivesRecord;
-use crate::{checked_file, membership};
+use crate::membership::{self, Membership};
 
 const FILE: &str = "identity";
 /// Stands between the member and the directory's id.
 const DIRECTORY: &str = " directory ";
+
+/// The identity of a directory that belongs to this member.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Identity {
+    /// The directory's id.
+    pub id: u64,
+    /// The file is damaged or missing, and other files have told what it said.
+    is_lost: bool,
+}
+
+impl Identity {
+    /// Writes the identity and the members again where they are lost. Returns the id.
+    pub fn complete(self, directory: &Path, config: &MemberConfig) -> Result<u64, StartError> {
+        membership::save(directory, config)?;
+        if self.is_lost {
+            tracing::warn!(file = %directory.join(FILE).display(), "rebuilding a damaged or missing file from the others");
+            write(directory, config, self.id)?;
+        }
+        Ok(self.id)
+    }
+}
 
 /// Whether a member has begun in this directory.
 pub fn exists(directory: &Path) -> bool {
     directory.join(FILE).exists()
 }
 
-/// The id of a directory that belongs to this member; `None` for a new directory.
+/// The same, also if the file is lost.
+pub fn has_existed(directory: &Path) -> bool {
+    exists(directory) || LivesRecord::directory_id(directory).is_some()
+}
+
+/// The identity of a directory with the `known` members; `None` for a new directory.
 ///
 /// # Errors
-/// When it belongs to another member, or the file is damaged.
-pub fn read(directory: &Path, config: &MemberConfig) -> Result<Option<u64>, StartError> {
+/// When it belongs to another member, or the file is damaged and nothing else names the owner.
+pub fn read(
+    directory: &Path,
+    config: &MemberConfig,
+    known: Option<&Membership>,
+) -> Result<Option<Identity>, StartError> {
     let path = directory.join(FILE);
-    let Some(found) = checked_file::read(&path).map_err(directory_error(directory))? else {
+    let found = checked_file::read(&path).map_err(directory_error(directory))?;
+    let fields = found.as_deref().and_then(checked_file::verify).and_then(|text| text.split_once(DIRECTORY));
+    let written = fields.and_then(|(owner, id)| Some((owner.to_owned(), u64::from_str_radix(id, 16).ok()?)));
+    let is_lost = written.is_none();
+    let derived =
+        || Some((owner(known?.cluster_id, known?.member_id), LivesRecord::directory_id(directory)?));
+    let Some((found, id)) = written.or_else(derived) else {
+        if let Some(found) = found {
+            return Err(StartError::IdentityDamaged { path, found: found.trim_end().to_owned() });
+        }
         // Operators who expected data learn here that the disk is not mounted.
         let path = config.data_dir.display();
         tracing::info!(%path, "the data directory is empty: this member begins without data");
         return Ok(None);
     };
-    let fields = checked_file::verify(&found).and_then(|text| text.split_once(DIRECTORY));
-    let Some((owner, Ok(directory_id))) = fields.map(|(owner, id)| (owner, u64::from_str_radix(id, 16)))
-    else {
-        return Err(StartError::IdentityDamaged { path, found: found.trim_end().to_owned() });
-    };
-    let expected = member(config);
-    if owner != expected {
-        return Err(StartError::Foreign { path: config.data_dir.clone(), found: owner.to_owned(), expected });
+    let expected = owner(config.cluster_id, config.member_id);
+    if found != expected {
+        return Err(StartError::Foreign { path: config.data_dir.clone(), found, expected });
     }
-    membership::save(directory, config)?;
-    Ok(Some(directory_id))
+    Ok(Some(Identity { id, is_lost }))
 }
 
 /// The id of the cluster that a data directory belongs to, if it has one that can be read.
@@ -61,12 +95,17 @@ pub fn create(directory: &Path, config: &MemberConfig) -> Result<u64, StartError
     membership::save(directory, config)?;
     let directory_id = random().max(1);
     LivesRecord::new(directory_id).write(directory)?;
-    checked_file::write(directory, FILE, &format!("{}{DIRECTORY}{directory_id:x}", member(config)))?;
+    write(directory, config, directory_id)?;
     Ok(directory_id)
 }
 
-fn member(config: &MemberConfig) -> String {
-    format!("cluster {:x} member {:x}", config.cluster_id, config.member_id)
+fn write(directory: &Path, config: &MemberConfig, directory_id: u64) -> Result<(), StartError> {
+    let owner = owner(config.cluster_id, config.member_id);
+    checked_file::write(directory, FILE, &format!("{owner}{DIRECTORY}{directory_id:x}"))
+}
+
+fn owner(cluster_id: u64, member_id: u64) -> String {
+    format!("cluster {cluster_id:x} member {member_id:x}")
 }
 
 #[cfg(test)]
@@ -75,7 +114,6 @@ mod tests {
 
     use super::*;
     use crate::config::PeerMember;
-    use crate::membership::Membership;
 
     fn config(data_dir: PathBuf) -> MemberConfig {
         let member = |id| PeerMember::at(id, format!("n{id}"), vec![format!("http://10.0.0.{id}:2380")]);
@@ -88,6 +126,9 @@ mod tests {
         let config = config(data.path().to_owned());
         let directory = data.path().join("member");
         fs::create_dir(&directory).unwrap();
+        let read = |directory: &Path, config: &MemberConfig| {
+            read(directory, config, None)?.map(|identity| identity.complete(directory, config)).transpose()
+        };
         assert_eq!(read(&directory, &config).unwrap(), None);
         assert_eq!(Membership::read(data.path()).unwrap(), None, "it is new");
         let directory_id = create(&directory, &config).unwrap();

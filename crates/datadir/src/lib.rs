@@ -3,13 +3,14 @@
 //!
 //! All work here blocks the calling thread. Nothing starts a task or uses the network.
 //!
-//! - [`open()`] checks a directory, and opens its log and its store.
+//! - [`open()`] checks a directory, repairs what it can, and opens its log and its store.
 //! - [`membership`], [`lives`] and [`founding`] keep the small files beside them.
 //! - [`snapshot_file`] is the format of backups, and [`restore()`] makes a member from one.
 //! - [`etcd_files`] reads and writes the files of etcd.
 //! - [`force_new_cluster`], [`set_aside`] and [`defragment_offline`] change the directory of a
 //!   member that is stopped.
 
+mod check;
 mod checked_file;
 mod condition;
 mod config;
@@ -23,6 +24,7 @@ mod identity;
 pub mod lives;
 pub mod log_compression;
 mod log_directory;
+mod log_reading;
 pub mod membership;
 mod new_member;
 mod open;
@@ -43,6 +45,7 @@ pub use defragment::defragment_offline;
 pub use force::{Survivors, force_new_cluster, force_new_cluster_with};
 pub use force_mark::{can_be_forced, forget_forced, mark_forced};
 pub use identity::cluster_id_of;
+pub use log_reading::{ReadLog, read_log};
 pub use open::{DataDir, open, records_of};
 pub use restore::{RestorePlan, check_restorable, hash_file, restore, restore_as, restore_with};
 pub use restore_error::RestoreError;

@@ -1,9 +1,10 @@
 //! The files in which a member keeps its [`Lives`] and the commit index for its next start.
 //!
 //! `lives` is replaced durably at each start, at an orderly stop, and before a new life of a peer
-//! is admitted. `lives.recent` has the numbers that change all the time, and is overwritten without
-//! a sync: a kill leaves it, and after a power cut an older state is merely less exact. Both are
-//! apart from the log, which programs without them must still be able to read.
+//! is admitted. `lives.copy` is written just before it, with the same content. `lives.recent` has
+//! the numbers that change all the time, and is overwritten without a sync: a kill leaves it, and
+//! after a power cut an older state is merely less exact. All are apart from the log, which
+//! programs without them must still be able to read, and for whose length they vouch.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -16,7 +17,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use synod_database::codec::Codec;
-use synod_database::guard::{Condition, Guard};
+use synod_database::guard::{Condition, Guard, LogNote};
 use synod_database::lives::{Life, Lives, REPLACE, Sighting};
 use synod_database::raft::EntryId;
 use synod_machine::NodeId;
@@ -26,8 +27,12 @@ use crate::{checked_file, condition};
 
 const FILE: &str = "lives";
 const RECENT_FILE: &str = "lives.recent";
-/// The first byte of both.
+const COPY_FILE: &str = "lives.copy";
+/// The first byte of each.
 const VERSION: u8 = 1;
+/// Follows the peers in the recent numbers. Older versions take what comes after it for sightings
+/// of unknown members, and ignore it.
+const NO_PEER: NodeId = NodeId(0);
 
 /// The content of the files.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -39,6 +44,8 @@ pub struct LivesRecord {
     /// The records in the log when the last life ended in order, having shown nothing beyond
     /// `committed`. If the log has more, a program that does not know this file has run since.
     pub stopped_at: Option<u64>,
+    /// How far the log has reached at least.
+    pub log: Option<LogNote>,
     /// The directory was made from a snapshot.
     pub is_restored: bool,
     /// An older program has used the directory, and its operator may want to go back to that.
@@ -73,22 +80,30 @@ impl LivesRecord {
     /// older program.
     pub fn read(directory: &Path, directory_id: u64) -> Result<LivesRecord, StartError> {
         let mut record = LivesRecord::read_lives(directory, directory_id)?;
-        record.guard.condition = condition::read(directory)?;
+        record.guard.condition = condition::read(directory, record.guard.condition)?;
         Ok(record)
     }
 
+    /// The id of the directory, if its lives can be read.
+    pub(crate) fn directory_id(directory: &Path) -> Option<u64> {
+        let record = LivesRecord::decode(unpack(&read_sound(directory).ok()??)?)?;
+        Some(record.guard.lives.present(0).directory)
+    }
+
     fn read_lives(directory: &Path, directory_id: u64) -> Result<LivesRecord, StartError> {
-        let path = directory.join(FILE);
-        let Some(text) = checked_file::read(&path).map_err(directory_error(&path))? else {
+        // The peers take a member that has lost its lives for an older copy, and it recovers.
+        let Some(text) = read_sound(directory)? else {
             return Ok(LivesRecord { is_upgraded: true, ..LivesRecord::new(directory_id) });
         };
         let record = unpack(&text).and_then(LivesRecord::decode);
         let Some(mut record) =
             record.filter(|record| record.guard.lives.present(0).directory == directory_id)
         else {
-            let text =
-                format!("it is damaged, or of another directory or version; check the disk, and {REPLACE}");
-            return Err(directory_error(&path)(io::Error::new(io::ErrorKind::InvalidData, text)));
+            let text = format!("it is of another directory or version; put the right one back, or {REPLACE}");
+            return Err(directory_error(&directory.join(FILE))(io::Error::new(
+                io::ErrorKind::InvalidData,
+                text,
+            )));
         };
         // Without it the record is older, and still true.
         let recent = fs::read_to_string(directory.join(RECENT_FILE)).ok().and_then(|text| unpack(&text));
@@ -96,7 +111,7 @@ impl LivesRecord {
         Ok(record)
     }
 
-    /// Replaces the file, durably. The condition has a file of its own.
+    /// Replaces the file and its copy, durably. The condition has a file of its own too.
     pub fn write(&self, directory: &Path) -> Result<(), StartError> {
         let mut bytes = vec![VERSION];
         bytes.extend([self.stopped_at.is_some(), self.is_restored, self.is_upgraded].map(u8::from));
@@ -105,18 +120,30 @@ impl LivesRecord {
         // Versions that cannot recover ignore the rest, and drop it.
         self.guard.incarnations.encode(&mut bytes);
         self.stopped_at.encode(&mut bytes);
-        checked_file::write(directory, FILE, &STANDARD.encode(bytes))
+        (self.log, self.guard.condition).encode(&mut bytes);
+        let text = STANDARD.encode(bytes);
+        [COPY_FILE, FILE].into_iter().try_for_each(|name| checked_file::write(directory, name, &text))
     }
 
     fn decode(mut bytes: Bytes) -> Option<LivesRecord> {
         let mut flag = || bool::decode(&mut bytes);
         let (_, is_restored, is_upgraded) = (flag()?, flag()?, flag()?);
         let (committed, lives) = Codec::decode(&mut bytes)?;
-        let (mut guard, mut stopped_at) = (Guard::new(lives), None);
+        let (mut guard, mut stopped_at, mut log) = (Guard::new(lives), None, None);
         if !bytes.is_empty() {
             (guard.incarnations, stopped_at) = Codec::decode(&mut bytes)?;
         }
-        Some(LivesRecord { guard, committed, stopped_at, is_restored, is_upgraded })
+        if !bytes.is_empty() {
+            (log, guard.condition) = Codec::decode(&mut bytes)?;
+        }
+        Some(LivesRecord { guard, committed, stopped_at, log, is_restored, is_upgraded })
+    }
+
+    /// Takes a note of the log, if that is of more records than the last.
+    pub fn note_log(&mut self, note: Option<LogNote>) {
+        if note.map(|note| note.records) > self.log.map(|note| note.records) {
+            self.log = note;
+        }
     }
 
     fn encode_recent(&self) -> Vec<u8> {
@@ -124,6 +151,7 @@ impl LivesRecord {
         self.guard.lives.life().tag.encode(&mut bytes);
         self.committed.encode(&mut bytes);
         self.guard.lives.sightings().iter().for_each(|(peer, seen)| (*peer, *seen).encode(&mut bytes));
+        (NO_PEER, self.log).encode(&mut bytes);
         bytes
     }
 
@@ -131,9 +159,10 @@ impl LivesRecord {
     fn merge_recent(&mut self, mut bytes: Bytes) -> Option<()> {
         u64::decode(&mut bytes).filter(|tag| *tag == self.guard.lives.life().tag)?;
         self.committed = self.committed.max(EntryId::decode(&mut bytes)?);
-        while let Some(peer) = NodeId::decode(&mut bytes) {
+        while let Some(peer) = NodeId::decode(&mut bytes).filter(|peer| *peer != NO_PEER) {
             self.guard.lives.advance(peer, Sighting::decode(&mut bytes)?);
         }
+        self.note_log(Codec::decode(&mut bytes)?);
         Some(())
     }
 }
@@ -143,7 +172,9 @@ impl LivesFile {
     pub fn begin(directory: PathBuf, mut record: LivesRecord, records: u64) -> Result<LivesFile, StartError> {
         record.guard.begin(synod_transport::random(), records);
         record.stopped_at = None;
-        let written = Written { condition: Some(record.guard.condition), ..Written::default() };
+        // The file of any other condition is written again, since it may be damaged.
+        let condition = Some(record.guard.condition).filter(|condition| *condition == Condition::Sound);
+        let written = Written { condition, ..Written::default() };
         let file = LivesFile { directory, record: Mutex::new(record), written: Mutex::new(written) };
         file.save()?;
         Ok(file)
@@ -219,6 +250,18 @@ impl LivesFile {
     }
 }
 
+/// The content of the file, or of its copy if it is damaged or missing.
+fn read_sound(directory: &Path) -> Result<Option<String>, StartError> {
+    for path in [FILE, COPY_FILE].map(|name| directory.join(name)) {
+        match checked_file::read(&path).map_err(directory_error(&path))? {
+            Some(text) if checked_file::verify(&text).is_some() => return Ok(Some(text)),
+            Some(_) => tracing::warn!(file = %path.display(), "a file is damaged, and will be written again"),
+            None => {}
+        }
+    }
+    Ok(None)
+}
+
 /// The bytes of a file behind their version; `None` if it is damaged or of another version.
 fn unpack(text: &str) -> Option<Bytes> {
     let text = checked_file::verify(text)?;
@@ -256,18 +299,40 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_or_foreign_file_is_refused_and_a_missing_one_is_of_an_older_program() {
+    fn older_versions_ignore_the_note_of_the_log_and_it_is_gone_when_they_have_run() {
         let directory = tempfile::tempdir().unwrap();
-        assert!(LivesRecord::read(directory.path(), 7).unwrap().is_upgraded);
-        begin(directory.path(), LivesRecord::new(7));
+        let (file, mut note) = (begin(directory.path(), LivesRecord::new(7)), LogNote::default());
+        note.records = 5;
+        file.record().note_log(Some(note));
+        file.save_recent().unwrap();
+        assert_eq!(LivesRecord::read(directory.path(), 7).unwrap().log, Some(note));
+        // An older version begins a life, and writes only the fields that it knows.
+        let mut older = Lives::new(7);
+        older.begin(1, 5);
+        let bytes = [&[VERSION, 0, 0, 0], &(COMMITTED, older).to_bytes()[..]].concat();
+        checked_file::write(directory.path(), FILE, &STANDARD.encode(bytes)).unwrap();
+        assert_eq!(LivesRecord::read(directory.path(), 7).unwrap().log, None);
+    }
+
+    #[test]
+    fn a_foreign_file_is_refused_and_a_damaged_one_is_replaced_by_its_copy() {
+        let directory = tempfile::tempdir().unwrap();
+        let read = || LivesRecord::read(directory.path(), 7).unwrap();
+        assert!(read().is_upgraded);
+        let mut record = LivesRecord::new(7);
+        record.guard.condition = Condition::Recovering;
+        let record = begin(directory.path(), record).record().clone();
         assert!(LivesRecord::read(directory.path(), 8).is_err());
-        let whole = fs::read(directory.path().join(FILE)).unwrap();
-        for at in 0..whole.len() - 1 {
-            let mut flipped = whole.clone();
-            flipped[at] ^= 1;
-            fs::write(directory.path().join(FILE), flipped).unwrap();
-            let error = LivesRecord::read(directory.path(), 7).unwrap_err().to_string();
-            assert!(error.contains("lives: it is damaged"), "byte {at}: {error}");
+        for path in [FILE, "condition"].map(|name| directory.path().join(name)) {
+            let whole = fs::read(&path).unwrap();
+            for at in 0..whole.len() {
+                let mut flipped = whole.clone();
+                flipped[at] ^= 1;
+                fs::write(&path, flipped).unwrap();
+                assert_eq!(read(), record, "byte {at} of {}", path.display());
+            }
+            fs::remove_file(&path).unwrap();
+            assert_eq!(read(), record);
         }
     }
 }

@@ -15,7 +15,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use serde_json::{Value, json};
 use synod_database::Survivor;
-use synod_database::guard::Condition;
+use synod_database::guard::{Condition, PeerData};
+use synod_machine::NodeId;
 
 use crate::config::{MemberConfig, StartError, directory_error};
 use crate::{checked_file, condition};
@@ -73,6 +74,16 @@ impl Membership {
         Membership::read_in(&data_dir.join("member"))
     }
 
+    /// The members that a member's directory names; `None` if the file is missing or damaged.
+    pub(crate) fn read_if_sound(directory: &Path) -> Result<Option<Membership>, StartError> {
+        match Membership::read_in(directory) {
+            Err(StartError::Directory { source, .. }) if source.kind() == io::ErrorKind::InvalidData => {
+                Ok(None)
+            }
+            read => read,
+        }
+    }
+
     fn read_in(directory: &Path) -> Result<Option<Membership>, StartError> {
         let path = directory.join(FILE);
         let failed = directory_error(&path);
@@ -95,13 +106,33 @@ impl Membership {
         self.members.iter().all(|member| member.id != self.member_id)
     }
 
-    /// The text with which a member describes the cluster to a node that joins it or is forced.
+    /// The text with which a member describes the cluster to a node that joins it, is forced, or is
+    /// damaged.
     #[doc(hidden)]
-    pub fn to_text(&self, has_leader: bool, survivor: Option<&Survivor>) -> String {
+    pub fn to_text(&self, data: &PeerData) -> String {
         let mut document = to_json(self);
-        document["has_leader"] = has_leader.into();
-        document["survivor"] = survivor.map(|survivor| BASE64.encode(survivor.encoded())).into();
+        document["has_leader"] = data.has_leader.into();
+        document["is_recovering"] = data.is_recovering.into();
+        document["has_damage"] = data.has_damage.into();
+        document["voters"] = data.voters.iter().map(|voter| hex(voter.0)).collect();
+        document["survivor"] =
+            data.survivor.as_ref().map(|survivor| BASE64.encode(survivor.encoded())).into();
         document.to_string()
+    }
+
+    /// What such a text says about the data of the member that gave it.
+    #[doc(hidden)]
+    pub fn peer_data(text: &[u8]) -> Option<PeerData> {
+        let (document, mut data): (Value, _) = (serde_json::from_slice(text).ok()?, PeerData::default());
+        [data.has_leader, data.is_recovering, data.has_damage] =
+            ["has_leader", "is_recovering", "has_damage"].map(|name| document[name] == true);
+        data.voters = match document["voters"].as_array() {
+            Some(voters) => voters.iter().map(|voter| id(voter).map(NodeId)).collect::<Option<_>>()?,
+            // Older versions name none.
+            None => from_json(&document)?.members.iter().map(|member| NodeId(member.id)).collect(),
+        };
+        data.survivor = Membership::survivor(text);
+        Some(data)
     }
 
     /// The state of the member that gave such a text, if its keyspace is divided.
@@ -172,14 +203,10 @@ pub fn exists_in(directory: &Path) -> bool {
 
 /// Saves the first members, durably, unless the directory knows its members already.
 pub fn save(directory: &Path, config: &MemberConfig) -> Result<(), StartError> {
-    match Membership::read_in(directory) {
-        Ok(Some(_)) => Ok(()),
-        Err(StartError::Directory { path, source }) if source.kind() != io::ErrorKind::InvalidData => {
-            Err(StartError::Directory { path, source })
-        }
-        // The file is missing or damaged, and the flags are right: they name this directory's
-        // owner.
-        _ => replace(directory, &Membership::of(config)),
+    match Membership::read_if_sound(directory)? {
+        Some(_) => Ok(()),
+        // The flags are right: they name this directory's owner.
+        None => replace(directory, &Membership::of(config)),
     }
 }
 
@@ -278,7 +305,7 @@ mod tests {
         let removed = Membership { member_id: 9, ..membership() };
         let data = written(&to_json(&removed).to_string());
         assert!(Membership::read(data.path()).unwrap().unwrap().is_removed());
-        assert_eq!(Membership::parse(removed.to_text(true, None).as_bytes()), Some(removed));
+        assert_eq!(Membership::parse(removed.to_text(&PeerData::default()).as_bytes()), Some(removed));
     }
 
     #[test]

@@ -1,30 +1,30 @@
-//! Opens a member's data directory: its identity, its log and its store, and whether they belong
-//! together.
+//! Opens a member's data directory, after [its checks](crate::check).
 
 use std::fs;
-use std::io;
 use std::os::unix::fs::PermissionsExt as _;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use synod_database::guard::{Condition, NewLog};
 use synod_database::node::{StartState, Write};
 use synod_database::replica::{Replica, ReplicaConfig};
 use synod_database::{Level, raft};
 use synod_machine::NodeId;
 use synod_storage::Progress;
-use synod_storage::kv::{FjallKv, FjallOptions, FjallViews};
+use synod_storage::kv::{CheckedStore, FjallOptions, FjallViews};
 use synod_storage::mvcc::StoreError;
-use synod_storage::wal::{Log, LogOptions};
+use synod_storage::wal::directory::{Directory, DiskDirectory};
+use synod_storage::wal::{Log, LogOptions, RecordNumber, replace_damaged};
 
+use crate::check::Checked;
 use crate::config::{MemberConfig, StartError};
 use crate::lives::LivesRecord;
-use crate::log_compression::Decompressor;
-use crate::membership::Membership;
-use crate::set_aside::set_diverged_aside;
+use crate::log_reading::ReadLog;
+use crate::membership::{self, Membership};
 use crate::timed_kv::{Engine, TimedKv};
-use crate::{identity, padding, panic_text, placeholder};
+use crate::{condition, identity, panic_text, placeholder};
 
 /// An open data directory.
 pub struct DataDir {
@@ -54,41 +54,59 @@ pub struct DataDir {
 /// store takes to become durable.
 ///
 /// # Errors
-/// When the directory cannot be used, or the log or the store has lost data.
+/// When the directory cannot be used, or has damage that this member cannot get over.
 pub fn open(
     config: &MemberConfig,
     on_commit: impl Fn(Duration) + Send + Sync + 'static,
 ) -> Result<DataDir, StartError> {
+    open_checked(config, Checked::of(config, false)?, on_commit)
+}
+
+/// Repairs and opens a directory that has passed its checks.
+pub(crate) fn open_checked(
+    config: &MemberConfig,
+    checked: Checked,
+    on_commit: impl Fn(Duration) + Send + Sync + 'static,
+) -> Result<DataDir, StartError> {
+    let Checked { identity, membership, mut lives, mut log, new_log, store } = checked;
     let directory = config.data_dir.join("member");
-    set_diverged_aside(&config.data_dir)?;
-    match Membership::read(&config.data_dir) {
-        Ok(Some(known)) if known.is_removed() => {
-            return Err(StartError::Removed { path: config.data_dir.clone() });
-        }
-        // Only the first released version did not save the members.
-        Ok(None) if identity::exists(&directory) => placeholder::postpone(&directory)?,
-        _ => {}
-    }
-    restrict_access(&directory);
     let log_path = directory.join("wal");
+    let locked = match log.directory.take() {
+        Some(locked) => locked,
+        None => Arc::new(DiskDirectory::open(&log_path)?),
+    };
+    // The store comes first, because its opening makes further checks.
+    let (mut replica, views, commit_progress) =
+        open_store(config, &membership.founders, (store, directory.join("store")), on_commit)?;
+    restrict_access(&directory);
     if log_path.is_symlink() {
         restrict_access(&log_path);
     }
-    let (id, log, saved) = open_log(config, &directory, &log_path)?;
-    // The file is there since the directory has its identity.
-    let membership = Membership::read(&config.data_dir)?.unwrap_or_else(|| Membership::of(config));
-    let lives = LivesRecord::read(&directory, id)?;
-    let (mut replica, views, commit_progress) =
-        open_store(config, &membership.founders, &directory, on_commit)?;
-    if replica.point().index.0 > 0 && saved.is_empty() {
-        return Err(StartError::LogLost { path: log_path });
+    if let Some(new_log) = new_log {
+        if lives.guard.condition != Condition::Sound {
+            condition::write(&directory, lives.guard.condition)?;
+        }
+        log = replace_log(&locked, new_log)?;
     }
-    check_log_reaches(&saved, replica.point().index)?;
-    let may_be_behind = replay(&mut replica, &saved, records_of(&log), &lives)?;
+    let (log, saved) = open_log(locked, log)?;
+    // Only the first released version did not save the members.
+    if identity.is_some() && !membership::exists_in(&directory) {
+        placeholder::postpone(&directory)?;
+    }
+    let id = match identity {
+        Some(identity) => identity.complete(&directory, config)?,
+        None => {
+            let id = identity::create(&directory, config)?;
+            lives = LivesRecord::read(&directory, id)?;
+            id
+        }
+    };
+    let replayed = replay(&mut replica, &saved, records_of(&log), &lives);
+    let may_be_behind = replayed.map_err(|error| damage_or(error, &views, &directory.join("store")))?;
     if replica.cluster().level > Level::FIRST || !placeholder::is_postponed(&directory) {
         placeholder::create(&directory)?;
     }
-    let boot = replica.start_state()?;
+    let boot = replica.start_state().map_err(|error| damage_or(error, &views, &directory.join("store")))?;
     Ok(DataDir { id, membership, lives, may_be_behind, log, saved, replica, boot, views, commit_progress })
 }
 
@@ -104,7 +122,7 @@ fn replay(
     saved: &[Write],
     records: u64,
     lives: &LivesRecord,
-) -> Result<bool, StartError> {
+) -> Result<bool, StoreError> {
     let replayed = catch_unwind(AssertUnwindSafe(|| replica.replay(saved, lives.committed)));
     let replayed = replayed.map_err(|panic| StoreError::Engine(panic_text(&*panic)))?;
     if replayed.entries > 0 {
@@ -117,50 +135,49 @@ fn replay(
     Ok(replayed.may_be_behind && !has_all)
 }
 
-/// The log is created before the identity. So a directory with an identity and no log has lost it,
-/// and the member's votes with it.
-fn open_log(
-    config: &MemberConfig,
-    directory: &Path,
-    log_path: &Path,
-) -> Result<(u64, Log, Vec<Write>), StartError> {
-    let found_id = identity::read(directory, config)?;
-    if found_id.is_some() && !has_segments(log_path) {
-        return Err(StartError::LogLost { path: log_path.to_owned() });
+fn replace_log(directory: &Arc<dyn Directory>, new: NewLog) -> Result<ReadLog, StartError> {
+    let records = Vec::from_iter(new.writes.iter().map(Write::to_record));
+    let kept = replace_damaged(&**directory, RecordNumber(new.after + 1), &records)?;
+    if !kept.is_empty() {
+        tracing::warn!(
+            files = kept.join(", "),
+            "the former log is set aside; delete it when you no longer need it"
+        );
     }
-    let (log, recovered) = Log::open(log_path, LogOptions::default())?;
-    let id = match found_id {
-        Some(id) => id,
-        None => identity::create(directory, config)?,
+    let mut log = ReadLog::default();
+    log.found.writes = new.writes;
+    Ok(log)
+}
+
+fn open_log(directory: Arc<dyn Directory>, read: ReadLog) -> Result<(Log, Vec<Write>), StartError> {
+    let log = match read.checked {
+        Some(checked) => Log::open_checked(checked, LogOptions::default())?,
+        None => Log::open_in(directory, LogOptions::default())?.0,
     };
-    if let Some(torn) = recovered.torn() {
+    if let Some(torn) = read.torn {
         tracing::warn!(file = torn.file, offset = torn.offset, "cut off a torn write at the end of the log");
     }
-    for file in recovered.leftovers() {
+    for file in read.leftovers {
         tracing::warn!(
             file,
             "an older copy was laid over the data directory, and the member continues from that copy. This \
              later part of the log is set aside; delete it when you no longer need it"
         );
     }
-    let (mut saved, mut decompressor) = (Vec::new(), Decompressor::default());
-    for record in recovered {
-        let (number, bytes) = record?;
-        let write = padding::unpad(bytes).and_then(|record| decompressor.decompress(record));
-        saved.push(write.and_then(Write::decode).ok_or(StartError::Record { record: number.0 })?);
-    }
-    Ok((id, log, saved))
+    Ok((log, read.found.writes))
 }
 
 fn open_store(
     config: &MemberConfig,
     founders: &[u64],
-    directory: &Path,
+    (store, path): (CheckedStore, PathBuf),
     on_commit: impl Fn(Duration) + Send + Sync + 'static,
 ) -> Result<(Replica<Engine>, FjallViews, Arc<Progress>), StartError> {
+    for damage in store.damage() {
+        tracing::warn!(%damage, "rebuilding a file of the store from the others, so no action is needed");
+    }
     let options = FjallOptions { cache_bytes: config.cache_bytes, layer_bytes: layer_bytes(config) };
-    let path = directory.join("store");
-    let engine = FjallKv::open(&path, options).map_err(|source| StartError::Engine { path, source })?;
+    let engine = store.open(options).map_err(|source| StartError::Engine { path: path.clone(), source })?;
     let views = engine.views();
     let engine = TimedKv::new(engine, on_commit);
     let commit_progress = Arc::clone(engine.progress());
@@ -168,7 +185,13 @@ fn open_store(
     let mut replica_config = ReplicaConfig::new(NodeId(config.member_id), bootstrap);
     replica_config.persist_entries = config.snapshot_entries;
     replica_config.quota_bytes_max = config.quota_bytes;
-    Ok((Replica::open(replica_config, engine)?, views, commit_progress))
+    let replica = Replica::open(replica_config, engine).map_err(|error| damage_or(error, &views, &path))?;
+    Ok((replica, views, commit_progress))
+}
+
+/// The error of a failed read of the store in `path`. Only the engine knows if damage caused it.
+fn damage_or(error: StoreError, views: &FjallViews, path: &Path) -> StartError {
+    views.damage().map_or(error.into(), |source| StartError::Engine { path: path.to_owned(), source })
 }
 
 /// Keeps other users out: the directory holds all keys and values. A copy, or one that an older
@@ -186,25 +209,6 @@ fn restrict_access(directory: &Path) {
             tracing::warn!(directory = %shown, rights, %error, "other users may read the directory: close it to them");
         }
     }
-}
-
-/// Fails if the store lacks entries that the log no longer has.
-fn check_log_reaches(saved: &[Write], applied: raft::Index) -> Result<(), StartError> {
-    let bases = saved.iter().filter_map(|write| match write {
-        Write::Raft(raft::Write::Base(point) | raft::Write::Reset(point)) => Some(point.index),
-        _ => None,
-    });
-    match bases.max().filter(|base| *base > applied) {
-        Some(base) => Err(StartError::StoreLost { applied: applied.0, base: base.0 }),
-        None => Ok(()),
-    }
-}
-
-fn has_segments(directory: &Path) -> bool {
-    let segment = |entry: io::Result<fs::DirEntry>| {
-        entry.is_ok_and(|entry| entry.path().extension().is_some_and(|extension| extension == "wal"))
-    };
-    fs::read_dir(directory).is_ok_and(|mut entries| entries.any(segment))
 }
 
 /// The engine writes a layer to disk when it is full, and all members fill theirs at the same pace.

@@ -128,7 +128,7 @@ mod tests {
                 let kept = fs::read_to_string(data.join(format!("diverged-{round}/member/wal/1.wal")));
                 assert_eq!(kept.unwrap(), round.to_string(), "{}", log.display());
                 assert!(!member.join("wal/1.wal").exists() && member.join("wal").exists() == (place > 0));
-                assert_eq!(condition::read(&member).unwrap(), Condition::Recovering);
+                assert_eq!(condition::read(&member, Condition::Sound).unwrap(), Condition::Recovering);
                 assert_eq!(Membership::read(&data).unwrap().as_ref(), Some(&known));
                 assert!(!force_mark::can_be_forced(&data));
             }

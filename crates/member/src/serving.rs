@@ -24,11 +24,11 @@ use rustls::pki_types::ServerName;
 use synod_process::{Exit, Failure, log};
 use synod_server::engine::{
     AuthOptions, JoinError, Jwt, Kerberos, KerberosError, KnownMember, MemberConfig, MemberOptions,
-    PeerMember,
+    PeerMember, replace_damaged,
 };
 use synod_server::http::Listener;
 use synod_server::metrics::Metrics;
-use synod_server::serve::{Running, ServeOptions};
+use synod_server::serve::{Running, ServeError, ServeOptions};
 use synod_server::tls::{ClientRestrictions, ServerFiles};
 use synod_transport::{Address, Reloadable, TlsFiles as PeerTlsFiles, TlsOptions};
 use tokio::runtime::Runtime;
@@ -124,15 +124,39 @@ pub fn run(
 
 /// Starts a member and serves its clients.
 pub async fn start(config: &ServeConfig, threads: Threads) -> Result<Running, Failure> {
-    start_with(config, threads, None).await
+    try_start(config, threads, None).await?.map_err(|error| refusal(config, &error))
 }
 
-/// As [`start`], with a further listener for clients.
-pub async fn start_with(
+/// As [`start`], with a further listener for clients. A member of a cluster whose directory is
+/// damaged waits until the others can do without it. Then this returns `None`, and the next start
+/// is in a new directory.
+pub async fn start_or_replace(
     config: &ServeConfig,
     threads: Threads,
     listener: Option<Listener>,
-) -> Result<Running, Failure> {
+) -> Result<Option<Running>, Failure> {
+    match try_start(config, threads, listener).await? {
+        Err(ServeError::Start(damage)) if damage.is_damage() && config.initial_cluster.len() > 1 => {
+            let replaced = replace_damaged(&member(config)?, &peer_options(config)?, &damage).await;
+            replaced.map(|()| None).map_err(|error| refusal(config, &error.into()))
+        }
+        started => started.map(Some).map_err(|error| refusal(config, &error)),
+    }
+}
+
+fn refusal(config: &ServeConfig, error: &ServeError) -> Failure {
+    let is_damage = matches!(error, ServeError::Start(error) if error.is_damage());
+    let advice =
+        is_damage.then(|| format!(". `synod salvage {}` saves what is sound", config.data_dir.display()));
+    Failure::internal(format!("member {} does not start: {error}{}", config.name, advice.unwrap_or_default()))
+}
+
+/// The outer error is one of the configuration.
+async fn try_start(
+    config: &ServeConfig,
+    threads: Threads,
+    listener: Option<Listener>,
+) -> Result<Result<Running, ServeError>, Failure> {
     if let Some(directory) = &config.wal_dir {
         wal_dir::link(&config.data_dir, directory)?;
     }
@@ -160,10 +184,7 @@ pub async fn start_with(
     let mut listeners = sockets::for_clients(config)?;
     listeners.extend(listener);
     let running = Running::start_with_options(options, member, listeners, metrics).await;
-    let running = running
-        .map_err(|error| Failure::internal(format!("member {} does not start: {error}", config.name)))?;
-    force::note_start(config);
-    Ok(running)
+    Ok(running.inspect(|_| force::note_start(config)))
 }
 
 /// Starts several members at once. If one fails, the others are stopped.

@@ -1,17 +1,14 @@
-//! `--corrupt`: starts a member on damaged files. It must refuse them with a clear message, or
-//! serve the right data.
+//! `--corrupt`: starts a member on damaged files. It must serve the right data, or none.
 //!
 //! For each case one member of a filled cluster is killed, its data directory is copied, the
-//! directory is damaged, and the member is started on it. Either it names the damage and exits,
-//! with file and offset if the log is damaged, or it serves, and then its history, keys and hash
-//! must equal those of the other members. Meanwhile the other two continue; after a refusal the
-//! member is restarted on the copy and must catch up.
+//! directory is damaged, and the member is started on it. If it serves, its history, keys and hash
+//! must equal those of the other members. Synod must not exit: it repairs the file, or recovers
+//! from the other two. etcd may exit, and is then restarted on the copy and must catch up.
 //!
 //! Each case begins when all members have all entries, so that whatever the member loses, for
-//! example by a truncated log, is still on a majority. The copy is used only if the member has not
-//! served since: consensus does not survive a member that forgets what it acknowledged. (Damage can
-//! make it forget anyway. Then it may lag until another member leads; that is reported, and what it
-//! serves meanwhile is checked.)
+//! example by a truncated log, is still on a majority. (Damage can make etcd forget what it has
+//! acknowledged. Then it may lag until another member leads; that is reported, and what it serves
+//! meanwhile is checked.)
 
 use std::time::{Duration, Instant};
 
@@ -98,7 +95,7 @@ pub async fn run(mut cluster: Cluster, seed: u64, kind: ServerKind) -> anyhow::R
         if kind == ServerKind::Synod
             && let End::Refused(message) = &end
         {
-            check_message(case, message)?;
+            bail!("{case}: a member of a cluster exits because of damage: {message}");
         }
         if !matches!(end, End::Recovered) {
             cluster.members[VICTIM].kill();
@@ -112,7 +109,7 @@ pub async fn run(mut cluster: Cluster, seed: u64, kind: ServerKind) -> anyhow::R
     println!(
         "\n{CASES} cases: {refused} refused at the start, {recovered} recovered; no wrong data was served"
     );
-    ensure!(refused > 0 && recovered > 0, "expected both refusals and recoveries");
+    ensure!(recovered > 0, "expected recoveries");
     Ok(())
 }
 
@@ -255,19 +252,6 @@ async fn same_keys_and_hash(cluster: &Cluster, until: u64) -> anyhow::Result<()>
     }
     if answers[0] != answers[1] {
         bail!("the member SERVED WRONG DATA: its keys or its hash are not those of the others");
-    }
-    Ok(())
-}
-
-/// Fails if a refusal does not say what is damaged.
-fn check_message(case: &Damage, message: &str) -> anyhow::Result<()> {
-    let name = case.file.file_name().and_then(|name| name.to_str()).unwrap_or_default();
-    if case.in_log {
-        if !message.contains(name) || !message.contains("offset") {
-            bail!("{case}: the refusal does not name the file and the offset: {message}");
-        }
-    } else if !message.contains("store") && !message.contains(name) {
-        bail!("{case}: the refusal does not say that the store is damaged: {message}");
     }
     Ok(())
 }

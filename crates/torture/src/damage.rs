@@ -26,8 +26,6 @@ pub struct Damage {
     /// Relative to the data directory.
     pub file: PathBuf,
     pub harm: Harm,
-    /// Whether it is a segment of the log, for which an error must name file and offset.
-    pub in_log: bool,
 }
 
 impl fmt::Display for Damage {
@@ -79,6 +77,9 @@ pub fn cases(data: &Path, rng: &mut Rng) -> anyhow::Result<Cases> {
         match extension {
             // Damage to an empty file has no effect.
             _ if used < 16 => {}
+            // No start reads what an earlier one has set aside.
+            _ if !file.starts_with("member") && data.join("member").exists() => {}
+            Some("damaged") => {}
             Some("wal") => log.push((used, file)),
             _ => store.push((used, file)),
         }
@@ -87,7 +88,7 @@ pub fn cases(data: &Path, rng: &mut Rng) -> anyhow::Result<Cases> {
     store.truncate(STORE_FILES_MAX);
     let mut cases = Cases::default();
     for (used, file) in log {
-        let mut add = |harm| cases.log.push(Damage { file: file.clone(), harm, in_log: true });
+        let mut add = |harm| cases.log.push(Damage { file: file.clone(), harm });
         for offset in [0, 9, used / 10, used / 2, used * 9 / 10, used - 1] {
             add(Harm::Flip { offset, bit: rng.below(8) });
         }
@@ -97,7 +98,7 @@ pub fn cases(data: &Path, rng: &mut Rng) -> anyhow::Result<Cases> {
     }
     for (used, file) in store {
         for harm in [Harm::Flip { offset: used / 2, bit: rng.below(8) }, Harm::Cut { offset: used / 2 }] {
-            cases.store.push(Damage { file: file.clone(), harm, in_log: false });
+            cases.store.push(Damage { file: file.clone(), harm });
         }
     }
     Ok(cases)

@@ -100,6 +100,11 @@ impl StoreDamage {
         Ok(Self { data: data.to_owned(), file: folders[rng.index(folders.len())].join(name), harm })
     }
 
+    /// Whether it adds a name, and harms no file.
+    pub fn is_foreign(&self) -> bool {
+        matches!(self.harm, Harm::AddFile | Harm::AddFolder)
+    }
+
     pub fn apply(&self) -> anyhow::Result<()> {
         let path = self.path();
         match self.harm {

@@ -15,11 +15,17 @@
 //!    has a leader, it sets its directory aside and recovers in a new one.
 //! 5. Two members that each find the other's data lost belong to different clusters with one id.
 //!    Neither believes the other.
+//! 6. A member whose own log is damaged, or shorter than it has noted, recovers in the same way,
+//!    unless it no longer needs what is missing ([`LogEvidence::judge`]).
+//! 7. A member whose store cannot be opened recovers in a new directory, once its peers can do
+//!    without the old one ([`check_spare`]).
 //!
 //! Without a majority of sound members nothing can recover. Then [`advice`] tells the operator what
 //! to do, and a forced start overrules the guard.
 
 mod advice;
+mod log_check;
+mod spare;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,6 +38,8 @@ use crate::lives::{Credentials, Lives, Mismatch, Sighting};
 use crate::peers::Roster;
 
 pub use advice::{Advice, advice};
+pub use log_check::{FoundLog, LogEvidence, LogNote, LogVerdict, NewLog};
+pub use spare::{PeerData, StillNeeded, check_spare};
 
 /// Whether a member has all its data. The driver keeps it on disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

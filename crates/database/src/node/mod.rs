@@ -178,6 +178,11 @@ impl Node {
         self.raft().recovered_at().filter(|_| self.boot_durable && !self.is_recovering())
     }
 
+    /// The boot number that this node has written last.
+    pub(crate) fn boot(&self) -> u64 {
+        self.boot
+    }
+
     /// Changes [`NodeConfig::votes`].
     pub(crate) fn set_vote_config(&mut self, config: VoteConfig) {
         self.group.members.votes.config = config;

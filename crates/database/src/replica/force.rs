@@ -31,7 +31,7 @@ pub struct Survivor {
     committed: EntryId,
     /// The last entry that it has applied, and the keys that it holds there.
     applied: Index,
-    held: SpanSet,
+    pub(crate) held: SpanSet,
 }
 
 record!(Survivor { term, committed, applied, held });

@@ -154,7 +154,7 @@ impl From<RestoreError> for TakeOverError {
 pub fn has_data_of_etcd(data_dir: &Path) -> bool {
     let member = data_dir.join("member");
     let (has_file, has_log) = (placeholder::path(&member).exists(), EtcdLog::exists(&member.join("wal")));
-    if identity::exists(&member) { has_file && has_log } else { has_file || has_log }
+    if identity::has_existed(&member) { has_file && has_log } else { has_file || has_log }
 }
 
 /// Makes a member of the data of an etcd in `data_dir`. `None` if there is none.

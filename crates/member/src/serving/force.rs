@@ -6,7 +6,7 @@ use synod_server::engine::{
     serving_member, survivors,
 };
 
-use super::{etcd_peers, member, peer_files, peer_options, runtime_to_ask};
+use super::{etcd_peers, member, peer_files, peer_options, refusal, runtime_to_ask};
 use crate::config::cluster::ClusterState;
 use crate::config::serve::ServeConfig;
 
@@ -31,8 +31,7 @@ pub fn force_new_cluster(config: &ServeConfig) -> Result<Option<&'static str>, F
     let member = member(config)?;
     let survivors = runtime_to_ask()?.block_on(survivors(&member, &peer_options(config)?));
     refuse_if_served(config, &member)?;
-    force_new_cluster_with(&member, &survivors)
-        .map_err(|error| Failure::internal(format!("{}: {error}", config.name)))?;
+    force_new_cluster_with(&member, &survivors).map_err(|error| refusal(config, &error.into()))?;
     Ok(Some(if survivors.is_empty() {
         "--force-new-cluster: this member is now the only member of its cluster. Remove the flag, \
          delete the data directories of the other members, and add them again"

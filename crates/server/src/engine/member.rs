@@ -83,10 +83,14 @@ impl Threads {
         self.join();
         let Shared { lives, freshness, .. } = &*self.shared;
         {
-            let mut record = lives.record();
-            record.committed = record.committed.max(self.shared.raft_status().last_committed);
+            let (mut status, mut record) = (self.shared.raft_status(), lives.record());
+            record.committed = record.committed.max(status.last_committed);
             let is_in_order = !freshness.may_be_behind() && self.shared.failure().borrow().is_none();
-            record.stopped_at = is_in_order.then(|| self.shared.raft_status().records_at_close);
+            record.stopped_at = is_in_order.then_some(status.records_at_close);
+            if let Some((note, records)) = status.log_note.as_mut().zip(record.stopped_at) {
+                note.records = records;
+            }
+            record.note_log(status.log_note);
         }
         if let Err(error) = lives.save() {
             tracing::warn!(%error, "cannot note the orderly stop: the next start is like one after a crash");
@@ -110,7 +114,8 @@ impl Drop for Threads {
 
 impl Member {
     /// Starts a member. The order matters:
-    /// 1. The data directory is checked. A member that has lost data must not contact any peer.
+    /// 1. The data directory is checked. A member that has lost data must not meet a peer as a
+    ///    sound one.
     /// 2. Its new life is made durable, and the store's state is published. Both decide which peers
     ///    to admit.
     /// 3. The transport starts. Received messages wait in the core's queue.

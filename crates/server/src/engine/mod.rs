@@ -68,6 +68,8 @@ pub use synod_datadir::{
 
 pub use auth::{AuthOptions, Jwt, JwtError, JwtFiles, Kerberos, KerberosError};
 pub use handle::{MemberHandle, hash_file};
+#[doc(hidden)]
+pub use join::replace_damaged;
 pub use join::{JoinError, check_founder, join, rejoin, serving_member, survivors};
 pub use member::Member;
 pub use options::{MemberOptions, StoreFormat};

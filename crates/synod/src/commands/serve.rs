@@ -122,7 +122,7 @@ fn start(config: ServeConfig) -> Result<Exit, Failure> {
         let port = config.web.as_ref().map(|web| Port::of_member(&config, web)).transpose()?;
         let (listener, own) = port.is_some().then(Listener::in_process).unzip();
         let member = tokio::select! {
-            started = serving::start_with(&config, threads, listener) => started?,
+            started = serving::start_or_replace(&config, threads, listener) => started?.ok_or_else(recovery::restart)?,
             () = shutdown.requested() => return Ok(Exit::Fine),
         };
         // The pages do not wait for a leader: they are needed most when there is none.

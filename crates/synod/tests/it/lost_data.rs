@@ -52,3 +52,27 @@ fn the_first_and_the_last_member_of_a_grown_cluster_recover_from_empty_disks() {
     drop(members.remove(1));
     ask(0, "put last yes");
 }
+
+// Guarantee (recovery): A member whose store cannot be opened waits until the others can do without
+// it, keeps its directory, and recovers without an operator.
+#[test]
+fn a_member_with_a_missing_table_recovers_when_the_others_have_a_leader() {
+    let machine = Machine::new();
+    let ask = |rank: usize, command: &str| machine.ask(&url(MEMBERS[rank].1), command);
+    let mut members = vec![start(&machine, 0)];
+    for (rank, (name, _, peer)) in MEMBERS.into_iter().enumerate().skip(1) {
+        ask(0, &format!("member add {name} --peer-urls {}", url(peer)));
+        members.push(start(&machine, rank));
+        ask(rank, &format!("put {name} old"));
+    }
+    members.remove(2).stop();
+    members.remove(1).stop();
+    machine.ok("rm c.etcd/member/store/generation-*/keyspaces/1/tables/*");
+    let mut damaged = start(&machine, 2);
+    damaged.wait_for_words("It waits until a majority of the voters has a leader");
+    assert!(!machine.path("c.etcd/member.next").exists());
+    members.push(start(&machine, 1));
+    damaged.wait_for_words(CAUGHT_UP);
+    assert_eq!(ask(2, "get c --print-value-only"), "old\n");
+    assert!(machine.path("c.etcd/diverged-1/member/wal").exists());
+}

@@ -1,8 +1,9 @@
 //! A member starts on a damaged store while the others serve.
 //!
-//! It may refuse with a sentence that names the file. Then the file is repaired and the member must
-//! serve, since a refusal destroys nothing; or the member is replaced. It may also serve at once.
-//! Whether it has the newest values is judged with the window, as for every member.
+//! It must serve again without help: it rebuilds the file, or recovers in a new directory. Only a
+//! foreign name may make it refuse, with a sentence that names it. Then the name is removed and the
+//! member must serve, since a refusal destroys nothing; or the member is replaced. Whether it has
+//! the newest values is judged with the window, as for every member.
 
 use std::time::Instant;
 
@@ -40,6 +41,7 @@ impl Nemesis {
             self.wait(RETRY).await?;
         };
         if let Some(status) = status {
+            ensure!(damage.is_foreign(), "it has ended; {}", self.cluster.members[one].log_tail());
             refusal::check(&self.cluster.members[one], status, &[&damage.file.to_string_lossy()])?;
             self.cluster.members[one].kill();
             self.shared.count("damaged stores refused");

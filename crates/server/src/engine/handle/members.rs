@@ -138,6 +138,11 @@ impl MemberHandle {
         let view = self.shared.view().ok();
         let survivor =
             view.and_then(|view| Survivor::of(&view, Term(raft.term), raft.last_committed).ok()?);
-        self.describe_members().to_text(raft.leader.is_some(), survivor.as_ref())
+        let mut data = synod_database::guard::PeerData::default();
+        (data.has_leader, data.survivor) = (raft.leader.is_some(), survivor);
+        data.is_recovering = self.shared.recovery.is_recovering();
+        data.has_damage = self.shared.store.views.damage().is_some();
+        data.voters.clone_from(&self.shared.members.state().configuration.voters);
+        self.describe_members().to_text(&data)
     }
 }

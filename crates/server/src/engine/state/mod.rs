@@ -124,6 +124,8 @@ pub struct RaftStatus {
     pub recovered_at: Option<raft::Index>,
     /// The number of the log's last durable record.
     pub durable_records: u64,
+    /// The note of the log as of that record.
+    pub log_note: Option<synod_database::guard::LogNote>,
     /// The number of its last record, once it is closed.
     pub records_at_close: u64,
     /// The entries in the log, and their size.

@@ -156,8 +156,8 @@ impl Greeter for Admission {
     }
 }
 
-/// Sends this member's progress to the peers, and saves theirs with the commit index, until the
-/// member stops.
+/// Sends this member's progress to the peers, and saves theirs with its own, until the member
+/// stops.
 pub async fn note_progress(handle: MemberHandle) {
     let shared = &handle.shared;
     let (mut sent, mut noted, mut has_failed) = (Bytes::new(), None, false);
@@ -168,6 +168,7 @@ pub async fn note_progress(handle: MemberHandle) {
         let (present, standing, sightings) = {
             let mut record = shared.lives.record();
             record.committed = record.committed.max(status.last_committed);
+            record.note_log(status.log_note);
             let guard = &record.guard;
             (
                 guard.lives.present(situation.records),
@@ -194,7 +195,7 @@ pub async fn note_progress(handle: MemberHandle) {
             }
         }
         let peers: Vec<NodeId> = sightings.keys().copied().collect();
-        let progress = Some((status.last_committed, sightings));
+        let progress = Some((status.last_committed, status.durable_records, sightings));
         if saving.is_none() && noted != progress {
             noted = progress;
             let shared = Arc::clone(shared);

@@ -219,7 +219,9 @@ async fn an_older_copy_that_no_peer_recognizes_learns_of_its_loss_from_the_log()
     for member in cluster.members() {
         cluster.stop(member).await;
         // As after a program that keeps no record of the lives.
-        fs::remove_file(cluster.directory(member).join("member/lives")).unwrap();
+        for file in ["member/lives", "member/lives.copy"] {
+            fs::remove_file(cluster.directory(member).join(file)).unwrap();
+        }
     }
     cluster.restart(0).await;
     cluster.restart(1).await;

@@ -5,6 +5,7 @@ mod answers;
 pub mod auth;
 mod backups;
 mod damage;
+mod damaged_start;
 mod etcd_files;
 mod inspect;
 mod lives;
@@ -162,14 +163,13 @@ async fn a_members_directory_is_closed_to_other_users_whoever_made_it() {
     assert_eq!(rights(), 0o700, "as it was found open");
 }
 
-// Guarantee (node): A member refuses a data directory that belongs to another cluster, has a
-// damaged identity, or lacks its log.
+// Guarantee (node): A member refuses a data directory that belongs to another cluster or to an
+// unknown owner. A single member refuses one whose log is gone after a crash.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_directory_of_another_cluster_or_damaged_or_without_its_log_is_refused() {
     let mut cluster = Cluster::start(1).await;
     cluster.put(0, "k", "v").await;
-    // After a proper stop the store is durable, and shows what the log must have.
-    cluster.stop(0).await;
+    cluster.kill(0);
     let config = cluster.config(0);
 
     let foreign = refused(synod_server::engine::MemberConfig { cluster_id: 0xbad, ..config.clone() }).await;
@@ -178,6 +178,8 @@ async fn a_directory_of_another_cluster_or_damaged_or_without_its_log_is_refused
 
     let identity = config.data_dir.join("member").join("identity");
     let whole = fs::read(&identity).unwrap();
+    // With this file the identity would be rebuilt.
+    fs::remove_file(identity.with_file_name("membership")).unwrap();
     for at in [0, whole.len() / 2, whole.len() - 2] {
         let mut flipped = whole.clone();
         flipped[at] ^= 1;

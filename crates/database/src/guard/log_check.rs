@@ -1,0 +1,365 @@
+//! The check of a member's own log at its start.
+//!
+//! A log that has lost its end looks like one whose last writes were torn by a crash, so the
+//! evidence must lie elsewhere. The driver keeps a [`LogNote`] apart from the log, and renews it
+//! several times a second without a sync. A note that is old is still true.
+//!
+//! Not every record that is missing is a loss. The next start needs only the term, the vote, the
+//! boot number and the entries that the store lacks. If the records behind the last damage and the
+//! note have all of these, the member goes on with its vote. Otherwise it goes on with a log that
+//! it once had, as a [recovering](super::Condition::Recovering) member.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use synod_machine::NodeId;
+use synod_raft::{self as raft, Configuration, Entry, EntryId, Index, Payload, SnapshotMeta, Term};
+use synod_storage::mvcc::StoreError;
+
+use crate::codec::{record, unknown_version};
+use crate::metadata::{META_HELD, META_POINT, decode_point};
+use crate::node::{Node, Write};
+
+/// How far a log has reached. All but `records` may include writes that were not durable yet.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct LogNote {
+    /// The durable records, counted over all lives.
+    pub records: u64,
+    term: Term,
+    vote: Option<NodeId>,
+    boot: u64,
+    /// The last entry.
+    last: Index,
+}
+
+record!(LogNote { records, term, vote, boot, last });
+
+/// What a start has found in the log.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct FoundLog {
+    /// The sound writes, oldest first.
+    pub writes: Vec<Write>,
+    /// The number of each one's record, from 1.
+    pub numbers: Vec<u64>,
+    /// The number of the last record; `None` if the end is damaged.
+    pub records: Option<u64>,
+    /// Whether the log cannot be opened as it is.
+    pub is_damaged: bool,
+}
+
+/// What a start knows of the log without reading it.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct LogEvidence {
+    /// The last note. Older versions leave none.
+    pub note: Option<LogNote>,
+    /// An entry that is known to be committed.
+    pub committed: EntryId,
+    /// The records in the log, if the last life has ended in order.
+    pub stopped_at: Option<u64>,
+    /// The store's last entry.
+    pub applied: SnapshotMeta,
+    /// The beginning of every log.
+    origin: SnapshotMeta,
+    is_divided: bool,
+}
+
+/// The result of [`LogEvidence::judge`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum LogVerdict {
+    /// The member starts on its log as it is.
+    Sound,
+    /// The log must be replaced, and the member has lost nothing that it needs.
+    Whole(NewLog),
+    /// The log must be replaced, and the member may have lost votes and entries. It must be
+    /// recovering, durably, before that.
+    Lost(NewLog),
+    /// The store lacks entries that the log has dropped, up to this one.
+    StoreBehind(Index),
+}
+
+/// The log that takes the place of a damaged one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct NewLog {
+    /// The number of the record before its first. Peers must not see the count go back.
+    pub after: u64,
+    /// Its records.
+    pub writes: Vec<Write>,
+    /// The last entry that the member still has, in the log or in the store.
+    pub last: Index,
+    /// The voters as of that entry.
+    pub voters: BTreeSet<NodeId>,
+}
+
+impl LogNote {
+    /// The note of a node that has started, and has been told that this many `records` are durable.
+    pub fn of(node: &Node, records: u64) -> LogNote {
+        let raft = node.raft();
+        LogNote { records, term: raft.term(), vote: raft.vote(), boot: node.boot(), last: raft.last_index() }
+    }
+}
+
+impl FoundLog {
+    /// Adds a write with the number of its record.
+    pub fn push(&mut self, number: u64, write: Write) {
+        self.numbers.push(number);
+        self.writes.push(write);
+    }
+
+    /// The runs of records without a gap. The last one reaches the end, if that is known.
+    fn runs(&self) -> Vec<Run<'_>> {
+        let (mut runs, mut rest) = (Vec::new(), &self.writes[..]);
+        for numbers in self.numbers.chunk_by(|number, next| number + 1 == *next) {
+            let writes = rest.split_off(..numbers.len()).expect("each write has a number");
+            runs.push(Run::of(numbers[0] - 1, writes));
+        }
+        let unread = self.records.filter(|records| self.numbers.last() != Some(records));
+        runs.extend(unread.map(|records| Run::of(records, &[])));
+        runs
+    }
+}
+
+impl LogEvidence {
+    /// The evidence of a store whose metadata `meta` reads, in a cluster that has begun with these
+    /// `founders`. The caller adds what the member has noted.
+    ///
+    /// # Errors
+    /// When the store cannot be read, or is of another version.
+    pub fn of_store<E: From<StoreError>>(
+        meta: impl Fn(&[u8]) -> Result<Option<Bytes>, E>,
+        founders: Configuration,
+    ) -> Result<LogEvidence, E> {
+        let origin = SnapshotMeta { configuration: founders, ..SnapshotMeta::default() };
+        let applied = match meta(META_POINT)? {
+            Some(bytes) => {
+                decode_point(bytes).ok_or_else(|| unknown_version("log position and membership"))?.0
+            }
+            None => origin.clone(),
+        };
+        let is_divided = meta(META_HELD)?.is_some();
+        Ok(LogEvidence {
+            note: None,
+            committed: EntryId::default(),
+            stopped_at: None,
+            applied,
+            origin,
+            is_divided,
+        })
+    }
+
+    /// Decides with which log a member starts.
+    pub fn judge(&self, found: &FoundLog) -> LogVerdict {
+        let mut runs = found.runs();
+        let base = runs.iter().filter_map(|run| Some(run.base?.index)).max();
+        if let Some(base) = base.filter(|base| *base > self.applied.index) {
+            return LogVerdict::StoreBehind(base);
+        }
+        let noted = self.note.map_or(0, |note| note.records);
+        let after = noted.max(found.records.or(found.numbers.last().copied()).unwrap_or(0));
+        let has_end = found.records == Some(after);
+        if let ([run], true, false) = (&runs[..], has_end, found.is_damaged)
+            && run.is_whole_log(self.applied.index)
+        {
+            return LogVerdict::Sound;
+        }
+        // After an orderly stop the note is of the very end.
+        let is_noted_to_end = self.note.is_some() && self.stopped_at == Some(noted) && noted == after;
+        if !has_end && is_noted_to_end && found.numbers.last() != Some(&after) {
+            runs.push(Run::of(after, &[]));
+        }
+        let last = runs.last().filter(|run| (has_end || is_noted_to_end) && self.replaces_all_before(run));
+        if let Some(log) = last.and_then(|run| self.log_of(run)) {
+            return LogVerdict::Whole(self.new_log(after, &runs, log));
+        }
+        let logs = runs.iter().filter_map(|run| self.log_of(run));
+        let newest =
+            logs.max_by_key(|(base, entries)| entries.last().map_or(base.last_included(), |last| last.id()));
+        let empty = (if self.is_divided { &self.origin } else { &self.applied }, &[][..]);
+        LogVerdict::Lost(self.new_log(after, &runs, newest.unwrap_or(empty)))
+    }
+
+    /// Whether a run and the note have the vote, the boot number and the end of the entries.
+    fn replaces_all_before(&self, run: &Run<'_>) -> bool {
+        match self.note.filter(|note| note.records >= run.after) {
+            Some(note) => run.sets_end || note.last <= self.applied.index,
+            None => run.sets_end && run.vote.is_some() && run.boot.is_some(),
+        }
+    }
+
+    /// The base and the entries that a run leaves, if they lack nothing that the store needs.
+    fn log_of<'a>(&'a self, run: &'a Run<'a>) -> Option<(&'a SnapshotMeta, &'a [&'a Entry])> {
+        if let Some(base) = run.fitting_base() {
+            return Some((base, &run.entries));
+        }
+        // With shards a log must reach back as far as the others do, for replicas that are behind.
+        if self.is_divided {
+            return None;
+        }
+        let (applied, committed) = (self.applied.last_included(), self.committed);
+        let (before, entries) =
+            run.entries.split_at(run.entries.partition_point(|it| it.index <= applied.index));
+        // Entries that are not committed may continue another history than the store's.
+        let is_committed = |entry: &&Entry| entry.term == committed.term && entry.index <= committed.index;
+        let follows = |first: &&Entry| {
+            first.index == applied.index.next()
+                && (first.term == applied.term
+                    || before.last().is_some_and(|last| last.id() == applied)
+                    || entries.iter().any(is_committed))
+        };
+        entries.first().is_none_or(follows).then_some((&self.applied, entries))
+    }
+
+    fn new_log(&self, after: u64, runs: &[Run<'_>], (base, entries): (&SnapshotMeta, &[&Entry])) -> NewLog {
+        let note = self.note.unwrap_or_default();
+        let (term, vote) = runs.iter().filter_map(|run| run.vote).fold((note.term, note.vote), Ord::max);
+        let number = runs.iter().filter_map(|run| run.boot).fold(note.boot, Ord::max);
+        let appends = entries.iter().map(|entry| raft::Write::Append(vec![(*entry).clone()]));
+        let writes =
+            [raft::Write::Vote { term, vote }, raft::Write::Reset(base.clone())].into_iter().chain(appends);
+        let (mut last, mut voters) = (self.applied.index, &self.applied.configuration.voters);
+        for entry in entries.iter().filter(|entry| entry.index > self.applied.index) {
+            last = entry.index;
+            if let Payload::Configuration(configuration) = &entry.payload {
+                voters = &configuration.voters;
+            }
+        }
+        let writes = [Write::Boot { number }].into_iter().chain(writes.map(Write::Raft)).collect();
+        NewLog { after, writes, last, voters: voters.clone() }
+    }
+}
+
+/// The state that records without a gap leave behind.
+#[derive(Default)]
+struct Run<'a> {
+    /// The number of the record before the first.
+    after: u64,
+    vote: Option<(Term, Option<NodeId>)>,
+    boot: Option<u64>,
+    base: Option<&'a SnapshotMeta>,
+    entries: Vec<&'a Entry>,
+    /// Whether no entry of an earlier record can follow its own.
+    sets_end: bool,
+}
+
+impl<'a> Run<'a> {
+    fn of(after: u64, writes: &'a [Write]) -> Run<'a> {
+        let mut run = Run { after, ..Run::default() };
+        for write in writes {
+            match write {
+                Write::Boot { number } => run.boot = run.boot.max(Some(*number)),
+                Write::Raft(raft::Write::Vote { term, vote }) => run.vote = Some((*term, *vote)),
+                Write::Raft(raft::Write::Append(entries)) => {
+                    let Some(first) = entries.first() else { continue };
+                    run.entries.truncate(run.entries.partition_point(|entry| entry.index < first.index));
+                    run.entries.extend(entries);
+                    run.sets_end = true;
+                }
+                Write::Raft(raft::Write::Base(point)) => {
+                    run.entries.drain(..run.entries.partition_point(|entry| entry.index <= point.index));
+                    run.base = Some(point);
+                }
+                Write::Raft(raft::Write::Reset(point)) => {
+                    run.entries.clear();
+                    (run.base, run.sets_end) = (Some(point), true);
+                }
+            }
+        }
+        run
+    }
+
+    fn fitting_base(&self) -> Option<&'a SnapshotMeta> {
+        self.base.filter(|base| self.entries.first().is_none_or(|first| first.index == base.index.next()))
+    }
+
+    /// Whether no records are missing before it. A node forgets none until it has written its
+    /// base, its vote and its boot number again.
+    fn is_whole_log(&self, applied: Index) -> bool {
+        match self.after {
+            0 => applied == Index(0) || self.vote.is_some() || self.boot.is_some() || self.sets_end,
+            _ => self.fitting_base().is_some() && self.vote.is_some() && self.boot.is_some(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ME: NodeId = NodeId(1);
+
+    fn point(index: u64) -> SnapshotMeta {
+        SnapshotMeta { index: Index(index), term: Term(index.min(1)), configuration: Configuration::of([ME]) }
+    }
+
+    fn append(index: u64) -> Write {
+        let entry = Entry { term: Term(1), index: Index(index), payload: Payload::Noop };
+        Write::Raft(raft::Write::Append(vec![entry]))
+    }
+
+    /// A boot, a vote and a base, and then a record for each entry.
+    fn log_after(base: u64, last: u64) -> Vec<Write> {
+        let start = [raft::Write::Vote { term: Term(1), vote: Some(ME) }, raft::Write::Reset(point(base))];
+        let entries = (base + 1..=last).map(append);
+        [Write::Boot { number: 1 }].into_iter().chain(start.map(Write::Raft)).chain(entries).collect()
+    }
+
+    fn found(without: &[u64], records: Option<u64>) -> FoundLog {
+        let mut found = FoundLog { records, ..FoundLog::default() };
+        let kept = (1..).zip(log_after(0, 5)).filter(|(number, _)| !without.contains(number));
+        kept.for_each(|(number, write)| found.push(number, write));
+        found
+    }
+
+    fn evidence(applied: u64) -> LogEvidence {
+        let note = LogNote { records: 8, term: Term(1), vote: Some(ME), boot: 1, last: Index(5) };
+        let empty = LogEvidence::of_store(|_| Ok::<_, StoreError>(None), point(0).configuration).unwrap();
+        LogEvidence { note: Some(note), applied: point(applied), ..empty }
+    }
+
+    fn new_log(base: u64, last: u64) -> NewLog {
+        NewLog { after: 8, writes: log_after(base, last), last: Index(last), voters: [ME].into() }
+    }
+
+    // Guarantee (recovery): A log that is shorter than the member has noted counts as lost data.
+    #[test]
+    fn a_log_that_ends_before_its_note_is_lost() {
+        assert_eq!(evidence(2).judge(&found(&[], Some(8))), LogVerdict::Sound);
+        let short = found(&[7, 8], Some(6));
+        assert_eq!(evidence(2).judge(&short), LogVerdict::Lost(new_log(0, 3)));
+        assert_eq!(LogEvidence { note: None, ..evidence(2) }.judge(&short), LogVerdict::Sound);
+    }
+
+    // Guarantee (recovery): Damage to records that the store no longer needs costs nothing.
+    #[test]
+    fn a_gap_costs_nothing_if_the_store_has_its_entries_and_the_note_its_vote() {
+        for gap in [&[1][..], &[2], &[1, 2, 3, 4], &[6]] {
+            let LogVerdict::Whole(log) = evidence(3).judge(&found(gap, Some(8))) else { panic!("{gap:?}") };
+            assert_eq!((&log.writes[..2], log.last), (&log_after(0, 0)[..2], Index(5)), "{gap:?}");
+        }
+        assert_eq!(evidence(3).judge(&found(&[7], Some(8))), LogVerdict::Lost(new_log(0, 3)));
+        let mut early = evidence(3);
+        early.note.as_mut().unwrap().records = 5;
+        let verdict = early.judge(&found(&[6], Some(8)));
+        assert!(matches!(verdict, LogVerdict::Lost(_)), "record 6 may have been a vote");
+    }
+
+    #[test]
+    fn a_damaged_end_costs_nothing_only_after_an_orderly_stop_with_all_entries_in_the_store() {
+        let gone = found(&[1, 2, 3, 4, 5, 6, 7, 8], None);
+        let stopped = |applied| LogEvidence { stopped_at: Some(8), ..evidence(applied) };
+        assert_eq!(stopped(5).judge(&gone), LogVerdict::Whole(new_log(5, 5)));
+        assert_eq!(stopped(4).judge(&gone), LogVerdict::Lost(new_log(4, 4)));
+        assert_eq!(evidence(5).judge(&gone), LogVerdict::Lost(new_log(5, 5)));
+    }
+
+    #[test]
+    fn with_shards_a_new_log_never_begins_later_than_the_old_one() {
+        let divided = LogEvidence { is_divided: true, ..evidence(3) };
+        let LogVerdict::Lost(log) = divided.judge(&found(&[3], Some(8))) else { panic!("it has no base") };
+        assert_eq!(log.writes, log_after(0, 0));
+    }
+}

@@ -1,0 +1,151 @@
+//! Checks a member's data directory before anything in it is changed: its identity, its log and its
+//! store, and whether they belong together.
+
+use std::io;
+
+use synod_database::guard::{Condition, LogEvidence, LogVerdict, NewLog};
+use synod_database::raft::Configuration;
+use synod_machine::NodeId;
+use synod_storage::kv::{CheckedStore, Space};
+use synod_storage::mvcc::meta_key;
+
+use crate::config::{MemberConfig, StartError, directory_error};
+use crate::force_mark;
+use crate::identity::{self, Identity};
+use crate::lives::LivesRecord;
+use crate::log_reading::{ReadLog, read_log};
+use crate::membership::Membership;
+use crate::set_aside::set_diverged_aside;
+
+/// A directory in which the member can start.
+pub(crate) struct Checked {
+    /// `None` in a new directory.
+    pub identity: Option<Identity>,
+    pub membership: Membership,
+    /// With the condition in which the member starts.
+    pub lives: LivesRecord,
+    pub log: ReadLog,
+    /// What must take the place of the log.
+    pub new_log: Option<NewLog>,
+    pub store: CheckedStore,
+}
+
+impl Checked {
+    /// Checks the directory. A member that `is_forced` goes on without what it has lost.
+    pub fn of(config: &MemberConfig, is_forced: bool) -> Result<Checked, StartError> {
+        let directory = config.data_dir.join("member");
+        set_diverged_aside(&config.data_dir)?;
+        let known = Membership::read_if_sound(&directory)?;
+        if known.as_ref().is_some_and(Membership::is_removed) {
+            return Err(StartError::Removed { path: config.data_dir.clone() });
+        }
+        let identity = identity::read(&directory, config, known.as_ref())?;
+        let mut log = read_log(&config.data_dir)?;
+        let lives = match &identity {
+            Some(identity) => LivesRecord::read(&directory, identity.id)?,
+            None => {
+                // The log is created before the identity, so only a new directory may lack it.
+                log.found.records.get_or_insert(0);
+                LivesRecord::default()
+            }
+        };
+        let path = directory.join("store");
+        let unusable = |source| StartError::Engine { path: path.clone(), source };
+        let store = CheckedStore::of(&path).map_err(unusable)?;
+        let membership = known.unwrap_or_else(|| Membership::of(config));
+        let founders = Configuration::of(membership.founders.iter().copied().map(NodeId));
+        let meta = |name: &[u8]| store.get(Space::Meta, &meta_key(name)).map_err(unusable);
+        let mut evidence = LogEvidence::of_store(meta, founders)?;
+        (evidence.note, evidence.committed, evidence.stopped_at) =
+            (lives.log, lives.committed, lives.stopped_at);
+        let mut checked = Checked { identity, membership, lives, log, new_log: None, store };
+        checked.new_log = checked.judge_log(config, &evidence, is_forced)?;
+        Ok(checked)
+    }
+
+    fn judge_log(
+        &mut self,
+        config: &MemberConfig,
+        evidence: &LogEvidence,
+        is_forced: bool,
+    ) -> Result<Option<NewLog>, StartError> {
+        if evidence.judge(&self.log.found) == LogVerdict::Sound {
+            return Ok(None);
+        }
+        let damage = self.describe_damage();
+        self.log.read_remains()?;
+        let (new_log, is_lost) = match evidence.judge(&self.log.found) {
+            LogVerdict::Whole(new_log) => (new_log, false),
+            LogVerdict::Lost(new_log) => (new_log, true),
+            LogVerdict::StoreBehind(base) => {
+                return Err(StartError::StoreLost { applied: evidence.applied.index.0, base: base.0 });
+            }
+            _ => return Ok(None),
+        };
+        let path = config.data_dir.join("member").join("wal");
+        if self.identity.is_none() {
+            return Err(self.log.damage.take().map_or(StartError::LogLost { path }, StartError::Log));
+        }
+        if !is_forced && self.is_alone(&new_log) {
+            // The disk of a linked log may only not be mounted.
+            if self.log.directory.is_none() && (is_lost || path.is_symlink()) {
+                return Err(StartError::LogLost { path });
+            }
+            if is_lost {
+                let text = refusal(config, &damage, &new_log);
+                return Err(directory_error(&path)(io::Error::new(io::ErrorKind::InvalidData, text)));
+            }
+        }
+        if !is_lost {
+            tracing::warn!(damage, "the log is damaged, but this member no longer needs what is missing");
+            return Ok(Some(new_log));
+        }
+        tracing::warn!(
+            damage,
+            last_entry = new_log.last.0,
+            "the log has lost records that this member needs"
+        );
+        if self.lives.guard.condition == Condition::Sound {
+            self.lives.guard.condition = Condition::Recovering;
+        }
+        Ok(Some(new_log))
+    }
+
+    /// Whether no other member can become the leader. The lost records may have changed the voters,
+    /// and then the saved members are newer.
+    fn is_alone(&self, log: &NewLog) -> bool {
+        let Membership { members, member_id, index, .. } = &self.membership;
+        members.len() == 1 || (log.voters.iter().eq([&NodeId(*member_id)]) && *index <= log.last.0)
+    }
+
+    fn describe_damage(&self) -> String {
+        let (found, noted) = (&self.log.found, self.lives.log.map_or(0, |note| note.records));
+        match (&self.log.damage, found.records) {
+            (Some(damage), _) => damage.to_string(),
+            (None, None) => "it has no segments".to_owned(),
+            (None, Some(records)) if records < noted => format!(
+                "expected at least {noted} records, as this member has noted, found {records}: the end of the newest \
+                 segment is damaged, or that segment is missing"
+            ),
+            (None, Some(records)) => format!(
+                "expected records before number {}, found none: the oldest segment is missing",
+                found.numbers.first().map_or(records + 1, |first| *first)
+            ),
+        }
+    }
+}
+
+/// Why a single voter does not start, and what its operator can do.
+fn refusal(config: &MemberConfig, damage: &str, log: &NewLog) -> String {
+    let mark = match force_mark::can_be_forced(&config.data_dir) {
+        true => String::new(),
+        false => format!("delete {} and ", force_mark::path(&config.data_dir).display()),
+    };
+    format!(
+        "{damage}. Acknowledged writes after entry {} may be missing, and no other member votes. Nothing was changed. Put \
+         the segment back if you have it. To go on without these writes, {mark}start once with --force-new-cluster. \
+         `synod salvage {}` saves what is sound",
+        log.last.0,
+        config.data_dir.display()
+    )
+}

@@ -1,0 +1,103 @@
+//! Reads a member's log without changing it, also if it is damaged.
+
+use std::fs;
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use synod_database::guard::FoundLog;
+use synod_database::node::Write;
+use synod_storage::wal::directory::{Directory, DiskDirectory};
+use synod_storage::wal::{CheckedLog, Log, LogError, RecordNumber, Remains, TornTail};
+
+use crate::config::StartError;
+use crate::log_compression::Decompressor;
+use crate::padding;
+
+/// A log that was read. Its directory is locked while this value exists.
+#[derive(Default)]
+pub struct ReadLog {
+    /// Its sound writes.
+    pub found: FoundLog,
+    /// The first damage.
+    pub damage: Option<LogError>,
+    /// `None` if there are no segments.
+    pub(crate) directory: Option<Arc<dyn Directory>>,
+    /// `None` if it cannot be opened as it is.
+    pub(crate) checked: Option<CheckedLog>,
+    pub(crate) torn: Option<TornTail>,
+    pub(crate) leftovers: Vec<String>,
+}
+
+/// Reads what is sound of the log in a data directory.
+///
+/// # Errors
+/// When its member runs, when a file cannot be read, or when another version has written it.
+pub fn read_log(data_dir: &Path) -> Result<ReadLog, StartError> {
+    let (path, mut read) = (data_dir.join("member").join("wal"), ReadLog::default());
+    if !has_segments(&path) {
+        return Ok(read);
+    }
+    let directory: Arc<dyn Directory> = Arc::new(DiskDirectory::open(&path)?);
+    read.directory = Some(Arc::clone(&directory));
+    match read.read_whole(&directory) {
+        Err(StartError::Log(damage @ (LogError::Corrupt { .. } | LogError::Unusable { .. }))) => {
+            read.damage = Some(damage);
+            read.read_remains()?;
+        }
+        whole => whole?,
+    }
+    Ok(read)
+}
+
+impl ReadLog {
+    /// Reads it as a damaged log, with the segments that an opening would recycle.
+    pub(crate) fn read_remains(&mut self) -> Result<(), StartError> {
+        if let Some(directory) = self.directory.as_ref().filter(|_| !self.found.is_damaged) {
+            (self.found, self.checked) = (sound_writes(Remains::read(&**directory)?)?, None);
+        }
+        Ok(())
+    }
+
+    fn read_whole(&mut self, directory: &Arc<dyn Directory>) -> Result<(), StartError> {
+        let (checked, recovered) = Log::check(Arc::clone(directory))?;
+        (self.torn, self.leftovers) = (recovered.torn().cloned(), recovered.leftovers().to_vec());
+        self.found.records = Some(recovered.next_number().0 - 1);
+        let mut decompressor = Decompressor::default();
+        for record in recovered {
+            let (number, bytes) = record?;
+            let write = decompress(&mut decompressor, bytes).and_then(Write::decode);
+            self.found.push(number.0, write.ok_or(StartError::Record { record: number.0 })?);
+        }
+        self.checked = Some(checked);
+        Ok(())
+    }
+}
+
+fn sound_writes(remains: Remains) -> Result<FoundLog, StartError> {
+    let mut found = FoundLog::default();
+    (found.records, found.is_damaged) = (remains.next.map(|next| next.0 - 1), true);
+    let (mut decompressor, mut next) = (Decompressor::default(), RecordNumber::FIRST);
+    for (number, bytes) in remains.records {
+        if std::mem::replace(&mut next, number.after(1)) != number {
+            // A compressed record may refer to the missing ones, and is lost with them.
+            decompressor = Decompressor::default();
+        }
+        if let Some(write) = decompress(&mut decompressor, bytes) {
+            found.push(number.0, Write::decode(write).ok_or(StartError::Record { record: number.0 })?);
+        }
+    }
+    Ok(found)
+}
+
+fn decompress(decompressor: &mut Decompressor, record: Bytes) -> Option<Bytes> {
+    decompressor.decompress(padding::unpad(record)?)
+}
+
+fn has_segments(directory: &Path) -> bool {
+    let segment = |entry: io::Result<fs::DirEntry>| {
+        entry.is_ok_and(|entry| entry.path().extension().is_some_and(|extension| extension == "wal"))
+    };
+    fs::read_dir(directory).is_ok_and(|mut entries| entries.any(segment))
+}

@@ -1,0 +1,212 @@
+//! Starts on directories whose log or small files are damaged.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::os::unix::fs::FileExt as _;
+use std::path::{Path, PathBuf};
+
+use synod_server::engine::{MemberConfig, StartError, force_new_cluster};
+use synod_server::member_api::MemberApi as _;
+
+use super::lives::{wait_for_all_names, wait_until_noted};
+use super::support::*;
+
+const BLOCK_BYTES: usize = 4096;
+
+/// All files below a directory, in the order of their names.
+fn files(directory: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(directory).into_iter().flatten().map(|entry| entry.unwrap().path());
+    let mut files =
+        Vec::from_iter(entries.flat_map(|path| if path.is_dir() { files(&path) } else { vec![path] }));
+    files.sort();
+    files
+}
+
+fn contents(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+    files(directory).into_iter().map(|path| (path.clone(), fs::read(path).unwrap())).collect()
+}
+
+/// The segments of a member's log that have records, oldest first, each with its first blocks.
+fn segments(cluster: &Cluster, member: usize) -> Vec<(PathBuf, Vec<u8>)> {
+    let paths = files(&cluster.directory(member).join("member/wal")).into_iter();
+    let segments =
+        paths.filter(|path| path.extension().is_some_and(|extension| extension == "wal")).map(|path| {
+            let mut bytes = fs::read(&path).unwrap();
+            bytes.truncate(16 * BLOCK_BYTES);
+            (path, bytes)
+        });
+    segments.filter(|(_, bytes)| bytes[0] != 0).collect()
+}
+
+/// The segment and the offset of a text in a member's log.
+fn find(cluster: &Cluster, member: usize, text: &str) -> (PathBuf, usize) {
+    let place = |(path, bytes): (PathBuf, Vec<u8>)| {
+        Some((path, bytes.windows(text.len()).position(|found| found == text.as_bytes())?))
+    };
+    segments(cluster, member).into_iter().find_map(place).expect("the text is in the log")
+}
+
+fn overwrite(path: &Path, offset: usize, bytes: &[u8]) {
+    fs::File::options().write(true).open(path).unwrap().write_all_at(bytes, offset as u64).unwrap();
+}
+
+/// Zeroes the log from the block with this text on, as if that had never been written.
+fn lose_end(cluster: &Cluster, member: usize, text: &str) {
+    let (path, offset) = find(cluster, member, text);
+    overwrite(&path, offset / BLOCK_BYTES * BLOCK_BYTES, &[0; 2 * BLOCK_BYTES]);
+}
+
+/// A single member that was killed. Only its log has the second of its two keys.
+async fn killed_member() -> Cluster {
+    let mut cluster = Cluster::start(1).await;
+    cluster.put(0, "stored", "in the store").await;
+    cluster.stop(0).await;
+    cluster.restart(0).await;
+    cluster.put(0, "logged", "in the log").await;
+    wait_until_noted(&cluster, 0).await;
+    cluster.kill(0);
+    cluster
+}
+
+async fn refused_unchanged(config: MemberConfig) -> StartError {
+    let (directory, before) = (config.data_dir.clone(), contents(&config.data_dir));
+    let (error, after) = (refused(config).await, contents(&directory));
+    let changed = before.keys().chain(after.keys()).find(|path| before.get(*path) != after.get(*path));
+    assert_eq!(changed, None, "after: {error}");
+    error
+}
+
+// Guarantee (recovery): A single member whose log has lost its end refuses to start, until it is
+// forced to go on without it.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_single_member_with_a_shorter_log_starts_only_when_it_is_forced() {
+    let mut cluster = killed_member().await;
+    lose_end(&cluster, 0, "in the log");
+    let error = refused_unchanged(cluster.config(0)).await.to_string();
+    assert!(error.contains("expected at least") && error.contains("--force-new-cluster"), "{error}");
+    assert!(force_new_cluster(&cluster.config(0)).unwrap());
+    for _start in 0..2 {
+        cluster.restart(0).await;
+        assert_eq!(cluster.value(0, "stored").await.unwrap(), "in the store");
+        cluster.put(0, "later", "yes").await;
+        cluster.kill(0);
+    }
+}
+
+// Guarantee (recovery): A member whose log is damaged or shorter helps to elect no leader that
+// lacks its entries, and gets them back.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_that_has_lost_records_has_no_vote_until_it_has_caught_up() {
+    let mut cluster = Cluster::start(3).await;
+    wait_for_all_names(&cluster, 2).await;
+    for key in ["the end", "the middle", "the whole log"] {
+        cluster.kill(2);
+        cluster.put(1, key, "paid").await;
+        cluster.put(1, "later", "paid").await;
+        wait_until_noted(&cluster, 1).await;
+        cluster.kill(0);
+        cluster.kill(1);
+        let (segment, offset) = find(&cluster, 1, key);
+        match key {
+            "the end" => lose_end(&cluster, 1, key),
+            "the middle" => overwrite(&segment, offset, b"damage"),
+            _ => fs::remove_dir_all(segment.parent().unwrap()).unwrap(),
+        }
+        cluster.restart(1).await;
+        let backend = cluster.running(1).handle();
+        assert!(!backend.losses().is_empty(), "{key}: it starts as a sound member");
+        cluster.restart(2).await;
+        cluster.restart(0).await;
+        wait_until("the end of the recovery", async || backend.losses().is_empty()).await;
+        for member in cluster.members() {
+            assert_eq!(cluster.value(member, key).await.unwrap(), "paid", "{key}");
+        }
+    }
+}
+
+// Guarantee (recovery): A single member gets over damage to segments whose entries its store has.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn records_that_the_store_no_longer_needs_cost_nothing() {
+    for is_missing in [false, true] {
+        let mut cluster = killed_member().await;
+        let (oldest, offset) = find(&cluster, 0, "in the store");
+        if is_missing {
+            fs::remove_file(&oldest).unwrap()
+        } else {
+            overwrite(&oldest, offset, b"damage")
+        }
+        cluster.restart(0).await;
+        assert_eq!(cluster.value(0, "stored").await.unwrap(), "in the store");
+        assert_eq!(cluster.value(0, "logged").await.unwrap(), "in the log");
+        assert_eq!(oldest.with_extension("damaged").exists(), !is_missing);
+    }
+}
+
+// Guarantee (recovery): A start that fails because of damage changes no file.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_failing_start_changes_nothing() {
+    let mut cluster = killed_member().await;
+    let (member, aside) = (cluster.directory(0).join("member"), cluster.directory(0).with_extension("aside"));
+    let [(oldest, _), (newest, _)] = &segments(&cluster, 0)[..] else { panic!("expected two segments") };
+    let table = files(&member.join("store/generation-1/keyspaces/1/tables")).remove(0);
+    let missing = [
+        vec![newest.clone()],
+        vec![member.join("wal")],
+        vec![table],
+        vec![oldest.clone(), member.join("store")],
+    ];
+    for paths in missing {
+        let places = || {
+            paths.iter().enumerate().map(|(number, path)| (path, aside.with_extension(number.to_string())))
+        };
+        places().for_each(|(path, aside)| fs::rename(path, aside).unwrap());
+        refused_unchanged(cluster.config(0)).await;
+        places().for_each(|(path, aside)| fs::rename(aside, path).unwrap());
+    }
+    refused_unchanged(MemberConfig { cluster_id: 0xbad, ..cluster.config(0) }).await;
+    let (segment, offset) = find(&cluster, 0, "in the log");
+    overwrite(&segment, offset, b"h");
+    let error = refused_unchanged(cluster.config(0)).await.to_string();
+    assert!(error.contains(segment.file_name().unwrap().to_str().unwrap()), "{error}");
+    assert!(error.contains("synod salvage"), "{error}");
+    overwrite(&segment, offset, b"i");
+    cluster.restart(0).await;
+    assert_eq!(cluster.value(0, "logged").await.unwrap(), "in the log");
+}
+
+// Guarantee (recovery): After an orderly stop, a single member gets over damage to any one file
+// other than a table or a value file.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_small_file_and_the_log_are_rebuilt() {
+    let mut cluster = Cluster::start(1).await;
+    let (member, large) = (cluster.directory(0).join("member"), "large".repeat(2_000));
+    cluster.put(0, "k", &large).await;
+    let content = "store/generation-1/keyspaces/1";
+    let names =
+        ["identity", "lives", "store/CURRENT", "store/generation-1/lock", "manifest", "segment", "format 3"];
+    for (name, harm) in
+        names.into_iter().flat_map(|name| ["flipped", "cut", "deleted"].map(|harm| (name, harm)))
+    {
+        cluster.put(0, "last", harm).await;
+        wait_for_all_names(&cluster, 0).await;
+        cluster.stop(0).await;
+        let version = fs::read(member.join(content).join("current")).unwrap()[0];
+        let path = match name {
+            "manifest" => member.join(format!("{content}/v{version}")),
+            "segment" => segments(&cluster, 0).pop().unwrap().0,
+            "format 3" => member.join("store/CURRENT"),
+            _ => member.join(name),
+        };
+        let bytes = fs::read(&path).unwrap();
+        let middle = if name == "segment" { 2 * BLOCK_BYTES + 20 } else { bytes.len() / 2 };
+        match harm {
+            _ if name == "format 3" => fs::write(&path, "generation 1 format 3\n").unwrap(),
+            "flipped" if !bytes.is_empty() => overwrite(&path, middle, &[bytes[middle] ^ 1]),
+            "cut" => fs::write(&path, &bytes[..middle]).unwrap(),
+            _ => fs::remove_file(&path).unwrap(),
+        }
+        cluster.restart(0).await;
+        assert_eq!(cluster.value(0, "k").await.unwrap(), large, "{name} {harm}");
+        assert_eq!(cluster.value(0, "last").await.unwrap(), harm, "{name} {harm}");
+    }
+}
