@@ -35,6 +35,9 @@ pub enum LogSource {
     Empty,
     /// Its last [copy](Intervention::CopyLog).
     Copy,
+    /// Its own log after damage: a flipped bit, a zeroed block, an old block or a lost segment. The
+    /// subject gets [what is sound](SavedLog::damage), and may [replace](SavedLog::replace) that.
+    Damaged,
 }
 
 /// The log of a node that starts, before its machine gets it.
@@ -42,6 +45,7 @@ pub enum LogSource {
 pub struct SavedLog<W> {
     pub(crate) writes: Vec<W>,
     pub(crate) records: u64,
+    pub(crate) damage: Option<(Vec<u64>, Option<u64>)>,
 }
 
 impl<W> SavedLog<W> {
@@ -55,6 +59,21 @@ impl<W> SavedLog<W> {
         self.records
     }
 
+    /// For a [damaged](LogSource::Damaged) log, the record number of each write, and that of its
+    /// last record unless its end is damaged.
+    pub fn damage(&self) -> Option<(&[u64], Option<u64>)> {
+        self.damage.as_ref().map(|(numbers, end)| (&numbers[..], *end))
+    }
+
+    /// Replaces a damaged log by these writes, whose records follow the number `after`.
+    ///
+    /// # Panics
+    /// If the log is not damaged.
+    pub fn replace(&mut self, after: u64, writes: Vec<W>) {
+        assert!(self.damage.is_some(), "expected a damaged log to replace, found a sound one");
+        (self.records, self.writes) = (after + writes.len() as u64, writes);
+    }
+
     /// Appends a write, which is durable before the machine starts.
     pub fn append(&mut self, write: W) {
         self.writes.push(write);
@@ -66,10 +85,11 @@ impl<W> SavedLog<W> {
     where
         W: From<V>,
     {
-        let mut inner =
-            SavedLog { writes: self.writes.drain(..).map(V::from).collect(), records: self.records };
+        let writes = self.writes.drain(..).map(V::from).collect();
+        let mut inner = SavedLog { writes, records: self.records, damage: self.damage.take() };
         let result = act(&mut inner);
-        *self = SavedLog { writes: inner.writes.into_iter().map(W::from).collect(), records: inner.records };
+        let SavedLog { writes, records, damage } = inner;
+        *self = SavedLog { writes: writes.into_iter().map(W::from).collect(), records, damage };
         result
     }
 }

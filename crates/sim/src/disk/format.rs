@@ -30,6 +30,15 @@ pub trait LogFormat {
 
     /// Finds the records of a segment, without a torn tail. Corruption is an error.
     fn scan(&self, place: SegmentPlace, bytes: &[u8]) -> Result<Scan, Corruption>;
+
+    /// Finds the sound records of a segment that may be [damaged](crate::LogSource::Damaged). Also
+    /// returns the number after its last record, unless its end is damaged. By default, corruption
+    /// costs the whole segment.
+    fn remains(&self, place: SegmentPlace, bytes: &[u8]) -> (Vec<(u64, Range<usize>)>, Option<u64>) {
+        let Ok(Scan { records, .. }) = self.scan(place, bytes) else { return (Vec::new(), None) };
+        let next = place.first + records.len() as u64;
+        (records, Some(next))
+    }
 }
 
 /// The segment that is scanned.

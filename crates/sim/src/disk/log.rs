@@ -20,6 +20,9 @@ use crate::event_queue::SimTime;
 use crate::stream::nanos;
 use crate::{Delay, Stream};
 
+/// The size of a block, which is what a disk loses at once.
+const BLOCK_BYTES: usize = 8 * SECTOR_BYTES;
+
 /// The disks of all nodes.
 #[derive(Clone, Debug, PartialEq)]
 pub struct DiskShape {
@@ -255,6 +258,72 @@ impl Disk {
         }
         self.rotten = true;
         true
+    }
+
+    /// Damages the log of a node that is down. Returns the name of the damage, if there is a log.
+    pub(crate) fn damage(&mut self) -> Option<&'static str> {
+        let newest = self.segments.len().checked_sub(1)?;
+        // Only at its end can damage pass for a torn write.
+        let is_at_end = self.draw.below(2) == 0;
+        let index = if is_at_end { newest } else { self.draw.below(newest as u64 + 1) as usize };
+        let older = self.segments[index.saturating_sub(1)].bytes.clone();
+        let bytes = &mut self.segments[index].bytes;
+        let last = bytes.iter().rposition(|byte| *byte != 0)?;
+        let at = if is_at_end { last } else { self.draw.below(last as u64 + 1) as usize };
+        let block = at / BLOCK_BYTES * BLOCK_BYTES..(at + 1).next_multiple_of(BLOCK_BYTES).min(bytes.len());
+        Some(match self.draw.below(5) {
+            0 => {
+                bytes[at] ^= 1 << self.draw.below(8);
+                "disk.bits flipped"
+            }
+            1 => {
+                bytes[block].fill(0);
+                "disk.blocks zeroed"
+            }
+            2 => {
+                bytes[self.draw.between(block.start as u64, at as u64) as usize..block.end].fill(0);
+                "disk.blocks of an earlier write returned"
+            }
+            3 => {
+                block.for_each(|at| bytes[at] = older.get(at).copied().unwrap_or(0));
+                "disk.blocks of an earlier segment returned"
+            }
+            _ => {
+                self.segments.remove(index);
+                "disk.segments lost"
+            }
+        })
+    }
+
+    /// Reads the sound records of a damaged log, with their numbers. Also returns the number of its
+    /// last record, unless its end is damaged. The error says how the format is wrong.
+    pub(crate) fn remains(
+        &self,
+        format: &dyn LogFormat,
+    ) -> Result<(Vec<(u64, Vec<u8>)>, Option<u64>), String> {
+        let (mut records, mut end) = (Vec::new(), None);
+        for (index, Segment { sequence, first, bytes, .. }) in self.segments.iter().enumerate() {
+            let place =
+                SegmentPlace { sequence: *sequence, first: *first, last: index + 1 == self.segments.len() };
+            let bytes = [bytes, &[0; 2 * SECTOR_BYTES][..]].concat();
+            let (found, next) = format.remains(place, &bytes);
+            for (number, range) in found {
+                let hash = number.checked_sub(self.hashes_first).and_then(|at| self.hashes.get(at as usize));
+                if hash != Some(&fingerprint(&bytes[range.clone()])) {
+                    return Err(format!("the log gave record {number} with bytes that were never written"));
+                }
+                records.push((number, bytes[range].to_vec()));
+            }
+            end = next.map(|next| next - 1);
+        }
+        Ok((records, end))
+    }
+
+    /// Drops all records. The next one follows the number `after`.
+    pub(crate) fn begin_anew(&mut self, after: u64) {
+        self.segments.clear();
+        self.hashes.clear();
+        (self.durable, self.next, self.hashes_first) = (after, after + 1, after + 1);
     }
 
     /// Reads the log after a crash.

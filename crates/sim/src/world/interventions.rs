@@ -51,13 +51,15 @@ impl<S: Subject> World<S> {
             LogSource::Own => "stopped for a restart",
             LogSource::Empty => "its disk is replaced by an empty one",
             LogSource::Copy => "its disk is replaced by an older copy",
+            LogSource::Damaged => "its log is damaged",
         };
         self.crash(index, Crash::Power, why)?;
-        if log != LogSource::Own {
+        if matches!(log, LogSource::Empty | LogSource::Copy) {
             self.core.nodes[index].first_message = SendId(self.core.sends);
         }
         match log {
             LogSource::Own => {}
+            LogSource::Damaged => return self.boot_damaged(index),
             LogSource::Empty => self.wipe(index)?,
             LogSource::Copy => {
                 let node = &mut self.core.nodes[index];

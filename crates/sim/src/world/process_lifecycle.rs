@@ -20,13 +20,35 @@ impl<S: Subject> World<S> {
     }
 
     fn start(&mut self, index: usize, recovered: Recovered) -> Result<(), Violation> {
+        let saved = self.decode_saved(index, &recovered.payloads)?;
+        self.start_with(index, saved, recovered.next - 1)
+    }
+
+    /// Damages the log of a node that is down, and starts it on what is left.
+    pub(super) fn boot_damaged(&mut self, index: usize) -> Result<(), Violation> {
+        let node = &mut self.core.nodes[index];
+        let (id, may_start) = (node.id, !node.lost && !node.retired);
+        let Some(name) = may_start.then(|| node.disk.damage()).flatten() else { return self.boot(index) };
+        self.core.counters.add(name, 1);
+        let remains = node.disk.remains(&*self.core.format);
+        let (found, end) =
+            remains.map_err(|wrong| world_violation("log integrity", id, format!("at {id} {wrong}")))?;
+        let (numbers, payloads): (Vec<u64>, Vec<Vec<u8>>) = found.into_iter().unzip();
+        let (writes, records) = (self.decode_saved(index, &payloads)?, numbers.last().copied().unwrap_or(0));
+        self.start_on(index, SavedLog { writes, records, damage: Some((numbers, end)) })
+    }
+
+    fn decode_saved(
+        &self,
+        index: usize,
+        payloads: &[Vec<u8>],
+    ) -> Result<Vec<<S::Machine as Machine>::Write>, Violation> {
         let id = self.core.nodes[index].id;
         let decoded: Result<Vec<_>, String> =
-            recovered.payloads.iter().map(|payload| self.subject.decode(payload)).collect();
-        let saved = decoded.map_err(|error| {
+            payloads.iter().map(|payload| self.subject.decode(payload)).collect();
+        decoded.map_err(|error| {
             world_violation("log integrity", id, format!("a write of {id} cannot be read back: {error}"))
-        })?;
-        self.start_with(index, saved, recovered.next - 1)
+        })
     }
 
     /// Starts a process whose log has had this many records, of which `saved` are left.
@@ -36,15 +58,22 @@ impl<S: Subject> World<S> {
         saved: Vec<<S::Machine as Machine>::Write>,
         records: u64,
     ) -> Result<(), Violation> {
+        self.start_on(index, SavedLog { writes: saved, records, damage: None })
+    }
+
+    fn start_on(
+        &mut self,
+        index: usize,
+        mut log: SavedLog<<S::Machine as Machine>::Write>,
+    ) -> Result<(), Violation> {
         let node = &mut self.core.nodes[index];
-        let (id, next, kept) = (node.id, records + 1, saved.len());
+        let (id, mut next, mut kept) = (node.id, log.records + 1, log.writes.len());
         node.clock.restart(self.core.now);
         let kind = BootKind::of(node.blank, node.wiped);
         (node.blank, node.wiped) = (false, false);
         let life = u64::from(node.life);
         let persisted = self.software[index].persisted.take();
         let boot = Boot { node: id, kind, version: node.version, life, persisted };
-        let mut log = SavedLog { writes: saved, records };
         let (machine, worker) = match self.subject.open(boot, &mut log) {
             Ok(opened) => opened,
             Err(reason) => {
@@ -54,7 +83,11 @@ impl<S: Subject> World<S> {
                 return Ok(());
             }
         };
-        let SavedLog { writes: saved, records } = log;
+        let SavedLog { writes: saved, records, damage } = log;
+        if damage.is_some() {
+            (next, kept) = (records + 1 - saved.len() as u64, 0);
+            node.disk.begin_anew(next - 1);
+        }
         for (number, write) in (next..).zip(&saved[kept..]) {
             node.disk.append(number, |out| self.subject.encode(write, out));
         }

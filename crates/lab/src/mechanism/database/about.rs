@@ -22,6 +22,7 @@ pub(super) static ABOUT: About = About {
         "a minority of disks that are lost or corrupted for good",
         "members that are added, promoted and removed meanwhile",
         "members that come back on an empty disk, an older copy or a damaged store, if peers can notice it",
+        "flipped bits, zeroed or old blocks and lost segments in a log, if the member has noted the lost records",
         "voters that are lost for good, one after the other, while observers are left",
         "a forced new cluster, and a restore, while old members keep running",
         "permissions that are granted and revoked meanwhile",

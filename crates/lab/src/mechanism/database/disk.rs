@@ -5,11 +5,13 @@
 //! begins a new segment at every start and recycles old ones. The simulated disk continues in the
 //! same segment, after cutting off a torn tail.
 
+use std::ops::Range;
+
 use synod_sim::{Corruption, LogFormat, Scan, SegmentPlace};
 use synod_storage::wal::format::{
     FRAME_HEADER_BYTES, FrameKind, Framer, SEGMENT_BYTES_MAX, SegmentHeader, frame_bytes,
 };
-use synod_storage::wal::scan::{Records, scan};
+use synod_storage::wal::scan::{Records, scan, sound_records};
 use synod_storage::wal::{LogId, RecordNumber};
 
 /// All nodes have the same log id, because their logs are never mixed up here.
@@ -77,6 +79,13 @@ impl LogFormat for WalFormat {
             records.push((number.0, start..start + payload.len()));
         }
         Ok(Scan { records, valid_bytes: found.end })
+    }
+
+    fn remains(&self, segment: SegmentPlace, bytes: &[u8]) -> (Vec<(u64, Range<usize>)>, Option<u64>) {
+        let header = SegmentHeader::decode(bytes).ok().filter(|header| header.sequence == segment.sequence);
+        let found = header.map(|header| sound_records(bytes, &header, None)).unwrap_or_default();
+        let records = found.records.into_iter().map(|(number, payload)| (number.0, payload));
+        (records.collect(), found.end.map(|end| end.next.0))
     }
 }
 

@@ -27,6 +27,8 @@ pub struct Incidents {
     next_at: Duration,
     /// The nodes that have not been members yet, the next one last.
     spares: Vec<NodeId>,
+    /// Whether members lose parts of their logs instead of whole directories.
+    damages_logs: bool,
     draw: Stream,
 }
 
@@ -52,6 +54,7 @@ impl Incidents {
             stage: Stage::Calm,
             next_at: draw.duration(Duration::from_millis(500), Duration::from_secs(4)),
             spares: (founders as u64 + 1..=plan.nodes).rev().map(NodeId).collect(),
+            damages_logs: Stream::named(plan.workload, "damaged logs").below(3) == 0,
             draw,
         }
     }
@@ -82,6 +85,10 @@ impl Incidents {
             (Scenario::Restore, Stage::Calm) => self.back_up(view, operator),
 
             (Scenario::Takeover, Stage::Calm) => self.lose_voter(view, driver, operator),
+            (_, Stage::Copied(node, _)) if self.damages_logs => {
+                driver.damage_log(view, node);
+                Stage::Repairing(node)
+            }
             (_, Stage::Copied(node, copy)) => self.strike(node, copy, driver, operator),
             (_, Stage::Repairing(node)) => self.await_repair(view, node, driver, operator),
             (_, Stage::Lost(node, left)) => self.remove_healthy(view, (node, left), driver, operator),

@@ -21,7 +21,7 @@
 //! - a change is made, and a read answered, exactly if its user may do so at that index of the log;
 //!   that includes changes of members and alarms, and no login survives a restore;
 //! - a node never answers with older keys or users than it has shown and had in its own log;
-//! - a member on an empty disk or an older copy recovers, and no other member has to;
+//! - a member on an empty disk, an older copy or a damaged log recovers, and no other has to;
 //! - a forced new cluster has all entries of its member, and a restored one all of its backup;
 //! - writes to the log and messages on the wire read back unchanged, and fit the limits of the real
 //!   log and transport;

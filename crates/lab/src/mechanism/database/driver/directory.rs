@@ -4,7 +4,7 @@ use std::hash::{Hash, Hasher};
 
 use bytes::Bytes;
 use synod_database::Restoring;
-use synod_database::guard::{Guard, Situation, Verdict};
+use synod_database::guard::{Guard, LogNote, Situation, Verdict};
 use synod_database::lives::Lives;
 use synod_database::peers::Roster;
 use synod_database::raft::{Configuration, EntryId, Index};
@@ -31,6 +31,8 @@ pub(super) struct Directory {
     pub roster: Roster,
     /// The commit index that was noted last.
     pub committed: EntryId,
+    /// The note of the log that was written with it.
+    pub log: Option<LogNote>,
     /// The cluster that it truly belongs to. Only checks know this.
     pub epoch: u32,
     /// Whether it has replaced a newer directory of the same member. Only checks know this.
@@ -64,6 +66,7 @@ impl Directory {
             guard: Guard::new(Lives::new(id)),
             roster: Roster::new(Index(0), members.collect()),
             committed: EntryId::default(),
+            log: None,
             epoch: 0,
             loss: None,
         }

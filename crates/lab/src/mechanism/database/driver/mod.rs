@@ -6,7 +6,9 @@
 //! - A member that has lost data starts again without a vote, and catches up ([`losses`]).
 //! - A data directory has more than a log and a store, and can be copied, damaged and restored
 //!   ([`directory`]).
+//! - A member goes on with what is sound of a damaged log ([`damaged_log`]).
 
+mod damaged_log;
 mod directory;
 mod links;
 mod losses;
@@ -16,6 +18,7 @@ pub mod votes;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
+use synod_database::guard::LogNote;
 use synod_database::node::{Command, Job, Node};
 use synod_database::peers::Peers;
 use synod_database::raft::{Configuration, Entry, EntryId, Index, RecoveryFlaw};
@@ -60,6 +63,8 @@ pub enum DriverFlaw {
     RestoredMembersDisagree,
     /// A store is opened without a check of its checksum.
     OpensDamagedStore,
+    /// A start does not compare the length of the log with its note.
+    IgnoresShorterLog,
     /// The leader gives a vote to any observer. The driver only passes this switch on.
     VoteIgnoresLog,
     /// A bug of a recovering member. The driver only passes this switch on.
@@ -191,6 +196,7 @@ impl Driver {
         let log = match start {
             Start::Wiped | Start::Rejoined | Start::Restored(..) => LogSource::Empty,
             Start::Copied(_) => LogSource::Copy,
+            Start::LogDamaged(_) => LogSource::Damaged,
             Start::Ordinary | Start::Damaged(_) | Start::Forced | Start::ForcedWith(_) => LogSource::Own,
         };
         self.starts.insert(node, start);
@@ -233,11 +239,13 @@ impl Driver {
     pub fn tick(&mut self, view: &dyn Nodes) {
         self.finish_recoveries(view);
         for (node, directory) in &mut self.directories {
-            let Some(raft) = view.node(*node).map(Node::raft) else { continue };
+            let Some(group) = view.node(*node) else { continue };
+            let raft = group.raft();
             if let Some(term) = raft.log().term(raft.commit())
                 && self.draw.below(self.notes_between) == 0
             {
                 directory.committed = EntryId { term, index: raft.commit() };
+                directory.log = Some(LogNote::of(group, view.records(*node)));
             }
             if self.processes.get(node).is_some_and(|process| process.is_behind) {
                 self.readers.push(*node);

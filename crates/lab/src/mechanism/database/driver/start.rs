@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use synod_database::Survivor;
-use synod_database::guard::{Condition, Guard};
+use synod_database::guard::{Condition, Guard, LogNote};
 use synod_database::lives::Lives;
 use synod_database::node::Write;
 use synod_database::peers::Peers;
@@ -30,6 +30,8 @@ pub enum Start {
     Copied(DirectoryCopy),
     /// The member starts with a store whose keys have gone back to their values in this copy.
     Damaged(DirectoryCopy),
+    /// The member starts on a damaged log, whose note would be this one if it were up to date.
+    LogDamaged(LogNote),
     /// The member starts as the only member of a new cluster.
     Forced,
     /// The member starts as the only voter of its divided cluster, and keeps these other members.
@@ -83,9 +85,11 @@ impl Driver {
             }
             _ => None,
         };
+        let present = if let Start::LogDamaged(note) = &start { Some(*note) } else { None };
         let engine = self.prepare(me, start, engine)?;
         let mut replica = Replica::open(config, engine)
             .unwrap_or_else(|error| panic!("expected {me}'s engine to open, found: {error}"));
+        self.check_log(&replica, log, present);
         let tag = self.draw.bits();
         self.directory(me).guard.begin(tag, log.records());
         if is_forced {
@@ -115,12 +119,12 @@ impl Driver {
     /// Makes the directory and the engine that a start finds.
     fn prepare(&mut self, me: NodeId, start: Start, mut engine: MemoryKv) -> Result<MemoryKv, String> {
         match start {
-            Start::Ordinary | Start::Forced | Start::ForcedWith(_) => {}
+            Start::Ordinary | Start::LogDamaged(_) | Start::Forced | Start::ForcedWith(_) => {}
             Start::Wiped | Start::Rejoined => {
                 self.count("start.on an empty disk");
                 let guard = Guard::new(Lives::new(self.draw.bits()));
                 let directory = self.directory(me);
-                (directory.guard, directory.committed) = (guard, EntryId::default());
+                (directory.guard, directory.committed, directory.log) = (guard, EntryId::default(), None);
                 directory.loss = Some(Loss::Unnoticed);
                 if matches!(start, Start::Rejoined) {
                     directory.guard.condition = Condition::Recovering;

@@ -311,6 +311,14 @@ pub const BUGS: &[Planted] = &[
         setting: |_| {},
     },
     Planted {
+        name: "shorter-log-unnoticed",
+        sentence: "A log that has lost its end is taken for one with a torn write, and its member keeps its vote.",
+        breaks: &["durability of entries", "durability of votes", "no panic", PROGRESS],
+        space: replicated,
+        plan: |plan| only(plan, Scenario::Replacement),
+        setting: |_| {},
+    },
+    Planted {
         name: "recovering-member-votes",
         sentence: "A member that has lost data votes before it has caught up.",
         breaks: CONSENSUS_BROKEN,
@@ -379,6 +387,7 @@ pub const DRIVER_FLAWS: &[(&str, DriverFlaw)] = &[
     ("forward-without-window", DriverFlaw::ForwardWithoutWindow),
     ("start-from-store-alone", DriverFlaw::StartsFromStoreAlone),
     ("older-copy-admitted", DriverFlaw::AdmitsAnyDirectory),
+    ("shorter-log-unnoticed", DriverFlaw::IgnoresShorterLog),
     ("recovering-member-votes", DriverFlaw::Recovery(RecoveryFlaw::VotesAtOnce)),
     ("restore-keeps-cluster-id", DriverFlaw::RestoreKeepsClusterId),
     ("restore-keeps-logins", DriverFlaw::RestoreKeepsLogins),
