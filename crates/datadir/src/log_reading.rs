@@ -42,7 +42,7 @@ pub fn read_log(data_dir: &Path) -> Result<ReadLog, StartError> {
     let directory: Arc<dyn Directory> = Arc::new(DiskDirectory::open(&path)?);
     read.directory = Some(Arc::clone(&directory));
     match read.read_whole(&directory) {
-        Err(StartError::Log(damage @ (LogError::Corrupt { .. } | LogError::Unusable { .. }))) => {
+        Err(StartError::Log(damage)) if damage.is_damage() => {
             read.damage = Some(damage);
             read.read_remains()?;
         }

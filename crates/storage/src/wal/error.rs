@@ -87,9 +87,24 @@ pub enum LogError {
 }
 
 impl LogError {
+    /// Whether a segment is damaged, so that only [what remains](super::Remains) can be read.
+    #[must_use]
+    pub fn is_damage(&self) -> bool {
+        match self {
+            LogError::Corrupt { .. } | LogError::Unusable { .. } => true,
+            LogError::Io { source, .. } => is_bad_sector(source),
+            _ => false,
+        }
+    }
+
     /// Describes an I/O error when the log was opened.
     pub(super) fn io(operation: impl Into<String>) -> impl FnOnce(io::Error) -> LogError {
         let operation = operation.into();
         move |source| LogError::Io { operation, source }
     }
+}
+
+/// Whether the disk has reported that it cannot read.
+pub(super) fn is_bad_sector(error: &io::Error) -> bool {
+    error.raw_os_error() == Some(libc::EIO)
 }

@@ -1,8 +1,8 @@
 //! Reads what is sound of a damaged log, and replaces such a log by a new one.
 
 use super::buffer::AlignedBuffer;
-use super::directory::{Directory, read_start_into, write_blocks};
-use super::error::LogError;
+use super::directory::{Directory, File, read_start_into, write_blocks};
+use super::error::{LogError, is_bad_sector};
 use super::extent::Extent;
 use super::format::{
     BLOCK_BYTES, FrameKind, Framer, RECORD_BYTES_MAX, RecordNumber, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN,
@@ -43,9 +43,9 @@ impl Remains {
         let (mut remains, mut bytes) = (Remains::default(), Vec::new());
         for (place, header) in headers.iter().enumerate() {
             let file = segment_name(header.sequence);
-            directory
+            let is_read = directory
                 .open_to_read(&file)
-                .and_then(|opened| read_start_into(&*opened, SEGMENT_BYTES_MAX, &mut bytes))
+                .and_then(|opened| read_around_bad_sectors(&*opened, &mut bytes))
                 .map_err(LogError::io(format!("reading {file}")))?;
             let found = sound_records(&bytes, header, headers.get(place + 1).map(|next| next.first));
             remains.records.retain(|(number, _)| *number < header.first);
@@ -56,18 +56,34 @@ impl Remains {
             let end = found
                 .end
                 .filter(|end| is_whole || (!end.torn && bytes.len() > end.end.next_multiple_of(BLOCK_BYTES)));
-            remains.next = end.map(|end| end.next);
+            remains.next = end.filter(|_| is_read).map(|end| end.next);
         }
         let last = headers.last().map_or(0, |header| header.sequence);
         files.headers = headers;
         for sequence in segments.into_iter().filter(|sequence| *sequence > last) {
             match files.add(directory, sequence) {
-                Err(LogError::Unusable { .. }) => remains.next = None,
+                Err(error) if error.is_damage() => remains.next = None,
                 added => added?,
             }
         }
         Ok(remains)
     }
+}
+
+/// Reads a segment, with zeros for the blocks that the disk cannot read. Returns whether it has
+/// read all.
+fn read_around_bad_sectors(file: &dyn File, bytes: &mut Vec<u8>) -> io::Result<bool> {
+    match read_start_into(file, SEGMENT_BYTES_MAX, bytes) {
+        Err(error) if is_bad_sector(&error) => {}
+        read => return read.map(|()| true),
+    }
+    for (offset, block) in (0..).step_by(BLOCK_BYTES).zip(bytes.chunks_mut(BLOCK_BYTES)) {
+        let read = file
+            .read_at(block, offset)
+            .or_else(|error| if is_bad_sector(&error) { Ok(0) } else { Err(error) })?;
+        block[read..].fill(0);
+    }
+    Ok(false)
 }
 
 /// Replaces a log by one that has these records, from the number `first` on. After a crash the

@@ -1,14 +1,14 @@
 //! Logs that are truncated, damaged, renamed and mixed up after they were written. They must be
 //! recovered exactly, or refused with file and offset, and never return other bytes.
 
-use super::disk::MemoryDirectory;
+use super::disk::{Faults, MemoryDirectory};
 use super::{create, open, payload, read, reopen, write};
 use std::sync::Arc;
 use synod_storage::wal::format::{
     DATA_OFFSET, FRAME_HEADER_BYTES, MARK_FRAME_BYTES, SECTOR_BYTES, frame_bytes,
 };
 use synod_storage::wal::scan::Evidence;
-use synod_storage::wal::{LogError, RecordNumber};
+use synod_storage::wal::{LogError, RecordNumber, Remains, replace_damaged};
 
 const RECORD_BYTES: usize = 100;
 
@@ -280,4 +280,48 @@ fn another_log_in_a_record_is_only_bytes() {
     assert!(recovered.torn().is_some());
     assert!(read(recovered).unwrap().is_empty());
     assert_eq!(reopen(&disk).unwrap().1, vec![payloads[0].clone(), image.clone(), image]);
+}
+
+/// The numbers of the records that remain, and the next one. Their payloads must be right.
+fn remaining(disk: &MemoryDirectory, payloads: &[Vec<u8>]) -> (Vec<u64>, Option<u64>) {
+    let remains = Remains::read(disk).unwrap();
+    assert!(remains.records.iter().all(|(number, bytes)| bytes[..] == payloads[number.0 as usize - 1][..]));
+    (remains.records.iter().map(|(number, _)| number.0).collect(), remains.next.map(|next| next.0))
+}
+
+// Guarantee (log): The records on both sides of damage can still be read.
+#[test]
+fn what_is_sound_of_a_damaged_log_remains() {
+    let (disk, payloads, names) = several_segments();
+    let (numbers, next) =
+        remaining(&changed(&disk, &names[1], |bytes| bytes[DATA_OFFSET + 99] ^= 1), &payloads);
+    assert_eq!((numbers.len(), next), (119, Some(121)));
+    let (numbers, next) = remaining(&changed(&disk, names.last().unwrap(), Vec::clear), &payloads);
+    assert!(numbers.len() > 90 && next.is_none(), "{numbers:?} {next:?}");
+    disk.set_faults(Faults { bad_sector: Some(2 * DATA_OFFSET as u64), ..Faults::default() });
+    assert!(refusal(&disk).unwrap().is_damage());
+    let (numbers, next) = remaining(&disk, &payloads);
+    assert!((80..120).contains(&numbers.len()) && next.is_none(), "{numbers:?} {next:?}");
+}
+
+// Guarantee (log): An interrupted replacement of a damaged log leaves the old records or the new.
+#[test]
+fn a_damaged_log_is_replaced_as_a_whole() {
+    let (disk, mut payloads, names) = several_segments();
+    payloads.push(payload(120, 50_000));
+    let replaced = |faults| {
+        let copy = disk.image();
+        copy.set_faults(faults);
+        let is_done = replace_damaged(&*copy, RecordNumber(121), &payloads[120..]).is_ok();
+        copy.set_faults(Faults::default());
+        copy.crash(|| is_done);
+        copy
+    };
+    let early = replaced(Faults { directory_sync_fails: true, ..Faults::default() });
+    assert_eq!(remaining(&early, &payloads).0.len(), 120);
+    let late = replaced(Faults { stuck_name: Some(names[1].clone()), ..Faults::default() });
+    assert_eq!(remaining(&late, &payloads), (vec![121], Some(122)));
+    let done = replaced(Faults::default());
+    assert_eq!(reopen(&done).unwrap().1, payloads[120..]);
+    assert_eq!(done.get(&names[0].replace(".wal", ".damaged")), disk.get(&names[0]));
 }

@@ -43,6 +43,8 @@ pub struct Faults {
     pub creating_waits_for: Option<Arc<Mutex<()>>>,
     /// The file of this name can neither be renamed nor removed.
     pub stuck_name: Option<String>,
+    /// No file can be read at this offset.
+    pub bad_sector: Option<u64>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -257,6 +259,10 @@ impl File for MemoryFile {
     }
 
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
+        let bad = self.state.lock().unwrap().faults.bad_sector;
+        if bad.is_some_and(|bad| (offset..offset + buffer.len() as u64).contains(&bad)) {
+            return Err(io::Error::from_raw_os_error(5));
+        }
         self.with(|file| {
             let rest = file.current.get(offset as usize..).unwrap_or_default();
             let bytes = rest.len().min(buffer.len());
