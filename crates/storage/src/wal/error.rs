@@ -18,8 +18,7 @@ pub enum LogError {
     },
     /// A segment has damage that no crash explains. No record of the log is returned.
     #[error(
-        "{file} is corrupt at offset {offset}, where record {record} is expected: {evidence}. \
-         Check the disk, then replace this member, or restore the whole cluster from a snapshot"
+        "{file} is corrupt at offset {offset}, where record {record} is expected: {evidence}. Check the disk"
     )]
     Corrupt {
         /// The name of the segment file in the log directory.
@@ -32,10 +31,7 @@ pub enum LogError {
         evidence: Evidence,
     },
     /// A segment file does not belong to this log or this place.
-    #[error(
-        "{file} is unusable at offset {offset}: {reason}. \
-         Check the disk, then replace this member, or restore the whole cluster from a snapshot"
-    )]
+    #[error("{file} is unusable at offset {offset}: {reason}. Check the disk")]
     Unusable {
         /// The name of the segment file in the log directory.
         file: String,
@@ -91,9 +87,24 @@ pub enum LogError {
 }
 
 impl LogError {
+    /// Whether a segment is damaged, so that only [what remains](super::Remains) can be read.
+    #[must_use]
+    pub fn is_damage(&self) -> bool {
+        match self {
+            LogError::Corrupt { .. } | LogError::Unusable { .. } => true,
+            LogError::Io { source, .. } => is_bad_sector(source),
+            _ => false,
+        }
+    }
+
     /// Describes an I/O error when the log was opened.
     pub(super) fn io(operation: impl Into<String>) -> impl FnOnce(io::Error) -> LogError {
         let operation = operation.into();
         move |source| LogError::Io { operation, source }
     }
+}
+
+/// Whether the disk has reported that it cannot read.
+pub(super) fn is_bad_sector(error: &io::Error) -> bool {
+    error.raw_os_error() == Some(libc::EIO)
 }

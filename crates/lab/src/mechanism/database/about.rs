@@ -23,6 +23,7 @@ pub(super) static ABOUT: About = About {
         "members that are added, promoted and removed meanwhile",
         "members that come back on an empty disk, an older copy or a damaged store, if peers can notice it",
         "damaged values and lost blocks in the stores, while each item has one sound copy",
+        "flipped bits, zeroed or old blocks and lost segments in a log, if the member has noted the lost records",
         "voters that are lost for good, one after the other, while observers are left",
         "a forced new cluster, and a restore, while old members keep running",
         "permissions that are granted and revoked meanwhile",
