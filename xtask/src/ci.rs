@@ -79,6 +79,12 @@ const STEPS: &[Step] = &[
     step("shards", 4, "xtask interop --short --shards --suites none --program <synod>", "also on ten shards"),
     extra("manual", 1, "xtask new-cluster --program <synod>", "the manual's first cluster starts"),
     extra("etcdctl", 8, "xtask compare-cli <synod>", "flags and output match etcd's programs"),
+    extra(
+        "sweep",
+        2,
+        "torture torture --sweep --short --seed 1 --program <synod>",
+        "damaged files cost nothing",
+    ),
     extra("torture", 5, "torture torture --short --program <synod>", "real faults lose no write"),
     extra("browser", 8, "xtask browser --program <synod>", "the web pages work in a browser"),
     extra("generate", 5, "xtask generate --check", "the API's code matches its protocol files"),

@@ -13,7 +13,7 @@ use synod_database::replica::{Replica, ReplicaConfig};
 use synod_database::{Level, raft};
 use synod_machine::NodeId;
 use synod_storage::Progress;
-use synod_storage::kv::{CheckedStore, FjallOptions, FjallViews};
+use synod_storage::kv::{CheckedStore, FjallOptions, FjallViews, correct_flipped_bits};
 use synod_storage::mvcc::StoreError;
 use synod_storage::wal::directory::{Directory, DiskDirectory};
 use synod_storage::wal::{Log, LogOptions, RecordNumber, replace_damaged};
@@ -24,7 +24,7 @@ use crate::lives::LivesRecord;
 use crate::log_reading::ReadLog;
 use crate::membership::{self, Membership};
 use crate::timed_kv::{Engine, TimedKv};
-use crate::{condition, identity, panic_text, placeholder};
+use crate::{condition, identity, panic_text, placeholder, salvage};
 
 /// An open data directory.
 pub struct DataDir {
@@ -59,7 +59,18 @@ pub fn open(
     config: &MemberConfig,
     on_commit: impl Fn(Duration) + Send + Sync + 'static,
 ) -> Result<DataDir, StartError> {
-    open_checked(config, Checked::of(config, false)?, on_commit)
+    let (on_commit, store) = (Arc::new(on_commit), config.data_dir.join("member").join("store"));
+    let attempt = || {
+        let on_commit = Arc::clone(&on_commit);
+        open_checked(config, Checked::of(config, false)?, move |took| on_commit(took))
+    };
+    match attempt() {
+        Err(damage) if damage.is_damage() && correct_flipped_bits(&store).is_ok_and(|bits| bits > 0) => {
+            tracing::warn!(%damage, "corrected flipped bits in the store; check the disk");
+            attempt()
+        }
+        opened => opened,
+    }
 }
 
 /// Repairs and opens a directory that has passed its checks.
@@ -79,6 +90,7 @@ pub(crate) fn open_checked(
     let (mut replica, views, commit_progress) =
         open_store(config, &membership.founders, (store, directory.join("store")), on_commit)?;
     restrict_access(&directory);
+    salvage::remove_leftovers(&directory);
     if log_path.is_symlink() {
         restrict_access(&log_path);
     }

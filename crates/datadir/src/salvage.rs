@@ -1,13 +1,27 @@
 //! Saves what can be read of a damaged store.
 
+use std::fs;
+use std::io::{self, Write as _};
 use std::path::Path;
 
-use synod_storage::kv::{FjallKv, KvError};
-use synod_storage::mvcc::{Store, StoreError};
+use synod_database::guard::{LogEvidence, LogVerdict};
+use synod_database::raft::Configuration;
+use synod_database::replica::{Replica, ReplicaConfig};
+use synod_machine::NodeId;
+use synod_storage::kv::{FjallKv, KvError, Reader as _, Space, correct_flipped_bits};
+use synod_storage::mvcc::{KeyRange, RangeRequest, Revision, Store, StoreError, meta_key};
 use tempfile::TempDir;
 
-use crate::StoreView;
+use crate::config::{StartError, directory_error};
+use crate::lives::LivesRecord;
+use crate::log_reading::read_log;
+use crate::membership::Membership;
 use crate::new_member::open_engine;
+use crate::snapshot_file;
+use crate::timed_kv::StoreView;
+
+/// The beginning of the names of temporary directories.
+const PREFIX: &str = "salvage-";
 
 /// A sound store in a temporary directory, with all that could be read of a damaged one.
 pub struct Salvaged {
@@ -25,7 +39,7 @@ impl Salvaged {
     /// # Errors
     /// As [`View::salvage`](synod_storage::mvcc::View::salvage).
     pub fn of(damaged: &StoreView, parent: &Path) -> Result<Salvaged, StoreError> {
-        let directory = TempDir::with_prefix_in("salvage-", parent).map_err(|error| KvError::Failed {
+        let directory = TempDir::with_prefix_in(PREFIX, parent).map_err(|error| KvError::Failed {
             doing: format!("creating a directory in {}", parent.display()),
             cause: error.to_string(),
         })?;
@@ -36,5 +50,113 @@ impl Salvaged {
     /// The content of the new store.
     pub fn view(&self) -> &StoreView {
         &self.view
+    }
+}
+
+/// What [`salvage_offline`] has written.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SalvageReport {
+    /// The revision of the snapshot.
+    pub revision: Revision,
+    /// The number of its keys.
+    pub keys: u64,
+    /// The words for each part that it lacks.
+    pub left_out: Vec<String>,
+}
+
+/// Writes a snapshot with all that can be read of a stopped member's store and log. The directory
+/// stays as it is, except that flipped bits in its tables are corrected. The directory of `output`
+/// needs room for twice the store.
+///
+/// # Errors
+/// When the member runs or holds only some shards, when `output` exists or cannot be written, or
+/// when the store has lost its revision, its leases or the list of its tables.
+pub fn salvage_offline(data_dir: &Path, output: &Path) -> Result<SalvageReport, StartError> {
+    let refused = |path: &Path, text: &str| Err(directory_error(path)(io::Error::other(text.to_owned())));
+    let (member, parent) = (data_dir.join("member"), output.parent().unwrap_or(output).join("."));
+    if !member.join("store").is_dir() {
+        return refused(data_dir, "expected the data directory of a member, found no member/store in it");
+    }
+    if output.exists() {
+        return refused(output, "it exists: move it away, or name another file with --output");
+    }
+    let scratch = TempDir::with_prefix_in(PREFIX, &parent).map_err(directory_error(&parent))?;
+    let mut log = read_log(data_dir)?;
+    let (engine, mut left_out) = open_sound_parts(&member.join("store"), scratch.path())?;
+    let membership = Membership::read_if_sound(&member)?;
+    let founders = membership.iter().flat_map(|it| it.founders.iter().copied().map(NodeId));
+    let (founders, me) = (Configuration::of(founders), membership.as_ref().map_or(0, |it| it.member_id));
+    let meta = |name: &[u8]| engine.get(Space::Meta, &meta_key(name)).map_err(StoreError::from);
+    let mut evidence = LogEvidence::of_store(meta, founders.clone())?;
+    if let Some(id) = LivesRecord::directory_id(&member) {
+        let lives = LivesRecord::read(&member, id)?;
+        (evidence.note, evidence.committed, evidence.stopped_at) =
+            (lives.log, lives.committed, lives.stopped_at);
+    }
+    if evidence.judge(&log.found) != LogVerdict::Sound {
+        log.read_remains()?;
+    }
+    let (writes, is_whole) = match evidence.judge(&log.found) {
+        LogVerdict::Sound => (log.found.writes, true),
+        LogVerdict::Whole(new) => (new.writes, true),
+        LogVerdict::Lost(new) => (new.writes, false),
+        _ => (Vec::new(), false),
+    };
+    let mut replica = Replica::open(ReplicaConfig::new(NodeId(me), founders), engine)?;
+    if replica.is_divided() {
+        return refused(
+            data_dir,
+            "it holds only some shards: run `synod snapshot save` against the other members",
+        );
+    }
+    if !(replica.replay_last_copy(&writes, evidence.committed)? && is_whole) {
+        left_out.push(format!("any changes after revision {}", replica.view().revision()));
+    }
+    let salvaged = Salvaged::of(&replica.view(), scratch.path())?;
+    write_snapshot(salvaged.view(), &scratch.path().join("snapshot"), output)?;
+    let all = RangeRequest { range: KeyRange::all(), count_only: true, ..RangeRequest::default() };
+    let (revision, keys) = (salvaged.view().revision(), salvaged.view().range(&all)?.count as u64);
+    Ok(SalvageReport { revision, keys, left_out: [salvaged.left_out.clone(), left_out].concat() })
+}
+
+/// Opens a store in `scratch`, and records all its damage. Returns the words for the tables that
+/// cannot be opened.
+fn open_sound_parts(path: &Path, scratch: &Path) -> Result<(FjallKv, Vec<String>), StartError> {
+    let unusable = |source| StartError::Engine { path: path.to_owned(), source };
+    correct_flipped_bits(path).map_err(directory_error(path))?;
+    let (engine, lost) = FjallKv::open_remains(path, &scratch.join("store")).map_err(unusable)?;
+    let mut store = Store::open(engine)?;
+    store.engine().views().scrub(|_| true).map_err(unusable)?;
+    store.review_damage()?;
+    if !lost.is_empty() {
+        store.give_up_history()?;
+    }
+    let describe =
+        |error| format!("a table, whose keys may be missing, older or back after their deletion: {error}");
+    Ok((store.into_engine(), lost.iter().map(describe).collect()))
+}
+
+/// Writes a snapshot to `part`, and then moves it to `output`.
+fn write_snapshot(view: &StoreView, part: &Path, output: &Path) -> Result<(), StartError> {
+    let mut file = fs::File::create_new(part).map_err(directory_error(part))?;
+    let (mut written, pages) = (Ok(()), None::<fn() -> Result<_, StoreError>>);
+    snapshot_file::write(view, pages, |piece| {
+        written = file.write_all(&piece);
+        written.is_ok()
+    })?;
+    written
+        .and_then(|()| file.sync_all())
+        .and_then(|()| fs::rename(part, output))
+        .map_err(directory_error(output))
+}
+
+/// Removes the temporary directories that a crash has left in `parent`.
+pub(crate) fn remove_leftovers(parent: &Path) {
+    for entry in fs::read_dir(parent).into_iter().flatten().flatten() {
+        if entry.file_name().to_string_lossy().starts_with(PREFIX) {
+            // It only takes room.
+            let _ = fs::remove_dir_all(entry.path());
+        }
     }
 }

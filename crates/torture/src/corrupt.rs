@@ -114,7 +114,7 @@ pub async fn run(mut cluster: Cluster, seed: u64, kind: ServerKind) -> anyhow::R
 }
 
 /// Writes and deletes keys. Returns the last revision.
-async fn fill(writer: &mut Worker, rng: &mut Rng) -> anyhow::Result<u64> {
+pub async fn fill(writer: &mut Worker, rng: &mut Rng) -> anyhow::Result<u64> {
     for number in 0..WRITES {
         let key = format!("fill/{:03}", rng.below(WRITES / 4));
         let value = if rng.percent(10) {
@@ -130,7 +130,7 @@ async fn fill(writer: &mut Worker, rng: &mut Rng) -> anyhow::Result<u64> {
 }
 
 /// Writes one key. Returns the revision.
-async fn write(writer: &mut Worker, key: &str) -> anyhow::Result<u64> {
+pub async fn write(writer: &mut Worker, key: &str) -> anyhow::Result<u64> {
     const ATTEMPTS_MAX: usize = 200;
     for _ in 0..ATTEMPTS_MAX {
         if let Outcome::Answered(answer) = writer.put(key).await {
@@ -141,7 +141,7 @@ async fn write(writer: &mut Worker, key: &str) -> anyhow::Result<u64> {
 }
 
 /// The history up to `until`, which the given members must agree on.
-async fn agreed_history(cluster: &Cluster, members: &[usize], until: u64) -> anyhow::Result<Vec<Change>> {
+pub async fn agreed_history(cluster: &Cluster, members: &[usize], until: u64) -> anyhow::Result<Vec<Change>> {
     let mut agreed: Option<Vec<Change>> = None;
     for &index in members {
         let member = &cluster.members[index];

@@ -10,14 +10,25 @@ use synod_load::Rng;
 
 /// At most this many files of the store are damaged, the largest first.
 const STORE_FILES_MAX: usize = 6;
+const SECTOR_BYTES: u64 = 512;
 
 /// The kind of damage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Harm {
     /// Flips a bit.
-    Flip { offset: u64, bit: u64 },
+    Flip {
+        offset: u64,
+        bit: u64,
+    },
     /// Truncates the file.
-    Cut { offset: u64 },
+    Cut {
+        offset: u64,
+    },
+    /// Fills a sector with zeros, as far as the file goes.
+    Zero {
+        offset: u64,
+    },
+    Remove,
 }
 
 /// Damage to one file.
@@ -33,6 +44,8 @@ impl fmt::Display for Damage {
         match self.harm {
             Harm::Flip { offset, bit } => write!(f, "flip bit {bit} of byte {offset} in ")?,
             Harm::Cut { offset } => write!(f, "cut at byte {offset} ")?,
+            Harm::Zero { offset } => write!(f, "zero the sector with byte {offset} in ")?,
+            Harm::Remove => write!(f, "remove ")?,
         }
         write!(f, "{}", self.file.display())
     }
@@ -45,6 +58,12 @@ impl Damage {
         match self.harm {
             Harm::Flip { offset, bit } => flip(&path, offset, bit),
             Harm::Cut { offset } => fs::File::options().write(true).open(&path)?.set_len(offset),
+            Harm::Zero { offset } => {
+                let (start, length) = (offset - offset % SECTOR_BYTES, path.metadata()?.len());
+                let zeros = vec![0; SECTOR_BYTES.min(length - start) as usize];
+                fs::File::options().write(true).open(&path)?.write_all_at(&zeros, start)
+            }
+            Harm::Remove => fs::remove_file(&path),
         }
         .with_context(|| path.display().to_string())
     }
@@ -57,6 +76,18 @@ pub fn flip(path: &Path, offset: u64, bit: u64) -> std::io::Result<()> {
     file.write_all_at(&[byte[0] ^ (1 << bit)], offset)?;
     // A disk that fails later must not bring the damage back.
     file.sync_all()
+}
+
+/// Flips a bit or zeroes a sector in a table or a value file of a store.
+pub fn rot(store: &Path, rng: &mut Rng) -> anyhow::Result<Damage> {
+    let (mut files, folder) = (files_below(store)?, rng.pick(&["1/tables", "values"]));
+    files.retain(|file| file.parent().is_some_and(|parent| parent.ends_with(folder)));
+    anyhow::ensure!(!files.is_empty(), "the store has no file in {folder}");
+    let file = files.swap_remove(rng.index(files.len()));
+    let offset = rng.below(store.join(&file).metadata()?.len().max(1));
+    let harm = if rng.percent(50) { Harm::Zero { offset } } else { Harm::Flip { offset, bit: rng.below(8) } };
+    let damage = Damage { file, harm };
+    damage.apply(store).map(|()| damage)
 }
 
 /// The possible damage to a data directory.
@@ -155,7 +186,7 @@ fn walk(root: &Path) -> anyhow::Result<Vec<PathBuf>> {
 }
 
 /// The length of a file without the zeros at its end, which preallocated segments have.
-fn used_bytes(path: &Path) -> anyhow::Result<u64> {
+pub fn used_bytes(path: &Path) -> anyhow::Result<u64> {
     let bytes = fs::read(path)?;
     Ok(bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last as u64 + 1))
 }
@@ -184,8 +215,10 @@ mod tests {
             let (before, after) =
                 (fs::read(data.join(&case.file)).unwrap(), fs::read(copy.join(&case.file)).unwrap());
             assert_ne!(before, after, "{case}");
-            let (Harm::Flip { offset, .. } | Harm::Cut { offset }) = case.harm;
-            assert!(offset < 100, "{case}");
+            assert!(
+                matches!(case.harm, Harm::Flip { offset: ..100, .. } | Harm::Cut { offset: ..100 }),
+                "{case}"
+            );
         }
     }
 }

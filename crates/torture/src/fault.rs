@@ -171,6 +171,8 @@ pub enum Fault {
     FlippedBit,
     /// Adds a foreign file or folder among the store's tables.
     Leftover,
+    /// Flips bits and zeroes sectors in the tables and value files of a running member.
+    Rot,
     /// Kills all replicas of a shard but one.
     KillMostReplicas,
     /// Kills all replicas of a shard.
@@ -200,7 +202,7 @@ impl Fault {
             (Outage, &[StartAlone]),
             (WipedDisk, &[WipeAfterOutage]),
             (OldCopy, &[StoppedCopy, FrozenCopy, LatestCopy]),
-            (DamagedStore, &[MissingFile, MissingFile, FlippedBit, Leftover]),
+            (DamagedStore, &[MissingFile, MissingFile, FlippedBit, Leftover, Rot]),
             (LostReplicas, &[KillMostReplicas, KillAllReplicas]),
             (LostVoters, &[KillVotersInTurn]),
         ]

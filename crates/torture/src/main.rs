@@ -32,6 +32,7 @@ mod stop_flag;
 mod store_damage;
 mod stranger;
 mod supervisor;
+mod sweep;
 mod testbed;
 mod upgrade;
 mod users;

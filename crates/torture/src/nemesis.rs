@@ -255,6 +255,7 @@ impl Nemesis {
             Fault::KillMostReplicas | Fault::KillAllReplicas => self.lose_replicas(fault).await?,
             Fault::KillVotersInTurn => self.lose_voters().await?,
             _ if fault.kind() == FaultKind::OldCopy => self.put_copy_back(fault, one).await?,
+            Fault::Rot => self.rot(one).await?,
             _ if fault.kind() == FaultKind::DamagedStore => self.damage_store(fault, one).await?,
             _ if fault.kind() == FaultKind::Cut => self.cut(&self.cluster.present(), one, fault)?,
             _ if fault.needs_all_members() => self.change_members(fault, one).await?,

@@ -25,15 +25,14 @@
 //! that use them. Other users share this machine's, and the report says which faults were left out.
 //!
 //! `--corrupt` is a separate run: it damages the files of a stopped member, which must then refuse
-//! them with a clear message or serve the right data.
+//! them with a clear message or serve the right data. `--sweep` requires more of Synod (`sweep.rs`).
 //!
 //! A third of the runs have authentication (`users.rs`): clients log in, one user is denied most
 //! keys, and a client without a login is denied everything (`stranger.rs`).
 //!
 //! # Limits
 //! Power loss is left out (files survive their process here; the storage crate's tests truncate
-//! them), and so are wrong clocks (one machine has one clock) and disks that change their data
-//! (`--corrupt` does that to files).
+//! them), and so are wrong clocks (one machine has one clock).
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -50,7 +49,7 @@ use crate::network::{Cuts, Network};
 use crate::report::{check_coverage, report};
 use crate::stop_flag::StopFlag;
 use crate::testbed::{MEMBERS, MEMBERS_WITH_SHARDS, Size, Testbed, VOTERS_MAX};
-use crate::{corrupt, users};
+use crate::{corrupt, sweep, users};
 
 /// Authentication is enabled in one in this many runs.
 const USERS_EVERY: u64 = 3;
@@ -105,6 +104,10 @@ pub struct Torture {
     /// Damage the files of a stopped member instead
     #[arg(long, conflicts_with_all = ["partitions", "only", "shards", "members"])]
     corrupt: bool,
+    /// Damage every kind of file in every way instead: at one of three members, at all three, and
+    /// at a single one. With --short, only some of these cases
+    #[arg(long, conflicts_with_all = ["corrupt", "server", "partitions", "only", "shards", "members"])]
+    sweep: bool,
     /// Make the clients this many times slower, for a program that is not optimized or a busy
     /// machine
     #[arg(long, default_value_t = 1, value_name = "FACTOR", value_parser = clap::value_parser!(u32).range(1..=30))]
@@ -138,7 +141,7 @@ impl Torture {
             return self.run_here(&program, Some(network)).await;
         }
         let is_root = rustix::process::geteuid().is_root();
-        if self.corrupt || !(is_root || self.partitions) {
+        if self.corrupt || self.sweep || !(is_root || self.partitions) {
             return self.run_here(&program, None).await;
         }
         match Network::make(self.size().machines) {
@@ -215,6 +218,9 @@ impl Torture {
                 ready.as_secs_f32()
             )
         };
+        if self.sweep {
+            return sweep::run(program, directory, seed, self.short).await;
+        }
         if self.corrupt {
             let mut cluster = Cluster::new(program, directory, Place::on_loopback(MEMBERS)?);
             say(cluster.start_all()?);

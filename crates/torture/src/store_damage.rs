@@ -2,7 +2,7 @@
 //!
 //! These are the accidents of backups, clean-ups and network file systems. Bits are flipped in
 //! small files only: they say which tables count, and they are read at the start. A value file is
-//! not, so damage to it is left to `corrupt.rs`.
+//! not, so it is damaged while its member runs (`damage::rot`).
 
 use std::fmt;
 use std::fs;

@@ -96,6 +96,15 @@ impl<K: Kv> Replica<K> {
         replay::replay(&mut self.base, &mut self.sharding, saved, committed)
     }
 
+    /// The same for a damaged store that no other member will repair. A single voter applies its
+    /// whole log. Returns whether no entry was left out for the damaged data that it needs.
+    ///
+    /// # Errors
+    /// When the engine fails.
+    pub fn replay_last_copy(&mut self, saved: &[Write], committed: EntryId) -> Result<bool, StoreError> {
+        replay::replay_last_copy(&mut self.base, &mut self.sharding, saved, committed)
+    }
+
     /// The state from which the node starts.
     ///
     /// # Errors

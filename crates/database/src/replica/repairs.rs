@@ -311,8 +311,10 @@ impl Repairs {
         if is_new_round {
             self.pause = (self.pause * 2).clamp(PAUSE_MIN, PAUSE_MAX);
         }
-        (base.impairment.tolerance, base.impairment.is_lost) = (tolerance, !self.refusals.contains(&None));
         let entry = base.state.point.index.next();
+        // A member that is ahead may have compacted it, and then this one is about to.
+        let is_lost = self.refusals.iter().all(|it| it.is_some_and(|peer| peer.applied < entry));
+        (base.impairment.tolerance, base.impairment.is_lost) = (tolerance, is_lost);
         if is_new_round || is_stalled {
             resume(base, sharding, tolerance, out);
         }

@@ -9,6 +9,7 @@
 use synod_machine::Output;
 use synod_raft::{self as raft, Entry, EntryId, Index};
 use synod_storage::kv::Kv;
+use synod_storage::mvcc::{StoreError, Tolerance};
 
 use super::apply::apply;
 use super::base::Base;
@@ -61,6 +62,27 @@ pub(super) fn replay<K: Kv>(
     let may_be_behind =
         base.state.point.index < committed.index || log[known..].iter().any(|entry| is_change(entry));
     Replayed { entries: known, may_be_behind }
+}
+
+/// See [`Replica::replay_last_copy`](super::Replica::replay_last_copy).
+pub(super) fn replay_last_copy<K: Kv>(
+    base: &mut Base<K>,
+    sharding: &mut Sharding,
+    saved: &[Write],
+    committed: EntryId,
+) -> Result<bool, StoreError> {
+    base.state.store.set_tolerance(Tolerance::LastCopy);
+    replay(base, sharding, saved, committed);
+    let is_alone = base.state.point.configuration.voters.len() == 1;
+    let last = entries_after(base.state.point.index, saved)
+        .last()
+        .map(|entry| EntryId { term: entry.term, index: entry.index });
+    let committed = last.filter(|_| is_alone).unwrap_or(committed);
+    replay(base, sharding, saved, committed);
+    while base.state.store.has_range_tombstones() {
+        base.state.store.compact_step(BATCH_ENTRIES_MAX)?;
+    }
+    Ok(base.state.point.index >= committed.index)
 }
 
 /// The entries of the log that follow the store's last one.

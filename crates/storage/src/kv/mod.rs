@@ -38,7 +38,9 @@ use bytes::Bytes;
 #[doc(hidden)]
 pub use self::damage::{Blocks, Findings, RecordLoss};
 #[cfg(feature = "disk")]
-pub use self::fjall::{CheckedStore, EngineTrouble, FjallKv, FjallOptions, FjallViews, Scrubbed, lower_priority};
+pub use self::fjall::{
+    CheckedStore, EngineTrouble, FjallKv, FjallOptions, FjallViews, Scrubbed, lower_priority,
+};
 #[cfg(feature = "disk")]
 #[doc(hidden)]
 pub use self::fjall::{Job, correct_flipped_bits};

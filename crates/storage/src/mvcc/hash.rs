@@ -15,6 +15,7 @@ use super::{
     gaps::GAPS_KEY,
     quota::SIZE_KEY,
     record::{Position, Version},
+    retention::BASES_KEY,
     state::{STATE_KEY, Window},
 };
 use crate::kv::{Direction, Reader, Space, Span};
@@ -120,7 +121,9 @@ impl<S: Reader> View<S> {
             hasher.number(space as u64);
             for entry in self.live().scan(space, Span::ALL, Direction::Forward) {
                 let (key, value) = entry?;
-                if space != Space::Meta || ![STATE_KEY, SIZE_KEY, GAPS_KEY, VALUES_KEY].contains(&key) {
+                if space != Space::Meta
+                    || ![STATE_KEY, BASES_KEY, SIZE_KEY, GAPS_KEY, VALUES_KEY].contains(&key)
+                {
                     hasher.bytes(&key);
                     hasher.bytes(&value);
                 }

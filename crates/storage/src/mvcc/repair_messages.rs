@@ -198,7 +198,8 @@ impl<S: Reader> View<S> {
                 return RepairAnswer::Later;
             }
             Ok(Question::Keys { span, parts, known }) => {
-                own(&span).map(|own| self.find_keys(own, &parts, &known.into_iter().collect()))
+                let find = |own| self.find_keys(own, &parts, &known.into_iter().collect());
+                own(&span).map(find).filter(|answer| answer.covered(&span).is_some())
             }
             Ok(Question::Changes { changes, keys, compacted, known }) => {
                 let from = revision_of(&changes.start);
@@ -208,8 +209,8 @@ impl<S: Reader> View<S> {
                 }
                 let has_history =
                     |own: &Span| self.oldest_revision(own).is_ok_and(|oldest| oldest <= compacted);
-                let find = |own| self.find_changes(changes, own, &known.into_iter().collect());
-                own(&keys).filter(has_history).map(find)
+                let find = |own| self.find_changes(changes.clone(), own, &known.into_iter().collect());
+                own(&keys).filter(has_history).map(find).filter(|answer| answer.covered(&changes).is_some())
             }
             Err(_) => None,
         };

@@ -18,7 +18,7 @@ use super::{
 use crate::kv::{Kv, Reader, Space, Span};
 
 /// The `Meta` key of the bases of copied spans.
-const BASES_KEY: Bytes = Bytes::from_static(&[3]);
+pub(super) const BASES_KEY: Bytes = Bytes::from_static(&[3]);
 
 impl<K: Kv> Store<K> {
     /// Keeps the history as if it were compacted at `revision`, as far as it is still there: the

@@ -9,6 +9,7 @@ pub mod exit_codes;
 mod file_lock;
 mod hashkv;
 mod man;
+mod salvage;
 mod serve;
 mod snapshot;
 mod version;
@@ -121,6 +122,8 @@ pub enum Command {
     /// Save a backup of the data, or restore a cluster from one
     #[command(subcommand)]
     Snapshot(snapshot::Command),
+    /// Save what is sound in the damaged data directory of a stopped member
+    Salvage(salvage::Arguments),
     /// Show the hash of the keys in a snapshot
     Hashkv(hashkv::Arguments),
     /// Return a cluster of etcd to its previous version
@@ -216,6 +219,7 @@ fn run_in(context: Context, command: Command) -> Result<Exit, Failure> {
         Command::MoveLeader(arguments) => move_leader::run(&context, &arguments),
         Command::MakeMirror(arguments) => make_mirror::run(&context, &arguments),
         Command::Compact(arguments) => compact::run(&context, &arguments),
+        Command::Salvage(arguments) => salvage::run(&context, &arguments),
         Command::Defrag(arguments) => defrag::run(&context, &arguments),
         Command::Alarm(arguments) => alarm::run(&context, &arguments),
         Command::User(command) => user::run(&context, &command),

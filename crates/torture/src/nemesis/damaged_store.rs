@@ -1,4 +1,4 @@
-//! A member starts on a damaged store while the others serve.
+//! A member starts on a damaged store, or its store rots as it runs, while the others serve.
 //!
 //! It must serve again without help: it rebuilds the file, or recovers in a new directory. Only a
 //! foreign name may make it refuse, with a sentence that names it. Then the name is removed and the
@@ -10,10 +10,43 @@ use std::time::Instant;
 use anyhow::{Context as _, ensure};
 
 use super::{Nemesis, RETRY, STEP_MAX, refusal};
+use crate::damage::rot;
 use crate::fault::Fault;
 use crate::store_damage::StoreDamage;
 
+/// The number of places that rot at once.
+const ROT_PLACES: usize = 6;
+/// The end of the line with which a scrubber reports a sound store.
+const SCRUBBED: &str = "the scrubber has read the whole store damaged=0";
+
 impl Nemesis {
+    /// Damages files of a running member. In the end its scrubber must find nothing.
+    pub(super) async fn rot(&mut self, one: usize) -> anyhow::Result<()> {
+        // A stop leaves tables and value files.
+        self.supervisor.stop(&mut self.cluster, one).await?;
+        self.supervisor.wait_until_ready(&mut self.cluster).await?;
+        let (store, name) =
+            (self.cluster.members[one].data.join("member/store"), self.cluster.members[one].name.clone());
+        for _ in 0..ROT_PLACES {
+            // A merge may remove the file at any time.
+            if let Ok(damage) = rot(&store, &mut self.rng) {
+                self.supervisor.timeline.push(format!("{name}: {damage}"));
+                self.shared.count("places of running stores damaged");
+            }
+        }
+        self.wait_for_writes(super::SOME_WRITES).await?;
+        let began = Instant::now();
+        while !self.cluster.members[one].output().contains(SCRUBBED) {
+            ensure!(
+                began.elapsed() < STEP_MAX * 2,
+                "{name} is not repaired; {}",
+                self.cluster.members[one].log_tail()
+            );
+            self.wait(RETRY).await?;
+        }
+        Ok(())
+    }
+
     pub(super) async fn damage_store(&mut self, fault: Fault, one: usize) -> anyhow::Result<()> {
         self.stop_or_kill(one).await?;
         let choose = match fault {

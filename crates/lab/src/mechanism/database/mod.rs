@@ -248,7 +248,7 @@ impl Mechanism for DatabaseMechanism {
             // A group of three does not survive two dead nodes.
             plan.leave_dead = 0;
         }
-        if scenario::has_users(plan) || Scenario::of(plan) == Scenario::Takeover {
+        if scenario::has_users(plan) || matches!(Scenario::of(plan), Scenario::Takeover | Scenario::BitRot) {
             // Without notices, members never learn that the others can read changes of users.
             plan.network.link_notice.get_or_insert(Delay::micros(200, 100_000));
         }

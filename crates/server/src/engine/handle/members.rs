@@ -141,7 +141,8 @@ impl MemberHandle {
         let mut data = synod_database::guard::PeerData::default();
         (data.has_leader, data.survivor) = (raft.leader.is_some(), survivor);
         data.is_recovering = self.shared.recovery.is_recovering();
-        data.has_damage = self.shared.store.views.damage().is_some();
+        data.has_damage =
+            self.shared.store.views.damage().is_some() || !self.shared.damage.report().damage.is_none();
         data.voters.clone_from(&self.shared.members.state().configuration.voters);
         self.describe_members().to_text(&data)
     }

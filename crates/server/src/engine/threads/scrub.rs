@@ -42,7 +42,10 @@ pub fn run(shared: &Shared, bytes_per_second: u64, ended: &Receiver<()>) {
         });
         match passed {
             _ if is_ended => return,
-            Ok(Scrubbed { damaged, .. }) => {
+            Ok(Scrubbed { damaged, bytes, .. }) => {
+                if damaged > 0 || metrics.scrub_last_findings.get() > 0 || metrics.scrub_passes.get() == 0 {
+                    tracing::info!(damaged, bytes, "the scrubber has read the whole store");
+                }
                 metrics.scrub_last_findings.set(crate::metrics::signed(damaged));
                 metrics.scrub_passes.inc();
             }

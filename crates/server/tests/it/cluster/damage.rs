@@ -3,6 +3,9 @@
 use std::fs;
 use std::os::unix::fs::FileExt as _;
 
+use synod_server::engine::{hash_file, salvage_offline};
+use synod_server::proto::etcdserverpb as pb;
+
 use super::support::*;
 
 const DAMAGE: &str = r#"the disk has lost the value of \"large0\""#;
@@ -78,9 +81,12 @@ async fn a_single_member_with_damage_goes_on() {
         assert!(answer.contains("200 OK"), "{path}: {answer}");
     }
     let saved = cluster.save(0).await;
-    assert_eq!(synod_datadir::snapshot_file::status(saved.path()).unwrap().keys, 1);
-
     cluster.stop(0).await;
+    let folder = tempfile::tempdir().unwrap();
+    let report = salvage_offline(&cluster.directory(0), &folder.path().join("rest.db")).unwrap();
+    assert_eq!((report.keys, &report.left_out[..]), (1, &[r#"the value of "large0""#.to_owned()][..]));
+    assert_eq!(hash_file(saved.path(), 0).unwrap(), hash_file(&folder.path().join("rest.db"), 0).unwrap());
+
     cluster.restart(0).await;
     wait_until("the report after a restart", async || fails(&cluster, 0, "/health").await).await;
     let revision = cluster.put(0, "large0", "new").await;

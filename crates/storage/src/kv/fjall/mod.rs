@@ -123,8 +123,8 @@ use bytes::Bytes;
 pub use self::{
     blocks::correct_flipped_bits,
     engine_state::{EngineTrouble, Job},
-    priority::lower_priority,
     open::CheckedStore,
+    priority::lower_priority,
     scrub::Scrubbed,
 };
 use self::{

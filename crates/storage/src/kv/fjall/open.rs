@@ -102,7 +102,7 @@ impl CheckedStore {
     /// Repairs and tidies the directory, and opens or creates the engine.
     ///
     /// # Errors
-    /// When the directory cannot be written, or a value file is missing or has another length.
+    /// When the directory cannot be written.
     pub fn open(self, options: FjallOptions) -> Result<FjallKv, KvError> {
         self.open_with(options, false)
     }

@@ -21,7 +21,7 @@
 //! rebuilt ([`Mend`]).
 //!
 //! # Left out
-//! The blocks of large tables: reading them all would delay each start, and each is checked when it
+//! The blocks of the content: reading them all would delay each start, and each is checked when it
 //! is read. An older version of a tree that is complete: it is a state that the store once had.
 
 use std::{
@@ -52,8 +52,7 @@ use super::{
 
 /// The content of the file `version`.
 const FORMAT_MARKER: &[u8] = b"FJL\x03";
-/// Tables up to this size are checked whole. That includes those of keyspace 0, where fjall panics
-/// about anything unexpected.
+/// Tables of the catalog up to this size are checked whole: fjall panics about anything unexpected.
 const SMALL_TABLE_BYTES: u64 = 64 << 10;
 /// Ample for the table of contents and the trailer, which take about 200 bytes.
 const TABLE_END_BYTES: u64 = 4 << 10;
@@ -320,7 +319,7 @@ impl Tree {
     /// Opens a table as fjall will, but outside its locks and with the file's name in errors.
     fn open_table(&self, listed: &ListedTable) -> Result<Table, KvError> {
         let path = self.table_path(listed.id);
-        if !has_right_checksum(&path, listed).map_err(unreadable(&path))? {
+        if !has_right_checksum(&path, listed, self.directory.ends_with("0")).map_err(unreadable(&path))? {
             return Err(damaged(&path, "its checksum does not match"));
         }
         let (checksum, cache) =
@@ -395,15 +394,16 @@ fn check_table_names(tables: &Path) -> Result<Vec<PathBuf>, KvError> {
     Ok(leftovers)
 }
 
-/// Compares the checksum of a small table, or that of the table of contents of a large one.
+/// Compares the checksum of a table of the catalog, or that of another's table of contents.
 /// lsm-tree allocates by a count in the latter before it compares, which can abort the process.
-fn has_right_checksum(path: &Path, listed: &ListedTable) -> io::Result<bool> {
+fn has_right_checksum(path: &Path, listed: &ListedTable, is_catalog: bool) -> io::Result<bool> {
     let file = File::open(path)?;
     let length = file.metadata()?.len();
-    let end_offset = if length <= SMALL_TABLE_BYTES { 0 } else { length - TABLE_END_BYTES };
+    let is_whole = is_catalog && length <= SMALL_TABLE_BYTES;
+    let end_offset = if is_whole { 0 } else { length.saturating_sub(TABLE_END_BYTES) };
     let mut end = vec![0; (length - end_offset) as usize];
     file.read_exact_at(&mut end, end_offset)?;
-    if end_offset == 0 {
+    if is_whole {
         return Ok(xxh3_128(&end) == listed.checksum);
     }
     let Some(trailer) = Trailer::decode(&end) else { return Ok(false) };

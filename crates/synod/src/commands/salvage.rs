@@ -1,0 +1,48 @@
+//! `synod salvage`: saves what is sound in the data directory of a stopped member.
+
+use std::path::PathBuf;
+
+use rustix::fs::Mode;
+use synod_ctl::Context;
+use synod_process::progress::show_time;
+use synod_process::{Exit, Failure};
+use synod_server::engine::salvage_offline;
+
+const EXAMPLES: &str = "\
+Examples:
+  synod salvage /var/lib/synod
+  synod salvage /var/lib/synod --output /mnt/other/rest.db
+
+It writes a snapshot, and lists what that lacks. The data directory stays as it
+is, except that flipped bits are corrected. A member of a cluster needs none of
+this while the others have its data.
+";
+
+#[derive(Debug, clap::Args)]
+#[command(before_help = EXAMPLES)]
+pub struct Arguments {
+    /// The data directory of the stopped member
+    #[arg(value_name = "DIR")]
+    data_dir: PathBuf,
+    /// The snapshot to write. Its disk needs room for twice the store
+    #[arg(long, value_name = "FILE", default_value = "salvaged.db")]
+    output: PathBuf,
+}
+
+pub fn run(context: &Context, Arguments { data_dir, output }: &Arguments) -> Result<Exit, Failure> {
+    // The new files contain all keys and values.
+    rustix::process::umask(Mode::RWXG | Mode::RWXO);
+    let (from, to) = (data_dir.display(), output.display());
+    let report = show_time(&format!("Reading {from}"), || salvage_offline(data_dir, output));
+    let report = report.map_err(|error| Failure::refused(format!("cannot salvage {from}: {error}")))?;
+    let mut printer = context.printer();
+    printer.line(format_args!("Saved {} keys at revision {} to {to}", report.keys, report.revision))?;
+    for part in &report.left_out {
+        printer.line(format_args!("Left out: {part}"))?;
+    }
+    if report.left_out.is_empty() {
+        printer.line(format_args!("Nothing was left out"))?;
+    }
+    printer.line(format_args!("To make a member of it: synod snapshot restore {to} --data-dir NEW_DIR"))?;
+    Ok(Exit::Fine)
+}

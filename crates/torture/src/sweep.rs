@@ -1,0 +1,214 @@
+//! `--sweep`: damages every kind of file in every way, and compares all that is served with a model.
+//!
+//! The model is the history of the cluster before the damage. Each case begins with copies of the
+//! same stopped members.
+//! - **One of three** and **all three** must serve the whole history and all keys, take a write,
+//!   and have the same hash, without any command. At all three the damage is at different places.
+//! - **A single member** may refuse to start or to read a key, but it serves nothing wrong, and a
+//!   start that it refuses changes nothing. `salvage` saves its data, or says why it cannot.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, bail, ensure};
+use synod_api::etcdserverpb as wire;
+use synod_check::etcd::Change;
+use synod_harness::{Cluster, POLL, Place, Program, Signal};
+use synod_load::Rng;
+use synod_load::convert::{pairs, signed};
+
+use crate::connection::Connection;
+use crate::corrupt::{agreed_history, fill, write};
+use crate::damage::{Damage, Harm, copy_directory, files_below, used_bytes};
+use crate::journal::Shared;
+use crate::replay::Replay;
+use crate::workload::Worker;
+
+/// The cases for each number of members in the short form.
+const SHORT_CASES: usize = 6;
+/// How long members may take to serve all their data again.
+const REPAIR_MAX: Duration = Duration::from_secs(40);
+
+/// The ways of damage at an offset. The first two leave the rest of the file.
+const HARMS: [fn(u64) -> Harm; 4] = [
+    |offset| Harm::Flip { offset, bit: offset % 8 },
+    |offset| Harm::Zero { offset },
+    |offset| Harm::Cut { offset },
+    |_| Harm::Remove,
+];
+
+/// A kind of file, a way of damage, and whether all members have it.
+type Case = (String, usize, bool);
+
+/// Runs the cases with three members, and then with one.
+pub async fn run(program: &Program, directory: &Path, seed: u64, is_short: bool) -> anyhow::Result<()> {
+    let mut rng = Rng::new(seed, 1);
+    println!("seed {seed}");
+    for size in [3, 1] {
+        let directory = directory.join(format!("of-{size}"));
+        fs::create_dir(&directory)?;
+        let mut cluster = Cluster::new(program, &directory, Place::on_loopback(size)?);
+        let model = prepare(&mut cluster, seed, &mut rng).await?;
+        let mut cases = cases(&cluster)?;
+        while is_short && cases.len() > SHORT_CASES {
+            cases.swap_remove(rng.index(cases.len()));
+        }
+        for case in &cases {
+            let damage = inflict(&mut cluster, case, &mut rng)?;
+            let end = match size {
+                1 => judge_single(&mut cluster, &model).await,
+                _ => judge_cluster(&mut cluster, &model).await.map(|()| "whole".to_owned()),
+            };
+            println!("{damage}: {}", end.with_context(|| format!("{damage}; {}", cluster.log_tails()))?);
+        }
+        println!("{} cases with {size} member(s) have passed", cases.len());
+    }
+    Ok(())
+}
+
+/// Fills the members, and keeps a copy of each. Returns their history.
+async fn prepare(cluster: &mut Cluster, seed: u64, rng: &mut Rng) -> anyhow::Result<Vec<Change>> {
+    let (shared, all) = (Shared::new(cluster.endpoints()), cluster.present());
+    let (mut writer, mut model) = (Worker::new(&shared, Rng::new(seed, 2)), Vec::new());
+    // Each stop makes a table and a value file. After the kill, only the logs have the last writes.
+    for signal in [Signal::TERM, Signal::TERM, Signal::KILL] {
+        cluster.start_all()?;
+        model = agreed_history(cluster, &all, fill(&mut writer, rng).await?).await?;
+        all.iter().try_for_each(|member| cluster.stop(*member, signal))?;
+    }
+    cluster.members.iter().try_for_each(|it| copy_directory(&it.data, &it.data.with_extension("whole")))?;
+    Ok(model)
+}
+
+/// The files of a data directory by their kinds, which are their paths without the numbers.
+fn kinds(data: &Path) -> anyhow::Result<BTreeMap<String, Vec<PathBuf>>> {
+    let mut kinds = BTreeMap::<_, Vec<_>>::new();
+    for file in files_below(data)? {
+        let name = file.file_name().unwrap_or_default().to_string_lossy();
+        let is_segment = name.ends_with(".wal");
+        let name =
+            if is_segment { "wal".to_owned() } else { name.replace(|it: char| it.is_ascii_digit(), "") };
+        kinds.entry(file.with_file_name(format!("{name}*")).display().to_string()).or_default().push(file);
+    }
+    Ok(kinds)
+}
+
+fn cases(cluster: &Cluster) -> anyhow::Result<Vec<Case>> {
+    let mut cases = Vec::new();
+    for kind in kinds(&cluster.members[0].data)?.into_keys() {
+        cases.extend((0..HARMS.len()).map(|harm| (kind.clone(), harm, false)));
+        // Files that are cut or removed everywhere have no sound copy.
+        cases.extend((0..2).filter(|_| cluster.members.len() > 1).map(|harm| (kind.clone(), harm, true)));
+    }
+    Ok(cases)
+}
+
+/// Puts the copies back, and damages them. Returns the words for the damage.
+fn inflict(
+    cluster: &mut Cluster,
+    (kind, harm, is_everywhere): &Case,
+    rng: &mut Rng,
+) -> anyhow::Result<String> {
+    let (size, choice, mut words) = (cluster.members.len(), rng.index(1 << 16), Vec::new());
+    for (rank, member) in cluster.members.iter_mut().enumerate() {
+        member.kill();
+        copy_directory(&member.data.with_extension("whole"), &member.data)?;
+        let files = kinds(&member.data)?.remove(kind).filter(|_| *is_everywhere || rank == choice % size);
+        let Some(file) = files.map(|files| files[choice / size % files.len()].clone()) else { continue };
+        let used = used_bytes(&member.data.join(&file))?;
+        let offset = if *is_everywhere {
+            used * rank as u64 / 4 + rng.below(1 + used / 20)
+        } else {
+            rng.below(used.max(1))
+        };
+        let damage = Damage { file, harm: if used == 0 { Harm::Remove } else { HARMS[*harm](offset) } };
+        damage.apply(&member.data)?;
+        words.push(format!("{}: {damage}", member.name));
+    }
+    Ok(words.join("; "))
+}
+
+async fn judge_cluster(cluster: &mut Cluster, model: &[Change]) -> anyhow::Result<()> {
+    cluster.start_all()?;
+    let (all, until) = (cluster.present(), model.last().map_or(1, |change| change.revision));
+    ensure!(agreed_history(cluster, &all, until).await? == model, "the history is WRONG");
+    let shared = Shared::new(cluster.endpoints());
+    let last = write(&mut Worker::new(&shared, Rng::new(until, 2)), "after").await?;
+    ensure!(last > until, "the revision has gone back from {until} to {last}");
+    let (mut hashes, began) = (Vec::new(), Instant::now());
+    while hashes.len() < all.len() {
+        match keys_and_hash(&cluster.members[hashes.len()].endpoint(), until, model).await {
+            Err(error) if error.is::<tonic::Status>() && began.elapsed() < REPAIR_MAX => {
+                tokio::time::sleep(POLL).await
+            }
+            hash => hashes.push(hash?),
+        }
+    }
+    ensure!(hashes.iter().all(|hash| *hash == hashes[0]), "the hashes differ: {hashes:?}");
+    cluster.check_alive()
+}
+
+/// Compares the keys of a member with the model, and returns its hash.
+async fn keys_and_hash(endpoint: &str, until: u64, model: &[Change]) -> anyhow::Result<u32> {
+    let mut connection = Connection::open(endpoint).await?;
+    ensure!(state_of(model).pairs().eq(&connection.all_keys(until).await?.1), "the keys are WRONG");
+    Ok(connection
+        .maintenance
+        .hash_kv(wire::HashKvRequest { revision: signed(until) })
+        .await?
+        .into_inner()
+        .hash)
+}
+
+fn state_of(model: &[Change]) -> Replay {
+    let mut state = Replay::default();
+    model.iter().for_each(|change| state.apply(change));
+    state
+}
+
+/// Returns the words for what the damage has cost.
+async fn judge_single(cluster: &mut Cluster, model: &[Change]) -> anyhow::Result<String> {
+    let data = cluster.members[0].data.clone();
+    let content = || {
+        let read = |file: PathBuf| Ok((fs::read(data.join(&file))?, file));
+        files_below(&data)?.into_iter().filter(|file| !file.ends_with("LOCK")).map(read).collect()
+    };
+    let before: anyhow::Result<Vec<_>> = content();
+    let served = match cluster.start_all() {
+        Ok(_) => format!("{} keys cannot be read", unreadable_keys(cluster, model).await?),
+        Err(error) => {
+            let member = &mut cluster.members[0];
+            ensure!(member.exit_status().is_some() && !member.output().contains("panicked at"), error);
+            ensure!(content()? == before?, "the start has failed, and changed the directory");
+            "it refuses to start".to_owned()
+        }
+    };
+    cluster.members[0].kill();
+    let (output, mut salvage) = (data.with_extension("db"), Command::new(&cluster.members[0].program.path));
+    let said = salvage.arg("salvage").arg(&data).arg("--output").arg(&output).output()?;
+    let text = String::from_utf8_lossy(if said.status.success() { &said.stdout } else { &said.stderr });
+    ensure!(
+        said.status.success() == fs::remove_file(output).is_ok() && !text.contains("panicked at"),
+        "{text}"
+    );
+    let is_all = text.starts_with(&format!("Saved {} keys", state_of(model).pairs().count()));
+    ensure!(!text.contains("Nothing was left out") || is_all, "the salvage has LOST keys: {text}");
+    Ok(format!("{served}; {}", text.lines().take(2).collect::<Vec<_>>().join("; ")))
+}
+
+/// Reads each key of the model. Returns how many reads have failed because of the damage.
+async fn unreadable_keys(cluster: &mut Cluster, model: &[Change]) -> anyhow::Result<usize> {
+    let (mut connection, mut failed) = (Connection::open(&cluster.members[0].endpoint()).await?, 0);
+    for pair in state_of(model).pairs() {
+        let request = wire::RangeRequest { key: pair.key.to_vec().into(), ..Default::default() };
+        match connection.kv.range(request).await {
+            Ok(found) => ensure!(pairs(found.into_inner().kvs) == [pair.clone()], "{pair:?} is WRONG"),
+            Err(status) if status.message().contains("is damaged") => failed += 1,
+            Err(status) => bail!("a read has failed: {status}"),
+        }
+    }
+    cluster.check_alive().map(|()| failed)
+}
