@@ -35,6 +35,8 @@ pub mod requests;
 mod restore;
 mod restore_error;
 pub mod salvage;
+#[doc(hidden)]
+pub mod scrub;
 pub mod set_aside;
 pub mod snapshot_file;
 mod timed_kv;

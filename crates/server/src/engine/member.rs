@@ -203,7 +203,10 @@ impl Member {
         member.start_watchdog([segment_progress, commit_progress], runtime)?;
         let rate = options.scrub_bytes_per_second.unwrap_or(SCRUB_BYTES_PER_SECOND);
         if rate > 0 {
-            member.start_monitor("synod-scrub", move |shared, ended| scrub::run(shared, rate, ended))?;
+            let data_dir = member.config.data_dir.clone();
+            member.start_monitor("synod-scrub", move |shared, ended| {
+                scrub::run(shared, &data_dir, rate, ended)
+            })?;
         }
         member.start_tasks(directory_id, tls, convert_after, runtime);
         if opened.may_be_behind && !is_recovering {

@@ -17,7 +17,7 @@ use crate::store_damage::StoreDamage;
 /// The number of places that rot at once.
 const ROT_PLACES: usize = 6;
 /// The end of the line with which a scrubber reports a sound store.
-const SCRUBBED: &str = "the scrubber has read the whole store damaged=0";
+const SCRUBBED: &str = "the scrubber has read all files damaged=0";
 
 impl Nemesis {
     /// Damages files of a running member. In the end its scrubber must find nothing.

@@ -1,11 +1,15 @@
-//! The scrubber's thread: it reads the store from the disk again and again, at a bounded rate.
+//! The scrubber's thread: it reads all files from the disk again and again, at a bounded rate.
 
+use std::path::Path;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
-use synod_storage::kv::{Scrubbed, lower_priority};
+use synod_database::node::Job;
+use synod_datadir::scrub::damaged_files;
+use synod_storage::kv::{KvError, Scrubbed, lower_priority};
 
 use crate::engine::state::Shared;
+use crate::engine::state::inputs::CoreInput;
 
 /// The default rate of a pass.
 pub const SCRUB_BYTES_PER_SECOND: u64 = 16 << 20;
@@ -20,31 +24,23 @@ const CHECK_EVERY: Duration = Duration::from_secs(2);
 
 /// Runs passes until the sender of `ended` is dropped. Damage seldom comes alone, so a pass follows
 /// each repair without a pause.
-pub fn run(shared: &Shared, bytes_per_second: u64, ended: &Receiver<()>) {
+pub fn run(shared: &Shared, data_dir: &Path, bytes_per_second: u64, ended: &Receiver<()>) {
     lower_priority();
-    let sleep = |time| ended.recv_timeout(time) == Err(RecvTimeoutError::Timeout);
     let repairs = || (shared.damage.report().restored, shared.store.views.mended_tables());
     let (metrics, mut due, mut seen) = (&shared.metrics, Instant::now() + FIRST_PASS_AFTER, repairs());
-    while sleep(CHECK_EVERY) {
+    while ended.recv_timeout(CHECK_EVERY) == Err(RecvTimeoutError::Timeout) {
         if Instant::now() < due && repairs() == seen {
             continue;
         }
-        let (began, mut counted, mut is_ended) = (Instant::now(), Scrubbed::default(), false);
         seen = repairs();
-        let passed = shared.store.views.scrub(|so_far| {
-            metrics.scrub_bytes.inc_by(so_far.bytes - counted.bytes);
-            metrics.scrub_findings.inc_by(so_far.damaged - counted.damaged);
-            counted = so_far;
-            shared.review_damage();
-            let allowed = Duration::from_secs_f64(so_far.bytes as f64 / bytes_per_second as f64);
-            is_ended = !sleep(allowed.saturating_sub(began.elapsed()));
-            !is_ended
-        });
-        match passed {
-            _ if is_ended => return,
-            Ok(Scrubbed { damaged, bytes, .. }) => {
+        let began = Instant::now();
+        let mut pass = Pass { shared, bytes_per_second, ended, began, bytes: 0, damaged: 0, is_ended: false };
+        match pass.read_store().map(|()| pass.read_other_files(data_dir)) {
+            _ if pass.is_ended => return,
+            Ok(()) => {
+                let Pass { damaged, bytes, .. } = pass;
                 if damaged > 0 || metrics.scrub_last_findings.get() > 0 || metrics.scrub_passes.get() == 0 {
-                    tracing::info!(damaged, bytes, "the scrubber has read the whole store");
+                    tracing::info!(damaged, bytes, "the scrubber has read all files");
                 }
                 metrics.scrub_last_findings.set(crate::metrics::signed(damaged));
                 metrics.scrub_passes.inc();
@@ -52,5 +48,46 @@ pub fn run(shared: &Shared, bytes_per_second: u64, ended: &Receiver<()>) {
             Err(error) => tracing::warn!(%error, "the scrubber cannot read the store, and tries again later"),
         }
         due = Instant::now() + PAUSE_MIN.max(began.elapsed() * PAUSE_PER_PASS);
+    }
+}
+
+struct Pass<'a> {
+    shared: &'a Shared,
+    bytes_per_second: u64,
+    ended: &'a Receiver<()>,
+    began: Instant,
+    bytes: u64,
+    damaged: u64,
+    is_ended: bool,
+}
+
+impl Pass<'_> {
+    fn read_store(&mut self) -> Result<(), KvError> {
+        let shared = self.shared;
+        let mut follow = |so_far: Scrubbed| {
+            shared.review_damage();
+            self.count(so_far.bytes - self.bytes, so_far.damaged - self.damaged)
+        };
+        shared.store.views.scrub(&mut follow).map(|all| _ = follow(all))
+    }
+
+    fn read_other_files(&mut self, data_dir: &Path) {
+        for file in damaged_files(data_dir, |bytes| self.count(bytes, 0)) {
+            let file = file.display();
+            tracing::warn!(%file, "a file is damaged, and the next start repairs it; check the disk");
+            self.shared.core.enqueue([CoreInput::Work(Job::Persist { id: None })]);
+            self.count(0, 1);
+        }
+    }
+
+    /// Counts what was read and found, and keeps to the rate. Returns whether to go on.
+    fn count(&mut self, bytes: u64, damaged: u64) -> bool {
+        self.shared.metrics.scrub_bytes.inc_by(bytes);
+        self.shared.metrics.scrub_findings.inc_by(damaged);
+        (self.bytes, self.damaged) = (self.bytes + bytes, self.damaged + damaged);
+        let allowed = Duration::from_secs_f64(self.bytes as f64 / self.bytes_per_second as f64);
+        let pause = allowed.saturating_sub(self.began.elapsed());
+        self.is_ended = self.ended.recv_timeout(pause) != Err(RecvTimeoutError::Timeout);
+        !self.is_ended
     }
 }

@@ -5,6 +5,7 @@ use std::os::unix::fs::FileExt as _;
 
 use synod_server::engine::{hash_file, salvage_offline};
 use synod_server::proto::etcdserverpb as pb;
+use synod_storage::wal::format::DATA_OFFSET;
 
 use super::support::*;
 
@@ -132,6 +133,29 @@ async fn lost_blocks_are_repaired() {
     let revision = cluster.put(0, "last", "v").await;
     assert!(cluster.value(1, "last").await.is_some());
     assert_eq!(cluster.hash_kv(0, revision).await.hash, cluster.hash_kv(1, revision).await.hash);
+}
+
+// Guarantee (damage): The scrubber finds damage in the log and in the small files, and a start
+// repairs it.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_scrubber_reads_the_log_and_the_small_files() {
+    let mut cluster = Cluster::start(1).await;
+    for key in 0..20 {
+        cluster.put(0, &format!("k{key}"), "v").await;
+    }
+    let member = cluster.directory(0).join("member");
+    let files = fs::read_dir(member.join("wal")).unwrap().map(|entry| entry.unwrap().path());
+    let segment = files.filter(|path| path.extension().is_some_and(|it| it == "wal")).min().unwrap();
+    for (file, offset) in [(segment, DATA_OFFSET as u64), (member.join("identity"), 3)] {
+        fs::File::options().write(true).open(file).unwrap().write_all_at(b"damage", offset).unwrap();
+    }
+    wait_until("two findings", async || cluster.figure(0, "synod_scrub_last_pass_findings").await == 2.0)
+        .await;
+    cluster.stop(0).await;
+    cluster.restart(0).await;
+    wait_until("a pass", async || cluster.figure(0, "synod_scrub_passes_total").await > 0.0).await;
+    assert_eq!(cluster.figure(0, "synod_scrub_last_pass_findings").await, 0.0);
+    assert_eq!(cluster.value(0, "k0").await.unwrap(), "v");
 }
 
 // Guarantee (damage): A member whose damage nobody repairs sends its clients away, asks for no

@@ -125,7 +125,7 @@ pub use self::{
     engine_state::{EngineTrouble, Job},
     open::CheckedStore,
     priority::lower_priority,
-    scrub::Scrubbed,
+    scrub::{Scrubbed, read_from_disk},
 };
 use self::{
     current_file::{generation_path, sync_directory},

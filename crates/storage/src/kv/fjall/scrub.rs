@@ -126,8 +126,15 @@ pub fn tables_of(generation: &Generation) -> Vec<Table> {
 
 /// The content of a table, with zeros for what is missing or cannot be read.
 pub fn read_table(table: &Table, is_direct: bool) -> Result<Vec<u8>, KvError> {
-    let length = table.path.metadata().map_or(0, |found| found.len());
-    read(&table.path, 0..length, is_direct)
+    read(&table.path, 0..table.path.metadata().map_or(0, |found| found.len()), is_direct)
+}
+
+/// The same for any file, past the page cache.
+///
+/// # Errors
+/// When it cannot be opened, or the disk fails as a whole.
+pub fn read_from_disk(path: &Path) -> Result<Vec<u8>, KvError> {
+    read(path, 0..path.metadata().map_or(0, |found| found.len()), true)
 }
 
 impl Pass<'_> {
