@@ -28,7 +28,8 @@ pub enum WatchControl {
     /// Cancel a watch. Answered by [`WatchOutput::Canceled`], unless the watch has ended before.
     Cancel(WatchId),
     /// Request the progress of a watch, or with `None` of the whole stream. Answered by
-    /// [`WatchOutput::Progress`] as soon as all watches of the stream are synced.
+    /// [`WatchOutput::Progress`] as soon as all watches of the stream are synced, and not at all if
+    /// the store is then below the start revision of a watch that it is about.
     Progress(Option<WatchId>),
 }
 

@@ -95,6 +95,8 @@ struct Client {
     /// The number of outputs with events that were not taken.
     untaken: u32,
     progress_asked: bool,
+    /// A watch was ahead of the store since the last request for progress, which may be dropped.
+    was_ahead: bool,
 }
 
 struct Seen {
@@ -177,7 +179,8 @@ impl World {
             }
             Step::Progress(stream) => {
                 if let Some(client) = self.clients.get_mut(&stream) {
-                    client.progress_asked = true;
+                    let is_ahead = |seen: &Seen| seen.create.start_revision > self.past.revision();
+                    (client.progress_asked, client.was_ahead) = (true, client.watches.values().any(is_ahead));
                 }
                 self.hub.control(RequestId(stream), WatchControl::Progress(None), &self.past, &mut self.out);
             }
@@ -234,6 +237,7 @@ impl World {
         }
         let now = self.past.revision();
         create.start_revision = if back == 0 { 0 } else { (now + back).max(1) };
+        client.was_ahead |= create.start_revision > now;
         let next = if create.start_revision == 0 { now + 1 } else { create.start_revision };
         client.watches.insert(create.id, Seen { create: create.clone(), created: false, next });
         self.hub.control(RequestId(stream), WatchControl::Create(create), &self.past, &mut self.out);
@@ -276,6 +280,7 @@ impl World {
                     for seen in client.watches.values() {
                         let missing = self.past.wanted(&seen.create, seen.next, revision);
                         assert!(missing.is_empty(), "progress before {missing:?}");
+                        assert!(revision >= seen.create.start_revision, "progress before the start");
                     }
                 }
             }
@@ -299,7 +304,8 @@ impl World {
                 let missing = self.past.wanted(&seen.create, seen.next, revision);
                 assert!(missing.is_empty(), "never told of {missing:?}");
             }
-            assert!(client.watches.is_empty() || !client.progress_asked, "progress was never told");
+            let is_owed = client.progress_asked && !client.was_ahead && !client.watches.is_empty();
+            assert!(!is_owed, "progress was never told");
         }
         let watches: usize = self.clients.values().map(|client| client.watches.len()).sum();
         assert_eq!((self.hub.watches(), self.hub.behind()), (watches, 0));
@@ -379,6 +385,25 @@ fn progress_waits_for_watches_that_are_behind_and_not_for_ones_that_were_cancele
     let canceled = WatchOutput::Canceled { id: 2, revision: 3, reason: WatchEnd::Asked };
     let progress = WatchOutput::Progress { id: None, revision: 3 };
     assert_eq!(out, [(RequestId(1), canceled), (RequestId(1), progress)]);
+}
+
+// Guarantee (node): A watch from a future revision is told of no progress before that revision, so a
+// client that resumes after the last progress gets nothing older.
+#[test]
+fn no_progress_is_reported_before_the_first_revision_of_a_watch() {
+    let (mut hub, mut past, mut out) = (Hub::default(), past(2), HubOutput::new());
+    hub.control(RequestId(1), watch(1, 0), &past, &mut out);
+    hub.control(RequestId(1), watch(2, 5), &past, &mut out);
+    for (revision, answered) in [(3, vec![Some(1)]), (4, vec![Some(1)]), (5, vec![None, Some(1), Some(2)])] {
+        out.clear();
+        for id in [None, Some(1), Some(2)] {
+            hub.control(RequestId(1), WatchControl::Progress(id), &past, &mut out);
+        }
+        let expected = answered.iter().map(|id| (RequestId(1), WatchOutput::Progress { id: *id, revision }));
+        assert_eq!(out, expected.collect::<Vec<_>>());
+        let revision = past.change(&[(0, true)]);
+        hub.publish(revision, &past.revisions[revision as usize - 2], &mut out);
+    }
 }
 
 // Guarantee (node): A watch client that stops reading costs a bounded queue and causes no reads of

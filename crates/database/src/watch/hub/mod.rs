@@ -84,6 +84,16 @@ struct Stream {
     progress_asked: BTreeSet<Option<WatchId>>,
 }
 
+impl Stream {
+    /// The start revision of a watch, or the highest one of all watches.
+    fn latest_start(&self, id: Option<WatchId>, remote: &Remote) -> Revision {
+        let ids = id.map_or(WatchId::MIN..=WatchId::MAX, |id| id..=id);
+        let local = self.watches.range(ids.clone()).map(|(_, watch)| watch.start);
+        let remote = self.remote.range(ids).filter_map(|(_, serial)| remote.start(*serial));
+        local.chain(remote).max().unwrap_or(0)
+    }
+}
+
 /// The outputs with events that a client has not taken.
 #[derive(Clone, Debug, Default)]
 struct Untaken {
@@ -111,6 +121,8 @@ impl Untaken {
 #[derive(Clone, Debug)]
 struct Watch {
     range: KeyRange,
+    /// The start revision that the client has asked for.
+    start: Revision,
     /// The next revision to send: earlier ones were sent, or are not wanted.
     next: Revision,
     no_put: bool,
@@ -326,7 +338,8 @@ impl Hub {
             return;
         }
         let next = if start_revision <= 0 { revision + 1 } else { start_revision };
-        let watch = Watch { range, next, no_put, no_delete, prev_kv, is_deferred: false };
+        let watch =
+            Watch { range, start: start_revision, next, no_put, no_delete, prev_kv, is_deferred: false };
         self.streams.entry(stream).or_default().progress_min = revision;
         if self.remote.holds(&watch.range) {
             self.add_local((stream, id), watch, revision);
@@ -404,7 +417,13 @@ impl Hub {
             return;
         }
         for id in std::mem::take(&mut state.progress_asked) {
-            match self.remote.progress(state, id, revision) {
+            // A client resumes after the last progress, so one below a watch's start would bring
+            // it older events. As in etcd, the request is dropped: that start may be far away.
+            let start = state.latest_start(id, &self.remote);
+            if revision < start {
+                continue;
+            }
+            match self.remote.progress(state, id, revision).filter(|reached| *reached >= start) {
                 Some(revision) => out.push((stream, WatchOutput::Progress { id, revision })),
                 None => drop(state.progress_asked.insert(id)),
             }

@@ -75,6 +75,10 @@ impl Remote {
         self.held.as_ref().is_none_or(|held| held.covers(&range.span()))
     }
 
+    pub fn start(&self, serial: Serial) -> Option<Revision> {
+        self.watches.get(&serial).map(|remote| remote.watch.start)
+    }
+
     /// Makes the watches that have waited for a stream's client due again.
     pub fn unblock(&mut self, stream: &mut Stream) {
         self.due.extend(std::mem::take(&mut stream.blocked));

@@ -239,6 +239,18 @@ fn an_idle_watch_needs_no_other_member() {
     client.expect(&mut world, 0, "d");
 }
 
+#[test]
+fn a_remote_watch_from_the_future_has_no_progress_before_its_start() {
+    let (mut world, client) = (World::divided(1, SPREAD, |_| ()), Client::at(5));
+    let start = world.replica(5).revision() + 2;
+    client.watch(&mut world, 0, between("b", "g"), start);
+    for _ in 0..2 {
+        traffic(&mut world, put("d", 0));
+        [None, Some(0)].into_iter().for_each(|id| client.control(&mut world, WatchControl::Progress(id)));
+    }
+    assert_eq!(client.progress(&world), [(None, start), (Some(0), start)]);
+}
+
 // Guarantee (shards): A member fetches the events for all its watches of a shard with one call.
 #[test]
 fn the_end_of_a_lease_costs_one_call_for_each_shard() {

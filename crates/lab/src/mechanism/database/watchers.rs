@@ -3,8 +3,9 @@
 //!
 //! Each watch knows its next event from the oracle, so a missing, repeated, early or wrong event is
 //! found as soon as it arrives. If the node of a stream crashes, the stream is opened again at some
-//! node, and each watch continues after the last event that it received, as real clients do. So the
-//! guarantee is checked across crashes and installed snapshots, not only within a connection.
+//! node. As in etcd's Go client, each watch continues after the last event or progress that it
+//! received, even if that takes it back. So the guarantee is checked as an application sees it:
+//! across crashes and installed snapshots, not only within a connection.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -24,6 +25,10 @@ use super::workload::{Keys, LANE};
 
 /// How long a stream waits for the creation of a watch before it tries another node.
 const CREATION_PATIENCE: Duration = Duration::from_secs(3);
+
+/// How far ahead of the newest revision a watch may start. Most of these watches lose a connection
+/// before their first event.
+const AHEAD_REVISIONS_MAX: u64 = 200;
 
 /// The first id of a stream, far above those of requests. Streams use the same client connection.
 const STREAM_ID_FIRST: u64 = 1 << 62;
@@ -70,6 +75,8 @@ struct Watch {
     position: usize,
     /// The next event has at least this revision.
     next: Revision,
+    /// The revision that the client asks for on its next connection. It trusts the node for that.
+    resume: Revision,
     created: bool,
 }
 
@@ -131,6 +138,10 @@ impl Watchers {
         match clients.draw.below(60) {
             0 => send(stream, WatchControl::Progress(None), clients),
             1 => self.replace_one(index, oracle, clients),
+            // As the server does for idle watches that want notifications.
+            2 => {
+                stream.watches.keys().for_each(|id| send(stream, WatchControl::Progress(Some(*id)), clients))
+            }
             _ => {}
         }
         self.streams[index].pace
@@ -213,17 +224,22 @@ impl Watchers {
 }
 
 impl Connection {
-    /// Creates a watch, from its next event or from a drawn revision.
+    /// Creates a watch, from where it resumes or from a drawn revision.
     fn begin(&mut self, id: WatchId, oracle: &Oracle, clients: &mut Clients<Node>) {
         let Some(watch) = self.watches.get_mut(&id) else { return };
         watch.created = false;
         if watch.start.is_none() && clients.draw.below(2) == 0 {
-            // Start at a past revision, or sometimes at a future one.
+            // A revision that has just been read elsewhere is ahead of a node that lags.
             let newest = oracle.revision() as u64;
-            let start = clients.draw.between(1, newest + 10) as Revision;
-            watch.start_at(start, oracle);
+            let (least, most) = *clients.draw.pick(&[
+                (1, newest + 1),
+                (1, newest + 1),
+                (newest, newest + 1),
+                (newest + 1, newest + AHEAD_REVISIONS_MAX),
+            ]);
+            watch.start_at(clients.draw.between(least.max(1), most) as Revision, oracle);
         }
-        let start_revision = if watch.start.is_some() { watch.next } else { 0 };
+        let start_revision = if watch.start.is_some() { watch.resume } else { 0 };
         let create = WatchCreate {
             id,
             range: watch.range.clone(),
@@ -263,7 +279,7 @@ impl Connection {
                 model::change(due)
             )),
             _ => {
-                watch.next = last + 1;
+                (watch.next, watch.resume) = (last + 1, last + 1);
                 Ok(())
             }
         }
@@ -301,6 +317,7 @@ impl Connection {
                     model::change(due)
                 ));
             }
+            watch.resume = revision + 1;
         }
         Ok(())
     }
@@ -309,7 +326,7 @@ impl Connection {
 impl Watch {
     fn start_at(&mut self, revision: Revision, oracle: &Oracle) {
         self.start = Some(revision);
-        self.next = revision;
+        (self.next, self.resume) = (revision, revision);
         self.position = oracle.position(revision);
     }
 
@@ -335,6 +352,9 @@ impl Watch {
 
     /// Checks that a received event is the next one.
     fn event(&mut self, id: WatchId, event: &Event, oracle: &Oracle) -> Result<(), String> {
+        if let Some(start) = self.start.filter(|start| event.kv.mod_revision < *start) {
+            return Err(format!("watch {id} from revision {start} received {}", model::change(event)));
+        }
         if event.kv.mod_revision <= oracle.horizon().revision {
             // A member that lags behind can send events that the oracle has forgotten.
             self.next = event.kv.mod_revision;
@@ -393,6 +413,7 @@ fn draw_watch(keys: Keys, draw: &mut Stream) -> Watch {
         start: None,
         position: 0,
         next: 0,
+        resume: 0,
         created: false,
     }
 }
