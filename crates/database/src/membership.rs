@@ -96,7 +96,8 @@ pub enum MembershipAction {
 /// The leader's observations when it appended a change to its log.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Observed {
-    /// The members that are in touch with it, itself included.
+    /// The members that are in touch with it, itself included. For an addition it names all voters
+    /// if enough of them are.
     pub in_touch: BTreeSet<NodeId>,
     /// The members among them that have nearly the whole log.
     pub in_sync: BTreeSet<NodeId>,

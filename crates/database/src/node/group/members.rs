@@ -209,7 +209,16 @@ impl Members {
         let is_known = |id: &NodeId| observed.in_touch.contains(id) || peers.get(id).is_none_or(is_absent);
         let voters = &self.listed.as_ref().unwrap_or(consensus.raft.configuration()).voters;
         let is_decided = match &inquiry.action {
-            MembershipAction::Add(..) => voters.iter().all(is_known),
+            MembershipAction::Add(..) => {
+                // As in etcd, a majority must be in touch even if the new member votes and is down.
+                // Replicas of all versions demand every voter, so the leader vouches for the rest.
+                if voters.intersection(&observed.in_touch).count() > voters.len().div_ceil(2) {
+                    observed.in_touch.extend(voters);
+                    true
+                } else {
+                    voters.iter().all(is_known)
+                }
+            }
             MembershipAction::Remove(id) if voters.contains(id) => {
                 let left: BTreeSet<NodeId> = voters.iter().copied().filter(|voter| voter != id).collect();
                 let is_decided = left.intersection(&observed.in_touch).count() > left.len() / 2

@@ -190,3 +190,21 @@ fn a_login_with_a_ticket_waits_for_an_older_member_that_is_away() {
         assert_eq!(matches!(answer, Some(Reply::Refused(Refusal::Outdated(_)))), is_refused, "{answer:?}");
     }
 }
+
+// Guarantee (recovery): A member can be added while voters are down, if a majority would remain even
+// with its vote.
+#[test]
+fn an_addition_needs_a_majority_of_the_larger_cluster_in_touch() {
+    for (voters, down, is_learner, is_accepted) in
+        [(5, 1, true, true), (4, 1, false, true), (5, 2, true, false), (3, 1, false, false)]
+    {
+        let founders: Vec<NodeId> = (1..=voters).map(NodeId).collect();
+        let mut world = World::founded(11, Flaws::default(), founders.clone(), VoteConfig::default());
+        founders.iter().for_each(|id| world.publish(*id));
+        let leader = world.leader();
+        founders.iter().filter(|id| **id != leader).take(down).for_each(|id| world.crash(*id));
+        let reply = world.change(leader, MembershipAction::Add(NodeId(9), member(9, is_learner)));
+        let expected = if is_accepted { Ok(()) } else { Err(MembershipRefusal::Unhealthy) };
+        assert_eq!(reply, Reply::Membership(expected), "{down} of {voters} are down");
+    }
+}
