@@ -351,7 +351,7 @@ const SECURITY: &[Flag] = &[
         "kerberos-users",
         "*=*",
         "Rules from principals to users, such as */admin=root. The first that matches decides. A principal without \
-         a realm is in that of the key table.",
+         a realm is in that of the key table, which must then have only one.",
     ),
     value("bcrypt-cost", "10", "The cost of hashing a password, from 4 to 31. Each step doubles the time."),
     value("client-crl-file", "", "A list of revoked client certificates (PEM or DER)."),

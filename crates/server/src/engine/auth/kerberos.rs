@@ -1,10 +1,10 @@
 //! Checks the Kerberos tickets of clients, and finds the users that their principals stand for.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::Read as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
-
 use std::time::SystemTime;
 
 use ring::rand::{SystemRandom, generate};
@@ -22,7 +22,9 @@ const ANY: &str = "*";
 #[derive(Debug)]
 pub struct Kerberos {
     keytab: PathBuf,
-    /// Patterns of principals with their users. A pattern without a realm has that of the service.
+    /// The member's own realm: that of its keys at the start, unless they had several.
+    realm: Option<String>,
+    /// Patterns of principals with their users. A pattern without a realm has the member's own.
     rules: Vec<(Name, String)>,
 }
 
@@ -45,12 +47,23 @@ impl Kerberos {
     /// the principal may be `*`, which the user may repeat.
     ///
     /// # Errors
-    /// When a rule is malformed, or the file is not private or has no key of an `HTTP` service.
+    /// When a rule is malformed, or the file is not private or has no key of an `HTTP` service. Also
+    /// when it has keys of several realms, and a rule names none.
     pub fn load(keytab: &Path, rules: &[String]) -> Result<Kerberos, KerberosError> {
         let rules =
             rules.iter().map(|rule| parse_rule(rule).ok_or_else(|| KerberosError::Rule(rule.clone())));
-        let rules = rules.collect::<Result<_, _>>()?;
-        read(keytab).map(|_| Kerberos { keytab: keytab.to_owned(), rules })
+        let (rules, entries) = (rules.collect::<Result<Vec<_>, _>>()?, read(keytab)?);
+        let realms = Vec::from_iter(BTreeSet::from_iter(entries.iter().map(|entry| entry.name.realm())));
+        let realm = (realms.len() == 1).then(|| realms[0].to_owned());
+        if realm.is_none() && rules.iter().any(|(pattern, _)| pattern.realm().is_empty()) {
+            let problem = format!(
+                "it has keys of the realms {}, so expected a realm in each rule of --kerberos-users, such as *@{}=*",
+                realms.join(" and "),
+                realms[0]
+            );
+            return Err(KerberosError::Keytab(keytab.to_owned(), problem));
+        }
+        Ok(Kerberos { keytab: keytab.to_owned(), realm, rules })
     }
 
     /// Checks a client's token, and returns its user. The error is a sentence for the client.
@@ -72,8 +85,20 @@ impl Kerberos {
             || u64::from_le_bytes(generate(&system).expect("the system gives random bytes").expose());
         let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
         let accepted = offer.accept(&keys, now, &mut random).map_err(|refusal| refusal.to_string())?;
-        let user = self.rules.iter().find_map(|rule| apply(rule, &accepted.client, service.realm()));
-        Ok((user.ok_or_else(|| format!("no rule gives {} a user", accepted.client))?, accepted))
+        Ok((self.user_of(&accepted.client, service.realm())?, accepted))
+    }
+
+    /// The user of a client whose ticket comes from the KDC of the realm `issuer`.
+    fn user_of(&self, client: &Name, issuer: &str) -> Result<String, String> {
+        let own = self.realm.as_deref();
+        // A KDC can write any name into a ticket, so only the member's own may vouch for others.
+        if client.realm() != issuer && own != Some(issuer) {
+            return Err(format!(
+                "expected a ticket for {client} from its own realm, found one from {issuer}"
+            ));
+        }
+        let user = self.rules.iter().find_map(|rule| apply(rule, client, own));
+        user.ok_or_else(|| format!("no rule gives {client} a user"))
     }
 }
 
@@ -103,8 +128,8 @@ fn parse_rule(rule: &str) -> Option<(Name, String)> {
     (is_clear && !user.is_empty() && !pattern.realm().contains(ANY)).then(|| (pattern, user.to_owned()))
 }
 
-fn apply((pattern, user): &(Name, String), client: &Name, own_realm: &str) -> Option<String> {
-    let realm = if pattern.realm().is_empty() { own_realm } else { pattern.realm() };
+fn apply((pattern, user): &(Name, String), client: &Name, own_realm: Option<&str>) -> Option<String> {
+    let realm = if pattern.realm().is_empty() { own_realm? } else { pattern.realm() };
     let mut pairs = pattern.components().iter().zip(client.components());
     let matches = client.realm() == realm
         && client.components().len() == pattern.components().len()
@@ -115,7 +140,39 @@ fn apply((pattern, user): &(Name, String), client: &Name, own_realm: &str) -> Op
 
 #[cfg(test)]
 mod tests {
+    use synod_kerberos::wire::Key;
+
     use super::*;
+
+    fn load(realms: &[&str], rules: &[&str]) -> Result<Kerberos, KerberosError> {
+        let (file, mut bytes) = (tempfile::NamedTempFile::new().unwrap(), keytab::MAGIC.to_vec());
+        for realm in realms {
+            let (name, key) = (Name::parse("HTTP/db", realm).unwrap(), Key::new(17, &[7; 16]).unwrap());
+            Entry::new(name, 1, key).encode(std::time::Duration::ZERO, &mut bytes);
+        }
+        std::fs::write(file.path(), bytes).unwrap();
+        Kerberos::load(file.path(), &Vec::from_iter(rules.iter().map(ToString::to_string)))
+    }
+
+    // Guarantee (users): The key of a second realm lets in only that realm's principals, and only by
+    // rules that name it.
+    #[test]
+    fn a_second_realm_never_counts_as_the_own() {
+        let user = |kerberos: &Kerberos, client, issuer| {
+            kerberos.user_of(&Name::parse(client, "").unwrap(), issuer).ok()
+        };
+        let ambiguous = load(&["OWN", "PARTNER"], &["*=*", "*@PARTNER=partner-*"]).unwrap_err();
+        assert!(ambiguous.to_string().contains("realms OWN and PARTNER"), "{ambiguous}");
+        // The partner's key may also be added while the member runs.
+        let one = load(&["OWN", "OWN"], &["*=*", "*@PARTNER=partner-*"]).unwrap();
+        let two = load(&["OWN", "PARTNER"], &["*@OWN=*", "*@PARTNER=partner-*"]).unwrap();
+        for kerberos in [&one, &two] {
+            assert_eq!(user(kerberos, "root@OWN", "OWN").unwrap(), "root");
+            assert_eq!(user(kerberos, "root@PARTNER", "PARTNER").unwrap(), "partner-root");
+            assert_eq!(user(kerberos, "root@OWN", "PARTNER"), None);
+        }
+        assert_eq!(user(&one, "ann@PARTNER", "OWN").unwrap(), "partner-ann", "the own KDC may trust others");
+    }
 
     // Guarantee (users): A principal of another realm, or with more components, is not the user of the
     // same name.
@@ -130,7 +187,7 @@ mod tests {
             ("*@OTHER=guest-*", "ann@OTHER", Some("guest-ann")),
             ("ann=root", "anna@OWN", None),
         ] {
-            let user = apply(&parse_rule(rule).unwrap(), &Name::parse(client, "").unwrap(), "OWN");
+            let user = apply(&parse_rule(rule).unwrap(), &Name::parse(client, "").unwrap(), Some("OWN"));
             assert_eq!(user.as_deref(), expected, "{rule} {client}");
         }
         for rule in ["ann", "ann=", "=root", "a*=root", "*/*=*", "ann=*", "*@*=*"] {
