@@ -4,7 +4,9 @@
 
 use std::sync::Arc;
 
-use synod_storage::mvcc::{Operation, Outcome, SortOrder, SortTarget, StoreError, check_operation};
+use synod_storage::mvcc::{
+    Operation, Outcome, RangeRequest, SortOrder, SortTarget, StoreError, check_operation,
+};
 use tonic::Status;
 
 use super::edge::{Edge, mismatch};
@@ -53,18 +55,20 @@ impl<B: MemberApi> KvService<B> {
         self.check_range(&request)?;
         let consistency = convert::consistency(request.serializable);
         let range = convert::range_request(request);
-        if !range.is_pageable() && !range.range.is_single() {
-            let is_sorted = range.sort_order == SortOrder::Descend || range.sort_target != SortTarget::Key;
-            let option = if is_sorted { "custom sort orders" } else { "revision filters" };
+        // As in etcd, a sort target is accepted if it comes without an order.
+        let unsorted = RangeRequest { sort_target: SortTarget::Key, ..range.clone() };
+        let is_ordered = range.sort_order == SortOrder::Descend
+            || (range.sort_order == SortOrder::Ascend && range.sort_target != SortTarget::Key);
+        if (is_ordered || !unsorted.is_pageable()) && !range.range.is_single() {
+            let option = if is_ordered { "custom sort orders" } else { "revision filters" };
             return Err(Status::unimplemented(format!("RangeStream does not support {option}")));
         }
         // If the receiver is gone, so is the client.
         Ok(async move {
             let send_all = async {
-                if range.range.is_single() {
+                if !range.is_pageable() {
                     let (header, response) = self.0.read(self.0.backend.range(range, consistency).await?);
-                    let whole = RangeAnswer { header, response }.to_bytes();
-                    let _ = messages.send(Ok(range_pieces::stream_message(&[], &whole))).await;
+                    range_pieces::stream_whole(RangeAnswer { header, response }, &messages).await;
                     return Ok(());
                 }
                 let view = self.0.backend.range_view(&range.range, consistency).await?;

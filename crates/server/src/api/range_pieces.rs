@@ -166,8 +166,23 @@ pub(crate) async fn stream(
     Ok(())
 }
 
+/// As [`stream`], for a response that was built as a whole.
+pub(crate) async fn stream_whole(mut answer: encode::RangeAnswer, messages: &PieceSender) {
+    let (kvs, mut first, mut bytes) = (std::mem::take(&mut answer.response.kvs), 0, 0);
+    for (index, kv) in kvs.iter().enumerate() {
+        if bytes >= PIECE_BYTES {
+            let Ok(room) = messages.reserve().await else { return };
+            room.send(Ok(stream_message(&kvs[first..index], &[])));
+            (first, bytes) = (index, 0);
+        }
+        bytes += encode::range_keys_bytes(std::slice::from_ref(kv));
+    }
+    // The receiver may be gone.
+    let _ = messages.send(Ok(stream_message(&kvs[first..], &answer.to_bytes()))).await;
+}
+
 /// A [`pb::RangeStreamResponse`] with these keys, and with other fields that are already encoded.
-pub(crate) fn stream_message(kvs: &[KeyValue], fields: &[u8]) -> Bytes {
+fn stream_message(kvs: &[KeyValue], fields: &[u8]) -> Bytes {
     let bytes = encode::range_keys_bytes(kvs) + fields.len();
     let mut out = BytesMut::with_capacity(1 + prost::length_delimiter_len(bytes) + bytes);
     encode_key(1, WireType::LengthDelimited, &mut out);

@@ -189,6 +189,8 @@ async fn a_streamed_range_equals_the_whole_one() {
         get("k/00007"),
         get("none"),
         prefix("none"),
+        pb::RangeRequest { sort_target: pb::range_request::SortTarget::Mod.into(), ..all() },
+        pb::RangeRequest { sort_target: pb::range_request::SortTarget::Value.into(), limit: 3, ..all() },
     ] {
         let whole = ok(kv.range(request.clone())).await;
         assert!(merged(kv.range_stream(request.clone()).await).await.unwrap() == whole, "{request:?}");
@@ -196,6 +198,7 @@ async fn a_streamed_range_equals_the_whole_one() {
     let sorted = pb::RangeRequest { sort_order: 2, ..all() };
     for (request, text) in [
         (sorted, "custom sort orders"),
+        (pb::RangeRequest { sort_order: 1, sort_target: 2, ..all() }, "custom sort orders"),
         (pb::RangeRequest { min_mod_revision: 2, ..all() }, "revision filters"),
         (pb::RangeRequest { revision: 1 << 40, ..all() }, "future revision"),
         (get(""), "key is not provided"),
