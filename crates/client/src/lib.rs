@@ -370,8 +370,10 @@ fn unknown_outcome(reason: String) -> Failure {
 pub fn failure_of(status: &Status) -> Failure {
     if is_lost_connection(status) || status.code() == Code::DeadlineExceeded {
         Failure::unreachable(reason(status))
-    } else if status.code() == Code::OutOfRange && status.message().contains("message length too large") {
-        Failure::refused(format!("{}; raise --max-recv-bytes, or ask for less", reason(status)))
+    } else if let Some(sizes) = status.message().strip_prefix("Error, decoded message length too large: ") {
+        Failure::refused(format!(
+            "the answer is too large ({sizes}); raise --max-recv-bytes, or ask for less"
+        ))
     } else {
         Failure::refused(reason(status))
     }

@@ -111,7 +111,13 @@ fn normalized(mut output: Output, lease: Option<&str>, step: &Step) -> Output {
             *text = text.replace(lease, "LEASE").replace(&decimal, "LEASE");
         }
     }
-    // `synod` also prints this field of later versions.
+    // `synod` also prints these fields of later versions.
+    output.stdout = output.stdout.replace(",\"CancelReason\":\"\"", "");
+    while output.stdout.contains("clientURLS")
+        && let Some((before, rest)) = output.stdout.split_once(",\"clientURLs\":")
+    {
+        output.stdout = format!("{before}{}", &rest[rest.find('}').unwrap_or(rest.len())..]);
+    }
     output.stdout =
         without_number_after(&output.stdout, ",\"hash_revision\":").replace(",\"hash_revision\":", "");
     if step.words.contains(&"timetolive") {

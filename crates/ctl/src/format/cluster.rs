@@ -47,8 +47,8 @@ impl Answer for MemberListResponse {
     }
 }
 
-/// The list for `-w json --hex`, whose ids survive readers that take numbers for floats. The
-/// spelling `clientURLS` is etcdctl's.
+/// The list for `-w json --hex`, whose ids survive readers that take numbers for floats. etcdctl
+/// 3.5 writes `clientURLS` and 3.7 `clientURLs`, so scripts get both.
 pub fn hexadecimal_members_json(answer: &MemberListResponse) -> String {
     let id = |id: u64| format!("{id:x}");
     let urls = |urls: &[String]| match urls {
@@ -61,6 +61,8 @@ pub fn hexadecimal_members_json(answer: &MemberListResponse) -> String {
             .raw("name", &json::string(&member.name))
             .raw("peerURLs", &urls(&member.peer_ur_ls))
             .raw("clientURLS", &urls(&member.client_ur_ls))
+            .raw("clientURLs", &urls(&member.client_ur_ls))
+            .switch("isLearner", member.is_learner)
             .finish()
     };
     let header = answer.header.unwrap_or_default();

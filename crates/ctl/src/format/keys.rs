@@ -8,7 +8,7 @@ use synod_api::mvccpb::{Event, KeyValue};
 use synod_client::json::{self, Object};
 
 use super::fields::Fields;
-use super::{Answer, Format, Printer, Written};
+use super::{Answer, Columns, Format, Printer, Written};
 
 pub fn key_value_json(kv: &KeyValue) -> String {
     Object::new()
@@ -155,14 +155,20 @@ impl Answer for WatchResponse {
                     all.value("Type", event_type(event)).keys("Prev", &event.prev_kv).keys("", &event.kv)
                 }))
             }
-            Format::Json => out.json(
-                Object::new()
-                    .raw("Header", &Object::from_header(self.header).finish())
-                    .raw("Events", &json::list(self.events.iter().map(event_json)))
-                    .number_always("CompactRevision", self.compact_revision)
-                    .raw("Canceled", &self.canceled.to_string())
-                    .raw("Created", &self.created.to_string()),
-            ),
+            Format::Json => {
+                // Scripts for etcdctl 3.5 iterate over the list, and would fail on the null of 3.7.
+                let is_null = self.events.is_empty() && out.style.columns == Columns::New;
+                let events = json::list(self.events.iter().map(event_json));
+                out.json(
+                    Object::new()
+                        .raw("Header", &Object::from_header(self.header).finish())
+                        .raw("Events", if is_null { "null" } else { &events })
+                        .number_always("CompactRevision", self.compact_revision)
+                        .raw("Canceled", &self.canceled.to_string())
+                        .raw("Created", &self.created.to_string())
+                        .raw("CancelReason", &json::string(&self.cancel_reason)),
+                )
+            }
             _ => out.message(self),
         }
     }

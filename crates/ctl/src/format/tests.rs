@@ -141,7 +141,7 @@ fn watches() {
         format!(
             "{{\"Header\":{{{HEADER_JSON}}},\"Events\":[{{\"kv\":{KV_JSON}}},\
              {{\"type\":1,\"kv\":{{\"key\":\"YQ==\",\"mod_revision\":6}},\"prev_kv\":{KV_JSON}}}],\
-             \"CompactRevision\":0,\"Canceled\":false,\"Created\":false}}\n"
+             \"CompactRevision\":0,\"Canceled\":false,\"Created\":false,\"CancelReason\":\"\"}}\n"
         )
     );
     let fields = written(&answer, Format::Fields);
@@ -150,8 +150,13 @@ fn watches() {
     let canceled = WatchResponse { canceled: true, compact_revision: 24, ..WatchResponse::default() };
     assert_eq!(
         written(&canceled, Format::Json),
-        "{\"Header\":{},\"Events\":[],\"CompactRevision\":24,\"Canceled\":true,\"Created\":false}\n"
+        "{\"Header\":{},\"Events\":[],\"CompactRevision\":24,\"Canceled\":true,\"Created\":false,\
+         \"CancelReason\":\"\"}\n"
     );
+    let refused = WatchResponse { cancel_reason: "why".into(), ..canceled.clone() };
+    let new = bytes(&refused, Format::Json, Style { columns: Columns::New, ..Style::default() });
+    let new = String::from_utf8(new).expect("text");
+    assert!(new.contains(r#""Events":null,"#) && new.contains(r#""CancelReason":"why"}"#), "{new}");
     assert!(!keys::is_progress(&canceled) && !keys::is_progress(&answer));
     assert!(keys::is_progress(&WatchResponse { header: header(5), ..WatchResponse::default() }));
 }
@@ -326,7 +331,8 @@ fn members_with_hexadecimal_ids() {
     assert_eq!(
         cluster::hexadecimal_members_json(&MemberListResponse { header: header(0), members: vec![member] }),
         "{\"header\":{\"cluster_id\":\"8cc9da78b36d1115\",\"member_id\":\"7\",\"raft_term\":2},\
-         \"members\":[{\"ID\":\"1f\",\"name\":\"\",\"peerURLs\":[\"http://b:1\"],\"clientURLS\":null}]}"
+         \"members\":[{\"ID\":\"1f\",\"name\":\"\",\"peerURLs\":[\"http://b:1\"],\"clientURLS\":null,\
+         \"clientURLs\":null}]}"
     );
 }
 

@@ -96,7 +96,7 @@ fn the_flags_and_commands_of_etcdctl_3_7_work() {
     let _member = start(&site);
     site.ok("for key in a b c; do head -c 700000 /dev/zero | etcdctl put $key; done");
     site.fails("etcdctl put d 123456789 --max-request-bytes 9", 1, "raise --max-request-bytes");
-    site.fails("etcdctl get a z --max-recv-bytes 1500000", 1, "raise --max-recv-bytes");
+    site.fails("etcdctl get a z --max-recv-bytes 1500000", 1, "Error: the answer is too large (found 2");
     site.fails("etcdctl watch a --rev 2 --max-recv-bytes 1000 >/dev/null", 5, "raise --max-recv-bytes");
     let streamed = site.ok("etcdctl get a z --stream --max-recv-bytes 1500000 -w protobuf | cksum");
     assert_eq!(streamed, site.ok("etcdctl get a z -w protobuf | cksum"));

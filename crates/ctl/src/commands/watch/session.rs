@@ -20,7 +20,7 @@ const REQUESTS_MAX: usize = 16;
 /// A watch and its position.
 pub struct Session {
     request: WatchCreateRequest,
-    /// All events before this revision were printed. 0 until the server has confirmed the watch.
+    /// All events before this revision were printed. At first it is the requested one.
     next_revision: i64,
     /// Whether a server has confirmed the watch.
     has_begun: bool,
@@ -38,7 +38,7 @@ enum End {
 
 impl Session {
     pub fn new(request: WatchCreateRequest) -> Self {
-        let next_revision = request.start_revision.max(0);
+        let next_revision = request.start_revision;
         Self { request, next_revision, has_begun: false, endpoint: 0, progress: mpsc::channel(REQUESTS_MAX) }
     }
 
@@ -153,7 +153,7 @@ impl Session {
         let is_confirmation = answer.created && !is_last;
         self.has_begun = true;
         if is_confirmation {
-            self.next_revision = if self.next_revision == 0 { revision + 1 } else { self.next_revision };
+            self.next_revision = if self.next_revision <= 0 { revision + 1 } else { self.next_revision };
             return Ok(false);
         }
         show(answer).await?;

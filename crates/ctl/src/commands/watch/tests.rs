@@ -81,6 +81,22 @@ async fn a_watch_of_the_past_keeps_its_first_revision() {
     assert_eq!(second.created.recv().await.expect("asked").start_revision, 3);
 }
 
+#[tokio::test]
+async fn a_negative_revision_is_left_to_the_server() {
+    let mut server = fake::start(Behaviour::Serve, vec![canceled()]).await;
+    assert_eq!(shown(&client(&[&server]), -5).await, (vec![], Ok(())));
+    assert_eq!(server.created.recv().await.expect("asked").start_revision, -5);
+}
+
+#[tokio::test]
+async fn the_progress_of_an_older_server_does_not_move_a_watch_back() {
+    let progress = Ok(WatchResponse { header: header(10), ..WatchResponse::default() });
+    let first = fake::start(Behaviour::Serve, vec![created(10), progress, broken()]).await;
+    let mut second = fake::start(Behaviour::Serve, vec![created(20), canceled()]).await;
+    assert_eq!(shown(&client(&[&first, &second]), 30).await, (vec![], Ok(())));
+    assert_eq!(second.created.recv().await.expect("asked").start_revision, 30);
+}
+
 // Guarantee (api): `synod watch` continues on another endpoint when a server stops responding.
 /// One server reads the request and does not answer. The next is cut off after it has confirmed the
 /// watch.
