@@ -9,6 +9,9 @@ pub(crate) const AUTH_OLD_REVISION: &str = "etcdserver: revision of auth store i
 pub(crate) const INVALID_AUTH_TOKEN: &str = "etcdserver: invalid auth token";
 /// Among the errors of a member's status, it is no alarm.
 pub(crate) const NO_LEADER: &str = "etcdserver: no leader";
+/// A member that has just started does not vouch for its revision yet.
+pub(crate) const NOT_JOINED: &str =
+    "synod: this member has not caught up with its cluster yet; try again, or use another member";
 /// The user has no role that allows the request.
 pub const PERMISSION_DENIED: &str = "etcdserver: permission denied";
 /// A role is added a second time.
@@ -32,6 +35,7 @@ mod tests {
         assert_eq!(AUTH_OLD_REVISION, server::AUTH_OLD_REVISION.text);
         assert_eq!(INVALID_AUTH_TOKEN, server::INVALID_AUTH_TOKEN.text);
         assert_eq!(NO_LEADER, server::NO_LEADER.text);
+        assert_eq!(NOT_JOINED, server::NOT_JOINED.text);
         assert_eq!(PERMISSION_DENIED, server::PERMISSION_DENIED.text);
         assert_eq!(ROLE_EXISTS, server::ROLE_EXISTS.text);
         assert_eq!(ROOT_ROLE_NOT_FOUND, server::ROOT_ROLE_NOT_FOUND.text);

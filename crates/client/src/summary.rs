@@ -8,7 +8,7 @@ use synod_process::Failure;
 use tonic::{Response, Status};
 
 use super::{Channel, Client, Repeat, cluster, maintenance, observers};
-use crate::errors::{PERMISSION_DENIED, USER_EMPTY};
+use crate::errors::{NOT_JOINED, PERMISSION_DENIED, USER_EMPTY};
 
 /// What one member says.
 #[derive(Debug)]
@@ -69,6 +69,7 @@ impl Client {
     }
 
     /// The status of a member, also for a client without a user. That one gets no later fields.
+    /// The status of a member that has not caught up since its start has no revision.
     pub async fn status(&self) -> Result<FullStatus, Failure> {
         match self
             .call(Repeat::Allowed, async |channel| StatusClient::new(channel).status(StatusRequest {}).await)
@@ -76,6 +77,12 @@ impl Client {
         {
             Err(failure) if is_for_users(&failure) => {
                 Ok(self.call(Repeat::Allowed, Summary::ask).await?.status.into())
+            }
+            Err(failure) if failure.message.as_deref().is_some_and(|error| error.contains(NOT_JOINED)) => {
+                let mut status = self.call(Repeat::Allowed, Summary::ask).await?.status;
+                status.header.get_or_insert_default().revision = 0;
+                status.errors.push(NOT_JOINED.to_owned());
+                Ok(status.into())
             }
             status => status,
         }

@@ -79,6 +79,26 @@ pub trait MemberApi: Send + Sync + 'static {
     /// block.
     fn position(&self) -> Position;
 
+    /// Whether the member has had a leader since its start, and has caught up with it. Until then
+    /// the lack of a leader says nothing about the cluster.
+    fn has_joined(&self) -> bool {
+        true
+    }
+
+    /// Resolves when the member [has joined](MemberApi::has_joined), or after a few seconds.
+    fn wait_to_join(&self) -> impl Future<Output = ()> + Send {
+        async {}
+    }
+
+    /// Checks that the member's revision is not older than one that it has shown before its start.
+    /// It may wait for a few seconds.
+    ///
+    /// # Errors
+    /// [`RequestError::NotJoined`] if the member cannot tell yet.
+    fn check_revision(&self) -> impl Future<Output = Result<(), RequestError>> + Send {
+        async { Ok(()) }
+    }
+
     /// Allows the backend to batch the calls that follow, until [`MemberApi::release`]. The caller
     /// releases soon, and waits for nothing in between.
     fn hold(&self) {}
@@ -347,6 +367,14 @@ pub trait MemberApi: Send + Sync + 'static {
     /// # Errors
     /// [`RequestError::Auth`] if it may not.
     fn check_watch(&self, range: &KeyRange) -> Result<(), RequestError> {
+        Ok(())
+    }
+
+    /// Whether a token that has identified a stream is still valid.
+    ///
+    /// # Errors
+    /// [`RequestError::Auth`] if it has expired.
+    fn check_token(&self, token: &Bytes) -> Result<(), RequestError> {
         Ok(())
     }
 
@@ -680,6 +708,8 @@ pub enum RequestError {
     Refused(String),
     #[error("{0}")]
     Internal(String),
+    #[error("the member has not joined its cluster yet")]
+    NotJoined,
 }
 
 impl From<MembershipRefusal> for RequestError {

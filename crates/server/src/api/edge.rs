@@ -73,6 +73,11 @@ impl<B: MemberApi> Edge<B> {
         state.rights(&self.backend.caller()).and_then(|rights| rights.all()).map_err(auth_error_status)
     }
 
+    /// Whether streams that require a leader end. The signal is only cleared at its next tick.
+    pub(crate) fn is_leaderless(&self) -> bool {
+        *self.signals.leaderless.borrow() && self.backend.position().leader.is_none()
+    }
+
     /// The header of a response at `revision`.
     pub fn header(&self, revision: i64) -> Option<ResponseHeader> {
         let identity = self.backend.identity();

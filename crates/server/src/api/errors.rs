@@ -138,6 +138,8 @@ table! {
     CANCELED = Cancelled, "etcdserver: request canceled";
     DEADLINE_EXCEEDED = DeadlineExceeded, "etcdserver: context deadline exceeded";
 
+    NOT_JOINED = Unavailable,
+        "synod: this member has not caught up with its cluster yet; try again, or use another member";
     TOO_MANY_MEMBERS = FailedPrecondition, "synod: a cluster has at most 64 members";
     OBSERVER_CANNOT_LEAD = FailedPrecondition,
         "synod: that member is an observer, and only a voter can lead; `synod status` shows the voters";
@@ -158,6 +160,7 @@ impl From<RequestError> for Status {
     fn from(error: RequestError) -> Status {
         let known = match error {
             RequestError::NoLeader => NO_LEADER,
+            RequestError::NotJoined => NOT_JOINED,
             RequestError::NotLeader => NOT_LEADER,
             RequestError::LeaderChanged => LEADER_CHANGED,
             RequestError::Timeout => TIMEOUT,

@@ -53,7 +53,9 @@ impl<B: MemberApi> MaintenanceService<B> {
     }
 
     /// The status with the fields of etcd 3.6, if the member reports that version or a later one.
+    /// Unlike a summary, it is for clients that rely on its revision.
     pub(crate) async fn full_status(&self) -> Result<FullStatus, Status> {
+        self.0.backend.check_revision().await?;
         let mut status = FullStatus::from(self.status(pb::StatusRequest {}).await?);
         if let Some(version) = self.0.backend.etcd_version().storage() {
             status.later.storage_version = version;

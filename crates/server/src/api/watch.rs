@@ -61,6 +61,8 @@ pub struct Session<B: MemberApi> {
     has_stopped: bool,
     /// Why the client may watch nothing.
     refusal: Option<String>,
+    /// The token that has identified the client.
+    token: Option<Bytes>,
 }
 
 /// A response message.
@@ -129,6 +131,7 @@ impl<B: MemberApi> Session<B> {
             uncounted_answers: 0,
             has_stopped: false,
             refusal: None,
+            token: None,
             edge,
         }
     }
@@ -138,6 +141,12 @@ impl<B: MemberApi> Session<B> {
         let mut session = Session::new(edge, controls);
         session.refusal = Some(go_error(status));
         session
+    }
+
+    /// The same session, which creates watches only while this token is valid.
+    pub(crate) fn with_token(mut self, token: Option<Bytes>) -> Self {
+        self.token = token;
+        self
     }
 
     /// Whether the session takes another request now.
@@ -220,7 +229,9 @@ impl<B: MemberApi> Session<B> {
         if let Some(refusal) = &self.refusal {
             return Err(refusal.clone().into());
         }
-        let permitted = self.edge.backend.check_watch(&watch_range(key.clone(), end.clone()));
+        let backend = &self.edge.backend;
+        let is_valid = self.token.as_ref().map_or(Ok(()), |token| backend.check_token(token));
+        let permitted = is_valid.and_then(|()| backend.check_watch(&watch_range(key.clone(), end.clone())));
         permitted.map_err(|error| go_error(&error.into()))?;
         // An end of one zero byte stands for all keys from `key` on.
         if !end.is_empty() && end.as_ref() != b"\0" && end <= key {

@@ -73,6 +73,8 @@ pub(super) struct Call<B: MemberApi> {
 }
 
 pub(super) enum CallState<B: MemberApi> {
+    /// It requires a leader, and the member has not joined its cluster yet.
+    Early(Box<EarlyCall>),
     /// The only request message is arriving.
     Receiving(PartialRequest),
     /// The response is being made.
@@ -120,11 +122,22 @@ pub(super) enum CallState<B: MemberApi> {
     },
 }
 
+/// What has arrived of a call that waits for its admission. The data is not released, so the
+/// client's window bounds it.
+pub(super) struct EarlyCall {
+    request: Request,
+    encoding: Encoding,
+    data: BytesMut,
+    ended: bool,
+}
+
 /// A streaming call that starts once its user is known.
 pub(super) enum StreamingCall {
     Watch {
         inbound: Inbound,
         requires_leader: bool,
+        /// It is checked again for each watch.
+        token: Option<Bytes>,
     },
     /// With the value of the header `lost-shards`, if there is one.
     Snapshot(SnapshotFormat, Option<Bytes>),
@@ -141,7 +154,8 @@ impl<B: MemberApi> Call<B> {
     fn ends_at_shutdown(&self) -> bool {
         matches!(
             self.state,
-            CallState::Identifying(_)
+            CallState::Early(_)
+                | CallState::Identifying(_)
                 | CallState::Watch { .. }
                 | CallState::LeaseKeepAlive { .. }
                 | CallState::SendingSnapshot
@@ -203,7 +217,10 @@ impl<B: MemberApi> Calls<B> {
                     self.receive(http, stream, Bytes::new(), true);
                 }
             }
-            Event::Data { stream, data, ended } => self.receive(http, stream, data, ended),
+            Event::Data { stream, data, ended } => {
+                self.dispatch.edge.metrics.received_bytes.inc_by(data.len() as u64);
+                self.receive(http, stream, data, ended);
+            }
             Event::Reset { stream, .. } => {
                 self.remove(stream);
                 // Ends its response, if it has one.
@@ -234,6 +251,7 @@ impl<B: MemberApi> Calls<B> {
                 http.end_data(stream);
                 self.plain.remove(&stream);
             }
+            Completed::JoinWait(stream) => self.admit_early(http, stream),
             Completed::Caller(stream, caller) => self.handle_caller(http, stream, caller),
             Completed::WatchOutput(stream, output, outputs) => {
                 self.handle_watch_output(http, stream, output, outputs);
@@ -248,7 +266,7 @@ impl<B: MemberApi> Calls<B> {
                 self.end_all(http, &errors::STOPPED.status(), Call::ends_at_shutdown);
             }
             Completed::Leaderless(leaderless) => {
-                if *leaderless.borrow() {
+                if self.dispatch.edge.is_leaderless() {
                     self.end_all(http, &errors::NO_LEADER.status(), Call::ends_without_leader);
                 }
                 self.pending.push(Pending::leaderless(leaderless));
@@ -318,23 +336,52 @@ impl<B: MemberApi> Calls<B> {
             Ok(encoding) => encoding,
             Err(status) => return end(http, stream, rpc, &status),
         };
+        if !requires_leader(&request) || self.dispatch.edge.backend.has_joined() {
+            return self.admit(http, stream, rpc, &request, encoding);
+        }
+        let backend = Arc::clone(&self.dispatch.edge.backend);
+        self.pending.push(Pending::other(async move {
+            backend.wait_to_join().await;
+            Completed::JoinWait(stream)
+        }));
+        let call = EarlyCall { request, encoding, data: BytesMut::new(), ended: false };
+        self.insert(stream, rpc, CallState::Early(Box::new(call)));
+    }
+
+    /// Does nothing if the call has ended meanwhile.
+    fn admit_early(&mut self, http: &mut Connection, stream: StreamId) {
+        let Some(Call { rpc, state: CallState::Early(call) }) = self.remove(stream) else { return };
+        self.admit(http, stream, rpc, &call.request, call.encoding);
+        self.receive(http, stream, call.data.freeze(), call.ended);
+    }
+
+    fn admit(
+        &mut self,
+        http: &mut Connection,
+        stream: StreamId,
+        rpc: ActiveRpc,
+        request: &Request,
+        encoding: Encoding,
+    ) {
+        let method = rpc.method;
         // As in etcd, a single request is read before it is refused. An earlier response has to
         // reset the stream, and some clients then lose the response.
-        let refusal = match self.dispatch.admit(method, &request) {
+        let refusal = match self.dispatch.admit(method, request) {
             Err(status) if method.kind() == Kind::BidiStream => return end(http, stream, rpc, &status),
             admitted => admitted.err(),
         };
         // This is all that authentication costs while it is disabled.
-        let credentials = self.dispatch.edge.backend.is_guarded().then(|| self.credentials(&request));
-        let requires_leader = requires_leader(&request);
+        let credentials = self.dispatch.edge.backend.is_guarded().then(|| self.credentials(request));
+        let requires_leader = requires_leader(request);
         match method {
             RpcMethod::Watch => {
-                let call = StreamingCall::Watch { inbound: Inbound::new(encoding), requires_leader };
+                let token = credentials.as_ref().and_then(|credentials| credentials.token.clone());
+                let call = StreamingCall::Watch { inbound: Inbound::new(encoding), requires_leader, token };
                 self.identify_and_start(http, stream, rpc, call, credentials);
             }
             RpcMethod::LeaseKeepAlive => {
                 http.begin_answer(stream);
-                let (inbound, credentials) = (Inbound::new(encoding), self.credentials(&request));
+                let (inbound, credentials) = (Inbound::new(encoding), self.credentials(request));
                 self.insert(
                     stream,
                     rpc,
@@ -342,7 +389,7 @@ impl<B: MemberApi> Calls<B> {
                 );
             }
             _ => {
-                let mut request = PartialRequest::new(&request, encoding, credentials, requires_leader);
+                let mut request = PartialRequest::new(request, encoding, credentials, requires_leader);
                 request.refusal = refusal;
                 self.insert(stream, rpc, CallState::Receiving(request));
             }
@@ -372,8 +419,11 @@ impl<B: MemberApi> Calls<B> {
     /// Takes data of a request. Bytes that a streaming call cannot use yet are not released, so
     /// that the client's window closes.
     fn receive(&mut self, http: &mut Connection, stream: StreamId, data: Bytes, ended: bool) {
-        self.dispatch.edge.metrics.received_bytes.inc_by(data.len() as u64);
         match self.open.get_mut(&stream).map(|call| &mut call.state) {
+            Some(CallState::Early(call)) => {
+                call.data.extend_from_slice(&data);
+                call.ended |= ended;
+            }
             Some(CallState::Receiving(request)) => {
                 http.release(stream, data.len());
                 let limits = &self.dispatch.edge.limits;

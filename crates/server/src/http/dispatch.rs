@@ -80,6 +80,10 @@ impl<B: MemberApi> Dispatch<B> {
 
     /// Makes the checks that need no request message, in etcd's order.
     pub fn admit(&self, method: RpcMethod, request: &synod_grpc::Request) -> Result<(), Status> {
+        // Before the position: a member that has not joined may not even know that it has a vote.
+        if requires_leader(request) && !self.edge.backend.has_joined() {
+            return Err(errors::NOT_JOINED.status());
+        }
         let position = self.edge.backend.position();
         if position.is_learner && !methods::is_served_by_learners(method) {
             return Err(errors::LEARNER.status());

@@ -211,9 +211,10 @@ async fn watch_leader<B: MemberApi>(
     let mut leaderless_timeouts = 0;
     loop {
         crate::ticks::next(election_timeout).await;
-        let leader = backend.position().leader;
-        leaderless_timeouts = if leader.is_some() { 0 } else { leaderless_timeouts + 1 };
+        let lacks_leader = backend.has_joined() && backend.position().leader.is_none();
+        leaderless_timeouts = if lacks_leader { leaderless_timeouts + 1 } else { 0 };
         let is_lost = leaderless_timeouts >= LEADERLESS_TIMEOUTS_MAX;
-        leaderless.send_if_modified(|was| std::mem::replace(was, is_lost) != is_lost);
+        // It is repeated for the streams that began under a leader who came and went since.
+        leaderless.send_if_modified(|was| std::mem::replace(was, is_lost) || is_lost);
     }
 }

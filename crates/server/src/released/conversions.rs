@@ -205,6 +205,7 @@ macro_rules! errors {
             fn from(error: RequestError) -> BackendError {
                 match error {
                     RequestError::Shards(error) => BackendError::Auth(AuthError::Shards(error)),
+                    RequestError::NotJoined => BackendError::NoLeader,
                     $(RequestError::$variant $(($value))? => BackendError::$variant $(($value))?,)*
                 }
             }

@@ -43,7 +43,7 @@ impl MemberHandle {
             return Ok(());
         }
         let state = self.shared.auth.state();
-        // A stream outlives its token. A simple token ends with its user's password, as in etcd.
+        // A simple token ends with its user's password, as in etcd.
         if let Caller::User { name, revision } = &self.caller
             && self.auth.jwt.is_none()
             && self.caller != Caller::certified(name)
@@ -53,6 +53,18 @@ impl MemberHandle {
             return Err(AuthError::InvalidToken.into());
         }
         Ok(state.rights(&self.caller)?.read(range)?)
+    }
+
+    /// Whether a token that this member has accepted before is still valid.
+    pub(crate) fn permit_token(&self, token: &Bytes) -> Result<(), RequestError> {
+        let is_valid = || match &self.auth.jwt {
+            Some(jwt) => jwt.verify(token).is_some(),
+            None => self.known_user(token).is_some(),
+        };
+        if self.shared.auth.state().version().enabled && !is_valid() {
+            return Err(AuthError::InvalidToken.into());
+        }
+        Ok(())
     }
 
     /// Identifies a client, and checks that it has the rights that it needs.

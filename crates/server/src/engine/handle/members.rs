@@ -1,7 +1,7 @@
 //! Describes the cluster's members, and changes them as clients request.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use synod_database::change::Change;
 use synod_database::node::{Command, Reply};
@@ -18,10 +18,15 @@ use crate::metrics::Metrics;
 
 /// How long a change of the members waits for consensus to have them, too.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(3);
+/// How often a member with a request to add another checks whether its links have come up.
+const CHECK_LINKS_EVERY: Duration = Duration::from_millis(20);
 
 impl MemberHandle {
     /// See [`MemberApi::change_members`](crate::member_api::MemberApi::change_members).
     pub(crate) async fn change_list(&self, action: MembershipAction) -> Result<Vec<Member>, RequestError> {
+        if matches!(action, MembershipAction::Add(..)) {
+            self.check_majority().await?;
+        }
         self.check_urls(&action)?;
         // While a member of an older version is left, the change is applied without its caller. So
         // the caller is checked here as well, with the present users.
@@ -40,6 +45,25 @@ impl MemberHandle {
         }
         self.carry_out(action).await?;
         Ok(self.shared.members.state().all(&self.config))
+    }
+
+    /// Fails unless this member has links to a majority of the voters. Links that are just being
+    /// made get one election timeout.
+    async fn check_majority(&self) -> Result<(), RequestError> {
+        let deadline = Instant::now() + self.config.election;
+        loop {
+            let links = self.transport.upgrade().ok_or(RequestError::Stopped)?.counts().peers;
+            let voters = self.shared.members.state().voters(&self.config);
+            let voters = voters.iter().map(|id| id.0);
+            let is_up = |id: &u64| *id == self.config.member_id || links.get(id).is_some_and(|link| link.up);
+            if voters.clone().filter(is_up).count() > voters.count() / 2 {
+                return Ok(());
+            }
+            if Instant::now() >= deadline {
+                return Err(RequestError::Unhealthy);
+            }
+            tokio::time::sleep(CHECK_LINKS_EVERY).await;
+        }
     }
 
     /// Changes the list, and waits a while for consensus to follow.

@@ -9,6 +9,7 @@ mod auth;
 mod calls;
 mod description;
 mod gather;
+mod joining;
 mod leadership;
 mod leases;
 mod members;
@@ -65,8 +66,6 @@ use crate::version::EtcdVersion;
 const EMPTY_STORE_BYTES: u64 = 4_096;
 /// How long a defragmentation waits for the removal of compacted history.
 const SWEEP_TIME_MAX: Duration = Duration::from_secs(60);
-/// How often a member with a request to add another checks whether its links have come up.
-const CHECK_LINKS_EVERY: Duration = Duration::from_millis(20);
 
 /// A handle to a running member.
 #[derive(Clone)]
@@ -176,7 +175,7 @@ impl MemberHandle {
         }
         if self.shared.recovery.is_recovering() {
             // Its clients should go to another member at once.
-            return Err(RequestError::NoLeader);
+            return Err(RequestError::NotJoined);
         }
         let epoch = self.shared.freshness.epoch();
         match self.ask(read_index()).await {
@@ -237,25 +236,6 @@ impl MemberHandle {
         }
     }
 
-    /// Fails unless this member has links to a majority of the voters. Links that are just being
-    /// made get one election timeout.
-    async fn check_majority(&self) -> Result<(), RequestError> {
-        let deadline = Instant::now() + self.config.election;
-        loop {
-            let links = self.transport.upgrade().ok_or(RequestError::Stopped)?.counts().peers;
-            let voters = self.shared.members.state().voters(&self.config);
-            let voters = voters.iter().map(|id| id.0);
-            let is_up = |id: &u64| *id == self.config.member_id || links.get(id).is_some_and(|link| link.up);
-            if voters.clone().filter(is_up).count() > voters.count() / 2 {
-                return Ok(());
-            }
-            if Instant::now() >= deadline {
-                return Err(RequestError::Unhealthy);
-            }
-            tokio::time::sleep(CHECK_LINKS_EVERY).await;
-        }
-    }
-
     async fn lease(&self, command: Command) -> Result<Option<LeaseTime>, RequestError> {
         match self.command(command).await? {
             Reply::Lease(time) => Ok(time),
@@ -277,6 +257,18 @@ impl MemberApi for MemberHandle {
             leader: raft.leader.map(|leader| leader.0),
             is_learner: raft.lacks_vote && self.shared.members.is_learner(),
         }
+    }
+
+    fn has_joined(&self) -> bool {
+        self.shared.freshness.was_confirmed()
+    }
+
+    async fn wait_to_join(&self) {
+        self.wait_unless_recovering().await;
+    }
+
+    async fn check_revision(&self) -> Result<(), RequestError> {
+        self.vouch_for_revision().await
     }
 
     fn hold(&self) {
@@ -435,9 +427,6 @@ impl MemberApi for MemberHandle {
     }
 
     async fn change_members(&self, action: MembershipAction) -> Result<Vec<Member>, RequestError> {
-        if matches!(action, MembershipAction::Add(..)) {
-            self.check_majority().await?;
-        }
         self.change_list(action).await
     }
 
@@ -620,6 +609,10 @@ impl MemberApi for MemberHandle {
 
     fn check_watch(&self, range: &KeyRange) -> Result<(), RequestError> {
         self.permit_watch(range)
+    }
+
+    fn check_token(&self, token: &Bytes) -> Result<(), RequestError> {
+        self.permit_token(token)
     }
 
     async fn users(&self) -> Result<Read<Arc<AuthState>>, RequestError> {

@@ -12,6 +12,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use tokio::sync::Notify;
+
 /// How often the member notes that it is current. A token may die this much early.
 pub const TICK: Duration = Duration::from_millis(250);
 
@@ -25,6 +27,7 @@ pub struct Freshness {
     epoch: AtomicU64,
     /// The newest epoch in which a linearizable read has begun and succeeded.
     confirmed: AtomicU64,
+    confirmations: Notify,
     /// The store may lack changes that were applied before a crash.
     may_be_behind: AtomicBool,
     /// When the member was last found to be current.
@@ -33,8 +36,13 @@ pub struct Freshness {
 
 impl Freshness {
     pub fn new(may_be_behind: bool) -> Freshness {
-        let (epoch, confirmed) = (AtomicU64::new(1), AtomicU64::new(0));
-        Freshness { epoch, confirmed, may_be_behind: may_be_behind.into(), current_at: Mutex::default() }
+        Freshness {
+            epoch: AtomicU64::new(1),
+            confirmed: AtomicU64::new(0),
+            confirmations: Notify::new(),
+            may_be_behind: may_be_behind.into(),
+            current_at: Mutex::default(),
+        }
     }
 
     /// Read this before a linearizable read, for [`Freshness::confirm`].
@@ -48,6 +56,7 @@ impl Freshness {
             *self.current_at() = Some(Instant::now());
             self.may_be_behind.store(false, Ordering::Release);
             self.confirmed.fetch_max(epoch, Ordering::AcqRel);
+            self.confirmations.notify_waiters();
         }
     }
 
@@ -72,6 +81,15 @@ impl Freshness {
     /// Whether the member has been current at any time since its start.
     pub fn was_confirmed(&self) -> bool {
         self.confirmed.load(Ordering::Acquire) > 0
+    }
+
+    /// Resolves once [`Freshness::was_confirmed`].
+    pub async fn first_confirmation(&self) {
+        // It is made before the check, so that no confirmation falls in between.
+        let confirmation = self.confirmations.notified();
+        if !self.was_confirmed() {
+            confirmation.await;
+        }
     }
 
     /// Whether clients have to wait for a linearizable read.

@@ -36,6 +36,8 @@ pub enum Completed {
     /// The next data of its body.
     PlainData(StreamId, Bytes, Body, oneshot::Receiver<()>),
     PlainEnd(StreamId),
+    /// A call has waited for the member to join its cluster, with or without success.
+    JoinWait(StreamId),
     Caller(StreamId, Result<Caller, Status>),
     /// `None` when the member stops.
     WatchOutput(StreamId, Option<WatchOutput>, mpsc::UnboundedReceiver<WatchOutput>),

@@ -66,10 +66,10 @@ impl<B: MemberApi> Calls<B> {
                 return self.end(http, stream, &Status::internal("synod: the range was not read to its end"));
             }
             (Some(CallState::SendingSnapshot), Some(Ok(blob))) => {
-                // The size of the rest is not known, and clients read to the end.
-                let header = self.dispatch.edge.header_now();
+                // The size of the rest is not known, and clients read to the end. As in etcd there
+                // is no header: the member's present revision is not that of the snapshot.
                 let mut response: Extended<_, SnapshotFields> =
-                    pb::SnapshotResponse { header, remaining_bytes: 0, blob }.into();
+                    pb::SnapshotResponse { header: None, remaining_bytes: 0, blob }.into();
                 response.later.version =
                     self.dispatch.edge.backend.etcd_version().storage().unwrap_or_default();
                 self.count_sent(send_message(http, stream, &response));

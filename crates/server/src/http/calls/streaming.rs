@@ -13,7 +13,7 @@ use prost::Message as _;
 use synod_database::auth::Caller;
 use synod_grpc::{Connection, Encoding, Messages, StreamId};
 use tokio::sync::mpsc;
-use tonic::Status;
+use tonic::{Code, Status};
 
 use super::pending::{Completed, Pending};
 use super::unary::message_status;
@@ -117,8 +117,15 @@ impl<B: MemberApi> Calls<B> {
         caller: Option<Result<Caller, Status>>,
     ) {
         let started = match call {
-            StreamingCall::Watch { inbound, requires_leader } => {
-                return self.start_watch(http, stream, rpc, inbound, requires_leader, caller);
+            StreamingCall::Watch { inbound, requires_leader, token } => {
+                return match self.watch_session(requires_leader, caller) {
+                    Ok((session, outputs)) => {
+                        let session = Box::new(session.with_token(token));
+                        let state = CallState::Watch { inbound, requires_leader, session };
+                        self.start_watch(http, stream, rpc, state, outputs);
+                    }
+                    Err(status) => end(http, stream, rpc, &status),
+                };
             }
             StreamingCall::Snapshot(format, lost) => caller.transpose().and_then(|_| {
                 let backend = &self.dispatch.edge.backend;
@@ -148,25 +155,26 @@ impl<B: MemberApi> Calls<B> {
     }
 
     /// As in etcd, an unknown user gets its error when it creates a watch.
-    fn start_watch(
-        &mut self,
-        http: &mut Connection,
-        stream: StreamId,
-        rpc: ActiveRpc,
-        inbound: Inbound,
+    fn watch_session(
+        &self,
         requires_leader: bool,
         caller: Option<Result<Caller, Status>>,
-    ) {
-        let signals = &self.dispatch.edge.signals;
-        if *signals.stopping.borrow() {
-            return end(http, stream, rpc, &errors::STOPPED.status());
-        }
-        if requires_leader && *signals.leaderless.borrow() {
-            return end(http, stream, rpc, &errors::NO_LEADER.status());
-        }
-        http.begin_answer(stream);
-        let WatchStream { controls, outputs } = self.dispatch.edge.backend.watch_stream();
+    ) -> Result<(Session<B>, mpsc::UnboundedReceiver<WatchOutput>), Status> {
         let edge = Arc::clone(&self.dispatch.edge);
+        if *edge.signals.stopping.borrow() {
+            return Err(errors::STOPPED.status());
+        }
+        if requires_leader && edge.is_leaderless() {
+            return Err(errors::NO_LEADER.status());
+        }
+        // The member cannot identify anybody yet. Clients give up a watch that is refused, but they
+        // open a stream again that ends with this code.
+        if let Some(Err(status)) = &caller
+            && matches!(status.code(), Code::Unavailable | Code::ResourceExhausted)
+        {
+            return Err(Status::unavailable(status.message()));
+        }
+        let WatchStream { controls, outputs } = edge.backend.watch_stream();
         // Authentication may be enabled before the stream ends, and a certificate names its user
         // then.
         let certified = self.credentials.common_name.as_deref().map(|name| Ok(Caller::certified(name)));
@@ -175,8 +183,20 @@ impl<B: MemberApi> Calls<B> {
             Some(Ok(caller)) => Session::new(edge.for_caller(caller), controls),
             Some(Err(status)) => Session::refused(edge, controls, &status),
         };
+        Ok((session, outputs))
+    }
+
+    fn start_watch(
+        &mut self,
+        http: &mut Connection,
+        stream: StreamId,
+        rpc: ActiveRpc,
+        state: CallState<B>,
+        outputs: mpsc::UnboundedReceiver<WatchOutput>,
+    ) {
+        http.begin_answer(stream);
         self.pending.push(Pending::WatchOutput(stream, Some(outputs)));
-        self.insert(stream, rpc, CallState::Watch { inbound, requires_leader, session: Box::new(session) });
+        self.insert(stream, rpc, state);
         if !self.has_progress_timer {
             self.start_progress_timer();
         }

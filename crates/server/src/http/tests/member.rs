@@ -28,6 +28,8 @@ pub struct Scripted {
     /// Whether calls wait for their user.
     pub is_guarded: AtomicBool,
     pub is_learner: AtomicBool,
+    /// It has not joined its cluster yet.
+    pub is_starting: AtomicBool,
     /// Watch streams in the order in which they were opened.
     pub watches: Mutex<Vec<Watches>>,
     /// Snapshots in the order of their requests.
@@ -140,6 +142,14 @@ impl MemberApi for Scripted {
             leader: Some(1),
             is_learner: self.is_learner.load(Ordering::Relaxed),
         }
+    }
+
+    fn has_joined(&self) -> bool {
+        !self.is_starting.load(Ordering::Relaxed)
+    }
+
+    async fn wait_to_join(&self) {
+        let _ = self.answer().await;
     }
 
     fn is_guarded(&self) -> bool {

@@ -373,6 +373,40 @@ async fn unknown_names_and_outdated_streams_get_etcds_refusals() {
     assert_refused(stream.check_watch(&KeyRange::key("a")).map_err(Status::from), errors::INVALID_AUTH_TOKEN);
 }
 
+// Guarantee (users): A token that has expired creates no more watches on a stream that it has opened.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stream_creates_watches_only_while_its_token_is_valid() {
+    let key = tempfile::NamedTempFile::new().unwrap();
+    fs::write(key.path(), "a secret").unwrap();
+    let (method, private_key) = ("HS256".to_owned(), Some(key.path().to_owned()));
+    let jwt = JwtFiles { method, private_key, public_key: None, ttl: Duration::from_secs(3) };
+    for jwt in [None, Some(Arc::new(Jwt::load(&jwt).unwrap()))] {
+        let mut cluster = Cluster::down(1);
+        cluster.auth.jwt = jwt;
+        cluster.restart(0).await;
+        add_users(cluster.address(0)).await;
+        let token = log_in(cluster.address(0), "ann", "a").await;
+        let (requests, queue) = tokio::sync::mpsc::channel(1);
+        let queue = with_token(tokio_stream::wrappers::ReceiverStream::new(queue), &token);
+        let mut responses =
+            ok(pb::watch_client::WatchClient::new(cluster.channel(0).await).watch(queue)).await;
+        let mut refusal = async || {
+            let create = pb::WatchCreateRequest { key: "a".into(), ..Default::default() };
+            let request_union = Some(pb::watch_request::RequestUnion::CreateRequest(create));
+            requests.send(pb::WatchRequest { request_union }).await.unwrap();
+            soon(responses.message()).await.unwrap().unwrap().cancel_reason
+        };
+        assert_eq!(refusal().await, "");
+        // Random tokens expire at once from here on, and the signed one by itself.
+        let expiring = AuthOptions { token_ttl: Duration::ZERO, ..cluster.auth.clone() };
+        drop(cluster.running(0).handle().for_clients(expiring));
+        let mut kv = cluster.kv(0).await;
+        wait_until("the end of the token", async || kv.range(with_token(get("a"), &token)).await.is_err())
+            .await;
+        assert!(refusal().await.ends_with(errors::INVALID_AUTH_TOKEN.text));
+    }
+}
+
 /// Adds the users once all members are known to read such changes.
 pub async fn add_users_to_all(cluster: &Cluster) {
     let address = cluster.address(0);

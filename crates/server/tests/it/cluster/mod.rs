@@ -15,6 +15,7 @@ mod quota;
 mod shard_backups;
 pub mod shards;
 mod stalls;
+mod starts;
 pub mod support;
 
 use std::fs;

@@ -399,6 +399,12 @@ pub fn get(key: &str) -> pb::RangeRequest {
     pb::RangeRequest { key: Bytes::copy_from_slice(key.as_bytes()), ..Default::default() }
 }
 
+pub fn requiring_leader<T>(message: T) -> tonic::Request<T> {
+    let mut request = tonic::Request::new(message);
+    request.metadata_mut().insert("hasleader", "true".parse().unwrap());
+    request
+}
+
 /// Reads a value.
 pub async fn value(kv: &mut Kv, key: &str) -> Option<Bytes> {
     let answer = ok(kv.range(get(key))).await;

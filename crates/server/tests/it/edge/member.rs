@@ -9,6 +9,7 @@ use tonic::Request;
 
 use super::*;
 use crate::cluster::auth::post;
+use crate::cluster::support::requiring_leader;
 
 #[tokio::test]
 async fn members_and_status_are_reported() {
@@ -48,6 +49,7 @@ async fn the_status_and_snapshots_have_the_fields_of_etcd_3_6() {
     assert_eq!((&status["storageVersion"], &status["downgradeInfo"]), (&json!("3.7.0"), &json!({})));
     let piece = post(server.address, None, "maintenance/snapshot", &json!({})).await;
     assert_eq!(piece["result"]["version"], "3.7.0");
+    assert_eq!(piece["result"]["header"], Value::Null, "scripts expect `blob` to come first");
 }
 
 #[tokio::test]
@@ -148,12 +150,6 @@ async fn a_learner_answers_local_reads_and_status_alone() {
     assert!(ok(maintenance.status(pb::StatusRequest {})).await.is_learner);
     let mut cluster = ClusterClient::new(channel);
     assert_refused(cluster.member_list(pb::MemberListRequest::default()).await, errors::LEARNER);
-}
-
-fn requiring_leader<T>(message: T) -> Request<T> {
-    let mut request = Request::new(message);
-    request.metadata_mut().insert("hasleader", "true".parse().unwrap());
-    request
 }
 
 #[tokio::test]
