@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use synod_machine::{NodeId, Output};
 use synod_raft::Index;
+use synod_raft::quorum::Voters;
 use synod_storage::kv::{Kv, Span};
 
 use super::pace::{self, Pace, Trail, UNLIMITED};
@@ -379,10 +380,15 @@ impl Reports {
     /// The plan that frees the log from replicas that are away. Otherwise it would reach its bound,
     /// and the changes of all shards would be refused.
     fn repair<K: Kv>(&self, state: &State<K>) -> Option<Plan> {
+        // Without a majority, the plan would be committed only by the return of members that it drops.
+        let members = &state.point.configuration;
+        if !Voters::joint(&members.voters, &members.outgoing).decided_by(|id| self.is_in_touch(state, id)) {
+            return None;
+        }
         // This plan may lower the number of copies, so it keeps the replicas that are only behind.
         let is_present =
             |id: &NodeId| self.condition(state, *id) < Condition::Corrupt && !state.cluster.is_learner(*id);
-        state.map.repair(&state.point.configuration.members().filter(is_present).collect())
+        state.map.repair(&members.members().filter(is_present).collect())
     }
 }
 

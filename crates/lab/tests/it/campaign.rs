@@ -2,6 +2,7 @@
 //! nothing and exercises everything. Runs are deterministic.
 
 use std::path::Path;
+use std::time::Duration;
 
 use synod_lab::catalogue;
 use synod_lab::entry::Entry;
@@ -62,6 +63,20 @@ fn a_short_campaign_with_shards_finds_nothing() {
     for name in ["shards.keyspaces divided", "shards.moves", "note.decision outdated"] {
         assert!(report.exercised.count(name) >= 10, "{name}: {}", report.exercised.count(name));
     }
+}
+
+/// Shrinking tries such plans.
+#[test]
+fn too_little_time_to_recover_is_a_violation_and_no_panic() {
+    let settings = database().settings();
+    let is_violated = |seed| {
+        let mut plan = database().plan(seed, &settings);
+        plan.heal = Duration::from_secs(1);
+        let replayed = database().replay(plan, &settings, &ReplayOptions::default(), None);
+        let found = replayed.expect("the plan can be run").run.found;
+        found.is_some_and(|found| found.violation.sentence.starts_with("all faults ended"))
+    };
+    assert!((1..=10).any(is_violated));
 }
 
 #[test]

@@ -119,6 +119,30 @@ fn lost_replicas_are_replaced_before_the_log_is_full() {
     assert_eq!((world.list(1, KeyRange::all()).count, world.stored_keys(1)), (14, 0));
 }
 
+// Guarantee (shards): A leader that hears no majority takes no replica away from a shard.
+/// The plan would take effect just when those replicas are back.
+#[test]
+fn a_leader_that_is_alone_does_not_keep_the_only_copy() {
+    let mut world =
+        World::divided(3, &[("", &[1, 2]), ("c", &[3, 4])], |config| config.log_bytes_max = 10_000);
+    world.elect(3);
+    world.crash(1);
+    world.crash(2);
+    world.run(5_000);
+    while !world.group(3).is_log_full() {
+        world.ask(3, Command::Propose(Change::Store(put("d", 0))));
+    }
+    for peer in [4, 5] {
+        world.crash(peer);
+        world.cluster.step(NodeId(3), Input::Link { peer: NodeId(peer), up: false });
+    }
+    world.run(5_000);
+    [4, 5].into_iter().for_each(|id| world.start(id));
+    world.leader();
+    world.run(5_000);
+    assert_eq!(world.replica(3).shard_map().shards[1].target, [3, 4].map(NodeId).into());
+}
+
 // Guarantee (shards): A full log refuses clients' changes until a replica of each shard is back.
 #[test]
 fn a_full_log_refuses_changes_until_a_replica_is_back() {

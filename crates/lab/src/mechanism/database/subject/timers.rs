@@ -122,7 +122,7 @@ impl DatabaseSubject {
                 {
                     let sentence = format!(
                         "all faults ended {:?} ago, and {}",
-                        self.heal - BEFORE_THE_END,
+                        self.heal.saturating_sub(BEFORE_THE_END),
                         recovery.obstacle
                     );
                     return Err(Violation::new(LIVENESS, recovery.survivors.clone(), sentence));
