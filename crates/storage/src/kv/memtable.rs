@@ -7,6 +7,8 @@ use super::{Batch, Direction, Space, Span, tree::Tree};
 /// Estimated memory of an entry beside its key and value: its place in a half-filled node, and two
 /// allocations.
 const ENTRY_BYTES: u64 = 128;
+/// Its fraction in 64 bits. The multiples spread evenly, and have no period.
+const GOLDEN_RATIO: u64 = 0x9e37_79b9_7f4a_7c15;
 
 /// The last change of each key. A clone costs a few reference counts and does not see later
 /// changes.
@@ -67,16 +69,16 @@ impl Memtable {
 
     /// All changes, ordered by space and key.
     pub fn all(&self) -> impl Iterator<Item = (Space, Bytes, Option<Bytes>)> {
-        self.every(1)
+        Space::ALL.into_iter().flat_map(|space| {
+            self.changes(space, Span::ALL, Direction::Forward).map(move |(key, value)| (space, key, value))
+        })
     }
 
-    /// Each space's first change, and every `step`-th after it.
-    pub fn every(&self, step: usize) -> impl Iterator<Item = (Space, Bytes, Option<Bytes>)> {
-        let of_space = move |space| {
-            let changes = self.spaces[space as usize].scan(Span::ALL, Direction::Forward).step_by(step);
-            changes.map(move |(key, value)| (space, key, value))
-        };
-        Space::ALL.into_iter().flat_map(of_space)
+    /// One of each `step` changes. Its place among them varies, because keys come in patterns.
+    pub fn sample(&self, step: u64) -> impl Iterator<Item = (Space, Bytes, Option<Bytes>)> {
+        let place = move |group: u64| ((group.wrapping_mul(GOLDEN_RATIO) >> 32) * step) >> 32;
+        let chosen = self.all().zip(0_u64..).filter(move |(_, at)| at % step == place(at / step));
+        chosen.map(|(change, _)| change)
     }
 
     /// The number of changed keys.
@@ -87,5 +89,26 @@ impl Memtable {
     /// Its approximate size in memory.
     pub fn bytes(&self) -> u64 {
         self.spaces.iter().map(|tree| tree.bytes() + ENTRY_BYTES * tree.entries()).sum()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_sample_has_its_share_of_each_place_in_a_pattern() {
+        let mut memtable = Memtable::default();
+        for key in 0..12_000_u16 {
+            memtable.insert(Space::Current, key.to_be_bytes().to_vec().into(), Bytes::new());
+        }
+        for (step, period) in [(2_usize, 2_usize), (6, 3), (12, 12), (10, 4)] {
+            let mut found = vec![0; period];
+            for (_, key, _) in memtable.sample(step as u64) {
+                found[usize::from(u16::from_be_bytes([key[0], key[1]])) % period] += 1;
+            }
+            let share = 12_000 / step / period;
+            assert!(found.iter().all(|count| share.abs_diff(*count) < share / 5), "{step}: {found:?}");
+        }
     }
 }

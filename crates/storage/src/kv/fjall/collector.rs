@@ -18,8 +18,9 @@
 //!
 //! # Cost
 //! A scan reads the tables, which have no large values. It begins when the values that have lost
-//! a pointer amount to a quarter of the store. A dictionary that outlives its own pointer is not
-//! counted again when it dies, so its space waits for a later scan or a defragmentation.
+//! a pointer amount to a quarter of the store. That is an estimate from samples, which can miss a
+//! few large values among many small ones. So a store that has changed is also scanned every few
+//! minutes.
 
 use std::{
     collections::BTreeSet,
@@ -38,16 +39,25 @@ use super::{
 
 /// A scan is due when this fraction of the store has been released.
 const RELEASED_FRACTION: u64 = 4;
+/// A store that has changed is scanned after this time, whatever the estimate says.
+const SCAN_EVERY: Duration = Duration::from_secs(5 * 60);
+/// Such scans take at most one part in this many of the flusher's time.
+const SCANNING_SHARE: u32 = 200;
 /// A step reads one entry for this many bytes of a memtable, which takes some milliseconds.
 const BYTES_PER_ENTRY: u64 = 256;
 /// A step that moves values ends after this time, because a flush may be waiting.
 const STEP_TIME_MAX: Duration = Duration::from_millis(200);
 /// The files that a step removes.
 pub const REMOVED_FILES_MAX: usize = 16;
-/// No values are moved with less free space than this many memtables. The log needs space, too.
+/// Moves leave the space of this many memtables to the log, or half of what is free.
 const RESERVE_MEMTABLES: u64 = 8;
+/// No values are moved with less free space than this many memtables.
+const RESERVE_MEMTABLES_MIN: u64 = 2;
 /// The same for a conversion, which frees nothing until the tables are merged.
 const CONVERSION_RESERVE_MEMTABLES: u64 = 32;
+/// On a disk without room for all moves, a round repeats its phases up to this many times. Each
+/// pass makes room for the next.
+const PASSES_MAX: u32 = 16;
 
 /// The collector of a generation.
 pub struct Collector {
@@ -58,6 +68,15 @@ pub struct Collector {
     is_thorough: bool,
     /// The number of small files that the last round has left.
     small_files: usize,
+    /// The passes of this round that had no room for all their victims, and whether this is one.
+    cramped_passes: u32,
+    is_cramped: bool,
+    /// When the last scan ended, and how long the scans of its round have taken.
+    scanned_at: Instant,
+    scanning_time: Duration,
+    /// The number of batches at the last review that has called for a scan.
+    reviewed: Option<u64>,
+    is_overdue: bool,
 }
 
 enum Phase {
@@ -75,7 +94,19 @@ enum Phase {
 
 impl Collector {
     pub fn new(layer_bytes: u64) -> Self {
-        Self { layer_bytes, phase: Phase::Idle, victims: BTreeSet::new(), is_thorough: false, small_files: 0 }
+        Self {
+            layer_bytes,
+            phase: Phase::Idle,
+            victims: BTreeSet::new(),
+            is_thorough: false,
+            small_files: 0,
+            cramped_passes: 0,
+            is_cramped: false,
+            scanned_at: Instant::now(),
+            scanning_time: Duration::ZERO,
+            reviewed: None,
+            is_overdue: false,
+        }
     }
 
     /// The files that are being emptied.
@@ -91,15 +122,30 @@ impl Collector {
     pub fn is_due(&self, tables: &Tables, more_bytes: u64) -> bool {
         let released = tables.generation().values().ledger().released_bytes + more_bytes;
         can_collect(tables)
-            && (is_unconverted(tables)
+            && (self.is_overdue
+                || is_unconverted(tables)
                 || released > (tables.bytes() / RELEASED_FRACTION).max(2 * self.layer_bytes)
                 || self.count_small(tables) >= self.small_files + SMALL_FILES_MAX)
+    }
+
+    /// Makes a round due if the last scan is long ago, and requests a flush before it: the scan
+    /// sees only the changes that are in the tables.
+    pub fn review(&mut self, state: &EngineState, now: Instant) {
+        if now < self.scanned_at + SCAN_EVERY.max(self.scanning_time * SCANNING_SHARE) {
+            return;
+        }
+        let written = Some(state.written());
+        if written != self.reviewed && !state.tables().files().is_empty() {
+            (self.reviewed, self.scanned_at, self.is_overdue) = (written, now, true);
+            state.request_flush();
+        }
     }
 
     /// Begins a round, in place of the present one.
     pub fn begin(&mut self, tables: Arc<Tables>, is_thorough: bool) {
         self.victims.clear();
-        self.is_thorough = is_thorough;
+        (self.is_thorough, self.is_overdue, self.scanning_time) = (is_thorough, false, Duration::ZERO);
+        (self.cramped_passes, self.is_cramped) = (0, false);
         self.phase = if !can_collect(&tables) {
             Phase::Remove
         } else if is_unconverted(&tables) && (tables.bytes() == 0 || self.check_room(&tables).is_ok()) {
@@ -131,11 +177,20 @@ impl Collector {
                 false => Phase::Move(cursor),
                 true => scan(state.tables(), true),
             },
-            Phase::Scan { mut scan, released_bytes, is_last } => match scan.advance(self.entries_max())? {
-                None => Phase::Scan { scan, released_bytes, is_last },
-                Some(files) => self.conclude(state, files, released_bytes, is_last)?,
-            },
+            Phase::Scan { mut scan, released_bytes, is_last } => {
+                let (began, files) = (Instant::now(), scan.advance(self.entries_max())?);
+                self.scanned_at = Instant::now();
+                self.scanning_time += self.scanned_at - began;
+                match files {
+                    None => Phase::Scan { scan, released_bytes, is_last },
+                    Some(files) => self.conclude(state, files, released_bytes, is_last)?,
+                }
+            }
             Phase::Remove if generation.values().remove_obsolete(REMOVED_FILES_MAX)? > 0 => Phase::Remove,
+            Phase::Remove if self.is_cramped && self.cramped_passes < PASSES_MAX => {
+                self.cramped_passes += 1;
+                scan(state.tables(), false)
+            }
             // The error says why the conversion waits, and delays the next round.
             Phase::Remove if is_unconverted(&state.tables()) => {
                 self.check_room(&state.tables()).map(|()| Phase::Idle)?
@@ -155,11 +210,16 @@ impl Collector {
         let generation = Arc::clone(state.tables().generation());
         let (empty, used): (Vec<Usage>, Vec<Usage>) =
             files.into_iter().partition(|usage| usage.live_bytes == 0);
-        let room = generation.free_bytes()?.saturating_sub(RESERVE_MEMTABLES * self.layer_bytes) / 2;
-        self.victims = match is_last {
-            true => BTreeSet::new(),
-            false => choose_victims(&used, self.is_thorough, self.layer_bytes, room),
-        };
+        self.victims.clear();
+        if !is_last {
+            let free = generation.free_bytes()?;
+            let room = (free - (RESERVE_MEMTABLES * self.layer_bytes).min(free / 2)) / 2;
+            let room = if free > RESERVE_MEMTABLES_MIN * self.layer_bytes { room } else { 0 };
+            let [fitting, wanted] =
+                [room, u64::MAX].map(|room| choose_victims(&used, self.is_thorough, self.layer_bytes, room));
+            self.is_cramped = fitting != wanted && !(fitting.is_empty() && empty.is_empty());
+            self.victims = fitting;
+        }
         {
             let mut ledger = generation.values().ledger();
             empty.iter().for_each(|usage| ledger.unlist(usage.file));
@@ -211,7 +271,7 @@ impl Collector {
 
     fn check_room(&self, tables: &Tables) -> Result<(), KvError> {
         let converts = is_unconverted(tables) && self.victims.is_empty();
-        let reserve = if converts { CONVERSION_RESERVE_MEMTABLES } else { RESERVE_MEMTABLES };
+        let reserve = if converts { CONVERSION_RESERVE_MEMTABLES } else { RESERVE_MEMTABLES_MIN };
         tables.generation().check_room("moving the values", reserve * self.layer_bytes)
     }
 
@@ -246,4 +306,49 @@ fn can_collect(tables: &Tables) -> bool {
 
 fn is_unconverted(tables: &Tables) -> bool {
     can_collect(tables) && !tables.generation().values().ledger().is_converted
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::kv::{FjallKv, FjallOptions};
+    use crate::mvcc::{DeleteRequest, Events, KeyRange, Operation, PutRequest, Store, Sweep};
+
+    fn apply(store: &mut Store<FjallKv>, operation: &Operation) {
+        store.apply(store.applied_index() + 1, operation, Events::Collect).unwrap();
+        while store.compact_step(1_000).unwrap() == Sweep::Unfinished {}
+        store.flush().unwrap();
+    }
+
+    // Guarantee (store): Dead values that the estimate has missed are freed within minutes.
+    /// This value is too small for the estimate to begin a round, and its deletion is not flushed.
+    #[test]
+    fn a_store_that_has_changed_is_scanned_after_some_time() {
+        let directory = tempfile::tempdir().unwrap();
+        let engine = FjallKv::open_without_threads(directory.path(), FjallOptions::default()).unwrap();
+        engine.views().separate_values().unwrap();
+        let (state, mut store) = (Arc::clone(&engine.state), Store::open(engine).unwrap());
+        let put = PutRequest { key: "k".into(), value: vec![1; 100_000].into(), ..PutRequest::default() };
+        apply(&mut store, &Operation::Put(put));
+        store.persist().unwrap();
+        apply(&mut store, &Operation::Delete(DeleteRequest { range: KeyRange::all(), prev_kv: false }));
+        apply(&mut store, &Operation::Compact { revision: 3 });
+
+        let mut collector = Collector::new(FjallOptions::default().layer_bytes);
+        let files_after = |collector: &mut Collector, time| {
+            collector.review(&state, Instant::now() + time);
+            if let Some(frozen) = state.freeze(u64::MAX) {
+                flush(&frozen.tables, &frozen.memtable, collector.victims(), true).unwrap();
+                state.install_flushed(frozen, Tables::of(state.tables().generation()));
+            }
+            if collector.is_due(&state.tables(), 0) {
+                collector.begin(state.tables(), false);
+            }
+            while !collector.is_idle() {
+                collector.step(&state).unwrap();
+            }
+            state.tables().files().len()
+        };
+        assert_eq!([SCAN_EVERY / 2, SCAN_EVERY].map(|time| files_after(&mut collector, time)), [1, 0]);
+    }
 }

@@ -146,6 +146,7 @@ impl BackgroundJob {
             self.collector.begin(state.tables(), requested.is_some());
         }
         if self.collector.is_idle() {
+            self.collector.review(state, Instant::now());
             // Snapshots have kept these files beyond their round. The next round reports a failure.
             return self
                 .generation

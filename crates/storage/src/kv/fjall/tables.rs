@@ -144,7 +144,7 @@ impl Tables {
     pub fn effect(&self, memtable: &Memtable) -> Effect {
         let every = memtable.entries().div_ceil(SAMPLES_MAX).max(1);
         let mut effect = Effect::default();
-        for (space, key, value) in memtable.every(every as usize) {
+        for (space, key, value) in memtable.sample(every) {
             let bytes = |value: &Bytes| (key.len() + value.len()) as i64;
             let replaced = self.peek(space, &key);
             effect.growth +=

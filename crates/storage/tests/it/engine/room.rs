@@ -116,6 +116,25 @@ fn the_room_of_dead_data_comes_back_by_itself() {
     }
 }
 
+// Guarantee (store): The space of large values is freed whatever the pattern of their keys.
+#[test]
+fn large_values_between_small_ones_are_not_overlooked() {
+    for sizes in [[1, VALUE_BYTES], [VALUE_BYTES, 1]] {
+        let directory = tempfile::tempdir().unwrap();
+        // A memtable has room for all deletions, and for more entries than a flush looks up.
+        let options = FjallOptions { layer_bytes: 1 << 20, ..FjallOptions::default() };
+        let engine = FjallKv::open_without_threads(directory.path(), options).unwrap();
+        engine.views().separate_values().unwrap();
+        let mut on_disk = OnDisk { store: Store::open(engine).unwrap(), random: Random(1), directory };
+        (0..400).for_each(|key| on_disk.put(key, sizes[key as usize % 2]));
+        on_disk.store.persist().unwrap();
+        on_disk.empty();
+        (0..8).for_each(|_| on_disk.work());
+        let files = bytes_of(on_disk.directory.path());
+        assert!(files < 1 << 20, "files of {files} bytes for a key of one, after values of {sizes:?}");
+    }
+}
+
 // Guarantee (store): Overwriting keys takes bounded disk space and causes a bounded amount of extra
 // writing.
 /// A few large objects that change often, among many small ones that do not.
