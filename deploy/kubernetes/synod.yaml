@@ -86,7 +86,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: synod
-          image: synod:0.1.3
+          image: synod:0.1.4
           command: [synod, serve]
           env:
             - name: NAMESPACE

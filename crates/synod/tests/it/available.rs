@@ -12,10 +12,10 @@ const AT: &str = "--at 127.0.0.1:$CLIENT";
 const JOIN: &str = "--join 127.0.0.1:$CLIENT";
 
 #[derive(Debug)]
-struct Answer {
-    status: u16,
+pub struct Answer {
+    pub status: u16,
     context: String,
-    body: String,
+    pub body: String,
 }
 
 /// Sends `request`, such as `GET /health`, with further header lines, to node 1, 2 or 3.
@@ -37,11 +37,11 @@ fn ask(machine: &Machine, node: usize, request: &str, headers: &str, body: &str)
     Answer { status: head[9..12].parse().expect("a status"), context, body: body.to_owned() }
 }
 
-fn get(machine: &Machine, node: usize, path: &str) -> Answer {
+pub fn get(machine: &Machine, node: usize, path: &str) -> Answer {
     ask(machine, node, &format!("GET {path}"), "", "")
 }
 
-fn put(machine: &Machine, node: usize, path: &str, value: &str) -> u16 {
+pub fn put(machine: &Machine, node: usize, path: &str, value: &str) -> u16 {
     ask(machine, node, &format!("PUT {path}"), "", value).status
 }
 
@@ -49,7 +49,7 @@ fn serve_command(node: usize, flags: &str) -> String {
     format!("exec synod available serve --data n{node} --listen 127.0.0.1:${} {flags}", PORTS[node - 1])
 }
 
-fn serve(machine: &Machine, node: usize, flags: &str) -> Member {
+pub fn serve(machine: &Machine, node: usize, flags: &str) -> Member {
     let mut member = machine.start(&serve_command(node, flags));
     member.wait_for_words("is ready");
     member

@@ -11,6 +11,8 @@ mod machine;
 mod node;
 mod pages;
 mod process;
+#[cfg(feature = "lab")]
+mod released;
 mod serving;
 mod setups;
 mod shards;

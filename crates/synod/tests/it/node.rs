@@ -5,7 +5,7 @@ use crate::machine::{Machine, Member, wait_until};
 /// Only the odd ports of a machine are certain to be free for UDP.
 const PEERS: &str = "--peers n1=127.0.0.1:$PEER,n2=127.0.0.1:$PEER2,n3=localhost:$EXTRA";
 
-fn start(machine: &Machine, mechanism: &str, id: u64) -> Member {
+pub fn start(machine: &Machine, mechanism: &str, id: u64) -> Member {
     let mut node = machine.start(&format!("exec synod node {mechanism} --id n{id} {PEERS}"));
     node.wait_for_words("listens on");
     node

@@ -33,8 +33,9 @@ use tonic::{Code, Response, Status};
 use super::{FORMATS, has_format, start_as};
 use crate::cluster::support::{Cluster, Kv, get, put, soon, wait_for};
 
-/// Each archive, and the number of its members.
-const ARCHIVES: [(&str, usize); 2] = [("059ca76", 1), ("059ca76-shards", 6)];
+/// Each archive, the number of its members, and the format of their stores.
+const ARCHIVES: [(&str, usize, u8); 4] =
+    [("059ca76", 1, 3), ("059ca76-shards", 6, 3), ("08adf66", 1, 4), ("08adf66-shards", 6, 4)];
 
 /// An unpacked archive.
 struct Archive(TempDir);
@@ -178,14 +179,14 @@ async fn start_all(configs: &[MemberConfig], format: StoreFormat) -> Vec<(Runnin
 // all there, in a whole and in a divided keyspace.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_member_gives_the_answers_of_the_released_version_and_goes_on() {
-    for (name, size) in ARCHIVES {
+    for (name, size, stored_format) in ARCHIVES {
         let (archive, free) = (Archive::unpack(name), Cluster::down(size));
         let configs = archive.configs(&free);
         assert_eq!(configs.len(), size);
         for (start, (format, expected_format)) in FORMATS.into_iter().enumerate() {
             let members = start_all(&configs, format).await;
             for ((running, channel), config) in members.iter().zip(&configs) {
-                has_format(running, expected_format).await;
+                has_format(running, expected_format.max(stored_format)).await;
                 archive.is_whole_at(channel).await;
                 if size > 1 {
                     archive.has_shards_at(channel, config).await;
@@ -204,7 +205,7 @@ async fn every_member_gives_the_answers_of_the_released_version_and_goes_on() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restored_snapshot_gives_the_answers_of_the_released_version() {
-    for (name, _) in ARCHIVES {
+    for (name, ..) in ARCHIVES {
         let (archive, free) = (Archive::unpack(name), Cluster::down(1));
         let config = free.config(0);
         let restored = restore(&config, &archive.0.path().join("snapshot")).expect("it is restored");
