@@ -31,7 +31,7 @@ const ALARMS_MAX: usize = 256;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum AlarmKind {
-    /// A member's store has reached its quota.
+    /// A member's store has reached its quota, or its disk is nearly full.
     NoSpace,
     /// A member's keys differ from those of the others.
     Corrupt,

@@ -1,4 +1,4 @@
-//! The quota of a store: when it counts as full, and when it has room again.
+//! The quota and the disk of a store: when it counts as full, and when it has room again.
 
 use synod_storage::mvcc::{Operation, RequestOp, Revision};
 
@@ -17,6 +17,11 @@ const COMPACTION_VALUE_BYTES_MAX: usize = 20;
 /// Writes of that key may fill the store up to this share of the quota. A store can reach twice
 /// its quota while it takes new data in the place of history that turns out to be small.
 const COMPACTION_KEY_PERCENT_MAX: u64 = 250;
+/// A disk is full with fewer free bytes. They are for the changes that are in memory or on their
+/// way by then, and for the deletions that make room.
+const FREE_BYTES_MIN: u64 = 128 << 20;
+/// A small disk needs only one part in this many to be free.
+const FREE_SHARE: u64 = 8;
 
 /// The part of a replica's state that changes with each write.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -28,6 +33,18 @@ pub struct Usage {
     pub revision: Revision,
     /// The compacted revision.
     pub compacted: Revision,
+    /// The disk, which only the driver knows. The default is never full.
+    pub disk: DiskSpace,
+}
+
+/// The space on a member's disk.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct DiskSpace {
+    /// The bytes that the member may still use.
+    pub free_bytes: u64,
+    /// The size of the file system.
+    pub size_bytes: u64,
 }
 
 /// The quota of a replica.
@@ -42,13 +59,35 @@ impl Usage {
     /// The usage of a store, from the numbers that
     /// [`Replica::usage`](crate::replica::Replica::usage) has given.
     pub fn new(bytes: u64, revision: Revision, compacted: Revision) -> Usage {
-        Usage { bytes, revision, compacted }
+        Usage { bytes, revision, compacted, disk: DiskSpace::default() }
+    }
+}
+
+impl DiskSpace {
+    /// A disk of `size_bytes`, of which `free_bytes` are left.
+    pub fn new(free_bytes: u64, size_bytes: u64) -> DiskSpace {
+        DiskSpace { free_bytes, size_bytes }
+    }
+
+    /// Whether the member takes no changes that make its store grow.
+    pub fn is_full(self) -> bool {
+        self.free_bytes < self.free_bytes_min()
+    }
+
+    /// The disk is full with fewer free bytes than this.
+    pub fn free_bytes_min(self) -> u64 {
+        FREE_BYTES_MIN.min(self.size_bytes / FREE_SHARE)
+    }
+
+    /// At the limit itself the alarm would come and go with each segment of the log.
+    fn has_room_again(self) -> bool {
+        self.free_bytes >= self.free_bytes_min() / 2 * 3
     }
 }
 
 impl Quota {
-    pub fn is_reached(self, used_bytes: u64) -> bool {
-        self.limit_bytes > 0 && used_bytes >= self.limit_bytes
+    pub fn is_full(self, usage: Usage) -> bool {
+        (self.limit_bytes > 0 && usage.bytes >= self.limit_bytes) || usage.disk.is_full()
     }
 
     /// Whether a member takes no further shards.
@@ -59,6 +98,13 @@ impl Quota {
     /// Whether a store that was `full` has room again. One large request raises the alarm far below
     /// the quota, so the store must also have been compacted since, or have shrunk.
     pub fn has_room_again(self, now: Usage, full: Option<Usage>) -> bool {
+        if self.is_full(now) {
+            return false;
+        }
+        // Somebody else may have filled the disk, and freed it.
+        if full.is_some_and(|full| full.disk.is_full()) {
+            return now.disk.has_room_again();
+        }
         let is_well_below = |bytes: u64| now.bytes < bytes / 100 * ROOM_PERCENT;
         let has_changed = |full: Usage| now.compacted != full.compacted || is_well_below(full.bytes);
         (self.limit_bytes == 0 || is_well_below(self.limit_bytes)) && full.is_none_or(has_changed)

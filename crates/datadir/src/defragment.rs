@@ -10,6 +10,7 @@ use synod_storage::mvcc::{Store, Sweep};
 
 use crate::config::{StartError, directory_error};
 use crate::etcd_files::has_data_of_etcd;
+use crate::free_space::Reserve;
 use crate::identity;
 
 /// Compacted changes that are removed in one batch of the engine.
@@ -53,6 +54,7 @@ pub fn defragment_offline(data_dir: &Path) -> Result<(), StartError> {
         }
         Err(fs::TryLockError::Error(error)) => return Err(failed(error)),
     }
+    Reserve::of(data_dir).release();
     let unusable = |source| StartError::Engine { path: path.clone(), source };
     let engine = FjallKv::open(&path, FjallOptions::default()).map_err(unusable)?;
     let views = engine.views();

@@ -5,6 +5,7 @@
 //!
 //! - [`open()`] checks a directory, and opens its log and its store.
 //! - [`membership`], [`lives`] and [`founding`] keep the small files beside them.
+//! - [`free_space`] measures the disk, and keeps a reserve on it.
 //! - [`snapshot_file`] is the format of backups, and [`restore()`] makes a member from one.
 //! - [`etcd_files`] reads and writes the files of etcd.
 //! - [`force_new_cluster`], [`set_aside`] and [`defragment_offline`] change the directory of a
@@ -18,7 +19,7 @@ pub mod etcd_files;
 mod force;
 mod force_mark;
 pub mod founding;
-mod free_space;
+pub mod free_space;
 mod identity;
 pub mod lives;
 pub mod log_compression;

@@ -19,6 +19,7 @@ use synod_storage::mvcc::StoreError;
 use synod_storage::wal::{Log, LogOptions};
 
 use crate::config::{MemberConfig, StartError};
+use crate::free_space::Reserve;
 use crate::lives::LivesRecord;
 use crate::log_compression::Decompressor;
 use crate::membership::Membership;
@@ -59,6 +60,7 @@ pub fn open(
     config: &MemberConfig,
     on_commit: impl Fn(Duration) + Send + Sync + 'static,
 ) -> Result<DataDir, StartError> {
+    Reserve::of(&config.data_dir).release();
     let directory = config.data_dir.join("member");
     set_diverged_aside(&config.data_dir)?;
     match Membership::read(&config.data_dir) {

@@ -86,6 +86,11 @@ impl Disks {
         }
     }
 
+    /// Whether some disk has the file that fills it.
+    pub fn is_any_filled(&self) -> bool {
+        self.0.iter().any(|disk| !disk.is_unusable() && disk.mount.join(BALLAST).exists())
+    }
+
     /// Removes the file that fills the disk.
     pub fn unfill(&mut self, member: usize) -> anyhow::Result<()> {
         let disk = &self.0[member];

@@ -27,6 +27,8 @@ const OBJECT_SETTINGS: usize = 100;
 const LARGE_THINK_MAX_MS: u64 = 250;
 /// An error with this text promises that the change has no effect.
 pub const TOO_FEW_REPLICAS: &str = "replicas of this key's shard are in touch";
+/// The refusal of a change while a disk is full.
+const NO_SPACE: &str = "database space exceeded";
 
 /// The keys that the clients compete for.
 pub fn keys() -> Keys {
@@ -159,7 +161,7 @@ impl Worker {
                     journal.add("changes refused for too few replicas", 1);
                     return Outcome::Failed(status.message().to_owned());
                 }
-                Ok(Err(status)) if is_refusal(status.code()) => {
+                Ok(Err(status)) if is_refusal(status.code()) || status.message().contains(NO_SPACE) => {
                     journal.refuse(id);
                     self.connection = None;
                     return Outcome::Failed(status.message().to_owned());

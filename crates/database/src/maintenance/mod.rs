@@ -14,8 +14,9 @@
 //! asks for a [`Verdict`].
 //!
 //! # Rules
-//! - A member raises its `NoSpace` alarm when its store has reached the quota, or has no room for a
-//!   request. It lowers the alarm when there is room again. etcd leaves that to the operator.
+//! - A member raises its `NoSpace` alarm when its store has reached the quota or has no room for a
+//!   request, and when its disk is nearly full. It lowers the alarm when there is room again. etcd
+//!   leaves that to the operator.
 //! - The leader compares the replicas regularly. There is also a comparison after each start of a
 //!   member that finds keys, after a change of the members, and after shards have moved: restores,
 //!   forced starts and copies make replicas differ.
@@ -47,7 +48,7 @@ pub use self::facts::Facts;
 pub use self::room::{Verdict, fits};
 #[doc(hidden)]
 pub use crate::flaws::MaintenanceFlaw;
-pub use crate::quota::Usage;
+pub use crate::quota::{DiskSpace, Usage};
 
 /// The pause before a command that has failed is repeated.
 const RETRY_AFTER: Duration = Duration::from_millis(100);
@@ -301,13 +302,13 @@ impl Maintenance {
                 Purpose::Raise,
                 Command::Propose(Change::Cluster(None, MemberChange::Raise(alarm))),
             );
-        } else if self.has_caught_up && facts.quota.is_reached(usage.bytes) {
+        } else if self.has_caught_up && facts.quota.is_full(usage) {
             self.full = Some(usage);
             self.requests
                 .send(Purpose::Raise, Command::Propose(Change::Cluster(None, MemberChange::Raise(alarm))));
         }
-        // The store changes its size without any change of the facts.
-        if has_no_space || facts.quota.limit_bytes > 0 {
+        // The store and its disk fill up without any change of the facts.
+        if has_no_space || facts.quota.limit_bytes > 0 || usage.disk.size_bytes > 0 {
             self.requests.wake_at(self.requests.now + self.config.check_every);
         }
     }

@@ -3,7 +3,7 @@
 use synod_machine::NodeId;
 use synod_storage::mvcc::{Operation, PutRequest, RequestOp, Step, TxnRequest};
 
-use super::{Facts, MaintenanceFlaw};
+use super::{Facts, MaintenanceFlaw, Usage};
 use crate::{Alarm, AlarmKind};
 
 /// The bytes that the quota charges for a put beside its key and value, as in etcd.
@@ -25,18 +25,24 @@ pub enum Verdict {
 }
 
 /// Whether a store of `used_bytes` stays below `quota_bytes`, which is 0 for none, if it takes an
-/// operation. While no alarm is raised, such an operation needs no [`Facts::judge`].
+/// operation. While no alarm is raised and the disk is not full, such an operation needs no
+/// [`Facts::judge_at`].
 pub fn fits(operation: &Operation, used_bytes: u64, quota_bytes: u64) -> bool {
     quota_bytes == 0 || used_bytes + cost_bytes(operation) < quota_bytes
 }
 
 impl Facts {
-    /// Decides about a client's change, at a store of `used_bytes`.
+    /// Decides about a client's change, at a store of `used_bytes` whose disk has room.
     pub fn judge(&self, operation: &Operation, used_bytes: u64) -> Verdict {
+        self.judge_at(operation, Usage { bytes: used_bytes, ..Usage::default() })
+    }
+
+    /// Decides about a client's change, at this usage of the store and its disk.
+    pub fn judge_at(&self, operation: &Operation, usage: Usage) -> Verdict {
         if self.refuses_reads() || self.has_alarm(NodeId(0), AlarmKind::Corrupt) {
             return Verdict::Corrupt;
         }
-        if cost_bytes(operation) == 0 || self.quota.exempts(operation, used_bytes) {
+        if cost_bytes(operation) == 0 || self.quota.exempts(operation, usage.bytes) {
             return Verdict::Accept;
         }
         let is_heeded = |member| member == self.me || !self.has(MaintenanceFlaw::AlarmBindsOnlyItsMember);
@@ -44,9 +50,10 @@ impl Facts {
         let fills =
             |member| self.may_grow(member, operation) || self.configuration.members().all(|id| id != member);
         let forbids = |it: &Alarm| it.kind == AlarmKind::NoSpace && is_heeded(it.member) && fills(it.member);
+        let has_room = fits(operation, usage.bytes, self.quota.limit_bytes) && !usage.disk.is_full();
         if self.cluster.alarms.iter().any(forbids) {
             Verdict::NoSpace
-        } else if !fits(operation, used_bytes, self.quota.limit_bytes) && self.may_grow(self.me, operation) {
+        } else if !has_room && self.may_grow(self.me, operation) {
             Verdict::Full
         } else {
             Verdict::Accept

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use synod_database::maintenance::{Action, Facts, Maintenance, MaintenanceConfig, Purpose, Verdict};
+use synod_database::maintenance::{
+    Action, DiskSpace, Facts, Maintenance, MaintenanceConfig, Purpose, Usage, Verdict,
+};
 use synod_machine::{Mono, NodeId, Output};
 use synod_storage::kv::MemoryKv;
 use synod_storage::mvcc::{
@@ -26,6 +28,7 @@ struct Member {
     maintenance: Maintenance,
     now: Mono,
     leader: NodeId,
+    disk: DiskSpace,
 }
 
 impl Member {
@@ -34,7 +37,8 @@ impl Member {
         let voters = Vec::from_iter((1..=members).map(NodeId));
         let replica = open(changed(config(ME, &voters), |it| it.quota_bytes_max = QUOTA_BYTES));
         let maintenance = Maintenance::new(settings, Mono::ZERO, &Facts::of(&replica), replica.usage());
-        let mut member = Member { replica, maintenance, now: Mono::ZERO, leader: ME };
+        let mut member =
+            Member { replica, maintenance, now: Mono::ZERO, leader: ME, disk: DiskSpace::default() };
         member.maintenance.answered(Mono::ZERO, Purpose::CatchUp, true);
         member
     }
@@ -60,7 +64,7 @@ impl Member {
 
     fn step_after(&mut self, seconds: u64) -> Vec<Action> {
         self.now = self.now + Duration::from_secs(seconds);
-        self.maintenance.step(self.now, &Facts::of(&self.replica), self.replica.usage(), Some(self.leader))
+        self.maintenance.step(self.now, &Facts::of(&self.replica), self.usage(), Some(self.leader))
     }
 
     #[track_caller]
@@ -77,7 +81,11 @@ impl Member {
     }
 
     fn judge(&self, operation: &Operation) -> Verdict {
-        Facts::of(&self.replica).judge(operation, self.replica.usage().bytes)
+        Facts::of(&self.replica).judge_at(operation, self.usage())
+    }
+
+    fn usage(&self) -> Usage {
+        changed(self.replica.usage(), |it| it.disk = self.disk)
     }
 }
 
@@ -121,6 +129,36 @@ fn the_alarm_of_a_large_request_or_an_operator_stays_until_a_compaction() {
         member.apply(Change::Store(Operation::Compact { revision: 2 }));
         member.expect(1, LOWER);
     }
+}
+
+// Guarantee (node): A member raises `NOSPACE` before its disk is full, and lowers it when the disk
+// has room again, whoever has made that.
+#[test]
+fn the_alarm_follows_the_free_space_of_the_disk() {
+    for (size_bytes, least_bytes) in [(1 << 40, 128 << 20), (80 << 20, 10 << 20)] {
+        let disk = |free_bytes| DiskSpace::new(free_bytes, size_bytes);
+        let mut member = Member { disk: disk(least_bytes), ..Member::new(3, MaintenanceConfig::default()) };
+        assert_eq!((member.step_after(0), member.judge(&put_of(1))), (vec![], Verdict::Accept));
+        member.disk = disk(least_bytes - 1);
+        assert_eq!(member.judge(&put_of(1)), Verdict::Full);
+        assert_eq!(member.judge(&Operation::Compact { revision: 1 }), Verdict::Accept);
+        member.expect(0, RAISE);
+        member.commit(RAISE);
+        member.disk = disk(least_bytes);
+        assert_eq!(member.step_after(1), []);
+        member.disk = disk(least_bytes / 2 * 3);
+        member.expect(0, LOWER);
+    }
+}
+
+#[test]
+fn a_full_disk_keeps_the_alarm_after_a_restart() {
+    let mut member =
+        Member { disk: DiskSpace::new(0, 1 << 30), ..Member::new(3, MaintenanceConfig::default()) };
+    member.commit(RAISE);
+    member.restart(MaintenanceConfig::default());
+    member.maintenance.answered(member.now, Purpose::CatchUp, true);
+    assert_eq!(member.step_after(1), []);
 }
 
 #[test]

@@ -34,6 +34,7 @@ use super::tasks::{leader_log, maintenance, members, recovery, store_format};
 use super::threads::apply::{Applier, Reporter};
 use super::threads::core::Core;
 use super::threads::disk::Disk;
+use super::threads::space;
 use super::watchdog::Watchdog;
 use crate::member_api::{Consistency, RequestError};
 use crate::metrics::Metrics;
@@ -65,6 +66,8 @@ pub struct Member {
 struct Threads {
     shared: Arc<Shared>,
     handles: Vec<JoinHandle<()>>,
+    /// The thread for the disk's space ends when this is dropped.
+    space: Option<mpsc::Sender<()>>,
     /// The watchdog ends when its sender is dropped.
     watchdog: Option<(mpsc::Sender<()>, JoinHandle<()>)>,
 }
@@ -72,6 +75,7 @@ struct Threads {
 impl Threads {
     fn join(&mut self) {
         self.shared.stop();
+        self.space = None;
         for handle in self.handles.drain(..) {
             // A panic was reported by `Shared::fail`.
             let _ = handle.join();
@@ -190,7 +194,8 @@ impl Member {
         shared.members.set_new(known != Some(directory_id));
         let transport =
             Arc::new(start_transport(&config, tls.clone(), &peer_sockets, directory_id, &shared, runtime)?);
-        let threads = Threads { shared: Arc::clone(&shared), handles: Vec::new(), watchdog: None };
+        let threads =
+            Threads { shared: Arc::clone(&shared), handles: Vec::new(), space: None, watchdog: None };
         let mut member = Member { config, shared, transport, threads };
         let segment_progress = Arc::clone(log.preparation());
         member.start_threads(node, saved, log, replica, reporter)?;
@@ -229,6 +234,12 @@ impl Member {
         })?;
         self.spawn_thread("synod-apply", move |shared| {
             drop(shared.apply.run(Applier::new(replica, reporter, Arc::clone(shared))));
+            Ok(())
+        })?;
+        let ((sender, ended), data_dir) = (mpsc::channel(), self.config.data_dir.clone());
+        self.threads.space = Some(sender);
+        self.spawn_thread("synod-space", move |shared| {
+            space::run(&shared.store, &data_dir, &ended);
             Ok(())
         })
     }

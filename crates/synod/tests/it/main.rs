@@ -4,6 +4,8 @@
 mod available;
 mod check;
 mod etcdctl;
+#[cfg(target_os = "linux")]
+mod full_disk;
 mod log;
 mod lost_data;
 mod machine;

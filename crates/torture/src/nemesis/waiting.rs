@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use anyhow::ensure;
 
 use super::{Nemesis, STEP_MAX};
+use crate::disks::Disks;
 use crate::network::Cuts;
 use crate::testbed::VOTERS_MAX;
 
@@ -63,7 +64,9 @@ impl Nemesis {
         let members = self.cluster.present().len() + usize::from(self.is_changing);
         // Two members can be most replicas of every shard, and three can be most voters.
         let spare = if self.reshaper.is_some() { 1 } else { (members.min(VOTERS_MAX) - 1) / 2 };
-        if sound + spare < members || is_cut {
+        // One full disk raises NOSPACE for all members.
+        let is_full = self.disks.as_ref().is_some_and(Disks::is_any_filled);
+        if sound + spare < members || is_cut || is_full {
             self.progress.1 = Instant::now();
         }
         ensure!(

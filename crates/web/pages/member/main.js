@@ -66,7 +66,7 @@ watch(`members/${location.pathname.split("/")[2]}`, show);
 function complaint(error) {
   const alarm = /^memberID:\d+ alarm:(\w+)/.exec(error)?.[1];
   if (alarm === "NOSPACE")
-    return "The alarm NOSPACE is raised: a store has reached its quota, so puts are refused. Compact the history or "
+    return "The alarm NOSPACE is raised: a store has reached its quota or filled its disk, so puts are refused. Compact the history or "
       + "delete keys, and then disarm the alarm.";
   if (alarm === "CORRUPT")
     return "The alarm CORRUPT is raised: the data of one member differs from that of the others. Replace that member, "

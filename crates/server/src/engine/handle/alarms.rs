@@ -1,4 +1,4 @@
-//! Refuses changes because of the quota or an alarm, and sets how often replicas are compared.
+//! Refuses changes because of the quota, the disk or an alarm, and sets how often replicas are compared.
 
 use std::time::Duration;
 
@@ -21,12 +21,12 @@ impl MemberHandle {
     /// When it is refused. If this member is full, it raises its alarm first, as in etcd.
     pub(crate) async fn judge(&self, operation: &Operation) -> Result<(), RequestError> {
         let alarms = &self.shared.alarms;
-        if alarms.facts().judge(operation, self.shared.store.size_bytes()) == Verdict::Full {
+        if alarms.facts().judge_at(operation, self.shared.store.usage()) == Verdict::Full {
             // The alarm stops all members, so it must not rest on a store that is behind.
             self.wait_for(Consistency::Linearizable).await?;
         }
         let usage = self.shared.store.usage();
-        match alarms.facts().judge(operation, usage.bytes) {
+        match alarms.facts().judge_at(operation, usage) {
             Verdict::Accept => return Ok(()),
             Verdict::Corrupt => return Err(RequestError::Corrupt),
             Verdict::Full => {

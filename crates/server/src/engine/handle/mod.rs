@@ -292,7 +292,7 @@ impl MemberApi for MemberHandle {
 
     async fn propose(&self, operation: Operation) -> Result<Applied, RequestError> {
         let fits = maintenance::fits(&operation, self.shared.store.size_bytes(), self.config.quota_bytes);
-        if !fits || self.shared.alarms.is_any_raised() {
+        if !fits || self.shared.store.space.is_full() || self.shared.alarms.is_any_raised() {
             // Boxed, so that the rare case does not enlarge the future of every put.
             Box::pin(self.judge(&operation)).await?;
         }
@@ -509,7 +509,8 @@ impl MemberApi for MemberHandle {
         // One after another: the second one finds little to do.
         let permit = Arc::clone(&self.shared.store.defragmentation).acquire_owned().await;
         let permit = permit.map_err(|_| RequestError::Stopped)?;
-        let work = self.shared.store.defragmentation_with(permit, Arc::clone(&self.shared.metrics));
+        let metrics = Arc::clone(&self.shared.metrics);
+        let work = self.shared.store.defragmentation_with(permit, metrics, &self.config.data_dir);
         let result = background::run("synod-defrag", work);
         let result =
             result.await?.ok_or_else(|| RequestError::Internal("defragmentation failed".to_owned()))?;
@@ -519,7 +520,8 @@ impl MemberApi for MemberHandle {
     fn measure(&self, metrics: &Metrics) {
         let compacted = self.shared.store.compacted();
         metrics.compact_revision.set(if compacted == 0 { -1 } else { compacted });
-        metrics.engine_bytes.set(signed(self.shared.store.views.size_bytes()));
+        let store = &self.shared.store;
+        metrics.engine_bytes.set(signed(store.views.size_bytes().max(store.space.files_bytes())));
         metrics.engine_live_bytes.set(signed(self.shared.store.views.live_bytes()));
         metrics.store_format.set(if self.shared.store.views.separates_values() { 4 } else { 3 });
         metrics.store_converting.set(i64::from(self.shared.store.views.is_converting()));

@@ -13,6 +13,7 @@ pub mod members;
 pub mod questions;
 pub mod recovery;
 pub mod shards;
+mod space;
 pub mod store;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};

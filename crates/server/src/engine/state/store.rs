@@ -1,26 +1,28 @@
-//! The store as readers see it: its revisions and size, and a shared view.
+//! The store as readers see it: its revisions, its size and its disk, and a shared view.
 
+use std::path::Path;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
-use std::time::{Duration, Instant};
+use std::sync::{Arc, PoisonError, RwLock};
+use std::time::Instant;
 
 use synod_database::maintenance::Usage;
 use synod_database::shard_map::SpanSet;
+use synod_datadir::free_space::Reserve;
 use synod_storage::kv::{CountCache, FjallViews, KvError};
 use synod_storage::mvcc::{Revision, StoreError, View};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::shards::{HeldView, Shards};
+use super::space::Space;
 use crate::metrics::Metrics;
 
 /// Snapshots that are sent at once.
 const SNAPSHOTS_MAX: usize = 2;
-/// How often an outdated view is dropped.
-const DROP_VIEW_EVERY: Duration = Duration::from_secs(1);
 
 /// What the apply thread has published of the store.
 pub struct PublishedStore {
     pub views: FjallViews,
+    pub space: Arc<Space>,
     /// A permit for each snapshot that is being sent: it keeps what its view shows.
     pub snapshots: Arc<Semaphore>,
     /// One permit.
@@ -35,13 +37,13 @@ pub struct PublishedStore {
     /// Counts at old revisions, which all views with these held keys share. A count is derived from
     /// that of a wider range, whose other keys may be gone after a move.
     count_cache: RwLock<(Option<Arc<SpanSet>>, Arc<CountCache>)>,
-    view_dropped_at: Mutex<Option<Instant>>,
 }
 
 impl PublishedStore {
     pub fn new(views: FjallViews) -> PublishedStore {
         PublishedStore {
             views,
+            space: Arc::default(),
             snapshots: Arc::new(Semaphore::new(SNAPSHOTS_MAX)),
             defragmentation: Arc::new(Semaphore::new(1)),
             published: AtomicU64::new(0),
@@ -50,7 +52,6 @@ impl PublishedStore {
             size_bytes: AtomicU64::new(0),
             view: Arc::default(),
             count_cache: RwLock::default(),
-            view_dropped_at: Mutex::default(),
         }
     }
 
@@ -107,7 +108,9 @@ impl PublishedStore {
     }
 
     pub fn usage(&self) -> Usage {
-        Usage::new(self.size_bytes(), self.revision(), self.compacted())
+        let mut usage = Usage::new(self.size_bytes(), self.revision(), self.compacted());
+        usage.disk = *self.space.disk.borrow();
+        usage
     }
 
     pub fn set_size_bytes(&self, bytes: u64) {
@@ -119,13 +122,20 @@ impl PublishedStore {
         &self,
         permit: OwnedSemaphorePermit,
         metrics: Arc<Metrics>,
+        data_dir: &Path,
     ) -> impl FnOnce() -> Result<(), KvError> + use<> {
         let (views, view) = (self.views.clone(), Arc::clone(&self.view));
+        let (space, data_dir) = (Arc::clone(&self.space), data_dir.to_owned());
         move || {
             let began = Instant::now();
             metrics.defragmenting.set(1);
+            Reserve::of(&data_dir).release();
+            drop_view(&view);
             let result = views.defragment();
             drop_view(&view);
+            // Scripts disarm the alarm next, and then expect room.
+            space.measure_disk(&data_dir);
+            space.measure_files(&data_dir);
             metrics.defragmenting.set(0);
             metrics.defrag_seconds.observe(began.elapsed().as_secs_f64());
             drop(permit);
@@ -133,23 +143,9 @@ impl PublishedStore {
         }
     }
 
-    /// Drops the newest view, which keeps the files that the engine has replaced without a write.
+    /// Drops the newest view. It keeps old memtables, and the files that the engine has replaced.
     pub fn release_files(&self) {
         drop_view(&self.view);
-    }
-
-    /// Drops the newest view if it is outdated, since it keeps memory and files. Does so once per
-    /// [`DROP_VIEW_EVERY`]; an error says when it is due again.
-    pub fn drop_outdated_view(&self) -> Result<(), Instant> {
-        let mut dropped_at = self.view_dropped_at.lock().unwrap_or_else(PoisonError::into_inner);
-        let due = dropped_at.map(|at| at + DROP_VIEW_EVERY);
-        if let Some(due) = due.filter(|due| *due > Instant::now()) {
-            return Err(due);
-        }
-        *dropped_at = Some(Instant::now());
-        let mut newest = self.view.write().unwrap_or_else(PoisonError::into_inner);
-        newest.take_if(|newest| newest.0 < self.published.load(Ordering::Acquire));
-        Ok(())
     }
 }
 

@@ -46,6 +46,7 @@ async fn drive(handle: MemberHandle, mut maintenance: Maintenance) {
     let (shared, alarms, began) = (&*handle.shared, &handle.shared.alarms, Instant::now());
     let (mut changes, mut interval) = (alarms.facts.subscribe(), alarms.compare_every.subscribe());
     let (mut refusals, mut leaders) = (alarms.refusals.subscribe(), shared.leader.subscribe());
+    let mut disk = shared.store.space.disk.subscribe();
     let now = || Mono::from_start(began.elapsed());
     let (mut logged, mut refused) = (Arc::<Facts>::default(), Vec::new());
     let mut under_way: FuturesUnordered<BoxFuture<'_, Ended>> = FuturesUnordered::new();
@@ -87,6 +88,7 @@ async fn drive(handle: MemberHandle, mut maintenance: Maintenance) {
             _ = interval.changed() => {}
             _ = refusals.changed() => {}
             _ = leaders.changed() => {}
+            _ = disk.changed() => {}
             () = sleep_until(deadline.unwrap_or(began)), if deadline.is_some() => {}
         }
     }
@@ -113,11 +115,11 @@ fn log_changes(handle: &MemberHandle, before: &ClusterState, now: &ClusterState)
     for Alarm { member, kind } in now.alarms.difference(&before.alarms) {
         match kind {
             AlarmKind::NoSpace if handle.shared.shards.state().map.is_divided() => tracing::warn!(
-                "alarm NOSPACE: the store of {} has reached its quota, and its shards accept no puts. Move shards to other members, or delete keys and compact history",
+                "alarm NOSPACE: the store of {} has reached its quota or filled its disk, and its shards accept no puts. Move shards to other members, or delete keys and compact history",
                 describe(*member)
             ),
             AlarmKind::NoSpace => tracing::warn!(
-                "alarm NOSPACE: the store of {} has reached its quota, and no member accepts puts. Delete keys and compact history",
+                "alarm NOSPACE: the store of {} has reached its quota or filled its disk, and no member accepts puts. Delete keys and compact history, or free space on that disk",
                 describe(*member)
             ),
             AlarmKind::Corrupt if member.0 == 0 => tracing::error!(

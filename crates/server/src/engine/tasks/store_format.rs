@@ -52,7 +52,6 @@ pub async fn convert(store: &PublishedStore) -> bool {
     tracing::info!("converting the store to format 4, which versions before 0.1.3 cannot open");
     while store.views.is_converting() {
         tokio::time::sleep(CHECK_EVERY).await;
-        store.release_files();
     }
     tracing::info!("converted the store to format 4");
     true

@@ -56,8 +56,6 @@ pub struct Applier {
     persisting_since: Option<Instant>,
     /// When the last slow batch began.
     slow_at: Option<Instant>,
-    /// When to drop an outdated view; `None` if nothing has changed since the last time.
-    drop_view_at: Option<Instant>,
 }
 
 /// Whether the core's thread may do these jobs itself: they are few, and each touches few keys.
@@ -108,7 +106,6 @@ impl Applier {
             has_idle_work: true,
             persisting_since: None,
             slow_at: None,
-            drop_view_at: None,
         }
     }
 
@@ -188,17 +185,12 @@ impl Applier {
         self.shared
             .set_engine_lags(lags || self.slow_at.is_some() || self.shared.store.views.is_backlogged());
     }
-
-    fn drop_outdated_view(&mut self) {
-        self.drop_view_at = self.shared.store.drop_outdated_view().err();
-    }
 }
 
 impl QueueWorker for Applier {
     type Item = Job;
 
     fn process(&mut self, jobs: &mut VecDeque<Job>) {
-        let worked = !jobs.is_empty();
         while let Some(job) = jobs.pop_front() {
             self.work(merge(job, jobs));
             deliver(&mut self.out, &self.shared);
@@ -206,9 +198,6 @@ impl QueueWorker for Applier {
         }
         self.has_idle_work |= self.replica.has_idle_work();
         self.set_persisting(self.replica.is_persisting());
-        if worked {
-            self.drop_outdated_view();
-        }
     }
 
     fn run_timers(&mut self) {
@@ -225,17 +214,13 @@ impl QueueWorker for Applier {
         self.shared.metrics.slow_watchers.set(signed(replica.watches_behind() as u64));
         let is_persisting = replica.is_persisting();
         self.set_persisting(is_persisting);
-        if self.has_idle_work || self.drop_view_at.is_some() {
-            self.drop_outdated_view();
-        }
     }
 
     fn deadline(&self) -> Option<Instant> {
         if self.has_idle_work {
             return Some(Instant::now());
         }
-        let persisted = self.persisting_since.map(|_| Instant::now() + CHECK_PERSISTED_EVERY);
-        [self.drop_view_at, persisted].into_iter().flatten().min()
+        self.persisting_since.map(|_| Instant::now() + CHECK_PERSISTED_EVERY)
     }
 }
 

@@ -1,7 +1,9 @@
-//! The work of the three threads that run the node: [`core`], [`disk`] and [`apply`].
+//! The work of the three threads that run the node: [`core`], [`disk`] and [`apply`], and of
+//! the one that looks after the [`space`] on the disk.
 
 pub mod apply;
 pub mod core;
 mod detection;
 pub mod disk;
 mod outbox;
+pub mod space;

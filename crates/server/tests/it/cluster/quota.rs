@@ -50,6 +50,29 @@ async fn what_fits_the_quota_is_rewritten_without_a_refusal() {
     assert!(cluster.figure(0, "synod_store_disk_bytes").await > 0.0);
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_size_on_disk_counts_the_files_that_a_backup_keeps() {
+    const MEGABYTES: u64 = 16;
+    let cluster = Cluster::start(1).await;
+    let (mut kv, mut maintenance) = (cluster.kv(0).await, cluster.maintenance(0).await);
+    let mut noise =
+        std::iter::successors(Some(1_u64), |last| Some(last.wrapping_mul(0x5851_f42d_4c95_7f2d) ^ 2));
+    for key in 0..MEGABYTES {
+        let value =
+            noise.by_ref().take(250_000).flat_map(|word| ((word >> 32) as u32).to_le_bytes()).collect();
+        ok(kv.put(pb::PutRequest { value, ..put(&format!("k{key}"), "") })).await;
+    }
+    ok(maintenance.defragment(pb::DefragmentRequest {})).await;
+    let mut backup = ok(cluster.maintenance(0).await.snapshot(pb::SnapshotRequest {})).await;
+    soon(backup.message()).await.unwrap();
+    let all = pb::DeleteRangeRequest { key: "k".into(), range_end: "l".into(), prev_kv: false };
+    let revision = ok(kv.delete_range(all)).await.header.unwrap().revision;
+    ok(kv.compact(pb::CompactionRequest { revision, physical: true })).await;
+    ok(maintenance.defragment(pb::DefragmentRequest {})).await;
+    assert!(cluster.figure(0, "synod_store_disk_live_bytes").await < 1e6);
+    assert!(cluster.figure(0, "synod_store_disk_bytes").await > MEGABYTES as f64 * 0.9e6);
+}
+
 // Guarantee (api): A full store passes the liveness probe, and Kubernetes can compact it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_full_store_lives_and_lets_kubernetes_compact() {

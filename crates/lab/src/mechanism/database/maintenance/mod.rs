@@ -182,7 +182,7 @@ impl Maintainers {
         else {
             return true;
         };
-        let verdict = member.facts.judge(operation, member.sample.usage.bytes);
+        let verdict = member.facts.judge_at(operation, member.sample.usage);
         if let Err(violation) = room.check_verdict(&member.sample, operation, verdict, oracle) {
             self.violation.get_or_insert(violation);
         }
@@ -228,6 +228,9 @@ impl Maintainers {
         let now = Mono::from_start(view.time());
         for (node, member) in &mut self.members {
             let Some(replica) = view.replica(*node) else { continue };
+            if let Some(room) = &self.room {
+                member.sample.usage.disk = room.disk(*node, view.time());
+            }
             // The sweep needs no step of the node. New facts are left to the step that checks them.
             if member.facts.are_current(replica) {
                 member.sample.follow(replica);
@@ -264,6 +267,8 @@ impl Maintainers {
                 Action::Request(purpose, command) => {
                     if let Some(room) = self.room.as_mut().filter(|_| purpose == Purpose::Raise) {
                         room.interrupted.remove(&node);
+                        *self.counts.entry("quota.alarms for a full disk").or_default() +=
+                            u64::from(member.sample.is_disk_full());
                         if !has_refused {
                             room.check_full(&member.sample, 0, oracle)?;
                         }

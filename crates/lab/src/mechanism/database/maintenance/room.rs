@@ -2,20 +2,22 @@
 //! makes room after the faults.
 //!
 //! A quota holds a few dozen versions, and clients delete and compact all the time. So stores fill
-//! up and get room again several times in a run.
+//! up and get room again several times in a run. The fault `fill` comes with a warning here: the
+//! disk is nearly full for a while before it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
 use synod_database::change::Change;
-use synod_database::maintenance::{Usage, Verdict};
+use synod_database::maintenance::{DiskSpace, Usage, Verdict};
 use synod_database::node::Command;
 use synod_database::replica::Replica;
 use synod_database::shard_map::SpanSet;
 use synod_database::{Alarm, AlarmKind, MemberChange};
 use synod_machine::NodeId;
-use synod_sim::{Plan, Stream, Violation};
+use synod_sim::{FaultKind, Plan, Stream, Violation};
 use synod_storage::kv::{MemoryKv, Span};
 use synod_storage::mvcc::{DeleteRequest, KeyRange, Operation, RequestOp, Revision};
 
@@ -42,12 +44,17 @@ const ERRANDS_EVERY: Duration = Duration::from_millis(1_000);
 const ROOMY_PERCENT: u64 = 40;
 /// How long a member that knows of the room may keep its alarm.
 const LOWERED_WITHIN: Duration = Duration::from_secs(20);
+/// How long a disk is nearly full before it is filled.
+const NEARLY_FULL_FOR: Duration = Duration::from_millis(500);
+const DISK_BYTES: u64 = 1 << 30;
 
 /// The quotas of a world.
 pub struct Room {
     quota_bytes: u64,
     /// In some worlds only this member has that quota, and the others have twice as much.
     smallest: Option<NodeId>,
+    /// The times at which other programs leave little of a member's disk.
+    shortages: Vec<(NodeId, Range<Duration>)>,
     history: History,
     next_errand_at: Duration,
     /// Since when each member has had room and the alarm.
@@ -94,8 +101,14 @@ impl Sample {
         sample
     }
 
+    pub fn is_disk_full(&self) -> bool {
+        self.usage.disk == DiskSpace::new(0, DISK_BYTES)
+    }
+
     pub fn follow(&mut self, replica: &Replica<MemoryKv>) {
+        let disk = self.usage.disk;
         (self.usage, self.applied) = (replica.usage(), replica.point().index.0);
+        self.usage.disk = disk;
         let alarms = replica.cluster().alarms.iter().filter(|alarm| alarm.kind == AlarmKind::NoSpace);
         self.full = alarms.map(|alarm| alarm.member).collect();
         (self.is_divided, self.swept) = (replica.is_divided(), replica.compacted());
@@ -122,7 +135,13 @@ impl Room {
         // A transaction has up to four puts, and a probe of shards one for each key.
         let probe_bytes = Layout::of(plan).map_or(0, |_| load.keys * (PUT_BYTES + 20));
         let request_bytes = probe_bytes.max(4 * (PUT_BYTES + 20 + load.value_bytes_max));
+        let shortages = plan.faults.faults.iter().filter_map(|fault| {
+            let FaultKind::Fill(node) = fault.what else { return None };
+            let end = fault.lasts.map_or(plan.safety, |lasts| plan.safety.min(fault.at + lasts));
+            Some((node, fault.at.saturating_sub(NEARLY_FULL_FOR)..end))
+        });
         Some(Room {
+            shortages: shortages.collect(),
             quota_bytes: 2 * request_bytes + draw.between(0, 40 * (load.value_bytes_max + 40)),
             smallest: (draw.below(2) == 0).then(|| NodeId(draw.between(1, plan.nodes))),
             history: History::default(),
@@ -136,6 +155,12 @@ impl Room {
     /// The quota of a member.
     pub fn quota_bytes(&self, node: NodeId) -> u64 {
         self.quota_bytes * if self.smallest.is_none_or(|smallest| smallest == node) { 1 } else { 2 }
+    }
+
+    /// The disk of a member.
+    pub fn disk(&self, node: NodeId, now: Duration) -> DiskSpace {
+        let is_short = self.shortages.iter().any(|(at, time)| *at == node && time.contains(&now));
+        DiskSpace::new(if is_short { 0 } else { DISK_BYTES }, DISK_BYTES)
     }
 
     /// Checks a member's verdict about an operation.
@@ -164,7 +189,8 @@ impl Room {
         }
     }
 
-    /// Checks that etcd too would lack room for `cost` bytes with the keys of this member.
+    /// Checks that the member's disk is full, or that etcd too would lack room for `cost` bytes
+    /// with its keys.
     pub fn check_full(&mut self, sample: &Sample, cost: u64, oracle: &Oracle) -> Result<(), Violation> {
         let Some(truth) = oracle.view(sample.applied) else { return Ok(()) };
         self.history.follow(oracle);
@@ -174,7 +200,7 @@ impl Room {
         };
         let bytes = size.etcd_bytes + truth.leases().expect(IN_MEMORY).len() as u64 * LEASE_BYTES;
         let (node, quota) = (sample.node, self.quota_bytes(sample.node));
-        if bytes + cost >= quota {
+        if bytes + cost >= quota || sample.is_disk_full() {
             return Ok(());
         }
         let sentence = format!(
@@ -192,6 +218,7 @@ impl Room {
         let bytes = self.history.size(usage.revision, usage.compacted, |_| true).payload_bytes;
         let reason = match sample.full.first() {
             Some(full) => format!("{full} has the alarm NOSPACE"),
+            None if sample.is_disk_full() => "its disk is full".to_owned(),
             None if sample.exact.is_some() && bytes + cost > self.quota_bytes(node) => {
                 format!("keys and values take {bytes} of its {} bytes", self.quota_bytes(node))
             }

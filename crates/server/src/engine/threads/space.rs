@@ -1,0 +1,49 @@
+//! Looks after the space on the disk: measures it, keeps the reserve, and lets go of dead files.
+//!
+//! The member's [maintenance](synod_database::maintenance) decides about the alarm.
+
+use std::path::Path;
+use std::sync::mpsc::{Receiver, RecvTimeoutError};
+use std::time::{Duration, Instant};
+
+use synod_datadir::free_space::Reserve;
+
+use crate::engine::state::store::PublishedStore;
+
+/// How often the shared view is dropped, and the files are measured.
+const UPKEEP_EVERY: Duration = Duration::from_secs(1);
+/// The disk is measured again before it can have become full at this pace.
+const FILLED_BYTES_PER_MS: u64 = 1 << 20;
+const PAUSE_MIN: Duration = Duration::from_millis(20);
+const PAUSE_WHILE_FULL: Duration = Duration::from_millis(200);
+
+/// Runs until the sender of `ended` is dropped.
+pub fn run(store: &PublishedStore, data_dir: &Path, ended: &Receiver<()>) {
+    let (reserve, space) = (Reserve::of(data_dir), &store.space);
+    let (mut upkeep_at, mut compacted, mut has_warned) = (Instant::now(), store.compacted(), false);
+    loop {
+        let spare_bytes = space.measure_disk(data_dir);
+        // The reserve waits until the store needs it. Whatever fills the disk would take it too.
+        let has_compacted = std::mem::replace(&mut compacted, store.compacted()) != compacted;
+        if space.is_full() && (has_compacted || store.views.trouble().is_some()) {
+            reserve.release();
+        }
+        if upkeep_at <= Instant::now() {
+            upkeep_at = Instant::now() + UPKEEP_EVERY;
+            store.release_files();
+            space.measure_files(data_dir);
+            if let Err(error) = reserve.keep()
+                && !std::mem::replace(&mut has_warned, true)
+            {
+                tracing::warn!(%error, "cannot keep a reserve on the disk: free some space if it gets full");
+            }
+        }
+        let pause = match space.is_full() {
+            true => PAUSE_WHILE_FULL,
+            false => Duration::from_millis(spare_bytes / FILLED_BYTES_PER_MS).clamp(PAUSE_MIN, UPKEEP_EVERY),
+        };
+        if ended.recv_timeout(pause) != Err(RecvTimeoutError::Timeout) {
+            return;
+        }
+    }
+}

@@ -1,0 +1,101 @@
+//! A member on a small file system, and the space that it gives back.
+
+use crate::machine::{Machine, Member, PEER, PLAIN, serve, wait_until};
+
+/// Runs the rest of a command where `disk` is mounted.
+const INSIDE: &str = "nsenter --user --mount --preserve-credentials --wd --target $(cat holder)";
+const REFUSED: &str = "database space exceeded";
+
+/// A machine with a disk of 160 MiB, which lasts as long as the process. `None` where users may not
+/// mount one.
+fn with_small_disk() -> Option<(Machine, Member)> {
+    let (machine, apart) = (Machine::new(), "unshare --map-root-user --mount");
+    let mount = "mount -t tmpfs -o size=160m tmpfs disk";
+    let (code, _, errors) = machine.run(&format!("mkdir disk; {apart} {mount}"));
+    if code != 0 {
+        println!("skipped, because no file system can be mounted: {errors}");
+        return None;
+    }
+    let hold = format!("{mount} && echo $$ >holder && echo mounted && exec tail -f /dev/null");
+    let mut holder = machine.start(&format!("exec {apart} sh -c '{hold}'"));
+    holder.wait_for_words("mounted");
+    Some((machine, holder))
+}
+
+fn start(machine: &Machine) -> Member {
+    let command = serve("a", PLAIN, PEER, "--data-dir disk/a").replacen("exec", &format!("exec {INSIDE}"), 1);
+    let mut member = machine.start(&command);
+    member.wait_until_ready();
+    member
+}
+
+/// The script for puts of 1 MB, which do not compress, to `k0/1`, `k1/2`, `k0/3` and so on.
+fn puts(count: u32) -> String {
+    format!("for n in $(seq {count}); do head -c 1000000 /dev/urandom | synod put k$((n % 2))/$n >out; done")
+}
+
+fn delete_and_compact(machine: &Machine, prefix: &str) {
+    let answer = machine.ok(&format!("synod del --prefix {prefix} -w json"));
+    let revision = &serde_json::from_str::<serde_json::Value>(&answer).expect("JSON")["header"]["revision"];
+    machine.ok(&format!("synod compaction --physical {revision}"));
+}
+
+fn has_alarm(machine: &Machine) -> bool {
+    machine.ok("synod alarm list").contains("NOSPACE")
+}
+
+// Guarantee (store): Puts raise `NOSPACE` before they fill the disk. Deleting, compacting and
+// defragmenting ends the alarm, even if every file has live values.
+#[test]
+fn puts_are_refused_before_the_disk_is_full() {
+    let Some((machine, _disk)) = with_small_disk() else { return };
+    let member = start(&machine);
+    machine.fails(&puts(160), 1, REFUSED);
+    assert!(has_alarm(&machine) && !member.log().contains("No space left"), "{}", member.log());
+    drop(member);
+    let _member = start(&machine);
+    delete_and_compact(&machine, "k0");
+    machine.ok("synod defrag; synod alarm disarm; synod put after 1");
+}
+
+// Guarantee (store): On a disk that another program has filled, a member starts, deletes and
+// compacts, and so frees space.
+#[test]
+fn the_reserve_lets_a_member_work_on_a_full_disk() {
+    for restarts in [true, false] {
+        let Some((machine, _disk)) = with_small_disk() else { return };
+        let mut member = start(&machine);
+        let has_reserve = || machine.run(&format!("{INSIDE} test -s disk/a/member/reserve")).0 == 0;
+        machine.ok(&puts(20));
+        wait_until(has_reserve);
+        machine.fails(&format!("{INSIDE} sh -c 'cat /dev/zero >disk/foreign'"), 1, "No space left");
+        wait_until(|| has_alarm(&machine));
+        if restarts {
+            drop(member);
+            member = start(&machine);
+        }
+        machine.fails("synod put k 1", 1, REFUSED);
+        delete_and_compact(&machine, "k");
+        machine.ok("synod defrag");
+        assert!(store_mib(&machine, INSIDE, "disk/a") < 3, "{}", member.log());
+        machine.ok(&format!("{INSIDE} rm disk/foreign"));
+        wait_until(|| has_reserve() && !has_alarm(&machine));
+        machine.ok("synod put after 1");
+    }
+}
+
+// Guarantee (store): A read does not keep dead files on the disk.
+#[test]
+fn dead_files_are_freed_after_a_read() {
+    let machine = Machine::new();
+    let _member = machine.serve("", "");
+    machine.ok(&(puts(24) + "; synod defrag"));
+    delete_and_compact(&machine, "k");
+    wait_until(|| machine.ok("synod get a").is_empty() && store_mib(&machine, "", "a.etcd") < 10);
+}
+
+fn store_mib(machine: &Machine, inside: &str, data_dir: &str) -> u64 {
+    // Files may vanish while they are counted.
+    let (_, output, _) = machine.run(&format!("{inside} du -sm {data_dir}/member/store"));
+    output.split_whitespace().next().and_then(|size| size.parse().ok()).expect("a size")
+}
