@@ -20,6 +20,7 @@ use synod_storage::wal::{Log, LogOptions, RecordNumber, replace_damaged};
 
 use crate::check::Checked;
 use crate::config::{MemberConfig, StartError};
+use crate::free_space::Reserve;
 use crate::lives::LivesRecord;
 use crate::log_reading::ReadLog;
 use crate::membership::{self, Membership};
@@ -80,6 +81,7 @@ pub(crate) fn open_checked(
     on_commit: impl Fn(Duration) + Send + Sync + 'static,
 ) -> Result<DataDir, StartError> {
     let Checked { identity, membership, mut lives, mut log, new_log, store } = checked;
+    Reserve::of(&config.data_dir).release();
     let directory = config.data_dir.join("member");
     let log_path = directory.join("wal");
     let locked = match log.directory.take() {

@@ -35,6 +35,7 @@ use super::threads::apply::{Applier, Reporter};
 use super::threads::core::Core;
 use super::threads::disk::Disk;
 use super::threads::scrub::{self, SCRUB_BYTES_PER_SECOND};
+use super::threads::space;
 use super::watchdog::Watchdog;
 use crate::member_api::{Consistency, RequestError};
 use crate::metrics::Metrics;
@@ -66,7 +67,7 @@ pub struct Member {
 struct Threads {
     shared: Arc<Shared>,
     handles: Vec<JoinHandle<()>>,
-    /// The watchdog and the scrubber, each of which ends when its sender is dropped.
+    /// The threads that watch progress, files and free space. Each ends when its sender is dropped.
     monitors: Vec<(mpsc::Sender<()>, JoinHandle<()>)>,
 }
 
@@ -244,7 +245,9 @@ impl Member {
         self.spawn_thread("synod-apply", move |shared| {
             drop(shared.apply.run(Applier::new(replica, reporter, Arc::clone(shared), data_dir)));
             Ok(())
-        })
+        })?;
+        let data_dir = self.config.data_dir.clone();
+        self.start_monitor("synod-space", move |shared, ended| space::run(&shared.store, &data_dir, ended))
     }
 
     fn spawn_thread(

@@ -4,6 +4,8 @@
 mod available;
 mod check;
 mod etcdctl;
+#[cfg(target_os = "linux")]
+mod full_disk;
 mod log;
 mod lost_data;
 mod machine;
@@ -11,6 +13,8 @@ mod machine;
 mod node;
 mod pages;
 mod process;
+#[cfg(feature = "lab")]
+mod released;
 mod serving;
 mod setups;
 mod shards;
