@@ -58,6 +58,7 @@ const KNOWN: &[(&str, usize, &str)] = &[
     ("server/src/serve.rs", 3, "the start or the member fails"),
     ("storage/src/kv/fjall/jobs.rs", 1, "the engine fails, and the member at its next write"),
     ("storage/src/kv/fjall/panics.rs", 1, "the sentence about the damage is not printed"),
+    ("storage/src/kv/fjall/scrub.rs", 1, "the member reports damage until its next start"),
     ("storage/src/wal/segment_pool.rs", 1, "the watchdog reports it, and the log fails at its next segment"),
     ("web/src/exchange.rs", 1, "the request fails"),
     ("web/src/run/store.rs", 1, "the request fails"),
