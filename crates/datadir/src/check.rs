@@ -86,15 +86,14 @@ impl Checked {
         if self.identity.is_none() {
             return Err(self.log.damage.take().map_or(StartError::LogLost { path }, StartError::Log));
         }
-        if !is_forced && self.is_alone(&new_log) {
-            // The disk of a linked log may only not be mounted.
-            if self.log.directory.is_none() && (is_lost || path.is_symlink()) {
-                return Err(StartError::LogLost { path });
-            }
-            if is_lost {
-                let text = refusal(config, &damage, &new_log);
-                return Err(directory_error(&path)(io::Error::new(io::ErrorKind::InvalidData, text)));
-            }
+        let is_stuck = !is_forced && is_lost && self.is_alone(&new_log);
+        // The disk of a linked log may only not be mounted.
+        if self.log.directory.is_none() && (is_stuck || (!is_forced && path.is_symlink())) {
+            return Err(StartError::LogLost { path });
+        }
+        if is_stuck {
+            let text = refusal(config, &damage, &new_log);
+            return Err(directory_error(&path)(io::Error::new(io::ErrorKind::InvalidData, text)));
         }
         if !is_lost {
             tracing::warn!(damage, "the log is damaged, but this member no longer needs what is missing");

@@ -158,7 +158,7 @@ pub enum StartError {
         found: String,
     },
     /// The directory has data but no log.
-    #[error("the log in {} is gone. Mount its disk, or put it back. To go on with the store alone, without the writes that only the log had, start once with --force-new-cluster", path.display())]
+    #[error("the log in {} is gone. Mount its disk, or put it back. If it is lost, a member of a cluster recovers in an empty data directory. To go on with the only voter's store alone, without the writes that only the log had, start once with --force-new-cluster", path.display())]
     LogLost {
         /// Where the log should be.
         path: PathBuf,

@@ -192,7 +192,9 @@ impl LogEvidence {
 
     /// The base and the entries that a run leaves, if they lack nothing that the store needs.
     fn log_of<'a>(&'a self, run: &'a Run<'a>) -> Option<(&'a SnapshotMeta, &'a [&'a Entry])> {
-        if let Some(base) = run.fitting_base() {
+        // A base alone says nothing about the entries after it.
+        if let Some(base) = run.fitting_base().filter(|base| run.sets_end || base.index >= self.applied.index)
+        {
             return Some((base, &run.entries));
         }
         // With shards a log must reach back as far as the others do, for replicas that are behind.
@@ -354,6 +356,14 @@ mod tests {
         assert_eq!(stopped(5).judge(&gone), LogVerdict::Whole(new_log(5, 5)));
         assert_eq!(stopped(4).judge(&gone), LogVerdict::Lost(new_log(4, 4)));
         assert_eq!(evidence(5).judge(&gone), LogVerdict::Lost(new_log(5, 5)));
+    }
+
+    #[test]
+    fn a_base_after_lost_entries_does_not_shorten_the_log() {
+        let mut log = found(&[8], Some(9));
+        log.push(9, Write::Raft(raft::Write::Base(point(2))));
+        let LogVerdict::Whole(log) = evidence(5).judge(&log) else { panic!("the store has all entries") };
+        assert_eq!(log.writes, log_after(5, 5));
     }
 
     #[test]

@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use synod_machine::{Mono, NodeId, Output};
-use synod_raft::Index;
+use synod_raft::{Entry, Index};
 use synod_storage::kv::{Kv, Span};
 use synod_storage::mvcc::{Damage, RepairAnswer, RepairStep, Tolerance};
 
@@ -27,6 +27,7 @@ use super::apply::apply;
 use super::base::Base;
 use super::sharding::Sharding;
 use super::state::{State, expect_engine, unless_damaged};
+use crate::change::Envelope;
 use crate::flaws::DamageFlaw;
 use crate::node::{Done, Node, RepairMessage};
 use crate::repair_message::{Repair, Response, Standing, name_of};
@@ -176,7 +177,15 @@ impl Repairs {
             return false;
         }
         if is_news {
-            self.begin(base, sharding, out);
+            self.begin(base, out);
+        }
+        let State { store, holdings, map, .. } = &mut base.state;
+        let may_copy = is_news || !holdings.partial_in(&Span::ALL).is_empty();
+        if map.is_divided() && may_copy && store.damage().has_gaps {
+            // Only keys that are complete up to the store's revision can be asked for.
+            holdings.drop_partial(store, &SpanSet::all());
+            sharding.copies.abandon(&Span::ALL);
+            expect_engine(store.flush());
         }
         let is_ticking = self.tick_at.take_if(|at| *at <= now).is_none() && self.tick_at.is_some();
         let wake_at = self.advance(now, base, sharding, out);
@@ -205,17 +214,10 @@ impl Repairs {
     }
 
     /// Follows the news of damage.
-    fn begin<K: Kv>(&mut self, base: &mut Base<K>, sharding: &mut Sharding, out: &mut Output<Node>) {
+    fn begin<K: Kv>(&mut self, base: &mut Base<K>, out: &mut Output<Node>) {
         (self.retry_at, base.impairment.tolerance, base.impairment.is_lost) =
             (None, Tolerance::Strict, false);
         self.refusals.clear();
-        let State { store, holdings, map, .. } = &mut base.state;
-        if map.is_divided() && store.damage().has_gaps {
-            // Only keys that are complete up to the store's revision can be asked for.
-            holdings.drop_partial(store, &SpanSet::all());
-            sharding.copies.abandon(&Span::ALL);
-            expect_engine(store.flush());
-        }
         // The record of the damage has to survive a crash.
         if store.is_damaged() {
             base.begin_persist(out);
@@ -315,13 +317,15 @@ impl Repairs {
         // A member that is ahead may have compacted it, and then this one is about to.
         let is_lost = self.refusals.iter().all(|it| it.is_some_and(|peer| peer.applied < entry));
         (base.impairment.tolerance, base.impairment.is_lost) = (tolerance, is_lost);
+        let first = base.impairment.stalled.iter().flatten().next();
+        let is_last_copy = is_last_copy || first.is_some_and(|entry| is_applied_alone(&base.state, entry));
         if is_new_round || is_stalled {
-            resume(base, sharding, tolerance, out);
+            resume(base, sharding, if is_last_copy { Tolerance::LastCopy } else { tolerance }, out);
         }
         let is_stuck = base.impairment.stalled.is_some() && base.state.point.index < entry;
         if is_stuck && expect_engine(base.state.store.review_damage()) {
             // The entry has met other damage, which may be repaired.
-            self.begin(base, sharding, out);
+            self.begin(base, out);
         } else if is_stuck {
             let all = |holds: &dyn Fn(Standing) -> bool| {
                 !self.refusals.is_empty() && self.refusals.iter().all(|it| it.is_some_and(holds))
@@ -366,8 +370,19 @@ fn is_last_copy<K: Kv>(state: &State<K>) -> bool {
     peers(state).next().is_none() || (state.map.is_divided() && !own.any(is_shared))
 }
 
-/// Whether other members have all of this one's keys.
+/// Whether an entry concerns only one shard, of which this member has the only copy.
+fn is_applied_alone<K: Kv>(state: &State<K>, entry: &Entry) -> bool {
+    let envelope = Envelope::of(entry).filter(|_| state.map.is_divided());
+    let rank = envelope.and_then(|it| state.map.only_rank(it.change.operation()?));
+    rank.is_some_and(|rank| !peers(state).any(|peer| state.map.shards[rank].names(peer)))
+}
+
+/// Whether other members have all of this one's keys, and can elect a leader without it.
 fn has_other_copies<K: Kv>(state: &State<K>) -> bool {
+    let voters = &state.point.configuration.voters;
+    if peers(state).filter(|peer| voters.contains(peer)).count() * 2 <= voters.len() {
+        return false;
+    }
     let mut own = state.map.shards.iter().filter(|shard| shard.replicas.contains(&state.config.me));
     !state.map.is_divided() || own.all(|shard| shard.replicas.len() > 1)
 }

@@ -145,7 +145,7 @@ impl<K: Kv> Store<K> {
             let findings = self.overlay.engine.take_findings();
             self.values.entries.extend(findings.values);
             self.blocks = findings.blocks;
-            return Ok(true);
+            return Ok(has_values || was_sound || self.blocks != Blocks::Lost);
         }
         Ok(has_values || was_sound != (self.blocks == Blocks::Sound))
     }
@@ -166,6 +166,12 @@ impl<K: Kv> Store<K> {
             has_bad_blocks: self.blocks != Blocks::Sound,
             has_gaps: !gaps.is_empty(),
         }
+    }
+
+    /// A view of the leases and the owner's entries alone, which meets no damage.
+    pub fn resident_view(&self) -> View<MemorySnapshot> {
+        let resident = self.overlay.resident.clone().unwrap_or_default();
+        View::new(resident, self.flushed, Default::default(), Gaps::default())
     }
 
     /// Whether [`Store::damage`] has any.

@@ -195,7 +195,7 @@ impl<K> Overlay<K> {
         let is_ignored = match (self.ignored, space) {
             _ if self.gaps.is_empty() => true,
             (Ignored::All, _) | (Ignored::Log, Space::Log) => true,
-            (_, Space::Current) => self.tolerance >= Tolerance::LastCopy,
+            (_, Space::Current | Space::LeaseKey) => self.tolerance >= Tolerance::LastCopy,
             _ => false,
         };
         (!is_ignored).then_some(&self.gaps)

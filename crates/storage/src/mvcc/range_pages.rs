@@ -18,7 +18,7 @@ use super::{
     range::has_filters,
     range_tombstones::LiveReader,
     record::{Version, damaged},
-    versions::versions_at,
+    versions::{as_damage, versions_at},
 };
 use crate::kv::{Direction, Reader, Space, Span, successor};
 
@@ -111,11 +111,12 @@ impl<S: Reader> View<S> {
             return Ok(RangePage { kvs: Vec::new(), next: None });
         }
         let old = (revision < window.newest).then_some(revision);
-        if request.needs_values() {
+        let page = if request.needs_values() {
             read_page(&self.live(), span, old, request, cursor, bytes_max)
         } else {
             self.live().without_values(|live| read_page(live, span, old, request, cursor, bytes_max))
-        }
+        };
+        page.map_err(|error| as_damage(error, &self.snapshot.gaps))
     }
 }
 

@@ -304,8 +304,7 @@ impl<K: Kv> Store<K> {
         let foreign = own.map_or(gap.span.clone(), |own| before(gap.span.clone(), own, Direction::Forward));
         let Some(own) = own.filter(|_| foreign.is_empty()) else {
             // The owner clears these keys.
-            self.overlay.gaps.close(Space::Current, &foreign);
-            self.counts.recount(&mut self.overlay, &foreign);
+            self.close_keys(&foreign);
             return Ok(true);
         };
         let position = |(key, head): (Bytes, Head)| Ok((key, Version::decode_position(head.bytes)?));
@@ -363,12 +362,22 @@ impl<K: Kv> Store<K> {
                 self.restored += 1;
             }
         }
-        self.overlay.gaps.close(Space::Current, &span);
+        self.close_keys(&span);
         Ok(true)
     }
 
+    /// Closes a gap in `Current`. A block of counts is counted again when its last gap is closed.
+    fn close_keys(&mut self, span: &Span) {
+        self.overlay.gaps.close(Space::Current, span);
+        let ignored = std::mem::replace(&mut self.overlay.ignored, Ignored::None);
+        self.counts.recount(&mut self.overlay, span);
+        self.overlay.ignored = ignored;
+    }
+
     fn restore_attachments(&mut self) -> Result<bool, StoreError> {
-        if self.overlay.gaps.of(Space::LeaseKey).next().is_none() {
+        // A key that is still missing may have a lease, whose end must wait for it.
+        let has_all_keys = self.overlay.gaps.of(Space::Current).next().is_none();
+        if !self.overlay.gaps.of(Space::LeaseKey).any(|gap| has_all_keys || self.repair.is_due(gap)) {
             return Ok(false);
         }
         let rest = Span { start: self.repair.next_attached.clone(), end: None };
@@ -382,8 +391,10 @@ impl<K: Kv> Store<K> {
             }
         }
         self.repair.next_attached = entries.last().map(|(key, _)| successor(key)).unwrap_or_default();
-        if entries.is_empty() {
+        if entries.is_empty() && has_all_keys {
             self.overlay.gaps.close(Space::LeaseKey, &Span::ALL);
+        } else if entries.is_empty() {
+            self.repair.postponed.0.extend(self.overlay.gaps.of(Space::LeaseKey).cloned());
         }
         Ok(true)
     }

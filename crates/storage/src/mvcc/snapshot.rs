@@ -330,11 +330,13 @@ impl<K: Kv> Store<K> {
                 "it is older, at revision {found}, than the store at {have}"
             )));
         }
+        self.flush()?;
         self.overlay.begin(false);
+        let resident = self.resident_view().snapshot;
         for (space, span) in shared_parts() {
             let is_shared = |(key, _): &Entry| space != Space::Meta || !is_local(&key[1..]);
             let old: Vec<Entry> =
-                self.overlay.scan(space, span.clone(), Direction::Forward).collect::<Result<_, _>>()?;
+                resident.scan(space, span.clone(), Direction::Forward).collect::<Result<_, _>>()?;
             let entry_bytes = if space == Space::Lease { LEASE_BYTES } else { 0 };
             for (key, _) in old.into_iter().filter(is_shared) {
                 self.overlay.remove(space, key);

@@ -162,13 +162,13 @@ impl<K: Kv> State<K> {
 
     /// All leases, with their times to live.
     pub fn leases(&self) -> Result<Vec<(LeaseId, Duration)>, StoreError> {
-        let leases = self.store.view().leases()?;
+        let leases = self.store.resident_view().leases()?;
         Ok(leases.into_iter().map(|(id, ttl)| (id, seconds(ttl))).collect())
     }
 
     /// The checkpoints that the store has, for a node that knows none.
     pub fn recorded_leases(&self) -> Applied {
-        let recorded = expect_engine(self.store.view().lease_checkpoints()).into_iter();
+        let recorded = expect_engine(self.store.resident_view().lease_checkpoints()).into_iter();
         let checkpoints = recorded.map(|(id, remaining)| (id, Some(seconds(remaining)))).collect();
         Applied { index: self.point.index, checkpoints, ..Applied::default() }
     }

@@ -15,6 +15,8 @@ use std::{
 use lsm_tree::{coding::Decode as _, file::MAGIC_BYTES, table::block::Header};
 use xxhash_rust::xxh3::xxh3_128;
 
+use super::tolerant_read::read_from_disk;
+
 const HEADER_BYTES: usize = Header::serialized_len();
 /// The time of a search grows with the square of the size, to some seconds for this one.
 const SEARCHED_BYTES_MAX: usize = 96 << 10;
@@ -46,7 +48,7 @@ pub fn sound_blocks(table: &mut [u8]) -> Vec<Range<usize>> {
 /// Corrects the flipped bits in the tables below a directory. Returns their number.
 ///
 /// # Errors
-/// When a file cannot be read or written.
+/// When a directory cannot be read.
 pub fn correct_flipped_bits(directory: &Path) -> io::Result<usize> {
     let mut corrected = 0;
     for entry in fs::read_dir(directory)? {
@@ -54,12 +56,13 @@ pub fn correct_flipped_bits(directory: &Path) -> io::Result<usize> {
         if entry.file_type()?.is_dir() {
             corrected += correct_flipped_bits(&entry.path())?;
         } else if directory.ends_with("tables") {
-            let found = fs::read(entry.path())?;
+            let found = read_from_disk(&entry.path()).unwrap_or_default();
             let mut table = found.clone();
             sound_blocks(&mut table);
             for offset in (0..table.len()).filter(|offset| table[*offset] != found[*offset]) {
-                overwrite(&entry.path(), offset as u64, &table[offset..=offset])?;
-                corrected += 1;
+                // The disk may be read-only by now.
+                corrected +=
+                    usize::from(overwrite(&entry.path(), offset as u64, &table[offset..=offset]).is_ok());
             }
         }
     }

@@ -106,6 +106,7 @@ mod separation;
 mod snapshot;
 mod spare_manifest;
 mod tables;
+mod tolerant_read;
 mod tree_format;
 mod value_compression;
 mod value_file;
@@ -125,7 +126,8 @@ pub use self::{
     engine_state::{EngineTrouble, Job},
     open::CheckedStore,
     priority::lower_priority,
-    scrub::{Scrubbed, read_from_disk},
+    scrub::Scrubbed,
+    tolerant_read::read_from_disk,
 };
 use self::{
     current_file::{generation_path, sync_directory},

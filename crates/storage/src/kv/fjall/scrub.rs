@@ -7,7 +7,8 @@
 //! Such a copy, or a table with its bits corrected (`blocks.rs`), is written back in place.
 
 use std::{
-    collections::BTreeSet, fs::File, io, ops::Range, os::unix::fs::FileExt as _, path::Path, sync::Arc,
+    collections::BTreeSet,
+    sync::{Arc, Weak},
     thread,
 };
 
@@ -19,16 +20,14 @@ use super::{
     BackgroundThreads, Findings, KvError, Space,
     blocks::{overwrite, sound_blocks},
     engine_state::EngineState,
-    errors::{damaged, failed, is_bad_sector},
+    errors::damaged,
     generation::Generation,
     liveness::Cursor,
     tables::Tables,
+    tolerant_read::{PIECE_BYTES, read},
     value_pointer::{Extent, Stored},
 };
-use crate::wal::{directory::request_direct, format::BLOCK_BYTES};
 
-/// The bytes of one read.
-const PIECE_BYTES: u64 = 1 << 20;
 /// The most tails that one walk over the pointers collects, which take about 10 MB.
 const TAILS_MAX: usize = 1 << 18;
 /// The entries that a walk reads between two pauses.
@@ -65,14 +64,17 @@ pub fn scrub(state: &EngineState, pace: Pace<'_>) -> Result<Scrubbed, KvError> {
     pass.check_tables()?;
     let mut after = None;
     loop {
-        let mut tails = BTreeSet::new();
+        let (mut tails, walked) = (BTreeSet::new(), Arc::downgrade(state.tables().generation()));
         pass.walk(|_, _, _, stored| {
             tails.extend(tails_of(&stored).filter(|tail| Some(*tail) > after));
             while tails.len() > TAILS_MAX {
                 tails.pop_last();
             }
         })?;
-        let damaged = pass.check_tails(&Vec::from_iter(tails.iter().copied()))?;
+        let damaged = pass.check_tails(&Vec::from_iter(tails.iter().copied()), &walked)?;
+        if !is_of(&state.tables(), &walked) && !pass.is_ended {
+            continue;
+        }
         if !damaged.is_empty() {
             pass.walk(|tables, space, key, stored| {
                 if tails_of(&stored).any(|tail| damaged.contains(&tail)) {
@@ -112,8 +114,10 @@ fn examine(state: &EngineState, generation: &Generation, near: &Bytes) {
     tables.sort_by_key(|table| !table.metadata.key_range.contains_key(near));
     for table in tables.iter().take_while(|_| !generation.is_interrupted()) {
         // After a failure that is no damage, the next read asks for another examination.
-        if read_table(table, false).is_ok_and(|bytes| !is_sound(table, &bytes)) {
-            let _ = mend(state, generation, table);
+        if read_table(table, false).is_ok_and(|bytes| !is_sound(table, &bytes))
+            && mend(state, table) == Ok(false)
+        {
+            generation.found().note_broken(table.id());
         }
     }
     generation.found().end_examination();
@@ -127,14 +131,6 @@ pub fn tables_of(generation: &Generation) -> Vec<Table> {
 /// The content of a table, with zeros for what is missing or cannot be read.
 pub fn read_table(table: &Table, is_direct: bool) -> Result<Vec<u8>, KvError> {
     read(&table.path, 0..table.path.metadata().map_or(0, |found| found.len()), is_direct)
-}
-
-/// The same for any file, past the page cache.
-///
-/// # Errors
-/// When it cannot be opened, or the disk fails as a whole.
-pub fn read_from_disk(path: &Path) -> Result<Vec<u8>, KvError> {
-    read(path, 0..path.metadata().map_or(0, |found| found.len()), true)
 }
 
 impl Pass<'_> {
@@ -154,7 +150,8 @@ impl Pass<'_> {
             let bytes = read_table(&table, true)?;
             if !is_sound(&table, &bytes) {
                 self.result.damaged += 1;
-                if !mend(self.state, &generation, &table)? {
+                // The examination looks at all tables, since an excision needs sound older ones.
+                if !mend(self.state, &table)? {
                     let error = damaged(&table.path, "its checksum does not match");
                     generation.found().note_table(Bytes::new(), error);
                 }
@@ -192,7 +189,11 @@ impl Pass<'_> {
     }
 
     /// Returns the tails that are damaged, and that the page cache does not have either.
-    fn check_tails(&mut self, mut tails: &[Tail]) -> Result<BTreeSet<Tail>, KvError> {
+    fn check_tails(
+        &mut self,
+        mut tails: &[Tail],
+        walked: &Weak<Generation>,
+    ) -> Result<BTreeSet<Tail>, KvError> {
         let mut damaged = BTreeSet::new();
         let place = |(_, offset, bytes, _): &Tail| *offset..offset + u64::from(*bytes);
         while let Some(&(file, start, ..)) = tails.first() {
@@ -200,7 +201,7 @@ impl Pass<'_> {
             let (piece, rest) = tails.split_at(near);
             let (tables, end) = (self.state.tables(), piece.iter().map(|tail| place(tail).end).max());
             tails = rest;
-            if !tables.files().contains_key(&file) {
+            if !tables.files().contains_key(&file) || !is_of(&tables, walked) {
                 continue;
             }
             let path = tables.generation().values().folder.file_path(file);
@@ -227,6 +228,11 @@ impl Pass<'_> {
     }
 }
 
+/// Another generation has other files with the same numbers.
+fn is_of(tables: &Tables, generation: &Weak<Generation>) -> bool {
+    Arc::as_ptr(tables.generation()) == generation.as_ptr()
+}
+
 fn tails_of(stored: &Stored) -> impl Iterator<Item = Tail> + use<> {
     let tail = |file, it: Extent| (file, it.offset, it.stored_bytes, it.checksum);
     stored.tail.into_iter().flat_map(move |pointer| pointer.extents().map(move |it| tail(pointer.file, it)))
@@ -236,57 +242,11 @@ fn is_sound(table: &Table, bytes: &[u8]) -> bool {
     xxh3_128(bytes) == table.checksum().into_u128()
 }
 
-/// Writes a damaged table again if its content can be restored, and notes it as broken otherwise.
-/// Returns whether it is sound now.
-fn mend(state: &EngineState, generation: &Generation, table: &Table) -> Result<bool, KvError> {
+/// Writes a damaged table again if its content can be restored. Returns whether it is sound now.
+fn mend(state: &EngineState, table: &Table) -> Result<bool, KvError> {
     let mut bytes = read_table(table, false)?;
     sound_blocks(&mut bytes);
     let is_mended = is_sound(table, &bytes) && overwrite(&table.path, 0, &bytes).is_ok();
-    if is_mended {
-        state.count_mended(1);
-    } else {
-        generation.found().note_broken(table.id());
-    }
+    state.count_mended(usize::from(is_mended));
     Ok(is_mended)
-}
-
-/// Reads a part of a file, with zeros for what is missing or cannot be read.
-fn read(path: &Path, part: Range<u64>, is_direct: bool) -> Result<Vec<u8>, KvError> {
-    let (skipped, length) = (part.start as usize % BLOCK_BYTES, (part.end - part.start) as usize);
-    let whole = (skipped + length).next_multiple_of(BLOCK_BYTES);
-    let mut buffer = vec![0; whole + BLOCK_BYTES];
-    let aligned = buffer.as_ptr().align_offset(BLOCK_BYTES);
-    let mut options = File::options();
-    if is_direct {
-        request_direct(&mut options);
-    }
-    let blocks = &mut buffer[aligned..][..whole];
-    match options.read(true).open(path).and_then(|file| fill(&file, part.start - skipped as u64, blocks)) {
-        // Some file systems have no direct reads.
-        Err(error) if is_direct && error.kind() == io::ErrorKind::InvalidInput => {
-            return read(path, part, false);
-        }
-        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(failed("reading", path)(error)),
-        _ => {}
-    }
-    buffer.drain(..aligned + skipped);
-    buffer.truncate(length);
-    Ok(buffer)
-}
-
-fn fill(file: &File, offset: u64, blocks: &mut [u8]) -> io::Result<()> {
-    let (mut done, mut piece) = (0, PIECE_BYTES as usize);
-    while done < blocks.len() {
-        let end = blocks.len().min(done + piece);
-        match file.read_at(&mut blocks[done..end], offset + done as u64) {
-            Ok(read) if read == 0 || read % BLOCK_BYTES != 0 => break,
-            Ok(read) => done += read,
-            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-            Err(error) if !is_bad_sector(&error) => return Err(error),
-            // A bad sector costs only its block.
-            Err(_) if piece > BLOCK_BYTES => piece = BLOCK_BYTES,
-            Err(_) => done = end,
-        }
-    }
-    Ok(())
 }
