@@ -219,7 +219,7 @@ impl Repairs {
             (None, Tolerance::Strict, false);
         self.refusals.clear();
         // The record of the damage has to survive a crash.
-        if store.is_damaged() {
+        if base.state.store.is_damaged() {
             base.begin_persist(out);
         }
     }
