@@ -35,9 +35,9 @@ fn puts(count: u32) -> String {
 }
 
 fn delete_and_compact(machine: &Machine, prefix: &str) {
-    let answer = machine.ok(&format!("synod del --prefix {prefix} -w json"));
+    let answer = machine.ok(&format!("synod del --prefix {prefix} --command-timeout 60s -w json"));
     let revision = &serde_json::from_str::<serde_json::Value>(&answer).expect("JSON")["header"]["revision"];
-    machine.ok(&format!("synod compaction --physical {revision}"));
+    machine.ok(&format!("synod compaction --physical --command-timeout 60s {revision}"));
 }
 
 fn has_alarm(machine: &Machine) -> bool {
@@ -55,6 +55,20 @@ fn puts_are_refused_before_the_disk_is_full() {
     drop(member);
     let _member = start(&machine);
     delete_and_compact(&machine, "k0");
+    machine.ok("synod defrag; synod alarm disarm; synod put after 1");
+}
+
+// Guarantee (store): After puts of small values have raised `NOSPACE`, all of them can be deleted at
+// once.
+#[test]
+fn the_alarm_leaves_room_for_the_deletion_of_small_values() {
+    let Some((machine, _disk)) = with_small_disk() else { return };
+    let _member = start(&machine);
+    let values = "head -c 115200 /dev/urandom | base64 -w 900 | head -n 128";
+    let txn =
+        format!(r#"(echo; {values} | awk "{{print \"put k$n/\" NR, \$0}}"; echo; echo) | synod txn >out"#);
+    machine.fails(&format!("for n in $(seq 2000); do {txn}; done"), 1, REFUSED);
+    delete_and_compact(&machine, "k");
     machine.ok("synod defrag; synod alarm disarm; synod put after 1");
 }
 

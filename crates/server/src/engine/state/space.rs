@@ -1,10 +1,12 @@
 //! The space on the member's disk, as it was measured last.
 
+use std::fs;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use synod_database::maintenance::DiskSpace;
 use synod_datadir::free_space::{Reserve, bytes_on_disk, space_of};
+use synod_storage::kv::FjallViews;
 use tokio::sync::watch;
 
 /// A measurement may wait for the disk, so requests read only its result.
@@ -14,6 +16,8 @@ pub struct Space {
     pub disk: watch::Sender<DiskSpace>,
     is_full: AtomicBool,
     files_bytes: AtomicU64,
+    /// The space that is not for new data, because making room takes it.
+    copy_bytes: AtomicU64,
 }
 
 impl Space {
@@ -26,24 +30,44 @@ impl Space {
         self.files_bytes.load(Ordering::Relaxed)
     }
 
-    pub fn measure_files(&self, data_dir: &Path) {
-        self.files_bytes.store(bytes_on_disk(&data_dir.join("member/store")), Ordering::Relaxed);
+    /// A deletion and a merge each copy the live data of the tables before they free anything.
+    pub fn measure_files(&self, data_dir: &Path, views: &FjallViews) {
+        let store = data_dir.join("member/store");
+        let generations = fs::read_dir(&store).into_iter().flatten().flatten();
+        let values: u64 = generations.map(|entry| bytes_on_disk(&entry.path().join("values"))).sum();
+        let files = bytes_on_disk(&store);
+        // These are soon gone: the copy that a merge has written so far, and what readers keep.
+        let passing = files.saturating_sub(views.size_bytes());
+        let copy = files.saturating_sub(values).min(views.live_bytes());
+        self.files_bytes.store(files, Ordering::Relaxed);
+        self.copy_bytes.store(copy.saturating_sub(passing), Ordering::Relaxed);
     }
 
     /// Measures the disks of the store and of the log. Returns the bytes that the fuller one can
     /// take before it is full. A disk that cannot be measured counts as having room.
-    pub fn measure_disk(&self, data_dir: &Path) -> u64 {
-        let disks = [Reserve::of(data_dir).disk(), space_of(&data_dir.join("member/wal"))];
+    pub fn measure_disk(&self, data_dir: &Path, views: &FjallViews) -> u64 {
         let spare_bytes = |disk: &DiskSpace| disk.free_bytes.checked_sub(disk.free_bytes_min());
-        let measured = disks.into_iter().flatten().filter(|disk| disk.size_bytes > 0);
-        let fuller = measured.min_by_key(spare_bytes);
+        let measure = || {
+            let copy_bytes = self.copy_bytes.load(Ordering::Relaxed);
+            let of_store = Reserve::of(data_dir)
+                .disk()
+                .map(|disk| DiskSpace::new(disk.free_bytes.saturating_sub(copy_bytes), disk.size_bytes));
+            let disks = [of_store, space_of(&data_dir.join("member/wal"))];
+            disks.into_iter().flatten().filter(|disk| disk.size_bytes > 0).min_by_key(spare_bytes)
+        };
+        let mut fuller = measure();
+        if !self.is_full() && fuller.is_some_and(DiskSpace::is_full) {
+            // A merge may have gone on since the files were measured.
+            self.measure_files(data_dir, views);
+            fuller = measure();
+        }
         let disk = fuller.unwrap_or_default();
         self.disk.send_if_modified(|published| {
             *published = disk;
             let has_changed = self.is_full.swap(disk.is_full(), Ordering::Release) != disk.is_full();
             if has_changed && disk.is_full() {
                 tracing::warn!(
-                    "the disk is nearly full: expected {} MiB beside the member's reserve, found {}. Free some space",
+                    "the disk is nearly full: expected {} MiB beside the member's reserve and room for a copy of its tables, found {}. Free some space",
                     disk.free_bytes_min() >> 20,
                     disk.free_bytes >> 20
                 );

@@ -134,8 +134,8 @@ impl PublishedStore {
             let result = views.defragment();
             drop_view(&view);
             // Scripts disarm the alarm next, and then expect room.
-            space.measure_disk(&data_dir);
-            space.measure_files(&data_dir);
+            space.measure_files(&data_dir, &views);
+            space.measure_disk(&data_dir, &views);
             metrics.defragmenting.set(0);
             metrics.defrag_seconds.observe(began.elapsed().as_secs_f64());
             drop(permit);

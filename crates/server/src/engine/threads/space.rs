@@ -22,7 +22,7 @@ pub fn run(store: &PublishedStore, data_dir: &Path, ended: &Receiver<()>) {
     let (reserve, space) = (Reserve::of(data_dir), &store.space);
     let (mut upkeep_at, mut compacted, mut has_warned) = (Instant::now(), store.compacted(), false);
     loop {
-        let spare_bytes = space.measure_disk(data_dir);
+        let spare_bytes = space.measure_disk(data_dir, &store.views);
         // The reserve waits until the store needs it. Whatever fills the disk would take it too.
         let has_compacted = std::mem::replace(&mut compacted, store.compacted()) != compacted;
         if space.is_full() && (has_compacted || store.views.trouble().is_some()) {
@@ -31,7 +31,7 @@ pub fn run(store: &PublishedStore, data_dir: &Path, ended: &Receiver<()>) {
         if upkeep_at <= Instant::now() {
             upkeep_at = Instant::now() + UPKEEP_EVERY;
             store.release_files();
-            space.measure_files(data_dir);
+            space.measure_files(data_dir, &store.views);
             if let Err(error) = reserve.keep()
                 && !std::mem::replace(&mut has_warned, true)
             {
