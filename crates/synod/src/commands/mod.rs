@@ -219,7 +219,7 @@ fn run_in(context: Context, command: Command) -> Result<Exit, Failure> {
         Command::MoveLeader(arguments) => move_leader::run(&context, &arguments),
         Command::MakeMirror(arguments) => make_mirror::run(&context, &arguments),
         Command::Compact(arguments) => compact::run(&context, &arguments),
-        Command::Salvage(arguments) => salvage::run(&context, &arguments),
+        Command::Salvage(arguments) => salvage::run(&arguments),
         Command::Defrag(arguments) => defrag::run(&context, &arguments),
         Command::Alarm(arguments) => alarm::run(&context, &arguments),
         Command::User(command) => user::run(&context, &command),

@@ -1,9 +1,9 @@
 //! `synod salvage`: saves what is sound in the data directory of a stopped member.
 
+use std::io::Write as _;
 use std::path::PathBuf;
 
 use rustix::fs::Mode;
-use synod_ctl::Context;
 use synod_process::progress::show_time;
 use synod_process::{Exit, Failure};
 use synod_server::engine::salvage_offline;
@@ -29,20 +29,17 @@ pub struct Arguments {
     output: PathBuf,
 }
 
-pub fn run(context: &Context, Arguments { data_dir, output }: &Arguments) -> Result<Exit, Failure> {
+pub fn run(Arguments { data_dir, output }: &Arguments) -> Result<Exit, Failure> {
     // The new files contain all keys and values.
     rustix::process::umask(Mode::RWXG | Mode::RWXO);
     let (from, to) = (data_dir.display(), output.display());
     let report = show_time(&format!("Reading {from}"), || salvage_offline(data_dir, output));
     let report = report.map_err(|error| Failure::refused(format!("cannot salvage {from}: {error}")))?;
-    let mut printer = context.printer();
-    printer.line(format_args!("Saved {} keys at revision {} to {to}", report.keys, report.revision))?;
-    for part in &report.left_out {
-        printer.line(format_args!("Left out: {part}"))?;
-    }
-    if report.left_out.is_empty() {
-        printer.line(format_args!("Nothing was left out"))?;
-    }
-    printer.line(format_args!("To make a member of it: synod snapshot restore {to} --data-dir NEW_DIR"))?;
+    let mut lines = vec![format!("Saved {} keys at revision {} to {to}", report.keys, report.revision)];
+    lines.extend(report.left_out.iter().map(|part| format!("Left out: {part}")));
+    lines.extend(report.left_out.is_empty().then(|| "Nothing was left out".to_owned()));
+    lines.push(format!("To make a member of it: synod snapshot restore {to} --data-dir NEW_DIR"));
+    let printed = writeln!(std::io::stdout(), "{}", lines.join("\n"));
+    printed.map_err(|error| Failure::refused(format!("{to} is saved, but its report is lost: {error}")))?;
     Ok(Exit::Fine)
 }
