@@ -47,7 +47,8 @@ fn find_damage(path: &Path) -> (u64, Option<u64>) {
             checked_file::verify(&String::from_utf8_lossy(&bytes)).is_none().then_some(0)
         }
         Ok(header) => scan(&bytes, &header, None).err().map(|damage| damage.offset),
-        Err(_) => Some(0),
+        // The next segment is filled with zeros in advance.
+        Err(_) => bytes.iter().any(|byte| *byte != 0).then_some(0),
     };
     (bytes.len() as u64, place)
 }

@@ -16,6 +16,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, bail, ensure};
 use synod_api::etcdserverpb as wire;
 use synod_check::etcd::Change;
+use synod_check::specification::key_value::Request;
 use synod_harness::{Cluster, POLL, Place, Program, Signal};
 use synod_load::Rng;
 use synod_load::convert::{pairs, signed};
@@ -29,6 +30,9 @@ use crate::workload::Worker;
 
 /// The cases for each number of members in the short form.
 const SHORT_CASES: usize = 6;
+/// These make one table so large that its quarters have other blocks.
+const BULK_KEYS: usize = 300;
+const BULK_VALUE_BYTES: usize = 800;
 /// How long members may take to serve all their data again.
 const REPAIR_MAX: Duration = Duration::from_secs(40);
 
@@ -72,13 +76,21 @@ pub async fn run(program: &Program, directory: &Path, seed: u64, is_short: bool)
 /// Fills the members, and keeps a copy of each. Returns their history.
 async fn prepare(cluster: &mut Cluster, seed: u64, rng: &mut Rng) -> anyhow::Result<Vec<Change>> {
     let (shared, all) = (Shared::new(cluster.endpoints()), cluster.present());
-    let (mut writer, mut model) = (Worker::new(&shared, Rng::new(seed, 2)), Vec::new());
+    let mut model = Vec::<Change>::new();
     // Each stop makes a table and a value file. After the kill, only the logs have the last writes.
     for signal in [Signal::TERM, Signal::TERM, Signal::KILL] {
         cluster.start_all()?;
+        let mut writer = Worker::new(&shared, Rng::new(seed, 2));
+        for key in (0..BULK_KEYS).filter(|_| model.is_empty()) {
+            let value =
+                String::from_iter((0..BULK_VALUE_BYTES).map(|_| char::from(b'a' + rng.below(26) as u8)));
+            writer.perform(Request::put(format!("bulk/{key}"), value)).await;
+        }
         model = agreed_history(cluster, &all, fill(&mut writer, rng).await?).await?;
         all.iter().try_for_each(|member| cluster.stop(*member, signal))?;
     }
+    // The reserve is large and has no content. Each start makes a new one.
+    cluster.members.iter().for_each(|it| _ = fs::remove_file(it.data.join("member/reserve")));
     cluster.members.iter().try_for_each(|it| copy_directory(&it.data, &it.data.with_extension("whole")))?;
     Ok(model)
 }
@@ -98,7 +110,13 @@ fn kinds(data: &Path) -> anyhow::Result<BTreeMap<String, Vec<PathBuf>>> {
 
 fn cases(cluster: &Cluster) -> anyhow::Result<Vec<Case>> {
     let mut cases = Vec::new();
-    for kind in kinds(&cluster.members[0].data)?.into_keys() {
+    let data = &cluster.members[0].data;
+    for (kind, files) in kinds(data)? {
+        if files.iter().all(|file| used_bytes(&data.join(file)).is_ok_and(|used| used == 0)) {
+            // An empty file can only be removed.
+            cases.push((kind, HARMS.len() - 1, true));
+            continue;
+        }
         cases.extend((0..HARMS.len()).map(|harm| (kind.clone(), harm, false)));
         // Files that are cut or removed everywhere have no sound copy.
         cases.extend((0..2).filter(|_| cluster.members.len() > 1).map(|harm| (kind.clone(), harm, true)));
@@ -117,7 +135,9 @@ fn inflict(
         member.kill();
         copy_directory(&member.data.with_extension("whole"), &member.data)?;
         let files = kinds(&member.data)?.remove(kind).filter(|_| *is_everywhere || rank == choice % size);
-        let Some(file) = files.map(|files| files[choice / size % files.len()].clone()) else { continue };
+        let Some(mut files) = files else { continue };
+        files.sort_by_cached_key(|file| std::cmp::Reverse(used_bytes(&member.data.join(file)).ok()));
+        let file = files.swap_remove(if *is_everywhere { 0 } else { choice / size % files.len() });
         let used = used_bytes(&member.data.join(&file))?;
         let offset = if *is_everywhere {
             used * rank as u64 / 4 + rng.below(1 + used / 20)

@@ -57,6 +57,9 @@ impl Orders {
             let key = |at: usize| entries.get(at).map(|(key, _)| key.clone());
             match order {
                 Order::Value(..) => _ = key(at).map(|key| engine.damage_value(space, &key)),
+                // An engine that has not written anything has no blocks.
+                Order::Block if engine.scan(Space::Count, Span::ALL, Direction::Forward).next().is_none() => {
+                }
                 Order::Block => {
                     let end = key(at + 1 + draw.below(12) as usize);
                     engine.damage_block(space, Span { start: key(at).unwrap_or_default(), end });
