@@ -41,6 +41,9 @@ const DECISION_MAX: Duration = Duration::from_secs(20);
 const HISTORY_MAX: Duration = Duration::from_secs(15);
 /// The words of Synod's errors about damage.
 const DAMAGED: &str = "is damaged";
+/// What Synod logs at the beginning and at the end of a recovery.
+const RECOVERING: &str = "recovering: this member has lost data";
+const CAUGHT_UP: &str = "has caught up, and votes and serves clients again";
 
 /// The result of a case.
 #[derive(Debug)]
@@ -174,7 +177,9 @@ async fn try_case(cluster: &mut Cluster, case: &Damage, expected: &[Change]) -> 
         if let Some(end) = refusal(member)? {
             return Ok(end);
         }
-        if member.is_ready() {
+        // A member that recovers says that it is ready a moment before it serves.
+        let output = member.output();
+        if member.is_ready() && (!output.contains(RECOVERING) || output.contains(CAUGHT_UP)) {
             break;
         }
         if began.elapsed() > DECISION_MAX {
