@@ -106,8 +106,7 @@ async fn the_watchdog_reports_a_stall_before_it_logs_it() {
     let (_log, data) = (set_default(PanicsAt("has not prepared")), tempfile::tempdir().unwrap());
     let mut member = Member::start(config(data.path()), Arc::default(), &Handle::current()).unwrap();
     // The test takes the place of the member's own watchdog.
-    let (_, own) = member.threads.watchdog.take().unwrap();
-    own.join().unwrap();
+    member.threads.monitors.drain(..).map(|(_, own)| own).for_each(|own| own.join().unwrap());
     let segments = Arc::new(Progress::default());
     segments.set_work(true);
     let mut watchdog = Watchdog::new(member.handle(), [segments, Arc::default()], Handle::current());
