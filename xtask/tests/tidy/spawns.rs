@@ -39,7 +39,7 @@ const KNOWN: &[(&str, usize, &str)] = &[
     ("server/src/engine/background.rs", 2, "the request fails"),
     ("server/src/engine/handle/auth.rs", 1, "the login fails"),
     ("server/src/engine/handle/description.rs", 1, "the keys are counted again for the next request"),
-    ("server/src/engine/handle/mod.rs", 1, "the request fails"),
+    ("server/src/engine/handle/reads.rs", 1, "the request fails"),
     ("server/src/engine/handle/snapshots.rs", 1, "the request fails"),
     ("server/src/engine/handle/sums.rs", 1, "the member that asked gives up on the answer"),
     ("server/src/engine/inspect/recorder.rs", 1, "the recording ends"),

@@ -11,7 +11,7 @@ use super::{
     CopyCursor, Revision, StoreError, View,
     changes::place_in,
     copy::put_change,
-    damage::VALUES_KEY,
+    damage_record::VALUES_KEY,
     gaps::GAPS_KEY,
     quota::SIZE_KEY,
     record::{Position, Version},

@@ -18,6 +18,7 @@ mod compaction;
 mod copy;
 mod copy_import;
 mod damage;
+mod damage_record;
 mod encoding;
 mod event_pages;
 mod execute;
@@ -37,6 +38,7 @@ mod range_tombstones;
 mod record;
 mod repair;
 mod repair_messages;
+mod repair_progress;
 mod retention;
 mod salvage;
 mod sizes;
@@ -58,7 +60,8 @@ pub use self::{
     clear::ClearCursor,
     compaction::Sweep,
     copy::{CopyCursor, CopyPage},
-    damage::{Damage, Tolerance},
+    damage::Damage,
+    damage_record::Tolerance,
     encoding::DecodeError,
     event_pages::{EventCursor, EventPage},
     hash::RevisionHash,

@@ -14,7 +14,7 @@ use super::{
     StoreError, Tolerance,
     arena::Arena,
     census::SpanSums,
-    damage::{Concessions, RESIDENT},
+    damage_record::{Concessions, RESIDENT},
     gaps::Gaps,
     range_tombstones::{LiveReader, RangeTombstones},
     record::{Version, damaged},

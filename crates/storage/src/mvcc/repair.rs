@@ -28,14 +28,15 @@ use std::ops::Bound;
 use bytes::Bytes;
 
 use super::{
-    Revision, Store, StoreError,
+    Store, StoreError,
     copy::CopiedChange,
     encoding::DecodeError,
-    gaps::{Gap, revision_of, revisions},
+    gaps::{revision_of, revisions},
     import::COMPACTED_VERSION,
     overlay::Ignored,
     record::{LoggedChange, Position, Version, VersionPointer, attachment_key, damaged, milestone_key},
     repair_messages::{Answer, Question, Wanted, fingerprint},
+    repair_progress::{Fill, Walk},
     state::State,
 };
 use crate::kv::{Blocks, Direction, Head, Kv, Reader as _, Space, Span, before, successor};
@@ -57,52 +58,6 @@ pub enum RepairStep {
     /// gives at another store. It asks until [`Store::take_repair`] accepts one, or until
     /// [`Store::postpone_repair`].
     Ask(Bytes),
-}
-
-/// The progress of the repair. A restart loses it, and the repair begins again.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Repair {
-    asked: Option<Question>,
-    /// The last damaged value that was tried.
-    last_value: Option<(Space, Bytes)>,
-    /// The damaged values for which no answer was to be had just now.
-    unanswered: Vec<(Space, Bytes)>,
-    /// The gaps for which no answer was to be had, and the compacted revision at that time.
-    postponed: (Vec<Gap>, Revision),
-    fill: Option<Fill>,
-    /// The next key of the walk over `Current` for the attachments.
-    next_attached: Bytes,
-    walk: Option<Walk>,
-}
-
-/// A gap of `Log` that is being filled, for one span of keys after the other.
-#[derive(Clone, Debug)]
-struct Fill {
-    gap: Gap,
-    /// The part of the gap that is not compacted, and its next key for the first of `keys`.
-    changes: Span,
-    next: Bytes,
-    keys: Vec<Span>,
-}
-
-/// A walk over `Log` for these gaps of `Past` and `Milestone`.
-#[derive(Clone, Debug)]
-struct Walk {
-    gaps: Vec<Gap>,
-    next: Bytes,
-    /// Where it continues if the question about its present step is postponed.
-    after_step: Option<Bytes>,
-    is_complete: bool,
-}
-
-impl Repair {
-    pub fn recheck_values(&mut self) {
-        self.last_value = None;
-    }
-
-    fn is_due(&self, gap: &Gap) -> bool {
-        !self.postponed.0.contains(gap)
-    }
 }
 
 impl<K: Kv> Store<K> {

@@ -36,7 +36,7 @@ use bytes::Bytes;
 use super::{
     Revision, StoreError, View,
     accounting::LEASE_BYTES,
-    damage::VALUES_KEY,
+    damage_record::VALUES_KEY,
     encoding::{
         CHECKSUM_BYTES, DecodeError, Decoder, put_bytes, put_varint, with_checksum, without_checksum,
     },

@@ -27,14 +27,14 @@ use super::{
     Tolerance, View,
     accounting::{LEASE_BYTES, Sizing},
     check::{TXN_NESTING_MAX, check_txn},
-    damage::{DamagedValues, load_resident},
+    damage_record::{DamagedValues, load_resident},
     execute::{Execution, attached_keys},
     gaps::Gaps,
     key_counts::{KeyCounts, count},
     overlay::Overlay,
     range_tombstones::{RANGE_TOMBSTONES_MAX, RangeTombstone, RangeTombstones},
     record::{Lease, Position, damaged, lease_key, meta_key, split},
-    repair::Repair,
+    repair_progress::Repair,
     state::{STATE_KEY, State, load_state},
 };
 use crate::kv::{Blocks, Kv, Reader, Space, Span};

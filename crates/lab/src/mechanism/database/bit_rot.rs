@@ -6,74 +6,16 @@
 //!
 //! No check is relaxed for these worlds, except that a read may fail while its store is damaged.
 
-use std::cell::RefCell;
-use std::collections::BTreeMap;
-use std::rc::Rc;
 use std::time::Duration;
 
 use synod_database::node::{Node, Reply};
-use synod_database::replica::Replica;
 use synod_machine::NodeId;
 use synod_sim::{Clients, Plan, Stream};
-use synod_storage::kv::{Direction, MemoryKv, Reader, Space, Span};
 
 use super::driver::{Driver, Start};
 use super::nodes::Nodes;
+use super::rot_orders::{Order, Orders, is_sound};
 use super::scenario::Scenario;
-
-/// The spaces that are read from the engine. The store has the others in memory too.
-const SPACES: [Space; 7] =
-    [Space::Current, Space::Current, Space::Log, Space::Log, Space::Past, Space::Milestone, Space::LeaseKey];
-
-/// What happens to an engine before the next job of its replica.
-#[derive(Clone, Copy, Debug)]
-enum Order {
-    /// A value is damaged, of those whose last byte has this remainder and divisor.
-    Value(u64, u64),
-    Block,
-    Scrub,
-}
-
-/// The orders of each node, which the workers share with the subject. Each has a seed.
-#[derive(Clone, Default)]
-pub struct Orders(Rc<RefCell<BTreeMap<NodeId, Vec<(Order, u64)>>>>);
-
-impl Orders {
-    /// Carries out those of a replica.
-    pub fn carry_out(&self, replica: &mut Replica<MemoryKv>) {
-        let orders = self.0.borrow_mut().remove(&replica.node());
-        for (order, seed) in orders.into_iter().flatten() {
-            let (engine, mut draw) = (replica.engine_mut(), Stream::named(seed, "place"));
-            let space = *draw.pick(&SPACES);
-            // A scan of the engine itself would find the damage that is there already.
-            let mut entries =
-                Vec::from_iter(engine.without_faults().scan(space, Span::ALL, Direction::Forward).flatten());
-            if let Order::Value(remainder, divisor) = order {
-                entries.retain(|(_, entry)| {
-                    entry.last().is_some_and(|it| u64::from(*it) % divisor == remainder)
-                });
-            }
-            let at = draw.below(entries.len() as u64 + 1) as usize;
-            let key = |at: usize| entries.get(at).map(|(key, _)| key.clone());
-            match order {
-                Order::Value(..) => _ = key(at).map(|key| engine.damage_value(space, &key)),
-                // An engine that has not written anything has no blocks.
-                Order::Block if engine.scan(Space::Count, Span::ALL, Direction::Forward).next().is_none() => {
-                }
-                Order::Block => {
-                    let end = key(at + 1 + draw.below(12) as usize);
-                    engine.damage_block(space, Span { start: key(at).unwrap_or_default(), end });
-                }
-                Order::Scrub => _ = engine.scrub(),
-            }
-        }
-    }
-}
-
-/// Whether a replica has no damage, known or not.
-pub fn is_sound(replica: &Replica<MemoryKv>) -> bool {
-    !replica.engine().has_faults() && !replica.is_damaged()
-}
 
 /// Whether all members of a plan with bit rot are damaged at once.
 pub fn is_everywhere(plan: &Plan) -> bool {
@@ -129,9 +71,7 @@ impl BitRot {
         if heals || has_lost_data || view.time() < Duration::from_secs(1) {
             return;
         }
-        let is_over = |node: NodeId| {
-            view.replica(node).is_some_and(is_sound) && !self.orders.0.borrow().contains_key(&node)
-        };
+        let is_over = |node: NodeId| view.replica(node).is_some_and(is_sound) && !self.orders.waits_for(node);
         let victim = self.victim.filter(|victim| !self.is_everywhere && !is_over(*victim));
         let node = victim.unwrap_or_else(|| *self.draw.pick(members));
         // A member that is damaged again and again would never be the only one.
@@ -151,7 +91,7 @@ impl BitRot {
     }
 
     fn order(&mut self, node: NodeId, order: Order) {
-        self.orders.0.borrow_mut().entry(node).or_default().push((order, self.draw.below(u64::MAX)));
+        self.orders.add(node, order, self.draw.below(u64::MAX));
     }
 
     /// Whether a reply only says that damage was met. Its client learns nothing from it.

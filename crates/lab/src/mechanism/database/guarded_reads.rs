@@ -17,9 +17,9 @@ use synod_machine::{Mono, NodeId, Output, RequestId, Worker};
 use synod_sim::Violation;
 use synod_storage::kv::MemoryKv;
 
-use super::bit_rot::Orders;
 use super::oracle::{IN_MEMORY, Oracle};
 use super::properties::AUTHORIZATION;
+use super::rot_orders::Orders;
 
 /// The caller of each read. A server knows it from the connection, and does not pass it to the
 /// database. So the clients share this with the workers, and no command has it.

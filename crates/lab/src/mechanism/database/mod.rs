@@ -109,6 +109,7 @@ mod properties;
 mod recovery;
 mod released;
 mod replicas;
+mod rot_orders;
 mod run_config;
 mod scenario;
 mod shards;

@@ -9,11 +9,11 @@ use synod_database::{Consistency, Query, raft};
 use synod_machine::NodeId;
 use synod_storage::mvcc::{KeyRange, Operation, PutRequest, RangeRequest};
 
-use super::bit_rot::is_sound;
 use super::clients::ClientPool;
 use super::driver::Driver;
 use super::nodes::Nodes;
 use super::oracle::Oracle;
+use super::rot_orders::is_sound;
 use super::shards::copies;
 use super::watchers::Watchers;
 

@@ -14,10 +14,10 @@ use synod_sim::Violation;
 use synod_storage::kv::{MemoryKv, MemorySnapshot};
 use synod_storage::mvcc::View;
 
-use super::bit_rot::is_sound;
 use super::nodes::Nodes;
 use super::oracle::{IN_MEMORY, Oracle, differs};
 use super::properties::EQUAL_REPLICAS;
+use super::rot_orders::is_sound;
 use super::shards::copies;
 
 /// The number of results of a node's worker between two comparisons.

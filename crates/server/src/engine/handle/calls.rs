@@ -19,7 +19,7 @@ use synod_storage::mvcc::{
 
 use futures_util::future::BoxFuture;
 
-use super::reads::RepairWait;
+use super::repair_wait::RepairWait;
 use crate::engine::inspect::{SlowRequest, Stage, Words, counted, shorten};
 use crate::engine::state::Shared;
 use crate::member_api::{Applied, Consistency, RangeView, RequestError};

@@ -16,6 +16,7 @@ mod members;
 mod pages;
 mod reads;
 mod recovery;
+mod repair_wait;
 mod shards;
 mod snapshots;
 mod sums;

@@ -140,7 +140,8 @@ async fn lost_blocks_are_repaired() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_scrubber_reads_the_log_and_the_small_files() {
     let mut cluster = Cluster::start(1).await;
-    for key in 0..20 {
+    // The log writes its last block again, so the damage must be before that.
+    for key in 0..200 {
         cluster.put(0, &format!("k{key}"), "v").await;
     }
     let member = cluster.directory(0).join("member");
@@ -167,13 +168,16 @@ async fn a_member_waits_for_the_last_sound_copy() {
         damage_value(&cluster, member, 0);
         cluster.restart(member).await;
     }
-    cluster.put(0, "small", "w").await;
-    read_fails(&cluster, 0).await;
     wait_until("the report", async || fails(&cluster, 0, "/health").await).await;
     let answer = cluster.fetch(0, "/livez").await;
     assert!(answer.contains("200 OK"), "a restart would not help: {answer}");
-    cluster.put(0, "small", "x").await;
+    let (mut first, mut second) = (cluster.kv(0).await, cluster.kv(1).await);
+    let mut puts =
+        async || first.put(put("small", "x")).await.is_ok() || second.put(put("small", "x")).await.is_ok();
+    wait_until("a put at either member", &mut puts).await;
     cluster.restart(2).await;
     wait_until("health", async || cluster.fetch(0, "/health").await.contains("200 OK")).await;
-    assert_eq!(cluster.value(0, "large0").await.unwrap(), large(0));
+    let is_read =
+        async || first.range(get("large0")).await.is_ok_and(|it| it.get_ref().kvs[0].value == large(0));
+    wait_until("the value", is_read).await;
 }

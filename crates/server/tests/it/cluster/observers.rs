@@ -35,6 +35,13 @@ async fn put_surely(cluster: &Cluster, member: usize, key: &str) {
     wait_until("a put", async || kv.put(put(key, "v")).await.is_ok()).await;
 }
 
+/// Afterwards the leader knows that all members can read a list with observers.
+async fn put_everywhere(cluster: &Cluster) {
+    for member in cluster.members() {
+        put_surely(cluster, member, "k").await;
+    }
+}
+
 /// The role of a member by its own consensus.
 async fn role(cluster: &Cluster, member: usize) -> String {
     let details = cluster.running(member).handle().inspect().await.unwrap();
@@ -113,7 +120,7 @@ async fn three_voters_are_lost_one_after_the_other() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_sixth_member_observes_until_a_voter_is_removed() {
     let mut cluster = Cluster::start(5).await;
-    put_surely(&cluster, 0, "k").await;
+    put_everywhere(&cluster).await;
     let (sixth, id) = add(&mut cluster, 0, false).await;
     assert_eq!(cluster.running(0).handle().observers(), [id]);
     cluster.join(sixth).await;
@@ -148,6 +155,7 @@ async fn only_a_cluster_that_this_program_has_founded_gives_up_votes() {
         fs::remove_file(cluster.directory(member).join("member/five-votes")).unwrap();
     }
     cluster.start_all().await;
+    put_everywhere(&cluster).await;
     let (seventh, id) = add(&mut cluster, 0, false).await;
     cluster.join(seventh).await;
     put_surely(&cluster, seventh, "k").await;

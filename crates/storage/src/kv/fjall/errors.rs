@@ -4,7 +4,7 @@ use std::{fmt::Display, io, path::Path};
 
 use super::KvError;
 
-const REPLACE: &str = "replace this member, or restore the whole cluster from a snapshot";
+const ADVICE: &str = "check the disk";
 
 pub fn failure(doing: impl Display, cause: impl Display) -> KvError {
     KvError::Failed { doing: doing.to_string(), cause: cause.to_string() }
@@ -21,7 +21,7 @@ pub fn failed(doing: &'static str, path: &Path) -> impl Fn(io::Error) -> KvError
 
 /// The error for damage that only another copy of the data repairs.
 pub fn damaged(path: &Path, evidence: impl Display) -> KvError {
-    damage(path, format!("{evidence}; {REPLACE}"))
+    damage(path, format!("{evidence}; {ADVICE}"))
 }
 
 /// Whether the disk has reported that it cannot read, as it does for a bad sector.
@@ -30,10 +30,7 @@ pub fn is_bad_sector(error: &io::Error) -> bool {
 }
 
 pub fn missing(path: &Path) -> KvError {
-    damage(
-        path,
-        "it is missing; put it back, replace this member, or restore the whole cluster from a snapshot",
-    )
+    damage(path, "it is missing; put it back if you have it")
 }
 
 pub fn foreign(path: &Path) -> KvError {

@@ -127,7 +127,10 @@ fn link_all(from: &Path, to: &Path, left_out: &[Table]) -> io::Result<()> {
             // The old generation still holds its lock, and the journal is empty.
             File::create_new(&target).map(drop)
         } else {
-            let copy = |_| fs::copy(&source, &target).and_then(|_| File::open(&target)?.sync_all());
+            let copy = |_| {
+                let (mut source, mut target) = (File::open(&source)?, File::create_new(&target)?);
+                io::copy(&mut source, &mut target).and_then(|_| target.sync_all())
+            };
             fs::hard_link(&source, &target).or_else(copy)
         };
         // The last reader of a table that was merged away removes it.

@@ -102,6 +102,6 @@ mod tests {
         let said = String::from_utf8_lossy(&output.stderr);
         assert_eq!(output.status.code(), None, "expected a signal: {said}");
         assert!(said.contains(&format!("{} is damaged", path.display())), "{said}");
-        assert!(said.contains("replace this member"), "{said}");
+        assert!(said.contains("check the disk"), "{said}");
     }
 }

@@ -1,0 +1,85 @@
+//! What a store keeps about its damage beside the gaps. `damage.rs` explains its use.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+
+use super::{
+    StoreError,
+    encoding::{Decoder, put_bytes},
+    record::Position,
+};
+use crate::kv::{Direction, MemorySnapshot, Reader, Space, Span};
+
+/// The `Meta` key of the damaged values. Snapshots and hashes leave it out.
+pub(super) const VALUES_KEY: Bytes = Bytes::from_static(&[6]);
+/// The spaces of which the store has a second copy.
+pub(super) const RESIDENT: [Space; 3] = [Space::Lease, Space::Meta, Space::Count];
+
+/// What an operation or a sweep does without data that is damaged.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum Tolerance {
+    /// It fails.
+    #[default]
+    Strict,
+    /// It has the same effect as in a sound store, or fails. Events may lack their previous
+    /// versions, and an answer that would be incomplete is an error.
+    Lenient,
+    /// The same, and a key that is missing in a gap counts as absent. So the effect may differ from
+    /// that in a sound store: this is only for the last copy.
+    LastCopy,
+    /// The same, and an operation that depends on a damaged value is refused.
+    Refusing,
+}
+
+/// What the present operation has done about damage.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Concessions {
+    /// The versions that it has superseded without their values.
+    pub unread: BTreeSet<Position>,
+    pub unread_because: Option<StoreError>,
+    /// The keys that it has deleted, if there are gaps.
+    pub deleted: Vec<Span>,
+    /// Why its answer is incomplete.
+    pub incomplete: Option<StoreError>,
+}
+
+/// The damaged values of a store.
+#[derive(Clone, Debug, Default)]
+pub(super) struct DamagedValues {
+    pub entries: BTreeSet<(Space, Bytes)>,
+    /// Whether `Meta` has other ones.
+    pub has_changed: bool,
+}
+
+impl DamagedValues {
+    /// The list is only a hint, so one that cannot be read is an empty one.
+    pub fn load(reader: &impl Reader) -> Result<Self, StoreError> {
+        let mut decoder = Decoder::new(reader.get(Space::Meta, &VALUES_KEY)?.unwrap_or_default());
+        let next = || Some((Space::from_number(decoder.byte("").ok()?)?, decoder.bytes("").ok()?));
+        Ok(Self { entries: std::iter::from_fn(next).collect(), has_changed: false })
+    }
+
+    pub fn encode(&self) -> Option<Bytes> {
+        let mut out = Vec::new();
+        for (space, key) in &self.entries {
+            out.push(*space as u8);
+            put_bytes(&mut out, key);
+        }
+        (!out.is_empty()).then(|| out.into())
+    }
+}
+
+/// Reads the spaces of which the store keeps a second copy.
+pub(super) fn load_resident(engine: &impl Reader) -> Result<MemorySnapshot, StoreError> {
+    let mut resident = MemorySnapshot::default();
+    for space in RESIDENT {
+        for entry in engine.scan(space, Span::ALL, Direction::Forward) {
+            // Copies do not keep the blocks of tables in memory.
+            let (key, value) = entry?;
+            resident.set(space, Bytes::copy_from_slice(&key), Some(Bytes::copy_from_slice(&value)));
+        }
+    }
+    Ok(resident)
+}

@@ -1,0 +1,52 @@
+//! How far the repair of a store has come (`repair.rs`).
+
+use bytes::Bytes;
+
+use super::{Revision, gaps::Gap, repair_messages::Question};
+use crate::kv::{Space, Span};
+
+/// The progress of the repair. A restart loses it, and the repair begins again.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Repair {
+    pub asked: Option<Question>,
+    /// The last damaged value that was tried.
+    pub last_value: Option<(Space, Bytes)>,
+    /// The damaged values for which no answer was to be had just now.
+    pub unanswered: Vec<(Space, Bytes)>,
+    /// The gaps for which no answer was to be had, and the compacted revision at that time.
+    pub postponed: (Vec<Gap>, Revision),
+    pub fill: Option<Fill>,
+    /// The next key of the walk over `Current` for the attachments.
+    pub next_attached: Bytes,
+    pub walk: Option<Walk>,
+}
+
+/// A gap of `Log` that is being filled, for one span of keys after the other.
+#[derive(Clone, Debug)]
+pub(super) struct Fill {
+    pub gap: Gap,
+    /// The part of the gap that is not compacted, and its next key for the first of `keys`.
+    pub changes: Span,
+    pub next: Bytes,
+    pub keys: Vec<Span>,
+}
+
+/// A walk over `Log` for these gaps of `Past` and `Milestone`.
+#[derive(Clone, Debug)]
+pub(super) struct Walk {
+    pub gaps: Vec<Gap>,
+    pub next: Bytes,
+    /// Where it continues if the question about its present step is postponed.
+    pub after_step: Option<Bytes>,
+    pub is_complete: bool,
+}
+
+impl Repair {
+    pub fn recheck_values(&mut self) {
+        self.last_value = None;
+    }
+
+    pub fn is_due(&self, gap: &Gap) -> bool {
+        !self.postponed.0.contains(gap)
+    }
+}
