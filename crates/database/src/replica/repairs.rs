@@ -4,7 +4,7 @@
 //! 1. Damage never ends the member. An entry that needs damaged data waits, with all after it.
 //! 2. The store has one question at a time. It goes to one member after the other, until an answer
 //!    helps. Every member answers as far as it can read, also a damaged one.
-//! 3. When all have been asked in vain, the work goes on as far as its effect does not depend on
+//! 3. When they have answered in vain, the work goes on as far as its effect does not depend on
 //!    the lost data. So a damaged key can be overwritten and deleted. The questions are repeated at
 //!    growing intervals.
 //! 4. An entry whose effect depends on the lost data is refused only where no other replica can
@@ -298,6 +298,14 @@ impl Repairs {
         None
     }
 
+    /// Whether an entry may go on without the previous value, which its event then lacks. A member
+    /// that is only cut off waits, and with shards any silent member may be the one that has it.
+    fn has_heard_enough<K: Kv>(&self, state: &State<K>) -> bool {
+        let is_only_voter = !peers(state).any(|peer| state.point.configuration.voters.contains(&peer));
+        let has_answer = is_only_voter || self.refusals.iter().any(Option::is_some);
+        !self.refusals.contains(&None) || (has_answer && !state.map.is_divided())
+    }
+
     /// Does what can be done without the data that nobody has supplied. Returns the time of the retry.
     fn go_on_without<K: Kv>(
         &mut self,
@@ -320,7 +328,12 @@ impl Repairs {
         let first = base.impairment.stalled.iter().flatten().next();
         let is_last_copy = is_last_copy || first.is_some_and(|entry| is_applied_alone(&base.state, entry));
         if is_new_round || is_stalled {
-            resume(base, sharding, if is_last_copy { Tolerance::LastCopy } else { tolerance }, out);
+            let for_entry = match self.has_heard_enough(&base.state) {
+                _ if is_last_copy => Tolerance::LastCopy,
+                true => tolerance,
+                false => Tolerance::Strict,
+            };
+            resume(base, sharding, for_entry, out);
         }
         let is_stuck = base.impairment.stalled.is_some() && base.state.point.index < entry;
         if is_stuck && expect_engine(base.state.store.review_damage()) {

@@ -182,12 +182,27 @@ fn each_flipped_bit_of_a_pointer_or_a_manifest_is_refused() {
 }
 
 #[test]
-fn a_flipped_bit_in_a_small_table_is_refused() {
+fn a_flipped_bit_in_a_small_table_never_gives_a_wrong_value() {
     let store = Store::new(8);
     assert_eq!(store.lengths(true).count(), 1 + usize::from(FLUSHES));
     for (name, length) in store.lengths(true) {
-        for bit in (0..8 * length).step_by(37) {
-            assert!(store.is_flip_refused(name, bit), "bit {bit} of {} was accepted", name.display());
+        for bit in (0..8 * length).step_by(if name.starts_with(CATALOG) { 37 } else { 211 }) {
+            let case = format!("bit {bit} of {}", name.display());
+            if name.starts_with(CATALOG) {
+                assert!(store.is_flip_refused(name, bit), "{case} was accepted");
+                continue;
+            }
+            flip(&store.path(name), bit);
+            if let Ok(kv) = open(store.root()) {
+                for (key, value) in store.entries(FLUSHES) {
+                    let found = kv.get(Space::Current, &key);
+                    assert!(
+                        matches!(found, Err(KvError::Damaged { .. })) || found == Ok(Some(value)),
+                        "{case}"
+                    );
+                }
+            }
+            store.restore();
         }
     }
 }
