@@ -189,7 +189,7 @@ impl Repairs {
         }
         let is_ticking = self.tick_at.take_if(|at| *at <= now).is_none() && self.tick_at.is_some();
         let wake_at = self.advance(now, base, sharding, out);
-        let damage = base.state.store.is_damaged().then(|| base.state.store.damage()).unwrap_or_default();
+        let damage = base.state.store.damage();
         base.impairment.has_holes = damage.has_gaps || damage.has_bad_blocks;
         let is_damaged = !damage.is_none() || base.impairment.stalled.is_some();
         if base.persistence.is_due(&base.state.config) || (self.is_reported && !is_damaged) {

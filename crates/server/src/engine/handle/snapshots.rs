@@ -74,7 +74,7 @@ impl MemberHandle {
 /// A view that can be read to its end.
 enum Readable {
     Own(Arc<StoreView>),
-    Salvaged(Salvaged),
+    Salvaged(Box<Salvaged>),
 }
 
 impl Readable {
@@ -119,7 +119,7 @@ fn readable(handle: &MemberHandle, mut view: Arc<StoreView>) -> Result<Readable,
                 salvaged => {
                     let salvaged = salvaged?;
                     salvaged.left_out.iter().for_each(|part| tracing::error!("the snapshot lacks {part}"));
-                    return Ok(Readable::Salvaged(salvaged));
+                    return Ok(Readable::Salvaged(Box::new(salvaged)));
                 }
             }
         } else if report.is_unrepaired {
