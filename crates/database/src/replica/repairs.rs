@@ -43,6 +43,9 @@ const ANSWER_TIME: Duration = Duration::from_secs(1);
 /// The first pause after all members were asked in vain, and the longest.
 const PAUSE_MIN: Duration = Duration::from_millis(250);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
+/// Watches wait for history until the pause has grown to this. Until then the repair may only be
+/// waiting for other work, such as a large deletion.
+const LOST_AT_PAUSE: Duration = Duration::from_secs(16);
 /// The longest pause while entries wait.
 const STALLED_PAUSE_MAX: Duration = Duration::from_secs(2);
 
@@ -323,7 +326,8 @@ impl Repairs {
         }
         let entry = base.state.point.index.next();
         // A member that is ahead may have compacted it, and then this one is about to.
-        let is_lost = self.refusals.iter().all(|it| it.is_some_and(|peer| peer.applied < entry));
+        let is_lacking = self.refusals.iter().all(|it| it.is_some_and(|peer| peer.applied < entry));
+        let is_lost = is_lacking && (is_last_copy || self.pause >= LOST_AT_PAUSE);
         (base.impairment.tolerance, base.impairment.is_lost) = (tolerance, is_lost);
         let first = base.impairment.stalled.iter().flatten().next();
         let is_last_copy = is_last_copy || first.is_some_and(|entry| is_applied_alone(&base.state, entry));
