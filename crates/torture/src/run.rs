@@ -25,7 +25,8 @@
 //! that use them. Other users share this machine's, and the report says which faults were left out.
 //!
 //! `--corrupt` is a separate run: it damages the files of a stopped member, which must then refuse
-//! them with a clear message or serve the right data. `--sweep` requires more of Synod (`sweep.rs`).
+//! them with a clear message or serve the right data. `--sweep` requires more of Synod
+//! (`sweep.rs`).
 //!
 //! A third of the runs have authentication (`users.rs`): clients log in, one user is denied most
 //! keys, and a client without a login is denied everything (`stranger.rs`).

@@ -1,4 +1,5 @@
-//! `--sweep`: damages every kind of file in every way, and compares all that is served with a model.
+//! `--sweep`: damages every kind of file in every way, and compares all that is served with a
+//! model.
 //!
 //! The model is the history of the cluster before the damage. Each case begins with copies of the
 //! same stopped members.

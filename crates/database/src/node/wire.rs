@@ -1,8 +1,8 @@
 //! The binary form of messages to peers and of writes to the log.
 //!
 //! A version byte and a kind byte come first. Most kinds continue with a *channel* of 32 bits,
-//! which is 0 except for the messages of shards and repairs. All numbers are little-endian. Decoded payloads
-//! are slices of the input.
+//! which is 0 except for the messages of shards and repairs. All numbers are little-endian. Decoded
+//! payloads are slices of the input.
 
 use bytes::{BufMut, Bytes, BytesMut};
 

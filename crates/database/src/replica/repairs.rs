@@ -309,7 +309,8 @@ impl Repairs {
         !self.refusals.contains(&None) || (has_answer && !state.map.is_divided())
     }
 
-    /// Does what can be done without the data that nobody has supplied. Returns the time of the retry.
+    /// Does what can be done without the data that nobody has supplied. Returns the time of the
+    /// retry.
     fn go_on_without<K: Kv>(
         &mut self,
         now: Mono,

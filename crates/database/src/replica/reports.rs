@@ -380,7 +380,8 @@ impl Reports {
     /// The plan that frees the log from replicas that are away. Otherwise it would reach its bound,
     /// and the changes of all shards would be refused.
     fn repair<K: Kv>(&self, state: &State<K>) -> Option<Plan> {
-        // Without a majority, the plan would be committed only by the return of members that it drops.
+        // Without a majority, the plan would be committed only by the return of members that it
+        // drops.
         let members = &state.point.configuration;
         if !Voters::joint(&members.voters, &members.outgoing).decided_by(|id| self.is_in_touch(state, id)) {
             return None;

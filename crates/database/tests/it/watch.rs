@@ -387,8 +387,8 @@ fn progress_waits_for_watches_that_are_behind_and_not_for_ones_that_were_cancele
     assert_eq!(out, [(RequestId(1), canceled), (RequestId(1), progress)]);
 }
 
-// Guarantee (node): A watch from a future revision is told of no progress before that revision, so a
-// client that resumes after the last progress gets nothing older.
+// Guarantee (node): A watch from a future revision is told of no progress before that revision, so
+// a client that resumes after the last progress gets nothing older.
 #[test]
 fn no_progress_is_reported_before_the_first_revision_of_a_watch() {
     let (mut hub, mut past, mut out) = (Hub::default(), past(2), HubOutput::new());

@@ -54,9 +54,9 @@ pub enum RepairStep {
     Idle,
     /// Some work. There may be more.
     Worked,
-    /// It needs the answer to this question, which [`View::answer_repair`](super::View::answer_repair)
-    /// gives at another store. It asks until [`Store::take_repair`] accepts one, or until
-    /// [`Store::postpone_repair`].
+    /// It needs the answer to this question, which
+    /// [`View::answer_repair`](super::View::answer_repair) gives at another store. It asks until
+    /// [`Store::take_repair`] accepts one, or until [`Store::postpone_repair`].
     Ask(Bytes),
 }
 
@@ -179,7 +179,8 @@ impl<K: Kv> Store<K> {
         Ok(!entries.is_empty())
     }
 
-    /// The head of an entry whose value is damaged, with its user key if it has one, and its version.
+    /// The head of an entry whose value is damaged, with its user key if it has one, and its
+    /// version.
     fn head_of_damaged(
         &self,
         space: Space,
@@ -244,7 +245,8 @@ impl<K: Kv> Store<K> {
             self.overlay.put(wanted.space, at, entry);
             self.restored += 1;
         } else if !is_walked && self.values.entries.contains(&wanted.entry()) {
-            // It is gone by now, or the answer does not fit. Neither must be asked for again at once.
+            // It is gone by now, or the answer does not fit. Neither must be asked for again at
+            // once.
             self.repair.last_value = self.repair.last_value.clone().max(Some(wanted.entry()));
         }
         Ok(())

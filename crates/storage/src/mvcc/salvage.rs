@@ -24,8 +24,8 @@ const BATCH_BYTES: usize = 4 << 20;
 const CHANGE_BYTES: usize = 256;
 
 impl<S: Reader> View<S> {
-    /// Fills an empty engine with all of this view that can be read. Returns its store, and the words
-    /// for each part that is left out.
+    /// Fills an empty engine with all of this view that can be read. Returns its store, and the
+    /// words for each part that is left out.
     ///
     /// # Errors
     /// When an engine fails, or this view has damaged blocks that are not recorded as gaps. Also

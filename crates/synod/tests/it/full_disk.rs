@@ -58,8 +58,8 @@ fn puts_are_refused_before_the_disk_is_full() {
     machine.ok("synod defrag; synod alarm disarm; synod put after 1");
 }
 
-// Guarantee (store): After puts of small values have raised `NOSPACE`, all of them can be deleted at
-// once.
+// Guarantee (store): After puts of small values have raised `NOSPACE`, all of them can be deleted
+// at once.
 #[test]
 fn the_alarm_leaves_room_for_the_deletion_of_small_values() {
     let Some((machine, _disk)) = with_small_disk() else { return };

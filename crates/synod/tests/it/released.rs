@@ -19,8 +19,8 @@ fn unpacked(name: &str, folders: &str) -> Machine {
     machine
 }
 
-// Guarantee (available store): The values, deletions and siblings that a released version stored are
-// all there.
+// Guarantee (available store): The values, deletions and siblings that a released version stored
+// are all there.
 #[test]
 fn the_available_store_has_its_keys_and_goes_on() {
     for name in ARCHIVES {

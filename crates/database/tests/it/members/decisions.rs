@@ -191,8 +191,8 @@ fn a_login_with_a_ticket_waits_for_an_older_member_that_is_away() {
     }
 }
 
-// Guarantee (recovery): A member can be added while voters are down, if a majority would remain even
-// with its vote.
+// Guarantee (recovery): A member can be added while voters are down, if a majority would remain
+// even with its vote.
 #[test]
 fn an_addition_needs_a_majority_of_the_larger_cluster_in_touch() {
     for (voters, down, is_learner, is_accepted) in

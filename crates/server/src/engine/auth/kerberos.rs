@@ -47,8 +47,8 @@ impl Kerberos {
     /// the principal may be `*`, which the user may repeat.
     ///
     /// # Errors
-    /// When a rule is malformed, or the file is not private or has no key of an `HTTP` service. Also
-    /// when it has keys of several realms, and a rule names none.
+    /// When a rule is malformed, or the file is not private or has no key of an `HTTP` service.
+    /// Also when it has keys of several realms, and a rule names none.
     pub fn load(keytab: &Path, rules: &[String]) -> Result<Kerberos, KerberosError> {
         let rules =
             rules.iter().map(|rule| parse_rule(rule).ok_or_else(|| KerberosError::Rule(rule.clone())));
@@ -154,8 +154,8 @@ mod tests {
         Kerberos::load(file.path(), &Vec::from_iter(rules.iter().map(ToString::to_string)))
     }
 
-    // Guarantee (users): The key of a second realm lets in only that realm's principals, and only by
-    // rules that name it.
+    // Guarantee (users): The key of a second realm lets in only that realm's principals, and only
+    // by rules that name it.
     #[test]
     fn a_second_realm_never_counts_as_the_own() {
         let user = |kerberos: &Kerberos, client, issuer| {

@@ -1,4 +1,5 @@
-//! Refuses changes because of the quota, the disk or an alarm, and sets how often replicas are compared.
+//! Refuses changes because of the quota, the disk or an alarm, and sets how often replicas are
+//! compared.
 
 use std::time::Duration;
 

@@ -373,7 +373,8 @@ async fn unknown_names_and_outdated_streams_get_etcds_refusals() {
     assert_refused(stream.check_watch(&KeyRange::key("a")).map_err(Status::from), errors::INVALID_AUTH_TOKEN);
 }
 
-// Guarantee (users): A token that has expired creates no more watches on a stream that it has opened.
+// Guarantee (users): A token that has expired creates no more watches on a stream that it has
+// opened.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stream_creates_watches_only_while_its_token_is_valid() {
     let key = tempfile::NamedTempFile::new().unwrap();

@@ -119,7 +119,8 @@ async fn three_damaged_members_repair_each_other() {
     }
 }
 
-// Guarantee (damage): A member that has lost the blocks of its tables gets their keys from the others.
+// Guarantee (damage): A member that has lost the blocks of its tables gets their keys from the
+// others.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lost_blocks_are_repaired() {
     let mut cluster = cluster_with_values(3).await;

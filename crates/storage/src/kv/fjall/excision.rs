@@ -170,7 +170,8 @@ fn sound_entries(table: &Table) -> Result<(Vec<InternalValue>, Vec<Span>), KvErr
         let Ok(block) = block.map(DataBlock::new) else { continue };
         let found = Vec::from_iter(block.iter().map(|item| item.materialize(block.as_slice())));
         let (Some(first), Some(last)) = (found.first(), found.last()) else { continue };
-        // A user's value in a damaged block may look like a block. The index leads only to real ones.
+        // A user's value in a damaged block may look like a block. The index leads only to real
+        // ones.
         let is_real = |entry: &InternalValue| matches!(get(table, &entry.key.user_key), Ok(Some(real)) if real.value == entry.value);
         if *first.key.user_key < *start || (place.start > expected && !found.iter().all(is_real)) {
             continue;

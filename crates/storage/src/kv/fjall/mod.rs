@@ -254,15 +254,15 @@ impl FjallViews {
     }
 
     /// The last damage that a read, a merge or the scrubber has found in a table or a value file,
-    /// until it is corrected or a [`Store`](crate::mvcc::Store) has begun its repair. Other data can
-    /// still be read.
+    /// until it is corrected or a [`Store`](crate::mvcc::Store) has begun its repair. Other data
+    /// can still be read.
     pub fn damage(&self) -> Option<KvError> {
         self.state.tables().generation().found().last()
     }
 
     /// Reads all tables and values from the disk itself, corrects what it can, and notes the rest
-    /// as [damage](FjallViews::damage). `pace` gets the result so far after each read. It may sleep,
-    /// and ends the pass by returning `false`.
+    /// as [damage](FjallViews::damage). `pace` gets the result so far after each read. It may
+    /// sleep, and ends the pass by returning `false`.
     ///
     /// # Errors
     /// When a file cannot be read for another reason than damage.

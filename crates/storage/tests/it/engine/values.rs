@@ -202,8 +202,8 @@ fn what_needs_no_values_works_while_their_files_are_garbled() {
     compact(&mut store);
 }
 
-// Guarantee (store): A store with a missing or shortened value file opens. A read of a lost value fails,
-// and names the file.
+// Guarantee (store): A store with a missing or shortened value file opens. A read of a lost value
+// fails, and names the file.
 #[test]
 fn a_missing_or_short_value_file_costs_only_its_values_and_a_leftover_is_removed() {
     let (directory, mut random) = (quick_directory(), Random(4));
