@@ -1,4 +1,5 @@
-//! The messages with which a replica whose store is damaged asks the others for what it has lost.
+//! The messages with which a member whose store or log is damaged asks the others for what it has
+//! lost.
 
 use std::fmt::{self, Debug, Formatter};
 
@@ -6,6 +7,7 @@ use bytes::Bytes;
 use synod_raft::Index;
 
 use crate::codec::{record, variants};
+use crate::guard::MissingEntries;
 
 /// A message between replicas about a repair. It may be lost, repeated and delayed.
 #[derive(Clone, PartialEq, Eq, Hash)]
@@ -17,6 +19,10 @@ pub struct RepairMessage(pub(crate) Repair);
 pub(crate) enum Repair {
     Question(Bytes),
     Response(u64, Response),
+    /// This one and the next are between nodes.
+    EntriesWanted(MissingEntries),
+    /// The entries have the form of an append to the log.
+    Entries(MissingEntries, Bytes),
 }
 
 #[derive(Clone, PartialEq, Eq, Hash)]
@@ -42,7 +48,12 @@ pub(crate) struct Standing {
 
 record!(RepairMessage { 0 });
 record!(Standing { applied, is_sound, stuck_at });
-variants!(Repair { 0 => Question(question), 1 => Response(question, response) });
+variants!(Repair {
+    0 => Question(question),
+    1 => Response(question, response),
+    2 => EntriesWanted(missing),
+    3 => Entries(missing, entries),
+});
 variants!(Response { 0 => Found(answer), 1 => Later, 2 => Lacking(standing), 3 => Unreachable });
 
 impl RepairMessage {
@@ -64,6 +75,8 @@ impl Debug for RepairMessage {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match &self.0 {
             Repair::Question(_) => f.write_str("repair: question"),
+            Repair::EntriesWanted(_) => f.write_str("repair: entries?"),
+            Repair::Entries(_, entries) => write!(f, "repair: {} bytes of entries", entries.len()),
             Repair::Response(_, Response::Found(answer)) => write!(f, "repair: {} bytes", answer.len()),
             Repair::Response(_, Response::Later) => f.write_str("repair: ask later"),
             Repair::Response(_, Response::Lacking(_)) => f.write_str("repair: not here"),

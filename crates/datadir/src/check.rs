@@ -3,7 +3,7 @@
 
 use std::io;
 
-use synod_database::guard::{Condition, LogEvidence, LogVerdict, NewLog};
+use synod_database::guard::{Condition, LogEvidence, LogVerdict, NewLog, Remnant};
 use synod_database::raft::Configuration;
 use synod_machine::NodeId;
 use synod_storage::kv::{CheckedStore, Space};
@@ -27,6 +27,8 @@ pub(crate) struct Checked {
     pub log: ReadLog,
     /// What must take the place of the log.
     pub new_log: Option<NewLog>,
+    /// What that lacks, if the member may get it back without a leader.
+    pub remnant: Option<Remnant>,
     pub store: CheckedStore,
 }
 
@@ -58,7 +60,7 @@ impl Checked {
         let mut evidence = LogEvidence::of_store(meta, founders)?;
         (evidence.note, evidence.committed, evidence.stopped_at) =
             (lives.log, lives.committed, lives.stopped_at);
-        let mut checked = Checked { identity, membership, lives, log, new_log: None, store };
+        let mut checked = Checked { identity, membership, lives, log, new_log: None, remnant: None, store };
         checked.new_log = checked.judge_log(config, &evidence, is_forced)?;
         Ok(checked)
     }
@@ -87,6 +89,16 @@ impl Checked {
             return Err(self.log.damage.take().map_or(StartError::LogLost { path }, StartError::Log));
         }
         let is_stuck = !is_forced && is_lost && self.is_alone(&new_log);
+        if is_lost {
+            // A leader's entries are more certain than corrected ones, so these come second.
+            let corrected = self.log.corrected()?;
+            if let (LogVerdict::Whole(new_log), true) = (evidence.judge(&corrected), is_stuck || is_forced) {
+                tracing::warn!(damage, "corrected a flipped bit in the log; check the disk");
+                return Ok(Some(new_log));
+            }
+            let has_lost_more = self.lives.guard.condition != Condition::Sound;
+            self.remnant = evidence.remnant(&corrected).filter(|_| !has_lost_more);
+        }
         // The disk of a linked log may only not be mounted.
         if self.log.directory.is_none() && (is_stuck || (!is_forced && path.is_symlink())) {
             return Err(StartError::LogLost { path });

@@ -4,6 +4,8 @@ use std::fs;
 use std::io::{self, Read};
 use std::path::Path;
 
+use synod_storage::kv::is_bad_sector;
+
 use crate::config::{StartError, directory_error};
 
 /// Stands between the text and its checksum.
@@ -31,10 +33,11 @@ fn fill(path: &Path, mut content: impl Read) -> io::Result<()> {
     file.sync_all()
 }
 
-/// The content of a file; `None` if it is missing.
+/// The content of a file; `None` if it is missing. One that the disk cannot read has none.
 pub fn read(path: &Path) -> io::Result<Option<String>> {
     match fs::read(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) if is_bad_sector(&error) => Ok(Some(String::new())),
         content => Ok(Some(String::from_utf8_lossy(&content?).into_owned())),
     }
 }

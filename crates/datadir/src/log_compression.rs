@@ -1,10 +1,11 @@
 //! Compresses the large writes of the log with LZ4.
 //!
-//! Kubernetes' objects resemble each other much more than their parts do. So the writes of a
-//! segment form one *stream*, an LZ4 frame with linked blocks, in which a write may refer to the
-//! 64 KiB before it. That costs a reader nothing, because the log is only read in order. A stream
-//! ends with its segment, because segments are removed as a whole. Writes that are not compressed
-//! stand between those of the stream, and are no part of it.
+//! Kubernetes' objects resemble each other much more than their parts do. So successive writes form
+//! a *stream*, an LZ4 frame with linked blocks, in which a write may refer to the 64 KiB before it.
+//! That costs a reader nothing, because the log is only read in order. A stream ends with its
+//! segment, because segments are removed as a whole. It is also short, because a damaged record
+//! takes the rest of it along. Writes that are not compressed stand between those of the stream,
+//! and are no part of it.
 //!
 //! Versions before 0.1.3 refuse a compressed record, so only a member whose store they refuse too
 //! writes one.
@@ -26,6 +27,8 @@ const FIRST_TAG: u8 = 0xfe;
 const LATER_TAG: u8 = 0xfd;
 /// A shorter write seldom adds a block to its sync.
 const WRITE_BYTES_MIN: usize = 1 << 10;
+/// A stream ends after this many bytes of writes.
+const STREAM_BYTES: usize = 256 << 10;
 /// Compression is judged after at least this many bytes, since the first object of a kind gains
 /// little.
 const SAMPLE_BYTES_MIN: usize = 64 << 10;
@@ -33,7 +36,7 @@ const SAMPLE_BYTES_MIN: usize = 64 << 10;
 const SAVED_FRACTION_MIN: usize = 4;
 /// Otherwise this multiple of them is not compressed. So encrypted values cost little time.
 const PAUSE_FACTOR: usize = 16;
-/// When the stream has saved this multiple of its segment's size, the rest of the segment is not
+/// When its streams have saved this multiple of a segment's size, the rest of the segment is not
 /// compressed. A start holds all writes of the log in memory, and a segment of zeros would
 /// otherwise have gigabytes of them.
 const SAVED_SEGMENTS_MAX: usize = 2;
@@ -44,7 +47,9 @@ pub struct Compressor {
     /// The first record of the stream's segment.
     segment: Option<RecordNumber>,
     stream: Option<FrameEncoder<Vec<u8>>>,
-    /// The bytes that the stream has saved.
+    /// The bytes of the writes in it.
+    stream_bytes: usize,
+    /// The bytes that the streams of the segment have saved.
     saved_bytes: usize,
     /// For writes below the size of a sample, and for the others. With only one, a single archive
     /// would stop the compression of thousands of objects.
@@ -81,6 +86,10 @@ impl Compressor {
     fn record_of(&mut self, write: &[u8]) -> Bytes {
         let bytes_max = compressed_bytes_max(write.len());
         let mut record = Vec::with_capacity(bytes_max);
+        if self.stream_bytes >= STREAM_BYTES {
+            (self.stream, self.stream_bytes) = (None, 0);
+        }
+        self.stream_bytes += write.len();
         record.push(if self.stream.is_some() { LATER_TAG } else { FIRST_TAG });
         let stream = self.stream.get_or_insert_with(|| {
             let frame = FrameInfo::new().block_mode(BlockMode::Linked).block_size(BlockSize::Max64KB);

@@ -60,6 +60,12 @@ impl ReadLog {
         Ok(())
     }
 
+    /// Its sound writes, and those in which a flipped bit can be corrected.
+    pub(crate) fn corrected(&self) -> Result<FoundLog, StartError> {
+        let read = |directory: &Arc<dyn Directory>| sound_writes(Remains::read_corrected(&**directory)?);
+        self.directory.as_ref().map_or_else(|| Ok(self.found.clone()), read)
+    }
+
     fn read_whole(&mut self, directory: &Arc<dyn Directory>) -> Result<(), StartError> {
         let (checked, recovered) = Log::check(Arc::clone(directory))?;
         (self.torn, self.leftovers) = (recovered.torn().cloned(), recovered.leftovers().to_vec());

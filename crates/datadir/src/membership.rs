@@ -106,10 +106,18 @@ impl Membership {
         self.members.iter().all(|member| member.id != self.member_id)
     }
 
+    #[doc(hidden)]
+    #[deprecated(note = "use `to_text_with`")]
+    pub fn to_text(&self, has_leader: bool, survivor: Option<&Survivor>) -> String {
+        let mut data = PeerData::default();
+        (data.has_leader, data.survivor) = (has_leader, survivor.cloned());
+        self.to_text_with(&data)
+    }
+
     /// The text with which a member describes the cluster to a node that joins it, is forced, or is
     /// damaged.
     #[doc(hidden)]
-    pub fn to_text(&self, data: &PeerData) -> String {
+    pub fn to_text_with(&self, data: &PeerData) -> String {
         let mut document = to_json(self);
         document["has_leader"] = data.has_leader.into();
         document["is_recovering"] = data.is_recovering.into();
@@ -305,7 +313,7 @@ mod tests {
         let removed = Membership { member_id: 9, ..membership() };
         let data = written(&to_json(&removed).to_string());
         assert!(Membership::read(data.path()).unwrap().unwrap().is_removed());
-        assert_eq!(Membership::parse(removed.to_text(&PeerData::default()).as_bytes()), Some(removed));
+        assert_eq!(Membership::parse(removed.to_text_with(&PeerData::default()).as_bytes()), Some(removed));
     }
 
     #[test]

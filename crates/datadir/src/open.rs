@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use synod_database::guard::{Condition, NewLog};
+use synod_database::guard::{Condition, NewLog, Remnant};
 use synod_database::node::{StartState, Write};
 use synod_database::replica::{Replica, ReplicaConfig};
 use synod_database::{Level, raft};
@@ -41,6 +41,8 @@ pub struct DataDir {
     pub log: Log,
     /// The content of the log.
     pub saved: Vec<Write>,
+    /// What a damaged log has had beyond that.
+    pub remnant: Option<Remnant>,
     /// The store, with all entries that are known to be committed.
     pub replica: Replica<Engine>,
     /// The state from which the node starts.
@@ -80,7 +82,7 @@ pub(crate) fn open_checked(
     checked: Checked,
     on_commit: impl Fn(Duration) + Send + Sync + 'static,
 ) -> Result<DataDir, StartError> {
-    let Checked { identity, membership, mut lives, mut log, new_log, store } = checked;
+    let Checked { identity, membership, mut lives, mut log, new_log, remnant, store } = checked;
     Reserve::of(&config.data_dir).release();
     let directory = config.data_dir.join("member");
     let log_path = directory.join("wal");
@@ -121,7 +123,19 @@ pub(crate) fn open_checked(
         placeholder::create(&directory)?;
     }
     let boot = replica.start_state().map_err(|error| damage_or(error, &views, &directory.join("store")))?;
-    Ok(DataDir { id, membership, lives, may_be_behind, log, saved, replica, boot, views, commit_progress })
+    Ok(DataDir {
+        id,
+        membership,
+        lives,
+        may_be_behind,
+        log,
+        saved,
+        remnant,
+        replica,
+        boot,
+        views,
+        commit_progress,
+    })
 }
 
 /// The number of records that a log has been given.

@@ -95,7 +95,7 @@ pub fn salvage_offline(data_dir: &Path, output: &Path) -> Result<SalvageReport, 
             (lives.log, lives.committed, lives.stopped_at);
     }
     if evidence.judge(&log.found) != LogVerdict::Sound {
-        log.read_remains()?;
+        log.found = log.corrected()?;
     }
     let (writes, is_whole) = match evidence.judge(&log.found) {
         LogVerdict::Sound => (log.found.writes, true),
@@ -110,7 +110,10 @@ pub fn salvage_offline(data_dir: &Path, output: &Path) -> Result<SalvageReport, 
             "it holds only some shards: run `synod snapshot save` against the other members",
         );
     }
-    if !(replica.replay_last_copy(&writes, evidence.committed)? && is_whole) {
+    if !replica.replay_last_copy(&writes, evidence.committed)? {
+        left_out.push("the last changes in the log that depend on damaged data".to_owned());
+    }
+    if !is_whole {
         left_out.push(format!("any changes after revision {}", replica.view().revision()));
     }
     let salvaged = Salvaged::of(&replica.view(), scratch.path())?;

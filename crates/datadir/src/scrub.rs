@@ -1,4 +1,4 @@
-//! The scrubber's check of the files beside the store: the log's segments and the small files.
+//! The scrubber's check of the files beside the store's content: the log and the small files.
 //!
 //! Only a start reads these, and it repairs them. A running member can only tell its operator, and
 //! make its store durable, so that it no longer needs the damaged entries.
@@ -6,8 +6,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use synod_storage::kv::read_from_disk;
-use synod_storage::wal::format::SegmentHeader;
+use synod_storage::kv::{damaged_small_files, read_from_disk};
+use synod_storage::wal::format::{RecordNumber, SegmentHeader};
 use synod_storage::wal::scan::scan;
 
 use crate::checked_file;
@@ -20,15 +20,22 @@ const CHECKED_FILES: [&str; 4] = ["identity", "membership", "lives", "lives.copy
 pub fn damaged_files(data_dir: &Path, mut pace: impl FnMut(u64) -> bool) -> Vec<PathBuf> {
     let member = data_dir.join("member");
     let segments = fs::read_dir(member.join("wal")).into_iter().flatten().flatten().map(|entry| entry.path());
-    let segments = Vec::from_iter(segments.filter(|path| is_segment(path)));
-    let mut damaged = Vec::new();
+    let mut segments = Vec::from_iter(segments.filter(|path| is_segment(path)));
+    // A segment must reach up to the next one, so that is read first.
+    segments.sort_unstable_by(|one, other| other.cmp(one));
+    // A file that is being written looks damaged, but not twice at one place.
+    let (mut damaged, mut next) = (damaged_small_files(&member.join("store")), None);
+    damaged.retain(|path| damaged_small_files(&member.join("store")).contains(path));
     for path in CHECKED_FILES.iter().map(|name| member.join(name)).chain(segments) {
-        let (bytes, place) = find_damage(&path);
-        // A file that is being written looks damaged, but not twice at one place.
-        if place.is_some() && find_damage(&path).1 == place && path.exists() {
+        let bytes = read_from_disk(&path).unwrap_or_default();
+        let place = find_damage(&path, &bytes, next);
+        let is_still_there = || find_damage(&path, &read_from_disk(&path).unwrap_or_default(), next) == place;
+        if place.is_some() && is_still_there() && path.exists() {
             damaged.push(path);
+            next = None;
         }
-        if !pace(bytes) {
+        next = SegmentHeader::decode(&bytes).ok().map(|header| header.first).or(next);
+        if !pace(bytes.len() as u64) {
             break;
         }
     }
@@ -39,16 +46,14 @@ fn is_segment(path: &Path) -> bool {
     path.extension().is_some_and(|extension| extension == "wal")
 }
 
-/// The length of a file, and the offset of its first damage.
-fn find_damage(path: &Path) -> (u64, Option<u64>) {
-    let bytes = read_from_disk(path).unwrap_or_default();
-    let place = match SegmentHeader::decode(&bytes) {
+/// The offset of the first damage in a file. `next` is the first record of the next segment.
+fn find_damage(path: &Path, bytes: &[u8], next: Option<RecordNumber>) -> Option<u64> {
+    match SegmentHeader::decode(bytes) {
         _ if !is_segment(path) => {
-            checked_file::verify(&String::from_utf8_lossy(&bytes)).is_none().then_some(0)
+            checked_file::verify(&String::from_utf8_lossy(bytes)).is_none().then_some(0)
         }
-        Ok(header) => scan(&bytes, &header, None).err().map(|damage| damage.offset),
-        // The next segment is filled with zeros in advance.
-        Err(_) => bytes.iter().any(|byte| *byte != 0).then_some(0),
-    };
-    (bytes.len() as u64, place)
+        Ok(header) => scan(bytes, &header, next).err().map(|damage| damage.offset),
+        // The segment after the last one is filled with zeros in advance.
+        Err(_) => (next.is_some() || bytes.iter().any(|byte| *byte != 0)).then_some(0),
+    }
 }

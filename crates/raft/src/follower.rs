@@ -54,6 +54,27 @@ impl Raft {
         self.advance_commit(commit.min(matched), fx);
     }
 
+    /// Gives a recovering node without a leader consecutive entries back that its log has had. They
+    /// are ignored unless the log has one of them, or the entry before one with the same term.
+    #[doc(hidden)]
+    pub fn restore_entries(&mut self, cx: &Context<'_>, entries: &[Entry], fx: &mut Fx) {
+        let (before, log) = (self.marks(), &self.log);
+        let start = entries.iter().rposition(|entry| log.matches(entry.id())).map(|known| known + 1);
+        let follows = |entry: &Entry| log.term(entry.index.previous()) == Some(entry.term);
+        let new =
+            start.or_else(|| entries.iter().position(follows)).map_or(&[][..], |start| &entries[start..]);
+        if let Some(first) = new.first().filter(|first| first.index > self.commit)
+            && let Some(term) = log.term(first.index.previous())
+            && self.is_well_formed(EntryId { term, index: first.index.previous() }, new)
+            && self.is_recovering()
+            && self.leader.is_none()
+            && !self.is_installing_last()
+        {
+            self.append_new(cx, new.to_vec(), fx);
+        }
+        self.finish_step(cx, before, fx);
+    }
+
     fn send_matched(&mut self, to: NodeId, matched: Index, fx: &mut Fx) {
         let message = Message::Appended { term: self.term, matched };
         self.send_when_durable(matched, to, message, fx);

@@ -710,6 +710,10 @@ pub enum RequestError {
     Internal(String),
     #[error("the member has not joined its cluster yet")]
     NotJoined,
+    /// It follows the last piece of a valid snapshot of a damaged store, and has a line for each
+    /// part that is left out.
+    #[error("the snapshot lacks {0}")]
+    LeftOut(String),
 }
 
 impl From<MembershipRefusal> for RequestError {

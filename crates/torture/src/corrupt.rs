@@ -39,8 +39,6 @@ const CASES: usize = 32;
 const DECISION_MAX: Duration = Duration::from_secs(20);
 /// How long a member may take to send its history.
 const HISTORY_MAX: Duration = Duration::from_secs(15);
-/// The words of Synod's errors about damage.
-const DAMAGED: &str = "is damaged";
 /// What Synod logs at the beginning and at the end of a recovery.
 const RECOVERING: &str = "recovering: this member has lost data";
 const CAUGHT_UP: &str = "has caught up, and votes and serves clients again";
@@ -95,12 +93,9 @@ pub async fn run(mut cluster: Cluster, seed: u64, kind: ServerKind) -> anyhow::R
         }
         refused += usize::from(matches!(end, End::Refused(_)));
         recovered += usize::from(matches!(end, End::Recovered));
-        if kind == ServerKind::Synod
-            && let End::Refused(message) = &end
-        {
-            bail!("{case}: a member of a cluster exits because of damage: {message}");
-        }
-        if !matches!(end, End::Recovered) {
+        let is_repaired = matches!(end, End::Recovered);
+        ensure!(is_repaired || kind != ServerKind::Synod, "{case}: the member is not repaired: {end:?}");
+        if !is_repaired {
             cluster.members[VICTIM].kill();
             copy_directory(&whole, &data)?;
             cluster.start(VICTIM)?;
@@ -196,28 +191,19 @@ async fn try_case(cluster: &mut Cluster, case: &Damage, expected: &[Change]) -> 
             if let Some(end) = refusal(&mut cluster.members[VICTIM])? {
                 return Ok(end);
             }
-            let (end, text) = (prefix(&endpoint, expected, &error).await?, format!("{error:#}"));
-            return if text.contains(DAMAGED) { refused_reads(cluster, text).await } else { Ok(end) };
+            return prefix(&endpoint, expected, &error).await;
         }
     };
     ensure!(found == expected, "the member SERVED WRONG DATA: its history is not that of the others");
-    match same_keys_and_hash(cluster, until).await {
-        // The damage may be in a block that the history does not need.
-        Err(error) if error.is::<tonic::Status>() && error.to_string().contains(DAMAGED) => {
-            refused_reads(cluster, error.to_string()).await
+    loop {
+        match same_keys_and_hash(cluster, until).await {
+            // The damage may be in a block that the history does not need, and is repaired now.
+            Err(error) if error.is::<tonic::Status>() && began.elapsed() < 2 * DECISION_MAX => {
+                tokio::time::sleep(POLL).await
+            }
+            compared => return compared.map(|()| End::Recovered),
         }
-        compared => compared.map(|()| End::Recovered),
     }
-}
-
-/// A member that tells a client of damage must tell its operator too.
-async fn refused_reads(cluster: &Cluster, message: String) -> anyhow::Result<End> {
-    let began = Instant::now();
-    while !cluster.members[VICTIM].output().contains(DAMAGED) {
-        ensure!(began.elapsed() < DECISION_MAX, "the member does not log the damage: {message}");
-        tokio::time::sleep(POLL).await;
-    }
-    Ok(End::RefusedReads(message))
 }
 
 /// Compares the keys of a member that lags with the history of the others.

@@ -24,9 +24,9 @@
 //! As root, each member gets a network and a disk of its own, which are removed with the processes
 //! that use them. Other users share this machine's, and the report says which faults were left out.
 //!
-//! `--corrupt` is a separate run: it damages the files of a stopped member, which must then refuse
-//! them with a clear message or serve the right data. `--sweep` requires more of Synod
-//! (`sweep.rs`).
+//! `--corrupt` is a separate run: it damages the files of a stopped member, which must then serve
+//! the right data. etcd may also refuse them. `--sweep` damages every kind of file, also at all
+//! members and at a single one (`sweep.rs`).
 //!
 //! A third of the runs have authentication (`users.rs`): clients log in, one user is denied most
 //! keys, and a client without a login is denied everything (`stranger.rs`).

@@ -5,8 +5,9 @@
 //! same stopped members.
 //! - **One of three** and **all three** must serve the whole history and all keys, take a write,
 //!   and have the same hash, without any command. At all three the damage is at different places.
-//! - **A single member** may refuse to start or to read a key, but it serves nothing wrong, and a
-//!   start that it refuses changes nothing. `salvage` saves its data, or says why it cannot.
+//! - **A single member** serves nothing wrong, and a start that it refuses changes nothing. Only
+//!   damage to a table, a value file or the log may cost anything. `salvage` says what it lacks, or
+//!   its snapshot has the hash of the sound one.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -57,14 +58,14 @@ pub async fn run(program: &Program, directory: &Path, seed: u64, is_short: bool)
         fs::create_dir(&directory)?;
         let mut cluster = Cluster::new(program, &directory, Place::on_loopback(size)?);
         let model = prepare(&mut cluster, seed, &mut rng).await?;
-        let mut cases = cases(&cluster)?;
+        let (mut cases, (_, hash)) = (cases(&cluster)?, salvage(&cluster)?);
         while is_short && cases.len() > SHORT_CASES {
             cases.swap_remove(rng.index(cases.len()));
         }
         for case in &cases {
             let damage = inflict(&mut cluster, case, &mut rng)?;
             let end = match size {
-                1 => judge_single(&mut cluster, &model).await,
+                1 => judge_single(&mut cluster, &case.0, (&model, hash.as_deref())).await,
                 _ => judge_cluster(&mut cluster, &model).await.map(|()| "whole".to_owned()),
             };
             println!("{damage}: {}", end.with_context(|| format!("{damage}; {}", cluster.log_tails()))?);
@@ -138,6 +139,11 @@ fn inflict(
         let files = kinds(&member.data)?.remove(kind).filter(|_| *is_everywhere || rank == choice % size);
         let Some(mut files) = files else { continue };
         files.sort_by_cached_key(|file| std::cmp::Reverse(used_bytes(&member.data.join(file)).ok()));
+        if *is_everywhere && *harm == 0 && kind.ends_with("wal*") {
+            // The entries of the newest segment are in no store.
+            files.retain(|file| used_bytes(&member.data.join(file)).is_ok_and(|used| used > 0));
+            files.sort_by(|one, other| other.cmp(one));
+        }
         let file = files.swap_remove(if *is_everywhere { 0 } else { choice / size % files.len() });
         let used = used_bytes(&member.data.join(&file))?;
         let offset = if *is_everywhere {
@@ -190,34 +196,51 @@ fn state_of(model: &[Change]) -> Replay {
     state
 }
 
-/// Returns the words for what the damage has cost.
-async fn judge_single(cluster: &mut Cluster, model: &[Change]) -> anyhow::Result<String> {
+/// Returns the words for what damage to a file of this kind has cost. `hash` is that of a salvage
+/// without damage.
+async fn judge_single(
+    cluster: &mut Cluster,
+    kind: &str,
+    (model, hash): (&[Change], Option<&str>),
+) -> anyhow::Result<String> {
     let data = cluster.members[0].data.clone();
     let content = || {
         let read = |file: PathBuf| Ok((fs::read(data.join(&file))?, file));
         files_below(&data)?.into_iter().filter(|file| !file.ends_with("LOCK")).map(read).collect()
     };
     let before: anyhow::Result<Vec<_>> = content();
-    let served = match cluster.start_all() {
-        Ok(_) => format!("{} keys cannot be read", unreadable_keys(cluster, model).await?),
+    let unreadable = match cluster.start_all() {
+        Ok(_) => Some(unreadable_keys(cluster, model).await?),
         Err(error) => {
             let member = &mut cluster.members[0];
             ensure!(member.exit_status().is_some() && !member.output().contains("panicked at"), error);
             ensure!(content()? == before?, "the start has failed, and changed the directory");
-            "it refuses to start".to_owned()
+            None
         }
     };
     cluster.members[0].kill();
-    let (output, mut salvage) = (data.with_extension("db"), Command::new(&cluster.members[0].program.path));
-    let said = salvage.arg("salvage").arg(&data).arg("--output").arg(&output).output()?;
-    let text = String::from_utf8_lossy(if said.status.success() { &said.stdout } else { &said.stderr });
-    ensure!(
-        said.status.success() == fs::remove_file(output).is_ok() && !text.contains("panicked at"),
-        "{text}"
-    );
-    let is_all = text.starts_with(&format!("Saved {} keys", state_of(model).pairs().count()));
-    ensure!(!text.contains("Nothing was left out") || is_all, "the salvage has LOST keys: {text}");
+    let (text, saved) = salvage(cluster)?;
+    let is_all = text.contains("Nothing was left out");
+    let has_all_keys = text.starts_with(&format!("Saved {} keys", state_of(model).pairs().count()));
+    ensure!(!is_all || (has_all_keys && saved.as_deref() == hash), "the salvage is WRONG: {text}");
+    let has_content = ["1/tables/*", "values/*", "wal/wal*"].iter().any(|it| kind.ends_with(it));
+    ensure!(has_content || (unreadable == Some(0) && is_all), "it has cost {unreadable:?} keys; {text}");
+    let served =
+        unreadable.map_or("it refuses to start".to_owned(), |keys| format!("{keys} keys cannot be read"));
     Ok(format!("{served}; {}", text.lines().take(2).collect::<Vec<_>>().join("; ")))
+}
+
+/// Salvages the first member. Returns what the command says, and the hash of its snapshot.
+fn salvage(cluster: &Cluster) -> anyhow::Result<(String, Option<String>)> {
+    let (data, command) = (&cluster.members[0].data, || Command::new(&cluster.members[0].program.path));
+    let output = data.with_extension("db");
+    let said = command().arg("salvage").arg(data).arg("--output").arg(&output).output()?;
+    let text = String::from_utf8(if said.status.success() { said.stdout } else { said.stderr })?;
+    let hashed = command().arg("hashkv").arg(&output).output()?;
+    let is_saved = fs::remove_file(output).is_ok();
+    ensure!([said.status, hashed.status].map(|it| it.success()) == [is_saved; 2], "{text}");
+    ensure!(!text.contains("panicked at"), "{text}");
+    Ok((text, is_saved.then(|| String::from_utf8_lossy(&hashed.stdout).into_owned())))
 }
 
 /// Reads each key of the model. Returns how many reads have failed because of the damage.

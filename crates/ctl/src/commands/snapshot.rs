@@ -10,6 +10,7 @@ use ring::digest;
 use synod_api::etcdserverpb::SnapshotRequest;
 use synod_client::survey::{Freshness, Survey};
 use synod_client::{self as client, Client, words};
+use synod_grpc::status::percent_decode;
 use synod_process::progress::show_while;
 use synod_process::{Exit, Failure, note, size};
 use tonic::metadata::{Ascii, MetadataValue};
@@ -115,6 +116,10 @@ async fn copy(
             digest.update(&piece.blob);
             saved.set(saved.get() + piece.blob.len() as u64);
         }
+        // A damaged member names in its status what it has left out.
+        let trailers = pieces.trailers().await.ok().flatten().unwrap_or_default();
+        let left_out = trailers.get("grpc-message").map(|text| percent_decode(text.as_encoded_bytes()));
+        left_out.iter().flat_map(|parts| parts.lines()).for_each(|part| note!("Left out: {part}"));
         let damaged = "the snapshot is damaged (its SHA-256 does not match); save it again";
         if digest.fits() { Ok(()) } else { Err(Failure::unreachable(damaged)) }
     };

@@ -16,6 +16,7 @@ use synod_machine::NodeId;
 use synod_raft::{self as raft, Configuration, Entry, EntryId, Index, Payload, SnapshotMeta, Term};
 use synod_storage::mvcc::StoreError;
 
+use super::Remnant;
 use crate::codec::{record, unknown_version};
 use crate::metadata::{META_HELD, META_POINT, decode_point};
 use crate::node::{Node, Write};
@@ -30,7 +31,7 @@ pub struct LogNote {
     vote: Option<NodeId>,
     boot: u64,
     /// The last entry.
-    last: Index,
+    last: EntryId,
 }
 
 record!(LogNote { records, term, vote, boot, last });
@@ -99,7 +100,7 @@ impl LogNote {
     /// The note of a node that has started, and has been told that this many `records` are durable.
     pub fn of(node: &Node, records: u64) -> LogNote {
         let raft = node.raft();
-        LogNote { records, term: raft.term(), vote: raft.vote(), boot: node.boot(), last: raft.last_index() }
+        LogNote { records, term: raft.term(), vote: raft.vote(), boot: node.boot(), last: raft.log().last() }
     }
 }
 
@@ -182,10 +183,21 @@ impl LogEvidence {
         LogVerdict::Lost(self.new_log(after, &runs, newest.unwrap_or(empty)))
     }
 
+    /// What a log that is [`LogVerdict::Lost`] still has, if its vote and its last entry are known.
+    pub fn remnant(&self, found: &FoundLog) -> Option<Remnant> {
+        let (runs, note) = (found.runs(), self.note?);
+        // Only the note knows what was in the missing records.
+        let end =
+            runs.last().filter(|run| found.records >= Some(note.records) && note.records >= run.after)?;
+        let last = if end.sets_end { end.entries.last()?.id() } else { note.last };
+        let entries = runs.iter().map(|run| run.entries.iter().copied().cloned().collect());
+        Some(Remnant::new(last, entries.collect()))
+    }
+
     /// Whether a run and the note have the vote, the boot number and the end of the entries.
     fn replaces_all_before(&self, run: &Run<'_>) -> bool {
         match self.note.filter(|note| note.records >= run.after) {
-            Some(note) => run.sets_end || note.last <= self.applied.index,
+            Some(note) => run.sets_end || note.last.index <= self.applied.index,
             None => run.sets_end && run.vote.is_some() && run.boot.is_some(),
         }
     }
@@ -317,7 +329,8 @@ mod tests {
     }
 
     fn evidence(applied: u64) -> LogEvidence {
-        let note = LogNote { records: 8, term: Term(1), vote: Some(ME), boot: 1, last: Index(5) };
+        let last = point(5).last_included();
+        let note = LogNote { records: 8, term: Term(1), vote: Some(ME), boot: 1, last };
         let empty = LogEvidence::of_store(|_| Ok::<_, StoreError>(None), point(0).configuration).unwrap();
         LogEvidence { note: Some(note), applied: point(applied), ..empty }
     }
@@ -347,6 +360,18 @@ mod tests {
         early.note.as_mut().unwrap().records = 5;
         let verdict = early.judge(&found(&[6], Some(8)));
         assert!(matches!(verdict, LogVerdict::Lost(_)), "record 6 may have been a vote");
+    }
+
+    #[test]
+    fn a_log_has_a_remnant_only_if_no_unknown_write_is_lost() {
+        let last = |evidence: LogEvidence, log| evidence.remnant(&log).map(|remnant| remnant.last.index);
+        assert_eq!(last(evidence(2), found(&[7], Some(8))), Some(Index(5)));
+        assert_eq!(last(evidence(2), found(&[7, 8], Some(8))), Some(Index(5)), "the note has it");
+        assert_eq!(last(evidence(2), found(&[8], Some(7))), None, "the end may be later than the note");
+        assert_eq!(last(evidence(2), found(&[8], None)), None);
+        let mut early = evidence(2);
+        early.note.as_mut().unwrap().records = 6;
+        assert_eq!(last(early, found(&[7], Some(8))), None, "record 7 may have been a vote");
     }
 
     #[test]

@@ -16,7 +16,8 @@
 //! 5. Two members that each find the other's data lost belong to different clusters with one id.
 //!    Neither believes the other.
 //! 6. A member whose own log is damaged, or shorter than it has noted, recovers in the same way,
-//!    unless it no longer needs what is missing ([`LogEvidence::judge`]).
+//!    unless it no longer needs what is missing ([`LogEvidence::judge`]). Without a leader it
+//!    fetches the missing entries from any peer, if it knows its last one ([`Remnant`]).
 //! 7. A member whose store cannot be opened recovers in a new directory, once its peers can do
 //!    without the old one ([`check_spare`]).
 //!
@@ -25,6 +26,7 @@
 
 mod advice;
 mod log_check;
+mod remnant;
 mod spare;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -39,6 +41,9 @@ use crate::peers::Roster;
 
 pub use advice::{Advice, advice};
 pub use log_check::{FoundLog, LogEvidence, LogNote, LogVerdict, NewLog};
+pub(crate) use remnant::MissingEntries;
+pub use remnant::Remnant;
+#[doc(hidden)]
 pub use spare::{PeerData, StillNeeded, check_spare};
 
 /// Whether a member has all its data. The driver keeps it on disk.
@@ -165,6 +170,12 @@ impl Guard {
     pub fn reinstate(&mut self, entry: Index) {
         self.condition = Condition::Sound;
         self.incarnations.own = self.incarnations.own.max(entry);
+    }
+
+    /// Makes this member sound in its former incarnation, because its log is whole again. It must
+    /// start again: a peer may know of another loss, which a recovering member is not told.
+    pub fn note_log_restored(&mut self) {
+        (self.condition, self.must_restart) = (Condition::Sound, true);
     }
 
     /// This member's standing.

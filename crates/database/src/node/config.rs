@@ -7,6 +7,7 @@ use synod_raft::{self as raft, RecoveryFlaw};
 use synod_storage::mvcc::LeaseId;
 
 use crate::detector::DetectorFlaw;
+use crate::guard::Remnant;
 use crate::limits::CHANGE_BYTES_MAX;
 use crate::{Flaws, Level, VoteConfig};
 
@@ -27,6 +28,8 @@ pub struct NodeConfig {
     /// no leader until it has caught up. Set this at each start, until
     /// [`Node::recovered_at`](super::Node::recovered_at) has had a value.
     pub recovers: bool,
+    /// What is left of its log, if damage to that is all that it has lost, and at this start.
+    pub remnant: Option<Remnant>,
     /// A known bug of the recovery, switched on by tests.
     #[doc(hidden)]
     pub recovery_flaw: Option<RecoveryFlaw>,
@@ -47,6 +50,7 @@ impl NodeConfig {
             votes: VoteConfig::default(),
             observer_delay: Duration::ZERO,
             recovers: false,
+            remnant: None,
             recovery_flaw: None,
             detector_flaw: None,
             leaves_writes_uncut: false,

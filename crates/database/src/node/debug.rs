@@ -121,6 +121,7 @@ impl Debug for Timer {
             Timer::Lease => f.write_str("lease"),
             Timer::ShardTick => f.write_str("shard tick"),
             Timer::Repair => f.write_str("repair"),
+            Timer::RepairLog => f.write_str("repair the log"),
         }
     }
 }

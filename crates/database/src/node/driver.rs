@@ -19,6 +19,8 @@ pub enum Timer {
     ShardTick,
     /// The repair of the store takes its next step.
     Repair,
+    /// A member whose log is damaged asks its peers for the missing entries.
+    RepairLog,
 }
 
 /// An event for the driver.

@@ -179,6 +179,12 @@ impl Node {
         self.raft().recovered_at().filter(|_| self.boot_durable && !self.is_recovering())
     }
 
+    /// Whether this member has no leader, and its log has all that its [`NodeConfig::remnant`] ends
+    /// with again, durably. It should then start again as a sound one.
+    pub fn has_restored_log(&self) -> bool {
+        self.group.log_repair.is_done(self.raft())
+    }
+
     /// The boot number that this node has written last.
     pub(crate) fn boot(&self) -> u64 {
         self.boot

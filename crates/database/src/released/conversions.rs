@@ -153,6 +153,7 @@ convert!(Message {
 });
 
 convert!(Timer {
+    up Timer::Shard(REPAIRS, GroupTimer::Request) => New::RepairLog;
     up Timer::Shard(REPAIRS, _) => New::Repair;
     up Timer::Shard(ROUTER, _) => New::ShardTick;
     [Raft(FIRST, timer)] = [Raft(timer)];
@@ -160,6 +161,7 @@ convert!(Timer {
     [Shard(FIRST, GroupTimer::Resend)] = [Resend];
     [Shard(FIRST, GroupTimer::Lease)] = [Lease];
     last up other => other.moved_to(FIRST).into();
+    down New::RepairLog => Timer::Shard(REPAIRS, GroupTimer::Request);
     down New::Repair => Timer::Shard(REPAIRS, GroupTimer::Resend);
     down New::ShardTick => Timer::Shard(ROUTER, GroupTimer::Resend);
 });

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use synod_machine::{Output, RequestId};
 use synod_raft::{Entry, Index, Payload, SnapshotMeta};
-use synod_storage::kv::Kv;
+use synod_storage::kv::{Kv, Span};
 use synod_storage::mvcc::{Operation, Revision};
 
 use super::base::{Base, reply_to_watches};
@@ -39,7 +39,13 @@ pub(super) fn apply<K: Kv>(
     let (applied, again) = (state.point.index, state.config.flaws.apply_again_after_restart);
     let mut entries = entries.into_iter().filter(|entry| entry.index > applied || again).peekable();
     while let Some(first) = entries.next() {
-        if is_blocked_compaction(&base.state, &first) && base.send_deferred_events(out).is_err() {
+        if base.state.owes_abandoned {
+            sharding.copies.abandon(&Span::ALL);
+            base.state.hold_abandoned();
+        }
+        if base.state.owes_abandoned
+            || (is_blocked_compaction(&base.state, &first) && base.send_deferred_events(out).is_err())
+        {
             base.impairment.stalled = Some([first].into_iter().chain(entries).collect());
             return;
         }

@@ -85,6 +85,10 @@ impl<K: Kv> Base<K> {
         self.state.compacting && self.persistence.allows_sweep() && !self.impairment.pauses_upkeep
     }
 
+    pub fn may_take_census(&self) -> bool {
+        self.state.store.has_census() && !self.impairment.pauses_upkeep
+    }
+
     /// Whether [`Base::catch_up_watches`] has something to do now.
     pub fn may_catch_up(&self) -> bool {
         self.hub.wants_history() && !self.impairment.pauses_watches
@@ -130,6 +134,8 @@ impl<K: Kv> Base<K> {
 
     pub fn watch(&mut self, stream: RequestId, control: WatchControl, out: &mut Output<Node>) {
         let mut outputs = HubOutput::new();
+        // A new watch may need only sound history.
+        self.impairment.pauses_watches = false;
         self.hub.control(stream, control, &self.state.store.view(), &mut outputs);
         reply_to_watches(outputs, out);
     }

@@ -101,6 +101,7 @@ impl<K: Kv> Replica<K> {
     ///
     /// # Errors
     /// When the engine fails.
+    #[doc(hidden)]
     pub fn replay_last_copy(&mut self, saved: &[Write], committed: EntryId) -> Result<bool, StoreError> {
         replay::replay_last_copy(&mut self.base, &mut self.sharding, saved, committed)
     }
@@ -413,7 +414,7 @@ impl<K: Kv> Replica<K> {
             || self.base.may_clear()
             || self.repairs.has_work
             || (self.base.state.store.is_counting() && !self.base.impairment.pauses_upkeep)
-            || self.base.state.store.has_census()
+            || self.base.may_take_census()
             || !self.awaiting_compaction.is_empty()
             || self.base.may_catch_up()
             || self.sharding.has_idle_work(&self.base.state)
@@ -462,7 +463,10 @@ impl<K: Kv> Worker<Node> for Replica<K> {
                 sharding.backups.fetch(base, &mut sharding.calls, id, (span, cursor), (compacted, until))
             }
             Job::Watch { stream, control } => base.watch(stream, control, out),
-            Job::WatchTaken { stream, outputs } => base.hub.taken(stream, outputs),
+            Job::WatchTaken { stream, outputs } => {
+                base.impairment.pauses_watches = false;
+                base.hub.taken(stream, outputs)
+            }
             Job::WatchClosed { stream } => base.hub.close(stream),
             Job::AwaitCompaction { id, revision } => self.awaiting_compaction.push((id, revision)),
             Job::Persist { id } => {

@@ -63,6 +63,8 @@ pub struct DamageReport {
     pub stalled_at: Option<Index>,
     /// Whether the member should give up its data directory, and recover in a new one.
     pub must_recover: bool,
+    /// The committed entries that were refused since the start, because they depend on lost data.
+    pub refused: u64,
     /// The entries that other members have restored since the start.
     pub restored: u64,
     /// The bytes of their answers.
@@ -78,7 +80,7 @@ pub(super) struct Repairs {
     retry_at: Option<Mono>,
     pause: Duration,
     /// What the members have said about the questions that were postponed since the last retry.
-    refusals: Vec<Option<Standing>>,
+    refusals: Vec<(NodeId, Option<Standing>)>,
     stuck_at: Index,
     /// Whether another step is due at once.
     pub has_work: bool,
@@ -86,6 +88,7 @@ pub(super) struct Repairs {
     is_reported: bool,
     tick_at: Option<Mono>,
     must_recover: bool,
+    refused: u64,
     restored: u64,
     fetched_bytes: u64,
 }
@@ -107,6 +110,7 @@ impl Repairs {
             is_last_copy: is_last_copy(state),
             stalled_at: impairment.stalled.as_ref().map(|_| state.point.index.next()),
             must_recover: self.must_recover,
+            refused: self.refused,
             restored: self.restored,
             fetched_bytes: self.fetched_bytes,
         }
@@ -127,6 +131,7 @@ impl Repairs {
                 return out.done(Done::RepairMessage { to: from, message: RepairMessage(response) });
             }
             Repair::Response(name, response) => (name, response),
+            Repair::EntriesWanted(_) | Repair::Entries(..) => return,
         };
         let Some(asked) = self.asked.as_mut().filter(|asked| name_of(&asked.question) == name) else {
             return;
@@ -201,6 +206,7 @@ impl Repairs {
         if !is_damaged {
             (base.impairment.tolerance, base.impairment.is_lost) = (Tolerance::Strict, false);
             *self = Repairs {
+                refused: self.refused,
                 restored: self.restored,
                 fetched_bytes: self.fetched_bytes,
                 stuck_at: self.stuck_at,
@@ -244,7 +250,9 @@ impl Repairs {
         }
         let is_stalled = base.impairment.stalled.is_some();
         if self.retry_at.take_if(|at| *at <= now).is_some() {
-            base.state.store.retry_repairs(!is_last_copy(&base.state));
+            // With shards, the keys that this member needs may have changed.
+            let has_peers = peers(&base.state).next().is_some();
+            base.state.store.retry_repairs(has_peers);
             self.refusals.clear();
         }
         let State { store, holdings, .. } = &mut base.state;
@@ -289,11 +297,11 @@ impl Repairs {
             asked.waits = (None, now + POLL);
             return Some(asked.waits.1);
         }
-        let standing =
-            |response| if let Some(Response::Lacking(standing)) = response { Some(standing) } else { None };
-        for standing in std::mem::take(&mut asked.responses).into_values().map(standing) {
-            if !self.refusals.contains(&standing) {
-                self.refusals.push(standing);
+        for (peer, response) in std::mem::take(&mut asked.responses) {
+            let standing =
+                if let Some(Response::Lacking(standing)) = response { Some(standing) } else { None };
+            if !self.refusals.contains(&(peer, standing)) {
+                self.refusals.push((peer, standing));
             }
         }
         state.store.postpone_repair();
@@ -305,8 +313,13 @@ impl Repairs {
     /// that is only cut off waits, and with shards any silent member may be the one that has it.
     fn has_heard_enough<K: Kv>(&self, state: &State<K>) -> bool {
         let is_only_voter = !peers(state).any(|peer| state.point.configuration.voters.contains(&peer));
-        let has_answer = is_only_voter || self.refusals.iter().any(Option::is_some);
-        !self.refusals.contains(&None) || (has_answer && !state.map.is_divided())
+        let has_answer = is_only_voter || self.refusals.iter().any(|(_, standing)| standing.is_some());
+        self.all_say(|_, _| true) || (has_answer && !state.map.is_divided())
+    }
+
+    /// Whether no member was silent, and all answers fit.
+    fn all_say(&self, fits: impl Fn(NodeId, Standing) -> bool) -> bool {
+        self.refusals.iter().all(|(peer, standing)| standing.is_some_and(|it| fits(*peer, it)))
     }
 
     /// Does what can be done without the data that nobody has supplied. Returns the time of the
@@ -327,11 +340,12 @@ impl Repairs {
         }
         let entry = base.state.point.index.next();
         // A member that is ahead may have compacted it, and then this one is about to.
-        let is_lacking = self.refusals.iter().all(|it| it.is_some_and(|peer| peer.applied < entry));
+        let is_lacking = self.all_say(|_, peer| peer.applied < entry);
         let is_lost = is_lacking && (is_last_copy || self.pause >= LOST_AT_PAUSE);
         (base.impairment.tolerance, base.impairment.is_lost) = (tolerance, is_lost);
         let first = base.impairment.stalled.iter().flatten().next();
-        let is_last_copy = is_last_copy || first.is_some_and(|entry| is_applied_alone(&base.state, entry));
+        let appliers = first.map(|entry| other_appliers(&base.state, entry));
+        let is_last_copy = is_last_copy || appliers.as_ref().is_some_and(Vec::is_empty);
         if is_new_round || is_stalled {
             let for_entry = match self.has_heard_enough(&base.state) {
                 _ if is_last_copy => Tolerance::LastCopy,
@@ -345,14 +359,19 @@ impl Repairs {
             // The entry has met other damage, which may be repaired.
             self.begin(base, out);
         } else if is_stuck {
-            let all = |holds: &dyn Fn(Standing) -> bool| {
-                !self.refusals.is_empty() && self.refusals.iter().all(|it| it.is_some_and(holds))
-            };
-            let is_final = !base.state.store.damage().has_gaps && all(&|_| true);
-            let is_refused = is_last_copy || (is_final && all(&|peer| peer.stuck_at == entry));
-            self.must_recover =
-                all(&|peer| peer.is_sound && peer.applied >= entry) && has_other_copies(&base.state);
-            self.stuck_at = if is_final { entry } else { self.stuck_at };
+            let has_heard_all = !self.refusals.is_empty() && self.all_say(|_, _| true);
+            let is_final = has_heard_all && !base.state.store.damage().has_gaps;
+            let is_applier = |id| appliers.as_ref().is_none_or(|appliers| appliers.contains(&id));
+            let are_all_stuck = self.all_say(|id, peer| peer.stuck_at == entry || !is_applier(id));
+            // The others must get past the former entry before they no longer see it here.
+            if is_final && self.all_say(|_, peer| peer.applied >= self.stuck_at) {
+                self.stuck_at = entry;
+            }
+            let is_refused = is_last_copy || (is_final && are_all_stuck && self.stuck_at == entry);
+            self.must_recover = has_heard_all
+                && self.all_say(|_, peer| peer.is_sound && peer.applied >= entry)
+                && has_other_copies(base);
+            self.refused += u64::from(is_refused);
             if is_refused {
                 resume(base, sharding, Tolerance::Refusing, out);
             }
@@ -388,19 +407,25 @@ fn is_last_copy<K: Kv>(state: &State<K>) -> bool {
     peers(state).next().is_none() || (state.map.is_divided() && !own.any(is_shared))
 }
 
-/// Whether an entry concerns only one shard, of which this member has the only copy.
-fn is_applied_alone<K: Kv>(state: &State<K>, entry: &Entry) -> bool {
+/// The other members that may apply an entry to their keys.
+fn other_appliers<K: Kv>(state: &State<K>, entry: &Entry) -> Vec<NodeId> {
     let envelope = Envelope::of(entry).filter(|_| state.map.is_divided());
     let rank = envelope.and_then(|it| state.map.only_rank(it.change.operation()?));
-    rank.is_some_and(|rank| !peers(state).any(|peer| state.map.shards[rank].names(peer)))
+    peers(state).filter(|peer| rank.is_none_or(|rank| state.map.shards[rank].names(*peer))).collect()
 }
 
-/// Whether other members have all of this one's keys, and can elect a leader without it.
-fn has_other_copies<K: Kv>(state: &State<K>) -> bool {
+/// Whether other members hold all of this one's keys, and can elect a leader without it.
+fn has_other_copies<K: Kv>(Base { state, reports, .. }: &Base<K>) -> bool {
     let voters = &state.point.configuration.voters;
     if peers(state).filter(|peer| voters.contains(peer)).count() * 2 <= voters.len() {
         return false;
     }
-    let mut own = state.map.shards.iter().filter(|shard| shard.replicas.contains(&state.config.me));
-    !state.map.is_divided() || own.all(|shard| shard.replicas.len() > 1)
+    let holds = |peer, span: &Span| {
+        reports.is_in_touch(state, peer) && reports.of(peer).is_some_and(|report| report.held.covers(span))
+    };
+    let mut own = state.map.iter().filter(|(span, _)| state.holdings.held().covers(span));
+    !state.map.is_divided()
+        || own.all(|(span, shard)| {
+            peers(state).any(|peer| shard.replicas.contains(&peer) && holds(peer, &span))
+        })
 }

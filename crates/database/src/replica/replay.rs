@@ -79,10 +79,14 @@ pub(super) fn replay_last_copy<K: Kv>(
         .map(|entry| EntryId { term: entry.term, index: entry.index });
     let committed = last.filter(|_| is_alone).unwrap_or(committed);
     replay(base, sharding, saved, committed);
+    let is_whole = base.state.point.index >= committed.index;
+    // The member would refuse an entry that depends on a damaged value, and go on.
+    base.state.store.set_tolerance(if is_alone { Tolerance::Refusing } else { Tolerance::LastCopy });
+    replay(base, sharding, saved, committed);
     while base.state.store.has_range_tombstones() {
         base.state.store.compact_step(BATCH_ENTRIES_MAX)?;
     }
-    Ok(base.state.point.index >= committed.index)
+    Ok(is_whole)
 }
 
 /// The entries of the log that follow the store's last one.

@@ -351,7 +351,7 @@ impl Connection {
         let had_head = stream.has_head;
         if let Some(Ending::Status(code, text)) = stream.ending.take() {
             let at = reserve_head(&mut self.output);
-            if code == 0 && had_head {
+            if code == 0 && had_head && text.is_empty() {
                 self.encoder.encode_again(&mut self.answer_end, &ANSWER_END(), &mut self.output);
             } else {
                 let code = code.to_string();

@@ -188,6 +188,7 @@ impl From<RequestError> for Status {
             }
             RequestError::Refused(text) => return Status::unknown(text),
             RequestError::Unsupported(what) => return unsupported(what),
+            RequestError::LeftOut(parts) => return Status::ok(parts),
             RequestError::Internal(text) => return Status::unknown(format!("synod: {text}")),
         };
         known.status()

@@ -171,7 +171,8 @@ impl Member {
         let convert_after = store_format::at_start(&views, options.store_format, is_new);
         let is_recovering = opened.lives.guard.condition != Condition::Sound;
         let mut node_config = node_config(&config, retained_entries_max)?;
-        (node_config.votes, node_config.recovers) = (votes, is_recovering);
+        (node_config.votes, node_config.recovers, node_config.remnant) =
+            (votes, is_recovering, opened.remnant);
         let node = Node::new(node_config, opened.boot);
         founding::note_founding(&config, &opened.membership, &saved)?;
         let members = Members::new(&config, opened.membership, &saved, options.learners_max.unwrap_or(1));

@@ -206,6 +206,7 @@ macro_rules! errors {
                 match error {
                     RequestError::Shards(error) => BackendError::Auth(AuthError::Shards(error)),
                     RequestError::NotJoined => BackendError::NoLeader,
+                    error @ RequestError::LeftOut(_) => BackendError::Internal(error.to_string()),
                     $(RequestError::$variant $(($value))? => BackendError::$variant $(($value))?,)*
                 }
             }

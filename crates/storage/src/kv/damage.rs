@@ -24,6 +24,14 @@ pub enum Blocks {
     Suspect,
     /// Some are lost, and [`Kv::excise`](super::Kv::excise) removes them.
     Lost,
+    /// The same, but its last attempt has found too little free space.
+    LostWithoutRoom,
+}
+
+impl Blocks {
+    pub(crate) fn are_lost(self) -> bool {
+        matches!(self, Blocks::Lost | Blocks::LostWithoutRoom)
+    }
 }
 
 /// Makes the batch that records the spans whose entries may have been lost.

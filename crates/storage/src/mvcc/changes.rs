@@ -9,7 +9,7 @@ use bytes::Bytes;
 use super::{
     KeyValue, Revision, StoreError, View,
     record::{LoggedChange, Position, Version, damaged},
-    versions::{superseded_version, written_version},
+    versions::{as_damage, superseded_version, written_version},
 };
 use crate::kv::{Direction, Reader, Space, Span};
 
@@ -62,6 +62,7 @@ impl<S: Reader> View<S> {
         revision: Revision,
         mut visit: impl FnMut(&[u8], Position, Option<&Version>) -> Result<(), E>,
     ) -> Result<(), E> {
+        let explain = |error| as_damage(error, &self.snapshot.gaps);
         let changes = LoggedChange::span(Position { main: compacted, sub: 0 }, self.state.revision + 1);
         for entry in self.snapshot.scan_heads(Space::Log, changes, Direction::Forward) {
             let change =
@@ -74,7 +75,11 @@ impl<S: Reader> View<S> {
                 if change.deleted {
                     visit(&change.key, position, None)?;
                 } else if change.version.is_some() {
-                    visit(&change.key, position, Some(&written_version(&self.snapshot, &change)?))?;
+                    visit(
+                        &change.key,
+                        position,
+                        Some(&written_version(&self.snapshot, &change).map_err(explain)?),
+                    )?;
                 }
             }
             // All other superseded versions are read with the change that wrote them.
@@ -83,7 +88,7 @@ impl<S: Reader> View<S> {
                 && (position.main > compacted || pointer.position.main == compacted)
                 && pointer.position.main <= revision
             {
-                let version = superseded_version(&self.snapshot, pointer)?;
+                let version = superseded_version(&self.snapshot, pointer).map_err(explain)?;
                 visit(&change.key, pointer.position, Some(&version))?;
             }
         }

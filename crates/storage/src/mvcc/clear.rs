@@ -3,14 +3,15 @@
 //! Range tombstones over them are expanded first. Then their changes leave the log of changes in
 //! one pass, with the superseded versions that they point to. They go from the newest to the
 //! oldest, so that a hash of the whole store never meets a pointer to nothing. The milestones and
-//! the newest versions, with their attachments, go last. Sweeps may run between the steps.
+//! the newest versions, with their attachments, follow. The attachments of keys that a damaged
+//! block has lost go last. Sweeps may run between the steps.
 //!
 //! Each step only removes what it finds, so after a crash the steps can begin again.
 
 use bytes::Bytes;
 
 use super::{
-    Store, StoreError, Sweep,
+    LeaseId, Store, StoreError, Sweep,
     accounting::{deletion_bytes, logged_version_bytes, superseded_bytes, version_bytes},
     changes::place_in,
     record::{LoggedChange, Version, attachment_key, damaged, milestone_span},
@@ -18,7 +19,7 @@ use super::{
 use crate::kv::{Direction, Head, Kv, Reader as _, Space, Span, successor};
 
 /// The spaces that are searched, in order.
-const SPACES: [Space; 3] = [Space::Log, Space::Milestone, Space::Current];
+const SPACES: [Space; 4] = [Space::Log, Space::Milestone, Space::Current, Space::LeaseKey];
 /// The approximate number of bytes that a step reads.
 const STEP_BYTES_MAX: usize = 8 << 20;
 
@@ -54,6 +55,8 @@ impl<K: Kv> Store<K> {
         let engine = self.overlay.engine.snapshot();
         let (entries, is_last) = if space == Space::Log {
             take(engine.scan_heads(space, cursor.rest.clone(), Direction::Backward), entries_max)
+        } else if space == Space::LeaseKey {
+            take(engine.scan_heads(space, cursor.rest.clone(), Direction::Forward), entries_max)
         } else {
             let stored =
                 |span: &Span| if space == Space::Milestone { milestone_span(span) } else { span.clone() };
@@ -87,6 +90,8 @@ impl<K: Kv> Store<K> {
                 }
                 self.overlay.account(&key, -version_bytes(&key, &version) - head.omitted_bytes as i64);
                 deleted.push((key.clone(), false));
+            } else if space == Space::LeaseKey && place_in(spans, &key[size_of::<LeaseId>()..]).is_none() {
+                continue;
             }
             self.overlay.remove(space, key);
         }

@@ -37,6 +37,8 @@ pub struct Damage {
     pub first: String,
     /// Whether the engine has damaged blocks that are not recorded as gaps yet.
     pub has_bad_blocks: bool,
+    /// Whether these blocks stay, because the disk has no room to cut them out.
+    pub lacks_room: bool,
     /// Whether entries may be missing.
     pub has_gaps: bool,
 }
@@ -54,6 +56,7 @@ impl<K: Kv> Store<K> {
     ///
     /// # Errors
     /// A fatal one of the engine.
+    #[doc(hidden)]
     pub fn review_damage(&mut self) -> Result<bool, StoreError> {
         let mut findings = self.overlay.engine.take_findings();
         let (known, was_sound) = (self.values.entries.len(), self.blocks == Blocks::Sound);
@@ -65,13 +68,13 @@ impl<K: Kv> Store<K> {
             self.flush()?;
         }
         self.blocks = findings.blocks;
-        if self.blocks == Blocks::Lost {
+        if self.blocks.are_lost() {
             self.excise()?;
             // The engine may have put it off, or have found more.
             let findings = self.overlay.engine.take_findings();
             self.values.entries.extend(findings.values);
             self.blocks = findings.blocks;
-            return Ok(has_values || was_sound || self.blocks != Blocks::Lost);
+            return Ok(has_values || was_sound || !self.blocks.are_lost());
         }
         Ok(has_values || was_sound != (self.blocks == Blocks::Sound))
     }
@@ -90,11 +93,13 @@ impl<K: Kv> Store<K> {
             history: (values.len() + gaps.iter().count() - newest) as u64,
             first: first.unwrap_or_default(),
             has_bad_blocks: self.blocks != Blocks::Sound,
+            lacks_room: self.blocks == Blocks::LostWithoutRoom,
             has_gaps: !gaps.is_empty(),
         }
     }
 
     /// A view of the leases and the owner's entries alone, which meets no damage.
+    #[doc(hidden)]
     pub fn resident_view(&self) -> View<MemorySnapshot> {
         let resident = self.overlay.resident.clone().unwrap_or_default();
         View::new(resident, self.flushed, Default::default(), Gaps::default())
@@ -109,12 +114,14 @@ impl<K: Kv> Store<K> {
     ///
     /// # Errors
     /// A fatal one of the engine.
+    #[doc(hidden)]
     pub fn give_up_history(&mut self) -> Result<(), StoreError> {
         self.overlay.gaps.add(Space::Log, revisions(0, self.state.revision + 1), 0);
         self.flush()
     }
 
     /// Sets what the next operations and sweeps do without data that is damaged.
+    #[doc(hidden)]
     pub fn set_tolerance(&mut self, tolerance: Tolerance) {
         self.overlay.tolerance = tolerance;
     }
@@ -142,7 +149,7 @@ impl<K: Kv> Store<K> {
         }
         let Concessions { unread, deleted, incomplete, .. } = std::mem::take(&mut self.overlay.concessions);
         if let Some((first, last)) = unread.first().zip(unread.last()) {
-            self.overlay.gaps.add(Space::Past, revisions(first.main, last.main + 1), 0);
+            self.add_past_gap(revisions(first.main, last.main + 1));
             let is_unread =
                 |main| unread.range(Position { main, sub: 0 }..).next().is_some_and(|it| it.main == main);
             events.iter_mut().for_each(|event| drop(event.prev_kv.take_if(|it| is_unread(it.mod_revision))));

@@ -17,6 +17,7 @@ pub(super) const VALUES_KEY: Bytes = Bytes::from_static(&[6]);
 pub(super) const RESIDENT: [Space; 3] = [Space::Lease, Space::Meta, Space::Count];
 
 /// What an operation or a sweep does without data that is damaged.
+#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Tolerance {

@@ -38,6 +38,7 @@ use super::{
     repair_messages::{Answer, Question, Wanted, fingerprint},
     repair_progress::{Fill, Walk},
     state::State,
+    versions::version_at,
 };
 use crate::kv::{Blocks, Direction, Head, Kv, Reader as _, Space, Span, before, successor};
 
@@ -47,6 +48,7 @@ const STEP_ENTRIES: usize = 1_024;
 const VERSIONS_MAX: usize = 256;
 
 /// What a step of the repair has done.
+#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum RepairStep {
@@ -65,6 +67,7 @@ impl<K: Kv> Store<K> {
     ///
     /// # Errors
     /// A fatal one of the engine, or further damage. Then [`Store::review_damage`] is due.
+    #[doc(hidden)]
     pub fn repair_step(&mut self, held: &[Span]) -> Result<RepairStep, StoreError> {
         if self.blocks != Blocks::Sound {
             return Ok(RepairStep::Idle);
@@ -88,6 +91,7 @@ impl<K: Kv> Store<K> {
     ///
     /// # Errors
     /// As [`Store::repair_step`].
+    #[doc(hidden)]
     pub fn take_repair(&mut self, question: &Bytes, answer: &Bytes) -> Result<bool, StoreError> {
         let asked = self.repair.asked.clone().filter(|asked| asked.encode() == *question);
         let Some((asked, answer)) = asked.zip(Answer::decode(answer).ok()) else { return Ok(false) };
@@ -101,6 +105,7 @@ impl<K: Kv> Store<K> {
     }
 
     /// Gives up the open question for now, and continues with the other damage.
+    #[doc(hidden)]
     pub fn postpone_repair(&mut self) {
         let repair = &mut self.repair;
         match repair.asked.take() {
@@ -126,11 +131,20 @@ impl<K: Kv> Store<K> {
 
     /// Tries the postponed values again, which may have been overwritten or compacted. With
     /// `asks_again` the gaps, too.
+    #[doc(hidden)]
     pub fn retry_repairs(&mut self, asks_again: bool) {
         self.repair.recheck_values();
         if asks_again {
             self.repair.postponed = (Vec::new(), self.state.compacted);
         }
+    }
+
+    /// Records that pointers into a span may lead to nothing. A walk may have passed them already,
+    /// or have been in vain because of the changes that are now given up.
+    pub(super) fn add_past_gap(&mut self, span: Span) {
+        self.overlay.gaps.add(Space::Past, span, 0);
+        self.repair.walk = None;
+        self.repair.postponed.0.retain(|gap| gap.space != Space::Past);
     }
 
     /// Runs work that sees the entries as they are, gaps or not.
@@ -159,7 +173,7 @@ impl<K: Kv> Store<K> {
                 Some(revision_of(&key)).filter(|it| space != Space::Current && *it < passed)
             {
                 self.overlay.remove(space, key.clone());
-                self.overlay.gaps.add(Space::Past, revisions(revision, revision + 1), 0);
+                self.add_past_gap(revisions(revision, revision + 1));
                 self.values.has_changed |= self.values.entries.remove(&(space, key));
             }
         }
@@ -362,7 +376,7 @@ impl<K: Kv> Store<K> {
         let first = self.overlay.gaps.of(Space::Log).next().map(|gap| gap.span.intersection(&passed));
         if let Some(span) = first.filter(|span| !span.is_empty()) {
             self.overlay.gaps.close(Space::Log, &span);
-            self.overlay.gaps.add(Space::Past, span, 0);
+            self.add_past_gap(span);
             return Ok(true);
         }
         // Pointers lead into earlier gaps, and the log has no deletions of a range tombstone yet.
@@ -454,7 +468,7 @@ impl<K: Kv> Store<K> {
             return Ok(false);
         }
         let is_complete = self.overlay.gaps.of(Space::Log).next().is_none();
-        let begun = Walk { gaps: gaps.clone(), next: Bytes::new(), after_step: None, is_complete };
+        let begun = Walk { gaps: gaps.clone(), is_complete, ..Walk::default() };
         let mut walk = self.repair.walk.take().filter(|walk| walk.gaps == gaps).unwrap_or(begun);
         let rest = Span { start: walk.next.clone().max(revisions(compacted, compacted).start), end: None };
         let entries = self.overlay.scan_heads(Space::Log, rest, Direction::Forward).take(STEP_ENTRIES);
@@ -470,9 +484,10 @@ impl<K: Kv> Store<K> {
             }
         }
         match next {
-            None if walk.is_complete => {
-                gaps.iter().for_each(|gap| self.overlay.gaps.close(gap.space, &gap.span))
-            }
+            None if walk.is_complete => match self.remove_orphans(&walk, held)? {
+                Some(next_swept) => self.repair.walk = Some(Walk { next_swept, ..walk }),
+                None => gaps.iter().for_each(|gap| self.overlay.gaps.close(gap.space, &gap.span)),
+            },
             None => self.repair.postponed.0.extend(gaps),
             Some(next) => {
                 // After an answer the step is repeated, for what that has left out.
@@ -483,6 +498,31 @@ impl<K: Kv> Store<K> {
             }
         }
         Ok(true)
+    }
+
+    /// Removes the next compacted versions that the sweep has left in `Log`, because the changes
+    /// that superseded them were lost. Returns where to continue, if there may be more.
+    fn remove_orphans(&mut self, walk: &Walk, held: &[Span]) -> Result<Option<Bytes>, StoreError> {
+        let State { compacted, swept, .. } = self.state;
+        // With other gaps, the version of a key at the compacted revision is not known.
+        if self.overlay.gaps.iter().any(|gap| gap.space != Space::LeaseKey && !walk.gaps.contains(gap)) {
+            return Ok(None);
+        }
+        let rest = Span { start: walk.next_swept.clone(), ..revisions(0, compacted.min(swept.main)) };
+        let entries = self.overlay.scan_heads(Space::Log, rest, Direction::Forward).take(STEP_ENTRIES);
+        let mut next = None;
+        for entry in entries.collect::<Result<Vec<_>, _>>()? {
+            let LoggedChange { key, log_key, position, .. } =
+                LoggedChange::decode_head(entry).map_err(damaged(Space::Log))?;
+            next = Some(successor(&log_key));
+            let needed = self.overlay.live().without_values(|reader| version_at(reader, &key, compacted));
+            if held.iter().any(|span| span.contains(&key))
+                && needed.is_ok_and(|needed| needed.is_none_or(|version| version.position != position))
+            {
+                self.overlay.remove(Space::Log, Bytes::copy_from_slice(&log_key));
+            }
+        }
+        Ok(next)
     }
 
     /// Restores the milestone of a change. Returns its previous version if that is missing.
@@ -505,6 +545,7 @@ impl<K: Kv> Store<K> {
     }
 
     /// The number of entries that answers have restored since the last call.
+    #[doc(hidden)]
     pub fn take_restored(&mut self) -> u64 {
         std::mem::take(&mut self.restored)
     }

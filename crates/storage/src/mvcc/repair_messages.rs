@@ -27,6 +27,7 @@ const ANSWER_BYTES: usize = 1 << 20;
 const ENTRY_BYTES: usize = 64;
 
 /// The reply of a store to a question.
+#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum RepairAnswer {
@@ -185,6 +186,7 @@ impl Answer {
 impl<S: Reader> View<S> {
     /// Answers the question of a [`RepairStep::Ask`](super::RepairStep::Ask), for a store that has
     /// the keys of `held`. The answer has about a megabyte at most, or one more version.
+    #[doc(hidden)]
     pub fn answer_repair(&self, question: &Bytes, held: &[Span]) -> RepairAnswer {
         let own =
             |span: &Span| held.iter().find(|held| held.contains(&span.start)).map(|it| it.intersection(span));

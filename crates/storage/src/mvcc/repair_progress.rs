@@ -32,13 +32,15 @@ pub(super) struct Fill {
 }
 
 /// A walk over `Log` for these gaps of `Past` and `Milestone`.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Walk {
     pub gaps: Vec<Gap>,
     pub next: Bytes,
     /// Where it continues if the question about its present step is postponed.
     pub after_step: Option<Bytes>,
     pub is_complete: bool,
+    /// The next of the swept changes, among which it looks for orphans at its end.
+    pub next_swept: Bytes,
 }
 
 impl Repair {

@@ -213,9 +213,10 @@ impl<K: Kv> Store<K> {
             Operation::Delete(request) if !request.range.is_single() => Some(request.range.span()),
             _ => None,
         };
-        // All others have read everything before they change anything.
-        self.overlay
-            .begin(range.is_some() || matches!(operation, Operation::Txn(_) | Operation::LeaseRevoke { .. }));
+        // All others have read everything before they change anything. A put that is refused keeps
+        // what it has expanded, which is only right if it has read the value.
+        let is_compound = matches!(operation, Operation::Txn(_) | Operation::LeaseRevoke { .. });
+        self.overlay.begin(range.is_some() || is_compound || self.overlay.tolerance > Tolerance::Strict);
         let is_large =
             |span: &Span| !span.is_empty() && self.counts.upper_bound(span) >= self.range_tombstone_keys_min;
         let marks =

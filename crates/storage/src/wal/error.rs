@@ -2,6 +2,7 @@
 
 use super::format::RecordNumber;
 use super::scan::Evidence;
+use crate::kv::is_bad_sector;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -102,9 +103,4 @@ impl LogError {
         let operation = operation.into();
         move |source| LogError::Io { operation, source }
     }
-}
-
-/// Whether the disk has reported that it cannot read.
-pub(super) fn is_bad_sector(error: &io::Error) -> bool {
-    error.raw_os_error() == Some(libc::EIO)
 }

@@ -2,7 +2,7 @@
 
 use super::buffer::AlignedBuffer;
 use super::directory::{Directory, File, read_start_into, write_blocks};
-use super::error::{LogError, is_bad_sector};
+use super::error::LogError;
 use super::extent::Extent;
 use super::format::{
     BLOCK_BYTES, FrameKind, Framer, RECORD_BYTES_MAX, RecordNumber, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN,
@@ -10,8 +10,9 @@ use super::format::{
 };
 use super::log::random_log_id;
 use super::recovery::{LogFiles, header_of};
-use super::scan::sound_records;
+use super::scan::{correct_flipped_bits, sound_records};
 use super::segment_pool::{PREPARING_NAME, segment_name, sequence_of};
+use crate::kv::is_bad_sector;
 use bytes::Bytes;
 use std::io;
 
@@ -31,6 +32,19 @@ impl Remains {
     /// # Errors
     /// [`LogError::Io`] if it cannot be read, and [`LogError::Version`] for another format.
     pub fn read(directory: &dyn Directory) -> Result<Remains, LogError> {
+        Remains::read_with(directory, false)
+    }
+
+    /// The same, with the records that [`correct_flipped_bits`] restores. That is less certain than
+    /// a checksum that matches, so prefer another copy.
+    ///
+    /// # Errors
+    /// As [`Remains::read`].
+    pub fn read_corrected(directory: &dyn Directory) -> Result<Remains, LogError> {
+        Remains::read_with(directory, true)
+    }
+
+    fn read_with(directory: &dyn Directory, corrects: bool) -> Result<Remains, LogError> {
         let (mut files, mut segments) = LogFiles::list(directory)?;
         // The extent may be of a later time than the segments, and these may still be needed.
         segments.splice(..0, files.unused.drain(..));
@@ -47,7 +61,11 @@ impl Remains {
                 .open_to_read(&file)
                 .and_then(|opened| read_around_bad_sectors(&*opened, &mut bytes))
                 .map_err(LogError::io(format!("reading {file}")))?;
-            let found = sound_records(&bytes, header, headers.get(place + 1).map(|next| next.first));
+            let continues_at = headers.get(place + 1).map(|next| next.first);
+            if corrects {
+                correct_flipped_bits(&mut bytes, header, continues_at);
+            }
+            let found = sound_records(&bytes, header, continues_at);
             remains.records.retain(|(number, _)| *number < header.first);
             let copy = |(number, payload)| (number, Bytes::copy_from_slice(&bytes[payload]));
             remains.records.extend(found.records.into_iter().map(copy));

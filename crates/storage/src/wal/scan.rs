@@ -129,6 +129,29 @@ pub fn sound_records(
     found
 }
 
+/// Corrects the frames of a segment in which one flipped bit explains the wrong checksum.
+///
+/// A checksum has 32 bits, so other damage looks like that once in 2^32 divided by the payload's
+/// bits. Frames with a sector of zeros, which is the usual other damage, are left as they are.
+pub fn correct_flipped_bits(bytes: &mut [u8], header: &SegmentHeader, continues_at: Option<RecordNumber>) {
+    let framer = Framer::new(header.log_id, header.sequence);
+    let mut start = (DATA_OFFSET, 0);
+    while let Err(Corruption { offset, record, .. }) = scan_from(bytes, header, start, continues_at) {
+        start = (offset as usize, (record.0 - header.first.0) as u32);
+        let Err(damage) = framer.decode(bytes, start.0) else { return };
+        if let FrameDamage::Payload { start, end, .. } = damage
+            && let Some(sectors) = bytes.get(start.next_multiple_of(SECTOR_BYTES)..end)
+            && sectors.chunks_exact(SECTOR_BYTES).any(|sector| sector.iter().all(|byte| *byte == 0))
+        {
+            return;
+        }
+        let Some(Evidence::FlippedBit { byte, bit }) = flipped_bit(bytes, &framer, start.0, damage) else {
+            return;
+        };
+        bytes[byte as usize] ^= 1 << bit;
+    }
+}
+
 /// Scans from the frame at the offset `end` on, which has this `index`.
 fn scan_from(
     bytes: &[u8],
@@ -324,6 +347,26 @@ mod tests {
         assert_eq!(found(0), (vec![11, 12], Some(13)));
         assert_eq!(found(2), (vec![10, 11], Some(13)));
         assert_eq!(found(3), (vec![10, 11, 12], None));
+    }
+
+    // Guarantee (damage): One flipped bit in each record of the log can be corrected.
+    #[test]
+    fn a_flipped_bit_is_corrected_and_a_lost_sector_is_not() {
+        let payload = [7; 3 * SECTOR_BYTES];
+        let whole = segment(&[(FrameKind::Record, 0, b"a"), (FrameKind::Record, 1, &payload)]);
+        let (second, corrected) = (DATA_OFFSET + frame_bytes(1), |mut bytes: Vec<u8>| {
+            correct_flipped_bits(&mut bytes, &HEADER, None);
+            bytes
+        });
+        for byte in (second..second + FRAME_HEADER_BYTES + payload.len()).step_by(7) {
+            let mut bytes = whole.clone();
+            bytes[DATA_OFFSET + FRAME_HEADER_BYTES] ^= 4;
+            bytes[byte] ^= 1 << (byte % 8);
+            assert!(corrected(bytes) == whole, "byte {byte}");
+        }
+        let mut bytes = whole;
+        bytes[DATA_OFFSET + SECTOR_BYTES..][..SECTOR_BYTES].fill(0);
+        assert!(corrected(bytes.clone()) == bytes);
     }
 
     #[test]

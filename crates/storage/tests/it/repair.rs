@@ -103,6 +103,7 @@ fn compare(found: &View<impl Reader>, sound: &View<impl Reader>, random: &mut Ra
     fn same<T: PartialEq>(found: Result<T, StoreError>, sound: Result<T, StoreError>, what: &str) -> bool {
         let is_read = !found.as_ref().is_err_and(StoreError::is_fatal);
         assert!(!is_read || found == sound, "{what} differs");
+        assert!(found.err().is_none_or(|error| is_read || error.is_damage()), "{what} fails without damage");
         is_read
     }
     let mut is_whole = same(found.hash_content(), sound.hash_content(), "the hash");
@@ -336,7 +337,10 @@ fn the_only_copy_goes_on_and_can_be_salvaged() {
                 Err(error) => {
                     assert!(error.is_damage() && error.to_string().contains("\""), "{error}");
                     let is_saved = get(&salvaged, &key).unwrap().count == 1;
-                    assert!(is_saved || !left_out.is_empty(), "seed {seed}: nothing is said of {key:?}");
+                    let name = format!("of \"{}\"", key.escape_ascii());
+                    let is_named =
+                        left_out.iter().any(|part| part.ends_with(&name) || part.starts_with("some of"));
+                    assert!(is_saved || is_named, "seed {seed}: nothing is said of {key:?}");
                     let delete = DeleteRequest { range: KeyRange::key(key.clone()), prev_kv: false };
                     let is_put = random.one_in(2);
                     let cure = if is_put {

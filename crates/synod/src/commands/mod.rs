@@ -200,7 +200,10 @@ fn run_in(context: Context, command: Command) -> Result<Exit, Failure> {
     if context.global.debug {
         log::start_simply(tracing::Level::DEBUG);
     }
-    if matches!(command, Command::Dev(_) | Command::Serve(_) | Command::Snapshot(_) | Command::Hashkv(_)) {
+    if matches!(
+        command,
+        Command::Dev(_) | Command::Serve(_) | Command::Snapshot(_) | Command::Hashkv(_) | Command::Salvage(_)
+    ) {
         // Their files contain all keys and values. Only the owner may read them, as with etcd.
         umask(Mode::RWXG | Mode::RWXO);
     }

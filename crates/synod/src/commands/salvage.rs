@@ -3,7 +3,6 @@
 use std::io::Write as _;
 use std::path::PathBuf;
 
-use rustix::fs::Mode;
 use synod_process::progress::show_time;
 use synod_process::{Exit, Failure};
 use synod_server::engine::salvage_offline;
@@ -30,8 +29,6 @@ pub struct Arguments {
 }
 
 pub fn run(Arguments { data_dir, output }: &Arguments) -> Result<Exit, Failure> {
-    // The new files contain all keys and values.
-    rustix::process::umask(Mode::RWXG | Mode::RWXO);
     let (from, to) = (data_dir.display(), output.display());
     let report = show_time(&format!("Reading {from}"), || salvage_offline(data_dir, output));
     let report = report.map_err(|error| Failure::refused(format!("cannot salvage {from}: {error}")))?;

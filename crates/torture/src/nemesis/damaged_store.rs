@@ -27,7 +27,9 @@ impl Nemesis {
         self.supervisor.wait_until_ready(&mut self.cluster).await?;
         let (store, name) =
             (self.cluster.members[one].data.join("member/store"), self.cluster.members[one].name.clone());
-        for _ in 0..ROT_PLACES {
+        // After a slow start the first pass is over, and the next one is too late to wait for.
+        let places = if self.cluster.members[one].output().contains(SCRUBBED) { 0 } else { ROT_PLACES };
+        for _ in 0..places {
             // A merge may remove the file at any time.
             if let Ok(damage) = rot(&store, &mut self.rng) {
                 self.supervisor.timeline.push(format!("{name}: {damage}"));

@@ -9,6 +9,7 @@
 //! - [`votes`]: observers get the votes of silent members;
 //! - [`shards`] and [`reservations`]: the work for a divided keyspace;
 //! - [`recovery`]: a member that has lost data serves nobody until it has caught up;
+//! - [`log_repair`]: without a leader, the peers supply the entries that a damaged log has lost;
 //! - the [detector](crate::detector) sees the inputs of Raft, and sets its times.
 //!
 //! The number of pending requests is limited ([`GroupConfig`](super::GroupConfig)); further ones
@@ -17,6 +18,7 @@
 
 mod consensus;
 mod leases;
+mod log_repair;
 mod members;
 mod pending_proposals;
 mod pending_reads;
@@ -34,6 +36,7 @@ use synod_raft::{self as raft, Index, Role};
 
 use self::consensus::{Consensus, RaftRequest};
 use self::leases::Leases;
+use self::log_repair::LogRepair;
 use self::members::Members;
 use self::pending_reads::{LeaseRequest, PendingRead};
 use self::proposals::Proposals;
@@ -55,6 +58,7 @@ pub(super) struct Group {
     pub consensus: Consensus,
     pub detector: Detector,
     pub recovery: Recovery,
+    pub log_repair: LogRepair,
     pub leases: Leases,
     pub members: Members,
     pub shards: Shards,
@@ -70,6 +74,7 @@ impl Group {
         consensus.raft.set_timing(detector.timing());
         Group {
             recovery: Recovery::new(config, &mut consensus.raft),
+            log_repair: LogRepair(config.remnant.clone()),
             consensus,
             detector,
             leases: Leases::new(&config.group, state.leases),
@@ -93,6 +98,7 @@ impl Group {
         }
         self.step_raft(cx, Input::Start { saved }, fx);
         self.consensus.skip_to(self.consensus.raft.commit());
+        self.log_repair.arm(fx);
     }
 
     /// Ends the recovery, and continues with this boot number.
@@ -142,7 +148,7 @@ impl Group {
             Message::Raft(message) => return self.step_raft(cx, Input::Receive { from, message }, fx),
             Message::Shards(_) if self.recovery.is_under_way() => {}
             Message::Shards(messages) => fx.work(Job::ShardMessages { from, messages }),
-            Message::Repair(message) => fx.work(Job::RepairMessage { from, message }),
+            Message::Repair(message) => self.receive_repair(cx, (from, message), fx),
             // The sender sends it again when it knows the leader.
             Message::Forward(_) | Message::Expedite if consensus.role != Role::Leader => {
                 fx.note("forward to a node that does not lead", 1)
@@ -238,6 +244,7 @@ impl Group {
             Timer::Raft(timer) => return self.step_raft(cx, Input::Fire(timer), fx),
             Timer::ShardTick => return self.tick(cx, fx),
             Timer::Repair => fx.work(Job::Repair),
+            Timer::RepairLog => self.repair_log(cx, fx),
             Timer::Request => self.expire_requests(cx, fx),
             Timer::Resend => self.resend(cx, fx),
             Timer::Lease => self.leases.fire(cx, &mut self.consensus, fx),

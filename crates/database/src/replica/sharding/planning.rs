@@ -38,10 +38,10 @@ impl Planning {
 
     /// Continues the census. Returns whether there is more to do.
     pub fn idle<K: Kv>(&mut self, base: &mut Base<K>) -> bool {
-        if self.sizes.count(&mut base.state) {
+        if base.may_take_census() && self.sizes.count(base) {
             self.due = Duration::ZERO;
         }
-        base.state.store.has_census()
+        base.may_take_census()
     }
 
     pub fn tick<K: Kv>(&mut self, base: &mut Base<K>, calls: &mut Calls, out: &mut Output<Node>) {

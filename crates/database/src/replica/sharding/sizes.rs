@@ -10,7 +10,8 @@ use bytes::Bytes;
 use synod_raft::Index;
 use synod_storage::kv::{Kv, Span};
 
-use crate::replica::state::{State, expect_engine, unless_damaged};
+use crate::replica::base::Base;
+use crate::replica::state::{State, expect_engine};
 use crate::shard_map::{AutoMode, ShardLoad, placement};
 
 /// The entries that an idle step of a census reads.
@@ -65,13 +66,16 @@ impl Sizes {
     /// The bytes of each shard in this store; `None` until they are counted.
     pub fn bytes<K: Kv>(&self, state: &State<K>) -> Option<Vec<u64>> {
         let last = || self.shards.iter().map(|shard| shard.bytes).collect();
-        (self.planned == state.map.planned && !self.shards.is_empty())
-            .then(|| state.store.span_bytes().or_else(last))?
+        // A repair makes the store forget its spans.
+        let counted = || state.store.span_bytes().filter(|bytes| bytes.len() == self.shards.len());
+        (self.planned == state.map.planned && !self.shards.is_empty()).then(|| counted().or_else(last))?
     }
 
     /// Continues the census. Returns whether this step has ended it.
-    pub fn count<K: Kv>(&mut self, state: &mut State<K>) -> bool {
-        let Ok(Some(census)) = unless_damaged(state.store.census_step(STEP_ENTRIES)) else { return false };
+    pub fn count<K: Kv>(&mut self, Base { state, impairment, .. }: &mut Base<K>) -> bool {
+        let Some(Some(census)) = impairment.upkeep(state.store.census_step(STEP_ENTRIES)) else {
+            return false;
+        };
         for (shard, bytes) in self.shards.iter_mut().zip(census.bytes()) {
             shard.cut = (bytes, placement::halve(&census.quantiles(&shard.span, placement::HALVING_PIECES)));
         }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use synod_machine::NodeId;
 use synod_raft::Index;
 use synod_storage::kv::{Kv, Span};
-use synod_storage::mvcc::{LeaseId, Operation, Outcome};
+use synod_storage::mvcc::{LeaseId, Operation, Outcome, StoreError};
 
 use super::{Damaged, State, expect_engine, seconds, unless_damaged};
 use crate::auth::{AuthError, Caller, META_STATE, META_VERSION, Replays, TicketLogin, UserChange};
@@ -247,7 +247,12 @@ impl<K: Kv> State<K> {
 
     /// Takes up this member's shards that were given up at the newest revision. Clearing their old
     /// keys flushes, so a crash can interrupt this after the entry counts as applied.
-    pub(super) fn hold_abandoned(&mut self) {
+    /// So can damage, and then the next entry waits until this has succeeded.
+    pub fn hold_abandoned(&mut self) {
+        self.owes_abandoned = unless_damaged(self.try_hold_abandoned()).is_err();
+    }
+
+    fn try_hold_abandoned(&mut self) -> Result<(), StoreError> {
         let (me, revision) = (self.config.me, self.store.revision());
         for (span, _) in expect_engine(self.abandoned()).into_iter().filter(|(_, at)| *at == revision) {
             let is_own =
@@ -256,13 +261,12 @@ impl<K: Kv> State<K> {
                 self.holdings.abandon(&mut self.store, &span);
                 while self.holdings.is_dropped(&span) {
                     self.flush();
-                    expect_engine(
-                        self.holdings.clear_step(&mut self.store, self.config.compact_step_changes),
-                    );
+                    self.holdings.clear_step(&mut self.store, self.config.compact_step_changes)?;
                 }
-                self.holdings.hold_empty(&mut self.store, &span);
+                self.holdings.hold_empty(&mut self.store, &span)?;
             }
         }
+        Ok(())
     }
 
     fn store_map(&mut self, before: Positions) {

@@ -113,11 +113,12 @@ impl Holdings {
     }
 
     /// Holds a span of which the store has nothing, as one without keys and history.
-    pub fn hold_empty<K: Kv>(&mut self, store: &mut Store<K>, span: &Span) {
+    pub fn hold_empty<K: Kv>(&mut self, store: &mut Store<K>, span: &Span) -> Result<(), StoreError> {
         let cursor = CopyCursor::new(store.compacted());
-        expect_engine(store.import_page(span, &cursor, &CopyPage::empty(span, &cursor, store.revision())));
+        store.import_page(span, &cursor, &CopyPage::empty(span, &cursor, store.revision()))?;
         self.set_held(store, self.held.with(&SpanSet::from_iter([span.clone()])));
         self.store_unheld(store);
+        Ok(())
     }
 
     /// Removes some dropped keys.

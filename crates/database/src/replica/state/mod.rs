@@ -46,6 +46,8 @@ pub(super) struct State<K: Kv> {
     pub lease_spans: LeaseSpans,
     /// Whether the store may have something to sweep.
     pub compacting: bool,
+    /// Whether damage has kept this member from taking up a shard that was given up.
+    pub owes_abandoned: bool,
     pub tally: Tally,
     /// The node's boot number. Clients wait for the proposals of this boot.
     pub boot: u64,
@@ -71,6 +73,7 @@ impl<K: Kv> State<K> {
             holdings: Holdings::default(),
             lease_spans: LeaseSpans::default(),
             compacting: true,
+            owes_abandoned: false,
             tally: Tally::default(),
             boot: 0,
             now: Duration::ZERO,

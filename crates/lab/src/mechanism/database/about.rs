@@ -97,6 +97,7 @@ pub(super) static ABOUT: About = About {
         "comparison.hashes reported",
         "damage.values",
         "damage.blocks",
+        "start.on a log that has lost records",
         "shards.keyspaces divided",
         "shards.splits",
         "shards.merges",

@@ -4,8 +4,11 @@
 //! others, one member after the other loses values and whole blocks of any space. A scrubber finds
 //! the damage after some time, unless a read, an entry or a snapshot has met it before.
 //!
-//! No check is relaxed for these worlds, except that a read may fail while its store is damaged.
+//! Two checks are relaxed for these worlds. A read may fail at a member that has had damage, and a
+//! write may lack its answer there. And a shard may be left with only a damaged holder, because
+//! another one was removed or replaced. Then the promise does not apply, and no repair is required.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use synod_database::node::{Node, Reply};
@@ -30,6 +33,8 @@ pub struct BitRot {
     ticks_between: (u64, u64),
     /// The member that was damaged last.
     victim: Option<NodeId>,
+    /// All that were.
+    damaged: BTreeSet<NodeId>,
     draw: Stream,
 }
 
@@ -42,6 +47,7 @@ impl BitRot {
             is_everywhere: is_everywhere(plan),
             ticks_between: (*draw.pick(&[1, 2, 6]), *draw.pick(&[2, 8, 40])),
             victim: None,
+            damaged: BTreeSet::new(),
             draw,
         })
     }
@@ -88,6 +94,7 @@ impl BitRot {
             driver.count(name);
         }
         self.victim = Some(node);
+        self.damaged.insert(node);
     }
 
     fn order(&mut self, node: NodeId, order: Order) {
@@ -95,11 +102,21 @@ impl BitRot {
     }
 
     /// Whether a reply only says that damage was met. Its client learns nothing from it.
-    pub fn explains(&self, reply: &Reply) -> bool {
+    pub fn explains(&self, from: NodeId, reply: &Reply, has_shards: bool) -> bool {
         let error = match reply {
             Reply::Read { answer: Err(error), .. } | Reply::Applied { outcome: Err(error), .. } => error,
             _ => return false,
         };
-        self.victim.is_some() && error.to_string().contains("bad data on disk")
+        let may_meet = self.damaged.contains(&from) || (has_shards && !self.damaged.is_empty());
+        may_meet && error.to_string().contains("bad data on disk")
     }
+}
+
+/// Whether a member has asked in vain for what it has lost, and is the only one to hold some shard.
+pub fn lacks_sound_copy(view: &dyn Nodes, members: &[NodeId]) -> bool {
+    let replicas = || members.iter().filter_map(|node| view.replica(*node));
+    replicas().filter(|replica| replica.is_divided() && replica.damage().is_unrepaired).any(|damaged| {
+        let mut own = damaged.shard_map().iter().filter(|(span, _)| damaged.held_keys().covers(span));
+        own.any(|(span, _)| replicas().filter(|replica| replica.held_keys().covers(&span)).count() == 1)
+    })
 }

@@ -67,7 +67,7 @@
 //! elections than the ailment calls for, and an ill leader must be relieved.
 //!
 //! # Bit rot
-//! In one world of ten, and with `--set rot=true`, the stores of running members lose values and
+//! In about 8 % of the worlds, and with `--set rot=true`, the stores of running members lose values and
 //! blocks. Every item keeps one sound copy. So all of the above must hold, and in the end no store
 //! has any damage.
 //!

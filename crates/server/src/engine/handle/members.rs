@@ -26,6 +26,7 @@ impl MemberHandle {
     pub(crate) async fn change_list(&self, action: MembershipAction) -> Result<Vec<Member>, RequestError> {
         if matches!(action, MembershipAction::Add(..)) {
             self.check_majority().await?;
+            self.check_source()?;
         }
         self.check_urls(&action)?;
         // While a member of an older version is left, the change is applied without its caller. So
@@ -45,6 +46,21 @@ impl MemberHandle {
         }
         self.carry_out(action).await?;
         Ok(self.shared.members.state().all(&self.config))
+    }
+
+    /// Fails if the only member is damaged. It sends no snapshot, so a new voter would never catch
+    /// up, and no change could be committed any more.
+    fn check_source(&self) -> Result<(), RequestError> {
+        let (damage, members) =
+            (self.shared.damage.report().damage, self.shared.members.state().all(&self.config));
+        if damage.is_none() || members.len() > 1 {
+            return Ok(());
+        }
+        Err(RequestError::Refused(
+            "synod: the only member has damaged data, and cannot give a copy to a new one. Overwrite or delete \
+             the damaged keys and compact the history, until `synod status` shows no damage"
+                .to_owned(),
+        ))
     }
 
     /// Fails unless this member has links to a majority of the voters. Links that are just being
@@ -168,6 +184,6 @@ impl MemberHandle {
         data.has_damage =
             self.shared.store.views.damage().is_some() || !self.shared.damage.report().damage.is_none();
         data.voters.clone_from(&self.shared.members.state().configuration.voters);
-        self.describe_members().to_text(&data)
+        self.describe_members().to_text_with(&data)
     }
 }

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use synod_database::held_keys_of;
 use synod_database::shard_map::{ShardError, ShardMap, SpanSet};
 use synod_datadir::etcd_files::{ExportError, export, export_changes};
+use synod_datadir::free_space::space_of;
 use synod_datadir::salvage::Salvaged;
 use synod_datadir::{RestoreError, StoreView, snapshot_file};
 use synod_storage::mvcc::{Revision, RevisionHash};
@@ -21,6 +22,10 @@ use crate::member_api::{HashKv, Pieces, RequestError, SnapshotFormat};
 /// How long a snapshot waits for repairs, and how often it looks whether they have ended.
 const REPAIR_WAIT: Duration = Duration::from_secs(120);
 const REPAIR_POLL: Duration = Duration::from_millis(50);
+/// The words for what a snapshot lacks must fit into the trailer of its response.
+const LEFT_OUT_BYTES_MAX: usize = 2 << 10;
+/// A copy of the sound keys leaves this much of the disk to the log and the store.
+const FREE_BYTES_MIN: u64 = 128 << 20;
 
 /// The hash of the keys in a snapshot or in a file of etcd, up to `revision` (0 for the newest), as
 /// a member would give it. The file is unpacked in the directory for temporary files.
@@ -57,7 +62,8 @@ impl MemberHandle {
             // Without an error, the client would take the pieces so far for the whole snapshot.
             let copied = background::catch_panic(|| {
                 let view = if is_whole { readable(&handle, view)? } else { Readable::Own(view) };
-                save(handle, view.view(), (format, lost), write)
+                save(handle, view.view(), (format, lost), write)?;
+                view.completeness()
             })
             .unwrap_or_else(|panic| Err(RequestError::Internal(format!("the copy failed: {panic}"))));
             metrics.backup_seconds.observe(began.elapsed().as_secs_f64());
@@ -83,6 +89,23 @@ impl Readable {
             Readable::Own(view) => view,
             Readable::Salvaged(salvaged) => salvaged.view(),
         }
+    }
+
+    /// Names the first parts that it lacks.
+    fn completeness(&self) -> Result<(), RequestError> {
+        let left_out = match self {
+            Readable::Salvaged(salvaged) if !salvaged.left_out.is_empty() => &salvaged.left_out,
+            _ => return Ok(()),
+        };
+        let mut bytes = 0;
+        let fits = |part: &&String| {
+            bytes += part.len();
+            bytes <= LEFT_OUT_BYTES_MAX
+        };
+        let mut lines = Vec::from_iter(left_out.iter().take_while(fits).cloned());
+        let more = left_out.len() - lines.len();
+        lines.extend((more > 0).then(|| format!("{more} parts that only the member's log names")));
+        Err(RequestError::LeftOut(lines.join("\n")))
     }
 }
 
@@ -113,7 +136,15 @@ fn readable(handle: &MemberHandle, mut view: Arc<StoreView>) -> Result<Readable,
         view = shared.view()?;
         let report = shared.damage.report();
         if report.is_unrepaired && report.is_last_copy {
-            match Salvaged::of(&view, &handle.config.data_dir.join("member")) {
+            let (directory, needed) =
+                (handle.config.data_dir.join("member"), shared.store.views.live_bytes());
+            if space_of(&directory).is_ok_and(|disk| disk.free_bytes < 2 * needed + FREE_BYTES_MIN) {
+                return Err(RequestError::Internal(format!(
+                    "{error}. The disk has no room for a copy of the sound keys: stop the member, and run \
+                     `synod salvage` with an --output on another disk"
+                )));
+            }
+            match Salvaged::of(&view, &directory) {
                 // It has met another block.
                 Err(error) if error.is_damage() => continue,
                 salvaged => {

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use synod_database::node::Job;
 use synod_database::replica::DamageReport;
+use synod_storage::mvcc::Damage;
 
 use super::Shared;
 use super::inputs::CoreInput;
@@ -32,14 +33,18 @@ impl PublishedDamage {
         let since = is_damaged(&report).then(|| published.1.unwrap_or_else(Instant::now));
         let (before, was_damaged) = std::mem::replace(&mut *published, (report.clone(), since));
         drop(published);
-        metrics.damaged_items.set(signed(report.damage.newest + report.damage.history));
+        let Damage { newest, history, has_bad_blocks, lacks_room, .. } = report.damage;
+        metrics.damaged_items.set(signed(newest + history + u64::from(has_bad_blocks)));
+        if report.refused > before.refused {
+            tracing::error!("refused a committed change, because it depends on a value that is lost");
+        }
+        let is_worse =
+            (report.is_unrepaired && !before.is_unrepaired) || (lacks_room && !before.damage.lacks_room);
         metrics.repaired_entries.inc_by(report.restored - before.restored);
         metrics.repair_bytes.inc_by(report.fetched_bytes - before.fetched_bytes);
         match (was_damaged, describe(&report)) {
             (None, Some(text)) => tracing::warn!("{text}"),
-            (Some(_), Some(text)) if report.is_unrepaired && !before.is_unrepaired => {
-                tracing::error!("{text}")
-            }
+            (Some(_), Some(text)) if is_worse => tracing::error!("{text}"),
             (Some(since), None) => {
                 tracing::info!(took = ?since.elapsed(), "the store has no damage any more")
             }
@@ -89,6 +94,7 @@ fn describe(report: &DamageReport) -> Option<String> {
     };
     let stalled = report.stalled_at.map(|entry| format!(", and {entry} waits for that")).unwrap_or_default();
     let next = match (report.is_unrepaired, report.is_last_copy) {
+        _ if damage.lacks_room => "The repair needs room for a copy of its table: free some disk space",
         _ if is_only_past(report) => "The newest versions are sound, and a compaction ends this",
         (false, true) => "It is being examined",
         (false, false) => "It is being repaired",

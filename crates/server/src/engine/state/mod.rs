@@ -126,6 +126,8 @@ pub struct RaftStatus {
     pub committed_at_start: raft::Index,
     /// The barrier of this start's recovery, once it has ended.
     pub recovered_at: Option<raft::Index>,
+    /// Whether the peers have supplied all that a damaged log had lost.
+    pub has_restored_log: bool,
     /// The number of the log's last durable record.
     pub durable_records: u64,
     /// The note of the log as of that record.

@@ -90,12 +90,26 @@ pub fn begin_in_place(shared: &Shared, reason: &str) {
     end_for_restart(shared, reason, || shared.lives.save());
 }
 
-/// Stops the member at once, and then prepares its next start.
+/// Ends a recovering member whose damaged log is whole again.
+pub fn restart_with_vote(shared: &Shared) {
+    let reason = "the damaged log is whole again. The member starts again, with its vote";
+    fail_and_prepare(shared, reason.to_owned(), || {
+        shared.lives.record().guard.note_log_restored();
+        shared.lives.save()
+    });
+}
+
+/// Stops the member at once, and then prepares its next start, in which it recovers.
 pub fn end_for_restart(shared: &Shared, reason: &str, prepare: impl FnOnce() -> Result<(), StartError>) {
+    let reason = format!("{reason}. The member must start again, and has no vote until it has caught up");
+    fail_and_prepare(shared, reason, prepare);
+}
+
+fn fail_and_prepare(shared: &Shared, reason: String, prepare: impl FnOnce() -> Result<(), StartError>) {
     let mut must_restart = shared.recovery.must_restart.lock().unwrap_or_else(PoisonError::into_inner);
-    shared.fail(format!("{reason}. The member must start again, and has no vote until it has caught up"));
+    shared.fail(reason);
     match prepare() {
         Ok(()) => *must_restart = true,
-        Err(error) => tracing::error!(%error, "cannot note the loss of data for the next start"),
+        Err(error) => tracing::error!(%error, "cannot save the member's condition for the next start"),
     }
 }

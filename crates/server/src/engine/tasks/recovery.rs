@@ -7,7 +7,7 @@ use synod_database::raft::Index;
 
 use crate::engine::handle::MemberHandle;
 use crate::engine::state::Shared;
-use crate::engine::state::recovery::RECOVERING;
+use crate::engine::state::recovery::{RECOVERING, restart_with_vote};
 
 /// How often the member checks whether its recovery has ended, and whether there is advice.
 const CHECK_EVERY: Duration = Duration::from_millis(250);
@@ -31,6 +31,10 @@ pub async fn run(handle: MemberHandle) {
             && let Some(barrier) = shared.raft_status().recovered_at
         {
             finish(Arc::clone(shared), barrier).await;
+        }
+        if shared.raft_status().has_restored_log {
+            let shared = Arc::clone(shared);
+            return drop(tokio::task::spawn_blocking(move || restart_with_vote(&shared)).await);
         }
         let advice = handle.advice();
         if advice != advised {

@@ -327,7 +327,7 @@ impl Core {
             (raft.last_committed, raft.durable_records) = (last_committed, self.runner.durable().0);
             (raft.last, raft.recovered_at) = (node.raft().log().last(), self.node.recovered_at());
             raft.log_note = Some(synod_database::guard::LogNote::of(node, raft.durable_records));
-            raft.has_older_peer = node.has_older_peer();
+            (raft.has_older_peer, raft.has_restored_log) = (node.has_older_peer(), node.has_restored_log());
             (raft.kept_entries, raft.kept_bytes) = (node.kept_entries(), node.raft().log().bytes() as u64);
         });
     }

@@ -74,7 +74,7 @@ impl Pass<'_> {
     fn read_other_files(&mut self, data_dir: &Path) {
         for file in damaged_files(data_dir, |bytes| self.count(bytes, 0)) {
             let file = file.display();
-            tracing::warn!(%file, "a file is damaged, and the next start repairs it; check the disk");
+            tracing::warn!(%file, "a file is damaged; check the disk. docs/recovery.md says how the next start repairs it");
             self.shared.core.enqueue([CoreInput::Work(Job::Persist { id: None })]);
             self.count(0, 1);
         }

@@ -3,6 +3,7 @@
 use std::fs;
 use std::os::unix::fs::FileExt as _;
 
+use futures_util::future::join_all;
 use synod_server::engine::{hash_file, salvage_offline};
 use synod_server::proto::etcdserverpb as pb;
 use synod_storage::wal::format::DATA_OFFSET;
@@ -81,6 +82,12 @@ async fn a_single_member_with_damage_goes_on() {
         let answer = cluster.fetch(0, path).await;
         assert!(answer.contains("200 OK"), "{path}: {answer}");
     }
+    let mut pieces = ok(cluster.maintenance(0).await.snapshot(pb::SnapshotRequest {})).await;
+    let trailers = soon(pieces.trailers()).await.unwrap().unwrap();
+    assert_eq!(trailers.get("grpc-message").unwrap(), r#"the value of "large0""#);
+    let new = pb::MemberAddRequest { peer_ur_ls: vec!["http://127.0.0.1:1".to_owned()], is_learner: false };
+    let refusal = soon(cluster.membership(0).await.member_add(new)).await.unwrap_err();
+    assert!(refusal.message().contains("has damaged data"), "{refusal}");
     let saved = cluster.save(0).await;
     cluster.stop(0).await;
     let folder = tempfile::tempdir().unwrap();
@@ -119,6 +126,34 @@ async fn three_damaged_members_repair_each_other() {
     }
 }
 
+// Guarantee (damage): Changes that depend on a value which all members have lost are refused by
+// all of them, and the key can then be overwritten.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn all_members_refuse_what_none_can_decide() {
+    let mut cluster = cluster_with_values(3).await;
+    cluster.members().for_each(|member| damage_value(&cluster, member, 0));
+    cluster.start_all().await;
+    let op = pb::RequestOp { request: Some(pb::request_op::Request::RequestPut(put("small", "wrong"))) };
+    let compare = pb::Compare {
+        key: "large0".into(),
+        target: pb::compare::CompareTarget::Value.into(),
+        target_union: Some(pb::compare::TargetUnion::Value(large(0).into())),
+        ..Default::default()
+    };
+    let txn = pb::TxnRequest { compare: vec![compare], success: vec![op.clone()], failure: vec![op] };
+    let mut clients = [cluster.kv(0).await, cluster.kv(1).await];
+    let answers = join_all(clients.iter_mut().map(|client| soon(client.txn(txn.clone())))).await;
+    assert!(answers.iter().all(Result::is_err), "{answers:?}");
+    wait_until("a put", async || clients[0].put(put("large0", "new")).await.is_ok()).await;
+    for member in cluster.members() {
+        let mut client = cluster.kv(member).await;
+        let is_new =
+            async || client.range(get("large0")).await.is_ok_and(|it| it.get_ref().kvs[0].value == "new");
+        wait_until("the new value", is_new).await;
+        assert_eq!(cluster.value(member, "small").await.unwrap(), "v");
+    }
+}
+
 // Guarantee (damage): A member that has lost the blocks of its tables gets their keys from the
 // others.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -148,10 +183,12 @@ async fn the_scrubber_reads_the_log_and_the_small_files() {
     let member = cluster.directory(0).join("member");
     let files = fs::read_dir(member.join("wal")).unwrap().map(|entry| entry.unwrap().path());
     let segment = files.filter(|path| path.extension().is_some_and(|it| it == "wal")).min().unwrap();
-    for (file, offset) in [(segment, DATA_OFFSET as u64), (member.join("identity"), 3)] {
+    let small = ["identity", "store/generation-1/keyspaces/0/current"];
+    let small = small.map(|name| (member.join(name), 3));
+    for (file, offset) in [(segment, DATA_OFFSET as u64)].into_iter().chain(small) {
         fs::File::options().write(true).open(file).unwrap().write_all_at(b"damage", offset).unwrap();
     }
-    wait_until("two findings", async || cluster.figure(0, "synod_scrub_last_pass_findings").await == 2.0)
+    wait_until("three findings", async || cluster.figure(0, "synod_scrub_last_pass_findings").await == 3.0)
         .await;
     cluster.stop(0).await;
     cluster.restart(0).await;

@@ -5,6 +5,7 @@ use std::fs;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
+use futures_util::FutureExt as _;
 use synod_server::engine::{MemberConfig, StartError, force_new_cluster};
 use synod_server::member_api::MemberApi as _;
 
@@ -165,13 +166,63 @@ async fn a_failing_start_changes_nothing() {
     }
     refused_unchanged(MemberConfig { cluster_id: 0xbad, ..cluster.config(0) }).await;
     let (segment, offset) = find(&cluster, 0, "in the log");
-    overwrite(&segment, offset, b"h");
+    overwrite(&segment, offset, b"damage");
     let error = refused_unchanged(cluster.config(0)).await.to_string();
     assert!(error.contains(segment.file_name().unwrap().to_str().unwrap()), "{error}");
     assert!(error.contains("synod salvage"), "{error}");
-    overwrite(&segment, offset, b"i");
+    overwrite(&segment, offset, b"in the");
     cluster.restart(0).await;
     assert_eq!(cluster.value(0, "logged").await.unwrap(), "in the log");
+}
+
+// Guarantee (recovery): A flipped bit in the log of a single member costs nothing.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_single_member_corrects_a_flipped_bit_in_its_log() {
+    let mut cluster = killed_member().await;
+    let (segment, offset) = find(&cluster, 0, "in the log");
+    overwrite(&segment, offset, &[b'i' ^ 1]);
+    cluster.restart(0).await;
+    assert_eq!(cluster.value(0, "logged").await.unwrap(), "in the log");
+}
+
+// Guarantee (recovery): Members whose logs have all lost entries, each other ones, restore them
+// from each other.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn three_damaged_logs_make_a_whole_one() {
+    let (mut cluster, keys) = (Cluster::start(3).await, ["first key", "second key", "third key", "last key"]);
+    for key in keys {
+        cluster.put(0, key, "paid").await;
+    }
+    for member in cluster.members() {
+        wait_for_all_names(&cluster, member).await;
+        assert!(cluster.value(member, "last key").await.is_some());
+        wait_until_noted(&cluster, member).await;
+    }
+    cluster.members().for_each(|member| cluster.kill(member));
+    for member in cluster.members() {
+        let (segment, offset) = find(&cluster, member, keys[member]);
+        overwrite(&segment, offset, b"damage");
+    }
+    for member in cluster.members() {
+        cluster.restart(member).await;
+    }
+    // With two votes there is a leader, and the third member may recover with its help.
+    let mut restored = 0;
+    loop {
+        let has_ended = |member: &usize| cluster.running(*member).failure().now_or_never().is_some();
+        let is_sound = |member| cluster.running(member).handle().losses().is_empty();
+        let next = async || match cluster.members().find(has_ended) {
+            None => cluster.members().all(is_sound).then_some(None),
+            ended => Some(ended),
+        };
+        let Some(member) = wait_for("a whole log", next).await else { break };
+        cluster.restart_after_loss(member, "the damaged log is whole again").await;
+        restored += 1;
+    }
+    assert!(restored >= 2, "only {restored} members have restored their logs");
+    for (member, key) in cluster.members().flat_map(|member| keys.map(|key| (member, key))) {
+        assert_eq!(cluster.value(member, key).await.unwrap(), "paid", "{key}");
+    }
 }
 
 // Guarantee (recovery): After an orderly stop, a single member gets over damage to any one file

@@ -8,7 +8,7 @@ use std::{
 
 use super::{
     KvError,
-    errors::{failed, failure},
+    errors::{failed, failure, is_bad_sector},
 };
 
 /// The file's name.
@@ -36,11 +36,15 @@ pub enum Current {
 
 pub fn read_current(directory: &Path) -> Result<Current, KvError> {
     let path = directory.join(CURRENT);
-    let text = match fs::read(&path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Current::Missing),
-        result => result.map_err(failed("reading", &path))?,
-    };
-    let text = String::from_utf8_lossy(&text);
+    match fs::read(&path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Current::Missing),
+        Err(error) if is_bad_sector(&error) => Ok(Current::Damaged(String::new())),
+        text => parse_current(&path, &text.map_err(failed("reading", &path))?),
+    }
+}
+
+pub fn parse_current(path: &Path, text: &[u8]) -> Result<Current, KvError> {
+    let text = String::from_utf8_lossy(text);
     if text == "creating\n" {
         return Ok(Current::Creating);
     }

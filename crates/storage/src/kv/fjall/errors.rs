@@ -29,6 +29,11 @@ pub fn is_bad_sector(error: &io::Error) -> bool {
     error.raw_os_error() == Some(libc::EIO)
 }
 
+/// Whether a file that is cut, missing or unreadable explains an error.
+pub fn may_be_damage(error: &io::Error) -> bool {
+    is_bad_sector(error) || matches!(error.kind(), io::ErrorKind::UnexpectedEof | io::ErrorKind::NotFound)
+}
+
 pub fn missing(path: &Path) -> KvError {
     damage(path, "it is missing; put it back if you have it")
 }
@@ -41,6 +46,7 @@ pub fn foreign(path: &Path) -> KvError {
 pub fn unreadable(path: &Path) -> impl Fn(io::Error) -> KvError {
     move |error| match error.kind() {
         io::ErrorKind::NotFound => missing(path),
+        _ if is_bad_sector(&error) => damaged(path, error),
         _ => failed("reading", path)(error),
     }
 }

@@ -31,8 +31,10 @@ use super::{
     generation::{Generation, LEDGER_KEY},
     make_live,
     memtable::Memtable,
+    open::new_catalog,
+    recovery_check::CheckedGeneration,
     scrub::{read_table, tables_of},
-    separation, successor,
+    separation, spare_manifest, successor,
     tables::Tables,
     tree_format::{TREE_POINTER, encode_pointer},
 };
@@ -55,15 +57,20 @@ impl FjallKv {
             old.found().forget_broken();
             return Ok(());
         }
-        let bytes: u64 = broken.iter().map(|table| table.metadata.file_size).sum();
-        if old.check_room("replacing a damaged table", 2 * (bytes + self.options.layer_bytes)).is_err() {
-            // The background threads cannot be started again, so this must not fail halfway.
+        let FjallSnapshot { flushing, memtable, .. } = &self.state.snapshot();
+        let memtables = flushing.iter().chain([memtable]).map(Memtable::bytes);
+        let bytes: u64 = broken.iter().map(|table| table.metadata.file_size).chain(memtables).sum();
+        let room = old.check_room("replacing a damaged table", 2 * (bytes + self.options.layer_bytes));
+        // The background threads cannot be started again, so this must not fail halfway.
+        if !old.found().allows_excision(room.is_ok()) {
             return Ok(());
         }
         self.background.stop();
         self.newest += 1;
         let path = generation_path(&self.directory, self.newest);
         let rewritten = copy_without(&old, &broken, &path)?;
+        // Nothing has read the small files since the start. A new catalog takes the next number.
+        CheckedGeneration::of(&path)?.repair(|| new_catalog(&self.directory, &self.options, &self.format))?;
         let new = Generation::open(path, &self.options, &self.format)?;
         let (mut changes, mut lost) = (Batch::default(), Vec::new());
         for table in &rewritten {
@@ -80,6 +87,7 @@ impl FjallKv {
         separation::flush(&Tables::of(&new), &memtable, &Default::default(), true)?;
         sync_directory(&self.directory)?;
         make_live(self.newest, &new)?;
+        self.newest += 1;
         old.retire(true);
         self.state.count_mended(rewritten.len());
         self.state.replace(FjallSnapshot::of(&new));
@@ -98,7 +106,8 @@ fn copy_without(old: &Generation, broken: &[Table], path: &Path) -> Result<Vec<R
     let (version, ledger) = (old.version(), old.values().ledger().encode(0));
     let ledger = old.format().separates_values().then_some(&ledger[..]);
     let manifest_path = tree.join(format!("v{version}"));
-    let mut manifest = fs::read(&manifest_path).map_err(failed("reading", &manifest_path))?;
+    let manifest = spare_manifest::sound_manifest(&tree, version);
+    let mut manifest = manifest.ok_or_else(|| damaged(&manifest_path, "its checksum does not match"))?;
     let (live, mut rewritten) = (tables_of(old), Vec::new());
     for table in broken.iter().filter(|table| live.iter().any(|live| live.id() == table.id())) {
         let new = rewrite(table, &tree.join(format!("tables/{}", table.id())), ledger)?;
@@ -165,7 +174,8 @@ fn sound_entries(table: &Table) -> Result<(Vec<InternalValue>, Vec<Span>), KvErr
     let end = others.into_iter().flatten().map(|region| *region.offset() as usize).min().unwrap_or(0);
     let (mut entries, mut lost, mut expected) = (Vec::<InternalValue>::new(), Vec::new(), 0);
     let mut start = Bytes::from(keys.min().clone());
-    for place in sound_blocks(&mut bytes).into_iter().filter(|place| place.end <= end) {
+    bytes.truncate(end);
+    for place in sound_blocks(&mut bytes) {
         let block = Block::from_reader(&mut &bytes[place.clone()], table.metadata.data_block_compression);
         let Ok(block) = block.map(DataBlock::new) else { continue };
         let found = Vec::from_iter(block.iter().map(|item| item.materialize(block.as_slice())));
@@ -200,8 +210,8 @@ fn hide_older(tables: &[Table], rewritten: &Rewritten, changes: &mut Batch) -> R
             let key = entry.map_err(failed)?.key.user_key;
             let has_key = |table: &Table| get(table, &key).is_ok_and(|found| found.is_some());
             if let Some(space) = Space::from_number(key[0])
-                && !newer.iter().any(has_key)
                 && !matches!(get(broken, &key), Ok(None))
+                && !newer.iter().any(has_key)
             {
                 changes.push(space, Bytes::copy_from_slice(&key[1..]), None);
             }

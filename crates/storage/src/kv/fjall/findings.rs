@@ -26,6 +26,8 @@ struct State {
     is_examining: bool,
     /// The tables that have damage which a corrected bit does not explain.
     broken: BTreeSet<u64>,
+    /// Their excision was put off, because the disk had no room.
+    lacks_room: bool,
 }
 
 impl Found {
@@ -56,6 +58,22 @@ impl Found {
             state.values.insert((space, Bytes::copy_from_slice(key)));
         }
         error
+    }
+
+    /// Asks for an examination.
+    pub fn suspect(&self) {
+        self.state().suspicion.get_or_insert_default();
+    }
+
+    /// Returns whether an excision can begin now. One that has waited for room needs another
+    /// examination first, since the older tables that it reads may have been damaged meanwhile.
+    pub fn allows_excision(&self, has_room: bool) -> bool {
+        let mut state = self.state();
+        let has_waited = std::mem::replace(&mut state.lacks_room, !has_room);
+        if has_room && has_waited {
+            (state.broken, state.suspicion) = (BTreeSet::new(), Some(Bytes::new()));
+        }
+        has_room && !has_waited
     }
 
     pub fn note_broken(&self, table: u64) {
@@ -95,6 +113,7 @@ impl Found {
 impl State {
     fn blocks(&self) -> Blocks {
         match (self.is_examining, self.broken.is_empty(), &self.suspicion) {
+            (false, false, _) if self.lacks_room => Blocks::LostWithoutRoom,
             (false, false, _) => Blocks::Lost,
             (false, true, None) => Blocks::Sound,
             _ => Blocks::Suspect,

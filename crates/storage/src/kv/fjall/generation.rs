@@ -39,7 +39,7 @@ use super::{
     FjallOptions, KvError, Space,
     compaction_filter::{FilterFactory, WriteControl},
     current_file::{replace_file, sync_directory},
-    errors::{database_error, entry_error, failed, failure, tree_error},
+    errors::{database_error, entry_error, failed, failure, may_be_damage, tree_error},
     findings::Found,
     format::Format,
     levels::Levels,
@@ -128,8 +128,7 @@ impl Generation {
             0 => Some(0),
             _ => read_live_bytes(&open.1.tree).ok().flatten(),
         };
-        let unread =
-            |error| tree_error(format!("reading the list of value files of {}", path.display()), error);
+        let unread = |error| entry_error(&path, error);
         let ledger = format.separates_values().then(|| open.1.tree.get(LEDGER_KEY, SeqNo::MAX));
         let values = ValueSet::open(&path, ledger.transpose().map_err(unread)?.flatten().as_deref())?;
         values.ledger().is_converted |= format.separates_values() && open.1.tree.table_count() == 0;
@@ -356,7 +355,13 @@ impl Generation {
         } else if self.version() != before {
             spare_manifest::renew(&self.tree().tree_config().path);
         }
-        result.map_err(|error| self.found.note_table(Bytes::new(), failed(error)))
+        result.map_err(|error| {
+            // A merge reads tables too, and a false suspicion costs only an examination.
+            if matches!(&error, lsm_tree::Error::Io(error) if may_be_damage(error)) {
+                self.found.suspect();
+            }
+            self.found.note_table(Bytes::new(), failed(error))
+        })
     }
 
     /// Removes the files of failed attempts: incomplete tables, and complete ones that no version

@@ -103,6 +103,7 @@ mod retries;
 mod scan_cache;
 mod scrub;
 mod separation;
+mod small_files;
 mod snapshot;
 mod spare_manifest;
 mod tables;
@@ -124,9 +125,11 @@ use bytes::Bytes;
 pub use self::{
     blocks::correct_flipped_bits,
     engine_state::{EngineTrouble, Job},
+    errors::is_bad_sector,
     open::CheckedStore,
     priority::lower_priority,
     scrub::Scrubbed,
+    small_files::damaged_small_files,
     tolerant_read::read_from_disk,
 };
 use self::{

@@ -162,13 +162,7 @@ impl Live {
         options: &FjallOptions,
         format: &Arc<Format>,
     ) -> Result<Arc<Generation>, KvError> {
-        self.generation.repair(|| {
-            // Like any generation that `CURRENT` does not name, it is removed below.
-            let unused = generations(directory)?.last().map_or(FIRST_GENERATION, |last| last + 1);
-            let path = generation_path(directory, unused);
-            Generation::open(path.clone(), options, format)?.retire(false);
-            Ok(path.join(KEYSPACES).join("0"))
-        })?;
+        self.generation.repair(|| new_catalog(directory, options, format))?;
         let live = Generation::open(generation_path(directory, self.number), options, format)?;
         // This comes first, or an error below would remove its files.
         live.retire(false);
@@ -180,6 +174,19 @@ impl Live {
         remove_generations(directory, Some(self.number))?;
         Ok(live)
     }
+}
+
+/// Creates an empty generation, and returns the directory of its catalog. Like any generation that
+/// `CURRENT` does not name, an opening removes it.
+pub fn new_catalog(
+    directory: &Path,
+    options: &FjallOptions,
+    format: &Arc<Format>,
+) -> Result<PathBuf, KvError> {
+    let unused = generations(directory)?.last().map_or(FIRST_GENERATION, |last| last + 1);
+    let path = generation_path(directory, unused);
+    Generation::open(path.clone(), options, format)?.retire(false);
+    Ok(path.join(KEYSPACES).join("0"))
 }
 
 fn create_first(

@@ -51,7 +51,7 @@ use super::{
 };
 
 /// The content of the file `version`.
-const FORMAT_MARKER: &[u8] = b"FJL\x03";
+pub const FORMAT_MARKER: &[u8] = b"FJL\x03";
 /// Tables of the catalog up to this size are checked whole: fjall panics about anything unexpected.
 const SMALL_TABLE_BYTES: u64 = 64 << 10;
 /// Ample for the table of contents and the trailer, which take about 200 bytes.

@@ -19,6 +19,7 @@ impl FjallKv {
     ///
     /// # Errors
     /// When it is unknown which tables count, or a file cannot be read or written.
+    #[doc(hidden)]
     pub fn open_remains(directory: &Path, scratch: &Path) -> Result<(Self, Vec<KvError>), KvError> {
         mirror(directory, scratch).map_err(failed("copying", directory))?;
         let mut left_out = Vec::new();

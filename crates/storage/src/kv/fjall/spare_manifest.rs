@@ -27,14 +27,22 @@ static RENEWING: Mutex<()> = Mutex::new(());
 /// Copies the present version of a tree. A failure costs only the copy.
 pub fn renew(tree: &Path) {
     let _alone = RENEWING.lock().unwrap_or_else(PoisonError::into_inner);
-    let read = || {
-        let pointer = fs::read(tree.join(TREE_POINTER)).ok()?;
-        let manifest = fs::read(tree.join(format!("v{}", version_of(&pointer)?))).ok()?;
-        Some([pointer, manifest].concat())
-    };
-    if let Some(spare) = read().filter(|spare| verify(spare).is_some()) {
+    if let Some(spare) = read_both(tree, |path| fs::read(path).ok()).filter(|it| verify(it).is_some()) {
         let _ = File::create(tree.join(SPARE)).and_then(|mut file| file.write_all(&spare));
     }
+}
+
+/// The pointer and the manifest of a tree, in the form of the copy.
+pub fn read_both(tree: &Path, read: impl Fn(&Path) -> Option<Vec<u8>>) -> Option<Vec<u8>> {
+    let pointer = read(&tree.join(TREE_POINTER))?;
+    let manifest = read(&tree.join(format!("v{}", version_of(&pointer)?)))?;
+    Some([pointer, manifest].concat())
+}
+
+/// The manifest of this version of a tree, from the first file that has it with its checksum.
+pub fn sound_manifest(tree: &Path, version: u64) -> Option<Vec<u8>> {
+    let copies = [read_both(tree, |path| fs::read(path).ok()), fs::read(tree.join(SPARE)).ok()];
+    copies.iter().flatten().filter_map(|it| verify(it)).find(|it| it.0 == version).map(|it| it.2.to_vec())
 }
 
 /// The damaged one of the two files, its right content, and the tables of the tree.
@@ -54,7 +62,7 @@ pub fn mend(tree: &Path) -> Option<(PathBuf, Vec<u8>, Vec<ListedTable>)> {
 }
 
 /// The version, the pointer and the manifest of a copy that is whole.
-fn verify(spare: &[u8]) -> Option<(u64, &[u8], &[u8])> {
+pub fn verify(spare: &[u8]) -> Option<(u64, &[u8], &[u8])> {
     let ((pointer, manifest), version) = (spare.split_at_checked(POINTER_BYTES)?, version_of(spare)?);
     (pointer == encode_pointer(version, manifest)).then_some((version, pointer, manifest))
 }

@@ -52,6 +52,7 @@ impl Driver {
             }
             (LogVerdict::Lost(new), true) => {
                 self.count("start.on a log that has lost records");
+                self.remnant = evidence.remnant(&found).filter(|_| !self.is_recovering(me));
                 let directory = self.directory(me);
                 (directory.loss, directory.guard.condition) = (Some(Loss::Unnoticed), Condition::Recovering);
                 log.replace(new.after, new.writes);

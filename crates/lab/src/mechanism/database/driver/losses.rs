@@ -34,7 +34,7 @@ impl Driver {
         if !self.is_recovering(me) {
             return false;
         }
-        node.recovers = true;
+        (node.recovers, node.remnant) = (true, self.remnant.take());
         if let Some(DriverFlaw::Recovery(flaw)) = self.flaw {
             node.recovery_flaw = Some(flaw);
         }
@@ -81,6 +81,11 @@ impl Driver {
             {
                 self.directory(node).guard.reinstate(barrier);
                 self.count("members.recovered");
+            }
+            if self.is_recovering(node) && view.node(node).is_some_and(Node::has_restored_log) {
+                self.directory(node).guard.note_log_restored();
+                self.count("members.logs restored");
+                self.restart(node, Start::Ordinary);
             }
             if !self.is_recovering(node) && view.replica(node).is_some_and(has_its_shards) {
                 self.directory(node).loss = None;

@@ -18,7 +18,7 @@ pub mod votes;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use synod_database::guard::LogNote;
+use synod_database::guard::{LogNote, Remnant};
 use synod_database::node::{Command, Job, Node};
 use synod_database::peers::Peers;
 use synod_database::raft::{Configuration, Entry, EntryId, Index, RecoveryFlaw};
@@ -83,6 +83,8 @@ pub struct Driver {
     processes: BTreeMap<NodeId, Process>,
     /// How the next start of a node differs from an ordinary one.
     starts: BTreeMap<NodeId, Start>,
+    /// What the damaged log of a node that is starting has had.
+    remnant: Option<Remnant>,
     retired: BTreeSet<NodeId>,
     /// The number of clusters before the one that clients use.
     epoch: u32,
@@ -140,6 +142,7 @@ impl Driver {
             has_shards: Layout::of(plan).is_some(),
             processes: BTreeMap::new(),
             starts: BTreeMap::new(),
+            remnant: None,
             retired: BTreeSet::new(),
             epoch: 0,
             first_request: RequestId::default(),

@@ -194,8 +194,7 @@ impl Room {
     pub fn check_full(&mut self, sample: &Sample, cost: u64, oracle: &Oracle) -> Result<(), Violation> {
         let Some(truth) = oracle.view(sample.applied) else { return Ok(()) };
         self.history.follow(oracle);
-        // A sweep that is held stops before its revision, and keeps the versions that this
-        // replaced.
+        // With shards, a hold may stop the sweep one revision early.
         let swept = sample.swept - Revision::from(sample.is_divided);
         let size = match &sample.exact {
             Some(held) => self.history.size(truth.revision(), swept, |key| held.contains(key)),

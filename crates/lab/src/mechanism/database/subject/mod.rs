@@ -20,7 +20,7 @@ use synod_sim::{
 };
 use synod_storage::kv::MemoryKv;
 
-use super::bit_rot::BitRot;
+use super::bit_rot::{BitRot, lacks_sound_copy};
 use super::bursts::Bursts;
 use super::clients::{ClientPool, NextTimer};
 use super::disk::WalFormat;
@@ -260,6 +260,13 @@ impl DatabaseSubject {
                 false
             }
             Ok(()) => self.judge.as_ref().is_none_or(|judge| !judge.owes_round),
+            Err(_)
+                if view.time() + BEFORE_THE_END >= recovery.ends
+                    && lacks_sound_copy(view, &recovery.survivors) =>
+            {
+                self.driver.count("damage.runs that end without a sound copy");
+                true
+            }
             Err(obstacle) => {
                 recovery.obstacle = obstacle;
                 false
@@ -476,7 +483,7 @@ impl Subject for DatabaseSubject {
         if self.maintainers.takes_reply(id, &reply, clients.now()) || self.driver.takes_reply(from, id) {
             return Ok(());
         }
-        if self.rot.as_ref().is_some_and(|rot| rot.explains(&reply)) {
+        if self.rot.as_ref().is_some_and(|rot| rot.explains(from, &reply, self.planner.is_some())) {
             self.driver.count("damage.requests failed");
             return Ok(());
         }

@@ -1,0 +1,121 @@
+//! Puts a damaged log together again from the logs of other members, when there is no leader.
+//!
+//! A member that has lost entries needs a leader to recover, and a majority without it. If most
+//! logs are damaged, there is neither. But a member may still know its vote and its last entry.
+//! That entry determines all before it (Log Matching), so any log that has it can supply them. The
+//! member collects them backwards, from sound and damaged peers alike, until they reach its own
+//! log. Then it has all that it ever had, and starts again with its vote.
+//!
+//! Source: Alagappan et al., "Protocol-Aware Recovery for Consensus-Based Storage", FAST 2018.
+
+use synod_raft::{Entry, EntryId, Index, Log};
+
+use crate::codec::record;
+
+/// What a damaged log has beyond the part with which its member starts.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Remnant {
+    /// The last entry of the log before the damage.
+    pub(crate) last: EntryId,
+    /// The entries of the sound records, without a gap within each run.
+    runs: Vec<Vec<Entry>>,
+    /// The entries up to the last one that are known so far.
+    pub(crate) tail: Vec<Entry>,
+}
+
+/// A request for the entries from `from` to before `end`, of any log that has the entry `known`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct MissingEntries {
+    known: EntryId,
+    from: Index,
+    end: Index,
+}
+
+record!(MissingEntries { known, from, end });
+
+impl Remnant {
+    pub(super) fn new(last: EntryId, runs: Vec<Vec<Entry>>) -> Remnant {
+        Remnant { last, runs, tail: Vec::new() }
+    }
+
+    /// The next entries that a member needs whose log is committed up to `commit`.
+    pub(crate) fn missing(&self, commit: Index) -> MissingEntries {
+        let (known, end) =
+            self.tail.first().map_or((self.last, self.last.index.next()), |it| (it.id(), it.index));
+        MissingEntries { known, from: commit.max(Index(1)), end }
+    }
+
+    /// Takes the answer to a request. Returns whether it was of use.
+    pub(crate) fn take(&mut self, asked: MissingEntries, mut entries: Vec<Entry>) -> bool {
+        let MissingEntries { known, end, .. } = self.missing(asked.from);
+        let is_next = (asked.known, asked.end) == (known, end)
+            && entries.last().is_some_and(|last| last.index.next() == end);
+        if is_next {
+            entries.append(&mut self.tail);
+            self.tail = entries;
+        }
+        is_next
+    }
+}
+
+impl MissingEntries {
+    /// The last of them, as far as a member's log or its remnant has them, within `bytes_max`.
+    pub fn answer(&self, log: &Log, remnant: Option<&Remnant>, bytes_max: usize) -> Vec<Entry> {
+        let of_run = |run: &Vec<Entry>| {
+            let at = |index| run.binary_search_by_key(&index, |entry| entry.index).ok();
+            self.find(|index| at(index).map(|at| &run[at]), bytes_max)
+        };
+        let runs = remnant.into_iter().flat_map(|remnant| remnant.runs.iter().chain([&remnant.tail]));
+        let mut found = [self.find(|index| log.entry(index), bytes_max)].into_iter().chain(runs.map(of_run));
+        found.find(|entries| !entries.is_empty()).unwrap_or_default()
+    }
+
+    fn find<'e>(&self, entry: impl Fn(Index) -> Option<&'e Entry>, bytes_max: usize) -> Vec<Entry> {
+        // Two entries of one term are of one leader, and so of one log.
+        let has_term = |index| entry(index).is_some_and(|entry| entry.term == self.known.term);
+        let is_related = has_term(self.known.index) || has_term(Index(self.end.0.saturating_sub(1)));
+        let (mut bytes, mut entries) = (0, Vec::new());
+        for entry in (self.from.0..self.end.0).rev().map_while(|index| entry(Index(index))) {
+            bytes += entry.bytes();
+            if !is_related || (bytes > bytes_max && !entries.is_empty()) {
+                break;
+            }
+            entries.push(entry.clone());
+        }
+        entries.reverse();
+        entries
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use synod_raft::{Payload, SnapshotMeta, Term};
+
+    use super::*;
+
+    fn run(first: u64, terms: &[u64]) -> Vec<Entry> {
+        let entry = |(index, term): (u64, &u64)| Entry {
+            term: Term(*term),
+            index: Index(index),
+            payload: Payload::Noop,
+        };
+        (first..).zip(terms).map(entry).collect()
+    }
+
+    // Guarantee (damage): A damaged log gets back only entries that it has had.
+    #[test]
+    fn entries_are_taken_only_from_logs_that_share_a_later_one() {
+        let (whole, empty) = (run(1, &[1, 1, 2, 2, 2, 4]), Log::new(SnapshotMeta::default()));
+        let mut remnant = Remnant::new(whole[5].id(), Vec::new());
+        let mut ask = |run: Vec<Entry>| {
+            let (asked, peer) = (remnant.missing(Index(0)), Remnant::new(EntryId::default(), vec![run]));
+            remnant.take(asked, asked.answer(&empty, Some(&peer), usize::MAX));
+            remnant.tail.clone()
+        };
+        assert_eq!(ask(run(1, &[1, 1, 2, 3, 3, 3])), [], "another history");
+        assert_eq!(ask(whole[..5].to_vec()), [], "it lacks the last entry");
+        assert_eq!(ask(whole[4..].to_vec()), whole[4..]);
+        assert_eq!(ask(run(1, &[1, 1, 1, 1])), whole[4..], "it may be another history");
+        assert_eq!(ask(whole[..4].to_vec()), whole, "its last entry has the term of the next");
+    }
+}

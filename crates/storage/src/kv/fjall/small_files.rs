@@ -1,0 +1,38 @@
+//! The scrubber's check of the files that only an opening reads, and then repairs.
+
+use std::path::{Path, PathBuf};
+
+use xxhash_rust::xxh3::xxh3_128;
+
+use super::{
+    current_file::{CURRENT, Current, generation_path, parse_current},
+    read_from_disk,
+    recovery_check::FORMAT_MARKER,
+    spare_manifest::{read_both, verify},
+    tree_format::{KEYSPACES, TREE_POINTER, decode_manifest},
+};
+
+/// Reads these files of a running engine from the disk, and returns the damaged ones. A pointer
+/// stands for its manifest too. A file that is just being replaced may look damaged.
+pub fn damaged_small_files(directory: &Path) -> Vec<PathBuf> {
+    let (read, current) = (|path: &Path| read_from_disk(path).ok(), directory.join(CURRENT));
+    let generation = match parse_current(&current, &read(&current).unwrap_or_default()) {
+        Ok(Current::Generation { number, .. }) => generation_path(directory, number),
+        _ => return vec![current],
+    };
+    let Ok(trees) = generation.join(KEYSPACES).read_dir() else { return vec![current] };
+    let version = Some(generation.join("version"));
+    let mut damaged = Vec::from_iter(version.filter(|path| read(path).is_none_or(|it| it != FORMAT_MARKER)));
+    for tree in trees.flatten().map(|entry| entry.path()).filter(|path| path.is_dir()) {
+        match read_both(&tree, read).and_then(|both| decode_manifest(verify(&both)?.2)) {
+            None => damaged.push(tree.join(TREE_POINTER)),
+            // These are the tables of the catalog.
+            Some(tables) if tree.ends_with("0") => damaged.extend(tables.iter().filter_map(|table| {
+                let path = tree.join(format!("tables/{}", table.id));
+                read(&path).is_none_or(|bytes| xxh3_128(&bytes) != table.checksum).then_some(path)
+            })),
+            Some(_) => {}
+        }
+    }
+    damaged
+}
