@@ -4,7 +4,7 @@
 use std::fmt::{self, Debug, Formatter};
 
 use bytes::Bytes;
-use synod_raft::Index;
+use synod_raft::{Configuration, Index};
 
 use crate::codec::{record, variants};
 use crate::guard::MissingEntries;
@@ -23,6 +23,8 @@ pub(crate) enum Repair {
     EntriesWanted(MissingEntries),
     /// The entries have the form of an append to the log.
     Entries(MissingEntries, Bytes),
+    /// From a node to its own replica: the members as of the commit index.
+    Members(Configuration),
 }
 
 #[derive(Clone, PartialEq, Eq, Hash)]
@@ -53,6 +55,7 @@ variants!(Repair {
     1 => Response(question, response),
     2 => EntriesWanted(missing),
     3 => Entries(missing, entries),
+    4 => Members(configuration),
 });
 variants!(Response { 0 => Found(answer), 1 => Later, 2 => Lacking(standing), 3 => Unreachable });
 
@@ -75,6 +78,7 @@ impl Debug for RepairMessage {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match &self.0 {
             Repair::Question(_) => f.write_str("repair: question"),
+            Repair::Members(_) => f.write_str("repair: members"),
             Repair::EntriesWanted(_) => f.write_str("repair: entries?"),
             Repair::Entries(_, entries) => write!(f, "repair: {} bytes of entries", entries.len()),
             Repair::Response(_, Response::Found(answer)) => write!(f, "repair: {} bytes", answer.len()),

@@ -76,7 +76,7 @@ impl Checked {
         }
         let damage = self.describe_damage();
         self.log.read_remains()?;
-        let (new_log, is_lost) = match evidence.judge(&self.log.found) {
+        let (mut new_log, is_lost) = match evidence.judge(&self.log.found) {
             LogVerdict::Whole(new_log) => (new_log, false),
             LogVerdict::Lost(new_log) => (new_log, true),
             LogVerdict::StoreBehind(base) => {
@@ -92,9 +92,13 @@ impl Checked {
         if is_lost {
             // A leader's entries are more certain than corrected ones, so these come second.
             let corrected = self.log.corrected()?;
-            if let (LogVerdict::Whole(new_log), true) = (evidence.judge(&corrected), is_stuck || is_forced) {
-                tracing::warn!(damage, "corrected a flipped bit in the log; check the disk");
-                return Ok(Some(new_log));
+            match evidence.judge(&corrected) {
+                LogVerdict::Whole(whole) if is_stuck || is_forced => {
+                    tracing::warn!(damage, "corrected a flipped bit in the log; check the disk");
+                    return Ok(Some(whole));
+                }
+                LogVerdict::Whole(fuller) | LogVerdict::Lost(fuller) => new_log.take_votes_of(&fuller),
+                _ => {}
             }
             let has_lost_more = self.lives.guard.condition != Condition::Sound;
             self.remnant = evidence.remnant(&corrected).filter(|_| !has_lost_more);

@@ -41,6 +41,8 @@ pub struct DataDir {
     pub log: Log,
     /// The content of the log.
     pub saved: Vec<Write>,
+    /// The records that the last life has left. Those of a new log would hide a loss from the peers.
+    pub former_records: u64,
     /// What a damaged log has had beyond that.
     pub remnant: Option<Remnant>,
     /// The store, with all entries that are known to be committed.
@@ -98,6 +100,7 @@ pub(crate) fn open_checked(
     if log_path.is_symlink() {
         restrict_access(&log_path);
     }
+    let replaced_after = new_log.as_ref().map(|new| new.after);
     if let Some(new_log) = new_log {
         if lives.guard.condition != Condition::Sound {
             condition::write(&directory, lives.guard.condition)?;
@@ -105,6 +108,7 @@ pub(crate) fn open_checked(
         log = replace_log(&locked, new_log)?;
     }
     let (log, saved) = open_log(locked, log)?;
+    let former_records = replaced_after.unwrap_or(records_of(&log));
     // Only the first released version did not save the members.
     if identity.is_some() && !membership::exists_in(&directory) {
         placeholder::postpone(&directory)?;
@@ -130,6 +134,7 @@ pub(crate) fn open_checked(
         may_be_behind,
         log,
         saved,
+        former_records,
         remnant,
         replica,
         boot,

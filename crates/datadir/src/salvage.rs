@@ -110,11 +110,11 @@ pub fn salvage_offline(data_dir: &Path, output: &Path) -> Result<SalvageReport, 
             "it holds only some shards: run `synod snapshot save` against the other members",
         );
     }
-    if !replica.replay_last_copy(&writes, evidence.committed)? {
-        left_out.push("the last changes in the log that depend on damaged data".to_owned());
-    }
+    let has_applied_all = replica.replay_last_copy(&writes, evidence.committed)?;
     if !is_whole {
         left_out.push(format!("any changes after revision {}", replica.view().revision()));
+    } else if !has_applied_all {
+        left_out.push("some of the last changes in the log, which need damaged data".to_owned());
     }
     let salvaged = Salvaged::of(&replica.view(), scratch.path())?;
     write_snapshot(salvaged.view(), &scratch.path().join("snapshot"), output)?;

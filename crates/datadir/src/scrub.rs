@@ -31,10 +31,11 @@ pub fn damaged_files(data_dir: &Path, mut pace: impl FnMut(u64) -> bool) -> Vec<
         let place = find_damage(&path, &bytes, next);
         let is_still_there = || find_damage(&path, &read_from_disk(&path).unwrap_or_default(), next) == place;
         if place.is_some() && is_still_there() && path.exists() {
-            damaged.push(path);
+            damaged.push(path.clone());
             next = None;
         }
-        next = SegmentHeader::decode(&bytes).ok().map(|header| header.first).or(next);
+        let header = SegmentHeader::decode(&bytes).ok().filter(|header| is_own(&path, header));
+        next = header.map(|header| header.first).or(next);
         if !pace(bytes.len() as u64) {
             break;
         }
@@ -46,14 +47,52 @@ fn is_segment(path: &Path) -> bool {
     path.extension().is_some_and(|extension| extension == "wal")
 }
 
+fn is_own(segment: &Path, header: &SegmentHeader) -> bool {
+    segment.file_stem().is_some_and(|stem| *stem == *format!("{:016x}", header.sequence))
+}
+
 /// The offset of the first damage in a file. `next` is the first record of the next segment.
 fn find_damage(path: &Path, bytes: &[u8], next: Option<RecordNumber>) -> Option<u64> {
     match SegmentHeader::decode(bytes) {
         _ if !is_segment(path) => {
             checked_file::verify(&String::from_utf8_lossy(bytes)).is_none().then_some(0)
         }
+        // A recycled file keeps its content until it is used again.
+        Ok(header) if !is_own(path, &header) => next.is_some().then_some(0),
         Ok(header) => scan(bytes, &header, next).err().map(|damage| damage.offset),
         // The segment after the last one is filled with zeros in advance.
         Err(_) => (next.is_some() || bytes.iter().any(|byte| *byte != 0)).then_some(0),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use synod_storage::wal::{Log, LogOptions};
+
+    use super::*;
+
+    // Guarantee (damage): The scrubber finds a segment whose end is lost, and takes no recycled one
+    // for damage.
+    #[test]
+    fn each_segment_must_reach_up_to_the_next() {
+        let data = tempfile::tempdir().unwrap();
+        let options = LogOptions { segment_bytes: 64 << 10, background: false, ..LogOptions::default() };
+        let (mut log, _) = Log::open(data.path().join("member/wal"), options).unwrap();
+        let damaged =
+            || Vec::from_iter(damaged_files(data.path(), |_| true).into_iter().filter(|it| is_segment(it)));
+        for round in 0..40 {
+            log.append(&[vec![1; 10_000]]).unwrap();
+            log.sync().unwrap();
+            if round == 25 {
+                log.forget(log.segment_start()).unwrap();
+            }
+            assert_eq!(damaged(), [""; 0].map(PathBuf::from), "round {round}");
+        }
+        let files = fs::read_dir(data.path().join("member/wal")).unwrap().map(|entry| entry.unwrap().path());
+        let oldest = files.filter(|path| is_segment(path)).min().unwrap();
+        let mut bytes = fs::read(&oldest).unwrap();
+        bytes[32 << 10..].fill(0);
+        fs::write(&oldest, bytes).unwrap();
+        assert_eq!(damaged(), [oldest]);
     }
 }

@@ -55,12 +55,13 @@ impl Raft {
     }
 
     /// Gives a recovering node without a leader consecutive entries back that its log has had. They
-    /// are ignored unless the log has one of them, or the entry before one with the same term.
+    /// are ignored unless they begin the log, or it has one of them, or the entry before one with
+    /// the same term.
     #[doc(hidden)]
     pub fn restore_entries(&mut self, cx: &Context<'_>, entries: &[Entry], fx: &mut Fx) {
         let (before, log) = (self.marks(), &self.log);
         let start = entries.iter().rposition(|entry| log.matches(entry.id())).map(|known| known + 1);
-        let follows = |entry: &Entry| log.term(entry.index.previous()) == Some(entry.term);
+        let follows = |it: &Entry| it.index <= Index(1) || log.term(it.index.previous()) == Some(it.term);
         let new =
             start.or_else(|| entries.iter().position(follows)).map_or(&[][..], |start| &entries[start..]);
         if let Some(first) = new.first().filter(|first| first.index > self.commit)

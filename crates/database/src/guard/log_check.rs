@@ -88,12 +88,20 @@ pub enum LogVerdict {
 pub struct NewLog {
     /// The number of the record before its first. Peers must not see the count go back.
     pub after: u64,
-    /// Its records.
+    /// Its records. The first two are the boot number and the vote.
     pub writes: Vec<Write>,
     /// The last entry that the member still has, in the log or in the store.
     pub last: Index,
     /// The voters as of that entry.
     pub voters: BTreeSet<NodeId>,
+}
+
+impl NewLog {
+    /// Takes the boot number, the vote and the count of records from a fuller reading of the log.
+    pub fn take_votes_of(&mut self, fuller: &NewLog) {
+        self.writes[..2].clone_from_slice(&fuller.writes[..2]);
+        self.after = self.after.max(fuller.after);
+    }
 }
 
 impl LogNote {

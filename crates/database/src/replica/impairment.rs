@@ -2,7 +2,7 @@
 
 use std::cell::Cell;
 
-use synod_raft::Entry;
+use synod_raft::{Configuration, Entry};
 use synod_storage::kv::Reader;
 use synod_storage::mvcc::{Event, KeyRange, Revision, StoreError, Tolerance, View};
 
@@ -14,6 +14,8 @@ pub(super) struct Impairment {
     /// The committed entries that wait, because the first of them needs damaged data. The node's
     /// backlog bounds their bytes.
     pub stalled: Option<Vec<Entry>>,
+    /// The members as of the commit index, which may have changed since these entries.
+    pub members: Option<Configuration>,
     /// A sweep or a count has met damage, and waits for the next progress of the repair.
     pub pauses_upkeep: bool,
     /// The same for the watches that are behind.

@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use synod_machine::{Mono, NodeId, Output};
-use synod_raft::{Entry, Index};
+use synod_raft::{Configuration, Entry, Index};
 use synod_storage::kv::{Kv, Span};
 use synod_storage::mvcc::{Damage, RepairAnswer, RepairStep, Tolerance};
 
@@ -103,11 +103,12 @@ struct Asked {
 }
 
 impl Repairs {
-    pub fn report<K: Kv>(&self, Base { state, impairment, .. }: &Base<K>) -> DamageReport {
+    pub fn report<K: Kv>(&self, base: &Base<K>) -> DamageReport {
+        let Base { state, impairment, .. } = base;
         DamageReport {
             damage: state.store.damage(),
             is_unrepaired: impairment.tolerance > Tolerance::Strict,
-            is_last_copy: is_last_copy(state),
+            is_last_copy: is_last_copy(base),
             stalled_at: impairment.stalled.as_ref().map(|_| state.point.index.next()),
             must_recover: self.must_recover,
             refused: self.refused,
@@ -131,6 +132,9 @@ impl Repairs {
                 return out.done(Done::RepairMessage { to: from, message: RepairMessage(response) });
             }
             Repair::Response(name, response) => (name, response),
+            Repair::Members(members) => {
+                return base.impairment.members = base.impairment.stalled.is_some().then_some(members);
+            }
             Repair::EntriesWanted(_) | Repair::Entries(..) => return,
         };
         let Some(asked) = self.asked.as_mut().filter(|asked| name_of(&asked.question) == name) else {
@@ -205,6 +209,7 @@ impl Repairs {
         }
         if !is_damaged {
             (base.impairment.tolerance, base.impairment.is_lost) = (Tolerance::Strict, false);
+            base.impairment.members = None;
             *self = Repairs {
                 refused: self.refused,
                 restored: self.restored,
@@ -251,7 +256,7 @@ impl Repairs {
         let is_stalled = base.impairment.stalled.is_some();
         if self.retry_at.take_if(|at| *at <= now).is_some() {
             // With shards, the keys that this member needs may have changed.
-            let has_peers = peers(&base.state).next().is_some();
+            let has_peers = peers(base).next().is_some();
             base.state.store.retry_repairs(has_peers);
             self.refusals.clear();
         }
@@ -278,9 +283,9 @@ impl Repairs {
     }
 
     fn ask_next<K: Kv>(&mut self, now: Mono, base: &mut Base<K>, out: &mut Output<Node>) -> Option<Mono> {
-        let (asked, state) = (self.asked.as_mut()?, &mut base.state);
+        let asked = self.asked.as_mut()?;
         asked.responses.extend(asked.waits.0.take().map(|silent| (silent, None)));
-        let untried = peers(state).filter(|peer| !asked.responses.contains_key(peer));
+        let untried = peers(base).filter(|peer| !asked.responses.contains_key(peer));
         if let Some(to) = untried.min_by_key(|peer| (*peer < self.helper, *peer)) {
             asked.waits = (Some(to), now + ANSWER_TIME + self.pause);
             out.done(Done::RepairMessage {
@@ -304,17 +309,17 @@ impl Repairs {
                 self.refusals.push((peer, standing));
             }
         }
-        state.store.postpone_repair();
+        base.state.store.postpone_repair();
         (self.asked, self.has_work) = (None, true);
         None
     }
 
     /// Whether an entry may go on without the previous value, which its event then lacks. A member
     /// that is only cut off waits, and with shards any silent member may be the one that has it.
-    fn has_heard_enough<K: Kv>(&self, state: &State<K>) -> bool {
-        let is_only_voter = !peers(state).any(|peer| state.point.configuration.voters.contains(&peer));
+    fn has_heard_enough<K: Kv>(&self, base: &Base<K>) -> bool {
+        let is_only_voter = !peers(base).any(|peer| members(base).voters.contains(&peer));
         let has_answer = is_only_voter || self.refusals.iter().any(|(_, standing)| standing.is_some());
-        self.all_say(|_, _| true) || (has_answer && !state.map.is_divided())
+        self.all_say(|_, _| true) || (has_answer && !base.state.map.is_divided())
     }
 
     /// Whether no member was silent, and all answers fit.
@@ -332,7 +337,7 @@ impl Repairs {
         sharding: &mut Sharding,
         out: &mut Output<Node>,
     ) -> Mono {
-        let is_last_copy = is_last_copy(&base.state) || base.state.has_damage_flaw(DamageFlaw::GapsAreEmpty);
+        let is_last_copy = is_last_copy(base) || base.state.has_damage_flaw(DamageFlaw::GapsAreEmpty);
         let tolerance = if is_last_copy { Tolerance::LastCopy } else { Tolerance::Lenient };
         let is_new_round = self.retry_at.is_none();
         if is_new_round {
@@ -347,7 +352,7 @@ impl Repairs {
         let appliers = first.map(|entry| other_appliers(&base.state, entry));
         let is_last_copy = is_last_copy || appliers.as_ref().is_some_and(Vec::is_empty);
         if is_new_round || is_stalled {
-            let for_entry = match self.has_heard_enough(&base.state) {
+            let for_entry = match self.has_heard_enough(base) {
                 _ if is_last_copy => Tolerance::LastCopy,
                 true => tolerance,
                 false => Tolerance::Strict,
@@ -361,8 +366,12 @@ impl Repairs {
         } else if is_stuck {
             let has_heard_all = !self.refusals.is_empty() && self.all_say(|_, _| true);
             let is_final = has_heard_all && !base.state.store.damage().has_gaps;
-            let is_applier = |id| appliers.as_ref().is_none_or(|appliers| appliers.contains(&id));
-            let are_all_stuck = self.all_say(|id, peer| peer.stuck_at == entry || !is_applier(id));
+            // A member that was removed since is not asked, and may have applied the entry.
+            let was_asked = |id: &NodeId| self.refusals.iter().any(|it| it.0 == *id);
+            let are_all_stuck = appliers.iter().flatten().all(was_asked)
+                && self.all_say(|id, peer| {
+                    peer.stuck_at == entry || appliers.as_ref().is_some_and(|it| !it.contains(&id))
+                });
             // The others must get past the former entry before they no longer see it here.
             if is_final && self.all_say(|_, peer| peer.applied >= self.stuck_at) {
                 self.stuck_at = entry;
@@ -371,9 +380,9 @@ impl Repairs {
             self.must_recover = has_heard_all
                 && self.all_say(|_, peer| peer.is_sound && peer.applied >= entry)
                 && has_other_copies(base);
-            self.refused += u64::from(is_refused);
             if is_refused {
                 resume(base, sharding, Tolerance::Refusing, out);
+                self.refused += u64::from(base.state.point.index >= entry);
             }
         }
         let is_stalled = base.impairment.stalled.is_some();
@@ -396,36 +405,42 @@ fn resume<K: Kv>(base: &mut Base<K>, sharding: &mut Sharding, tolerance: Toleran
     apply(base, sharding, base.state.boot, rest, out);
 }
 
-fn peers<K: Kv>(state: &State<K>) -> impl Iterator<Item = NodeId> {
-    state.point.configuration.members().filter(|member| *member != state.config.me)
+/// The members that can help. A replica that waits at an entry has not applied the later changes.
+fn members<K: Kv>(Base { state, impairment, .. }: &Base<K>) -> &Configuration {
+    let committed = impairment.members.as_ref().filter(|_| impairment.stalled.is_some());
+    committed.unwrap_or(&state.point.configuration)
+}
+
+fn peers<K: Kv>(base: &Base<K>) -> impl Iterator<Item = NodeId> {
+    members(base).members().filter(|member| *member != base.state.config.me)
 }
 
 /// Whether no other member has any of this one's keys, or will apply its entries to them.
-fn is_last_copy<K: Kv>(state: &State<K>) -> bool {
-    let mut own = state.map.shards.iter().filter(|shard| shard.names(state.config.me));
-    let is_shared = |shard: &Shard| peers(state).any(|peer| shard.names(peer));
-    peers(state).next().is_none() || (state.map.is_divided() && !own.any(is_shared))
+fn is_last_copy<K: Kv>(base: &Base<K>) -> bool {
+    let State { map, config, point, .. } = &base.state;
+    let others = || point.configuration.members().filter(|id| *id != config.me);
+    let is_shared = |shard: &Shard| shard.names(config.me) && others().any(|id| shard.names(id));
+    let is_alone = others().next().is_none() || peers(base).next().is_none();
+    is_alone || (map.is_divided() && !map.shards.iter().any(is_shared))
 }
 
-/// The other members that may apply an entry to their keys.
+/// The other members that may have applied an entry to their keys, or will.
 fn other_appliers<K: Kv>(state: &State<K>, entry: &Entry) -> Vec<NodeId> {
     let envelope = Envelope::of(entry).filter(|_| state.map.is_divided());
     let rank = envelope.and_then(|it| state.map.only_rank(it.change.operation()?));
-    peers(state).filter(|peer| rank.is_none_or(|rank| state.map.shards[rank].names(*peer))).collect()
+    let others = state.point.configuration.members().filter(|id| *id != state.config.me);
+    others.filter(|id| rank.is_none_or(|rank| state.map.shards[rank].names(*id))).collect()
 }
 
 /// Whether other members hold all of this one's keys, and can elect a leader without it.
-fn has_other_copies<K: Kv>(Base { state, reports, .. }: &Base<K>) -> bool {
-    let voters = &state.point.configuration.voters;
-    if peers(state).filter(|peer| voters.contains(peer)).count() * 2 <= voters.len() {
+fn has_other_copies<K: Kv>(base: &Base<K>) -> bool {
+    let (Base { state, reports, .. }, voters) = (base, &members(base).voters);
+    if peers(base).filter(|peer| voters.contains(peer)).count() * 2 <= voters.len() {
         return false;
     }
     let holds = |peer, span: &Span| {
         reports.is_in_touch(state, peer) && reports.of(peer).is_some_and(|report| report.held.covers(span))
     };
     let mut own = state.map.iter().filter(|(span, _)| state.holdings.held().covers(span));
-    !state.map.is_divided()
-        || own.all(|(span, shard)| {
-            peers(state).any(|peer| shard.replicas.contains(&peer) && holds(peer, &span))
-        })
+    !state.map.is_divided() || own.all(|(span, _)| peers(base).any(|peer| holds(peer, &span)))
 }

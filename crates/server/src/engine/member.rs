@@ -177,7 +177,7 @@ impl Member {
         founding::note_founding(&config, &opened.membership, &saved)?;
         let members = Members::new(&config, opened.membership, &saved, options.learners_max.unwrap_or(1));
         let records = records_of(&log);
-        let lives = LivesFile::begin(config.data_dir.join("member"), opened.lives, records)?;
+        let lives = LivesFile::begin(config.data_dir.join("member"), opened.lives, opened.former_records)?;
         let (shards, freshness) = (Shards::new(zone), Freshness::new(opened.may_be_behind || is_recovering));
         let shared =
             Arc::new(Shared::new(views, metrics, members, shards, lives, freshness, options.etcd_version));

@@ -515,9 +515,14 @@ impl<K: Kv> Store<K> {
             let LoggedChange { key, log_key, position, .. } =
                 LoggedChange::decode_head(entry).map_err(damaged(Space::Log))?;
             next = Some(successor(&log_key));
-            let needed = self.overlay.live().without_values(|reader| version_at(reader, &key, compacted));
+            let is_unused_at = |revision| {
+                let found = self.overlay.live().without_values(|reader| version_at(reader, &key, revision));
+                found.is_ok_and(|found| found.is_none_or(|version| version.position != position))
+            };
+            // A hold keeps the history from the oldest revision on.
             if held.iter().any(|span| span.contains(&key))
-                && needed.is_ok_and(|needed| needed.is_none_or(|version| version.position != position))
+                && is_unused_at(compacted)
+                && is_unused_at(self.state.oldest())
             {
                 self.overlay.remove(Space::Log, Bytes::copy_from_slice(&log_key));
             }

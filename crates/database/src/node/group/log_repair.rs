@@ -81,6 +81,7 @@ impl Group {
                     self.repair_log(cx, fx);
                 }
             }
+            Repair::Members(_) => {}
             message => fx.work(Job::RepairMessage { from, message: RepairMessage(message) }),
         }
     }

@@ -51,6 +51,7 @@ use super::{
 use crate::auth::Caller;
 use crate::change::{Change, Envelope};
 use crate::detector::Detector;
+use crate::repair_message::{Repair, RepairMessage};
 use crate::{Consistency, Level};
 
 /// The parts of the group.
@@ -243,7 +244,11 @@ impl Group {
         match timer {
             Timer::Raft(timer) => return self.step_raft(cx, Input::Fire(timer), fx),
             Timer::ShardTick => return self.tick(cx, fx),
-            Timer::Repair => fx.work(Job::Repair),
+            Timer::Repair => {
+                let raft = &self.consensus.raft;
+                let members = Repair::Members(raft.log().configuration_at(raft.commit()).clone());
+                fx.work(Job::RepairMessage { from: raft.id(), message: RepairMessage(members) });
+            }
             Timer::RepairLog => self.repair_log(cx, fx),
             Timer::Request => self.expire_requests(cx, fx),
             Timer::Resend => self.resend(cx, fx),

@@ -25,15 +25,16 @@ impl Driver {
     }
 
     /// Judges a node's log, and replaces it if it is damaged. `present` is its up-to-date note.
+    /// Returns the records that its last life has left.
     pub(super) fn check_log(
         &mut self,
         replica: &Replica<MemoryKv>,
         log: &mut SavedLog<Write>,
         present: Option<LogNote>,
-    ) {
+    ) -> u64 {
         // A simulated restore makes a store without a log.
         if log.records() == 0 && log.damage().is_none() {
-            return;
+            return 0;
         }
         let (me, store, found) = (replica.node(), replica.view(), found_in(log));
         let mut evidence = LogEvidence::of_store(|name| store.meta(name), self.founders()).expect(IN_MEMORY);
@@ -44,24 +45,27 @@ impl Driver {
             evidence.note = present.filter(|_| self.flaw != Some(DriverFlaw::IgnoresShorterLog));
             self.directory(me).loss = Some(Loss::Unnoticed);
         }
-        match (evidence.judge(&found), log.damage().is_some()) {
-            (LogVerdict::Sound, _) => {}
+        let new = match (evidence.judge(&found), log.damage().is_some()) {
+            (LogVerdict::Sound, _) => return log.records(),
             (LogVerdict::Whole(new), true) => {
                 self.count("start.on a damaged log, with a vote");
-                log.replace(new.after, new.writes);
+                new
             }
             (LogVerdict::Lost(new), true) => {
                 self.count("start.on a log that has lost records");
                 self.remnant = evidence.remnant(&found).filter(|_| !self.is_recovering(me));
                 let directory = self.directory(me);
                 (directory.loss, directory.guard.condition) = (Some(Loss::Unnoticed), Condition::Recovering);
-                log.replace(new.after, new.writes);
+                new
             }
             (verdict, _) => {
                 let sentence = format!("{me} does not start on its own log and store: {verdict:?}");
                 self.violation = Some(Violation::new(ADMISSION, [me], sentence));
+                return log.records();
             }
-        }
+        };
+        log.replace(new.after, new.writes);
+        new.after
     }
 }
 

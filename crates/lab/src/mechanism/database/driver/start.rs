@@ -89,9 +89,9 @@ impl Driver {
         let engine = self.prepare(me, start, engine)?;
         let mut replica = Replica::open(config, engine)
             .unwrap_or_else(|error| panic!("expected {me}'s engine to open, found: {error}"));
-        self.check_log(&replica, log, present);
+        let records = self.check_log(&replica, log, present);
         let tag = self.draw.bits();
-        self.directory(me).guard.begin(tag, log.records());
+        self.directory(me).guard.begin(tag, records);
         if is_forced {
             self.force(&replica, log, &BTreeMap::new());
         } else if let Some(survivors) = survivors {
