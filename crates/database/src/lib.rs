@@ -88,6 +88,7 @@ pub mod peers;
 pub mod query;
 mod quota;
 mod released;
+mod remnant;
 mod repair_message;
 pub mod replica;
 mod session;

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use synod_raft::{Configuration, Index};
 
 use crate::codec::{record, variants};
-use crate::guard::MissingEntries;
+use crate::remnant::MissingEntries;
 
 /// A message between replicas about a repair. It may be lost, repeated and delayed.
 #[derive(Clone, PartialEq, Eq, Hash)]

@@ -4,7 +4,7 @@ use std::fs;
 use std::io::{self, Read};
 use std::path::Path;
 
-use synod_storage::kv::is_bad_sector;
+use synod_storage::wal::is_bad_sector;
 
 use crate::config::{StartError, directory_error};
 

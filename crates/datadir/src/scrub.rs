@@ -77,7 +77,7 @@ mod tests {
     fn each_segment_must_reach_up_to_the_next() {
         let data = tempfile::tempdir().unwrap();
         let options = LogOptions { segment_bytes: 64 << 10, background: false, ..LogOptions::default() };
-        let (mut log, _) = Log::open(data.path().join("member/wal"), options).unwrap();
+        let (mut log, _) = Log::open(&data.path().join("member/wal"), options).unwrap();
         let damaged =
             || Vec::from_iter(damaged_files(data.path(), |_| true).into_iter().filter(|it| is_segment(it)));
         for round in 0..40 {

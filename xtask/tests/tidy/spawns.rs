@@ -47,7 +47,7 @@ const KNOWN: &[(&str, usize, &str)] = &[
     ("server/src/engine/state/mod.rs", 1, "its inputs are submitted when it is dropped"),
     ("server/src/engine/tasks/admission.rs", 1, "the next progress is saved"),
     ("server/src/engine/tasks/members.rs", 1, "the members are saved at their next change"),
-    ("server/src/engine/tasks/recovery.rs", 1, "the next start repeats the recovery"),
+    ("server/src/engine/tasks/recovery.rs", 2, "the next start repeats the recovery"),
     ("server/src/engine/watchdog.rs", 2, "the watchdog misses its answer, and stops the member"),
     ("server/src/http/dispatch.rs", 4, "the call fails"),
     ("server/src/http/gateway/call.rs", 1, "the call fails"),

@@ -16,10 +16,10 @@ use synod_machine::NodeId;
 use synod_raft::{self as raft, Configuration, Entry, EntryId, Index, Payload, SnapshotMeta, Term};
 use synod_storage::mvcc::StoreError;
 
-use super::Remnant;
 use crate::codec::{record, unknown_version};
 use crate::metadata::{META_HELD, META_POINT, decode_point};
 use crate::node::{Node, Write};
+use crate::remnant::Remnant;
 
 /// How far a log has reached. All but `records` may include writes that were not durable yet.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -26,7 +26,6 @@
 
 mod advice;
 mod log_check;
-mod remnant;
 mod spare;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -39,10 +38,9 @@ use crate::codec::{Codec, decode, record, variants};
 use crate::lives::{Credentials, Lives, Mismatch, Sighting};
 use crate::peers::Roster;
 
+pub use crate::remnant::Remnant;
 pub use advice::{Advice, advice};
 pub use log_check::{FoundLog, LogEvidence, LogNote, LogVerdict, NewLog};
-pub(crate) use remnant::MissingEntries;
-pub use remnant::Remnant;
 #[doc(hidden)]
 pub use spare::{PeerData, StillNeeded, check_spare};
 

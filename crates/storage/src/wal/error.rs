@@ -2,7 +2,6 @@
 
 use super::format::RecordNumber;
 use super::scan::Evidence;
-use crate::kv::is_bad_sector;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -103,4 +102,9 @@ impl LogError {
         let operation = operation.into();
         move |source| LogError::Io { operation, source }
     }
+}
+
+/// Whether the disk has reported that it cannot read, as it does for a bad sector.
+pub fn is_bad_sector(error: &io::Error) -> bool {
+    error.raw_os_error() == Some(libc::EIO)
 }

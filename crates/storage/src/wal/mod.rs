@@ -144,6 +144,9 @@ pub use format::{LogId, RecordNumber};
 #[cfg(feature = "disk")]
 pub use error::LogError;
 #[cfg(feature = "disk")]
+#[doc(hidden)]
+pub use error::is_bad_sector;
+#[cfg(feature = "disk")]
 pub use log::{CheckedLog, Log, LogOptions};
 #[cfg(feature = "disk")]
 pub use recovery::{Recovered, TornTail};

@@ -2,7 +2,7 @@
 
 use super::buffer::AlignedBuffer;
 use super::directory::{Directory, File, read_start_into, write_blocks};
-use super::error::LogError;
+use super::error::{LogError, is_bad_sector};
 use super::extent::Extent;
 use super::format::{
     BLOCK_BYTES, FrameKind, Framer, RECORD_BYTES_MAX, RecordNumber, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN,
@@ -12,7 +12,6 @@ use super::log::random_log_id;
 use super::recovery::{LogFiles, header_of};
 use super::scan::{correct_flipped_bits, sound_records};
 use super::segment_pool::{PREPARING_NAME, segment_name, sequence_of};
-use crate::kv::is_bad_sector;
 use bytes::Bytes;
 use std::io;
 

@@ -6,9 +6,9 @@ use synod_raft::{self as raft, Raft, wire};
 
 use super::Group;
 use crate::Level;
-use crate::guard::{MissingEntries, Remnant};
 use crate::node::effects::Fx;
 use crate::node::{Job, Message, RepairMessage, Timer};
+use crate::remnant::{MissingEntries, Remnant};
 use crate::repair_message::Repair;
 
 pub(in crate::node) struct LogRepair(pub Option<Remnant>);

@@ -3,6 +3,7 @@
 use std::{fmt::Display, io, path::Path};
 
 use super::KvError;
+pub use crate::wal::is_bad_sector;
 
 const ADVICE: &str = "check the disk";
 
@@ -22,11 +23,6 @@ pub fn failed(doing: &'static str, path: &Path) -> impl Fn(io::Error) -> KvError
 /// The error for damage that only another copy of the data repairs.
 pub fn damaged(path: &Path, evidence: impl Display) -> KvError {
     damage(path, format!("{evidence}; {ADVICE}"))
-}
-
-/// Whether the disk has reported that it cannot read, as it does for a bad sector.
-pub fn is_bad_sector(error: &io::Error) -> bool {
-    error.raw_os_error() == Some(libc::EIO)
 }
 
 /// Whether a file that is cut, missing or unreadable explains an error.

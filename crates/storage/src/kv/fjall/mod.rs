@@ -125,7 +125,6 @@ use bytes::Bytes;
 pub use self::{
     blocks::correct_flipped_bits,
     engine_state::{EngineTrouble, Job},
-    errors::is_bad_sector,
     open::CheckedStore,
     priority::lower_priority,
     scrub::Scrubbed,

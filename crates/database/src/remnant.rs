@@ -34,7 +34,7 @@ pub(crate) struct MissingEntries {
 record!(MissingEntries { known, from, end });
 
 impl Remnant {
-    pub(super) fn new(last: EntryId, runs: Vec<Vec<Entry>>) -> Remnant {
+    pub(crate) fn new(last: EntryId, runs: Vec<Vec<Entry>>) -> Remnant {
         Remnant { last, runs, tail: Vec::new() }
     }
 
