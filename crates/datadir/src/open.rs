@@ -41,7 +41,7 @@ pub struct DataDir {
     pub log: Log,
     /// The content of the log.
     pub saved: Vec<Write>,
-    /// The records that the last life has left. Those of a new log would hide a loss from the peers.
+    /// The records that the last life has left. A new log's count would hide a loss from the peers.
     pub former_records: u64,
     /// What a damaged log has had beyond that.
     pub remnant: Option<Remnant>,

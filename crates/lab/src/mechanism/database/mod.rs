@@ -67,9 +67,9 @@
 //! elections than the ailment calls for, and an ill leader must be relieved.
 //!
 //! # Bit rot
-//! In about 8 % of the worlds, and with `--set rot=true`, the stores of running members lose values and
-//! blocks. Every item keeps one sound copy. So all of the above must hold, and in the end no store
-//! has any damage.
+//! In about 8 % of the worlds, and with `--set rot=true`, the stores of running members lose values
+//! and blocks. While every item has a sound copy, all of the above must hold, and in the end no
+//! store has any damage.
 //!
 //! # Quotas and comparisons
 //! Some worlds have quotas that hold a few dozen versions, and a third compare their replicas. Each
