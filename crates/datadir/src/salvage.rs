@@ -5,16 +5,17 @@ use std::io::{self, Write as _};
 use std::path::Path;
 
 use synod_database::guard::{LogEvidence, LogVerdict};
+use synod_database::node::Write;
 use synod_database::raft::Configuration;
 use synod_database::replica::{Replica, ReplicaConfig};
 use synod_machine::NodeId;
-use synod_storage::kv::{FjallKv, KvError, Reader as _, Space, correct_flipped_bits};
-use synod_storage::mvcc::{KeyRange, RangeRequest, Revision, Store, StoreError, meta_key};
+use synod_storage::kv::{FjallKv, KvError, Remains, correct_flipped_bits};
+use synod_storage::mvcc::{KeyRange, RangeRequest, Revision, Store, StoreError};
 use tempfile::TempDir;
 
 use crate::config::{StartError, directory_error};
 use crate::lives::LivesRecord;
-use crate::log_reading::read_log;
+use crate::log_reading::{ReadLog, read_log};
 use crate::membership::Membership;
 use crate::new_member::open_engine;
 use crate::snapshot_file;
@@ -71,7 +72,7 @@ pub struct SalvageReport {
 ///
 /// # Errors
 /// When the member runs or holds only some shards, when `output` exists or cannot be written, or
-/// when the store has lost its revision, its leases or the list of its tables.
+/// when the store has lost the list of its tables.
 pub fn salvage_offline(data_dir: &Path, output: &Path) -> Result<SalvageReport, StartError> {
     let refused = |path: &Path, text: &str| Err(directory_error(path)(io::Error::other(text.to_owned())));
     let (member, parent) = (data_dir.join("member"), output.parent().unwrap_or(output).join("."));
@@ -82,27 +83,22 @@ pub fn salvage_offline(data_dir: &Path, output: &Path) -> Result<SalvageReport, 
         return refused(output, "it exists: move it away, or name another file with --output");
     }
     let scratch = TempDir::with_prefix_in(PREFIX, &parent).map_err(directory_error(&parent))?;
-    let mut log = read_log(data_dir)?;
-    let (engine, mut left_out) = open_sound_parts(&member.join("store"), scratch.path())?;
+    let (store, mut log) = (member.join("store"), read_log(data_dir)?);
+    correct_flipped_bits(&store).map_err(directory_error(&store))?;
     let membership = Membership::read_if_sound(&member)?;
     let founders = membership.iter().flat_map(|it| it.founders.iter().copied().map(NodeId));
     let (founders, me) = (Configuration::of(founders), membership.as_ref().map_or(0, |it| it.member_id));
-    let meta = |name: &[u8]| engine.get(Space::Meta, &meta_key(name)).map_err(StoreError::from);
-    let mut evidence = LogEvidence::of_store(meta, founders.clone())?;
-    if let Some(id) = LivesRecord::directory_id(&member) {
-        let lives = LivesRecord::read(&member, id)?;
-        (evidence.note, evidence.committed, evidence.stopped_at) =
-            (lives.log, lives.committed, lives.stopped_at);
-    }
-    if evidence.judge(&log.found) != LogVerdict::Sound {
-        log.found = log.corrected()?;
-    }
-    let (writes, is_whole) = match evidence.judge(&log.found) {
-        LogVerdict::Sound => (log.found.writes, true),
-        LogVerdict::Whole(new) => (new.writes, true),
-        LogVerdict::Lost(new) => (new.writes, false),
-        _ => (Vec::new(), false),
+    let lives = LivesRecord::directory_id(&member).map(|id| LivesRecord::read(&member, id)).transpose()?;
+    let lives = lives.unwrap_or_default();
+    let mut open = |name, keeps_blocks| {
+        SoundParts::open(&store, &scratch.path().join(name), keeps_blocks, (&mut log, &founders, &lives))
     };
+    let mut parts = open("store", true)?;
+    if !parts.knows_position && parts.broken_tables == 1 {
+        // That table was the newest one, so the log may still have all its changes.
+        parts = open("older", false).ok().filter(|older| older.has_whole_log).unwrap_or(parts);
+    }
+    let SoundParts { engine, writes, has_whole_log, mut left_out, .. } = parts;
     let mut replica = Replica::open(ReplicaConfig::new(NodeId(me), founders), engine)?;
     if replica.is_divided() {
         return refused(
@@ -110,10 +106,11 @@ pub fn salvage_offline(data_dir: &Path, output: &Path) -> Result<SalvageReport, 
             "it holds only some shards: run `synod snapshot save` against the other members",
         );
     }
-    let has_applied_all = replica.replay_last_copy(&writes, evidence.committed)?;
-    if !is_whole {
+    let has_applied_all = replica.replay_last_copy(&writes, lives.committed)?;
+    if !has_whole_log {
         left_out.push(format!("any changes after revision {}", replica.view().revision()));
-    } else if !has_applied_all {
+    }
+    if !has_applied_all {
         left_out.push("some of the last changes in the log, which need damaged data".to_owned());
     }
     let salvaged = Salvaged::of(&replica.view(), scratch.path())?;
@@ -123,21 +120,54 @@ pub fn salvage_offline(data_dir: &Path, output: &Path) -> Result<SalvageReport, 
     Ok(SalvageReport { revision, keys, left_out: [salvaged.left_out.clone(), left_out].concat() })
 }
 
-/// Opens a store in `scratch`, and records all its damage. Returns the words for the tables that
-/// cannot be opened.
-fn open_sound_parts(path: &Path, scratch: &Path) -> Result<(FjallKv, Vec<String>), StartError> {
-    let unusable = |source| StartError::Engine { path: path.to_owned(), source };
-    correct_flipped_bits(path).map_err(directory_error(path))?;
-    let (engine, lost) = FjallKv::open_remains(path, &scratch.join("store")).map_err(unusable)?;
-    let mut store = Store::open(engine)?;
-    store.engine().views().scrub(|_| true).map_err(unusable)?;
-    store.review_damage()?;
-    if !lost.is_empty() {
-        store.give_up_history()?;
+/// What can be read of a store, and of the log that follows it.
+struct SoundParts {
+    engine: FjallKv,
+    /// The number of tables that had to be written anew or left out.
+    broken_tables: usize,
+    /// Whether it is known which entries the store has applied. If not, `writes` is empty.
+    knows_position: bool,
+    writes: Vec<Write>,
+    has_whole_log: bool,
+    /// The words for what the broken tables have lost.
+    left_out: Vec<String>,
+}
+
+impl SoundParts {
+    /// Opens a store in `scratch`, and records all its damage. Unless it `keeps_blocks`, it leaves
+    /// out broken tables, whose changes the caller expects from the log.
+    fn open(
+        path: &Path,
+        scratch: &Path,
+        keeps_blocks: bool,
+        (log, founders, lives): (&mut ReadLog, &Configuration, &LivesRecord),
+    ) -> Result<SoundParts, StartError> {
+        let unusable = |source| StartError::Engine { path: path.to_owned(), source };
+        let Remains { engine, tables, lost, .. } =
+            Remains::open(path, scratch, keeps_blocks).map_err(unusable)?;
+        let mut store = Store::open_remains(engine)?;
+        store.engine().views().scrub(|_| true).map_err(unusable)?;
+        store.review_damage()?;
+        let lost = if keeps_blocks { &lost[..] } else { &[] };
+        let (has_fitted, left_out) =
+            if tables.is_empty() { (true, Vec::new()) } else { store.reconcile(lost)? };
+        let mut evidence = LogEvidence::of_store(|name| store.meta(name), founders.clone())?;
+        (evidence.note, evidence.committed, evidence.stopped_at) =
+            (lives.log, lives.committed, lives.stopped_at);
+        let knows_position = has_fitted && evidence.applied.index.0 >= store.applied_index();
+        if evidence.judge(&log.found) != LogVerdict::Sound {
+            log.found = log.corrected()?;
+        }
+        let (writes, has_whole_log) = match evidence.judge(&log.found) {
+            _ if !knows_position => (Vec::new(), false),
+            LogVerdict::Sound => (log.found.writes.clone(), true),
+            LogVerdict::Whole(new) => (new.writes, true),
+            LogVerdict::Lost(new) => (new.writes, false),
+            _ => (Vec::new(), false),
+        };
+        let (engine, broken_tables) = (store.into_engine(), tables.len());
+        Ok(SoundParts { engine, broken_tables, knows_position, writes, has_whole_log, left_out })
     }
-    let describe =
-        |error| format!("a table, whose keys may be missing, older or back after their deletion: {error}");
-    Ok((store.into_engine(), lost.iter().map(describe).collect()))
 }
 
 /// Writes a snapshot to `part`, and then moves it to `output`.

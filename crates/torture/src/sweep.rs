@@ -6,8 +6,8 @@
 //! - **One of three** and **all three** must serve the whole history and all keys, take a write,
 //!   and have the same hash, without any command. At all three the damage is at different places.
 //! - **A single member** serves nothing wrong, and a start that it refuses changes nothing. Only
-//!   damage to a table, a value file or the log may cost anything. `salvage` says what it lacks, or
-//!   its snapshot has the hash of the sound one.
+//!   damage to a table, a value file or the log may cost anything. `salvage` always saves a
+//!   snapshot. It says what that lacks, or the hash is that of the sound one.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -65,7 +65,7 @@ pub async fn run(program: &Program, directory: &Path, seed: u64, is_short: bool)
         for case in &cases {
             let damage = inflict(&mut cluster, case, &mut rng)?;
             let end = match size {
-                1 => judge_single(&mut cluster, &case.0, (&model, hash.as_deref())).await,
+                1 => judge_single(&mut cluster, case, (&model, hash.as_deref())).await,
                 _ => judge_cluster(&mut cluster, &model).await.map(|()| "whole".to_owned()),
             };
             println!("{damage}: {}", end.with_context(|| format!("{damage}; {}", cluster.log_tails()))?);
@@ -200,7 +200,7 @@ fn state_of(model: &[Change]) -> Replay {
 /// without damage.
 async fn judge_single(
     cluster: &mut Cluster,
-    kind: &str,
+    (kind, harm, _): &Case,
     (model, hash): (&[Change], Option<&str>),
 ) -> anyhow::Result<String> {
     let data = cluster.members[0].data.clone();
@@ -223,6 +223,9 @@ async fn judge_single(
     let is_all = text.contains("Nothing was left out");
     let has_all_keys = text.starts_with(&format!("Saved {} keys", state_of(model).pairs().count()));
     ensure!(!is_all || (has_all_keys && saved.as_deref() == hash), "the salvage is WRONG: {text}");
+    ensure!(saved.is_some(), "the salvage has failed: {text}");
+    let is_flip = *harm == 0 && kind.ends_with("tables/*");
+    ensure!(is_all || !is_flip, "a flipped bit in a table has cost data: {text}");
     let has_content = ["1/tables/*", "values/*", "wal/wal*"].iter().any(|it| kind.ends_with(it));
     ensure!(has_content || (unreadable == Some(0) && is_all), "it has cost {unreadable:?} keys; {text}");
     let served =

@@ -8,7 +8,8 @@
 //!    the lost data. So a damaged key can be overwritten and deleted. The questions are repeated at
 //!    growing intervals.
 //! 4. An entry whose effect depends on the lost data is refused only where no other replica can
-//!    apply it: there is none, or each says that it is stuck at the same entry.
+//!    apply it: there is none, or each says that it is stuck at the same entry. One that was
+//!    removed since may have acknowledged the entry.
 //! 5. If the others are sound and have compacted what this member needs, it gives up its data
 //!    directory and [recovers](crate::guard).
 //!
@@ -420,8 +421,7 @@ fn is_last_copy<K: Kv>(base: &Base<K>) -> bool {
     let State { map, config, point, .. } = &base.state;
     let others = || point.configuration.members().filter(|id| *id != config.me);
     let is_shared = |shard: &Shard| shard.names(config.me) && others().any(|id| shard.names(id));
-    let is_alone = others().next().is_none() || peers(base).next().is_none();
-    is_alone || (map.is_divided() && !map.shards.iter().any(is_shared))
+    others().next().is_none() || (map.is_divided() && !map.shards.iter().any(is_shared))
 }
 
 /// The other members that may have applied an entry to their keys, or will.

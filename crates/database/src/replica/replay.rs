@@ -79,13 +79,15 @@ pub(super) fn replay_last_copy<K: Kv>(
         .map(|entry| EntryId { term: entry.term, index: entry.index });
     let committed = last.filter(|_| is_alone).unwrap_or(committed);
     replay(base, sharding, saved, committed);
-    let is_whole = base.state.point.index >= committed.index;
+    let is_whole = last.is_none_or(|last| base.state.point.index >= committed.index.min(last.index));
     // The member would refuse an entry that depends on a damaged value, and go on.
     base.state.store.set_tolerance(if is_alone { Tolerance::Refusing } else { Tolerance::LastCopy });
     replay(base, sharding, saved, committed);
     while base.state.store.has_range_tombstones() {
         base.state.store.compact_step(BATCH_ENTRIES_MAX)?;
     }
+    // The store may have lost its position, and a snapshot needs one.
+    base.state.flush();
     Ok(is_whole)
 }
 

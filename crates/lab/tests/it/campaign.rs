@@ -66,16 +66,18 @@ fn a_short_campaign_with_shards_finds_nothing() {
 }
 
 /// In these runs a dropped shard has lost keys of leases, the sweep has lost changes, a member
-/// gives up its last shared shard, and one is removed while a damaged one waits at an entry.
+/// gives up its last shared shard, one is removed while a damaged one waits at an entry, and a copy
+/// needs compacted history that is damaged.
 #[test]
 fn damage_that_was_once_repaired_wrongly_is_repaired() {
-    let first = vec![1_798_642_228, 1_798_642_421, 1_798_642_436, 1_798_642_471];
+    let first = vec![1_798_642_228, 1_798_642_421, 1_798_642_436, 1_798_642_471, 1_798_668_082];
     let hunt = Hunt { runs: first.len() as u64, first, ..Hunt::default() };
     let settings = database().settings().with(&[("rot", "true")]);
     let campaign = Campaign { entry: database(), settings, hunt, findings: None };
     let report = campaign.go(&mut |_, _| true).expect("plans can be run").report;
     let found: Vec<_> = report.violations.iter().map(|run| (run.seed, &run.found)).collect();
     assert!(found.is_empty(), "{found:#?}");
+    assert_eq!(report.exercised.count("damage.runs that end without a sound copy"), 0);
 }
 
 /// Shrinking tries such plans.

@@ -110,16 +110,6 @@ impl<K: Kv> Store<K> {
         !self.values.entries.is_empty() || !self.overlay.gaps.is_empty() || self.blocks != Blocks::Sound
     }
 
-    /// Records that any part of the history may be missing, and flushes.
-    ///
-    /// # Errors
-    /// A fatal one of the engine.
-    #[doc(hidden)]
-    pub fn give_up_history(&mut self) -> Result<(), StoreError> {
-        self.overlay.gaps.add(Space::Log, revisions(0, self.state.revision + 1), 0);
-        self.flush()
-    }
-
     /// Sets what the next operations and sweeps do without data that is damaged.
     #[doc(hidden)]
     pub fn set_tolerance(&mut self, tolerance: Tolerance) {

@@ -33,7 +33,7 @@ use std::{
 use bytes::Bytes;
 
 use super::{StoreError, encoding::DecodeError, overlay::Overlay, record::damaged};
-use crate::kv::{Direction, KvError, Reader, Space, Span, successor};
+use crate::kv::{Batch, Direction, Kv, KvError, Reader, Space, Span, successor};
 
 /// A block with more keys is split.
 const BLOCK_KEYS_MAX: usize = 1_024;
@@ -232,6 +232,16 @@ fn walk<R: Reader>(reader: &R, span: Span) -> Result<u64, KvError> {
     reader.count(Space::Current, span)
 }
 
+/// Lets the counts of an engine be loaded, although some are lost. They stay wrong.
+pub(super) fn restore_first_fence(engine: &mut impl Kv) -> Result<(), KvError> {
+    if engine.get(Space::Count, &block_key(&[]))?.is_some() {
+        return Ok(());
+    }
+    let mut batch = Batch::default();
+    batch.push(Space::Count, block_key(&[]), Some(encode(0)));
+    engine.write(batch)
+}
+
 fn block_key(fence: &[u8]) -> Bytes {
     let mut key = Vec::with_capacity(fence.len() + 1);
     key.push(FENCE_PREFIX);
@@ -252,7 +262,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::kv::{Kv, MemoryKv};
+    use crate::kv::MemoryKv;
 
     const BLOCK_KEYS: usize = 16;
 

@@ -11,9 +11,10 @@ use bytes::Bytes;
 use super::{
     Revision, Store, StoreError, View,
     copy::CopiedChange,
-    gaps::{revision_of, revisions},
+    gaps::{Gap, revision_of, revisions},
     import::COMPACTED_VERSION,
-    record::{LoggedChange, Position, Version, damaged, meta_key},
+    key_counts::restore_first_fence,
+    record::{Lease, LoggedChange, Position, Version, damaged, lease_key, meta_key},
     versions::{is_missing, newest_version, superseded_version, written_version},
 };
 use crate::kv::{Direction, Kv, Reader, Space, Span, describe_value};
@@ -22,6 +23,64 @@ use crate::kv::{Direction, Kv, Reader, Space, Span, describe_value};
 const BATCH_BYTES: usize = 4 << 20;
 /// The memory of a change beside its key and value.
 const CHANGE_BYTES: usize = 256;
+/// The time to live of a lease of which only keys are left. Its holder has time to renew it.
+const LOST_TTL_SECONDS: i64 = 600;
+
+impl<K: Kv> Store<K> {
+    /// Opens an engine that has lost entries, also of the store's own state.
+    ///
+    /// # Errors
+    /// When the engine fails.
+    #[doc(hidden)]
+    pub fn open_remains(mut engine: K) -> Result<Self, StoreError> {
+        restore_first_fence(&mut engine)?;
+        Self::open(engine)
+    }
+
+    /// Makes the revision and the leases fit the keys, after entries of these `lost` spaces have
+    /// become older or absent. Returns whether the revision has fitted, and the words for each loss.
+    /// All other damage must have been reviewed.
+    ///
+    /// # Errors
+    /// When the engine fails.
+    #[doc(hidden)]
+    pub fn reconcile(&mut self, lost: &[(Space, Span)]) -> Result<(bool, Vec<String>), StoreError> {
+        let (reader, mut leases) = (self.overlay.engine.snapshot(), BTreeSet::new());
+        let last = reader.scan_heads(Space::Log, Span::ALL, Direction::Backward).next().transpose()?;
+        let mut newest = last.map_or(0, |(key, _)| revision_of(&key));
+        for entry in reader.scan_heads(Space::Current, Span::ALL, Direction::Forward) {
+            let head = Version::decode_current(entry?.1.bytes).map_err(damaged(Space::Current))?;
+            newest = newest.max(head.position.main);
+            leases.extend(Some(head.lease).filter(|id| *id != 0));
+        }
+        let has_fitted = newest <= self.state.revision;
+        self.state.revision = self.state.revision.max(newest);
+        let mut words = Vec::new();
+        for (_, span) in lost.iter().filter(|(space, _)| *space == Space::Current) {
+            let keys = Gap { space: Space::Current, span: span.clone(), until: 0 }.describe();
+            words.push(format!("some of {keys}; others there may be older, or back after their deletion"));
+        }
+        if lost.iter().any(|(space, _)| [Space::Lease, Space::Meta].contains(space)) {
+            let advice = "which may be older or missing: look at `synod auth status` after the restore";
+            words.push(format!("the newest state of leases, users and roles, {advice}"));
+        }
+        leases.retain(|id| matches!(reader.get(Space::Lease, &lease_key(*id)), Ok(None)));
+        for id in &leases {
+            let lease = Lease { ttl_seconds: LOST_TTL_SECONDS, remaining_seconds: None };
+            self.overlay.put(Space::Lease, lease_key(*id), lease.encode());
+        }
+        if !leases.is_empty() {
+            words.push(format!(
+                "the time to live of {} leases, which is now {LOST_TTL_SECONDS} s",
+                leases.len()
+            ));
+        }
+        if lost.iter().any(|(space, _)| ![Space::Lease, Space::LeaseKey, Space::Count].contains(space)) {
+            self.overlay.gaps.add(Space::Log, revisions(0, self.state.revision + 1), 0);
+        }
+        self.flush().map(|()| (has_fitted, words))
+    }
+}
 
 impl<S: Reader> View<S> {
     /// Fills an empty engine with all of this view that can be read. Returns its store, and the

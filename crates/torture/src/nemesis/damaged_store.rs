@@ -16,6 +16,8 @@ use crate::store_damage::StoreDamage;
 
 /// The number of places that rot at once.
 const ROT_PLACES: usize = 6;
+/// How often a member is started, to damage it before its scrubber's first pass has ended.
+const STARTS_MAX: usize = 3;
 /// The end of the line with which a scrubber reports a sound store.
 const SCRUBBED: &str = "the scrubber has read all files damaged=0";
 
@@ -23,11 +25,16 @@ impl Nemesis {
     /// Damages files of a running member. In the end its scrubber must find nothing.
     pub(super) async fn rot(&mut self, one: usize) -> anyhow::Result<()> {
         // A stop leaves tables and value files.
-        self.supervisor.stop(&mut self.cluster, one).await?;
-        self.supervisor.wait_until_ready(&mut self.cluster).await?;
+        for attempt in 1.. {
+            self.supervisor.stop(&mut self.cluster, one).await?;
+            self.supervisor.wait_until_ready(&mut self.cluster).await?;
+            // After a slow start the first pass is over, and the next one is too late to wait for.
+            if attempt == STARTS_MAX || !self.cluster.members[one].output().contains(SCRUBBED) {
+                break;
+            }
+        }
         let (store, name) =
             (self.cluster.members[one].data.join("member/store"), self.cluster.members[one].name.clone());
-        // After a slow start the first pass is over, and the next one is too late to wait for.
         let places = if self.cluster.members[one].output().contains(SCRUBBED) { 0 } else { ROT_PLACES };
         for _ in 0..places {
             // A merge may remove the file at any time.

@@ -246,13 +246,13 @@ impl Sharding {
                 Response::CopySize(bytes.map_or(0, |bytes| bytes[state.map.ranks(&span)].iter().sum()))
             }
             Request::Copy { span, cursor, until } if holds(&span) => {
-                // Even a late pin helps: the receiver's next attempt begins at a later revision.
-                self.pins.pin(state, cursor.oldest_needed());
-                serve::copy(state, (&span, std::slice::from_ref(&span)), &cursor, until, bytes)
+                let response =
+                    serve::copy(state, (&span, std::slice::from_ref(&span)), &cursor, until, bytes);
+                self.pins.pin_for(state, &cursor, response)
             }
             Request::CopyParts { span, parts, cursor, until } if parts.spans().iter().all(holds) => {
-                self.pins.pin(state, cursor.oldest_needed());
-                serve::copy(state, (&span, parts.spans()), &cursor, until, bytes)
+                let response = serve::copy(state, (&span, parts.spans()), &cursor, until, bytes);
+                self.pins.pin_for(state, &cursor, response)
             }
             _ => Response::Lacking,
         }

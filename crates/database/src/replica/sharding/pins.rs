@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use synod_storage::kv::Kv;
-use synod_storage::mvcc::Revision;
+use synod_storage::mvcc::{CopyCursor, Revision};
 
 use crate::replica::state::State;
+use crate::shard_messages::Response;
 
 /// A request holds the sweep for this multiple of the patience, so that a receiver can restart.
 const PINNED_PATIENCES: u32 = 4;
@@ -26,6 +27,21 @@ impl Pins {
             pins.pop_last();
         }
         state.store.hold_sweep("copies", pins.keys().next().copied());
+    }
+
+    /// Pins what the receiver of this `response` needs next. Even a late pin helps: its next attempt
+    /// begins at a later revision.
+    pub fn pin_for<K: Kv>(
+        &mut self,
+        state: &mut State<K>,
+        cursor: &CopyCursor,
+        response: Response,
+    ) -> Response {
+        // Only the sweep ends damage in compacted history, so each would wait for the other.
+        if !(matches!(response, Response::Lacking) && state.store.is_damaged()) {
+            self.pin(state, cursor.oldest_needed());
+        }
+        response
     }
 
     pub fn tick<K: Kv>(&mut self, state: &mut State<K>) {

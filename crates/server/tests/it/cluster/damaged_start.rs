@@ -6,8 +6,11 @@ use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
 use futures_util::FutureExt as _;
-use synod_server::engine::{MemberConfig, StartError, force_new_cluster};
+use synod_server::engine::{
+    MemberConfig, StartError, force_new_cluster, hash_file, restore, salvage_offline,
+};
 use synod_server::member_api::MemberApi as _;
+use synod_server::proto::etcdserverpb as pb;
 
 use super::lives::{wait_for_all_names, wait_until_noted};
 use super::support::*;
@@ -260,4 +263,58 @@ async fn each_small_file_and_the_log_are_rebuilt() {
         assert_eq!(cluster.value(0, "k").await.unwrap(), large, "{name} {harm}");
         assert_eq!(cluster.value(0, "last").await.unwrap(), harm, "{name} {harm}");
     }
+}
+
+// Guarantee (damage): Any lost sector of a table costs a salvage only the keys of its blocks, also
+// one with the table's index or the store's own state.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_salvage_keeps_the_sound_blocks_of_a_table() {
+    const SECTOR_BYTES: usize = 512;
+    let (mut cluster, large) = (Cluster::start(1).await, "large".repeat(1_000));
+    wait_until("value files", async || cluster.figure(0, "synod_store_format").await == 4.0).await;
+    for lease in [1, 2] {
+        cluster.grant(0, lease, 9_000).await;
+        ok(cluster.kv(0).await.put(pb::PutRequest { lease, ..put(&format!("a{lease}"), &large) })).await;
+        for key in 0..20 {
+            cluster.put(0, &format!("key{lease}-{key}"), &large[..500]).await;
+        }
+        cluster.stop(0).await;
+        cluster.restart(0).await;
+    }
+    cluster.put(0, "logged", "in the log").await;
+    wait_until_noted(&cluster, 0).await;
+    cluster.kill(0);
+    let (directory, folder) = (cluster.directory(0), tempfile::tempdir().unwrap());
+    let output = folder.path().join("rest.db");
+    let salvage = || {
+        let _ = fs::remove_file(&output);
+        (salvage_offline(&directory, &output).unwrap(), hash_file(&output, 0).unwrap())
+    };
+    let (sound, sound_hash) = salvage();
+    assert_eq!((sound.keys, &sound.left_out[..]), (43, &[][..]));
+    let tables = files(&directory).into_iter().filter(|path| path.parent().unwrap().ends_with("1/tables"));
+    let tables = Vec::from_iter(tables.map(|path| (fs::read(&path).unwrap(), path)));
+    for (bytes, path) in &tables {
+        for offset in (0..bytes.len()).step_by(SECTOR_BYTES).rev().take(8) {
+            overwrite(path, offset, &vec![0; SECTOR_BYTES.min(bytes.len() - offset)]);
+            let (report, hash) = salvage();
+            assert!(report.keys >= 33, "{path:?} at {offset}: {report:?}");
+            assert_eq!(report.left_out.is_empty(), hash == sound_hash, "{path:?} at {offset}: {report:?}");
+            overwrite(path, 0, bytes);
+        }
+    }
+
+    // Neither the log nor any table knows the revision, the leases or the value files.
+    fs::remove_dir_all(directory.join("member/wal")).unwrap();
+    for (bytes, path) in &tables {
+        fs::write(path, &bytes[..bytes.len().saturating_sub(BLOCK_BYTES / 2)]).unwrap();
+    }
+    let (report, _) = salvage();
+    assert!(report.left_out.iter().any(|words| words.contains("time to live of 2 leases")), "{report:?}");
+    let mut restored = Cluster::down(1);
+    restore(&restored.config(0), &output).unwrap();
+    restored.restart(0).await;
+    assert_eq!(restored.value(0, "a2").await.unwrap(), large);
+    let lease = pb::LeaseTimeToLiveRequest { id: 2, keys: true };
+    assert_eq!(ok(restored.leases(0).await.lease_time_to_live(lease)).await.keys, ["a2"]);
 }

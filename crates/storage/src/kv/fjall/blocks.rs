@@ -12,10 +12,18 @@ use std::{
     path::Path,
 };
 
-use lsm_tree::{coding::Decode as _, file::MAGIC_BYTES, table::block::Header};
+use lsm_tree::{
+    CompressionType, InternalValue,
+    coding::Decode as _,
+    file::MAGIC_BYTES,
+    table::{
+        Block, DataBlock, Writer,
+        block::{BlockType, Header, decoder::ParsedItem as _},
+    },
+};
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::tolerant_read::read_from_disk;
+use super::{KvError, Span, errors::tree_error, successor, tolerant_read::read_from_disk};
 
 const HEADER_BYTES: usize = Header::serialized_len();
 /// The time of a search grows with the square of the size, to some seconds for this one.
@@ -43,6 +51,58 @@ pub fn sound_blocks(table: &mut [u8]) -> Vec<Range<usize>> {
         offset += length;
     }
     blocks
+}
+
+/// Whether a block is lost before the last sound one. A few bytes between blocks are usual.
+pub fn has_holes(table: &mut [u8]) -> bool {
+    let mut end = 0;
+    sound_blocks(table)
+        .iter()
+        .any(|place| place.start >= std::mem::replace(&mut end, place.end) + HEADER_BYTES)
+}
+
+/// The offset of the first sound block that has no entries, such as the index.
+pub fn data_bytes(table: &mut [u8]) -> Option<usize> {
+    let mut starts = sound_blocks(table).into_iter().map(|place| place.start);
+    starts.find(|at| header_of(&table[*at..]).is_some_and(|header| header.block_type != BlockType::Data))
+}
+
+/// The entries of the sound blocks in the `data` of a table with these `keys`, and the spans where
+/// blocks are lost. A user's value in a damaged block may look like a block, so `is_real` is asked
+/// about the entries behind a hole.
+pub fn sound_entries(
+    data: &mut [u8],
+    keys: Span,
+    is_real: impl Fn(&InternalValue) -> bool,
+) -> (Vec<InternalValue>, Vec<Span>) {
+    let (mut entries, mut lost, mut expected, mut start) = (Vec::new(), Vec::new(), 0, keys.start);
+    for place in sound_blocks(data) {
+        let block = Block::from_reader(&mut &data[place.clone()], CompressionType::None);
+        let Ok(block) = block.map(DataBlock::new) else { continue };
+        let found = Vec::from_iter(block.iter().map(|item| item.materialize(block.as_slice())));
+        let (Some(first), Some(last)) = (found.first(), found.last()) else { continue };
+        if *first.key.user_key < *start || (place.start > expected && !found.iter().all(&is_real)) {
+            continue;
+        }
+        if place.start > expected {
+            lost.push(Span { start, end: Some(first.key.user_key.to_vec().into()) });
+        }
+        (start, expected) = (successor(&last.key.user_key), place.end);
+        entries.extend(found);
+    }
+    if expected < data.len() {
+        lost.push(Span { start, end: keys.end });
+    }
+    (entries, lost)
+}
+
+/// Writes a new table with at least one entry, and returns its checksum.
+pub fn write_table(path: &Path, id: u64, entries: Vec<InternalValue>) -> Result<u128, KvError> {
+    let failed = |error| tree_error(format!("writing {}", path.display()), error);
+    let mut writer = Writer::new(path.to_owned(), id, 0).map_err(failed)?;
+    entries.into_iter().try_for_each(|entry| writer.write(entry)).map_err(failed)?;
+    let (_, checksum) = writer.finish().map_err(failed)?.expect("the table has an entry");
+    Ok(checksum.into_u128())
 }
 
 /// Corrects the flipped bits in the tables below a directory. Returns their number.

@@ -18,14 +18,11 @@ use std::{
 };
 
 use bytes::Bytes;
-use lsm_tree::{
-    AbstractTree as _, InternalValue, SeqNo, Slice, Table,
-    table::{Block, DataBlock, Writer, block::decoder::ParsedItem as _, filter::standard_bloom},
-};
+use lsm_tree::{AbstractTree as _, InternalValue, SeqNo, Slice, Table, table::filter::standard_bloom};
 
 use super::{
     BackgroundThreads, Batch, FjallKv, FjallSnapshot, KvError, RecordLoss, Space, Span,
-    blocks::sound_blocks,
+    blocks::{sound_entries, write_table},
     current_file::{generation_path, replace_file, sync_directory},
     errors::{damaged, failed, tree_error},
     generation::{Generation, LEDGER_KEY},
@@ -36,7 +33,7 @@ use super::{
     scrub::{read_table, tables_of},
     separation, spare_manifest, successor,
     tables::Tables,
-    tree_format::{TREE_POINTER, encode_pointer},
+    tree_format::{TREE_POINTER, encode_pointer, with_checksum},
 };
 
 /// A broken table that was written again.
@@ -111,10 +108,8 @@ fn copy_without(old: &Generation, broken: &[Table], path: &Path) -> Result<Vec<R
     let (live, mut rewritten) = (tables_of(old), Vec::new());
     for table in broken.iter().filter(|table| live.iter().any(|live| live.id() == table.id())) {
         let new = rewrite(table, &tree.join(format!("tables/{}", table.id())), ledger)?;
-        let listed = table.checksum().into_u128().to_le_bytes();
-        let at = manifest.windows(listed.len()).position(|bytes| bytes == listed);
-        let at = at.ok_or_else(|| damaged(&manifest_path, "expected the checksum of a table, found none"))?;
-        manifest[at..][..listed.len()].copy_from_slice(&new.checksum.to_le_bytes());
+        manifest = with_checksum(&manifest, table.checksum().into_u128(), new.checksum)
+            .ok_or_else(|| damaged(&manifest_path, "expected the checksum of a table, found none"))?;
         rewritten.push(new);
     }
     replace_file(&manifest_path, &manifest)
@@ -150,8 +145,7 @@ fn link_all(from: &Path, to: &Path, left_out: &[Table]) -> io::Result<()> {
 
 /// Writes the sound entries of a table to `path`, with the `ledger` if that may be lost.
 fn rewrite(table: &Table, path: &Path, ledger: Option<&[u8]>) -> Result<Rewritten, KvError> {
-    let failed = |error| tree_error(format!("writing {}", path.display()), error);
-    let (mut entries, lost) = sound_entries(table)?;
+    let (mut entries, lost) = remaining_entries(table)?;
     let newest = table.get_highest_seqno() - table.global_seqno();
     // Without the newest ledger, the new generation would drop value files.
     if let Some(ledger) = ledger.filter(|_| lost.iter().any(|span| span.contains(&LEDGER_KEY))) {
@@ -161,41 +155,18 @@ fn rewrite(table: &Table, path: &Path, ledger: Option<&[u8]>) -> Result<Rewritte
     if entries.is_empty() {
         entries.push(InternalValue::new_tombstone(table.metadata.key_range.min().clone(), newest));
     }
-    let mut writer = Writer::new(path.to_owned(), table.id(), 0).map_err(failed)?;
-    entries.into_iter().try_for_each(|entry| writer.write(entry)).map_err(failed)?;
-    let (_, checksum) = writer.finish().map_err(failed)?.expect("the table has an entry");
-    Ok(Rewritten { broken: table.clone(), checksum: checksum.into_u128(), lost })
+    Ok(Rewritten { broken: table.clone(), checksum: write_table(path, table.id(), entries)?, lost })
 }
 
 /// The entries of a table's sound blocks, and the spans between them where blocks are lost.
-fn sound_entries(table: &Table) -> Result<(Vec<InternalValue>, Vec<Span>), KvError> {
+fn remaining_entries(table: &Table) -> Result<(Vec<InternalValue>, Vec<Span>), KvError> {
     let (mut bytes, regions, keys) = (read_table(table, false)?, &table.regions, &table.metadata.key_range);
     let others = [Some(regions.tli), regions.index, regions.filter, regions.filter_tli];
-    let end = others.into_iter().flatten().map(|region| *region.offset() as usize).min().unwrap_or(0);
-    let (mut entries, mut lost, mut expected) = (Vec::<InternalValue>::new(), Vec::new(), 0);
-    let mut start = Bytes::from(keys.min().clone());
-    bytes.truncate(end);
-    for place in sound_blocks(&mut bytes) {
-        let block = Block::from_reader(&mut &bytes[place.clone()], table.metadata.data_block_compression);
-        let Ok(block) = block.map(DataBlock::new) else { continue };
-        let found = Vec::from_iter(block.iter().map(|item| item.materialize(block.as_slice())));
-        let (Some(first), Some(last)) = (found.first(), found.last()) else { continue };
-        // A user's value in a damaged block may look like a block. The index leads only to real
-        // ones.
-        let is_real = |entry: &InternalValue| matches!(get(table, &entry.key.user_key), Ok(Some(real)) if real.value == entry.value);
-        if *first.key.user_key < *start || (place.start > expected && !found.iter().all(is_real)) {
-            continue;
-        }
-        if place.start > expected {
-            lost.push(Span { start, end: Some(first.key.user_key.to_vec().into()) });
-        }
-        (start, expected) = (successor(&last.key.user_key), place.end);
-        entries.extend(found);
-    }
-    if expected < end {
-        lost.push(Span { start, end: Some(successor(keys.max())) });
-    }
-    Ok((entries, lost))
+    bytes.resize(others.into_iter().flatten().map(|region| *region.offset() as usize).min().unwrap_or(0), 0);
+    // The index leads only to real entries.
+    let is_real = |entry: &InternalValue| matches!(get(table, &entry.key.user_key), Ok(Some(real)) if real.value == entry.value);
+    let keys = Span { start: keys.min().clone().into(), end: Some(successor(keys.max())) };
+    Ok(sound_entries(&mut bytes, keys, is_real))
 }
 
 /// Removes the entries of older tables that a lost block may have hidden.
@@ -228,7 +199,7 @@ fn get(table: &Table, key: &[u8]) -> lsm_tree::Result<Option<InternalValue>> {
 }
 
 /// The parts of a span of the tree's keys, without the numbers of their spaces.
-fn by_space(span: &Span) -> impl Iterator<Item = (Space, Span)> {
+pub fn by_space(span: &Span) -> impl Iterator<Item = (Space, Span)> {
     Space::ALL.into_iter().filter_map(|space| {
         let part = span.intersection(&Span::prefix(vec![space as u8].into()));
         let within = |key: &Bytes| (key[0] == space as u8).then(|| key.slice(1..));

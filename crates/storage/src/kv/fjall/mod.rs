@@ -127,6 +127,7 @@ pub use self::{
     engine_state::{EngineTrouble, Job},
     open::CheckedStore,
     priority::lower_priority,
+    remains::Remains,
     scrub::Scrubbed,
     small_files::damaged_small_files,
     tolerant_read::read_from_disk,

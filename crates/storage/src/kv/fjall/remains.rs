@@ -1,56 +1,119 @@
 //! Opens what is left of a damaged engine, and leaves its directory as it is.
 //!
 //! The engine runs in a scratch directory, with copies of the small files and links to the large.
+//! A table that keeps it from opening is written anew there, from its sound blocks.
 
-use std::{fs, io, os::unix::fs::symlink, path::Path};
-
-use super::{
-    CheckedStore, FjallKv, FjallOptions, KvError,
-    current_file::replace_file,
-    errors::failed,
-    spare_manifest,
-    tree_format::{TREE_POINTER, encode_pointer, without_table},
+use std::{
+    fs, io,
+    os::unix::fs::symlink,
+    path::{Path, PathBuf},
 };
 
-impl FjallKv {
-    /// Opens the content of `directory` in the empty directory `scratch`, without background
-    /// threads. Also returns the errors of the tables that cannot be opened. These are left out, so
-    /// their keys are missing, have older values, or are back after their deletion.
+use bytes::Bytes;
+
+use super::{
+    CheckedStore, FjallKv, FjallOptions, FjallSnapshot, KvError, Space, Span,
+    blocks::{data_bytes, has_holes, sound_entries, write_table},
+    current_file::{generation_path, replace_file},
+    errors::failed,
+    excision::by_space,
+    read_from_disk, spare_manifest,
+    tree_format::{TREE_POINTER, decode_manifest, encode_pointer, with_checksum, without_table},
+};
+use crate::kv::{Direction, Reader as _};
+
+/// What can be opened of a damaged engine.
+#[doc(hidden)]
+#[non_exhaustive]
+pub struct Remains {
+    /// It has no background threads. Its other damage is found as usual, when it is read.
+    pub engine: FjallKv,
+    /// The tables that kept it from opening.
+    pub tables: Vec<PathBuf>,
+    /// Where these have lost entries, which are now missing, older, or back after their deletion.
+    pub lost: Vec<(Space, Span)>,
+}
+
+impl Remains {
+    /// Opens the content of `directory` in the empty directory `scratch`. Unless it `keeps_blocks`,
+    /// it leaves out the whole of each table that is in the way.
     ///
     /// # Errors
     /// When it is unknown which tables count, or a file cannot be read or written.
-    #[doc(hidden)]
-    pub fn open_remains(directory: &Path, scratch: &Path) -> Result<(Self, Vec<KvError>), KvError> {
-        mirror(directory, scratch).map_err(failed("copying", directory))?;
-        let mut left_out = Vec::new();
-        loop {
-            let error = match CheckedStore::of(scratch) {
-                Ok(checked) => return Ok((checked.open_with(FjallOptions::default(), true)?, left_out)),
-                Err(error) => error,
+    pub fn open(directory: &Path, scratch: &Path, keeps_blocks: bool) -> Result<Self, KvError> {
+        let mut links = Vec::new();
+        mirror(directory, scratch, &mut links).map_err(failed("copying", directory))?;
+        let original = |path: &Path| path.strip_prefix(scratch).map(|name| directory.join(name)).ok();
+        let (mut tables, mut lost) = (Vec::new(), Vec::new());
+        let mut engine = loop {
+            let (what, cause) = match open_with_metadata(scratch) {
+                Ok(engine) => break engine,
+                Err(KvError::Damaged { what, cause }) => (PathBuf::from(what), cause),
+                Err(error) => return Err(error),
             };
-            let KvError::Damaged { what, cause } = error else { return Err(error) };
-            let original = Path::new(&what).strip_prefix(scratch).map(|name| directory.join(name));
-            let error = KvError::Damaged {
-                what: original.map_or(what.clone(), |path| path.display().to_string()),
-                cause,
+            // The error of a read does not name its table.
+            let is_broken = |table: &PathBuf| read_from_disk(table).is_ok_and(|mut it| has_holes(&mut it));
+            let broken = match is_table(&what) {
+                true => vec![what.clone()],
+                false => links.iter().filter(|it| is_table(it) && is_broken(it)).cloned().collect(),
             };
-            if leave_out(Path::new(&what)).is_none() {
-                return Err(error);
+            let known = tables.len();
+            for (table, name) in broken.iter().filter_map(|table| Some((table, original(table)?))) {
+                if !tables.contains(&name)
+                    && let Some(spans) = replace_table(table, keeps_blocks)?
+                {
+                    lost.extend(spans.iter().flat_map(by_space));
+                    tables.push(name);
+                }
             }
-            left_out.push(error);
+            if tables.len() == known {
+                let what = original(&what).unwrap_or(what).display().to_string();
+                return Err(KvError::Damaged { what, cause });
+            }
+        };
+        if !tables.is_empty() {
+            engine.adopt_values(directory)?;
         }
+        Ok(Self { engine, tables, lost })
     }
 }
 
-fn mirror(from: &Path, to: &Path) -> io::Result<()> {
+impl FjallKv {
+    /// Takes over all value files of the `original` directory, because their ledger may be lost.
+    fn adopt_values(&mut self, original: &Path) -> Result<(), KvError> {
+        let generation = self.state.tables().generation().clone();
+        let from = generation_path(original, self.newest).join("values");
+        if from.is_dir() {
+            mirror(&from, generation.values().folder.path(), &mut Vec::new())
+                .map_err(failed("copying", &from))?;
+            generation.values().adopt_files()?;
+            self.state.replace(FjallSnapshot::of(&generation));
+        }
+        Ok(())
+    }
+}
+
+/// Opens an engine, and reads all that a store needs to start.
+fn open_with_metadata(directory: &Path) -> Result<FjallKv, KvError> {
+    let engine = CheckedStore::of(directory)?.open_with(FjallOptions::default(), true)?;
+    for space in [Space::Lease, Space::Meta, Space::Count] {
+        engine.scan(space, Span::ALL, Direction::Forward).try_for_each(|entry| entry.map(drop))?;
+    }
+    Ok(engine)
+}
+
+fn mirror(from: &Path, to: &Path, links: &mut Vec<PathBuf>) -> io::Result<()> {
     fs::create_dir_all(to)?;
     for entry in fs::read_dir(from)? {
         let entry = entry?;
         let (path, copy) = (entry.path(), to.join(entry.file_name()));
         if path.is_dir() {
-            mirror(&path, &copy)?;
+            mirror(&path, &copy, links)?;
         } else if from.ends_with("tables") || from.ends_with("values") {
-            symlink(std::path::absolute(path)?, copy)?;
+            if !copy.is_symlink() {
+                symlink(std::path::absolute(path)?, &copy)?;
+            }
+            links.push(copy);
         } else if path.extension().is_none_or(|extension| extension != "jnl") {
             replace_file(&copy, &fs::read(path)?)?;
         }
@@ -58,16 +121,42 @@ fn mirror(from: &Path, to: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Removes a table from its tree. `None` if the path is of another file.
-fn leave_out(table: &Path) -> Option<()> {
-    let tree = table.parent().filter(|tables| tables.ends_with("tables"))?.parent()?;
-    let id = table.file_name()?.to_str()?.parse().ok()?;
+fn is_table(path: &Path) -> bool {
+    path.parent().is_some_and(|tables| tables.ends_with("tables"))
+}
+
+/// Writes a table anew, or removes it from its tree. Returns the keys that it may have lost, or
+/// `None` if its tree does not list it.
+fn replace_table(table: &Path, keeps_blocks: bool) -> Result<Option<Vec<Span>>, KvError> {
+    let Some((tree, version, manifest, id, listed)) = find_listed(table) else { return Ok(None) };
+    let all = Span { start: Bytes::from_static(&[0]), end: None };
+    let mut bytes = if keeps_blocks { read_from_disk(table)? } else { Vec::new() };
+    // Without a sound block behind the data, more of it may have followed.
+    let length = data_bytes(&mut bytes).unwrap_or(bytes.len() + 1);
+    bytes.resize(length, 0);
+    let (entries, lost) = sound_entries(&mut bytes, all, |_| true);
+    let changed = if entries.is_empty() {
+        without_table(&manifest, id)
+    } else {
+        // It is a link to the original.
+        fs::remove_file(table).map_err(failed("removing", table))?;
+        with_checksum(&manifest, listed, write_table(table, id, entries)?)
+    };
+    let Some(manifest) = changed else { return Ok(None) };
+    replace_file(&tree.join(TREE_POINTER), &encode_pointer(version, &manifest))
+        .and_then(|()| replace_file(&tree.join(format!("v{version}")), &manifest))
+        .map_err(failed("writing", tree))?;
+    Ok(Some(lost))
+}
+
+/// A table's tree, the number and the content of its manifest, and the table's id and checksum.
+fn find_listed(table: &Path) -> Option<(&Path, u64, Vec<u8>, u64, u128)> {
+    let (tree, id) = (table.parent()?.parent()?, table.file_name()?.to_str()?.parse().ok()?);
     if let Some((path, content, _)) = spare_manifest::mend(tree) {
         replace_file(&path, &content).ok()?;
     }
     let version = u64::from_le_bytes(*fs::read(tree.join(TREE_POINTER)).ok()?.first_chunk()?);
-    let path = tree.join(format!("v{version}"));
-    let manifest = without_table(&fs::read(&path).ok()?, id)?;
-    replace_file(&tree.join(TREE_POINTER), &encode_pointer(version, &manifest)).ok()?;
-    replace_file(&path, &manifest).ok()
+    let manifest = fs::read(tree.join(format!("v{version}"))).ok()?;
+    let listed = decode_manifest(&manifest)?.into_iter().find(|listed| listed.id == id)?;
+    Some((tree, version, manifest, id, listed.checksum))
 }

@@ -75,6 +75,12 @@ pub fn decode_manifest(manifest: &[u8]) -> Option<Vec<ListedTable>> {
     Some(tables)
 }
 
+/// A manifest in which a table has a `new` checksum. `None` if none has had the `old` one.
+pub fn with_checksum(manifest: &[u8], old: u128, new: u128) -> Option<Vec<u8>> {
+    let at = manifest.windows(size_of::<u128>()).position(|bytes| bytes == old.to_le_bytes())?;
+    Some([&manifest[..at], &new.to_le_bytes(), &manifest[at + size_of::<u128>()..]].concat())
+}
+
 /// A manifest that no longer lists this table. `None` if it has not listed it.
 pub fn without_table(manifest: &[u8], id: u64) -> Option<Vec<u8>> {
     let mut list = section(manifest, b"tables")?;

@@ -80,6 +80,18 @@ impl ValueSet {
         Ok(Self { folder, ledger: Mutex::new(ledger) })
     }
 
+    /// Lists every file in the folder.
+    pub fn adopt_files(&self) -> Result<(), KvError> {
+        let mut ledger = self.ledger();
+        for number in numbers_in(self.folder.path())? {
+            ledger.next_number = ledger.next_number.max(number.saturating_add(1));
+            if !ledger.files.contains_key(&number) {
+                ledger.add(number, self.folder.file_path(number).metadata().map_or(0, |found| found.len()));
+            }
+        }
+        Ok(())
+    }
+
     /// Its holder may wait for a sync of the tree, so only background work takes the lock.
     pub fn ledger(&self) -> MutexGuard<'_, Ledger> {
         self.ledger.lock().unwrap_or_else(PoisonError::into_inner)

@@ -11,7 +11,7 @@ use std::{
 
 use bytes::Bytes;
 use synod_storage::kv::{
-    Batch, CheckedStore, Direction, Entry, FjallKv, FjallOptions, Kv, KvError, Reader, Space, Span,
+    Batch, CheckedStore, Direction, Entry, FjallKv, FjallOptions, Kv, KvError, Reader, Remains, Space, Span,
 };
 use tempfile::TempDir;
 
@@ -438,10 +438,8 @@ fn the_remains_of_a_store_lack_only_its_damaged_tables() {
     let (newest, _) = store.lengths(true).last().unwrap();
     remove(&store.path(newest));
     let before = files(store.root());
-    let (kv, left_out) = FjallKv::open_remains(store.root(), scratch.path()).unwrap();
-    store.assert_values(&kv, FLUSHES - 1, "without the newest table");
-    assert!(
-        matches!(&left_out[..], [KvError::Damaged { what, .. }] if Path::new(what) == store.path(newest))
-    );
+    let remains = Remains::open(store.root(), scratch.path(), true).unwrap();
+    store.assert_values(&remains.engine, FLUSHES - 1, "without the newest table");
+    assert_eq!(remains.tables, [store.path(newest)]);
     assert!(files(store.root()) == before);
 }
