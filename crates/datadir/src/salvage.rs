@@ -94,9 +94,10 @@ pub fn salvage_offline(data_dir: &Path, output: &Path) -> Result<SalvageReport, 
         SoundParts::open(&store, &scratch.path().join(name), keeps_blocks, (&mut log, &founders, &lives))
     };
     let mut parts = open("store", true)?;
-    if !parts.knows_position && parts.broken_tables == 1 {
+    if !parts.knows_position && parts.has_lost_one_flush {
         // That table was the newest one, so the log may still have all its changes.
-        parts = open("older", false).ok().filter(|older| older.has_whole_log).unwrap_or(parts);
+        parts =
+            open("older", false).ok().filter(|it| it.has_whole_log && it.has_lost_one_flush).unwrap_or(parts);
     }
     let SoundParts { engine, writes, has_whole_log, mut left_out, .. } = parts;
     let mut replica = Replica::open(ReplicaConfig::new(NodeId(me), founders), engine)?;
@@ -123,8 +124,8 @@ pub fn salvage_offline(data_dir: &Path, output: &Path) -> Result<SalvageReport, 
 /// What can be read of a store, and of the log that follows it.
 struct SoundParts {
     engine: FjallKv,
-    /// The number of tables that had to be written anew or left out.
-    broken_tables: usize,
+    /// Whether exactly one table was broken, and that had only the changes of one period.
+    has_lost_one_flush: bool,
     /// Whether it is known which entries the store has applied. If not, `writes` is empty.
     knows_position: bool,
     writes: Vec<Write>,
@@ -143,7 +144,7 @@ impl SoundParts {
         (log, founders, lives): (&mut ReadLog, &Configuration, &LivesRecord),
     ) -> Result<SoundParts, StartError> {
         let unusable = |source| StartError::Engine { path: path.to_owned(), source };
-        let Remains { engine, tables, lost, .. } =
+        let Remains { engine, tables, are_flushes, lost, .. } =
             Remains::open(path, scratch, keeps_blocks).map_err(unusable)?;
         let mut store = Store::open_remains(engine)?;
         store.engine().views().scrub(|_| true).map_err(unusable)?;
@@ -165,8 +166,8 @@ impl SoundParts {
             LogVerdict::Lost(new) => (new.writes, false),
             _ => (Vec::new(), false),
         };
-        let (engine, broken_tables) = (store.into_engine(), tables.len());
-        Ok(SoundParts { engine, broken_tables, knows_position, writes, has_whole_log, left_out })
+        let (engine, has_lost_one_flush) = (store.into_engine(), are_flushes && tables.len() == 1);
+        Ok(SoundParts { engine, has_lost_one_flush, knows_position, writes, has_whole_log, left_out })
     }
 }
 

@@ -11,13 +11,14 @@ use bytes::Bytes;
 use super::{
     Revision, Store, StoreError, View,
     copy::CopiedChange,
-    gaps::{Gap, revision_of, revisions},
+    gaps::{GAPS_KEY, Gap, revision_of, revisions},
     import::COMPACTED_VERSION,
     key_counts::restore_first_fence,
     record::{Lease, LoggedChange, Position, Version, damaged, lease_key, meta_key},
+    state::{STATE_KEY, State, load_state},
     versions::{is_missing, newest_version, superseded_version, written_version},
 };
-use crate::kv::{Direction, Kv, Reader, Space, Span, describe_value};
+use crate::kv::{Batch, Direction, Kv, Reader, Space, Span, describe_value};
 
 /// The new store flushes after this many bytes.
 const BATCH_BYTES: usize = 4 << 20;
@@ -25,6 +26,8 @@ const BATCH_BYTES: usize = 4 << 20;
 const CHANGE_BYTES: usize = 256;
 /// The time to live of a lease of which only keys are left. Its holder has time to renew it.
 const LOST_TTL_SECONDS: i64 = 600;
+const LOST_STATE: &str = "some of the store's own state. Leases, users and roles may be older or missing, keys of an \
+                          ended lease or a large deletion may be back, and earlier damage may not be listed";
 
 impl<K: Kv> Store<K> {
     /// Opens an engine that has lost entries, also of the store's own state.
@@ -34,6 +37,16 @@ impl<K: Kv> Store<K> {
     #[doc(hidden)]
     pub fn open_remains(mut engine: K) -> Result<Self, StoreError> {
         restore_first_fence(&mut engine)?;
+        let (state, tombstones) = load_state(&engine)?;
+        if state.has_gaps && engine.get(Space::Meta, &GAPS_KEY)?.is_none() {
+            let mut batch = Batch::default();
+            batch.push(
+                Space::Meta,
+                STATE_KEY,
+                Some(State { has_gaps: false, ..state }.encode_with(&tombstones)),
+            );
+            engine.write(batch)?;
+        }
         Self::open(engine)
     }
 
@@ -60,9 +73,8 @@ impl<K: Kv> Store<K> {
             let keys = Gap { space: Space::Current, span: span.clone(), until: 0 }.describe();
             words.push(format!("some of {keys}; others there may be older, or back after their deletion"));
         }
-        if lost.iter().any(|(space, _)| [Space::Lease, Space::Meta].contains(space)) {
-            let advice = "which may be older or missing: look at `synod auth status` after the restore";
-            words.push(format!("the newest state of leases, users and roles, {advice}"));
+        if lost.iter().any(|(space, _)| [Space::Lease, Space::LeaseKey, Space::Meta].contains(space)) {
+            words.push(LOST_STATE.to_owned());
         }
         leases.retain(|id| matches!(reader.get(Space::Lease, &lease_key(*id)), Ok(None)));
         for id in &leases {

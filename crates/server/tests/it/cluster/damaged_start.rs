@@ -304,6 +304,10 @@ async fn a_salvage_keeps_the_sound_blocks_of_a_table() {
         }
     }
 
+    // One table has taken the place of another.
+    fs::write(&tables[0].1, &tables[1].0).unwrap();
+    assert!(!salvage().0.left_out.is_empty());
+
     // Neither the log nor any table knows the revision, the leases or the value files.
     fs::remove_dir_all(directory.join("member/wal")).unwrap();
     for (bytes, path) in &tables {

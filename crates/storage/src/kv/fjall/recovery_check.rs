@@ -52,6 +52,8 @@ use super::{
 
 /// The content of the file `version`.
 pub const FORMAT_MARKER: &[u8] = b"FJL\x03";
+/// How the error begins if a file has another table than its name says.
+pub const OTHER_TABLE: &str = "expected table";
 /// Tables of the catalog up to this size are checked whole: fjall panics about anything unexpected.
 const SMALL_TABLE_BYTES: u64 = 64 << 10;
 /// Ample for the table of contents and the trailer, which take about 200 bytes.
@@ -331,7 +333,7 @@ impl Tree {
         let table = catch_panic(&path, open)?.map_err(table_error(&path))?;
         match table.id() {
             id if id == listed.id => Ok(table),
-            id => Err(damaged(&path, format!("expected table {}, found table {id}", listed.id))),
+            id => Err(damaged(&path, format!("{OTHER_TABLE} {}, found table {id}", listed.id))),
         }
     }
 

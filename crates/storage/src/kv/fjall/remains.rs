@@ -4,6 +4,7 @@
 //! A table that keeps it from opening is written anew there, from its sound blocks.
 
 use std::{
+    collections::BTreeSet,
     fs, io,
     os::unix::fs::symlink,
     path::{Path, PathBuf},
@@ -15,9 +16,13 @@ use super::{
     CheckedStore, FjallKv, FjallOptions, FjallSnapshot, KvError, Space, Span,
     blocks::{data_bytes, has_holes, sound_entries, write_table},
     current_file::{generation_path, replace_file},
-    errors::failed,
+    errors::{damaged, failed},
     excision::by_space,
-    read_from_disk, spare_manifest,
+    memtable::Memtable,
+    read_from_disk,
+    recovery_check::OTHER_TABLE,
+    separation, spare_manifest,
+    tables::Tables,
     tree_format::{TREE_POINTER, decode_manifest, encode_pointer, with_checksum, without_table},
 };
 use crate::kv::{Direction, Reader as _};
@@ -29,7 +34,9 @@ pub struct Remains {
     /// It has no background threads. Its other damage is found as usual, when it is read.
     pub engine: FjallKv,
     /// The tables that kept it from opening.
-    pub tables: Vec<PathBuf>,
+    pub tables: BTreeSet<PathBuf>,
+    /// Whether each of these has had all changes of some period, and no others.
+    pub are_flushes: bool,
     /// Where these have lost entries, which are now missing, older, or back after their deletion.
     pub lost: Vec<(Space, Span)>,
 }
@@ -44,7 +51,7 @@ impl Remains {
         let mut links = Vec::new();
         mirror(directory, scratch, &mut links).map_err(failed("copying", directory))?;
         let original = |path: &Path| path.strip_prefix(scratch).map(|name| directory.join(name)).ok();
-        let (mut tables, mut lost) = (Vec::new(), Vec::new());
+        let (mut tables, mut lost, mut are_flushes) = (BTreeSet::new(), Vec::new(), true);
         let mut engine = loop {
             let (what, cause) = match open_with_metadata(scratch) {
                 Ok(engine) => break engine,
@@ -57,16 +64,17 @@ impl Remains {
                 true => vec![what.clone()],
                 false => links.iter().filter(|it| is_table(it) && is_broken(it)).cloned().collect(),
             };
-            let known = tables.len();
+            let mut has_changed = false;
             for (table, name) in broken.iter().filter_map(|table| Some((table, original(table)?))) {
-                if !tables.contains(&name)
-                    && let Some(spans) = replace_table(table, keeps_blocks)?
-                {
-                    lost.extend(spans.iter().flat_map(by_space));
-                    tables.push(name);
-                }
+                let Some(listed) = Listed::of(table) else { continue };
+                // The blocks of another table are of no use, nor those that have failed before.
+                let keeps_blocks = keeps_blocks && !cause.starts_with(OTHER_TABLE) && !tables.contains(&name);
+                are_flushes &= listed.is_flush;
+                lost.extend(replace_table(table, listed, keeps_blocks)?.iter().flat_map(by_space));
+                tables.insert(name);
+                has_changed = true;
             }
-            if tables.len() == known {
+            if !has_changed {
                 let what = original(&what).unwrap_or(what).display().to_string();
                 return Err(KvError::Damaged { what, cause });
             }
@@ -74,7 +82,7 @@ impl Remains {
         if !tables.is_empty() {
             engine.adopt_values(directory)?;
         }
-        Ok(Self { engine, tables, lost })
+        Ok(Self { engine, tables, are_flushes, lost })
     }
 }
 
@@ -87,6 +95,8 @@ impl FjallKv {
             mirror(&from, generation.values().folder.path(), &mut Vec::new())
                 .map_err(failed("copying", &from))?;
             generation.values().adopt_files()?;
+            // An excision reads the ledger from the tables.
+            separation::flush(&Tables::of(&generation), &Memtable::default(), &BTreeSet::new(), true)?;
             self.state.replace(FjallSnapshot::of(&generation));
         }
         Ok(())
@@ -125,10 +135,9 @@ fn is_table(path: &Path) -> bool {
     path.parent().is_some_and(|tables| tables.ends_with("tables"))
 }
 
-/// Writes a table anew, or removes it from its tree. Returns the keys that it may have lost, or
-/// `None` if its tree does not list it.
-fn replace_table(table: &Path, keeps_blocks: bool) -> Result<Option<Vec<Span>>, KvError> {
-    let Some((tree, version, manifest, id, listed)) = find_listed(table) else { return Ok(None) };
+/// Writes a table anew, or removes it from its tree. Returns the keys that it may have lost.
+fn replace_table(table: &Path, listed: Listed<'_>, keeps_blocks: bool) -> Result<Vec<Span>, KvError> {
+    let Listed { tree, version, manifest, id, checksum, .. } = listed;
     let all = Span { start: Bytes::from_static(&[0]), end: None };
     let mut bytes = if keeps_blocks { read_from_disk(table)? } else { Vec::new() };
     // Without a sound block behind the data, more of it may have followed.
@@ -140,23 +149,37 @@ fn replace_table(table: &Path, keeps_blocks: bool) -> Result<Option<Vec<Span>>, 
     } else {
         // It is a link to the original.
         fs::remove_file(table).map_err(failed("removing", table))?;
-        with_checksum(&manifest, listed, write_table(table, id, entries)?)
+        with_checksum(&manifest, checksum, write_table(table, id, entries)?)
     };
-    let Some(manifest) = changed else { return Ok(None) };
+    let manifest = changed.ok_or_else(|| damaged(tree, "expected a list of tables, found none"))?;
     replace_file(&tree.join(TREE_POINTER), &encode_pointer(version, &manifest))
         .and_then(|()| replace_file(&tree.join(format!("v{version}")), &manifest))
         .map_err(failed("writing", tree))?;
-    Ok(Some(lost))
+    Ok(lost)
 }
 
-/// A table's tree, the number and the content of its manifest, and the table's id and checksum.
-fn find_listed(table: &Path) -> Option<(&Path, u64, Vec<u8>, u64, u128)> {
-    let (tree, id) = (table.parent()?.parent()?, table.file_name()?.to_str()?.parse().ok()?);
-    if let Some((path, content, _)) = spare_manifest::mend(tree) {
-        replace_file(&path, &content).ok()?;
+/// A table in the manifest of its tree.
+struct Listed<'a> {
+    tree: &'a Path,
+    version: u64,
+    manifest: Vec<u8>,
+    id: u64,
+    checksum: u128,
+    /// Whether it is no part of the result of a merge.
+    is_flush: bool,
+}
+
+impl<'a> Listed<'a> {
+    fn of(table: &'a Path) -> Option<Self> {
+        let (tree, id) = (table.parent()?.parent()?, table.file_name()?.to_str()?.parse().ok()?);
+        if let Some((path, content, _)) = spare_manifest::mend(tree) {
+            replace_file(&path, &content).ok()?;
+        }
+        let version = u64::from_le_bytes(*fs::read(tree.join(TREE_POINTER)).ok()?.first_chunk()?);
+        let manifest = fs::read(tree.join(format!("v{version}"))).ok()?;
+        let all = decode_manifest(&manifest)?;
+        let listed = all.iter().find(|listed| listed.id == id)?;
+        let is_flush = listed.level == 0 || all.len() == 1;
+        Some(Self { tree, version, manifest, id, checksum: listed.checksum, is_flush })
     }
-    let version = u64::from_le_bytes(*fs::read(tree.join(TREE_POINTER)).ok()?.first_chunk()?);
-    let manifest = fs::read(tree.join(format!("v{version}"))).ok()?;
-    let listed = decode_manifest(&manifest)?.into_iter().find(|listed| listed.id == id)?;
-    Some((tree, version, manifest, id, listed.checksum))
 }

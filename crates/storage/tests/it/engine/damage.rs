@@ -440,6 +440,6 @@ fn the_remains_of_a_store_lack_only_its_damaged_tables() {
     let before = files(store.root());
     let remains = Remains::open(store.root(), scratch.path(), true).unwrap();
     store.assert_values(&remains.engine, FLUSHES - 1, "without the newest table");
-    assert_eq!(remains.tables, [store.path(newest)]);
+    assert_eq!(remains.tables, [store.path(newest)].into());
     assert!(files(store.root()) == before);
 }
