@@ -57,9 +57,13 @@ pub fn find(program: &str) -> Option<PathBuf> {
     std::env::split_paths(&path).map(|folder| folder.join(program)).find(|path| path.is_file())
 }
 
-/// The path of a program. If it is missing, Debian's package is installed first.
+/// The path of a program. If it is missing, Debian's package is installed, but only with `CI=true`.
 pub fn install(program: &str, package: &str) -> anyhow::Result<PathBuf> {
     if find(program).is_none() {
+        anyhow::ensure!(
+            std::env::var_os("CI").is_some_and(|value| value == "true"),
+            "{program} is missing: install Debian's package {package}, or set CI=true to have it installed"
+        );
         println!("{program} is missing; installing Debian's package {package}");
         for line in ["apt-get update", &format!("apt-get install -y --no-install-recommends {package}")] {
             let installed = run(words(line).env("DEBIAN_FRONTEND", "noninteractive").stdout(Stdio::null()));
