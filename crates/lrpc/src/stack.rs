@@ -1,4 +1,4 @@
-//! The argument stack: memory that two processes share. This module has Synod's only `unsafe`.
+//! The argument stack: memory that two processes share. It has this crate's only `unsafe`.
 //!
 //! # Why it is sound
 //!

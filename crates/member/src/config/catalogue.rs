@@ -409,7 +409,7 @@ const MONITORING: &[Flag] = &[
     value("log-format", "console", "Use console for readable lines, or json for one JSON object per line."),
     value("logger", "", "With zap, the default log format is json, as it is under the program name etcd."),
     value("metrics", "basic", "Use basic, or extensive to add latency histograms for all requests."),
-    value("listen-metrics-urls", "", "Additional URLs that serve only /metrics and /health."),
+    value("listen-metrics-urls", "", "Additional URLs that serve only /metrics and the probes."),
 ];
 
 const PAGES: &[Flag] = &[
