@@ -1,4 +1,4 @@
-//! Prints the table of `docs/exploration.md`: how explorations grow with nodes and budgets, with
+//! Prints a table of how explorations grow with nodes and budgets, with
 //! and without reductions. Run it with `cargo bench -p synod-lab --bench growth`.
 
 use synod_lab::catalogue;

@@ -49,7 +49,7 @@ pub fn text() -> String {
         }
     }
     text.push_str(
-        "\nSynod recognizes the other flags of etcd 3.4 to 3.6. It either ignores or\nrejects each of them, \
+        "\nSynod recognizes the other flags of etcd 3.4 to 3.7. It either ignores or\nrejects each of them, \
      and prints the reason.\n",
     );
     text
