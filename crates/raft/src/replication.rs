@@ -420,7 +420,10 @@ impl Raft {
         }
         self.advance_commit(index, fx);
         self.establish(fx);
-        self.serve_reads(cx, fx);
+        if self.as_leader().is_some_and(|leader| !leader.reads.is_empty()) {
+            // With other voters the open round may have its majority, and no answer may follow.
+            self.confirm_rounds(cx, fx);
+        }
         self.advance_membership_change(cx, fx);
         self.broadcast_commit(fx);
     }
