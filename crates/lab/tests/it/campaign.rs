@@ -65,6 +65,19 @@ fn a_short_campaign_with_shards_finds_nothing() {
     }
 }
 
+/// In these runs a read waits while its leader becomes the only member, a page of a copy ends
+/// before lost milestones, and a cluster is restored while a node joins.
+#[test]
+fn runs_that_once_stood_still_end() {
+    let first = vec![1_798_672_277, 1_798_672_905, 1_798_673_441];
+    let hunt = Hunt { runs: first.len() as u64, first, twice: false, ..Hunt::default() };
+    let campaign = Campaign { entry: database(), settings: database().settings(), hunt, findings: None };
+    let report = campaign.go(&mut |_, _| true).expect("plans can be run").report;
+    let found: Vec<_> = report.violations.iter().map(|run| (run.seed, &run.found)).collect();
+    assert!(found.is_empty(), "{found:#?}");
+    assert_eq!(report.exercised.count("damage.runs that end without a sound copy"), 0);
+}
+
 /// In these runs a dropped shard has lost keys of leases, the sweep has lost changes, a member
 /// gives up its last shared shard, one is removed while a damaged one waits at an entry, and a copy
 /// needs compacted history that is damaged.

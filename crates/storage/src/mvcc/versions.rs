@@ -224,6 +224,10 @@ fn search_starts<R: Reader>(
                 milestone = Some(found.previous);
             }
         }
+        // Further milestones of this key may be among those that cannot be read.
+        if let Some(Err(error)) = milestones.next_if(Result::is_err) {
+            return Some(Err(error));
+        }
         Some(Ok(SearchStart { key, milestone, newest }))
     })
 }

@@ -52,7 +52,7 @@ struct ShardCopy {
     progress: CopyProgress,
     /// The member that gives the pages, for as long as it answers.
     source: Option<NodeId>,
-    /// The members that have failed since the last page, and whether they had swept its changes.
+    /// The members that have failed since the last page, and whether they can never give the next.
     failed: BTreeMap<NodeId, bool>,
     /// The open request: a partial span, its cursor, and this member's revision at the time.
     asked: Option<(Span, CopyCursor, Revision)>,
@@ -154,8 +154,9 @@ impl Copies {
         let next = match state.store.import_page(&span, &cursor, &page) {
             // The page is asked for again after the repair.
             Err(error) if error.is_damage() => return copy.waits = true,
+            // If no source has a page that fits, the earlier pages are at fault.
             Err(error) if !error.is_fatal() => {
-                copy.failed.insert(source, false);
+                copy.failed.insert(source, true);
                 return;
             }
             next => expect_engine(next),

@@ -6,7 +6,8 @@
 //!
 //! Two checks are relaxed for these worlds. A read may fail at a member that has had damage, and a
 //! write may lack its answer there. And a shard may be left with only a damaged holder, because
-//! another one was removed or replaced. Then the promise does not apply, and no repair is required.
+//! another one was removed or replaced. Or the only sound member may need a snapshot, which no
+//! damaged one sends. Then an item has no sound copy, and no repair is required.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -113,8 +114,17 @@ impl BitRot {
 }
 
 /// Whether a member has asked in vain for what it has lost, and is the only one to hold some shard.
+/// Or whether all members are damaged but for those that are behind every other member's log.
 pub fn lacks_sound_copy(view: &dyn Nodes, members: &[NodeId]) -> bool {
     let replicas = || members.iter().filter_map(|node| view.replica(*node));
+    let (damaged, sound): (Vec<NodeId>, _) =
+        members.iter().partition(|node| view.replica(**node).is_some_and(|it| it.damage().is_unrepaired));
+    let log = |node: &NodeId| view.node(*node).map(|it| it.raft().log());
+    let base = damaged.iter().filter_map(log).map(|log| log.base().index).min();
+    let needs_snapshot = |node| log(node).is_some_and(|log| Some(log.last().index) < base);
+    if damaged.len() > 1 && !sound.is_empty() && sound.iter().all(needs_snapshot) {
+        return true;
+    }
     replicas().filter(|replica| replica.is_divided() && replica.damage().is_unrepaired).any(|damaged| {
         let mut own = damaged.shard_map().iter().filter(|(span, _)| damaged.held_keys().covers(span));
         own.any(|(span, _)| replicas().filter(|replica| replica.held_keys().covers(&span)).count() == 1)

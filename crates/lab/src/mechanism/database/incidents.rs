@@ -296,7 +296,8 @@ impl Incidents {
             driver.count("shards.divided clusters restored");
         }
         let mut members = operator.members.clone();
-        members.retain(|node| driver.is_current(*node));
+        // A node that has yet to join has the first cluster's roster, which a real one would not.
+        members.retain(|node| driver.is_current(*node) && driver.has_joined(*node));
         let configuration = Configuration::of(members.iter().copied());
         self.draw.shuffle(&mut members);
         members.truncate(members.len() / 2 + 1);
