@@ -372,3 +372,20 @@ fn the_only_copy_goes_on_and_can_be_salvaged() {
         );
     }
 }
+
+#[test]
+fn a_page_that_ends_before_lost_milestones_fails() {
+    let mut store = open(MemoryKv::new());
+    let write = |key: &'static str| Operation::Put(put(key, "v"));
+    let delete = || Operation::Delete(DeleteRequest { range: KeyRange::key("a"), prev_kv: false });
+    // At revision 5 the key exists, and only the milestone of its second deletion leads there.
+    for operation in [write("a"), delete(), write("a"), write("b"), delete()] {
+        apply(&mut store, &operation);
+    }
+    store.flush().unwrap();
+    let (last, _) =
+        store.engine().scan(Space::Milestone, Span::ALL, Direction::Backward).next().unwrap().unwrap();
+    store.engine_mut().damage_block(Space::Milestone, Span { start: last, end: None });
+    let page = store.view().copy_page(&Span::ALL, &CopyCursor::new(5), 6, 1);
+    assert!(page.as_ref().is_err_and(StoreError::is_damage), "{page:?}");
+}
