@@ -51,8 +51,8 @@ impl<K: Kv> Store<K> {
     }
 
     /// Makes the revision and the leases fit the keys, after entries of these `lost` spaces have
-    /// become older or absent. Returns whether the revision has fitted, and the words for each loss.
-    /// All other damage must have been reviewed.
+    /// become older or absent. Returns whether the revision has fitted, and the words for each
+    /// loss. All other damage must have been reviewed.
     ///
     /// # Errors
     /// When the engine fails.

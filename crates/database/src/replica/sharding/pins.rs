@@ -29,8 +29,8 @@ impl Pins {
         state.store.hold_sweep("copies", pins.keys().next().copied());
     }
 
-    /// Pins what the receiver of this `response` needs next. Even a late pin helps: its next attempt
-    /// begins at a later revision.
+    /// Pins what the receiver of this `response` needs next. Even a late pin helps: its next
+    /// attempt begins at a later revision.
     pub fn pin_for<K: Kv>(
         &mut self,
         state: &mut State<K>,

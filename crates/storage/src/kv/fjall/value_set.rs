@@ -80,7 +80,7 @@ impl ValueSet {
         Ok(Self { folder, ledger: Mutex::new(ledger) })
     }
 
-    /// Lists every file in the folder.
+    /// Adds every file in the folder to the ledger.
     pub fn adopt_files(&self) -> Result<(), KvError> {
         let mut ledger = self.ledger();
         for number in numbers_in(self.folder.path())? {
