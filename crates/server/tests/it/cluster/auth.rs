@@ -416,6 +416,10 @@ pub async fn add_users_to_all(cluster: &Cluster) {
         (!error(&post(address, None, "auth/user/add", &add).await).starts_with("synod:")).then_some(())
     })
     .await;
+    // A member drops the logins that it applies before its first linearizable read.
+    for member in cluster.members() {
+        wait_for("a member that serves", async || cluster.kv(member).await.range(get("a")).await.ok()).await;
+    }
     add_users(address).await;
 }
 
