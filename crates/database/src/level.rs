@@ -128,15 +128,18 @@ impl PeerLevels {
         self.asked.insert(peer, (now, ASK_AGAIN_AFTER));
     }
 
-    /// Whether to ask a peer that was just heard for its level again.
-    pub fn asks_again(&mut self, peer: NodeId, now: Mono) -> bool {
-        let due = self.asked.get_mut(&peer).filter(|(at, wait)| now.since(*at) >= *wait);
-        due.map(|asked| *asked = (now, asked.1 * 2)).is_some()
+    /// A peer that is to be asked for its level again now. It need not have been heard: two
+    /// followers may exchange no other message until one needs the other for a repair.
+    pub fn next_to_ask(&mut self, now: Mono) -> Option<NodeId> {
+        let (peer, asked) = self.asked.iter_mut().find(|(_, (at, wait))| now.since(*at) >= *wait)?;
+        *asked = (now, asked.1 * 2);
+        Some(*peer)
     }
 
     /// Records that the connection to a peer is down.
     pub fn disconnect(&mut self, peer: NodeId) {
         self.connected.remove(&peer);
+        self.asked.remove(&peer);
     }
 
     /// Whether a peer is connected.

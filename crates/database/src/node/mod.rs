@@ -251,6 +251,9 @@ impl Node {
             }
             Input::Link { peer, up } => self.link(cx, peer, up, effects),
         }
+        while let Some(peer) = self.peers.next_to_ask(cx.now) {
+            effects.send(peer, reads(true));
+        }
     }
 
     fn receive(&mut self, cx: &Context<'_>, from: NodeId, message: Message, fx: &mut Effects<'_, Node>) {
@@ -262,9 +265,6 @@ impl Node {
                 }
             }
             message => {
-                if !matches!(message, Message::Member(_)) && self.peers.asks_again(from, cx.now) {
-                    fx.send(from, reads(true));
-                }
                 let (group, mut fx) = self.split(fx);
                 group.receive(cx, from, message, &mut fx);
             }

@@ -277,6 +277,17 @@ fn a_request_for_a_level_that_is_lost_is_repeated() {
 }
 
 #[test]
+fn a_follower_asks_another_for_its_level_again_although_it_never_hears_from_it() {
+    let mut world = published(3);
+    let (_, [one, other]) = world.roles();
+    world.cluster.step(one, Input::Link { peer: other, up: true });
+    world.cluster.network.retain(|sent| !matches!(sent.message, Message::Member(_)));
+    assert!(world.cluster.machine(one).unwrap().has_older_peer());
+    world.run(2_000);
+    assert!(!world.cluster.machine(one).unwrap().has_older_peer());
+}
+
+#[test]
 fn a_lost_member_is_removed_though_nobody_knows_its_version_and_an_old_one_is_named() {
     let mut world = published(3);
     let (leader, [old, lost]) = world.roles();
