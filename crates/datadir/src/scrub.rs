@@ -14,6 +14,7 @@ use crate::checked_file;
 
 /// The small files that have a checksum, and are replaced as a whole.
 const CHECKED_FILES: [&str; 4] = ["identity", "membership", "lives", "lives.copy"];
+static ZEROS: [u8; 4096] = [0; 4096];
 
 /// Reads these files of a running member. `pace` is told the bytes of each, and returns whether to
 /// go on. Returns the damaged ones.
@@ -61,7 +62,8 @@ fn find_damage(path: &Path, bytes: &[u8], next: Option<RecordNumber>) -> Option<
         Ok(header) if !is_own(path, &header) => next.is_some().then_some(0),
         Ok(header) => scan(bytes, &header, next).err().map(|damage| damage.offset),
         // The segment after the last one is filled with zeros in advance.
-        Err(_) => (next.is_some() || bytes.iter().any(|byte| *byte != 0)).then_some(0),
+        // Whole chunks are compared, which is many times faster than a test of each byte.
+        Err(_) => (next.is_some() || bytes.chunks(ZEROS.len()).any(|it| !ZEROS.starts_with(it))).then_some(0),
     }
 }
 

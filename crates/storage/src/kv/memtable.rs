@@ -77,8 +77,15 @@ impl Memtable {
     /// One of each `step` changes. Its place among them varies, because keys come in patterns.
     pub fn sample(&self, step: u64) -> impl Iterator<Item = (Space, Bytes, Option<Bytes>)> {
         let place = move |group: u64| ((group.wrapping_mul(GOLDEN_RATIO) >> 32) * step) >> 32;
-        let chosen = self.all().zip(0_u64..).filter(move |(_, at)| at % step == place(at / step));
-        chosen.map(|(change, _)| change)
+        Space::ALL.into_iter().flat_map(move |space| {
+            let (mut changes, mut passed) = (self.changes(space, Span::ALL, Direction::Forward), 0);
+            (0..).map_while(move |group| {
+                // A skipped change costs nothing, while a filter would clone it.
+                let at = group * step + place(group);
+                let (key, value) = changes.nth((at - std::mem::replace(&mut passed, at + 1)) as usize)?;
+                Some((space, key, value))
+            })
+        })
     }
 
     /// The number of changed keys.

@@ -165,7 +165,7 @@ impl<K: Kv> Store<K> {
 
     fn excise(&mut self) -> Result<(), StoreError> {
         self.flush()?;
-        let (overlay, state) = (&mut self.overlay, self.state);
+        let (overlay, counts, state) = (&mut self.overlay, &self.counts, self.state);
         let (mut gaps, mut is_done) = (overlay.gaps.clone(), false);
         overlay.engine.excise(&mut |lost| {
             is_done = true;
@@ -177,6 +177,9 @@ impl<K: Kv> Store<K> {
                         .iter()
                         .flat_map(|it| it.scan(space, span.clone(), Direction::Forward));
                     entries.flatten().for_each(|(key, value)| batch.push(space, key, Some(value)));
+                } else if space == Space::Count {
+                    let entries = counts.entries().filter(|(key, _)| span.contains(key));
+                    entries.for_each(|(key, value)| batch.push(space, key, Some(value)));
                 } else if matches!(space, Space::Log | Space::Past) {
                     // The future is not lost, and members may have other keys for one revision.
                     let last = span.end.map_or(state.revision, |end| revision_of(&end).min(state.revision));

@@ -13,8 +13,8 @@ use crate::kv::{Direction, MemorySnapshot, Reader, Space, Span};
 
 /// The `Meta` key of the damaged values. Snapshots and hashes leave it out.
 pub(super) const VALUES_KEY: Bytes = Bytes::from_static(&[6]);
-/// The spaces of which the store has a second copy.
-pub(super) const RESIDENT: [Space; 3] = [Space::Lease, Space::Meta, Space::Count];
+/// The spaces of which the store has a second copy. `Count` has one in its `KeyCounts`.
+pub(super) const RESIDENT: [Space; 2] = [Space::Lease, Space::Meta];
 
 /// What an operation or a sweep does without data that is damaged.
 #[doc(hidden)]

@@ -33,7 +33,7 @@ use std::{
 use bytes::Bytes;
 
 use super::{StoreError, encoding::DecodeError, overlay::Overlay, record::damaged};
-use crate::kv::{Batch, Direction, Kv, KvError, Reader, Space, Span, successor};
+use crate::kv::{Batch, Direction, Entry, Kv, KvError, Reader, Space, Span, successor};
 
 /// A block with more keys is split.
 const BLOCK_KEYS_MAX: usize = 1_024;
@@ -109,6 +109,11 @@ impl KeyCounts {
         for fence in Vec::from_iter(self.overlapping(span).map(|(fence, _)| fence.clone())) {
             let _ = self.split(overlay, &fence);
         }
+    }
+
+    /// The entries that `Count` has after a flush.
+    pub fn entries(&self) -> impl Iterator<Item = Entry> {
+        self.blocks.iter().map(|(fence, count)| (block_key(fence), encode(*count)))
     }
 
     /// An upper bound for the number of keys in a span.

@@ -248,11 +248,13 @@ impl Sharding {
             Request::Copy { span, cursor, until } if holds(&span) => {
                 let response =
                     serve::copy(state, (&span, std::slice::from_ref(&span)), &cursor, until, bytes);
-                self.pins.pin_for(state, &cursor, response)
+                self.pins.pin_for(state, &cursor, &response);
+                response
             }
             Request::CopyParts { span, parts, cursor, until } if parts.spans().iter().all(holds) => {
                 let response = serve::copy(state, (&span, parts.spans()), &cursor, until, bytes);
-                self.pins.pin_for(state, &cursor, response)
+                self.pins.pin_for(state, &cursor, &response);
+                response
             }
             _ => Response::Lacking,
         }

@@ -31,17 +31,11 @@ impl Pins {
 
     /// Pins what the receiver of this `response` needs next. Even a late pin helps: its next
     /// attempt begins at a later revision.
-    pub fn pin_for<K: Kv>(
-        &mut self,
-        state: &mut State<K>,
-        cursor: &CopyCursor,
-        response: Response,
-    ) -> Response {
+    pub fn pin_for<K: Kv>(&mut self, state: &mut State<K>, cursor: &CopyCursor, response: &Response) {
         // Only the sweep ends damage in compacted history, so each would wait for the other.
         if !(matches!(response, Response::Lacking) && state.store.is_damaged()) {
             self.pin(state, cursor.oldest_needed());
         }
-        response
     }
 
     pub fn tick<K: Kv>(&mut self, state: &mut State<K>) {
