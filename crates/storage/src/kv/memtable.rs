@@ -76,7 +76,9 @@ impl Memtable {
 
     /// One of each `step` changes. Its place among them varies, because keys come in patterns.
     pub fn sample(&self, step: u64) -> impl Iterator<Item = (Space, Bytes, Option<Bytes>)> {
-        let place = move |group: u64| ((group.wrapping_mul(GOLDEN_RATIO) >> 32) * step) >> 32;
+        // Otherwise the lowest key of each space would be in every sample.
+        let salt = self.entries();
+        let place = move |group: u64| (((group + salt).wrapping_mul(GOLDEN_RATIO) >> 32) * step) >> 32;
         Space::ALL.into_iter().flat_map(move |space| {
             let (mut changes, mut passed) = (self.changes(space, Span::ALL, Direction::Forward), 0);
             (0..).map_while(move |group| {

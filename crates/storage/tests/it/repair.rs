@@ -5,7 +5,7 @@ use std::{fs, os::unix::fs::FileExt as _, path::Path, path::PathBuf};
 
 use bytes::Bytes;
 use synod_storage::{
-    kv::{Direction, FjallKv, FjallOptions, Job, Kv, MemoryKv, Reader, Space, Span},
+    kv::{Batch, Direction, FjallKv, FjallOptions, Job, Kv, MemoryKv, Reader, Space, Span},
     mvcc::*,
 };
 
@@ -388,4 +388,26 @@ fn a_page_that_ends_before_lost_milestones_fails() {
     store.engine_mut().damage_block(Space::Milestone, Span { start: last, end: None });
     let page = store.view().copy_page(&Span::ALL, &CopyCursor::new(5), 6, 1);
     assert!(page.as_ref().is_err_and(StoreError::is_damage), "{page:?}");
+}
+
+#[test]
+fn a_store_that_has_lost_its_list_of_gaps_opens_only_for_a_salvage() {
+    let mut store = open(MemoryKv::new());
+    ["a", "b"].into_iter().for_each(|key| drop(apply(&mut store, &Operation::Put(put(key, "v")))));
+    store.flush().unwrap();
+    let keys = |engine: &MemoryKv| {
+        Vec::from_iter(engine.scan(Space::Meta, Span::ALL, Direction::Forward).map(|entry| entry.unwrap().0))
+    };
+    let before = keys(store.engine());
+    store.engine_mut().damage_block(Space::Current, Span::prefix(Bytes::from("b")));
+    assert!(store.view().range(&reading(KeyRange::all())).is_err());
+    store.review_damage().unwrap();
+    let (mut engine, mut batch) = (store.into_engine(), Batch::default());
+    for key in keys(&engine).into_iter().filter(|key| !before.contains(key)) {
+        batch.push(Space::Meta, key, None);
+    }
+    engine.write(batch).unwrap();
+    assert!(Store::open(engine.clone()).is_err(), "lost keys would look absent");
+    let store = Store::open_remains(engine).unwrap();
+    assert_eq!(store.view().range(&reading(KeyRange::key("a"))).unwrap().count, 1);
 }

@@ -304,9 +304,16 @@ async fn a_salvage_keeps_the_sound_blocks_of_a_table() {
         }
     }
 
+    // The newest table is lost with the store's revision, but the log still has its changes.
+    let (bytes, path) = tables.last().unwrap();
+    fs::write(path, &bytes[..bytes.len() - BLOCK_BYTES / 2]).unwrap();
+    assert_eq!(salvage(), (sound, sound_hash));
+    fs::write(path, bytes).unwrap();
+
     // One table has taken the place of another.
     fs::write(&tables[0].1, &tables[1].0).unwrap();
-    assert!(!salvage().0.left_out.is_empty());
+    let (report, _) = salvage();
+    assert!(report.keys >= 21 && !report.left_out.is_empty(), "{report:?}");
 
     // Neither the log nor any table knows the revision, the leases or the value files.
     fs::remove_dir_all(directory.join("member/wal")).unwrap();

@@ -35,7 +35,7 @@ pub struct Remains {
     pub engine: FjallKv,
     /// The tables that kept it from opening.
     pub tables: BTreeSet<PathBuf>,
-    /// Whether each of these has had all changes of some period, and no others.
+    /// Whether each of these may have had just the changes of one period. The caller must check.
     pub are_flushes: bool,
     /// Where these have lost entries, which are now missing, older, or back after their deletion.
     pub lost: Vec<(Space, Span)>,
@@ -165,7 +165,7 @@ struct Listed<'a> {
     manifest: Vec<u8>,
     id: u64,
     checksum: u128,
-    /// Whether it is no part of the result of a merge.
+    /// Whether it is on the level that flushes write to, or the only table.
     is_flush: bool,
 }
 
