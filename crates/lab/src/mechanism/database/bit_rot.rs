@@ -6,8 +6,9 @@
 //!
 //! Two checks are relaxed for these worlds. A read may fail at a member that has had damage, and a
 //! write may lack its answer there. And a shard may be left with only a damaged holder, because
-//! another one was removed or replaced. Or the only sound member may need a snapshot, which no
-//! damaged one sends. Then an item has no sound copy, and no repair is required.
+//! another one was removed or replaced. Or a damaged member waits at an entry for what the others
+//! have compacted, while it has yet to apply what they have lost, and the only sound member needs a
+//! snapshot. Then an item has no sound copy, and no repair is required.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -114,7 +115,7 @@ impl BitRot {
 }
 
 /// Whether a member has asked in vain for what it has lost, and is the only one to hold some shard.
-/// Or whether all members are damaged but for those that are behind every other member's log.
+/// Or whether one waits at an entry, and the only sound members are behind every other one's log.
 pub fn lacks_sound_copy(view: &dyn Nodes, members: &[NodeId]) -> bool {
     let replicas = || members.iter().filter_map(|node| view.replica(*node));
     let (damaged, sound): (Vec<NodeId>, _) =
@@ -122,7 +123,8 @@ pub fn lacks_sound_copy(view: &dyn Nodes, members: &[NodeId]) -> bool {
     let log = |node: &NodeId| view.node(*node).map(|it| it.raft().log());
     let base = damaged.iter().filter_map(log).map(|log| log.base().index).min();
     let needs_snapshot = |node| log(node).is_some_and(|log| Some(log.last().index) < base);
-    if damaged.len() > 1 && !sound.is_empty() && sound.iter().all(needs_snapshot) {
+    let waits = replicas().any(|replica| replica.damage().stalled_at.is_some());
+    if waits && damaged.len() > 1 && !sound.is_empty() && sound.iter().all(needs_snapshot) {
         return true;
     }
     replicas().filter(|replica| replica.is_divided() && replica.damage().is_unrepaired).any(|damaged| {
