@@ -486,7 +486,11 @@ impl<K: Kv> Store<K> {
         match next {
             None if walk.is_complete => match self.remove_orphans(&walk, held)? {
                 Some(next_swept) => self.repair.walk = Some(Walk { next_swept, ..walk }),
-                None => gaps.iter().for_each(|gap| self.overlay.gaps.close(gap.space, &gap.span)),
+                None => {
+                    gaps.iter().for_each(|gap| self.overlay.gaps.close(gap.space, &gap.span));
+                    // The walk has restored nothing that only compacted history needs.
+                    self.record_base(&Span::ALL, compacted)?;
+                }
             },
             None => self.repair.postponed.0.extend(gaps),
             Some(next) => {

@@ -112,6 +112,11 @@ fn compare(found: &View<impl Reader>, sound: &View<impl Reader>, random: &mut Ra
         let request = RangeRequest { revision, count_only: random.one_in(4), ..reading(range) };
         is_whole &= same(found.range(&request), sound.range(&request), &format!("{request:?}"));
     }
+    // Other members may ask for the history that the sweep has left.
+    for from in found.oldest_revision(&Span::ALL).into_iter().chain([sound.compacted()]) {
+        let page = found.event_page(&[Span::ALL], &EventCursor::at(from), sound.revision(), true, usize::MAX);
+        assert!(page.as_ref().err().is_none_or(|it| !it.is_fatal() || it.is_damage()), "{from}: {page:?}");
+    }
     (1..=LEASES).fold(is_whole, |is_whole, id| {
         same(found.lease_keys(id), sound.lease_keys(id), "a lease") && is_whole
     })
