@@ -168,6 +168,11 @@ impl Strain {
     pub fn sharding(&self) -> ShardingConfig {
         let (mut config, seconds) = (ShardingConfig::default(), Duration::from_secs);
         (config.lag_entries_min, config.sweep_delay) = (64, Duration::from_millis(300));
+        if self.burden == Burden::Growth {
+            // A copy holds the history for some patiences. At a server, that is less than the time
+            // between two compactions. Otherwise each move would make all shards swell.
+            config.patience = COMPACT_EVERY / 4;
+        }
         let planner = &mut config.planner;
         (planner.rest, planner.load_lasts, planner.peak_period) = (seconds(1), seconds(5), COMPACT_EVERY * 2);
         planner.changes_min = if self.burden == Burden::Growth { 8 } else { planner.changes_min };

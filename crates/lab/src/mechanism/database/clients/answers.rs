@@ -54,8 +54,7 @@ impl ClientPool {
         if let Command::Read { query, consistency } = &pending.command {
             let since = match consistency {
                 Consistency::Linearizable => pending.committed,
-                Consistency::Serializable if self.applied.contains_key(&from) => pending.applied,
-                Consistency::Serializable => 0,
+                Consistency::Serializable => pending.applied,
             };
             // Without a leader, the keys of other members are read where these stand.
             if let (Consistency::Serializable, Reply::Read { revision, .. }, false) =

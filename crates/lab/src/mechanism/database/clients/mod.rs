@@ -208,6 +208,14 @@ impl ClientPool {
         self.up.remove(&node);
     }
 
+    /// A node has lost entries, so its answers may lack them, also those to earlier requests.
+    pub fn node_lost_data(&mut self, node: NodeId) {
+        if self.applied.remove(&node).is_some() {
+            let waiting = self.clients.iter_mut().flat_map(|client| client.waiting.values_mut());
+            waiting.filter(|pending| pending.node == node).for_each(|pending| pending.applied = 0);
+        }
+    }
+
     /// A node received a request.
     pub fn request_received(&mut self, node: NodeId, id: RequestId) {
         if let Some((life, _)) = self.shown.get(&node)

@@ -76,7 +76,7 @@ impl DatabaseSubject {
         let (node, raft) = (step.node, group.raft());
         self.driver.check_votes(group, step)?;
         if self.driver.is_impostor(node) {
-            self.pool.applied.remove(&node);
+            self.pool.node_lost_data(node);
             // Its broken promises do no harm until a member with a vote sends it a message.
             let counts = |from| self.operator.members.contains(&from) && !self.driver.has_lost_data(from);
             if !matches!(step.given, InputKind::Receive(from) if counts(from)) {

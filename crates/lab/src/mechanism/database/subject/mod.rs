@@ -360,7 +360,7 @@ impl DatabaseSubject {
         self.driver.set_up_votes(&mut config);
         if self.driver.set_up_recovery(&mut config) {
             self.consensus.lost_data(me);
-            self.pool.applied.remove(&me);
+            self.pool.node_lost_data(me);
         }
         let (readers, rot) =
             (self.pool.logins.readers.clone(), self.rot.as_ref().map(|it| it.orders.clone()));
