@@ -432,7 +432,10 @@ impl Raft {
 
     /// As `send`, but also waits until the log is durable up to `index`.
     fn send_when_durable(&mut self, index: Index, to: NodeId, message: Message, fx: &mut Fx) {
-        match self.log.ticket_for(index) {
+        // The state machine has the entries up to the base. But a start may keep the log behind it
+        // (`keep_log_behind_state`), and the leader would take such a log for a damaged one.
+        let base = (index <= self.log.base().index).then_some(self.base_ticket);
+        match self.log.ticket_for(index).or(base) {
             Some(ticket) if !self.config.flaws.reply_before_durable => {
                 fx.hold(ticket, |fx| self.send(to, message, fx));
             }
