@@ -34,7 +34,10 @@ use super::{
     gaps::{revision_of, revisions},
     import::COMPACTED_VERSION,
     overlay::Ignored,
-    record::{LoggedChange, Position, Version, VersionPointer, attachment_key, damaged, milestone_key},
+    record::{
+        LoggedChange, Position, Version, VersionPointer, attachment_key, damaged, milestone_key,
+        split_lease_key,
+    },
     repair_messages::{Answer, Question, Wanted, fingerprint},
     repair_progress::{Fill, Walk},
     state::State,
@@ -333,8 +336,24 @@ impl<K: Kv> Store<K> {
                 self.restored += 1;
             }
         }
+        self.detach_unrestored(&span)?;
         self.close_keys(&span);
         Ok(true)
+    }
+
+    /// A key that a compacted range tombstone hides is not restored, so no expansion detaches it.
+    fn detach_unrestored(&mut self, span: &Span) -> Result<(), StoreError> {
+        let compacted = self.state.compacted;
+        if self.overlay.tombstones.iter().any(|it| it.position.main < compacted && it.span.overlaps(span)) {
+            let attachments = self.overlay.scan(Space::LeaseKey, Span::ALL, Direction::Forward);
+            for (attachment, _) in attachments.collect::<Result<Vec<_>, _>>()? {
+                let (_, key) = split_lease_key(attachment.clone()).map_err(damaged(Space::LeaseKey))?;
+                if span.contains(&key) && self.overlay.newest(&key, false)?.is_none() {
+                    self.overlay.remove(Space::LeaseKey, attachment);
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Closes a gap in `Current`. A block of counts is counted again when its last gap is closed.

@@ -115,9 +115,11 @@ pub(super) fn written_version<R: Reader>(reader: &R, change: &LoggedChange) -> R
     match &change.version {
         Some(value) if change.omitted_bytes == 0 => decode_current(value.clone()),
         Some(_) => superseded_version(reader, VersionPointer { position, in_past: false }),
-        None => match newest_version(reader, &change.key)?.filter(|version| version.position == position) {
-            Some(version) => Ok(version),
-            None => superseded_version(reader, VersionPointer { position, in_past: true }),
+        None => match newest_version(reader, &change.key) {
+            Ok(Some(version)) if version.position == position => Ok(version),
+            // Damage to a later version is no reason to fail.
+            newest => superseded_version(reader, VersionPointer { position, in_past: true })
+                .or_else(|error| newest.and(Err(error))),
         },
     }
 }

@@ -100,9 +100,13 @@ fn repair<K: Kv>(store: &mut Store<K>, peer: &mut Store<MemoryKv>) {
 
 /// Compares all that can be read. Returns whether all could be.
 fn compare(found: &View<impl Reader>, sound: &View<impl Reader>, random: &mut Random) -> bool {
-    fn same<T: PartialEq>(found: Result<T, StoreError>, sound: Result<T, StoreError>, what: &str) -> bool {
+    fn same<T: PartialEq + std::fmt::Debug>(
+        found: Result<T, StoreError>,
+        sound: Result<T, StoreError>,
+        what: &str,
+    ) -> bool {
         let is_read = !found.as_ref().is_err_and(StoreError::is_fatal);
-        assert!(!is_read || found == sound, "{what} differs");
+        assert!(!is_read || found == sound, "{what}: expected {sound:?}, found {found:?}");
         assert!(found.err().is_none_or(|error| is_read || error.is_damage()), "{what} fails without damage");
         is_read
     }
@@ -201,8 +205,11 @@ fn harm_in_memory(store: &mut Store<MemoryKv>, random: &mut Random) {
     }
 }
 
-fn runs(usual: u64) -> std::ops::Range<u64> {
-    0..std::env::var("SYNOD_REPAIR_RUNS").map_or(usual, |runs| runs.parse().unwrap())
+/// The seeds. `SYNOD_REPAIR_SEEDS=1000..5000` chooses others.
+fn runs(usual: u64) -> impl Iterator<Item = u64> {
+    let chosen = std::env::var("SYNOD_REPAIR_SEEDS").unwrap_or(format!("0..{usual}"));
+    let (first, end) = chosen.split_once("..").expect("a range such as 1000..5000");
+    (first.parse().unwrap()..end.parse().unwrap()).inspect(|seed| println!("seed {seed}"))
 }
 
 // Guarantee (damage): A store that has lost values and blocks of any space gives no wrong answer,
