@@ -175,7 +175,8 @@ pub(super) fn writes<K: Kv>(
     survivors: &BTreeMap<NodeId, Survivor>,
 ) -> (Vec<Write>, EntryId) {
     let ((mut last, term), mut writes) = (log_end(state, saved), Vec::new());
-    if is_ahead_of(state, last) {
+    // A log has no base if the first start was never durable.
+    if is_ahead_of(state, last) || !saved.iter().any(|write| matches!(write, Write::Raft(_))) {
         last = state.point.last_included();
         writes.push(raft::Write::Reset(state.point.clone()));
     }
