@@ -182,7 +182,8 @@ impl Node {
     /// Whether this member has no leader, and its log has all that its [`NodeConfig::remnant`] ends
     /// with again, durably. It should then start again as a sound one.
     pub fn has_restored_log(&self) -> bool {
-        self.group.log_repair.is_done(self.raft())
+        // Raft counts entries as durable that only the store has so far.
+        self.log.unsynced.is_none() && self.group.log_repair.is_done(self.raft())
     }
 
     /// The boot number that this node has written last.

@@ -336,23 +336,30 @@ impl<K: Kv> Store<K> {
                 self.restored += 1;
             }
         }
-        self.detach_unrestored(&span)?;
+        self.forget_unrestored(&span)?;
         self.close_keys(&span);
         Ok(true)
     }
 
-    /// A key that a compacted range tombstone hides is not restored, so no expansion detaches it.
-    fn detach_unrestored(&mut self, span: &Span) -> Result<(), StoreError> {
-        let compacted = self.state.compacted;
-        if self.overlay.tombstones.iter().any(|it| it.position.main < compacted && it.span.overlaps(span)) {
-            let attachments = self.overlay.scan(Space::LeaseKey, Span::ALL, Direction::Forward);
-            for (attachment, _) in attachments.collect::<Result<Vec<_>, _>>()? {
-                let (_, key) = split_lease_key(attachment.clone()).map_err(damaged(Space::LeaseKey))?;
-                if span.contains(&key) && self.overlay.newest(&key, false)?.is_none() {
-                    self.overlay.remove(Space::LeaseKey, attachment);
-                }
+    /// A key that a compacted range tombstone hides is not restored. So no expansion detaches it
+    /// from its lease, and the log will lack its deletion.
+    fn forget_unrestored(&mut self, span: &Span) -> Result<(), StoreError> {
+        let tombstones = self.overlay.tombstones.iter().filter(|it| it.span.overlaps(span));
+        let deletions = tombstones.map(|it| it.position.main).filter(|it| *it < self.state.compacted);
+        let deletions = Vec::from_iter(deletions);
+        if deletions.is_empty() {
+            return Ok(());
+        }
+        let mut unused = Vec::new();
+        for entry in self.overlay.scan(Space::LeaseKey, Span::ALL, Direction::Forward) {
+            let (attachment, _) = entry?;
+            let (_, key) = split_lease_key(attachment.clone()).map_err(damaged(Space::LeaseKey))?;
+            if span.contains(&key) && self.overlay.newest(&key, false)?.is_none() {
+                unused.push(attachment);
             }
         }
+        unused.into_iter().for_each(|attachment| self.overlay.remove(Space::LeaseKey, attachment));
+        deletions.into_iter().for_each(|at| self.overlay.gaps.add(Space::Log, revisions(at, at + 1), 0));
         Ok(())
     }
 

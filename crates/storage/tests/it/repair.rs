@@ -118,8 +118,13 @@ fn compare(found: &View<impl Reader>, sound: &View<impl Reader>, random: &mut Ra
     }
     // Other members may ask for the history that the sweep has left.
     for from in found.oldest_revision(&Span::ALL).into_iter().chain([sound.compacted()]) {
-        let page = found.event_page(&[Span::ALL], &EventCursor::at(from), sound.revision(), true, usize::MAX);
-        assert!(page.as_ref().err().is_none_or(|it| !it.is_fatal() || it.is_damage()), "{from}: {page:?}");
+        let (all, from) = ([Span::ALL], EventCursor::at(from));
+        let page = found.event_page(&all, &from, sound.revision(), true, usize::MAX);
+        assert!(page.as_ref().err().is_none_or(|it| !it.is_fatal() || it.is_damage()), "{from:?}: {page:?}");
+        if let Ok(page) = found.event_page(&all, &from, sound.revision(), false, usize::MAX) {
+            let whole = sound.event_page(&all, &from, page.next.revision - 1, false, usize::MAX).unwrap();
+            assert_eq!(page.events, whole.events, "{from:?}");
+        }
     }
     (1..=LEASES).fold(is_whole, |is_whole, id| {
         same(found.lease_keys(id), sound.lease_keys(id), "a lease") && is_whole
@@ -136,6 +141,7 @@ fn run<K: Kv>(
 ) -> u64 {
     let (mut random, mut log, mut restored) = (Random(seed), Vec::<Operation>::new(), 0);
     let (mut store, mut sound, mut peer) = (open(engine), open(MemoryKv::new()), open(MemoryKv::new()));
+    sound.hold_sweep("test", Some(0));
     for index in 0..entries {
         while log.len() <= index + (seed % 4) as usize {
             log.push(operation(&mut random, peer.revision(), value_bytes));
@@ -159,6 +165,7 @@ fn run<K: Kv>(
         };
         store.flush().unwrap();
         assert_eq!(applied, apply(&mut sound, &log[index]), "seed {seed}, entry {index}");
+        sweep(&mut sound, 100);
         match random.below(12) {
             0 | 1 => harm(&mut store, &mut random),
             2..5 => _ = unless_damaged(store.compact_step(1 + random.below(6) as usize)),
@@ -182,6 +189,7 @@ fn run<K: Kv>(
         repair(&mut store, &mut peer);
     }
     assert!(compare(&store.view(), &sound.view(), &mut random), "seed {seed}: some damage is left");
+    sound.hold_sweep("test", None);
     sweep(&mut store, 100);
     sweep(&mut sound, 100);
     let history =
@@ -422,4 +430,28 @@ fn a_store_that_has_lost_its_list_of_gaps_opens_only_for_a_salvage() {
     assert!(Store::open(engine.clone()).is_err(), "lost keys would look absent");
     let store = Store::open_remains(engine).unwrap();
     assert_eq!(store.view().range(&reading(KeyRange::key("a"))).unwrap().count, 1);
+}
+
+#[test]
+fn lost_keys_of_a_compacted_deletion_leave_no_attachment_and_no_silent_hole() {
+    let (mut store, mut peer) = (open(MemoryKv::new()), open(MemoryKv::new()));
+    let puts = ["a", "b", "c", "d", "e"].map(|key| Operation::Put(PutRequest { lease: 1, ..put(key, "v") }));
+    let (deleted_at, later) = (7, Operation::Put(put("z", "v")));
+    let rest = [crate::common::delete_all(), later, Operation::Compact { revision: deleted_at + 1 }];
+    for operation in [Operation::LeaseGrant { id: 1, ttl_seconds: 9 }].iter().chain(&puts).chain(&rest) {
+        apply(&mut store, operation);
+        apply(&mut peer, operation);
+    }
+    sweep(&mut peer, 100);
+    store.engine_mut().damage_block(Space::Current, Span::prefix(Bytes::from("b")));
+    store.engine().scrub();
+    store.hold_sweep("test", Some(0));
+    while repair_step(&mut store, Some(&peer)) {}
+    sweep(&mut store, 100);
+    assert_eq!(store.lease_keys(1), Ok(Vec::new()));
+    let page =
+        store.view().event_page(&[Span::ALL], &EventCursor::at(deleted_at), deleted_at, false, 1 << 20);
+    assert!(page.is_err(), "one deletion is unknown: {page:?}");
+    store.hold_sweep("test", None);
+    repair(&mut store, &mut peer);
 }
