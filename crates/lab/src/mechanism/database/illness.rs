@@ -178,6 +178,8 @@ impl Illness {
     pub fn configure(config: &mut RunConfig) {
         let heartbeat_at_rest = Some(Duration::from_millis(250));
         config.shard = GroupConfig::new(raft::Config { heartbeat_at_rest, ..raft::Config::default() });
+        // A change of the users would refuse a slow probe, which would then begin again.
+        config.has_users = false;
         let load = &mut config.load;
         // A transfer is an election that no ailment calls for.
         (load.value_bytes_max, load.batch_max, load.mix.upkeep) = (16, 1, 0);
