@@ -106,9 +106,10 @@ struct Asked {
 impl Repairs {
     pub fn report<K: Kv>(&self, base: &Base<K>) -> DamageReport {
         let Base { state, impairment, .. } = base;
+        let damage = state.store.damage();
         DamageReport {
-            damage: state.store.damage(),
-            is_unrepaired: impairment.tolerance > Tolerance::Strict,
+            is_unrepaired: impairment.tolerance > Tolerance::Strict && !damage.awaits_sweep,
+            damage,
             is_last_copy: is_last_copy(base),
             stalled_at: impairment.stalled.as_ref().map(|_| state.point.index.next()),
             must_recover: self.must_recover,
@@ -151,6 +152,8 @@ impl Repairs {
         if unless_damaged(state.store.take_repair(&asked.question, &answer)).unwrap_or(true) {
             (self.asked, self.helper, self.pause) = (None, from, Duration::ZERO);
             self.restored += state.store.take_restored();
+            // The rest of the damage may wait for the sweep.
+            base.impairment.pauses_upkeep = false;
             // The memory of the engine is bounded by the applied entries alone.
             base.persistence.bytes += answer.len();
         } else {

@@ -41,6 +41,8 @@ pub struct Damage {
     pub lacks_room: bool,
     /// Whether entries may be missing.
     pub has_gaps: bool,
+    /// Whether only compacted changes are missing. Nobody is asked before the sweep has passed.
+    pub awaits_sweep: bool,
 }
 
 impl Damage {
@@ -88,6 +90,8 @@ impl<K: Kv> Store<K> {
         let first = (newest_values.map(value).chain(gaps.of(Space::Current).map(Gap::describe)))
             .chain(values.iter().map(value).chain(gaps.iter().map(Gap::describe)))
             .next();
+        let compacted = revisions(0, self.state.compacted);
+        let is_compacted = |gap: &Gap| gap.space == Space::Log && compacted.covers(&gap.span);
         Damage {
             newest: newest as u64,
             history: (values.len() + gaps.iter().count() - newest) as u64,
@@ -95,6 +99,7 @@ impl<K: Kv> Store<K> {
             has_bad_blocks: self.blocks != Blocks::Sound,
             lacks_room: self.blocks == Blocks::LostWithoutRoom,
             has_gaps: !gaps.is_empty(),
+            awaits_sweep: values.is_empty() && !gaps.is_empty() && gaps.iter().all(is_compacted),
         }
     }
 

@@ -360,7 +360,8 @@ impl<K: Kv> Store<K> {
         }
         unused.into_iter().for_each(|attachment| self.overlay.remove(Space::LeaseKey, attachment));
         deletions.into_iter().for_each(|at| self.overlay.gaps.add(Space::Log, revisions(at, at + 1), 0));
-        Ok(())
+        // A read of the time before the deletion would take the key for absent.
+        self.record_base(&Span::ALL, self.state.compacted)
     }
 
     /// Closes a gap in `Current`. A block of counts is counted again when its last gap is closed.

@@ -452,6 +452,9 @@ fn lost_keys_of_a_compacted_deletion_leave_no_attachment_and_no_silent_hole() {
     let page =
         store.view().event_page(&[Span::ALL], &EventCursor::at(deleted_at), deleted_at, false, 1 << 20);
     assert!(page.is_err(), "one deletion is unknown: {page:?}");
+    let page = store.view().copy_page(&Span::ALL, &CopyCursor::new(deleted_at - 1), deleted_at - 1, 1 << 20);
+    assert!(page.is_err(), "one key is unknown: {page:?}");
+    assert!(store.damage().awaits_sweep);
     store.hold_sweep("test", None);
     repair(&mut store, &mut peer);
 }
