@@ -233,9 +233,7 @@ impl Illness {
             Ailment::SlowDisks | Ailment::ThinLinks | Ailment::BadLink => 0,
             Ailment::HungDisk | Ailment::Far => 1,
             // The votes may split once.
-            Ailment::SlowDisksAndKill | Ailment::Silent => 2,
-            // It may wake during the election and spoil it, win the next one, and then hand over.
-            Ailment::Starved => 3,
+            Ailment::SlowDisksAndKill | Ailment::Starved | Ailment::Silent => 2,
         };
         let Some((first, last)) = self.first_term.zip(rafts().max_by_key(|raft| raft.term())) else {
             return Ok(());
