@@ -142,9 +142,11 @@ fn announce(realm: &str, addresses: &[SocketAddr], directory: Option<&Path>) -> 
         ),
         false => format!("        kdc = {address}\n"),
     };
+    // Without `dns_lookup_kdc`, MIT's clients ask DNS for a primary KDC after every answer, and
+    // each query that is lost costs them 5 s.
     let configuration = format!(
-        "[libdefaults]\n    default_realm = {realm}\n    dns_canonicalize_hostname = false\n    \
-         qualify_shortname = \"\"\n\n[realms]\n    {realm} = {{\n{}    }}\n",
+        "[libdefaults]\n    default_realm = {realm}\n    dns_lookup_kdc = false\n    \
+         dns_canonicalize_hostname = false\n    qualify_shortname = \"\"\n\n[realms]\n    {realm} = {{\n{}    }}\n",
         addresses.iter().map(line).collect::<String>()
     );
     let advice = match directory.map(|directory| directory.join("krb5.conf")) {

@@ -91,6 +91,8 @@ pub fn tickets(stage: &Stage) -> anyhow::Result<String> {
 pub fn refusals(stage: &Stage) -> anyhow::Result<String> {
     let (_server, port) = realm(stage, "")?;
     stage.fails("echo wrong | kinit ann", "Password incorrect")?;
+    let trace = stage.run(&format!("export KRB5_TRACE=/dev/stdout; {}", kinit("ann")), "Received answer")?;
+    ensure!(!trace.contains("DNS"), "expected no query of DNS with the printed krb5.conf, found {trace}");
     stage.fails(&kinit("nobody"), "Client 'nobody@EXAMPLE.TEST' not found in Kerberos database")?;
     stage.fails(&kinit("-s 1h ann"), "KDC can't fulfill requested option")?;
     stage.run(&kinit("-l 1h ann"), "")?;
@@ -105,8 +107,10 @@ pub fn refusals(stage: &Stage) -> anyhow::Result<String> {
     stage.fails("kinit -k -t keytab -c other HTTP/localhost", "Preauthentication failed")?;
     stage.run(&format!("{} && synod kdc change krbtgt/{REALM} --random-key", kinit("ann")), "")?;
     stage.fails("kvno HTTP/localhost", "Key version is not available")?;
-    stage.run(&kinit("-l 1s -r 1h ann"), "")?;
+    // The KDC counts this second. One that the client counted could end before its request arrives.
+    stage.run(&format!("synod kdc change ann --lifetime 1s && {}", kinit("-r 1h ann")), "")?;
     stage.eventually("klist -s || kvno HTTP/localhost", "Ticket expired")?;
+    stage.run("synod kdc change ann --lifetime 1h", "")?;
 
     stage.run(&format!("{} && synod kdc change ann --disable", kinit("ann")), "")?;
     stage.fails("kvno HTTP/localhost", "Client's credentials have been revoked")?;
