@@ -33,7 +33,7 @@ use super::{operator, shards};
 const WORLDS_BETWEEN: u64 = 3;
 /// How long an ailment lasts.
 const LENGTH: Duration = Duration::from_secs(16);
-/// A slow leader is relieved within this time.
+/// A slow leader is relieved within this time of the onset, or of its election if that is later.
 const RELIEF_TIME: Duration = Duration::from_secs(7);
 /// A member whose disk hangs sends its clients away within this time.
 const SHEDDING_TIME: Duration = Duration::from_secs(3);
@@ -77,6 +77,8 @@ pub struct Illness {
     sync: Duration,
     /// The term of the first leader.
     first_term: Option<Term>,
+    /// The last term that the patient has led, and when it was elected.
+    elected: Option<(Term, Duration)>,
     /// When the present round of probes began, and the client that probes each node.
     round: Option<(Duration, BTreeMap<NodeId, usize>)>,
     /// The last large entry that each member was sent.
@@ -130,6 +132,7 @@ impl Illness {
             patient,
             sync,
             first_term: None,
+            elected: None,
             round: None,
             sent: BTreeMap::new(),
             rounds: 0,
@@ -233,7 +236,9 @@ impl Illness {
             Ailment::SlowDisks | Ailment::ThinLinks | Ailment::BadLink => 0,
             Ailment::HungDisk | Ailment::Far => 1,
             // The votes may split once.
-            Ailment::SlowDisksAndKill | Ailment::Starved | Ailment::Silent => 2,
+            Ailment::SlowDisksAndKill | Ailment::Silent => 2,
+            // The patient may wake in time to split the votes, win the next election and hand over.
+            Ailment::Starved => 3,
         };
         let Some((first, last)) = self.first_term.zip(rafts().max_by_key(|raft| raft.term())) else {
             return Ok(());
@@ -243,7 +248,12 @@ impl Illness {
         if found <= most { Ok(()) } else { Err(Violation::new(STABLE_LEADER, [last.id()], sentence)) }
     }
 
-    fn check_patient(&self, view: &dyn Nodes) -> Result<(), Violation> {
+    fn check_patient(&mut self, view: &dyn Nodes) -> Result<(), Violation> {
+        let leading = view.node(self.patient).filter(|group| group.leader() == Some(self.patient));
+        if let Some(term) = leading.map(|group| group.raft().term()) {
+            self.elected = self.elected.filter(|(last, _)| *last == term).or(Some((term, view.time())));
+        }
+        let late_by = self.elected.map_or(Duration::ZERO, |(_, time)| time.saturating_sub(self.onset()));
         let has_lasted = |time| (self.onset() + time..self.onset() + LENGTH).contains(&view.time());
         let is_slow = matches!(self.ailment, Ailment::HungDisk | Ailment::Far | Ailment::Starved);
         for (node, group) in
@@ -257,7 +267,7 @@ impl Illness {
                 }
                 // The write that shows the hang may come a little later.
                 false if hangs && has_lasted(SHEDDING_TIME + ANSWER_TIME / 4) => "keeps its clients",
-                _ if is_slow && has_lasted(RELIEF_TIME) && group.leader() == Some(self.patient) => {
+                _ if is_slow && has_lasted(late_by + RELIEF_TIME) && group.leader() == Some(self.patient) => {
                     "still follows it"
                 }
                 _ => continue,

@@ -105,7 +105,7 @@ pub const PROPERTIES: &[Property] = properties![
     /// A write fits a record of the log, a message fits a frame, and the messages of a step fit a
     /// send queue.
     new(LIMITS, "the limits of the log and the transport"),
-    /// Slow disks, thin links and one bad link cause no election, and an ill leader at most two.
+    /// Slow disks, thin links and one bad link cause no election, and an ill leader at most three.
     new(STABLE_LEADER, "the failure detector"),
     /// A leader that is starved or far away hands over within 7 s. A member whose disk hangs sends
     /// its clients away, and no other member does.
