@@ -234,9 +234,7 @@ impl<V: TreeValue> Node<V> {
     }
 
     fn insert(&mut self, entry: Entry<V>) -> Inserted<V> {
-        if entry.0 < self.low || self.is_empty() {
-            self.low = entry.0.clone();
-        }
+        // The bound is elsewhere in memory, so only a key before all items is compared with it.
         match &mut self.items {
             Items::Leaf(entries) => match entries.find(&entry.0) {
                 Ok(index) => {
@@ -244,16 +242,21 @@ impl<V: TreeValue> Node<V> {
                     Inserted { replaced: Some(replaced), split: None }
                 }
                 Err(index) => {
+                    if index == 0 && (entries.len() == 0 || entry.0 < self.low) {
+                        self.low = entry.0.clone();
+                    }
                     entries.insert(index, Arc::new(entry));
                     let right = entries.split(index);
                     Inserted { replaced: None, split: right.map(|right| Arc::new(Node::leaf(right))) }
                 }
             },
             Items::Branch(children) => {
-                let index = children.child_of(&entry.0);
-                let child = Arc::make_mut(&mut children.items[index].1);
-                let is_lower = entry.0 < child.low;
-                let mut inserted = child.insert(entry);
+                let below = children.below(&entry.0, true);
+                let (index, is_lower) = (below.saturating_sub(1), below == 0);
+                if is_lower && entry.0 < self.low {
+                    self.low = entry.0.clone();
+                }
+                let mut inserted = Arc::make_mut(&mut children.items[index].1).insert(entry);
                 if is_lower {
                     children.update_prefix();
                 }
@@ -391,7 +394,7 @@ impl<T: Keyed> Row<T> {
         let wanted = head(key, self.shared);
         let certain = self.items.partition_point(|(head, _)| *head < wanted);
         let is_below = |(head, item): &&Item<T>| {
-            *head == wanted && (item.key() < key || (or_equal && item.key() == key))
+            *head == wanted && if or_equal { item.key() <= key } else { item.key() < key }
         };
         certain + self.items[certain..].iter().take_while(is_below).count()
     }
@@ -417,7 +420,8 @@ impl<T: Keyed> Row<T> {
     /// The index of `key`, or as an error the index where it belongs.
     fn find(&self, key: &[u8]) -> Result<usize, usize> {
         let index = self.below(key, false);
-        let is_there = self.items.get(index).is_some_and(|(_, item)| item.key() == key);
+        let wanted = head(key, self.shared);
+        let is_there = self.items.get(index).is_some_and(|(head, item)| *head == wanted && item.key() == key);
         if is_there { Ok(index) } else { Err(index) }
     }
 
@@ -474,11 +478,10 @@ impl<T: Keyed> Row<T> {
 /// The eight bytes of `key` after the first `shared`, as a number that sorts like them. Missing
 /// bytes are zeros.
 fn head(key: &[u8], shared: usize) -> u64 {
-    let mut bytes = [0; 8];
     let rest = key.get(shared..).unwrap_or_default();
-    let known = rest.len().min(bytes.len());
-    bytes[..known].copy_from_slice(&rest[..known]);
-    u64::from_be_bytes(bytes)
+    // A copy of a varying length would be a call, in every node on the way down.
+    let padded = || std::array::from_fn(|index| rest.get(index).copied().unwrap_or(0));
+    u64::from_be_bytes(rest.first_chunk().copied().unwrap_or_else(padded))
 }
 
 /// The first key after `key`.
