@@ -106,11 +106,11 @@ struct Asked {
 impl Repairs {
     pub fn report<K: Kv>(&self, base: &Base<K>) -> DamageReport {
         let Base { state, impairment, .. } = base;
-        let damage = state.store.damage();
+        let (damage, is_last_copy) = (state.store.damage(), is_last_copy(base));
         DamageReport {
-            is_unrepaired: impairment.tolerance > Tolerance::Strict && !damage.awaits_sweep,
+            is_unrepaired: impairment.tolerance > Tolerance::Strict && (is_last_copy || !damage.awaits_sweep),
             damage,
-            is_last_copy: is_last_copy(base),
+            is_last_copy,
             stalled_at: impairment.stalled.as_ref().map(|_| state.point.index.next()),
             must_recover: self.must_recover,
             refused: self.refused,

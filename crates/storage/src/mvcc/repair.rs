@@ -345,8 +345,8 @@ impl<K: Kv> Store<K> {
     /// from its lease, and the log will lack its deletion.
     fn forget_unrestored(&mut self, span: &Span) -> Result<(), StoreError> {
         let tombstones = self.overlay.tombstones.iter().filter(|it| it.span.overlaps(span));
-        let deletions = tombstones.map(|it| it.position.main).filter(|it| *it < self.state.compacted);
-        let deletions = Vec::from_iter(deletions);
+        let compacted = tombstones.filter(|it| it.position.main < self.state.compacted);
+        let deletions = Vec::from_iter(compacted.map(|it| (it.position.main, it.span.intersection(span))));
         if deletions.is_empty() {
             return Ok(());
         }
@@ -359,9 +359,12 @@ impl<K: Kv> Store<K> {
             }
         }
         unused.into_iter().for_each(|attachment| self.overlay.remove(Space::LeaseKey, attachment));
-        deletions.into_iter().for_each(|at| self.overlay.gaps.add(Space::Log, revisions(at, at + 1), 0));
-        // A read of the time before the deletion would take the key for absent.
-        self.record_base(&Span::ALL, self.state.compacted)
+        for (at, unknown) in deletions {
+            self.overlay.gaps.add(Space::Log, revisions(at, at + 1), 0);
+            // A read of the time before the deletion would take these keys for absent.
+            self.record_base(&unknown, self.state.compacted)?;
+        }
+        Ok(())
     }
 
     /// Closes a gap in `Current`. A block of counts is counted again when its last gap is closed.

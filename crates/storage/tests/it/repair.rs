@@ -454,6 +454,8 @@ fn lost_keys_of_a_compacted_deletion_leave_no_attachment_and_no_silent_hole() {
     assert!(page.is_err(), "one deletion is unknown: {page:?}");
     let page = store.view().copy_page(&Span::ALL, &CopyCursor::new(deleted_at - 1), deleted_at - 1, 1 << 20);
     assert!(page.is_err(), "one key is unknown: {page:?}");
+    let oldest = store.view().oldest_revision(&Span::prefix(Bytes::from("d"))).unwrap();
+    assert!(oldest < deleted_at, "another damaged member may need the history of the sound keys");
     assert!(store.damage().awaits_sweep);
     store.hold_sweep("test", None);
     repair(&mut store, &mut peer);

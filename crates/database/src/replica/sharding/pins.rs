@@ -33,7 +33,7 @@ impl Pins {
     /// attempt begins at a later revision.
     pub fn pin_for<K: Kv>(&mut self, state: &mut State<K>, cursor: &CopyCursor, response: &Response) {
         // Only the sweep ends damage in compacted history, so each would wait for the other.
-        if !(matches!(response, Response::Lacking) && state.store.is_damaged()) {
+        if !(matches!(response, Response::Lacking | Response::Compacted(_)) && state.store.is_damaged()) {
             self.pin(state, cursor.oldest_needed());
         }
     }
