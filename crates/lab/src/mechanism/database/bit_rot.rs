@@ -14,6 +14,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use synod_database::node::{Node, Reply};
+use synod_database::replica::DamageReport;
 use synod_machine::NodeId;
 use synod_sim::{Clients, Plan, Stream};
 
@@ -118,8 +119,10 @@ impl BitRot {
 /// Or whether one waits at an entry, and the only sound members are behind every other one's log.
 pub fn lacks_sound_copy(view: &dyn Nodes, members: &[NodeId]) -> bool {
     let replicas = || members.iter().filter_map(|node| view.replica(*node));
+    // What the sweep ends needs no other copy.
+    let needs_copy = |report: DamageReport| report.is_unrepaired && !report.damage.awaits_sweep;
     let (damaged, sound): (Vec<NodeId>, _) =
-        members.iter().partition(|node| view.replica(**node).is_some_and(|it| it.damage().is_unrepaired));
+        members.iter().partition(|node| view.replica(**node).is_some_and(|it| needs_copy(it.damage())));
     let log = |node: &NodeId| view.node(*node).map(|it| it.raft().log());
     let base = damaged.iter().filter_map(log).map(|log| log.base().index).min();
     let needs_snapshot = |node| log(node).is_some_and(|log| Some(log.last().index) < base);
@@ -127,7 +130,7 @@ pub fn lacks_sound_copy(view: &dyn Nodes, members: &[NodeId]) -> bool {
     if waits && damaged.len() > 1 && !sound.is_empty() && sound.iter().all(needs_snapshot) {
         return true;
     }
-    replicas().filter(|replica| replica.is_divided() && replica.damage().is_unrepaired).any(|damaged| {
+    replicas().filter(|replica| replica.is_divided() && needs_copy(replica.damage())).any(|damaged| {
         let mut own = damaged.shard_map().iter().filter(|(span, _)| damaged.held_keys().covers(span));
         own.any(|(span, _)| replicas().filter(|replica| replica.held_keys().covers(&span)).count() == 1)
     })

@@ -33,7 +33,7 @@ use super::{operator, shards};
 const WORLDS_BETWEEN: u64 = 3;
 /// How long an ailment lasts.
 const LENGTH: Duration = Duration::from_secs(16);
-/// A slow leader is relieved within this time of the onset, or of its election if that is later.
+/// A slow leader is relieved within this time. It counts anew if a starved one is re-elected.
 const RELIEF_TIME: Duration = Duration::from_secs(7);
 /// A member whose disk hangs sends its clients away within this time.
 const SHEDDING_TIME: Duration = Duration::from_secs(3);
@@ -250,7 +250,7 @@ impl Illness {
 
     fn check_patient(&mut self, view: &dyn Nodes) -> Result<(), Violation> {
         let leading = view.node(self.patient).filter(|group| group.leader() == Some(self.patient));
-        if let Some(term) = leading.map(|group| group.raft().term()) {
+        if let Some(term) = leading.filter(|_| self.ailment == Ailment::Starved).map(|it| it.raft().term()) {
             self.elected = self.elected.filter(|(last, _)| *last == term).or(Some((term, view.time())));
         }
         let late_by = self.elected.map_or(Duration::ZERO, |(_, time)| time.saturating_sub(self.onset()));
@@ -267,7 +267,10 @@ impl Illness {
                 }
                 // The write that shows the hang may come a little later.
                 false if hangs && has_lasted(SHEDDING_TIME + ANSWER_TIME / 4) => "keeps its clients",
-                _ if is_slow && has_lasted(late_by + RELIEF_TIME) && group.leader() == Some(self.patient) => {
+                _ if is_slow
+                    && has_lasted(late_by.min(RELIEF_TIME) + RELIEF_TIME)
+                    && group.leader() == Some(self.patient) =>
+                {
                     "still follows it"
                 }
                 _ => continue,
