@@ -33,7 +33,13 @@ impl Pins {
     /// attempt begins at a later revision.
     pub fn pin_for<K: Kv>(&mut self, state: &mut State<K>, cursor: &CopyCursor, response: &Response) {
         // Only the sweep ends damage in compacted history, so each would wait for the other.
-        if !(matches!(response, Response::Lacking | Response::Compacted(_)) && state.store.is_damaged()) {
+        let needs_sweep = state.store.is_damaged()
+            && match response {
+                Response::Lacking => true,
+                Response::Compacted(_) => state.store.damage().has_gaps,
+                _ => false,
+            };
+        if !needs_sweep {
             self.pin(state, cursor.oldest_needed());
         }
     }
