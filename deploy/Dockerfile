@@ -4,7 +4,11 @@
 FROM rust:1.95-bookworm AS build
 WORKDIR /synod
 COPY Cargo.toml Cargo.lock ./
-COPY crates crates
+COPY lib lib
+COPY database database
+COPY lab lab
+COPY program program
+COPY test test
 COPY xtask xtask
 RUN cargo build --release --locked --no-default-features
 

@@ -37,9 +37,9 @@ const LATER_FIELDS: &[(&str, &str)] = &[
     ("StatusResponse", "downgradeInfo"),
 ];
 /// Where the sources are, from the repository's root.
-const PROTO: &str = "crates/api/proto";
+const PROTO: &str = "database/api/proto";
 /// Where the result is.
-const RUST: &str = "crates/api/src/generated";
+const RUST: &str = "database/api/src/generated";
 
 fn main() -> anyhow::Result<()> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().context("the package is in a repository")?;

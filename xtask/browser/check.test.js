@@ -5,7 +5,7 @@ import { spawnSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { EXAMPLES } from "../../crates/web/pages/check/examples.js";
+import { EXAMPLES } from "../../lib/web/pages/check/examples.js";
 import { folder, laboratory, open, review } from "./support.js";
 
 const { origin } = await laboratory();

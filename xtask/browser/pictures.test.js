@@ -45,7 +45,7 @@ test("every picture keeps its labels apart, and depends only on the cursor", asy
 });
 
 test("patterns match as they do in the server", async (t) => {
-  const table = JSON.parse(readFileSync("crates/web/tests/patterns.json", "utf8"));
+  const table = JSON.parse(readFileSync("lib/web/tests/patterns.json", "utf8"));
   const found = await (await open(t, `${origin}/lab/learn`)).evaluate(async (table) => {
     const { match } = await import("/static/picture/pattern.js");
     return table.map(([pattern, text]) => [pattern, text, match(pattern, text) && Object.entries(match(pattern, text))]);

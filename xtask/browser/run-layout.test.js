@@ -3,11 +3,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { columnsOf, orderOf } from "../../crates/web/pages/run/columns.js";
-import { hit } from "../../crates/web/pages/run/hit.js";
-import { SPACE, heightOf, layout, timeOf } from "../../crates/web/pages/run/layout.js";
-import { readLink, writeLink } from "../../crates/web/pages/run/link.js";
-import { sceneOf } from "../../crates/web/pages/run/scene.js";
+import { columnsOf, orderOf } from "../../lib/web/pages/run/columns.js";
+import { hit } from "../../lib/web/pages/run/hit.js";
+import { SPACE, heightOf, layout, timeOf } from "../../lib/web/pages/run/layout.js";
+import { readLink, writeLink } from "../../lib/web/pages/run/link.js";
+import { sceneOf } from "../../lib/web/pages/run/scene.js";
 
 const FOLDED = { routine: false, silence: 1000 };
 const NODES = [1, 2, 3].map((id) => ({ id, name: `n${id}` }));

@@ -35,7 +35,7 @@ export function folder() {
 
 /**
  * The first of `count` consecutive free ports, below those of outgoing connections. Their blocks
- * stay claimed while this process runs, as in `crates/testing`.
+ * stay claimed while this process runs, as in `test/test-support`.
  */
 export async function freePorts(count) {
   const BLOCK = 20;

@@ -20,7 +20,7 @@ use std::{fs, process};
 
 use anyhow::{Context as _, bail, ensure};
 use clap::Args;
-use synod_harness::repository;
+use synod_test_cluster::repository;
 
 /// Runs everything that must hold before a change is merged.
 #[derive(Args)]

@@ -3,7 +3,7 @@
 //! The measurements are in the example `compare` of the crate `synod-check`. It is built in release
 //! mode and without the dependencies of this program, so that nothing else is measured.
 
-use synod_harness::command::{cargo, run};
+use synod_test_cluster::command::{cargo, run};
 
 /// Measure our consistency checkers beside others
 #[derive(clap::Args)]

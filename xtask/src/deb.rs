@@ -1,6 +1,6 @@
 //! `cargo xtask deb`: makes the Debian package.
 //!
-//! `crates/synod/Cargo.toml` lists its files, and `cargo deb` puts it together. The program itself
+//! `program/synod/Cargo.toml` lists its files, and `cargo deb` puts it together. The program itself
 //! writes the manual pages and the completion scripts first.
 
 use std::fs;
@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::Context as _;
-use synod_harness::command::{cargo, output, run, words};
-use synod_harness::{Program, ServerKind, repository};
+use synod_test_cluster::command::{cargo, output, run, words};
+use synod_test_cluster::{Program, ServerKind, repository};
 
 /// The scripts' names, by shell.
 const COMPLETIONS: [(&str, &str); 3] = [("bash", "synod.bash"), ("zsh", "_synod"), ("fish", "synod.fish")];

@@ -6,7 +6,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
-use synod_harness::{POLL, Process};
+use synod_test_cluster::{POLL, Process};
 
 /// The timeout of an ordinary command.
 pub const COMMAND_MAX: Duration = Duration::from_secs(20);

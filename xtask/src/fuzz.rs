@@ -1,15 +1,15 @@
 //! `cargo xtask fuzz`: coverage-guided fuzzing of every decoder of external input.
 //!
-//! The targets are small programs in `fuzz/targets`, a package of its own, linked with libFuzzer.
-//! The stable toolchain builds them: LLVM's instrumentation pass is enabled by code generation
-//! flags. Assertions and overflow checks are on. The address space of a target is limited, so that
-//! an allocation by a claimed length fails at once.
+//! The targets are small programs in `test/fuzz/targets`, a package of its own, linked with
+//! libFuzzer. The stable toolchain builds them: LLVM's instrumentation pass is enabled by code
+//! generation flags. Assertions and overflow checks are on. The address space of a target is
+//! limited, so that an allocation by a claimed length fails at once.
 //!
 //! # Inputs
 //! The corpus of a target is in the build folder and comes from three sources: seeds that the
-//! target creates with the real encoders, inputs that once found a bug (`fuzz/corpus/<target>.txt`,
-//! one line of text each), and what earlier runs on this machine discovered. It is minimized when
-//! it grows. Only the text files are in the repository.
+//! target creates with the real encoders, inputs that once found a bug
+//! (`test/fuzz/corpus/<target>.txt`, one line of text each), and what earlier runs on this machine
+//! discovered. It is minimized when it grows. Only the text files are in the repository.
 //!
 //! # Result
 //! A run fails if a target crashed, hung or exceeded its memory; the output names the input and the

@@ -1,7 +1,7 @@
 //! `cargo xtask generate`: runs the package `generate/`, which is built for it alone.
 
-use synod_harness::command::{cargo, run};
-use synod_harness::repository;
+use synod_test_cluster::command::{cargo, run};
+use synod_test_cluster::repository;
 
 /// Write the API's Rust code after a change of its protocol files
 #[derive(clap::Args)]

@@ -6,7 +6,7 @@ use std::sync::Mutex;
 use std::time::Instant;
 
 use anyhow::{Context as _, ensure};
-use synod_harness::{Program, ServerKind, command};
+use synod_test_cluster::{Program, ServerKind, command};
 
 /// The runs mostly wait for their timers.
 const AT_ONCE: usize = 4;

@@ -1,6 +1,6 @@
 //! Commands for the developers of Synod: `cargo xtask --help` lists them.
 //!
-//! Each command has a file or folder. The commands that need a gRPC client are in `crates/torture`,
+//! Each command has a file or folder. The commands that need a gRPC client are in `test/torture`,
 //! which is built only when one of them runs. The rules for every line of the repository are an
 //! ordinary test, `tests/tidy`.
 
@@ -8,7 +8,7 @@ use std::ffi::OsString;
 use std::os::unix::process::CommandExt as _;
 
 use clap::Parser;
-use synod_harness::command::cargo;
+use synod_test_cluster::command::cargo;
 
 mod browser;
 mod ci;
@@ -58,7 +58,7 @@ enum Command {
     Upgrade(Forwarded),
 }
 
-/// The arguments of a command of `crates/torture`, which parses them itself.
+/// The arguments of a command of `test/torture`, which parses them itself.
 #[derive(clap::Args)]
 #[command(disable_help_flag = true)]
 struct Forwarded {

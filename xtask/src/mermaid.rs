@@ -11,8 +11,8 @@ use std::process::Command;
 
 use anyhow::{Context as _, ensure};
 use clap::Args;
-use synod_harness::command::{output, words};
-use synod_harness::{Program, ServerKind, repository};
+use synod_test_cluster::command::{output, words};
+use synod_test_cluster::{Program, ServerKind, repository};
 
 const INSTALL: &str = "npm install --no-audit --no-fund --silent mermaid@11 jsdom@26";
 

@@ -1,7 +1,7 @@
 //! Tests that compare an implementation with a model on random input, with more cases than
 //! `cargo test` runs.
 
-use synod_harness::command::{cargo, run};
+use synod_test_cluster::command::{cargo, run};
 
 /// Compare the checkers with brute force, on more random histories than the plain tests do
 #[derive(clap::Args)]

@@ -12,7 +12,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::ensure;
-use synod_harness::{Program, ServerKind, command, repository};
+use synod_test_cluster::{Program, ServerKind, command, repository};
 
 /// Check the web pages in headless Chromium
 #[derive(clap::Args)]
@@ -54,7 +54,7 @@ impl Arguments {
         }
         let tools = Tools::install(self.program.clone())?;
         let compiler = tools.folder.join("node_modules/typescript/bin/tsc");
-        command::run(tools.node().arg(compiler).args(["--project", "crates/web/tsconfig.json"]))?;
+        command::run(tools.node().arg(compiler).args(["--project", "lib/web/tsconfig.json"]))?;
         let pages = if self.pages.is_empty() { &known } else { &self.pages };
         let files = pages.iter().map(|page| format!("xtask/browser/{page}.test.js"));
         command::run(tools.node().args(["--test", "--test-reporter=spec"]).args(files))?;

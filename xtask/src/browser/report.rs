@@ -11,7 +11,7 @@ use std::time::Instant;
 
 use anyhow::{Context as _, ensure};
 use serde_json::{Value, json};
-use synod_harness::command;
+use synod_test_cluster::command;
 
 /// Numbers of operations on the pages.
 const SIZES: [usize; 3] = [10, 1_000, 100_000];

@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use synod_harness::{Cluster, Place, Program, ServerKind, debian};
+use synod_test_cluster::{Cluster, Place, Program, ServerKind, debian};
 
 use crate::etcdctl::{Etcdctl, Output, Stop};
 use steps::{STEPS, Step};

@@ -4,8 +4,8 @@ use std::fs;
 use std::path::PathBuf;
 
 use anyhow::Context as _;
-use synod_harness::command::{cargo, output, run, words};
-use synod_harness::repository;
+use synod_test_cluster::command::{cargo, output, run, words};
+use synod_test_cluster::repository;
 
 /// Flags of the stable compiler: edge counters, a table of their places, and traced comparisons.
 const INSTRUMENTATION: &[&str] = &[
@@ -21,7 +21,7 @@ const INSTRUMENTATION: &[&str] = &[
 
 /// The names of all targets, sorted.
 pub fn targets() -> anyhow::Result<Vec<String>> {
-    let folder = repository::root().join("fuzz/targets");
+    let folder = repository::root().join("test/fuzz/targets");
     let mut names = Vec::new();
     for entry in fs::read_dir(&folder).with_context(|| format!("cannot list {}", folder.display()))? {
         let path = entry?.path();
@@ -35,7 +35,7 @@ pub fn targets() -> anyhow::Result<Vec<String>> {
 
 /// Builds `targets` with the locked dependencies of the workspace.
 pub fn build(targets: &[String]) -> anyhow::Result<()> {
-    let package = repository::root().join("fuzz");
+    let package = repository::root().join("test/fuzz");
     fs::copy(repository::root().join("Cargo.lock"), package.join("Cargo.lock"))
         .context("cannot copy Cargo.lock to the fuzz targets")?;
     let mut build = cargo(&format!("build --quiet --release --target {}", host()?));

@@ -1,5 +1,5 @@
-//! Inputs that are kept in the repository: `fuzz/corpus/<target>.txt`, one per line, as hexadecimal
-//! digits with a reason.
+//! Inputs that are kept in the repository: `test/fuzz/corpus/<target>.txt`, one per line, as
+//! hexadecimal digits with a reason.
 //!
 //! Text files can be reviewed, and keep binary files out of the repository.
 
@@ -8,7 +8,7 @@ use std::io::{ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, ensure};
-use synod_harness::repository;
+use synod_test_cluster::repository;
 
 /// The largest input that is kept, in bytes. Larger ones can be minimized.
 const KEPT_BYTES_MAX: usize = 4096;
@@ -46,7 +46,7 @@ pub fn unpack(target: &str, folder: &Path) -> anyhow::Result<()> {
 }
 
 fn path(target: &str) -> PathBuf {
-    repository::root().join("fuzz/corpus").join(target).with_extension("txt")
+    repository::root().join("test/fuzz/corpus").join(target).with_extension("txt")
 }
 
 fn to_hexadecimal(input: &[u8]) -> String {

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context as _, ensure};
-use synod_harness::{Cluster, Program, command};
+use synod_test_cluster::{Cluster, Program, command};
 
 use super::report;
 use super::shards::{self, Boundaries};

@@ -22,8 +22,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{bail, ensure};
 use clap::Args;
-use synod_harness::{Cluster, POLL, Process, Program, READY_LINE, READY_WAIT_MAX, ServerKind, command};
-use synod_testing::free_ports;
+use synod_test_cluster::{Cluster, POLL, Process, Program, READY_LINE, READY_WAIT_MAX, ServerKind, command};
+use synod_test_support::free_ports;
 
 use crate::etcdctl::{COMMAND_MAX, Etcdctl, Output, Stop};
 use normalize::Names;

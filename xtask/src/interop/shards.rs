@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::Command;
 
-use synod_harness::command;
+use synod_test_cluster::command;
 
 /// The first keys of nine shards, separated by spaces. The first shard begins with the empty key.
 pub type Boundaries = &'static str;

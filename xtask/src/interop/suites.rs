@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::ensure;
 use clap::ValueEnum;
-use synod_harness::{POLL, Process, Program, repository};
+use synod_test_cluster::{POLL, Process, Program, repository};
 
 use super::shards::{self, Boundaries};
 

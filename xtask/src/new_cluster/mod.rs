@@ -1,4 +1,5 @@
-//! `cargo xtask new-cluster`: follows `docs/new-cluster.md` on three machines and a workstation.
+//! `cargo xtask new-cluster`: follows `docs/operate/new-cluster.md` on three machines and a
+//! workstation.
 //!
 //! The command starts itself again as the workstation, with a network, mounts and process ids of
 //! its own. So it changes nothing on the real machine, and the members end with it. A member's
@@ -11,12 +12,12 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, ensure};
-use synod_harness::command::{run, words};
-use synod_harness::{Program, READY_LINE, ServerKind, repository};
+use synod_test_cluster::command::{run, words};
+use synod_test_cluster::{Program, READY_LINE, ServerKind, repository};
 
 use page::{Place, Step};
 
-const PAGE: &str = "docs/new-cluster.md";
+const PAGE: &str = "docs/operate/new-cluster.md";
 const STAND_INS: &str = include_str!("stand_ins.sh");
 /// The names and addresses of the page.
 const MEMBERS: [(&str, &str); 3] = [("n1", "10.0.0.1"), ("n2", "10.0.0.2"), ("n3", "10.0.0.3")];
@@ -28,7 +29,7 @@ const MACHINES: &str = "/run/machines";
 const REQUIREMENTS: &str = "this check needs root, network namespaces and OpenSSL 3; without them, \
                             leave it out with `.ci/run --skip manual`";
 
-/// Run the commands of docs/new-cluster.md in network namespaces; needs root
+/// Run the commands of docs/operate/new-cluster.md in network namespaces; needs root
 #[derive(clap::Args)]
 pub struct NewCluster {
     /// The program; built from this tree if it is not named

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
 
-use synod_harness::command::output;
+use synod_test_cluster::command::output;
 
 /// Every command, flag and named value, as a user writes them: `synod lease keep-alive --once`.
 pub fn offered(program: &Path) -> anyhow::Result<BTreeSet<String>> {
@@ -44,6 +44,10 @@ fn parse(help: &str) -> (Vec<String>, Vec<String>) {
             lists_commands = true;
         } else if text.is_empty() || !line.starts_with(' ') {
             lists_commands = false;
+        } else if lists_commands && line.len() - text.len() == 2 && text.starts_with(char::is_uppercase) {
+            // The program's own help has a line for each purpose.
+            let names = text.split_once(':').unwrap_or_default().1.trim().split(", ");
+            commands.extend(names.filter(|name| *name != "help").map(str::to_owned));
         } else if lists_commands {
             // Continuation lines of a description are indented further.
             if line.len() - text.len() == 2 && first != "help" {
@@ -81,6 +85,7 @@ mod tests {
                     [default]\n      This member's name.\n";
         let (commands, flags) = parse(help);
         assert_eq!(commands, ["get", "put"]);
+        assert_eq!(parse("Commands:\n  Use keys:  get, help, put\n").0, commands);
         assert_eq!(flags, ["quick", "-w", "--write-out", "--write-out json", "--write-out table", "--name"]);
     }
 }

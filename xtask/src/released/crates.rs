@@ -12,8 +12,8 @@ use std::path::Path;
 
 use anyhow::{Context as _, ensure};
 use serde_json::Value;
-use synod_harness::command::{cargo, output, run};
-use synod_harness::{released, repository};
+use synod_test_cluster::command::{cargo, output, run};
+use synod_test_cluster::{released, repository};
 
 use super::new_types;
 use super::rustdoc::Documents;
@@ -176,7 +176,7 @@ mod tests {
     fn findings_are_read_without_their_places() {
         let said = "\n--- failure enum_variant_added: enum variant added on exhaustive enum ---\n\nDescription:\nA publicly \
                     visible enum\n        ref: https://doc\n\nFailed in:\n  variant Message:Probe in \
-                    crates/protocols/src/a.rs:12\n  variant Message:Ask in crates/a.rs:13\n";
+                    lib/protocols/src/a.rs:12\n  variant Message:Ask in crates/a.rs:13\n";
         let expected =
             ["enum_variant_added: variant Message:Probe", "enum_variant_added: variant Message:Ask"];
         assert_eq!(parse(said), expected);

@@ -5,7 +5,7 @@
 //! `accepted.txt` beside this file accepts it: a line there is a finding, ` # ` and the reason.
 //! Public types that are not released yet must be able to grow.
 //!
-//! `crates/server/tests/it/released.rs` tests that released data opens, and `cargo xtask upgrade`
+//! `database/server/tests/it/released.rs` tests that released data opens, and `cargo xtask upgrade`
 //! that a released cluster can be upgraded.
 
 mod commands;
@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use anyhow::{Context as _, ensure};
-use synod_harness::{Program, ServerKind, released, repository};
+use synod_test_cluster::{Program, ServerKind, released, repository};
 
 const ACCEPTED: &str = include_str!("accepted.txt");
 

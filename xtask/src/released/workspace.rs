@@ -6,7 +6,7 @@ use std::path::Path;
 
 use anyhow::Context as _;
 use serde_json::Value;
-use synod_harness::command::{cargo, output, run};
+use synod_test_cluster::command::{cargo, output, run};
 
 use super::rustdoc::{Documents, list};
 

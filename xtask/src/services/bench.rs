@@ -7,9 +7,9 @@ use std::net::UdpSocket;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context as _, ensure};
-use synod_harness::Process;
 use synod_kerberos::wire::exchange::{Exchange, Wish};
 use synod_kerberos::wire::{EncryptionType, Key, Name};
+use synod_test_cluster::Process;
 
 use super::kdc::{self, PASSWORD, REALM};
 use super::stage::Stage;

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use anyhow::ensure;
-use synod_harness::{Cluster, Process, Program, ServerKind};
+use synod_test_cluster::{Cluster, Process, Program, ServerKind};
 
 use super::stage::{Stage, port, stop, until};
 

@@ -12,7 +12,7 @@ use std::path::PathBuf;
 use std::time::Instant;
 
 use anyhow::ensure;
-use synod_harness::{Program, ServerKind};
+use synod_test_cluster::{Program, ServerKind};
 
 use stage::Stage;
 

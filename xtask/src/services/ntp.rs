@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use serde_json::Value;
-use synod_harness::Process;
+use synod_test_cluster::Process;
 
 use super::stage::{Stage, port, stop, until};
 

@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail, ensure};
-use synod_harness::Process;
+use synod_test_cluster::Process;
 use tempfile::TempDir;
 
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -19,7 +19,7 @@ pub struct Stage(TempDir);
 /// A free port of the loopback address.
 pub fn port() -> anyhow::Result<u16> {
     // An even port may be in use for UDP, as the claim of its block.
-    Ok(synod_testing::free_ports(2)?[1])
+    Ok(synod_test_support::free_ports(2)?[1])
 }
 
 impl Stage {
@@ -139,7 +139,7 @@ pub fn until(what: &str, mut holds: impl FnMut() -> anyhow::Result<bool>) -> any
 
 /// Stops a server with SIGTERM, which must end it well.
 pub fn stop(mut process: Process) -> anyhow::Result<()> {
-    process.signal(synod_harness::Signal::TERM)?;
+    process.signal(synod_test_cluster::Signal::TERM)?;
     until("a server to stop", || Ok(process.exit_status().is_some()))?;
     ensure!(
         process.exit_status().is_some_and(|status| status.success()),

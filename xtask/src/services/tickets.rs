@@ -1,7 +1,7 @@
 //! Logins at the database with the tickets of `synod kdc` and of MIT's `krb5kdc`.
 
 use anyhow::Context as _;
-use synod_harness::Process;
+use synod_test_cluster::Process;
 
 use super::kdc::{self, PASSWORD, REALM, kinit};
 use super::stage::{Stage, port};
@@ -46,7 +46,7 @@ pub fn of_mit(stage: &Stage) -> anyhow::Result<String> {
 }
 
 fn check(stage: &Stage, flags: &str) -> anyhow::Result<String> {
-    let ports = synod_testing::free_ports(9)?;
+    let ports = synod_test_support::free_ports(9)?;
     let (clients, peers, pages) = (&ports[..3], &ports[3..6], &ports[6..]);
     let peer = |index: usize| format!("http://127.0.0.1:{}", peers[index]);
     let start = |index: usize| {

@@ -22,11 +22,11 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("check", &[]),
     ("storage", &[]),
     ("transport", &[]),
-    ("testing", &[]),
+    ("test-support", &[]),
     ("grpc", &[]),
     ("lrpc", &[]),
     ("api", &[]),
-    ("harness", &["testing"]),
+    ("test-cluster", &["test-support"]),
     ("web", &["machine", "transport"]),
     ("load", &["api", "check"]),
     ("database", &["machine", "raft", "estimators", "storage"]),
@@ -48,29 +48,32 @@ const MAY_USE: &[(&str, &[&str])] = &[
         ],
     ),
     ("lab", &["machine", "raft", "estimators", "protocols", "sim", "check", "storage", "database"]),
-    ("process", &[]),
-    ("client", &["process", "api", "grpc", "transport", "kerberos"]),
-    ("ntp", &["process", "machine", "protocols", "run"]),
-    ("kdc", &["process", "machine", "kerberos", "run", "api", "client", "ctl", "member"]),
-    ("ctl", &["process", "client", "api", "grpc", "check", "load", "database"]),
-    ("member", &["process", "client", "transport", "server"]),
-    ("proxy", &["process", "client", "ctl", "member", "transport", "server"]),
-    ("console", &["process", "client", "member", "api", "transport", "server", "web", "machine", "raft"]),
-    ("check-ui", &["process", "check", "web"]),
-    ("available-ui", &["process", "available", "machine", "run", "sim", "storage", "check"]),
-    ("lab-ui", &["process", "check-ui", "lab", "live", "sim", "web"]),
-    ("fake", &["api", "grpc", "server"]),
+    ("cli-support", &[]),
+    ("client", &["cli-support", "api", "grpc", "transport", "kerberos"]),
+    ("ntp", &["cli-support", "machine", "protocols", "run"]),
+    ("kdc", &["cli-support", "machine", "kerberos", "run", "api", "client", "ctl", "startup"]),
+    ("ctl", &["cli-support", "client", "api", "grpc", "check", "load", "database"]),
+    ("startup", &["cli-support", "client", "transport", "server"]),
+    ("proxy", &["cli-support", "client", "ctl", "startup", "transport", "server"]),
+    (
+        "cluster-pages",
+        &["cli-support", "client", "startup", "api", "transport", "server", "web", "machine", "raft"],
+    ),
+    ("check-cli", &["cli-support", "check", "web"]),
+    ("available-server", &["cli-support", "available", "machine", "run", "sim", "storage", "check"]),
+    ("lab-cli", &["cli-support", "check-cli", "lab", "live", "sim", "web"]),
+    ("test-servers", &["api", "grpc", "server"]),
     (
         "synod",
         &[
-            "process",
+            "cli-support",
             "ctl",
-            "member",
+            "startup",
             "proxy",
-            "console",
-            "check-ui",
-            "lab-ui",
-            "available-ui",
+            "cluster-pages",
+            "check-cli",
+            "lab-cli",
+            "available-server",
             "ntp",
             "kdc",
             "database",
@@ -78,7 +81,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "web",
         ],
     ),
-    ("torture", &["api", "check", "harness", "load", "testing"]),
+    ("torture", &["api", "check", "test-cluster", "load", "test-support"]),
 ];
 /// Crates that also build without the standard library. The compiler then proves that they reach no
 /// clock, disk or network.
@@ -86,12 +89,12 @@ const WITHOUT_STD: &[&str] = &["machine", "raft", "estimators", "kerberos", "pro
 /// The crates that cannot take the workspace's lints, because they forbid `unsafe`.
 const WITH_OWN_LINTS: &[&str] = &["lrpc", "synod"];
 /// The only files that may have `unsafe`.
-const WITH_UNSAFE: &[&str] = &["crates/lrpc/src/stack.rs", "crates/synod/src/allocator.rs"];
+const WITH_UNSAFE: &[&str] = &["lib/lrpc/src/stack.rs", "program/synod/src/allocator.rs"];
 
 /// Finds dependencies that break the map. Those of tests and examples are free, since they do not
 /// ship.
 pub fn forbidden_dependencies(source: &Source) -> Vec<Finding> {
-    let Some((name, may_use)) = MAY_USE.iter().find(|(name, _)| source.path == manifest(name)) else {
+    let Some((name, may_use)) = MAY_USE.iter().find(|(name, _)| package_of(source) == Some(name)) else {
         return Vec::new();
     };
     let table: toml::Table = source.text.parse().unwrap_or_else(|error| panic!("{}: {error}", source.path));
@@ -107,7 +110,7 @@ pub fn forbidden_dependencies(source: &Source) -> Vec<Finding> {
 
 /// Finds pure crates without `no_std`.
 pub fn missing_no_std(source: &Source) -> Vec<Finding> {
-    let is_root = WITHOUT_STD.iter().any(|name| source.path == format!("crates/{name}/src/lib.rs"));
+    let is_root = WITHOUT_STD.iter().any(|name| source.path == format!("lib/{name}/src/lib.rs"));
     if !is_root
         || source.code.contains("#![no_std]")
         || source.code.contains("#![cfg_attr(not(test), no_std)]")
@@ -122,9 +125,8 @@ pub fn missing_no_std(source: &Source) -> Vec<Finding> {
 
 /// Finds manifests without the workspace's lints.
 pub fn missing_lints(source: &Source) -> Vec<Finding> {
-    let is_member = source.path.ends_with("/Cargo.toml")
-        && !["benches/", "fuzz/", "generate/"].iter().any(|outside| source.path.starts_with(outside));
-    let has_own = WITH_OWN_LINTS.iter().any(|name| source.path == manifest(name))
+    let is_member = package_of(source).is_some() || source.path == "xtask/Cargo.toml";
+    let has_own = WITH_OWN_LINTS.iter().any(|name| package_of(source) == Some(name))
         && source.text.contains("unsafe_code = \"deny\"");
     if !is_member || has_own || source.text.contains("[lints]\nworkspace = true") {
         return Vec::new();
@@ -139,12 +141,16 @@ pub fn stray_unsafe(source: &Source) -> Vec<Finding> {
     found.map(|at| source.finding(at, format!("only {files} may have this: use safe code"))).collect()
 }
 
-fn manifest(name: &str) -> String {
-    format!("crates/{name}/Cargo.toml")
+/// The name of the crate whose manifest this is, if it lies in one of the folders of crates.
+fn package_of(source: &Source) -> Option<&str> {
+    match source.path.split('/').collect::<Vec<_>>()[..] {
+        [_, name, "Cargo.toml"] if !["benches", "fuzz"].contains(&name) => Some(name),
+        _ => None,
+    }
 }
 
 /// This workspace's crates in `dependencies` and `build-dependencies`, also those for one platform.
-pub fn ours(table: &toml::Table) -> BTreeSet<String> {
+fn ours(table: &toml::Table) -> BTreeSet<String> {
     let mut used = BTreeSet::new();
     for kind in ["dependencies", "build-dependencies"] {
         let names = table.get(kind).and_then(toml::Value::as_table).into_iter().flat_map(toml::Table::keys);
@@ -160,7 +166,7 @@ pub fn ours(table: &toml::Table) -> BTreeSet<String> {
 fn forbidden_dependencies_are_found() {
     let depending = |name: &str, table: &str| {
         let text = format!("[package]\nname = \"x\"\n[{table}]\nsynod-torture.workspace = true\n");
-        forbidden_dependencies(&Source::new(&manifest(name), &text)).len()
+        forbidden_dependencies(&Source::new(&format!("lib/{name}/Cargo.toml"), &text)).len()
     };
     for (name, _) in MAY_USE {
         assert_eq!(depending(name, "dependencies"), 1, "{name}");
@@ -172,18 +178,18 @@ fn forbidden_dependencies_are_found() {
 
 #[test]
 fn missing_no_std_is_found() {
-    let of = |text| missing_no_std(&Source::new("crates/machine/src/lib.rs", text)).len();
+    let of = |text| missing_no_std(&Source::new("lib/machine/src/lib.rs", text)).len();
     assert_eq!([of("//! x\n#![no_std]\n"), of("//! #![no_std]\n"), of("")], [0, 1, 1]);
 }
 
 #[test]
 fn missing_lints_are_found() {
-    assert_eq!(missing_lints(&Source::new("crates/a/Cargo.toml", "[package]\n")).len(), 1);
-    assert_eq!(missing_lints(&Source::new("crates/a/Cargo.toml", "[lints]\nworkspace = true\n")), []);
+    assert_eq!(missing_lints(&Source::new("lib/a/Cargo.toml", "[package]\n")).len(), 1);
+    assert_eq!(missing_lints(&Source::new("lib/a/Cargo.toml", "[lints]\nworkspace = true\n")), []);
 }
 
 #[test]
 fn stray_unsafe_is_found() {
     let of = |path| stray_unsafe(&Source::new(path, "fn a() { unsafe { b() } }")).len();
-    assert_eq!([of("crates/lrpc/src/client.rs"), of(WITH_UNSAFE[0])], [1, 0]);
+    assert_eq!([of("lib/lrpc/src/client.rs"), of(WITH_UNSAFE[0])], [1, 0]);
 }

@@ -70,7 +70,7 @@ fn finding(circle: &[&Path], arrows: &Arrows) -> Finding {
 
 /// The circles of a crate with these files.
 fn of(files: &[(&str, &str)]) -> Vec<Finding> {
-    let source = |(path, text): &(&str, &str)| Source::new(&format!("crates/x/src/{path}"), text);
+    let source = |(path, text): &(&str, &str)| Source::new(&format!("lib/x/src/{path}"), text);
     circles(&files.iter().map(source).collect::<Vec<_>>())
 }
 
@@ -85,10 +85,10 @@ fn a_circle_is_named_with_an_import_for_each_arrow() {
         ("d.rs", "pub struct D;"),
     ]);
     let advice = "a circle of modules (a, b, c): move what they share below them
-    a -> b: crate::b::B at crates/x/src/a.rs:1
-    b -> c: super::c::g at crates/x/src/b.rs:2
-    c -> a: crate::a::self at crates/x/src/c/inner.rs:1";
-    assert_eq!(found, [Finding { location: "crates/x/src/a.rs:1".into(), advice: advice.into() }]);
+    a -> b: crate::b::B at lib/x/src/a.rs:1
+    b -> c: super::c::g at lib/x/src/b.rs:2
+    c -> a: crate::a::self at lib/x/src/c/inner.rs:1";
+    assert_eq!(found, [Finding { location: "lib/x/src/a.rs:1".into(), advice: advice.into() }]);
 }
 
 #[test]

@@ -45,7 +45,7 @@ fn a_silenced_warning_is_found_outside_the_released_items() {
         ("src/released/a.rs", function, 0),
         ("tests/it/released/mod.rs", function, 0),
     ] {
-        let found = silenced_warnings(&Source::new(&format!("crates/x/{path}"), text));
+        let found = silenced_warnings(&Source::new(&format!("lib/x/{path}"), text));
         assert_eq!(found.len(), expected, "{path}: {text}");
     }
 }

@@ -7,15 +7,15 @@ use crate::source::{Finding, Source};
 
 /// The code that writes a member's files, backups and certificates.
 const DURABLE: &[&str] = &[
-    "crates/server/src/",
-    "crates/datadir/src/",
-    "crates/available-ui/src/server/",
-    "crates/storage/src/",
-    "crates/transport/src/",
-    "crates/process/src/log/",
-    "crates/member/src/serving",
-    "crates/ctl/src/commands/snapshot",
-    "crates/synod/src/commands/snapshot",
+    "database/server/src/",
+    "database/datadir/src/",
+    "lab/available-server/src/server/",
+    "lib/storage/src/",
+    "lib/transport/src/",
+    "program/cli-support/src/log/",
+    "database/startup/src/serving",
+    "database/ctl/src/commands/snapshot",
+    "program/synod/src/commands/snapshot",
 ];
 const CALLS: &[&str] = &["fs::write(", "fs::copy("];
 
@@ -33,7 +33,7 @@ pub fn unsynced_writes(source: &Source) -> Vec<Finding> {
 fn unsynced_writes_are_found() {
     for call in CALLS {
         let code = format!("fn a() {{ std::{call}from, to) }}");
-        assert_eq!(unsynced_writes(&Source::new("crates/server/src/a.rs", &code)).len(), 1, "{call}");
-        assert_eq!(unsynced_writes(&Source::new("crates/lab/src/a.rs", &code)), [], "{call}");
+        assert_eq!(unsynced_writes(&Source::new("database/server/src/a.rs", &code)).len(), 1, "{call}");
+        assert_eq!(unsynced_writes(&Source::new("lab/lab/src/a.rs", &code)), [], "{call}");
     }
 }

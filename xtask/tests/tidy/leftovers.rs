@@ -105,22 +105,22 @@ fn ignored_tests_are_found() {
 #[test]
 fn unwraps_are_found() {
     let planted = Source::new(
-        "crates/a/src/a.rs",
+        "lib/a/src/a.rs",
         "fn a() { b().unwrap() }\n#[cfg(test)]\nmod tests { fn c() { b().unwrap() } }",
     );
     assert_eq!(unwraps(&planted).len(), 1);
-    assert_eq!(unwraps(&Source::new("crates/a/tests/a.rs", "fn a() { b().unwrap() }")), []);
+    assert_eq!(unwraps(&Source::new("lib/a/tests/a.rs", "fn a() { b().unwrap() }")), []);
 }
 
 #[test]
 fn sleeping_tests_are_found() {
     let sleeping = "fn a() { std::thread::sleep(PAUSE); }";
-    assert_eq!(sleeping_tests(&Source::new("crates/a/tests/a.rs", sleeping)).len(), 1);
-    assert_eq!(sleeping_tests(&Source::new("crates/a/src/a.rs", sleeping)), []);
+    assert_eq!(sleeping_tests(&Source::new("lib/a/tests/a.rs", sleeping)).len(), 1);
+    assert_eq!(sleeping_tests(&Source::new("lib/a/src/a.rs", sleeping)), []);
     for allowed in
         ["fn wait_for() { sleep(PAUSE) }", "#[tokio::test(start_paused = true)] fn a() { sleep(PAUSE) }"]
     {
-        assert_eq!(sleeping_tests(&Source::new("crates/a/tests/a.rs", allowed)), []);
+        assert_eq!(sleeping_tests(&Source::new("lib/a/tests/a.rs", allowed)), []);
     }
 }
 

@@ -1,4 +1,4 @@
-//! Generates the values in `docs/limits.md` from the constants and defaults in the code.
+//! Generates the values in `docs/operate/limits.md` from the constants and defaults in the code.
 //!
 //! The last cell of each row links to a name in a file. The second cell gets the value of that
 //! name. Many limits are private, so their definitions are evaluated from the source text.
@@ -22,7 +22,7 @@ pub fn page(page: &str, sources: &[Source]) -> Result<String, String> {
 
 /// The value for a row, in the unit that its name or type implies.
 fn cell(row: &str, sources: &[Source]) -> Option<String> {
-    let (name, path) = row.strip_suffix(") |")?.rsplit_once("| [`")?.1.split_once("`](../")?;
+    let (name, path) = row.strip_suffix(") |")?.rsplit_once("| [`")?.1.split_once("`](../../")?;
     let (value, is_duration) = value_of(name, sources.iter().find(|source| source.path == path)?)?;
     let name = name.to_lowercase();
     let in_unit = |(unit, size): (&str, u64)| {
@@ -91,7 +91,7 @@ fn values_come_from_the_code() {
     let code = "const A_BYTES: usize = (16 << 20) - (64 << 10); struct L { b_bytes: usize, wait: Duration }
         fn l() -> L { let mib = 1024 * 1024; L { b_bytes: mib * 3 / 2, wait: Duration::from_secs(7), n: 1_005 } }
         fn m() { M { twice: 1 }; M { twice: 2 } }";
-    let row = |name: &str, value: &str| format!("| It | {value} | fails | [`{name}`](../a.rs) |\n");
+    let row = |name: &str, value: &str| format!("| It | {value} | fails | [`{name}`](../../a.rs) |\n");
     let of = |name: &str| page(&row(name, "stale"), &[Source::new("a.rs", code)]);
     for (name, value) in [("A_BYTES", "16320 KiB"), ("b_bytes", "1.5 MiB"), ("wait", "7 s"), ("n", "1,005")] {
         assert_eq!(of(name), Ok(row(name, value)));

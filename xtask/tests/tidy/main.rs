@@ -6,7 +6,6 @@
 
 mod boundaries;
 mod circles;
-mod crate_diagram;
 mod deprecations;
 mod drivers;
 mod durability;
@@ -129,17 +128,12 @@ fn the_index_of_tests_matches_their_comments() {
 
 #[test]
 fn the_page_of_limits_matches_the_code() {
-    generated::check("docs/limits.md", source::repository(), limits::page);
+    generated::check("docs/operate/limits.md", source::repository(), limits::page);
 }
 
 #[test]
 fn the_list_of_mechanisms_matches_the_essays() {
-    generated::check("crates/protocols/README.md", source::repository(), module_docs::list_mechanisms);
-}
-
-#[test]
-fn the_diagram_of_crates_matches_the_manifests() {
-    generated::check("ARCHITECTURE.md", source::repository(), crate_diagram::page);
+    generated::check("lib/protocols/README.md", source::repository(), module_docs::list_mechanisms);
 }
 
 #[test]

@@ -4,11 +4,11 @@
 use crate::generated::fill;
 use crate::source::{Finding, Source};
 
-const MECHANISMS: &str = "crates/protocols/src/";
+const MECHANISMS: &str = "lib/protocols/src/";
 /// The mechanisms that the crate of protocols re-exports: the file with the essay, and the module.
 const RE_EXPORTED: &[(&str, &str)] = &[
-    ("crates/raft/src/lib.rs", "consensus::raft"),
-    ("crates/raft/src/replicated_log/mod.rs", "consensus::replicated_log"),
+    ("lib/raft/src/lib.rs", "consensus::raft"),
+    ("lib/raft/src/replicated_log/mod.rs", "consensus::replicated_log"),
 ];
 /// The shortest documentation of a module, in characters.
 const HEAD_CHARACTERS_MIN: usize = 20;
@@ -65,7 +65,7 @@ pub fn list_mechanisms(page: &str, sources: &[Source]) -> Result<String, String>
 }
 
 /// The module of the mechanism whose essay is in this file:
-/// `crates/protocols/src/<family>/<mechanism>/mod.rs`, or `<mechanism>.rs` directly in a family.
+/// `lib/protocols/src/<family>/<mechanism>/mod.rs`, or `<mechanism>.rs` directly in a family.
 fn mechanism(path: &str) -> Option<String> {
     if let Some((_, module)) = RE_EXPORTED.iter().find(|(file, _)| *file == path) {
         return Some((*module).to_owned());
@@ -94,14 +94,14 @@ fn missing_heads_are_found() {
 
 #[test]
 fn missing_sections_are_found() {
-    let path = "crates/protocols/src/consensus/paxos/mod.rs";
+    let path = "lib/protocols/src/consensus/paxos/mod.rs";
     let complete =
         "//! Order.\n//! # Rules\n//! # Guarantees\n//! # Assumptions\n//! # Costs\n//! # Left out\n";
     assert_eq!(missing_sections(&Source::new(path, complete)), []);
     for line in complete.lines().skip(1) {
         assert_eq!(missing_sections(&Source::new(path, &complete.replace(line, "//!"))).len(), 1, "{line}");
     }
-    assert_eq!(missing_sections(&Source::new("crates/protocols/src/consensus/paxos/log.rs", "//! x")), []);
-    assert_eq!(missing_sections(&Source::new("crates/raft/src/lib.rs", "//! x")).len(), 1);
-    assert_eq!(missing_sections(&Source::new("crates/protocols/src/clocks/lamport.rs", "//! x")).len(), 1);
+    assert_eq!(missing_sections(&Source::new("lib/protocols/src/consensus/paxos/log.rs", "//! x")), []);
+    assert_eq!(missing_sections(&Source::new("lib/raft/src/lib.rs", "//! x")).len(), 1);
+    assert_eq!(missing_sections(&Source::new("lib/protocols/src/clocks/lamport.rs", "//! x")).len(), 1);
 }

@@ -8,18 +8,18 @@ use crate::source::{Finding, Source, occurrences};
 
 /// The pure crates, and the pure parts of crates that otherwise do I/O.
 const PURE: &[&str] = &[
-    "crates/machine/src/",
-    "crates/raft/src/",
-    "crates/estimators/src/",
-    "crates/protocols/src/",
-    "crates/kerberos/src/",
-    "crates/ntp/src/machine/",
-    "crates/database/src/",
-    "crates/available/src/",
-    "crates/storage/src/mvcc/",
-    "crates/storage/src/wal/exercise.rs",
-    "crates/storage/src/wal/format.rs",
-    "crates/storage/src/wal/scan.rs",
+    "lib/machine/src/",
+    "lib/raft/src/",
+    "lib/estimators/src/",
+    "lib/protocols/src/",
+    "lib/kerberos/src/",
+    "lab/ntp/src/machine/",
+    "database/database/src/",
+    "lab/available/src/",
+    "lib/storage/src/mvcc/",
+    "lib/storage/src/wal/exercise.rs",
+    "lib/storage/src/wal/format.rs",
+    "lib/storage/src/wal/scan.rs",
 ];
 
 /// The names that pure code must not use, each with advice.
@@ -74,9 +74,9 @@ fn grouped_imports(source: &Source) -> Vec<Finding> {
 #[test]
 fn every_banned_call_is_found() {
     for (name, _) in BANNED {
-        let planted = Source::new("crates/machine/src/a.rs", &format!("fn a() {{ {name}::now() }}"));
+        let planted = Source::new("lib/machine/src/a.rs", &format!("fn a() {{ {name}::now() }}"));
         assert_eq!(banned_calls(&planted).len(), 1, "{name}");
-        for place in ["crates/server/src/a.rs", "crates/machine/tests/a.rs"] {
+        for place in ["database/server/src/a.rs", "lib/machine/tests/a.rs"] {
             let allowed = Source::new(place, &planted.text);
             assert_eq!(banned_calls(&allowed), [], "{name} in {place}");
         }
@@ -86,12 +86,12 @@ fn every_banned_call_is_found() {
 #[test]
 fn banned_calls_are_found_in_grouped_imports() {
     let planted =
-        Source::new("crates/database/src/a.rs", "use std::{collections::BTreeMap, fs, net::TcpStream};\n");
+        Source::new("database/database/src/a.rs", "use std::{collections::BTreeMap, fs, net::TcpStream};\n");
     assert_eq!(banned_calls(&planted).len(), 2);
 }
 
 #[test]
 fn words_in_comments_and_tests_are_no_calls() {
     let text = "//! No HashMap here.\n#[cfg(test)]\nmod tests { use std::fs; }\n";
-    assert_eq!(banned_calls(&Source::new("crates/storage/src/mvcc/a.rs", text)), []);
+    assert_eq!(banned_calls(&Source::new("lib/storage/src/mvcc/a.rs", text)), []);
 }

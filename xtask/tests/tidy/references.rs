@@ -8,7 +8,8 @@
 use crate::source::{Finding, Source, occurrences, repository, root};
 
 /// A word in backticks that begins with one of these folders is a path.
-const FOLDERS: &[&str] = &[".ci/", "crates/", "deploy/", "docs/", "fuzz/", "generate/", "xtask/"];
+const FOLDERS: &[&str] =
+    &[".ci/", "database/", "deploy/", "docs/", "generate/", "lab/", "lib/", "program/", "test/", "xtask/"];
 /// The words between the attribute `deprecated` and the name of its item.
 const KEYWORDS: &[&str] = &["pub", "const", "fn", "type", "static", "mod", "struct", "enum", "trait"];
 
@@ -134,14 +135,12 @@ fn code_spans(source: &Source) -> impl Iterator<Item = (usize, &str)> {
 
 #[test]
 fn dead_references_are_found() {
-    let sources = [Source::new("crates/a.rs", "fn proven() {}"), Source::new("xtask/c.rs", "")];
-    let exists = |path: &str| ["crates/a.rs", "xtask/c.rs", "docs/b.md"].contains(&path);
+    let sources = [Source::new("lib/a.rs", "fn proven() {}"), Source::new("xtask/c.rs", "")];
+    let exists = |path: &str| ["lib/a.rs", "xtask/c.rs", "docs/b.md"].contains(&path);
     let of = |path: &str, text: &str| dead(&Source::new(path, text), &sources, &exists).len();
-    assert_eq!(of("docs/x.md", "`crates/a.rs`, `crates/a.rs::proven`, `a.rs`, [b](b.md#c)\n\n`c.rs`"), 0);
-    assert_eq!(of("x.md", "[c](https://c.example/d) `cargo test` `crates/<name>/src`"), 0);
-    for dead in
-        ["`crates/gone.rs`", "`crates/a.rs::prove`", "[b](gone.md)", "`gone.rs`", "`crates/a.rs`, `c.rs`"]
-    {
+    assert_eq!(of("docs/x.md", "`lib/a.rs`, `lib/a.rs::proven`, `a.rs`, [b](b.md#c)\n\n`c.rs`"), 0);
+    assert_eq!(of("x.md", "[c](https://c.example/d) `cargo test` `lib/<name>/src`"), 0);
+    for dead in ["`lib/gone.rs`", "`lib/a.rs::prove`", "[b](gone.md)", "`gone.rs`", "`lib/a.rs`, `c.rs`"] {
         assert_eq!((of("x.md", dead), of("x.rs", dead)), (1, 0), "{dead}");
     }
 }

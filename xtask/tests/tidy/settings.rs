@@ -3,7 +3,7 @@
 use crate::source::{Finding, Source, root};
 
 /// The file with the flags that `synod serve --help` lists.
-const CATALOGUE: &str = "crates/member/src/config/catalogue.rs";
+const CATALOGUE: &str = "database/startup/src/config/catalogue.rs";
 /// The code that precedes a flag's name in that file.
 const BEFORE_NAMES: &[&str] = &["value(", "switch(", "name:"];
 const FOLDER: &str = "deploy/";

@@ -11,7 +11,7 @@ use std::process::Command;
 use std::sync::LazyLock;
 
 /// Generated code is exempt from the rules.
-const GENERATED: &str = "crates/api/src/generated/";
+const GENERATED: &str = "database/api/src/generated/";
 
 /// A file of the repository.
 pub struct Source {
@@ -267,10 +267,10 @@ fn comments_and_literals_are_blanked() {
 #[test]
 fn code_for_tests_is_known() {
     let source =
-        Source::new("crates/x/src/a.rs", "fn a() {}\n#[cfg(test)]\nmod tests { fn b() {} }\nfn c() {}\n");
+        Source::new("lib/x/src/a.rs", "fn a() {}\n#[cfg(test)]\nmod tests { fn b() {} }\nfn c() {}\n");
     let at = |name: &str| source.text.find(name).expect("it is there");
     assert_eq!(["fn a", "fn b", "fn c"].map(|name| source.is_test(at(name))), [false, true, false]);
-    assert!(Source::new("crates/x/tests/a.rs", "fn a() {}").is_test(3));
+    assert!(Source::new("lib/x/tests/a.rs", "fn a() {}").is_test(3));
 }
 
 #[test]

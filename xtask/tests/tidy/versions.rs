@@ -6,7 +6,7 @@
 use crate::source::{Finding, Source};
 
 const RELEASES: &str = "xtask/src/released/";
-const PAGE: &str = "docs/upgrading.md";
+const PAGE: &str = "docs/operate/upgrading.md";
 const MANIFEST: &str = "Cargo.toml";
 /// Stands in the table for the commit of the version that is not released yet.
 const UNRELEASED: &str = "this version";
@@ -68,8 +68,8 @@ fn ambiguous_versions_are_found() {
         ambiguous_versions(&sources).into_iter().map(|finding| finding.location).collect()
     };
     assert_eq!(places(["0.1.0", "0.1.1", "0.1.2", "0.1.2"]), [""; 0]);
-    assert_eq!(places(["0.1.0", "second release", "0.1.2", "0.1.2"]), ["docs/upgrading.md:1"]);
-    assert_eq!(places(["0.1.0", "0.1.0", "0.1.2", "0.1.2"]), ["docs/upgrading.md:1"]);
+    assert_eq!(places(["0.1.0", "second release", "0.1.2", "0.1.2"]), ["docs/operate/upgrading.md:1"]);
+    assert_eq!(places(["0.1.0", "0.1.0", "0.1.2", "0.1.2"]), ["docs/operate/upgrading.md:1"]);
     assert_eq!(places(["0.1.0", "0.1.1", "0.1.1", "0.1.1"]), ["Cargo.toml:1"]);
-    assert_eq!(places(["0.1.0", "0.1.1", "0.1.2", "0.1.3"]), ["docs/upgrading.md:1"]);
+    assert_eq!(places(["0.1.0", "0.1.1", "0.1.2", "0.1.3"]), ["docs/operate/upgrading.md:1"]);
 }

@@ -1,0 +1,730 @@
+//! The cluster's health, computed from the members' answers, as a sentence, a table and JSON.
+
+mod links;
+mod outlooks;
+mod shards;
+mod split;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, Write};
+
+use synod_api::etcdserverpb::{Member, StatusResponse};
+use synod_api::summary::Release;
+use synod_cli_support::{Exit, size};
+
+use crate::Summary;
+use crate::errors::NO_LEADER;
+use crate::json::{self, Object};
+use crate::table::Table;
+use crate::words::{listed, name, verb};
+use links::Links;
+use outlooks::Outlooks;
+pub use shards::Health;
+use split::Views;
+
+/// Prefix of errors about a stalled part of a member.
+const STALLED: &str = "stalled: ";
+/// Prefix of the error of a member that has lost data, and has no vote until it has caught up.
+const RECOVERING: &str = "recovering:";
+/// The cause of the verdict on a split cluster.
+const SPLIT: &str = "but they form separate clusters, which accept different writes";
+
+/// If more members report the same alarms, the sentence gives only their number.
+const REPEATED_ALARMS_MAX: usize = 5;
+
+/// Version of the JSON document. It changes when a field changes its meaning.
+const SCHEMA: &str = "synod.status/1";
+
+/// A member with its own status, or the reason why there is none.
+#[derive(Debug)]
+pub struct MemberStatus {
+    /// Its entry in the member list.
+    pub member: Member,
+    /// The error is a text for the user.
+    pub answer: Result<StatusResponse, String>,
+}
+
+impl MemberStatus {
+    /// A sentence about its stalled part or its recovery, with a space before it.
+    fn ailment(&self) -> Option<String> {
+        let errors = &self.answer.as_ref().ok()?.errors;
+        let said = errors.iter().find(|error| is_ailment(error))?;
+        Some(format!(" {} is {}.", name(&self.member), said.trim_end_matches('.')))
+    }
+}
+
+/// The members with their statuses.
+#[derive(Debug)]
+pub struct Report {
+    /// Sorted by name.
+    pub members: Vec<MemberStatus>,
+    /// The ids of the members that have no vote and are no learners.
+    pub observers: Vec<u64>,
+    /// Present if the keyspace is divided.
+    pub shards: Option<Health>,
+    /// What each member and endpoint takes for its cluster.
+    pub views: Views,
+    pub(crate) links: Links,
+    /// By id, for the members that report one.
+    releases: BTreeMap<u64, Release>,
+    outlooks: Outlooks,
+}
+
+/// The cluster's health, from the best to the worst.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Verdict {
+    /// Every member answers, one leads, and there is no alarm.
+    Healthy,
+    /// The cluster serves, but a member or a copy is missing, or a member is stalled, recovering,
+    /// behind, cut off, unknown to the leader or reached by a detour.
+    Degraded,
+    /// The cluster or one of its shards cannot serve, it is split, or a member has an alarm.
+    Unhealthy,
+}
+
+impl Verdict {
+    /// The exit code of `synod status`.
+    pub fn exit(self) -> Exit {
+        match self {
+            Self::Healthy => Exit::Fine,
+            Self::Degraded => Exit::Partial,
+            Self::Unhealthy => Exit::Bad,
+        }
+    }
+}
+
+impl Report {
+    /// A report that knows nothing of shards, views and links yet.
+    pub fn new(members: Vec<MemberStatus>, observers: Vec<u64>) -> Report {
+        Report {
+            members,
+            observers,
+            shards: None,
+            views: Views::default(),
+            links: Links::default(),
+            releases: BTreeMap::new(),
+            outlooks: Outlooks::default(),
+        }
+    }
+
+    /// The report on members with their answers.
+    pub fn of_summaries(
+        answers: impl Iterator<Item = (Member, Result<Summary, String>)>,
+        observers: Vec<u64>,
+    ) -> Report {
+        let mut report = Report::new(Vec::new(), observers);
+        for (member, answer) in answers {
+            if let Ok(summary) = &answer {
+                report.views.add(summary);
+                report.links.add(summary);
+                report.outlooks.0.extend(summary.outlook.clone().map(|outlook| (member.id, outlook)));
+                report.releases.extend(summary.release.clone().map(|release| (member.id, release)));
+            }
+            report.members.push(MemberStatus { member, answer: answer.map(|summary| summary.status) });
+        }
+        report
+    }
+
+    /// The member to ask for the shard map: the one that has applied most.
+    pub fn informant(&self) -> Option<&Member> {
+        self.answering().max_by_key(|(_, status)| status.raft_applied_index).map(|(member, _)| member)
+    }
+
+    /// The worse of the verdicts on the members and on the shards.
+    pub fn verdict(&self) -> Verdict {
+        self.verdict_on_members().max(self.shards.as_ref().map_or(Verdict::Healthy, |shards| shards.verdict))
+    }
+
+    fn verdict_on_members(&self) -> Verdict {
+        if self.failures_allowed().is_none() || self.leader().is_none() || !self.alarms().is_empty() {
+            Verdict::Unhealthy
+        } else if self.views.complaint().is_some()
+            || self.links.has_detour()
+            || self.outlooks.show_trouble(self.leader())
+            || self.members.iter().any(|member| !self.is_working(member))
+        {
+            Verdict::Degraded
+        } else {
+            Verdict::Healthy
+        }
+    }
+
+    /// The cluster's health, and how many more members may fail.
+    pub fn sentence(&self) -> String {
+        let counted = self.counted();
+        let standing = match (self.failures_allowed(), self.leader()) {
+            (Some(allowed), Some(leader)) => {
+                let (verdict, leader) = (self.verdict(), self.name_of(leader));
+                let stop = if self.observers.is_empty() { ';' } else { '.' };
+                format!("{verdict:?}: {counted}, {leader} leads{stop} {}.", self.may_fail(allowed))
+            }
+            _ => format!("Unhealthy: {counted}, {}.", self.cause()),
+        };
+        standing + &self.complaints()
+    }
+
+    /// The same as [`Report::sentence`], as a heading and the text below it.
+    pub fn heading_and_text(&self) -> (String, String) {
+        let (verdict, counted) = (self.verdict(), self.counted());
+        let (heading, standing) = match (self.failures_allowed(), self.leader()) {
+            (Some(allowed), Some(leader)) => {
+                let heading = match (self.verdict_on_members(), verdict) {
+                    (Verdict::Unhealthy, _) => "an alarm is raised".into(),
+                    (_, Verdict::Unhealthy) => "a shard has too few replicas".into(),
+                    _ => self.may_fail(allowed),
+                };
+                (heading, format!("and {} leads", self.name_of(leader)))
+            }
+            (Some(_), None) => ("no member leads".into(), self.cause()),
+            (None, _) if self.views.is_split() => ("the cluster is split".into(), self.cause()),
+            (None, _) => ("the majority is lost".into(), self.cause()),
+        };
+        (format!("{verdict:?}: {heading}"), format!("{counted}, {standing}.{}", self.complaints()))
+    }
+
+    /// Whether a member answers, has no ailment, and knows the leader if there is one.
+    fn is_working(&self, member: &MemberStatus) -> bool {
+        member.answer.is_ok() && member.ailment().is_none() && !self.is_cut_off(member)
+    }
+
+    fn is_cut_off(&self, member: &MemberStatus) -> bool {
+        self.leader().zip(member.answer.as_ref().ok()).is_some_and(|(leader, status)| status.leader != leader)
+    }
+
+    fn counted(&self) -> String {
+        let (all, answering) = (self.members.len(), self.answering().count());
+        let answer = if answering == 1 { "answers" } else { "answer" };
+        format!("{answering} of {all} members {answer}")
+    }
+
+    /// Why the cluster cannot serve, if it cannot.
+    fn cause(&self) -> String {
+        match self.failures_allowed() {
+            None if self.views.is_split() => SPLIT.to_owned(),
+            None if !self.observers.is_empty() => {
+                let (voters, working) = (self.voters().count(), self.working_voters());
+                format!("but the cluster needs {} of its {voters} voters, and has {working}", voters / 2 + 1)
+            }
+            None => format!("but the cluster needs {} voting members", self.voters().count() / 2 + 1),
+            Some(_) => "but none of them leads".to_owned(),
+        }
+    }
+
+    fn may_fail(&self, allowed: usize) -> String {
+        let of_shards = self.shards.as_ref().map_or(allowed, |shards| shards.losses_allowed.unwrap_or(0));
+        if !self.observers.is_empty() && self.shards.is_none() {
+            let allowed = match (allowed, self.voters().all(|voter| self.is_working(voter))) {
+                (0, true) => "none".to_owned(),
+                (0, false) => "no more".to_owned(),
+                (allowed, true) => allowed.to_string(),
+                (allowed, false) => format!("{allowed} more"),
+            };
+            return format!("{} vote, {allowed} of them may fail", self.voters().count());
+        }
+        let votes = if self.observers.is_empty() {
+            String::new()
+        } else {
+            format!("{} vote; ", self.voters().count())
+        };
+        let more = if self.members.iter().all(|member| self.is_working(member)) { "" } else { "more " };
+        match allowed.min(of_shards) {
+            0 => format!("{votes}no {more}member may fail"),
+            1 => format!("{votes}1 {more}member may fail"),
+            many => format!("{votes}{many} {more}members may fail"),
+        }
+    }
+
+    /// Sentences about shards, single members and alarms, each with a space before it.
+    fn complaints(&self) -> String {
+        let cut_off = self.members.iter().filter(|member| self.is_cut_off(member) && !self.views.is_split());
+        let cut_off = cut_off.map(|member| match member.answer.as_ref().map_or(0, |status| status.leader) {
+            0 => format!(" {} knows no leader.", name(&member.member)),
+            former => format!(" {} takes {} for the leader.", name(&member.member), self.name_of(former)),
+        });
+        let ailments = self.members.iter().filter_map(MemberStatus::ailment);
+        let shards = self.shards.iter().map(|shards| shards.text.clone());
+        let members: String =
+            self.views.complaint().into_iter().chain(shards).chain(ailments).chain(cut_off).collect();
+        let name = |id| self.name_of(id);
+        let members =
+            members + &self.links.complaints(&name) + &self.outlooks.complaints(self.leader(), &name);
+        match self.alarms() {
+            alarms if alarms.is_empty() => members,
+            alarms => format!("{members} Alarm: {}.", alarms.join("; ")),
+        }
+    }
+
+    /// Writes the sentence, a table of the members, and one of their links.
+    pub fn write(&self, out: &mut dyn Write, with_borders: bool) -> io::Result<()> {
+        writeln!(out, "{}\n", self.sentence())?;
+        let write = if with_borders { Table::write } else { Table::write_plain };
+        write(&self.table(), out)?;
+        let Some(links) = self.links.table(&|id| self.name_of(id), self.leader()) else { return Ok(()) };
+        writeln!(out)?;
+        write(&links, out)
+    }
+
+    /// The document of `synod status --json`, on one line.
+    pub fn to_json(&self) -> String {
+        let cluster =
+            self.answering().find_map(|(_, status)| status.header.as_ref()).map_or(0, |h| h.cluster_id);
+        let leader = self.leader().map_or("null".into(), |id| json::string(&format!("{id:x}")));
+        let allowed = self.failures_allowed().map_or("null".into(), |count| count.to_string());
+        Object::new()
+            .text("schema", SCHEMA)
+            .text("health", &format!("{:?}", self.verdict()).to_lowercase())
+            .text("sentence", &self.sentence())
+            .text("cluster_id", &format!("{cluster:x}"))
+            .raw("leader", &leader)
+            .number_always("voters", self.voters().count() as u64)
+            .number_always("answering", self.answering().count() as u64)
+            .raw("failures_allowed", &allowed)
+            .object("shards", self.shards.as_ref().map(Health::to_json))
+            .object(
+                "planner",
+                self.outlooks.of(self.leader()).map(|outlook| {
+                    let planner =
+                        Object::new().text("mode", &outlook.auto).text("next_step", &outlook.next_step);
+                    planner.number("next_step_seconds", outlook.next_step_seconds).finish()
+                }),
+            )
+            .raw("members", &json::list(self.members.iter().map(|member| self.member_json(member))))
+            .finish()
+    }
+
+    fn voters(&self) -> impl Iterator<Item = &MemberStatus> {
+        self.members.iter().filter(|member| !member.member.is_learner && !self.is_observer(member))
+    }
+
+    pub(crate) fn is_observer(&self, member: &MemberStatus) -> bool {
+        self.observers.contains(&member.member.id)
+    }
+
+    fn working_voters(&self) -> usize {
+        self.voters().filter(|member| self.is_working(member)).count()
+    }
+
+    fn answering(&self) -> impl Iterator<Item = (&Member, &StatusResponse)> {
+        self.members.iter().filter_map(|member| Some((&member.member, member.answer.as_ref().ok()?)))
+    }
+
+    /// How many more voters may fail without losing the majority; `None` if it is lost, or if the
+    /// cluster is split.
+    fn failures_allowed(&self) -> Option<usize> {
+        let majority = self.voters().count() / 2 + 1;
+        self.working_voters().checked_sub(majority).filter(|_| !self.views.is_split())
+    }
+
+    /// The leader of the newest known term, if it answers.
+    pub fn leader(&self) -> Option<u64> {
+        let newest =
+            self.answering().filter(|(_, status)| status.leader != 0).max_by_key(|(_, s)| s.raft_term)?;
+        let leader = newest.1.leader;
+        self.answering().any(|(member, _)| member.id == leader).then_some(leader)
+    }
+
+    /// The name of a member, or its id if it has none or is not listed.
+    pub fn name_of(&self, id: u64) -> String {
+        let member = self.members.iter().find(|member| member.member.id == id);
+        member.map_or_else(|| format!("{id:x}"), |member| name(&member.member))
+    }
+
+    fn alarms(&self) -> Vec<String> {
+        let of_member = |(member, status): (&Member, &StatusResponse)| {
+            let is_alarm = |error: &&String| !is_ailment(error) && *error != NO_LEADER;
+            let raised = status.errors.iter().filter(is_alarm);
+            let raised: Vec<&str> = raised.map(String::as_str).collect();
+            (!raised.is_empty()).then(|| (name(member), raised.join(", ")))
+        };
+        let all: Vec<(String, String)> = self.answering().filter_map(of_member).collect();
+        if let Some(full) = self.full_members().filter(|_| self.shards.is_some() && !all.is_empty()) {
+            let (are, their) = (verb(full.len(), "is", "are"), verb(full.len(), "its", "their"));
+            return vec![format!(
+                "{} {are} full (NOSPACE), so {their} shards take no puts. Compact the history, or make room with \
+                 `synod shard rebalance` or `synod shard auto on`",
+                listed(&full)
+            )];
+        }
+        // Every member lists the alarms of the whole cluster.
+        if all.len() > REPEATED_ALARMS_MAX && all.iter().all(|(_, raised)| *raised == all[0].1) {
+            return vec![format!("{} members report {}", all.len(), all[0].1.trim_end())];
+        }
+        all.iter().map(|(name, raised)| format!("{name} reports {raised}")).collect()
+    }
+
+    /// The names of the members with the alarm NOSPACE; `None` if there is any other alarm.
+    fn full_members(&self) -> Option<Vec<String>> {
+        let errors = self.answering().flat_map(|(_, status)| &status.errors);
+        let full = errors.filter(|error| !is_ailment(error) && *error != NO_LEADER).map(|error| {
+            let id = error.strip_prefix("memberID:")?.trim_end().strip_suffix(" alarm:NOSPACE")?;
+            id.parse().ok().filter(|id| *id != 0).map(|id| self.name_of(id))
+        });
+        Some(full.collect::<Option<BTreeSet<String>>>()?.into_iter().collect())
+    }
+
+    /// The highest committed log index that any member knows.
+    pub fn newest_index(&self) -> u64 {
+        self.answering().map(|(_, status)| status.raft_index).max().unwrap_or(0)
+    }
+
+    /// `leader`, `follower`, `observer`, `learner` or `no answer`.
+    pub fn role(&self, member: &MemberStatus) -> &'static str {
+        match &member.answer {
+            Err(_) => "no answer",
+            Ok(_) if member.member.is_learner => "learner",
+            Ok(_) if self.leader() == Some(member.member.id) => "leader",
+            Ok(status) if status.leader == member.member.id && self.views.is_split() => "leader",
+            Ok(_) if self.is_observer(member) => "observer",
+            Ok(_) => "follower",
+        }
+    }
+
+    fn table(&self) -> Table {
+        let row = |member: &MemberStatus| {
+            let endpoint = member.member.client_ur_ls.first().cloned().unwrap_or_default();
+            let mut row = vec![name(&member.member), self.role(member).to_owned(), endpoint];
+            let release = self.releases.get(&member.member.id);
+            match &member.answer {
+                Ok(status) => row.extend([
+                    status.raft_term.to_string(),
+                    status.raft_applied_index.to_string(),
+                    self.newest_index().saturating_sub(status.raft_applied_index).to_string(),
+                    size(status.db_size),
+                    status.version.clone(),
+                    release.map_or("-".into(), |release| release.version.clone()),
+                    release.map_or("-".into(), |release| release.format_level.to_string()),
+                    status.errors.join(", "),
+                ]),
+                Err(reason) => {
+                    row.extend(std::iter::repeat_n("-".to_owned(), 7));
+                    let kind = if self.is_observer(member) { "an observer; " } else { "" };
+                    row.push(format!("{kind}{reason}"));
+                }
+            }
+            row
+        };
+        let headings = "member,role,endpoint,term,applied,behind,size,version,synod,level,note";
+        Table::new(headings, self.members.iter().map(row))
+    }
+
+    fn member_json(&self, member: &MemberStatus) -> String {
+        let strings = |texts: &[String]| json::list(texts.iter().map(|text| json::string(text)));
+        let fields = Object::new()
+            .text("id", &format!("{:x}", member.member.id))
+            .text("name", &member.member.name)
+            .raw("endpoints", &strings(&member.member.client_ur_ls))
+            .text("role", self.role(member));
+        // A member that does not answer has no role.
+        let fields = if self.is_observer(member) { fields.raw("observer", "true") } else { fields };
+        let fields = match &member.answer {
+            Err(reason) => fields.text("reason", reason),
+            Ok(status) => fields
+                .number_always("term", status.raft_term)
+                .number_always("index", status.raft_index)
+                .number_always("applied", status.raft_applied_index)
+                .number_always("behind", self.newest_index().saturating_sub(status.raft_applied_index))
+                .number_always("size_bytes", status.db_size)
+                .text("version", &status.version)
+                .raw("errors", &strings(&status.errors))
+                .object("links", self.links.to_json(member.member.id)),
+        };
+        match self.releases.get(&member.member.id) {
+            Some(release) => {
+                fields.text("synod_version", &release.version).number("format_level", release.format_level)
+            }
+            None => fields,
+        }
+        .finish()
+    }
+}
+
+/// Whether an error of a member says that it does not count for a majority now.
+fn is_ailment(error: &str) -> bool {
+    error.starts_with(STALLED) || error.starts_with(RECOVERING)
+}
+
+#[cfg(test)]
+mod tests {
+    use synod_api::etcdserverpb::ResponseHeader;
+    use synod_api::shards::{ListResponse, Shard};
+
+    use super::*;
+
+    fn member(id: u64, answer: Result<StatusResponse, String>) -> MemberStatus {
+        let member = Member {
+            id,
+            name: format!("n{id}"),
+            client_ur_ls: vec![format!("http://10.0.0.{id}:2379")],
+            ..Member::default()
+        };
+        MemberStatus { member, answer }
+    }
+
+    fn status(id: u64, leader: u64) -> Result<StatusResponse, String> {
+        Ok(StatusResponse {
+            header: Some(ResponseHeader { cluster_id: 0xc, member_id: id, revision: 9, raft_term: 2 }),
+            version: "3.5.16".into(),
+            db_size: 20_480,
+            leader,
+            raft_index: 40 - id,
+            raft_term: 2,
+            raft_applied_index: 40 - id,
+            ..StatusResponse::default()
+        })
+    }
+
+    fn silent() -> Result<StatusResponse, String> {
+        Err("Connection refused".into())
+    }
+
+    fn three(answers: [Result<StatusResponse, String>; 3]) -> Report {
+        let members = answers.into_iter().zip(1..).map(|(answer, id)| member(id, answer)).collect();
+        Report::new(members, Vec::new())
+    }
+
+    // Guarantee (observers): `synod status` counts only voters when it says how many may fail.
+    #[test]
+    fn observers_count_for_no_majority() {
+        let nine = |down: &[u64]| {
+            let answer = |id| if down.contains(&id) { silent() } else { status(id, 1) };
+            Report::new((1..=9).map(|id| member(id, answer(id))).collect(), vec![6, 7, 8, 9])
+        };
+        for (down, sentence) in [
+            (&[][..], "Healthy: 9 of 9 members answer, n1 leads. 5 vote, 2 of them may fail."),
+            (&[6, 7, 8, 9], "Degraded: 5 of 9 members answer, n1 leads. 5 vote, 2 of them may fail."),
+            (&[2], "Degraded: 8 of 9 members answer, n1 leads. 5 vote, 1 more of them may fail."),
+            (&[2, 3], "Degraded: 7 of 9 members answer, n1 leads. 5 vote, no more of them may fail."),
+            (
+                &[2, 3, 4],
+                "Unhealthy: 6 of 9 members answer, but the cluster needs 3 of its 5 voters, and has 2.",
+            ),
+        ] {
+            assert_eq!(nine(down).sentence(), sentence);
+        }
+        let mut full = nine(&[9]);
+        let answers = full.members.iter_mut().filter_map(|member| member.answer.as_mut().ok());
+        answers.for_each(|answer| answer.errors = vec!["alarm:NOSPACE ".into()]);
+        assert!(full.sentence().ends_with(" Alarm: 8 members report alarm:NOSPACE."), "{}", full.sentence());
+        let json = nine(&[9]).to_json();
+        assert!(json.contains(r#""voters":5,"#) && json.contains(r#""role":"observer","observer":true"#));
+        assert!(json.contains(r#""role":"no answer","observer":true"#), "{json}");
+    }
+
+    #[test]
+    fn the_sentence_says_how_many_may_fail() {
+        let table = [
+            (
+                three([status(1, 1), status(2, 1), status(3, 1)]),
+                "Healthy: 3 of 3 members answer, n1 leads; 1 member may fail.",
+                Exit::Fine,
+            ),
+            (
+                three([status(1, 1), status(2, 1), silent()]),
+                "Degraded: 2 of 3 members answer, n1 leads; no more member may fail.",
+                Exit::Partial,
+            ),
+            (
+                three([status(1, 1), silent(), silent()]),
+                "Unhealthy: 1 of 3 members answers, but the cluster needs 2 voting members.",
+                Exit::Bad,
+            ),
+            (
+                three([status(1, 0), status(2, 0), status(3, 0)]),
+                "Unhealthy: 3 of 3 members answer, but none of them leads.",
+                Exit::Bad,
+            ),
+            (
+                three([silent(), status(2, 1), status(3, 1)]),
+                "Unhealthy: 2 of 3 members answer, but none of them leads.",
+                Exit::Bad,
+            ),
+        ];
+        for (report, sentence, exit) in table {
+            assert_eq!(report.sentence(), sentence);
+            assert_eq!(report.verdict().exit(), exit, "{sentence}");
+        }
+    }
+
+    #[test]
+    fn a_shard_without_its_replicas_decides_the_verdict() {
+        let mut report = three([status(1, 1), status(2, 1), status(3, 1)]);
+        let shard = Shard { replicas: vec![3], target: vec![3], ..Shard::default() };
+        let map = ListResponse { divided: true, copies: 1, shards: vec![shard], ..ListResponse::default() };
+        report.shards = Health::new(map.clone(), &report.members);
+        assert_eq!(
+            report.sentence(),
+            "Healthy: 3 of 3 members answer, n1 leads; no member may fail. Each key has 1 copy; none may be lost."
+        );
+        report.members[2].answer = silent();
+        report.shards = Health::new(map, &report.members);
+        assert_eq!(report.heading_and_text().0, "Unhealthy: a shard has too few replicas");
+        assert!(report.to_json().contains(r#""shards":{"count":1,"copies":1,"losses_allowed":null}"#));
+    }
+
+    // Guarantee (shards): The headline names no more failures than every shard survives.
+    #[test]
+    fn with_observers_the_headline_counts_the_shards_too() {
+        let members = (1..=7).map(|id| member(id, status(id, 1))).collect();
+        let mut report = Report::new(members, vec![6, 7]);
+        let shard = Shard { replicas: vec![1, 2, 3], target: vec![1, 2, 3], ..Shard::default() };
+        let map = ListResponse { divided: true, copies: 3, shards: vec![shard], ..ListResponse::default() };
+        report.shards = Health::new(map, &report.members);
+        assert_eq!(report.heading_and_text().0, "Healthy: 5 vote; 1 member may fail");
+        let answers = report.members.iter_mut().filter_map(|member| member.answer.as_mut().ok());
+        answers.for_each(|answer| answer.errors = vec!["memberID:2 alarm:NOSPACE ".into()]);
+        assert!(report.sentence().contains(" Alarm: n2 is full (NOSPACE), so its shards take no puts."));
+    }
+
+    #[test]
+    fn alarms_are_bad_and_learners_do_not_count() {
+        let mut report = three([status(1, 1), status(2, 1), silent()]);
+        report.members[2].member.is_learner = true;
+        assert_eq!(report.verdict(), Verdict::Degraded);
+        assert!(report.sentence().ends_with("no more member may fail."), "{}", report.sentence());
+        report.members[1].answer.as_mut().expect("answered").errors = vec!["alarm:NOSPACE".into()];
+        assert_eq!(report.verdict(), Verdict::Unhealthy);
+        assert!(report.sentence().ends_with(" Alarm: n2 reports alarm:NOSPACE."), "{}", report.sentence());
+    }
+
+    #[test]
+    fn a_member_that_stands_still_is_named_and_counts_as_missing() {
+        let mut report = three([status(1, 1), status(2, 1), status(3, 1)]);
+        let error = "stalled: the disk does not answer for 9 s".to_owned();
+        report.members[2].answer.as_mut().expect("answered").errors.push(error);
+        assert_eq!(report.verdict(), Verdict::Degraded);
+        assert_eq!(
+            report.sentence(),
+            "Degraded: 3 of 3 members answer, n1 leads; no more member may fail. \
+             n3 is stalled: the disk does not answer for 9 s."
+        );
+    }
+
+    #[test]
+    fn a_recovering_member_is_named_and_has_no_vote_that_may_fail() {
+        let mut report = three([status(1, 1), status(2, 1), status(3, 1)]);
+        report.members[2].answer.as_mut().expect("answered").errors.push("recovering: it lost data".into());
+        assert_eq!(
+            report.sentence(),
+            "Degraded: 3 of 3 members answer, n1 leads; no more member may fail. n3 is recovering: it lost data."
+        );
+    }
+
+    /// The report on members that each name a cluster, a leader, a term and the members they list.
+    fn of_views(views: [(u64, u64, u64, &[u64]); 3]) -> Report {
+        let answer = |((cluster_id, leader, raft_term, listed), id): ((u64, u64, u64, &[u64]), u64)| {
+            let header = Some(ResponseHeader { cluster_id, member_id: id, ..ResponseHeader::default() });
+            let status = StatusResponse { header, leader, raft_term, ..StatusResponse::default() };
+            let members = listed.iter().map(|id| member(*id, silent()).member).collect();
+            let list = Ok(synod_server::proto::observers::ListResponse { members, ..Default::default() });
+            (
+                member(id, silent()).member,
+                Ok(Summary { status, list, links: Vec::new(), release: None, outlook: None }),
+            )
+        };
+        Report::of_summaries(views.into_iter().zip(1..).map(answer), Vec::new())
+    }
+
+    // Guarantee (recovery): `synod status` and the Cluster page never call members healthy that
+    // disagree on the cluster's id or its leader, or that the leader does not list.
+    #[test]
+    fn a_split_cluster_is_never_healthy() {
+        let all = &[1, 2, 3][..];
+        let usual = (0xc, 1, 2, all);
+        for (third, verdict, said) in [
+            // Its list lags.
+            ((0xc, 1, 2, &[1, 3][..]), Verdict::Healthy, "1 member may fail."),
+            ((0xc, 3, 1, all), Verdict::Degraded, "n3 takes n3 for the leader."),
+            ((0xc, 3, 3, &[3]), Verdict::Unhealthy, "writes. n1 leads n1, n2. n3 leads n3. Choose"),
+            ((0xc, 3, 1, &[3]), Verdict::Unhealthy, "writes. n1 leads n1, n2. n3 leads n3. Choose"),
+            ((0xc, 3, 2, all), Verdict::Unhealthy, "writes. n1 leads n1, n2. n3 leads n3. Choose"),
+            ((0xd, 1, 2, all), Verdict::Unhealthy, "n1, n2 in cluster c. n1 leads n3 in cluster d."),
+        ] {
+            let report = of_views([usual, usual, third]);
+            assert_eq!(report.verdict(), verdict, "{}", report.sentence());
+            assert!(report.sentence().contains(said), "{}", report.sentence());
+        }
+        let split = of_views([usual, usual, (0xc, 3, 3, &[3])]);
+        assert_eq!(split.heading_and_text().0, "Unhealthy: the cluster is split");
+        assert_eq!([0, 1, 2].map(|at| split.role(&split.members[at])), ["leader", "follower", "leader"]);
+        // The others have not noticed yet that their leader was forced.
+        let early = of_views([(0xc, 1, 3, &[1]), usual, usual]);
+        assert_eq!(early.verdict(), Verdict::Degraded);
+        assert!(early.sentence().contains("The leader n1 does not list n2, n3."), "{}", early.sentence());
+    }
+
+    #[test]
+    fn a_member_without_a_leader_is_missing_and_raises_no_alarm() {
+        let mut report = three([status(1, 1), status(2, 1), status(3, 0)]);
+        report.members[2].answer.as_mut().expect("answered").errors.push(NO_LEADER.to_owned());
+        let (heading, text) = report.heading_and_text();
+        assert_eq!(heading, "Degraded: no more member may fail");
+        assert_eq!(text, "3 of 3 members answer, and n1 leads. n3 knows no leader.");
+    }
+
+    #[test]
+    fn unreachable_members_stay_in_the_table() {
+        let mut out = Vec::new();
+        three([status(1, 1), status(2, 1), silent()]).write(&mut out, false).expect("written");
+        assert_eq!(
+            String::from_utf8(out).expect("text"),
+            "\
+Degraded: 2 of 3 members answer, n1 leads; no more member may fail.
+
+MEMBER  ROLE       ENDPOINT              TERM  APPLIED  BEHIND  SIZE   VERSION  SYNOD  LEVEL  NOTE
+n1      leader     http://10.0.0.1:2379  2     39       0       20 kB  3.5.16   -      -
+n2      follower   http://10.0.0.2:2379  2     38       1       20 kB  3.5.16   -      -
+n3      no answer  http://10.0.0.3:2379  -     -        -       -      -        -      -      Connection refused
+"
+        );
+    }
+
+    #[test]
+    fn a_release_is_shown_for_the_members_that_report_one() {
+        let mut release = Release::default();
+        (release.version, release.format_level) = ("0.1.3".into(), 9);
+        let answer = |(id, release)| {
+            let (status, list) = (status(id, 1).expect("a status"), Err(tonic::Status::unavailable("")));
+            (
+                member(id, silent()).member,
+                Ok(Summary { status, list, links: Vec::new(), release, outlook: None }),
+            )
+        };
+        let report =
+            Report::of_summaries([(1, Some(release)), (2, None)].into_iter().map(answer), Vec::new());
+        let mut out = Vec::new();
+        report.table().write_plain(&mut out).expect("written");
+        assert_eq!(
+            String::from_utf8(out).expect("text"),
+            "\
+MEMBER  ROLE      ENDPOINT              TERM  APPLIED  BEHIND  SIZE   VERSION  SYNOD  LEVEL  NOTE
+n1      leader    http://10.0.0.1:2379  2     39       0       20 kB  3.5.16   0.1.3  9
+n2      follower  http://10.0.0.2:2379  2     38       1       20 kB  3.5.16   -      -
+"
+        );
+        let json = report.to_json();
+        assert!(
+            json.contains(r#""errors":[],"synod_version":"0.1.3","format_level":9},{"id":"2""#),
+            "{json}"
+        );
+        assert!(json.ends_with(r#""version":"3.5.16","errors":[]}]}"#), "{json}");
+    }
+
+    #[test]
+    fn the_document_says_the_same() {
+        let json = three([status(1, 1), status(2, 1), silent()]).to_json();
+        assert_eq!(
+            json,
+            concat!(
+                r#"{"schema":"synod.status/1","health":"degraded","#,
+                r#""sentence":"Degraded: 2 of 3 members answer, n1 leads; no more member may fail.","#,
+                r#""cluster_id":"c","leader":"1","voters":3,"answering":2,"failures_allowed":0,"members":["#,
+                r#"{"id":"1","name":"n1","endpoints":["http://10.0.0.1:2379"],"role":"leader","term":2,"index":39,"#,
+                r#""applied":39,"behind":0,"size_bytes":20480,"version":"3.5.16","errors":[]},"#,
+                r#"{"id":"2","name":"n2","endpoints":["http://10.0.0.2:2379"],"role":"follower","term":2,"index":38,"#,
+                r#""applied":38,"behind":1,"size_bytes":20480,"version":"3.5.16","errors":[]},"#,
+                r#"{"id":"3","name":"n3","endpoints":["http://10.0.0.3:2379"],"role":"no answer","#,
+                r#""reason":"Connection refused"}]}"#
+            )
+        );
+    }
+}

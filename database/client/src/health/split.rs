@@ -1,0 +1,113 @@
+//! Compares what the members say of their cluster: its id, its leader and its members.
+//!
+//! The answers come at slightly different times, and a member may lag. So neither two leaders nor
+//! two lists prove a split. Together they do, and so do two leaders of one term, or two ids.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::Summary;
+use crate::words::name;
+
+const ADVICE: &str = "Choose the cluster to keep. Save the writes that you need from the other, stop its \
+                      members, delete their data, and add them again: see \"A split cluster\" in docs/operate/recovery.md.";
+
+/// One member's view of its cluster.
+#[derive(Debug)]
+struct View {
+    cluster: u64,
+    id: u64,
+    /// 0 if it knows none.
+    leader: u64,
+    term: u64,
+    /// `None` if it does not tell.
+    members: Option<BTreeSet<u64>>,
+}
+
+impl View {
+    fn lacks(&self, other: &View) -> bool {
+        self.members.as_ref().is_some_and(|members| !members.contains(&other.id))
+    }
+
+    fn is_split_from(&self, other: &View) -> bool {
+        let have_two_leaders = self.leader != other.leader && self.leader != 0 && other.leader != 0;
+        self.cluster != other.cluster || have_two_leaders && (self.term == other.term || self.lacks(other))
+    }
+}
+
+/// The views of all members that have answered.
+#[derive(Debug, Default)]
+pub struct Views {
+    views: Vec<View>,
+    names: BTreeMap<u64, String>,
+}
+
+impl Views {
+    /// Adds a member's view, unless it has answered before.
+    pub fn add(&mut self, Summary { status, list, .. }: &Summary) {
+        let Some(header) = &status.header else { return };
+        let (cluster, id) = (header.cluster_id, header.member_id);
+        if self.views.iter().any(|view| (view.cluster, view.id) == (cluster, id)) {
+            return;
+        }
+        let listed = list.as_ref().ok().map(|list| &list.members);
+        let named = listed.into_iter().flatten().filter(|member| !member.name.is_empty());
+        self.names.extend(named.map(|member| (member.id, name(member))));
+        let members = listed.map(|members| members.iter().map(|member| member.id).collect());
+        self.views.push(View { cluster, id, leader: status.leader, term: status.raft_term, members });
+    }
+
+    /// Whether the members form more than one cluster.
+    pub fn is_split(&self) -> bool {
+        self.views.iter().any(|one| self.views.iter().any(|other| one.is_split_from(other)))
+    }
+
+    /// Sentences about the members' disagreement and what to do, with a space before them.
+    pub fn complaint(&self) -> Option<String> {
+        if self.is_split() {
+            Some(format!(" {}. {ADVICE}", self.sides().join(". ")))
+        } else {
+            self.strangers()
+        }
+    }
+
+    /// A sentence for each group of members that agree on the cluster and its leader.
+    fn sides(&self) -> Vec<String> {
+        let mut sides: BTreeMap<(u64, u64), Vec<&View>> = BTreeMap::new();
+        for view in &self.views {
+            sides.entry((view.cluster, view.leader)).or_default().push(view);
+        }
+        let has_one_id = self.views.iter().all(|view| view.cluster == self.views[0].cluster);
+        let describe = |((cluster, leader), views): ((u64, u64), Vec<&View>)| {
+            let leader = if leader == 0 { "Nobody".to_owned() } else { self.name_of(leader) };
+            let id = if has_one_id { String::new() } else { format!(" in cluster {cluster:x}") };
+            format!("{leader} leads {}{id}", self.names_of(&views))
+        };
+        let mut sides: Vec<String> = sides.into_iter().map(describe).collect();
+        sides.sort();
+        sides
+    }
+
+    /// Sentences about members that run, although the leader does not list them.
+    fn strangers(&self) -> Option<String> {
+        let leader = self.views.iter().filter(|view| view.leader == view.id).max_by_key(|view| view.term)?;
+        let strangers: Vec<&View> = self.views.iter().filter(|view| leader.lacks(view)).collect();
+        (!strangers.is_empty()).then(|| {
+            format!(
+                " The leader {} does not list {}. Stop every member that is not listed, because such members \
+                 can form a second cluster.",
+                self.name_of(leader.id),
+                self.names_of(&strangers)
+            )
+        })
+    }
+
+    fn names_of(&self, views: &[&View]) -> String {
+        let mut names: Vec<String> = views.iter().map(|view| self.name_of(view.id)).collect();
+        names.sort();
+        names.join(", ")
+    }
+
+    fn name_of(&self, id: u64) -> String {
+        self.names.get(&id).cloned().unwrap_or_else(|| format!("{id:x}"))
+    }
+}

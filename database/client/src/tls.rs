@@ -1,0 +1,110 @@
+//! Reads the client's certificates from the files in the options.
+
+use std::fmt::Display;
+use std::path::Path;
+use std::sync::Arc;
+
+use rustls::client::ResolvesClientCert;
+use rustls::client::danger::ServerCertVerifier;
+use rustls::crypto::CryptoProvider;
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::{ClientConfig, RootCertStore};
+use synod_cli_support::Failure;
+use synod_transport::{AnyServer, Authorities, client_identity, disable_client_resumption, read_credentials};
+
+use super::Options;
+
+/// Whether the options name any certificate, or demand TLS. Then endpoints without a scheme use it.
+pub fn is_wanted(options: &Options) -> bool {
+    options.authorities.is_some()
+        || options.certificate.is_some()
+        || options.private_key.is_some()
+        || !options.insecure_transport
+}
+
+/// Reads the files. Without `--cacert` the system's certificate authorities are trusted.
+pub fn read(options: &Options) -> Result<Arc<ClientConfig>, Failure> {
+    let provider = synod_transport::provider();
+    let verifier: Arc<dyn ServerCertVerifier> = if options.skip_verification {
+        Arc::new(AnyServer(Arc::clone(&provider)))
+    } else {
+        known_servers(options, &provider)?
+    };
+    let builder = ClientConfig::builder_with_provider(provider.clone())
+        .with_safe_default_protocol_versions()
+        .expect("the provider supports the default versions")
+        .dangerous()
+        .with_custom_certificate_verifier(verifier);
+    let mut config = match identity(options, &provider)? {
+        Some(identity) => builder.with_client_cert_resolver(identity),
+        None => builder.with_no_client_auth(),
+    };
+    disable_client_resumption(&mut config);
+    config.alpn_protocols = vec![b"h2".to_vec()];
+    Ok(Arc::new(config))
+}
+
+/// Accepts servers whose certificates the authorities signed.
+fn known_servers(
+    options: &Options,
+    provider: &Arc<CryptoProvider>,
+) -> Result<Arc<dyn ServerCertVerifier>, Failure> {
+    let (flag, certificates) = match &options.authorities {
+        Some(path) => (format!("--cacert {}", path.display()), certificates("--cacert", path)?),
+        None => ("--cacert".to_owned(), known_to_this_machine()),
+    };
+    let unusable = |error: &dyn Display| {
+        Failure::usage(format!("{flag}: expected the authorities of the servers' certificates: {error}"))
+    };
+    let authorities =
+        Authorities::new(certificates, Arc::clone(provider)).map_err(|error| unusable(&error))?;
+    authorities.server_verifier().map_err(|error| unusable(&error))
+}
+
+/// The client certificate, if there is one.
+fn identity(
+    options: &Options,
+    provider: &rustls::crypto::CryptoProvider,
+) -> Result<Option<Arc<dyn ResolvesClientCert>>, Failure> {
+    let (certificate, private_key) = match (&options.certificate, &options.private_key) {
+        (None, None) => return Ok(None),
+        (Some(_), None) => return Err(Failure::usage("--cert needs --key too")),
+        (None, Some(_)) => return Err(Failure::usage("--key needs --cert too")),
+        (Some(certificate), Some(private_key)) => (certificate, private_key),
+    };
+    let chain = certificates("--cert", certificate)?;
+    let key = PrivateKeyDer::from_pem_slice(&read_file("--key", private_key)?)
+        .map_err(|error| not_pem("--key", private_key, "a private key", &error))?;
+    let identity = client_identity(chain, key, provider).map_err(|error| {
+        let (certificate, private_key) = (certificate.display(), private_key.display());
+        Failure::usage(format!("--cert {certificate} and --key {private_key} cannot be used: {error}"))
+    })?;
+    Ok(Some(identity))
+}
+
+fn certificates(flag: &str, path: &Path) -> Result<Vec<CertificateDer<'static>>, Failure> {
+    let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&read_file(flag, path)?).collect();
+    match certificates {
+        Ok(certificates) if certificates.is_empty() => {
+            Err(not_pem(flag, path, "a certificate", &"there is none in it"))
+        }
+        Ok(certificates) => Ok(certificates),
+        Err(error) => Err(not_pem(flag, path, "a certificate", &error)),
+    }
+}
+
+fn known_to_this_machine() -> Vec<CertificateDer<'static>> {
+    let mut certificates = rustls_native_certs::load_native_certs().certs;
+    // Some systems have old certificates that rustls cannot parse.
+    certificates.retain(|certificate| RootCertStore::empty().add(certificate.clone()).is_ok());
+    certificates
+}
+
+fn not_pem(flag: &str, path: &Path, expected: &str, problem: &dyn Display) -> Failure {
+    Failure::usage(format!("{flag} {}: expected {expected} in PEM format: {problem}", path.display()))
+}
+
+fn read_file(flag: &str, path: &Path) -> Result<Vec<u8>, Failure> {
+    read_credentials(path).map_err(|error| Failure::usage(format!("{flag} {}: {error}", path.display())))
+}

@@ -1,0 +1,125 @@
+//! Puts the sites of `synod dev` and `synod serve` together, and binds their ports.
+
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::path::Path;
+use std::sync::Arc;
+
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject as _;
+use synod_cli_support::{Failure, note};
+use synod_server::http::InProcess;
+use synod_startup::config::ServeConfig;
+use synod_startup::config::web::WebConfig;
+use synod_startup::serving::local::{Crasher, LocalMembers};
+use synod_startup::serving::server_tls;
+use synod_transport::{SocketOptions, bind_tcp};
+use synod_web::{Options, Section, Site};
+use tokio::net::TcpListener;
+use tokio::task::JoinHandle;
+use x509_parser::extensions::GeneralName;
+
+use super::cluster::Cluster;
+use super::connections::Connections;
+use super::keys::Keys;
+use super::login::Login;
+use super::members::Members;
+
+/// A port for the pages.
+pub struct Port {
+    listener: TcpListener,
+    options: Options,
+    /// The address to open in a browser.
+    pub url: String,
+}
+
+/// The pages are served until this is dropped.
+pub struct Serving(JoinHandle<std::convert::Infallible>);
+
+impl Drop for Serving {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+impl Port {
+    /// The port below a development cluster's first one, or any free port. It is on loopback,
+    /// because these pages let everybody change keys and stop members.
+    pub fn below(clients: SocketAddr) -> io::Result<Port> {
+        let ip = Some(clients.ip()).filter(IpAddr::is_loopback).unwrap_or(Ipv4Addr::LOCALHOST.into());
+        let bind = |port| bind_tcp(SocketAddr::new(ip, port), SocketOptions::default());
+        let listener = bind(clients.port().saturating_sub(1)).or_else(|error| {
+            let (listener, wanted) = (bind(0)?, clients.port().saturating_sub(1));
+            note!("Note: the pages use another port, because they cannot listen on port {wanted}: {error}");
+            Ok::<_, io::Error>(listener)
+        })?;
+        let url = format!("http://{}", listener.local_addr()?);
+        Ok(Port { listener, options: Options::default(), url })
+    }
+
+    /// The port of `--web-listen`.
+    pub fn of_member(config: &ServeConfig, web: &WebConfig) -> Result<Port, Failure> {
+        let mut options = Options { hosts: web.hosts.clone(), tls: None };
+        if let Some(files) = config.client_tls.as_ref().filter(|_| web.url.is_tls) {
+            options.tls = Some(server_tls(files)?);
+            options.hosts.extend(names_in(&files.certificate).unwrap_or_default());
+        }
+        let mut address = web.url.bind_address().expect("the configuration was checked to have an address");
+        let mut socket = SocketOptions::default();
+        socket.reuse_port = config.reuse_port;
+        let listener = bind_tcp(address, socket).map_err(|error| {
+            Failure::internal(format!(
+                "member {} does not start: cannot listen on {address}: {error}; stop the program that uses \
+                 it, or change --web-listen",
+                config.name
+            ))
+        })?;
+        address.set_port(listener.local_addr().map_or(address.port(), |bound| bound.port()));
+        let scheme = if web.url.is_tls { "https" } else { "http" };
+        Ok(Port { listener, options, url: format!("{scheme}://{address}") })
+    }
+
+    /// Serves the pages of a development cluster, and those that `mount_others` adds after them.
+    pub fn serve_development(
+        self,
+        local: Arc<LocalMembers>,
+        crasher: Crasher,
+        mount_others: impl FnOnce(Site) -> Site,
+    ) -> Serving {
+        let site = site(Members::new(local, Connections::plain()), true, Some(crasher)).flag("dev");
+        self.serve(mount_others(site))
+    }
+
+    /// Serves the pages of one member's cluster. `own` leads to that member.
+    pub fn serve_member(self, config: &ServeConfig, local: Arc<LocalMembers>, own: InProcess) -> Serving {
+        let may_write = config.web.as_ref().is_some_and(|web| web.may_write);
+        self.serve(site(Members::new(local, Connections::of_member(config, own)), may_write, None))
+    }
+
+    fn serve(self, site: Site) -> Serving {
+        let serving = synod_web::serve(self.listener, site, self.options);
+        Serving(tokio::spawn(synod_startup::serving::exit_on_panic("serving the web pages", serving)))
+    }
+}
+
+fn site(members: Members, may_write: bool, crasher: Option<Crasher>) -> Site {
+    let (site, members) = (Site::new().section(Section::Cluster).section(Section::Keys), Arc::new(members));
+    let cluster = Cluster::new(Arc::clone(&members), site.runs(), crasher);
+    let site = site
+        .routes(&["login"], Arc::new(Login(Arc::clone(&members))))
+        .routes(&["cluster", "members", "recordings"], Arc::new(cluster))
+        .routes(&["keys", "key"], Arc::new(Keys { members, may_write }));
+    if may_write { site.flag("write") } else { site }
+}
+
+/// The host names that a certificate is valid for.
+fn names_in(path: &Path) -> Option<Vec<String>> {
+    let bytes = CertificateDer::from_pem_slice(&synod_transport::read_credentials(path).ok()?).ok()?;
+    let (_, certificate) = x509_parser::parse_x509_certificate(&bytes).ok()?;
+    let names = certificate.subject_alternative_name().ok()??.value.general_names.iter();
+    let host = |name: &GeneralName<'_>| match name {
+        GeneralName::DNSName(host) => Some(host.to_string()),
+        _ => None,
+    };
+    Some(names.filter_map(host).collect())
+}

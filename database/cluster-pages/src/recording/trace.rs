@@ -1,0 +1,382 @@
+//! Merges the events of all members into one trace (`docs/build/trace.md`).
+//!
+//! Events are written in the order of their times, but a receive always waits for its send. So the
+//! order is causal even where the clocks are wrong. Members are numbered from 1, and all clients
+//! share the next number. Their own clocks are unknown, so their messages seem to take no time.
+
+use std::fmt::{self, Display, Write as _};
+
+use serde_json::{Map, json};
+use synod_api::inspect::departure::Outcome;
+use synod_api::inspect::{Item, State, Step};
+use synod_machine::{Machine as _, picture_fields};
+use synod_raft::Raft;
+
+use super::gathered::Gathered;
+use super::lanes::{Aligned, Entry, Fate, Request};
+use super::remarks;
+
+/// The marks of roles, as in simulated runs of Raft.
+const ROLES: [(&str, &str); 6] = [
+    ("L", "leader"),
+    ("C", "candidate"),
+    ("c", "pre-candidate"),
+    ("·", "follower"),
+    ("l", "learner"),
+    ("o", "observer"),
+];
+
+pub fn write(gathered: &Gathered) -> String {
+    let (aligned, mut requests) = (Aligned::of(gathered), Vec::new());
+    let members = 0..gathered.members.len();
+    let lanes: Vec<_> = members.clone().map(|member| aligned.lane(member, &mut requests)).collect();
+    let mut lanes: Vec<&[(i64, Entry<'_>)]> = lanes.iter().map(Vec::as_slice).collect();
+    let mut notes = remarks::notes(&aligned, &requests).into_iter().peekable();
+    let mut writer = Writer {
+        aligned: &aligned,
+        requests: &requests,
+        out: String::new(),
+        steps: 0,
+        time: -1,
+        states: vec![None; lanes.len()],
+        sent: vec![None; aligned.messages.all.len()],
+        answers: vec![None; requests.len()],
+        next_message: 0,
+        has_reads: requests.iter().any(|request| matches!(request.call.kind.as_str(), "range" | "txn")),
+    };
+    writer.header();
+    loop {
+        let heads = members.clone().filter_map(|member| Some((member, lanes[member].first()?)));
+        // A receive goes first only if every lane waits, because its send is beyond the horizon.
+        let next = heads.min_by_key(|(_, (time, entry))| (writer.waits(entry), *time));
+        let until = next.map_or(i64::MAX, |(_, (time, _))| *time);
+        while let Some((time, note)) = notes.next_if(|(time, _)| *time < until) {
+            writer.world(time, "note", None, &note);
+        }
+        let Some((member, (time, entry))) = next else { break };
+        writer.entry(member, *time, entry);
+        lanes[member] = &lanes[member][1..];
+    }
+    writer.finish()
+}
+
+struct Writer<'a> {
+    aligned: &'a Aligned<'a>,
+    requests: &'a [Request<'a>],
+    out: String,
+    steps: usize,
+    /// The time of the last line.
+    time: i64,
+    /// The state of each member, as far as it is written.
+    states: Vec<Option<&'a State>>,
+    /// The written sends, by the position of their messages and of their requests.
+    sent: Vec<Option<Sent>>,
+    answers: Vec<Option<Sent>>,
+    next_message: usize,
+    /// Whether a request of a client may be a read.
+    has_reads: bool,
+}
+
+#[derive(Clone, Copy)]
+struct Sent {
+    id: usize,
+    time: i64,
+    has_fate: bool,
+}
+
+/// The parts of a step's line, as JSON.
+#[derive(Default)]
+struct Line {
+    input: String,
+    effects: Vec<String>,
+    /// Fields for the role and the changes of the state, each after a comma.
+    state: String,
+    weight: &'static str,
+}
+
+impl<'a> Writer<'a> {
+    fn header(&mut self) {
+        let members = self.aligned.gathered.members.iter().map(|member| member.name.as_str());
+        let names: Vec<&str> = members.chain(["client"]).collect();
+        let header = json!({
+            "machine": "database",
+            "title": remarks::title(self.aligned),
+            "nodes": (1..=names.len()).collect::<Vec<_>>(),
+            "names": (1..).zip(names).map(|(id, name)| (format!("{id}"), json!(name))).collect::<Map<_, _>>(),
+            "roles": ROLES.iter().map(|(mark, name)| ((*mark).to_owned(), json!(name))).collect::<Map<_, _>>(),
+        });
+        // The field that identifies a line comes first.
+        let (header, declared) = (header.to_string(), picture_fields(Raft::PICTURES, Raft::SENTENCES));
+        self.line(format_args!("{{\"synod_trace\":1,{}{declared}}}", &header[1..header.len() - 1]));
+    }
+
+    fn waits(&self, entry: &Entry<'_>) -> bool {
+        let Entry::Step { step: Step { input: Some(input), .. }, .. } = entry else { return false };
+        self.aligned.messages.received(input).is_some_and(|message| self.sent[message].is_none())
+    }
+
+    fn entry(&mut self, member: usize, time: i64, entry: &Entry<'a>) {
+        let node = member + 1;
+        match entry {
+            Entry::Step { part, step, request, answers } => {
+                self.member_step(*part, time, step, *request, answers)
+            }
+            Entry::Request(request) => {
+                let (input, sent) = self.request(*request);
+                self.step(node, time, Line { input, weight: "plain", ..Line::default() });
+                self.delivered(sent, None);
+            }
+            Entry::Answer { request, is_sent } => self.answer(*request, *is_sent),
+            Entry::Crash => self.world(time, "crash", Some(node), "it has stopped"),
+            Entry::Restart => {
+                self.world(time, "start", Some(node), "it starts again");
+                self.states[member] = None;
+                let (input, state) = (r#""k":"start""#.to_owned(), r#","role":"·""#.to_owned());
+                self.step(node, time, Line { input, state, weight: "plain", ..Line::default() });
+            }
+            Entry::BreaksOff => {
+                let name = &self.aligned.gathered.members[member].name;
+                self.world(time, "note", Some(node), &format!("The recording of {name} breaks off"));
+            }
+        }
+    }
+
+    fn member_step(
+        &mut self,
+        part: usize,
+        time: i64,
+        step: &'a Step,
+        request: Option<usize>,
+        answers: &[usize],
+    ) {
+        let (aligned, member) = (self.aligned, self.aligned.gathered.parts[part].member);
+        let message = step.input.as_ref().and_then(|input| aligned.messages.received(input));
+        let left = message.and_then(|message| aligned.left(&aligned.messages.all[message]));
+        let mut cause = message.and_then(|message| self.sent[message].as_mut()).map(|sent| {
+            sent.has_fate = true;
+            *sent
+        });
+        let input = match (request, &step.input) {
+            (Some(request), _) => {
+                let (input, sent) = self.request(request);
+                cause = Some(sent);
+                input
+            }
+            (None, Some(input)) => self.input(input, cause),
+            (None, None) => r#""k":"done","b":"the recording begins""#.to_owned(),
+        };
+        let time = time.max(self.time + 1).max(left.filter(|_| cause.is_some()).unwrap_or(0));
+        let mut effects: Vec<String> =
+            step.effects.iter().filter_map(|effect| self.effect(part, time, effect)).collect();
+        effects.extend(answers.iter().map(|request| self.send_answer(*request, time)));
+        let before = std::mem::replace(&mut self.states[member], step.state.as_ref());
+        let is_routine = step.input.as_ref().is_some_and(|input| self.is_routine(input))
+            && step.effects.iter().all(|effect| self.is_routine(effect));
+        let weight = match before.zip(step.state.as_ref()) {
+            Some((before, after)) if before.role != after.role => "role",
+            _ if is_routine && request.is_none() && answers.is_empty() => "routine",
+            _ => "plain",
+        };
+        let state = step.state.as_ref().map(|after| self.changes(before, after)).unwrap_or_default();
+        self.step(member + 1, time, Line { input, effects, state, weight });
+        if let Some(cause) = cause {
+            self.delivered(cause, left);
+        }
+    }
+
+    /// A text in which the names of members stand for their ids.
+    fn with_names(&self, text: &str) -> String {
+        // A short id could be part of a key or a value.
+        const LONG_ID: u64 = 1 << 32;
+        let members = self.aligned.gathered.members.iter().filter(|member| member.id >= LONG_ID);
+        members.fold(text.to_owned(), |text, member| text.replace(&format!("n{}", member.id), &member.name))
+    }
+
+    /// Members also confirm reads for themselves, as they do after each election.
+    fn is_routine(&self, item: &Item) -> bool {
+        item.routine || !self.has_reads && item.message_kind.starts_with("read ")
+    }
+
+    fn input(&self, input: &Item, cause: Option<Sent>) -> String {
+        let named = self.with_names(&input.text);
+        let (kind, text, peer) = (quoted(&input.kind), quoted(&named), self.node(input.peer));
+        match (input.kind.as_str(), cause) {
+            ("receive", Some(Sent { id, .. })) => format!(r#""k":{kind},"from":{peer},"m":{id},"b":{text}"#),
+            ("receive", None) => format!(r#""k":{kind},"from":{peer},"b":{text}"#),
+            ("durable", _) => format!(r#""k":{kind},"ticket":{}"#, input.number),
+            ("link", _) => format!(r#""k":{kind},"peer":{peer},"up":{}"#, input.number == 1),
+            _ => format!(r#""k":{kind},"b":{text}"#),
+        }
+    }
+
+    fn effect(&mut self, part: usize, time: i64, effect: &Item) -> Option<String> {
+        let named = self.with_names(&effect.text);
+        let (kind, text, number) = (quoted(&effect.kind), quoted(&named), effect.number);
+        Some(match effect.kind.as_str() {
+            "send" => {
+                let position = self.aligned.messages.sent(part, effect);
+                if let Some((_, Outcome::Replaced)) = self.aligned.messages.all[position].departure {
+                    return None;
+                }
+                let (sent, mut line) = self.send(time, self.node(effect.peer), &effect.message_kind, &named);
+                self.sent[position] = Some(sent);
+                line.extend((number > 0).then(|| format!(r#","after":{number}"#)));
+                line.extend(self.is_routine(effect).then_some(r#","routine":true"#));
+                line
+            }
+            "write" => format!(r#""k":{kind},"ticket":{number},"b":{text}"#),
+            "note" => format!(r#""k":{kind},"name":{text},"value":{number}"#),
+            _ => format!(r#""k":{kind},"b":{text}"#),
+        })
+    }
+
+    fn send(&mut self, time: i64, to: usize, kind: &str, text: &str) -> (Sent, String) {
+        let id = self.next_message;
+        self.next_message += 1;
+        let effect = format!(r#""k":"send","m":{id},"to":{to},"kind":{},"b":{}"#, quoted(kind), quoted(text));
+        (Sent { id, time, has_fate: false }, effect)
+    }
+
+    /// The role and the entries of the state that have changed.
+    fn changes(&self, before: Option<&State>, after: &State) -> String {
+        let mark = ROLES.iter().find(|(_, name)| *name == after.role).map_or("·", |(mark, _)| mark);
+        if before == Some(after) {
+            return format!(r#","role":"{mark}""#);
+        }
+        let entries = |state: &State| {
+            let leader =
+                if state.leader == 0 { "none".to_owned() } else { self.node(state.leader).to_string() };
+            let [term, commit, applied, durable] =
+                [state.term, state.commit, state.applied, state.durable].map(|number| number.to_string());
+            [state.role.clone(), term, leader, commit, applied, durable, state.log.clone()]
+        };
+        let (old, names) =
+            (before.map(entries), ["role", "term", "leader", "commit", "applied", "durable", "log"]);
+        let changed = entries(after).into_iter().enumerate().filter_map(|(position, value)| {
+            let is_new = old.as_ref().is_none_or(|old| old[position] != value);
+            is_new.then(|| format!(r#""{}":{}"#, names[position], quoted(&value)))
+        });
+        format!(r#","role":"{mark}","set":{{{}}}"#, changed.collect::<Vec<_>>().join(","))
+    }
+
+    /// Writes the client's step of a request. Returns the input of the member's step.
+    fn request(&mut self, position: usize) -> (String, Sent) {
+        let Request { member, time, call, .. } = self.requests[position];
+        let (time, clients, text) = (time.max(self.time + 1), self.clients(), quoted(&call.text));
+        let (sent, effect) = self.send(time, member + 1, &call.kind, &call.text);
+        let input = format!(r#""k":"command","id":{position},"b":{text}"#);
+        self.step(clients, time, Line { input, effects: vec![effect], weight: "command", ..Line::default() });
+        (format!(r#""k":"receive","from":{clients},"m":{},"b":{text}"#, sent.id), sent)
+    }
+
+    fn send_answer(&mut self, position: usize, time: i64) -> String {
+        let text = self.requests[position].answer.map_or("", |(_, answer)| &answer.text);
+        let (sent, effect) = self.send(time, self.clients(), "answer", text);
+        self.answers[position] = Some(sent);
+        effect
+    }
+
+    fn answer(&mut self, position: usize, is_sent: bool) {
+        let Request { member, call, answer: Some((time, answer)), .. } = self.requests[position] else {
+            return;
+        };
+        if answer.kind == "abandoned" {
+            let input = format!(r#""k":"command","b":{}"#, quoted(&format!("give up {}", call.text)));
+            return self.step(self.clients(), time, Line { input, weight: "command", ..Line::default() });
+        }
+        if !is_sent {
+            let input = format!(r#""k":"done","b":{}"#, quoted(&format!("the result of {}", call.text)));
+            let effects = vec![self.send_answer(position, time)];
+            self.step(member + 1, time, Line { input, effects, weight: "plain", ..Line::default() });
+        }
+        let Some(sent) = self.answers[position] else { return };
+        let input = format!(
+            r#""k":"receive","from":{},"m":{},"id":{position},"b":{}"#,
+            member + 1,
+            sent.id,
+            quoted(&answer.text)
+        );
+        self.step(self.clients(), time, Line { input, weight: "plain", ..Line::default() });
+        self.delivered(sent, None);
+    }
+
+    fn step(&mut self, node: usize, time: i64, line: Line) {
+        self.time = time.max(self.time + 1);
+        let (Line { input, effects, state, weight }, number, time) = (line, self.steps, self.time);
+        let effects = if effects.is_empty() { String::new() } else { format!("{{{}}}", effects.join("},{")) };
+        self.line(format_args!(
+            r#"{{"e":{number},"t":{time},"n":{node},"in":{{{input}}},"out":[{effects}]{state},"weight":"{weight}"}}"#
+        ));
+        self.steps += 1;
+    }
+
+    /// Writes the fate of the message that the last step has received.
+    fn delivered(&mut self, sent: Sent, left: Option<i64>) {
+        let step = self.steps - 1;
+        self.fate(sent, self.time, left, format_args!(r#""delivered","e":{step}"#));
+    }
+
+    fn fate(
+        &mut self,
+        Sent { id, time: sent, .. }: Sent,
+        time: i64,
+        left: Option<i64>,
+        fate: fmt::Arguments<'_>,
+    ) {
+        let time = time.max(sent);
+        let left = left.unwrap_or(sent).max(sent).min(time);
+        self.line(format_args!(r#"{{"m":{id},"t":{time},"fate":{fate},"left":{left}}}"#));
+    }
+
+    fn world(&mut self, time: i64, kind: &str, node: Option<usize>, what: &str) {
+        self.time = time.max(self.time).max(0);
+        let (time, node) = (self.time, node.map(|node| format!(r#","n":{node}"#)).unwrap_or_default());
+        self.line(format_args!(r#"{{"w":"{kind}","t":{time}{node},"what":{}}}"#, quoted(what)));
+    }
+
+    fn finish(mut self) -> String {
+        let aligned = self.aligned;
+        for (message, sent) in aligned.messages.all.iter().zip(std::mem::take(&mut self.sent)) {
+            let Some(sent) = sent.filter(|sent| !sent.has_fate) else { continue };
+            let (time, fate) = aligned.fate(message);
+            let fate = match fate {
+                Fate::Delivered => r#""delivered""#.to_owned(),
+                Fate::Dropped(reason) => format!(r#""dropped","by":"{reason}""#),
+                Fate::InFlight => r#""in flight""#.to_owned(),
+            };
+            self.fate(sent, time.min(aligned.horizon), aligned.left(message), format_args!("{fate}"));
+        }
+        for remark in remarks::remarks(aligned) {
+            self.line(format_args!(r#"{{"remark":{}}}"#, quoted(&remark)));
+        }
+        if aligned.gathered.is_final {
+            let (steps, time) = (self.steps, aligned.horizon.max(self.time).max(0));
+            self.line(format_args!(r#"{{"end":{steps},"t":{time}}}"#));
+        }
+        self.out
+    }
+
+    fn line(&mut self, line: fmt::Arguments<'_>) {
+        writeln!(self.out, "{line}").expect("a string takes all");
+    }
+
+    fn clients(&self) -> usize {
+        self.states.len() + 1
+    }
+
+    /// The number of a member. Members that were added during the recording share one.
+    fn node(&self, id: u64) -> usize {
+        self.aligned.gathered.position(id).map_or(self.clients() + 1, |position| position + 1)
+    }
+}
+
+/// A text as a JSON string.
+fn quoted(text: &str) -> impl Display {
+    fmt::from_fn(move |f| {
+        if text.bytes().any(|byte| matches!(byte, ..b' ' | b'"' | b'\\')) {
+            json!(text).fmt(f)
+        } else {
+            write!(f, "\"{text}\"")
+        }
+    })
+}

@@ -1,0 +1,122 @@
+//! Runs a workload against a cluster and measures it.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use futures_util::future::try_join_all;
+use synod_cli_support::Failure;
+use synod_cli_support::progress::show_while;
+use synod_client::{self as client, Dialer, Options};
+use synod_load::{Call, Client, Load, Values, Workload};
+use tokio::task::JoinSet;
+
+use super::request_loop::{self, Caller};
+use super::run::{Measurement, Plan};
+use super::{plain, ring, watch};
+
+/// Connections that write the keys before reads are measured.
+const FILL_CONNECTIONS: u64 = 9;
+/// Requests in flight per connection.
+const FILL_IN_FLIGHT: usize = 8;
+
+/// How a load is sent.
+pub struct Sending {
+    pub time: Duration,
+    /// Requests per second, for an open loop.
+    pub rate: Option<u32>,
+    /// By default it depends on the number of clients.
+    pub connections: Option<u32>,
+    /// Whether requests go through tonic.
+    pub is_plain: bool,
+    /// Whether clients take the connections in turn.
+    pub is_round_robin: bool,
+}
+
+/// Connects and measures. Unrecorded values have the length of `load.value`, but are random
+/// letters, so that compression does not flatter a store.
+pub async fn measure(options: &Options, load: &Load, sending: &Sending) -> Result<Measurement, Failure> {
+    let by_default = if load.clients <= 64 { 9 } else { 18 };
+    let count = load.clients.min(sending.connections.unwrap_or(by_default).into()) as usize;
+    let (dialer, tonic_client) = (Dialer::new(options)?, client::Client::new(options)?);
+    let (mut callers, mut channels) = (Vec::new(), Vec::new());
+    for number in 0..count {
+        if sending.is_plain && load.workload != Workload::Watch {
+            channels.push(plain::open(&tonic_client, number).await?);
+        } else {
+            callers.push(Caller::dial(&dialer, number).await?);
+        }
+    }
+    let values = Values::letters(load.value.len());
+    let clients = |first: usize, step| -> Vec<Client> {
+        (first as u64..load.clients)
+            .step_by(step)
+            .map(|number| Client::new(number, load.clone()).with_values(values.clone()))
+            .collect()
+    };
+    let (plan, cpu_before) = (Plan::new(sending.time, sending.rate), own_cpu());
+    let running = async {
+        if load.workload == Workload::Watch {
+            return watch::measure(&dialer, callers, load, sending.rate, &plan).await;
+        } else if sending.is_plain {
+            return Ok(plain::run(tonic_client, &channels, clients(0, 1), &plan).await);
+        }
+        let mut places = ring::places(if sending.is_round_robin { count } else { 0 }).into_iter();
+        let loops = callers.into_iter().enumerate().map(|(number, caller)| {
+            request_loop::run(
+                dialer.clone(),
+                number,
+                caller,
+                clients(number, count),
+                plan.clone(),
+                places.next(),
+            )
+        });
+        Ok(Measurement::sum(loops.collect::<JoinSet<_>>().join_all().await))
+    };
+    let progress = || {
+        let (seconds, answers) = (plan.began.elapsed().as_secs_f64(), plan.answers.load(Ordering::Relaxed));
+        format!("{seconds:.1} of {:.0} s   {:.0}/s", sending.time.as_secs_f64(), answers as f64 / seconds)
+    };
+    let mut measurement = show_while(progress, running).await?;
+    if measurement.took.is_zero() {
+        measurement.took = plan.began.elapsed();
+    }
+    measurement.cpu = own_cpu().saturating_sub(cpu_before);
+    Ok(measurement)
+}
+
+/// Writes all keys once, with values like those of [`measure`].
+pub async fn fill(options: &Options, load: &Load) -> Result<(), Failure> {
+    let (dialer, count) = (Dialer::new(options)?, load.keys.count.min(FILL_CONNECTIONS));
+    let values = Values::letters(load.value.len());
+    let fill_part = async |first: u64| {
+        let mut caller = Caller::dial(&dialer, first as usize).await?;
+        let mut numbers = (first..load.keys.count).step_by(count as usize);
+        let mut in_flight = 0;
+        loop {
+            while in_flight < FILL_IN_FLIGHT
+                && caller.connection.http().may_open()
+                && let Some(number) = numbers.next()
+            {
+                caller.send(&Call::put(load.keys.key(number), values.take()));
+                in_flight += 1;
+            }
+            if in_flight == 0 {
+                return Ok::<_, Failure>(());
+            }
+            in_flight -= caller.wait_for_ends().await?;
+        }
+    };
+    let filled = try_join_all((0..count).map(&fill_part)).await;
+    filled.map(drop).map_err(|failure| failure.within("cannot write the keys"))
+}
+
+/// User and system time of this process.
+fn own_cpu() -> Duration {
+    const TICKS_PER_SECOND: u64 = 100;
+    let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
+    // Fields 14 and 15. The process name, field 2, is in parentheses and may contain anything.
+    let fields = stat.rsplit(')').next().unwrap_or_default().split_whitespace().skip(11).take(2);
+    let ticks: u64 = fields.filter_map(|field| field.parse::<u64>().ok()).sum();
+    Duration::from_millis(ticks * 1_000 / TICKS_PER_SECOND)
+}

@@ -1,0 +1,106 @@
+//! Independent clients on an ordinary gRPC library, as most programs have them.
+//!
+//! The library may write requests of one connection together if they are ready at once; with a
+//! connection for each caller every request is a write of its own. The generator takes more CPU
+//! time than with [`request_loop`](super::request_loop).
+
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Instant;
+
+use synod_cli_support::Failure;
+use synod_client::{Channel, Client, PreciseSleep, is_lost_connection};
+use tokio::task::JoinSet;
+
+use super::run::{Measurement, PAUSE_AFTER_ERROR, Plan};
+
+/// Opens a connection for [`run`].
+pub async fn open(client: &Client, number: usize) -> Result<Arc<SharedChannel>, Failure> {
+    let current = tokio::sync::Mutex::new((0, connect(client, number).await?));
+    Ok(Arc::new(SharedChannel { number, current }))
+}
+
+/// Runs the callers over the connections until the plan ends.
+pub async fn run(
+    client: Client,
+    connections: &[Arc<SharedChannel>],
+    callers: Vec<synod_load::Client>,
+    plan: &Plan,
+) -> Measurement {
+    let (client, shared) = (Arc::new(client), Arc::new(Mutex::new(Measurement::new())));
+    let calls = callers.into_iter().zip(connections.iter().cycle()).map(|(caller, connection)| {
+        call(Arc::clone(&client), Arc::clone(connection), caller, plan.clone(), Arc::clone(&shared))
+    });
+    let callers = calls.collect::<JoinSet<_>>().join_all().await;
+    let mut shared = shared.lock().unwrap_or_else(PoisonError::into_inner);
+    shared.histories.extend(callers.into_iter().filter_map(synod_load::Client::into_history));
+    std::mem::replace(&mut *shared, Measurement::new())
+}
+
+/// Opens a connection. Numbers are spread over the endpoints in turn.
+async fn connect(client: &Client, number: usize) -> Result<Channel, Failure> {
+    Ok(client.connect(number % client.endpoints()).await?.1)
+}
+
+/// A connection of several callers. The first that finds it lost replaces it.
+pub struct SharedChannel {
+    number: usize,
+    /// The connection, and how many were lost before it.
+    current: tokio::sync::Mutex<(u64, Channel)>,
+}
+
+impl SharedChannel {
+    async fn get(&self) -> (u64, Channel) {
+        self.current.lock().await.clone()
+    }
+
+    async fn replace(&self, lost: u64, client: &Client) -> Result<(), Failure> {
+        let mut current = self.current.lock().await;
+        if current.0 == lost {
+            *current = (lost + 1, connect(client, self.number).await?);
+        }
+        Ok(())
+    }
+}
+
+/// Sends one request after the other.
+async fn call(
+    client: Arc<Client>,
+    connection: Arc<SharedChannel>,
+    mut caller: synod_load::Client,
+    plan: Plan,
+    measurement: Arc<Mutex<Measurement>>,
+) -> synod_load::Client {
+    let (mut generation, mut channel) = connection.get().await;
+    loop {
+        let now = Instant::now();
+        let intended = plan.next_start(now);
+        if now.max(intended) >= plan.until {
+            return caller;
+        }
+        if intended > now {
+            PreciseSleep::until(intended).await;
+        }
+        let answer = caller.next_call().send(channel.clone()).await;
+        let now = Instant::now();
+        let is_lost = answer.as_ref().is_err_and(is_lost_connection);
+        let completed = match answer {
+            Ok(message) => caller.complete(Some(message)),
+            Err(status) => caller.complete(None).and(Err(status.message().to_owned())),
+        };
+        let Err(mut reason) = completed else {
+            plan.count(1);
+            let mut measurement = measurement.lock().unwrap_or_else(PoisonError::into_inner);
+            measurement.answered(now.saturating_duration_since(intended));
+            continue;
+        };
+        if is_lost {
+            reason = format!("the connection was lost: {reason}");
+            // Without a new one, the next request fails and tries again.
+            if connection.replace(generation, &client).await.is_ok() {
+                (generation, channel) = connection.get().await;
+            }
+        }
+        measurement.lock().unwrap_or_else(PoisonError::into_inner).failed(&reason);
+        tokio::time::sleep(PAUSE_AFTER_ERROR).await;
+    }
+}

@@ -1,0 +1,145 @@
+//! The workload `watch`: one writer and many watchers, with the latency from the put to the event.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use prost::Message;
+use synod_api::etcdserverpb::watch_request::RequestUnion;
+use synod_api::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
+use synod_check::specification::key_value::Span;
+use synod_cli_support::Failure;
+use synod_client::{ClientConnection, Dialer, PreciseSleep};
+use synod_grpc::{Event, Messages, StreamId};
+use synod_load::{Call, Load, Values, convert};
+use tokio::sync::{mpsc, watch};
+use tokio::task::JoinSet;
+
+use super::request_loop::{ANSWER_BYTES_MAX, Caller, call_end};
+use super::run::{Measurement, Plan};
+
+/// Each value begins with the time of its put, in nanoseconds since the beginning, with this many
+/// hexadecimal digits.
+const TIME_DIGITS: usize = 16;
+/// How long watchers wait for events after the last put.
+const LAST_EVENTS: Duration = Duration::from_millis(500);
+
+/// Puts one key again and again, on a connection of its own. Every watcher records when it receives
+/// the event.
+pub async fn measure(
+    dialer: &Dialer,
+    callers: Vec<Caller>,
+    load: &Load,
+    rate: Option<u32>,
+    plan: &Plan,
+) -> Result<Measurement, Failure> {
+    let mut writer = Caller::dial(dialer, 0).await?;
+    let (created, mut ready) = mpsc::unbounded_channel();
+    let (stop, stopped) = watch::channel(false);
+    let mut watching = JoinSet::new();
+    let (count, span) = (callers.len() as u64, Span::prefix(&load.keys.prefix));
+    for (number, caller) in (0..).zip(callers) {
+        let streams = load.clients / count + u64::from(number < load.clients % count);
+        let mut watchers =
+            Watchers { plan: plan.clone(), created: created.clone(), measurement: Measurement::new() };
+        let (span, mut stopped) = (span.clone(), stopped.clone());
+        watching.spawn(async move {
+            tokio::select! {
+                Err(reason) = watchers.run(caller.connection, streams, &span) => watchers.measurement.failed(&reason),
+                _ = stopped.changed() => {}
+            }
+            watchers.measurement
+        });
+    }
+    drop(created);
+    for _ in 0..load.clients {
+        ready.recv().await;
+    }
+    let rests = Values::letters(load.value.len().saturating_sub(TIME_DIGITS));
+    // The writer's time begins when all watchers are ready.
+    let (writing, mut puts) = (Plan::new(plan.until - plan.began, rate), 0);
+    loop {
+        let intended = writing.next_start(Instant::now());
+        if rate.is_some() {
+            PreciseSleep::until(intended).await;
+        }
+        if Instant::now() >= writing.until {
+            break;
+        }
+        let mut value = format!("{:0TIME_DIGITS$x}", plan.began.elapsed().as_nanos()).into_bytes();
+        value.extend_from_slice(&rests.take());
+        writer.send(&Call::put(load.keys.key(0), value.into()));
+        while writer.wait_for_ends().await? == 0 {}
+        puts += 1;
+    }
+    tokio::time::sleep(LAST_EVENTS).await;
+    stop.send_replace(true);
+    Ok(Measurement { puts: Some(puts), ..Measurement::sum(watching.join_all().await) })
+}
+
+/// The watchers of one connection.
+struct Watchers {
+    plan: Plan,
+    /// Receives a message for each watch that the server has confirmed.
+    created: mpsc::UnboundedSender<()>,
+    measurement: Measurement,
+}
+
+impl Watchers {
+    /// Opens `wanted` streams, and reads them until one fails.
+    async fn run(
+        &mut self,
+        mut connection: ClientConnection,
+        mut wanted: u64,
+        span: &Span,
+    ) -> Result<(), String> {
+        let mut head = connection.head("/etcdserverpb.Watch/Watch");
+        let (key, range_end) = convert::ends(span);
+        let create = RequestUnion::CreateRequest(WatchCreateRequest { key, range_end, ..Default::default() });
+        let create = WatchRequest { request_union: Some(create) }.encode_to_vec();
+        let mut streams: BTreeMap<StreamId, Messages> = BTreeMap::new();
+        loop {
+            while wanted > 0
+                && let Some(stream) =
+                    connection.http().call(&mut head, false, |out| out.extend_from_slice(&create))
+            {
+                streams.insert(stream, Messages::default());
+                wanted -= 1;
+            }
+            connection.turn(None).await.map_err(|error| format!("the connection was lost: {error}"))?;
+            while let Some(event) = connection.next_event() {
+                if let Event::Data { stream, data, .. } = &event
+                    && let Some(messages) = streams.get_mut(stream)
+                {
+                    messages.push(data.clone());
+                    self.take(messages)?;
+                }
+                if let Some(ended) = call_end(&event, connection.http()) {
+                    return ended.and(Err("the stream was closed".to_owned()));
+                }
+            }
+        }
+    }
+
+    fn take(&mut self, messages: &mut Messages) -> Result<(), String> {
+        while let Some(message) = messages.next(ANSWER_BYTES_MAX).map_err(|error| error.to_string())? {
+            let now = self.plan.began.elapsed();
+            let answer = WatchResponse::decode(message).map_err(|error| error.to_string())?;
+            if answer.created {
+                // This fails if the measurement has ended.
+                let _ = self.created.send(());
+            }
+            for at in answer.events.iter().filter_map(|event| sent_at(&event.kv.as_ref()?.value)) {
+                self.measurement.answered(now.saturating_sub(at));
+                self.measurement.took = now;
+                self.plan.count(1);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The time of the put, from the beginning of the value. `None` if another program wrote it.
+fn sent_at(value: &[u8]) -> Option<Duration> {
+    let digits = std::str::from_utf8(value.get(..TIME_DIGITS)?).ok()?;
+    u64::from_str_radix(digits, 16).ok().map(Duration::from_nanos)
+}

@@ -1,0 +1,165 @@
+//! `synod endpoint`: the status, health or hash of each endpoint.
+//!
+//! Endpoints that do not answer are reported on standard error, the answers of the others are
+//! printed, and the exit code is 2.
+
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use clap::Subcommand;
+use futures_util::future::join_all;
+use synod_api::etcdserverpb::{AlarmRequest, HashKvRequest, RangeRequest};
+use synod_cli_support::{Exit, Failure, note};
+use synod_client::{Client, call, errors};
+
+use super::{Context, block_on};
+use crate::cli::example;
+use crate::format::Format;
+use crate::format::cluster::{EndpointHashes, EndpointHealth, EndpointHealths, EndpointStatuses};
+
+const STATUS_EXAMPLES: &str = "\
+Examples:
+  synod endpoint status -w table
+  synod endpoint status --cluster -w table
+";
+
+/// What to ask, and whether to ask all members or only the given endpoints.
+#[derive(Debug, clap::Args)]
+pub struct Arguments {
+    #[command(subcommand)]
+    action: Action,
+    /// Use all members of the cluster, and not only the given endpoints
+    #[arg(long, global = true)]
+    cluster: bool,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    /// Show the version, database size, role and log position of each endpoint
+    #[command(before_help = STATUS_EXAMPLES)]
+    Status,
+    /// Check that each endpoint answers a linearizable read and has no alarm
+    #[command(before_help = example("endpoint health --cluster"))]
+    Health,
+    /// Show each endpoint's hash of all keys up to a revision
+    #[command(before_help = example("endpoint hashkv --cluster --rev 100"))]
+    Hashkv {
+        /// The revision to hash. 0 means the newest
+        #[arg(long, default_value_t = 0, value_name = "REVISION", hide_default_value = true)]
+        rev: i64,
+    },
+}
+
+/// Asks each endpoint, and prints the answers that it gets.
+pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
+    block_on(async {
+        let client = context.client()?;
+        let client = if arguments.cluster { all_members(context, &client).await? } else { client };
+        match arguments.action {
+            Action::Status => status(context, &client).await,
+            Action::Health => health(context, &client).await,
+            Action::Hashkv { rev } => hash(context, &client, rev).await,
+        }
+    })
+}
+
+/// A client of the endpoints of all members.
+pub(crate) async fn all_members(context: &Context, client: &Client) -> Result<Client, Failure> {
+    let answer = client.members(false).await?;
+    let urls: Vec<String> = answer.members.into_iter().flat_map(|member| member.client_ur_ls).collect();
+    Client::with_endpoints(&context.client_options()?, &urls)
+}
+
+async fn status(context: &Context, client: &Client) -> Result<Exit, Failure> {
+    let answers = ask_all(client, async |one| one.status().await);
+    let mut missing = Missing::default();
+    let answers = missing.keep_answers("get the status of endpoint", answers.await);
+    context.printer().print(&EndpointStatuses(answers))?;
+    Ok(missing.exit(client))
+}
+
+async fn hash(context: &Context, client: &Client, revision: i64) -> Result<Exit, Failure> {
+    let request = HashKvRequest { revision };
+    let answers = ask_all(client, async |one| call!(one, Allowed, maintenance.hash_kv(request)).await);
+    let mut missing = Missing::default();
+    let answers = missing.keep_answers("get the hash of endpoint", answers.await);
+    context.printer().print(&EndpointHashes(answers))?;
+    Ok(missing.exit(client))
+}
+
+async fn health(context: &Context, client: &Client) -> Result<Exit, Failure> {
+    let answers = ask_all(client, async |alone| check_health(&alone).await).await;
+    let answers =
+        answers.into_iter().map(|(endpoint, (took, error))| EndpointHealth { endpoint, took, error });
+    let answers = EndpointHealths(answers.collect());
+    let mut printer = context.printer();
+    printer.print(&answers)?;
+    let mut result = Ok(Exit::Fine);
+    for EndpointHealth { endpoint, error, .. } in answers.0.iter().filter(|answer| !answer.error.is_empty()) {
+        if printer.format == Format::Simple {
+            note!("{endpoint} is unhealthy: failed to commit proposal: {error}");
+        }
+        result = Err(Failure::refused("unhealthy cluster"));
+    }
+    result
+}
+
+/// How long a linearizable read took, and why the endpoint is unhealthy (empty if it is healthy).
+async fn check_health(endpoint: &Client) -> (Duration, String) {
+    let begun = Instant::now();
+    let request = RangeRequest { key: Bytes::from_static(b"health"), ..RangeRequest::default() };
+    let read = call!(endpoint, Allowed, kv.range(request)).await;
+    let took = begun.elapsed();
+    // A server checks the user's rights after it has reached a quorum.
+    if let Err(Failure { message, .. }) = read
+        && message.as_deref() != Some(errors::PERMISSION_DENIED)
+    {
+        return (took, message.unwrap_or_default());
+    }
+    let error = match call!(endpoint, Allowed, maintenance.alarm(AlarmRequest::default())).await {
+        Ok(answer) if answer.alarms.is_empty() => String::new(),
+        Ok(answer) => {
+            let names = answer.alarms.iter().flat_map(|alarm| [alarm.alarm().as_str_name(), " "]);
+            ["Active Alarm(s): "].into_iter().chain(names).collect()
+        }
+        Err(failure) => failure.within("Unable to fetch the alarm list").message.unwrap_or_default(),
+    };
+    (took, error)
+}
+
+/// Sends a request to all endpoints concurrently, so that each has the whole timeout. Returns the
+/// answers in the order of the endpoints.
+async fn ask_all<T>(client: &Client, ask: impl AsyncFn(Client) -> T) -> Vec<(String, T)> {
+    let ask = &ask;
+    join_all(client.each().map(|(endpoint, alone)| async move { (endpoint, ask(alone).await) })).await
+}
+
+/// Counts the endpoints that failed.
+#[derive(Default)]
+pub(crate) struct Missing(usize);
+
+impl Missing {
+    /// Reports a failure.
+    pub(crate) fn note(&mut self, action: &str, endpoint: &str, failure: Failure) {
+        self.0 += 1;
+        note!("Failed to {action} {endpoint} ({})", failure.message.unwrap_or_default());
+    }
+
+    /// Reports the failures among the results, and returns the rest.
+    fn keep_answers<T>(&mut self, action: &str, all: Vec<(String, Result<T, Failure>)>) -> Vec<(String, T)> {
+        let keep = |(endpoint, result): (String, Result<T, Failure>)| {
+            let answer = result.map_err(|failure| self.note(action, &endpoint, failure)).ok()?;
+            Some((endpoint, answer))
+        };
+        all.into_iter().filter_map(keep).collect()
+    }
+
+    /// The exit code of the command.
+    pub fn exit(&self, client: &Client) -> Exit {
+        match self.0 {
+            0 => Exit::Fine,
+            missing if missing == client.each().count() => Exit::Unreachable,
+            _ => Exit::Partial,
+        }
+    }
+}

@@ -1,0 +1,189 @@
+//! `synod member`: lists and changes the cluster's members.
+
+use clap::Subcommand;
+use synod_api::etcdserverpb::{
+    Member, MemberAddRequest, MemberAddResponse, MemberPromoteRequest, MemberRemoveRequest,
+    MemberUpdateRequest,
+};
+use synod_cli_support::go_syntax::string_literal::quote;
+use synod_cli_support::{Exit, Failure, note};
+use synod_client::{self as client, Repeat, errors};
+use tonic::Status;
+
+use super::{Context, block_on, shard};
+use crate::cli::example;
+use crate::format::Format;
+use crate::format::cluster::MembersChanged;
+
+const LIST_EXAMPLES: &str = "\
+Examples:
+  synod member list
+  synod member list -w table
+";
+const ADD_EXAMPLES: &str = "\
+Examples:
+  synod member add n4 --peer-urls=http://10.0.0.4:2380
+  synod member add n4 --peer-urls=http://10.0.0.4:2380 --learner
+";
+
+/// What to do with which member.
+#[derive(Debug, clap::Args)]
+pub struct Arguments {
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    /// List the members
+    #[command(before_help = LIST_EXAMPLES)]
+    List {
+        /// "l" (linearizable) lists the newest members. "s" (serializable) gives the member's own
+        /// list, which needs no leader
+        #[arg(long, default_value = "l", value_parser = ["l", "s"])]
+        #[arg(hide_possible_values = true, value_name = "l|s")]
+        consistency: String,
+    },
+    /// Add a member, and print the variables to start it with
+    #[command(before_help = ADD_EXAMPLES)]
+    Add {
+        /// The name of the new member
+        name: String,
+        /// The URLs at which the other members will reach the new member
+        #[arg(long, value_name = "URLS", value_delimiter = ',', required = true)]
+        peer_urls: Vec<String>,
+        /// Add the member as a learner, which receives the data but does not vote
+        #[arg(long)]
+        learner: bool,
+    },
+    /// Remove a member permanently. Its shards move to other members first
+    #[command(before_help = example("member remove ac7c97ef0ec193b0"))]
+    Remove {
+        /// The ID of the member, in hexadecimal
+        #[arg(value_parser = parse_member, value_name = "MEMBER")]
+        id: u64,
+    },
+    /// Change the peer URLs of a member
+    #[command(before_help = example("member update ac7c97ef0ec193b0 --peer-urls=http://10.0.0.9:2380"))]
+    Update {
+        /// The ID of the member, in hexadecimal
+        #[arg(value_parser = parse_member, value_name = "MEMBER")]
+        id: u64,
+        /// The new URLs at which the other members reach this member
+        #[arg(long, value_name = "URLS", value_delimiter = ',', required = true)]
+        peer_urls: Vec<String>,
+    },
+    /// Turn a learner into a voting member
+    #[command(before_help = example("member promote ac7c97ef0ec193b0"))]
+    Promote {
+        /// The ID of the member, in hexadecimal
+        #[arg(value_parser = parse_member, value_name = "MEMBER")]
+        id: u64,
+    },
+}
+
+pub(crate) fn parse_member(text: &str) -> Result<u64, String> {
+    u64::from_str_radix(text, 16)
+        .map_err(|_| "expected a member's ID in hexadecimal, as `synod member list` shows it".to_owned())
+}
+
+/// Prints the members, or changes them and prints the result.
+pub fn run(context: &Context, arguments: Arguments) -> Result<Exit, Failure> {
+    let mut printer = context.printer();
+    if !matches!(arguments.action, Action::List { .. }) {
+        // A wrong format must be refused before the members are changed.
+        context.printer_without_table()?;
+        if printer.format == Format::Fields {
+            return Err(Failure::unsupported_format("fields"));
+        }
+    }
+    let client = context.client()?;
+    macro_rules! change {
+        ($method:ident, $request:expr) => {{
+            let send = async |channel| client::cluster(channel).$method($request).await.map_err(as_refusal);
+            block_on(client.call(Repeat::Forbidden, send))?
+        }};
+    }
+    match arguments.action {
+        Action::List { consistency } => {
+            let members = block_on(client.members(consistency == "l"))?;
+            if members.members.iter().all(|member| member.peer_ur_ls.is_empty()) {
+                note!("Note: without --user, the list has no peer URLs and may be out of date");
+            }
+            printer.print(&members)?;
+        }
+        Action::Add { name, peer_urls, learner } => {
+            let request = MemberAddRequest { peer_ur_ls: peer_urls, is_learner: learner };
+            let added = change!(member_add, request.clone());
+            printer.print(&MembersChanged::added(&added))?;
+            if printer.format == Format::Simple {
+                printer.line(format_args!("\n{}", start_variables(&name, &request.peer_ur_ls, &added)))?;
+            }
+        }
+        Action::Remove { id } => {
+            block_on(shard::evacuate(&context.client_options()?, id))?;
+            let answer = change!(member_remove, MemberRemoveRequest { id });
+            printer.print(&MembersChanged::of(id, "removed from", answer.header, answer.members))?;
+        }
+        Action::Update { id, peer_urls } => {
+            let request = MemberUpdateRequest { id, peer_ur_ls: peer_urls };
+            let answer = change!(member_update, request.clone());
+            printer.print(&MembersChanged::of(id, "updated in", answer.header, answer.members))?;
+        }
+        Action::Promote { id } => {
+            let answer = change!(member_promote, MemberPromoteRequest { id });
+            printer.print(&MembersChanged::of(id, "promoted in", answer.header, answer.members))?;
+        }
+    }
+    Ok(Exit::Fine)
+}
+
+/// Turns "unhealthy cluster" into a refusal. Its code, which is etcd's, would otherwise mean that
+/// the outcome of the change is unknown.
+fn as_refusal(status: Status) -> Status {
+    if status.message() == errors::UNHEALTHY {
+        return Status::failed_precondition(status.message());
+    }
+    status
+}
+
+/// The variables with which the new member is to be started.
+fn start_variables(name: &str, peer_urls: &[String], added: &MemberAddResponse) -> String {
+    let own = added.member.clone().unwrap_or_default();
+    let pairs = |member: &Member| -> Vec<String> {
+        let name = if member.id == own.id { name } else { &member.name };
+        member.peer_ur_ls.iter().map(|url| format!("{name}={url}")).collect()
+    };
+    let members: Vec<String> = added.members.iter().flat_map(pairs).collect();
+    let variables = [
+        ("ETCD_NAME", name.to_owned()),
+        ("ETCD_INITIAL_CLUSTER", members.join(",")),
+        ("ETCD_INITIAL_ADVERTISE_PEER_URLS", peer_urls.join(",")),
+        ("ETCD_INITIAL_CLUSTER_STATE", "existing".to_owned()),
+    ];
+    variables.map(|(name, value)| format!("{name}={}", quote(value.as_bytes()))).join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_is_printed_starts_the_member() {
+        let member = |id: u64, name: &str| Member {
+            id,
+            name: name.to_owned(),
+            peer_ur_ls: vec![format!("http://10.0.0.{id}:2380")],
+            ..Member::default()
+        };
+        let (own, members) = (Some(member(2, "")), vec![member(1, "n1"), member(2, "")]);
+        let added = MemberAddResponse { header: None, member: own, members };
+        assert_eq!(
+            start_variables("n2", &member(2, "").peer_ur_ls, &added),
+            "ETCD_NAME=\"n2\"\n\
+             ETCD_INITIAL_CLUSTER=\"n1=http://10.0.0.1:2380,n2=http://10.0.0.2:2380\"\n\
+             ETCD_INITIAL_ADVERTISE_PEER_URLS=\"http://10.0.0.2:2380\"\n\
+             ETCD_INITIAL_CLUSTER_STATE=\"existing\""
+        );
+    }
+}

@@ -1,0 +1,73 @@
+//! `synod shard abandon`: gives up a shard that no running member holds.
+
+use std::collections::BTreeMap;
+
+use synod_api::shards::AbandonRequest;
+use synod_cli_support::Failure;
+use synod_client::json::Object;
+use synod_client::survey::Survey;
+use synod_client::words::{self, listed};
+use synod_database::shard_map::placement::{Load, NodeId, place};
+
+use crate::format::{Answer, Format, Printer};
+
+const CONSEQUENCES: &str = "\
+This cannot be undone, even if one of its members returns. Watches of these keys are cancelled, and \
+the history of all keys is compacted.";
+
+/// The order to give up a shard.
+#[derive(Debug)]
+pub struct Abandonment<'s> {
+    survey: &'s Survey,
+    pub request: AbandonRequest,
+}
+
+impl<'s> Abandonment<'s> {
+    /// Chooses the members for the empty shard. It refuses a shard that some running member holds.
+    pub fn new(survey: &'s Survey, rank: usize) -> Result<Self, Failure> {
+        if !survey.is_lost(rank) {
+            return Err(Failure::refused(format!(
+                "shard {} is not lost: a running member holds it, as `synod shard list` shows. To replace its \
+                 other replicas, run `synod shard rebalance`",
+                rank + 1
+            )));
+        }
+        let able = survey.peers.iter().filter(|peer| peer.answer.is_ok() && !peer.member.is_learner);
+        let zones: BTreeMap<NodeId, String> =
+            able.map(|peer| (NodeId(peer.member.id), survey.zone(peer.member.id).to_owned())).collect();
+        let load = |other: usize| {
+            let holders =
+                survey.map.shards[other].target.iter().copied().map(NodeId).filter(|_| other != rank);
+            Load::new(survey.figures(other).unwrap_or_default().bytes, 0, holders.collect())
+        };
+        let loads: Vec<Load> = (0..survey.map.shards.len()).map(load).collect();
+        let replicas =
+            place(&loads, &zones, survey.map.copies as usize, None)[rank].iter().map(|id| id.0).collect();
+        Ok(Abandonment {
+            survey,
+            request: AbandonRequest { after: survey.map.planned, rank: rank as u32, replicas },
+        })
+    }
+
+    pub fn text(&self) -> String {
+        let (survey, rank) = (self.survey, self.request.rank as usize);
+        format!(
+            "All keys of shard {}, {}, will be given up. {} held it. It begins again without keys, on {}.\n{CONSEQUENCES}",
+            rank + 1,
+            words::range(&survey.range(rank)),
+            listed(&survey.names(&survey.map.shards[rank].replicas)),
+            listed(&survey.names(&self.request.replicas)),
+        )
+    }
+}
+
+impl Answer for Abandonment<'_> {
+    fn write(&self, out: &mut Printer<'_>) -> Result<(), Failure> {
+        if out.format != Format::Json {
+            return out.line(self.text());
+        }
+        let order = Object::new().text("schema", "synod.abandon/1").text("text", &self.text());
+        let order = order.number("shard", self.request.rank + 1);
+        out.line(order.texts("target", &self.survey.names(&self.request.replicas)).finish())
+    }
+}

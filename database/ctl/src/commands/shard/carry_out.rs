@@ -1,0 +1,151 @@
+//! Asks for confirmation, sends a plan, and watches the cluster until it has carried the plan out.
+
+use std::collections::BTreeSet;
+use std::io::{self, IsTerminal as _};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use synod_cli_support::progress::ProgressLine;
+use synod_cli_support::{Exit, Failure, Signals};
+use synod_client::survey::{Freshness, Survey, first_obstacle, leavers};
+use synod_client::words::{counted, percent, size};
+use synod_client::{Client, Options, call};
+
+use super::GOES_ON;
+use super::proposal::Proposal;
+
+/// The longest wait without any progress, unless the user sets another.
+pub const PATIENCE: Duration = Duration::from_secs(60);
+/// The same if a member that shall get a shard is down. It is enough for a restart.
+const PATIENCE_WITH_ABSENT: Duration = Duration::from_secs(15);
+/// The pause between two surveys doubles from the first value to the second.
+const PAUSES: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(1));
+
+/// Asks at the terminal whether to go on.
+pub fn confirm() -> Result<(), Failure> {
+    if !io::stdin().is_terminal() {
+        return Err(Failure::usage(
+            "there is no terminal to ask for confirmation: add --yes to go on, or --dry-run to only see \
+             the plan",
+        ));
+    }
+    eprint!("Go on? [y/N] ");
+    let mut answer = String::new();
+    // An answer that cannot be read is no consent.
+    let is_read = io::stdin().read_line(&mut answer).is_ok();
+    let is_yes = is_read && ["y", "yes"].contains(&answer.trim().to_lowercase().as_str());
+    is_yes.then_some(()).ok_or_else(|| Failure::refused("not confirmed, so nothing was changed"))
+}
+
+/// Sends a plan. Returns a lower bound of `planned` for the maps that have it.
+pub async fn submit(options: &Options, proposal: &Proposal<'_>) -> Result<u64, Failure> {
+    let (client, request) = (Client::new(options)?, proposal.request());
+    call!(client, Forbidden, shards.plan(request)).await?;
+    Ok(request.after + 1)
+}
+
+/// Shows progress until the shards with some first keys are at their targets, in a map that is at
+/// least as new as a plan. Returns the time that this took.
+pub async fn watch(
+    options: &Options,
+    awaited: (u64, &[Bytes]),
+    patience: Duration,
+) -> Result<Duration, Failure> {
+    let (mut signals, mut line) = (Signals::listen()?, ProgressLine::new());
+    let reason = tokio::select! {
+        stalled = follow(options, awaited, patience, &mut line) => stalled,
+        () = signals.next() => Some("interrupted".to_owned()),
+    };
+    line.clear();
+    match reason {
+        None => Ok(line.elapsed()),
+        Some(reason) => Err(Failure { exit: Exit::Partial, message: Some(format!("{reason}. {GOES_ON}")) }),
+    }
+}
+
+/// Returns the reason if it gives up.
+async fn follow(
+    options: &Options,
+    (planned, starts): (u64, &[Bytes]),
+    patience: Duration,
+    line: &mut ProgressLine,
+) -> Option<String> {
+    let (mut last, mut moved, mut pause) = (Remainder::default(), Instant::now(), PAUSES.0);
+    let mut total = 0;
+    loop {
+        let (mut obstacle, mut patience) = (None, patience);
+        match Survey::take(options, Freshness::Any).await.map(|survey| only(survey, starts)) {
+            Ok(survey) if survey.map.planned < planned => {}
+            Ok(survey) if survey.is_settled() => return None,
+            Ok(survey) => {
+                let now = Remainder::of(&survey);
+                // Sizes grow with the clients' writes, which is no progress.
+                if (now.copies, now.drops) != (last.copies, last.drops) || now.arrived != last.arrived {
+                    moved = Instant::now();
+                }
+                (last, total) = (now, total.max(now.bytes));
+                if line.is_due() {
+                    line.show(&now.line(total));
+                }
+                if survey.pending().any(|(_, id)| !survey.is_up(id)) {
+                    patience = patience.min(PATIENCE_WITH_ABSENT);
+                }
+                obstacle = first_obstacle(&survey);
+            }
+            Err(failure) => obstacle = failure.message,
+        }
+        if moved.elapsed() >= patience {
+            let obstacle = obstacle.map(|obstacle| format!(" ({obstacle})")).unwrap_or_default();
+            return Some(format!("no progress for {} s{obstacle}", moved.elapsed().as_secs()));
+        }
+        tokio::time::sleep(pause).await;
+        pause = PAUSES.1.min(2 * pause);
+    }
+}
+
+/// Makes all shards of a survey look settled, but for those that have one of these keys.
+fn only(mut survey: Survey, keys: &[Bytes]) -> Survey {
+    let shards = &mut survey.map.shards;
+    let rank = |key: &Bytes| shards.partition_point(|shard| shard.start <= *key).saturating_sub(1);
+    let awaited: BTreeSet<usize> = keys.iter().map(rank).collect();
+    let others = shards.iter_mut().enumerate().filter(|(rank, _)| !awaited.contains(rank));
+    others.for_each(|(_, shard)| shard.target.clone_from(&shard.replicas));
+    survey
+}
+
+/// The work that a plan still needs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Remainder {
+    copies: usize,
+    /// The replicas that have yet to go.
+    drops: usize,
+    /// The bytes that are still missing.
+    bytes: u64,
+    /// The bytes that the unfinished copies have received.
+    arrived: u64,
+}
+
+impl Remainder {
+    pub fn of(survey: &Survey) -> Remainder {
+        let drops = survey.map.shards.iter().flat_map(leavers).count();
+        let mut remainder = Remainder { drops, ..Remainder::default() };
+        for (rank, id) in survey.pending() {
+            let (arrived, bytes) = survey.copied(rank, id);
+            let is_held = survey.shard_at(id, rank).is_some_and(|own| own.held);
+            remainder.copies += 1;
+            remainder.bytes += bytes.saturating_sub(arrived);
+            remainder.arrived += if is_held { 0 } else { arrived };
+        }
+        remainder
+    }
+
+    /// The line of progress, if `total` bytes were missing at first.
+    pub fn line(&self, total: u64) -> String {
+        if self.copies == 0 {
+            return format!("Removing {}", counted(self.drops, "old replica"));
+        }
+        let done = total.saturating_sub(self.bytes);
+        let (share, left) = (percent(done, total), counted(self.copies, "replica"));
+        format!("Copied {} of {} ({share} %), {left} to go", size(done), size(total))
+    }
+}

@@ -1,0 +1,467 @@
+//! `synod shard`: shows and changes which members hold which keys.
+//!
+//! Each command begins with a [`Survey`] of all members. A change then makes a `Proposal`, says
+//! what it means, and sends it as one plan. The cluster carries the plan out by itself, and the
+//! command only watches.
+
+mod abandon;
+mod carry_out;
+mod listing;
+mod proposal;
+#[cfg(test)]
+mod tests;
+
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStrExt as _;
+use std::time::Duration;
+
+use bytes::Bytes;
+use clap::Subcommand;
+use synod_api::shards::{AutoRequest, CutRequest, ReplicasRequest, Shard};
+use synod_cli_support::go_syntax::duration;
+use synod_cli_support::{Exit, Failure, note};
+use synod_client::json::Object;
+use synod_client::survey::{self, Freshness, Survey};
+use synod_client::words;
+use synod_client::{self as client, Client, Options, Repeat, call};
+use synod_database::shard_map::placement;
+
+use super::{Context, block_on};
+use crate::format::Format;
+use abandon::Abandonment;
+use carry_out::{PATIENCE, confirm, submit, watch};
+use proposal::Proposal;
+
+const EXAMPLES: &str = "\
+Examples:
+  Spread the keys over all members, after you have added some:
+      synod shard rebalance
+
+  Show which members hold which keys:
+      synod shard list
+
+  Let the cluster split, merge and move its shards from then on:
+      synod shard auto on
+
+A shard is a range of keys. Every member holds all keys until `rebalance` or
+`copies` divides the keyspace. Each change says what it will do, and asks.
+";
+const LIST_EXAMPLES: &str = "\
+Examples:
+  synod shard list
+  synod shard list -w json
+";
+const REBALANCE_EXAMPLES: &str = "\
+Examples:
+  synod shard rebalance --dry-run      only show the plan
+  synod shard rebalance
+  synod shard rebalance --without n2   take all shards away from n2
+
+Learners and members that are down get no shards. The copies that a lost
+member held are made anew on the others.
+";
+const SPLIT_EXAMPLES: &str = "\
+Examples:
+  synod shard split /registry/events/ /registry/leases/
+
+A split moves no data: both parts stay with the members that hold the shard.
+";
+const MERGE_EXAMPLES: &str = "\
+Examples:
+  synod shard merge 2      join the shards 2 and 3
+
+If different members hold the two, the smaller one is moved first.
+";
+const MOVE_EXAMPLES: &str = "\
+Examples:
+  synod shard move 2 --from n1 --to n4
+";
+const COPIES_EXAMPLES: &str = "\
+Examples:
+  synod shard copies 5
+
+A shard takes changes while most of its copies are up: with 3 copies one may
+be lost, and with 5 two.
+";
+const AUTO_EXAMPLES: &str = "\
+Examples:
+  synod shard auto           show the mode
+  synod shard auto on
+
+The leader logs each step with its reason, and `synod status` names the next
+one. No mode divides a whole keyspace: `synod shard rebalance` does that.
+";
+const ABANDON_EXAMPLES: &str = "\
+Examples:
+  synod snapshot save --without-lost-shards rest.snap
+  synod shard abandon 2
+
+This is for a shard whose replicas are all lost for good. Its keys are gone
+afterwards, and its range takes new keys again. The other shards keep theirs.
+";
+
+/// The change of the shards, or the wish to see them.
+#[derive(Debug, clap::Args)]
+#[command(before_help = EXAMPLES)]
+pub struct Arguments {
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    /// List the shards, with their sizes and the members that hold them
+    #[command(before_help = LIST_EXAMPLES)]
+    List,
+    /// Split large shards, and spread all shards evenly over the members
+    #[command(before_help = REBALANCE_EXAMPLES)]
+    Rebalance {
+        /// Give no shards to these members, by name or ID
+        #[arg(long, value_name = "MEMBER", value_delimiter = ',')]
+        without: Vec<String>,
+        /// Do not split any shard
+        #[arg(long)]
+        keep_boundaries: bool,
+        #[command(flatten)]
+        manner: Manner,
+    },
+    /// Begin a new shard at each of these keys
+    #[command(before_help = SPLIT_EXAMPLES)]
+    Split {
+        /// The first key of a new shard. The key need not exist
+        #[arg(required = true, value_name = "KEY")]
+        keys: Vec<OsString>,
+        #[command(flatten)]
+        manner: Manner,
+    },
+    /// Join a shard with the next one
+    #[command(before_help = MERGE_EXAMPLES)]
+    Merge {
+        /// The number of the shard in `synod shard list`
+        #[arg(value_parser = parse_shard)]
+        shard: usize,
+        #[command(flatten)]
+        manner: Manner,
+    },
+    /// Move one replica of a shard to another member
+    #[command(before_help = MOVE_EXAMPLES)]
+    Move {
+        /// The number of the shard in `synod shard list`
+        #[arg(value_parser = parse_shard)]
+        shard: usize,
+        /// The member that gives the shard up, by name or ID
+        #[arg(long, value_name = "MEMBER")]
+        from: String,
+        /// The member that gets the shard, by name or ID
+        #[arg(long, value_name = "MEMBER")]
+        to: String,
+        #[command(flatten)]
+        manner: Manner,
+    },
+    /// Set the number of replicas of each shard, and spread the shards accordingly
+    #[command(before_help = COPIES_EXAMPLES)]
+    Copies {
+        /// The number of members that hold each shard; 3 until it is set
+        #[arg(value_parser = parse_copies, value_name = "N")]
+        copies: u32,
+        #[command(flatten)]
+        manner: Manner,
+    },
+    /// Show or set what the cluster does about its shards by itself
+    #[command(before_help = AUTO_EXAMPLES)]
+    Auto {
+        /// The new mode
+        #[arg(value_enum)]
+        mode: Option<Mode>,
+        /// Accepted like with the other commands; this one never asks
+        #[arg(short, long, hide = true)]
+        yes: bool,
+    },
+    /// Give up the keys of a shard whose replicas are all lost
+    #[command(before_help = ABANDON_EXAMPLES)]
+    Abandon {
+        /// The number of the shard in `synod shard list`
+        #[arg(value_parser = parse_shard)]
+        shard: usize,
+        /// Only say what would be done
+        #[arg(long)]
+        dry_run: bool,
+        /// Do not ask for confirmation
+        #[arg(short, long)]
+        yes: bool,
+    },
+}
+
+#[derive(Clone, Copy, Debug, clap::ValueEnum)]
+enum Mode {
+    /// Do nothing
+    Off,
+    /// Replace lost replicas, and keep up copies and zones; the default
+    Repair,
+    /// Also split, merge and move shards, by their size and their load
+    On,
+}
+
+/// How a change is confirmed and watched.
+#[derive(Debug, clap::Args)]
+struct Manner {
+    /// Only say what would be done
+    #[arg(long)]
+    dry_run: bool,
+    /// Do not ask for confirmation
+    #[arg(short, long)]
+    yes: bool,
+    /// Return as soon as the cluster has accepted the plan
+    #[arg(long)]
+    no_wait: bool,
+    /// Stop waiting, with exit code 2, if there is no progress for this long [default: 1m]
+    #[arg(long, value_parser = duration::parse, value_name = "TIME")]
+    patience: Option<Duration>,
+}
+
+fn parse_shard(text: &str) -> Result<usize, &'static str> {
+    let number = text.parse().ok().filter(|number| *number > 0);
+    number.ok_or("expected the number of a shard, as `synod shard list` shows it")
+}
+
+fn parse_copies(text: &str) -> Result<u32, &'static str> {
+    text.parse().ok().filter(|copies| *copies > 0).ok_or("expected a number from 1 up, such as 3")
+}
+
+/// Surveys the members, and then lists the shards or changes them.
+pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
+    let options = context.client_options()?;
+    match (&arguments.action, context.printer().format) {
+        (Action::List, _) => {
+            return context.printer().finish(&block_on(Survey::take(&options, Freshness::Any))?);
+        }
+        (_, Format::Fields) => return Err(Failure::unsupported_format("fields")),
+        (_, Format::Protobuf) => return Err(Failure::unsupported_format("protobuf")),
+        _ => context.printer_without_table()?,
+    };
+    match &arguments.action {
+        Action::List => unreachable!("a list is printed above"),
+        Action::Auto { mode, .. } => block_on(auto(context, &options, *mode)),
+        Action::Abandon { shard, dry_run, yes } => {
+            block_on(abandon(context, &options, *shard, (*dry_run, *yes)))
+        }
+        Action::Rebalance { manner, .. }
+        | Action::Split { manner, .. }
+        | Action::Merge { manner, .. }
+        | Action::Move { manner, .. }
+        | Action::Copies { manner, .. } => block_on(change(context, &options, &arguments.action, manner)),
+    }
+}
+
+async fn auto(context: &Context, options: &Options, mode: Option<Mode>) -> Result<Exit, Failure> {
+    let (client, mut printer) = (Client::new(options)?, context.printer());
+    let request =
+        AutoRequest { mode: mode.map(|mode| format!("{mode:?}").to_lowercase()).unwrap_or_default() };
+    let send =
+        async |channel| client::shards(channel).auto(request.clone()).await.map_err(name_missing_method);
+    let mode = client.call(Repeat::Allowed, send).await?.mode;
+    let is_divided = call!(client, Allowed, shards.replicas(ReplicasRequest {})).await?.divided;
+    if printer.format == Format::Json {
+        let object = Object::new().text("schema", "synod.auto/1").text("mode", &mode);
+        return printer.line(object.raw("divided", &is_divided.to_string()).finish()).map(|()| Exit::Fine);
+    }
+    let meaning = match mode.as_str() {
+        "off" => "the cluster changes its shards only on command",
+        "repair" => "the cluster replaces replicas that stay down or behind",
+        _ => "the cluster repairs, splits, merges and moves its shards",
+    };
+    printer.line(format_args!("The mode is {mode}: {meaning}."))?;
+    if !is_divided && mode != "off" {
+        note!("The keyspace is whole, so nothing happens until `synod shard rebalance` divides it.");
+    }
+    Ok(Exit::Fine)
+}
+
+async fn abandon(
+    context: &Context,
+    options: &Options,
+    shard: usize,
+    (dry_run, yes): (bool, bool),
+) -> Result<Exit, Failure> {
+    let survey = Survey::take(options, Freshness::Current).await?;
+    let (order, mut printer) = (Abandonment::new(&survey, survey.rank(shard)?)?, context.printer());
+    printer.print(&order)?;
+    if dry_run {
+        return Ok(Exit::Fine);
+    } else if !yes {
+        confirm()?;
+    }
+    let send = async |channel| {
+        client::shards(channel).abandon(order.request.clone()).await.map_err(name_missing_method)
+    };
+    Client::new(options)?.call(Repeat::Forbidden, send).await?;
+    if printer.format == Format::Simple {
+        printer.line("Done. Remove the lost members with `synod member remove`.")?;
+    }
+    Ok(Exit::Fine)
+}
+
+fn name_missing_method(status: tonic::Status) -> tonic::Status {
+    match status.code() {
+        tonic::Code::Unimplemented => {
+            tonic::Status::unimplemented("this server does not have this command: upgrade all members first")
+        }
+        _ => status,
+    }
+}
+
+async fn change(
+    context: &Context,
+    options: &Options,
+    action: &Action,
+    manner: &Manner,
+) -> Result<Exit, Failure> {
+    let survey = Survey::take(options, Freshness::Current).await?;
+    let proposal = propose(options, &survey, action).await?;
+    proposal.check()?;
+    let mut printer = context.printer();
+    printer.print(&proposal)?;
+    if manner.dry_run {
+        return Ok(Exit::Fine);
+    }
+    let mut planned = survey.map.planned;
+    if proposal.is_change() || proposal.then_merge.is_some() {
+        if !manner.yes {
+            confirm()?;
+        }
+        planned = submit(options, &proposal).await?;
+    } else if proposal.awaited().is_empty() {
+        return Ok(Exit::Fine);
+    }
+    let unfinished = |failure: Failure| match proposal.then_merge {
+        Some(_) => Failure { message: failure.message.map(|text| format!("{text} {NOT_MERGED}")), ..failure },
+        None => failure,
+    };
+    if manner.no_wait {
+        let merge = if proposal.then_merge.is_some() { NOT_MERGED } else { "" };
+        note!("{}", format!("The cluster has accepted the plan. {GOES_ON} {merge}").trim_end());
+        return Ok(Exit::Fine);
+    }
+    let took = watch(options, (planned, &proposal.awaited()), manner.patience.unwrap_or(PATIENCE))
+        .await
+        .map_err(unfinished)?;
+    if let Some(start) = &proposal.then_merge {
+        let survey = Survey::take(options, Freshness::Current).await.map_err(unfinished)?;
+        submit(options, &Proposal::finish_merge(&survey, start)?).await?;
+    }
+    if printer.format == Format::Simple {
+        printer.line(format_args!("Done after {:.1} s.", took.as_secs_f64()))?;
+    }
+    Ok(Exit::Fine)
+}
+
+const GOES_ON: &str = "The members go on by themselves; `synod shard list` shows their progress.";
+const NOT_MERGED: &str = "Repeat this command when the shard has moved, to merge the two.";
+
+async fn propose<'s>(
+    options: &Options,
+    survey: &'s Survey,
+    action: &Action,
+) -> Result<Proposal<'s>, Failure> {
+    let mut proposal = Proposal::new(survey);
+    match action {
+        Action::List | Action::Auto { .. } | Action::Abandon { .. } => {}
+        Action::Rebalance { without, keep_boundaries, .. } => {
+            let without = without.iter().map(|name| survey.find(name)).collect::<Result<Vec<_>, _>>()?;
+            let members = proposal.choose_members(&without)?;
+            if !keep_boundaries {
+                cut_large_shards(options, &mut proposal, members.len()).await?;
+            }
+            proposal.spread(&members, survey::leader(options).await);
+        }
+        Action::Split { keys, .. } => {
+            proposal.split(keys.iter().map(|key| Bytes::copy_from_slice(key.as_bytes())).collect())?;
+        }
+        Action::Merge { shard, .. } => proposal.merge(survey.rank(*shard)?)?,
+        Action::Move { shard, from, to, .. } => {
+            proposal.move_copy(survey.rank(*shard)?, survey.find(from)?, survey.find(to)?)?;
+        }
+        Action::Copies { copies, .. } => {
+            proposal.set_copies(*copies)?;
+            let members = proposal.choose_members(&[])?;
+            proposal.spread(&members, survey::leader(options).await);
+        }
+    }
+    Ok(proposal)
+}
+
+/// Cuts the shards that are too large for an even spread, at keys that a holder of each names.
+async fn cut_large_shards(
+    options: &Options,
+    proposal: &mut Proposal<'_>,
+    members: usize,
+) -> Result<(), Failure> {
+    /// The most pieces that a member finds in one request.
+    const SAMPLES_MAX: usize = 4_096;
+    let survey = proposal.survey;
+    let sizes: Vec<u64> = proposal.shards.iter().map(|shard| shard.bytes).collect();
+    let pieces = placement::pieces(&sizes, members, proposal.copies as usize);
+    // From the last shard on, so that the ranks of the others stay.
+    for (rank, pieces) in pieces.into_iter().enumerate().rev().filter(|(_, pieces)| *pieces > 1) {
+        let urls: Vec<String> =
+            survey.holders(rank).flat_map(|peer| peer.member.client_ur_ls.clone()).collect();
+        let (start, end) = survey.range(rank);
+        let samples = (pieces * placement::SAMPLES_PER_PIECE).min(SAMPLES_MAX) as u32;
+        let request = CutRequest { start: start.clone(), end, pieces: samples };
+        let holders = Client::with_endpoints(options, &urls)?;
+        let send = async |channel: client::Channel| match client::shards(channel.clone())
+            .sample(request.clone())
+            .await
+        {
+            // An earlier version has only cuts, which misjudge large values.
+            Err(status) if status.code() == tonic::Code::Unimplemented => {
+                client::shards(channel).cut(request.clone()).await
+            }
+            sample => sample,
+        };
+        let samples = holders.call_patiently(Repeat::Allowed, send).await;
+        let samples = samples.map_err(|failure| failure.within(&format!("cannot cut shard {}", rank + 1)))?;
+        proposal.cut(rank, placement::cut(&start, sizes[rank], &samples.keys, pieces));
+    }
+    Ok(())
+}
+
+/// Moves the shards of a member to the others, before it is removed. So no shard lacks a copy for
+/// a moment. The cluster replaces the copies of a member that is down by itself, after the removal.
+pub(crate) async fn evacuate(options: &Options, member: u64) -> Result<(), Failure> {
+    match call!(Client::new(options)?, Allowed, shards.replicas(ReplicasRequest {})).await {
+        Ok(map) if map.divided => {}
+        Err(failure) if failure.exit == Exit::Unreachable => return Err(failure),
+        // The keyspace is whole, or the server has no shards.
+        _ => return Ok(()),
+    }
+    let survey = Survey::take(options, Freshness::Current).await?;
+    let is_named = |shard: &&Shard| shard.replicas.contains(&member) || shard.target.contains(&member);
+    let (name, count) = (survey.name(member), survey.map.shards.iter().filter(is_named).count());
+    if count == 0 {
+        return Ok(());
+    }
+    let shards = words::counted(count, "shard");
+    if survey.answer(member).is_none() {
+        let is_lost = |rank: &usize| is_named(&&survey.map.shards[*rank]) && survey.is_lost(*rank);
+        let lost: Vec<usize> = (0..survey.map.shards.len()).filter(is_lost).collect();
+        if !lost.is_empty() {
+            let lost = words::shards(&lost);
+            note!(
+                "{name} holds {shards} and does not answer. No running member holds {lost}: see `synod shard abandon --help`."
+            );
+            return Ok(());
+        }
+        note!("{name} holds {shards} and does not answer. The cluster will copy them from other members.");
+        return Ok(());
+    }
+    let moved = async {
+        let mut proposal = Proposal::new(&survey);
+        let members = proposal.choose_heirs(member)?;
+        proposal.spread(&members, survey::leader(options).await);
+        proposal.check()?;
+        note!("{name} holds {shards}, which must move to other members first.\n{}", proposal.text());
+        watch(options, (submit(options, &proposal).await?, &proposal.awaited()), PATIENCE).await
+    };
+    moved.await.map(drop).map_err(|failure| failure.within(&format!("{name} was not removed")))
+}

@@ -1,0 +1,435 @@
+//! A plan in the making: the changes that the commands ask for, their checks, and their account.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use synod_api::shards::{PlanRequest, PlannedShard, Zone};
+use synod_cli_support::Failure;
+use synod_client::json::{self, Object};
+use synod_client::survey::Survey;
+use synod_client::words::{self, counted, grouped, listed, size};
+use synod_database::shard_map::placement::{Load, NodeId, place};
+use synod_database::shard_map::{KEY_BYTES_MAX, SHARDS_MAX};
+
+use crate::format::{Answer, Format, Printer};
+
+const DIVISION: &str = "\
+This divides the keyspace, which cannot be undone. Revisions will skip numbers from then on, and \
+earlier versions of Synod cannot run this cluster.";
+
+/// A shard as it shall be.
+#[derive(Clone, Debug)]
+pub struct Planned {
+    pub start: Bytes,
+    pub bytes: u64,
+    changes: u64,
+    /// The members that hold its keys now.
+    replicas: BTreeSet<u64>,
+    pub target: BTreeSet<u64>,
+}
+
+#[derive(Debug)]
+pub struct Proposal<'s> {
+    pub survey: &'s Survey,
+    pub copies: u32,
+    pub shards: Vec<Planned>,
+    /// The start of a shard that joins the one before it, once this plan has been carried out.
+    pub then_merge: Option<Bytes>,
+    /// The sentences that say what will be done.
+    lines: Vec<String>,
+    /// The first keys of the shards that the command is about; `None` for all.
+    focus: Option<Vec<Bytes>>,
+}
+
+impl<'s> Proposal<'s> {
+    /// The plan that changes nothing.
+    pub fn new(survey: &'s Survey) -> Self {
+        let current = |ids: &[u64]| ids.iter().copied().filter(|id| survey.peer(*id).is_some()).collect();
+        let shards = survey.map.shards.iter().enumerate().map(|(rank, shard)| {
+            let of = survey.figures(rank).unwrap_or_default();
+            let (replicas, target): (BTreeSet<u64>, BTreeSet<u64>) =
+                (current(&shard.replicas), current(&shard.target));
+            let target = if target.is_empty() { replicas.clone() } else { target };
+            Planned { start: shard.start.clone(), bytes: of.bytes, changes: of.changes, replicas, target }
+        });
+        Self {
+            survey,
+            copies: survey.map.copies,
+            shards: shards.collect(),
+            then_merge: None,
+            lines: Vec::new(),
+            focus: None,
+        }
+    }
+
+    pub fn set_copies(&mut self, copies: u32) -> Result<(), Failure> {
+        let members = self.survey.peers.iter().filter(|peer| !peer.member.is_learner).count();
+        if copies as usize > members {
+            let members = counted(members, "member");
+            return Err(Failure::usage(format!(
+                "{copies} copies need {copies} members, but the cluster has {members}: add members first"
+            )));
+        }
+        self.copies = copies;
+        self.lines.extend(match copies {
+            1 => Some("With 1 copy, the keys of a member are lost with its disk.".to_owned()),
+            2 => Some("With 2 copies, a shard takes no changes while either of them is down.".to_owned()),
+            _ => None,
+        });
+        Ok(())
+    }
+
+    /// The members that may get shards.
+    pub fn choose_members(&mut self, without: &[u64]) -> Result<Vec<u64>, Failure> {
+        let members = self.available(without)?;
+        let all = self.survey.peers.iter().filter(|peer| !peer.member.is_learner).count();
+        let stays_whole = !self.survey.map.divided && without.is_empty();
+        if !stays_whole && members.len() < all.min(self.copies as usize) {
+            let (copies, found) = (counted(self.copies as usize, "copy"), counted(members.len(), "member"));
+            return Err(Failure::refused(format!(
+                "each shard needs {copies}, but only {found} can hold shards: start or add a member, or \
+                 lower the number with `synod shard copies`"
+            )));
+        }
+        if stays_whole && members.len() <= self.copies as usize {
+            // A division would be for ever, and would relieve nobody.
+            let (copies, members) = (counted(self.copies as usize, "copy"), counted(members.len(), "member"));
+            self.lines.push(format!(
+                "With {members} and {copies} of each key, every member holds all keys. Add members to \
+                 spread them."
+            ));
+            return Ok(Vec::new());
+        }
+        Ok(members)
+    }
+
+    /// The members that take over the shards of one that leaves, even if they are too few for all
+    /// copies.
+    pub fn choose_heirs(&mut self, leaver: u64) -> Result<Vec<u64>, Failure> {
+        let heirs = self.available(&[leaver])?;
+        if heirs.is_empty() {
+            return Err(Failure::refused("no other member can hold its shards: start or add one"));
+        }
+        Ok(heirs)
+    }
+
+    fn available(&mut self, without: &[u64]) -> Result<Vec<u64>, Failure> {
+        let mut members = Vec::new();
+        for peer in self.survey.peers.iter().filter(|peer| !without.contains(&peer.member.id)) {
+            let (id, name) = (peer.member.id, self.survey.name(peer.member.id));
+            let held = self.shards.iter().filter(|shard| shard.target.contains(&id)).count();
+            match &peer.answer {
+                _ if peer.member.is_learner => {
+                    self.lines.push(format!("{name} is a learner, and gets no shards."))
+                }
+                Ok(_) => members.push(id),
+                Err(reason) if self.survey.is_up(id) => {
+                    return Err(Failure::refused(format!(
+                        "{name} is in touch with the cluster, but does not answer this command ({reason}): \
+                         try again, or leave it out with `synod shard rebalance --without {name}`"
+                    )));
+                }
+                Err(_) if held > 0 && self.survey.map.divided => self.lines.push(format!(
+                    "{name} is down. Other members take its place in {}.",
+                    counted(held, "shard")
+                )),
+                Err(_) => self.lines.push(format!("{name} is down, and gets no shards.")),
+            }
+        }
+        Ok(members)
+    }
+
+    /// Replaces a shard by pieces, each given as its first key and its bytes.
+    pub fn cut(&mut self, rank: usize, pieces: Vec<(Bytes, u64)>) {
+        let whole = self.shards[rank].clone();
+        let changes = whole.changes / pieces.len() as u64;
+        let pieces =
+            pieces.into_iter().map(|(start, bytes)| Planned { start, bytes, changes, ..whole.clone() });
+        self.shards.splice(rank..=rank, pieces);
+    }
+
+    /// Spreads the shards over members. Without any, the targets stay.
+    pub fn spread(&mut self, members: &[u64], leader: Option<u64>) {
+        if members.is_empty() {
+            return;
+        }
+        let survey = self.survey;
+        let zones: BTreeMap<NodeId, String> =
+            members.iter().map(|id| (NodeId(*id), survey.zone(*id).to_owned())).collect();
+        let load = |shard: &Planned| {
+            Load::new(shard.bytes, shard.changes, shard.target.iter().copied().map(NodeId).collect())
+        };
+        let loads: Vec<Load> = self.shards.iter().map(load).collect();
+        let mut targets = place(&loads, &zones, self.copies as usize, leader.map(NodeId));
+        let is_tight = |id: &u64| {
+            let held = loads.iter().zip(&targets).filter(|(_, target)| target.contains(&NodeId(*id)));
+            let quota = survey.answer(*id).map_or(0, |own| own.quota_bytes);
+            quota > 0 && held.map(|(load, _)| load.bytes).sum::<u64>() > quota / 2
+        };
+        if members.iter().any(is_tight) {
+            // Room matters more than speed then, so the leader takes a full share.
+            targets = place(&loads, &zones, self.copies as usize, None);
+        }
+        let mut stranded = Vec::new();
+        for (rank, (shard, target)) in self.shards.iter_mut().zip(targets).enumerate() {
+            if shard.replicas.iter().any(|id| survey.is_up(*id)) || shard.target.is_empty() {
+                shard.target = target.into_iter().map(|member| member.0).collect();
+            } else {
+                stranded.push(rank);
+            }
+        }
+        if !stranded.is_empty() {
+            let shards = words::shards(&stranded);
+            self.lines
+                .push(format!("No member that holds {shards} is up, so there is nothing to copy from."));
+        }
+        self.describe_spread(&zones);
+        let least_of_others =
+            |id| members.iter().filter(|other| **other != id).map(|other| self.share(*other)).min();
+        let is_spared =
+            |id: &u64| members.contains(id) && Some(self.share(*id) / 2 * 3) < least_of_others(*id);
+        let spared = leader.filter(is_spared).map(|id| survey.name(id));
+        self.lines.extend(spared.map(|name| format!("{name} gets the least, because it leads.")));
+    }
+
+    fn describe_spread(&mut self, zones: &BTreeMap<NodeId, String>) {
+        let shares = || zones.keys().map(|member| self.share(member.0));
+        let (least, most) = (size(shares().min().unwrap_or(0)), size(shares().max().unwrap_or(0)));
+        let each = if least == most { most } else { format!("{least} to {most}") };
+        let total = size(self.shards.iter().map(|shard| shard.bytes).sum());
+        let copies = zones.len().min(self.copies as usize);
+        let named: BTreeSet<&String> = zones.values().filter(|zone| !zone.is_empty()).collect();
+        let places = named.len() + zones.values().filter(|zone| zone.is_empty()).count();
+        let in_zones =
+            if named.is_empty() { String::new() } else { format!(" in {}", counted(places, "zone")) };
+        self.lines.push(format!(
+            "The store has {total}. On {}{in_zones}, with {} of each key: {}, {each} a member.",
+            counted(zones.len(), "member"),
+            counted(copies, "copy"),
+            counted(self.shards.len(), "shard"),
+        ));
+        if self.shards.len() * copies < zones.len() {
+            let advice = "There are too few shards for all members. Rebalance again when there are more \
+                          keys, or name boundaries with `synod shard split`.";
+            self.lines.push(advice.to_owned());
+        }
+        if !named.is_empty() && places < copies {
+            self.lines.push("There are fewer zones than copies, so some copies share a zone.".to_owned());
+        }
+    }
+
+    pub fn split(&mut self, keys: BTreeSet<Bytes>) -> Result<(), Failure> {
+        if keys.contains(&Bytes::new()) {
+            return Err(Failure::usage("expected a key that is not empty: the first shard begins there"));
+        }
+        if let Some(found) = keys.iter().map(Bytes::len).find(|bytes| *bytes > KEY_BYTES_MAX) {
+            return Err(Failure::usage(format!(
+                "expected a key of at most {KEY_BYTES_MAX} bytes, found {found}"
+            )));
+        }
+        if self.shards.len() + keys.len() > SHARDS_MAX {
+            let (most, found) =
+                (grouped(SHARDS_MAX as u64), grouped((self.shards.len() + keys.len()) as u64));
+            return Err(Failure::refused(format!(
+                "expected at most {most} shards, but there would be {found}"
+            )));
+        }
+        self.focus = Some(Vec::new());
+        for key in keys {
+            let rank = self.shards.partition_point(|shard| shard.start <= key).saturating_sub(1);
+            let (shown, shard) = (words::key(&key), &self.shards[rank]);
+            if shard.start == key {
+                self.lines.push(format!("Shard {} begins at {shown} already.", rank + 1));
+                continue;
+            }
+            let holders = match self.survey.map.divided {
+                true => listed(&self.survey.names(&shard.target)),
+                false => "all members".to_owned(),
+            };
+            self.lines.push(format!("A new shard {} will begin at {shown}, on {holders}.", rank + 2));
+            // Both parts stay together, so it does not matter which of them has the bytes.
+            self.cut(rank, vec![(shard.start.clone(), shard.bytes), (key, 0)]);
+        }
+        Ok(())
+    }
+
+    /// Joins a shard with the next one, or brings the two to the same members first.
+    pub fn merge(&mut self, rank: usize) -> Result<(), Failure> {
+        let (first, second) = (rank + 1, rank + 2);
+        let Some([one, next]) = self.shards.get(rank..rank + 2) else {
+            return Err(Failure::usage(format!(
+                "shard {first} is the last one: expected a shard that can be joined with the next"
+            )));
+        };
+        self.focus = Some(vec![one.start.clone(), next.start.clone()]);
+        let (smaller, target) =
+            if one.bytes < next.bytes { (first, &next.target) } else { (second, &one.target) };
+        let (target, bytes) = (target.clone(), one.bytes + next.bytes);
+        let (start, holders) = (words::key(&one.start), listed(&self.survey.names(&target)));
+        let line = format!("Shards {first} and {second} will be one shard of {} from {start}", size(bytes));
+        if one.replicas == next.replicas {
+            self.lines.push(format!("{line}, on {holders}."));
+            self.shards.remove(rank + 1);
+            self.shards[rank].bytes = bytes;
+        } else {
+            self.then_merge = Some(next.start.clone());
+            self.lines.push(format!("{line}. First shard {smaller} moves to {holders}."));
+            self.shards[rank + 1].target.clone_from(&target);
+        }
+        self.shards[rank].target = target;
+        Ok(())
+    }
+
+    /// The second step of a merge; see [`Proposal::then_merge`].
+    pub fn finish_merge(survey: &'s Survey, start: &Bytes) -> Result<Self, Failure> {
+        let mut proposal = Proposal::new(survey);
+        let rank = survey.map.shards.iter().skip(1).position(|shard| shard.start == start);
+        rank.map(|rank| proposal.merge(rank)).transpose()?;
+        if proposal.then_merge.is_some() {
+            return Err(Failure::refused("the shards have been moved apart meanwhile: repeat the command"));
+        }
+        Ok(proposal)
+    }
+
+    pub fn move_copy(&mut self, rank: usize, from: u64, to: u64) -> Result<(), Failure> {
+        let (survey, shard) = (self.survey, &mut self.shards[rank]);
+        self.focus = Some(vec![shard.start.clone()]);
+        let (number, giver, taker) = (rank + 1, survey.name(from), survey.name(to));
+        let holders = listed(&survey.names(&shard.target));
+        let problem = if !survey.map.divided {
+            "every member holds all keys: divide the keyspace with `synod shard rebalance` first".to_owned()
+        } else if !shard.target.contains(&from) {
+            format!("{giver} does not hold shard {number}: expected one of {holders} for --from")
+        } else if shard.target.contains(&to) {
+            format!("{taker} holds shard {number} already: expected a member other than {holders} for --to")
+        } else if survey.peer(to).is_some_and(|peer| peer.member.is_learner) {
+            format!("{taker} is a learner: promote it with `synod member promote` first")
+        } else {
+            shard.target.remove(&from);
+            let zone = survey.zone(to);
+            let shares_zone = !zone.is_empty() && shard.target.iter().any(|id| survey.zone(*id) == zone);
+            shard.target.insert(to);
+            self.lines
+                .push(format!("Shard {number} ({}) will move from {giver} to {taker}.", size(shard.bytes)));
+            self.lines.extend(shares_zone.then(|| format!("It has a copy in zone {zone} already.")));
+            return Ok(());
+        };
+        Err(Failure::refused(problem))
+    }
+
+    /// The bytes that a member shall hold.
+    fn share(&self, id: u64) -> u64 {
+        self.shards.iter().filter(|shard| shard.target.contains(&id)).map(|shard| shard.bytes).sum()
+    }
+
+    /// The shards that a member will have to copy.
+    fn incoming(&self, id: u64) -> impl Iterator<Item = &Planned> {
+        self.shards.iter().filter(move |shard| shard.target.contains(&id) && !shard.replicas.contains(&id))
+    }
+
+    /// Refuses a plan that gives a further shard to a member that is down or has no room for it.
+    pub fn check(&self) -> Result<(), Failure> {
+        let before = &self.survey.map.shards;
+        for peer in &self.survey.peers {
+            let (id, name) = (peer.member.id, self.survey.name(peer.member.id));
+            let is_new = |shard: &Planned| {
+                let rank = before.partition_point(|former| former.start <= shard.start).saturating_sub(1);
+                !before[rank].target.contains(&id)
+            };
+            let problem = match &peer.answer {
+                _ if !self.incoming(id).any(is_new) => continue,
+                Err(reason) => format!("{name} cannot take a shard, because it does not answer ({reason})"),
+                Ok(own) if own.quota_bytes > 0 && self.share(id) > own.quota_bytes => format!(
+                    "{name} would hold {}, but its quota is {}: add members, compact the history, or raise \
+                     its --quota-backend-bytes",
+                    size(self.share(id)),
+                    size(own.quota_bytes)
+                ),
+                Ok(_) => continue,
+            };
+            return Err(Failure::refused(problem));
+        }
+        Ok(())
+    }
+
+    /// The first keys of the shards that the command waits for: its own, if they can move.
+    pub fn awaited(&self) -> Vec<Bytes> {
+        let is_awaited = |shard: &&Planned| {
+            shard.target != shard.replicas
+                && match &self.focus {
+                    Some(starts) => starts.contains(&shard.start),
+                    None => shard.replicas.iter().any(|id| self.survey.is_up(*id)),
+                }
+        };
+        self.shards.iter().filter(is_awaited).map(|shard| shard.start.clone()).collect()
+    }
+
+    pub fn is_change(&self) -> bool {
+        let before =
+            self.survey.map.shards.iter().map(|shard| (&shard.start, shard.target.iter().copied().collect()));
+        let after = self.shards.iter().map(|shard| (&shard.start, shard.target.clone()));
+        self.copies != self.survey.map.copies || !after.eq(before)
+    }
+
+    fn divides(&self) -> bool {
+        !self.survey.map.divided && self.shards.iter().any(|shard| shard.target != shard.replicas)
+    }
+
+    fn bytes_to_copy(&self) -> u64 {
+        self.survey.peers.iter().flat_map(|peer| self.incoming(peer.member.id)).map(|shard| shard.bytes).sum()
+    }
+
+    /// Says what will be done, in a few lines.
+    pub fn text(&self) -> String {
+        let count: usize = self.survey.peers.iter().map(|peer| self.incoming(peer.member.id).count()).sum();
+        let cost = match count {
+            _ if !self.is_change() && self.awaited().is_empty() => "There is nothing to do.".to_owned(),
+            _ if !self.is_change() => "The cluster is carrying this plan out already.".to_owned(),
+            0 => "Nothing has to be copied.".to_owned(),
+            _ => {
+                format!("{} will be copied to {}.", size(self.bytes_to_copy()), counted(count, "new replica"))
+            }
+        };
+        let lines = self.lines.iter().map(String::as_str).chain([cost.as_str()]);
+        lines.chain(self.divides().then_some(DIVISION)).collect::<Vec<_>>().join("\n")
+    }
+
+    pub fn request(&self) -> PlanRequest {
+        // An empty target stands for all members, so a member that is added meanwhile cannot
+        // divide the keyspace by accident.
+        let names_members = self.survey.map.divided || self.divides();
+        let shard = |shard: &Planned| PlannedShard {
+            start: shard.start.clone(),
+            target: shard.target.iter().copied().filter(|_| names_members).collect(),
+        };
+        let zone = |id| Zone { member_id: id, name: self.survey.zone(id).to_owned() };
+        let zones = self.survey.peers.iter().map(|peer| zone(peer.member.id));
+        PlanRequest {
+            after: self.survey.map.planned,
+            copies: self.copies,
+            zones: zones.filter(|zone| !zone.name.is_empty()).collect(),
+            shards: self.shards.iter().map(shard).collect(),
+        }
+    }
+}
+
+impl Answer for Proposal<'_> {
+    fn write(&self, out: &mut Printer<'_>) -> Result<(), Failure> {
+        if out.format != Format::Json {
+            return out.line(self.text());
+        }
+        let shard = |shard: &Planned| {
+            let start = Object::new().raw("start", &json::bytes(&shard.start));
+            start.texts("target", &self.survey.names(&shard.target)).finish()
+        };
+        let plan = Object::new()
+            .text("schema", "synod.plan/1")
+            .text("text", &self.text())
+            .raw("changes", &self.is_change().to_string())
+            .raw("divides", &self.divides().to_string())
+            .number("copies", self.copies)
+            .number_always("bytes_to_copy", self.bytes_to_copy())
+            .list("shards", self.shards.iter().map(shard));
+        out.line(plan.finish())
+    }
+}

@@ -1,0 +1,162 @@
+//! `synod snapshot save`, which saves a member's store to a file, and the output of
+//! `synod snapshot status` and `synod hashkv`.
+
+use std::cell::Cell;
+use std::fs::{self, File};
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+
+use ring::digest;
+use synod_api::etcdserverpb::SnapshotRequest;
+use synod_cli_support::progress::show_while;
+use synod_cli_support::{Exit, Failure, note, size};
+use synod_client::survey::{Freshness, Survey};
+use synod_client::{self as client, Client, words};
+use synod_grpc::status::percent_decode;
+use tonic::metadata::{Ascii, MetadataValue};
+
+use super::{Context, block_on};
+pub use crate::format::cluster::{FileHash, SnapshotStatus};
+
+/// The file to write, and its format.
+#[derive(Debug, clap::Args)]
+pub struct SaveArguments {
+    /// The file to write. An existing file is replaced only when the snapshot is complete
+    file: PathBuf,
+    /// The file format. etcd's tools can read only "etcd" [default: synod, or etcd if the program
+    /// is started as etcdctl]
+    #[arg(long, value_enum)]
+    format: Option<Form>,
+    /// Leave out the shards that no running member holds, in place of failing
+    #[arg(long)]
+    without_lost_shards: bool,
+}
+
+/// The format of a snapshot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+enum Form {
+    Synod,
+    Etcd,
+}
+
+/// Prints the description of a file in the selected format.
+pub fn print_status(context: &Context, status: &SnapshotStatus) -> Result<(), Failure> {
+    context.printer().print(status)
+}
+
+/// Prints the hash of a file in the selected format.
+pub fn print_hash(context: &Context, hash: &FileHash) -> Result<(), Failure> {
+    context.printer().print(hash)
+}
+
+/// Saves the snapshot of the first endpoint that answers. A failure leaves no file behind.
+pub fn save(context: &Context, arguments: &SaveArguments) -> Result<Exit, Failure> {
+    let usual = if context.is_etcds_tool() { Form::Etcd } else { Form::Synod };
+    let (path, form) = (&arguments.file, arguments.format.unwrap_or(usual));
+    let client = context.client()?;
+    let part = part_of(path)?;
+    let lost = if arguments.without_lost_shards { block_on(lost_shards(context))? } else { None };
+    let failed = |error: io::Error| Failure::usage(format!("{}: {error}", part.display()));
+    // A file that an earlier attempt left may be readable by others.
+    let _ = fs::remove_file(&part);
+    let file = File::create_new(&part).map_err(failed)?;
+    let copied = block_on(async {
+        tokio::select! {
+            copied = copy(&client, &file, (form, lost), failed) => copied,
+            _ = tokio::signal::ctrl_c() => Err(Failure::refused("interrupted: no snapshot was saved")),
+        }
+    });
+    let saved = copied.and_then(|()| file.sync_all().and_then(|()| fs::rename(&part, path)).map_err(failed));
+    if saved.is_err() {
+        // An incomplete copy is useless.
+        let _ = fs::remove_file(&part);
+    }
+    saved?;
+    context.printer().line(format_args!("Snapshot saved at {}", path.display()))?;
+    Ok(Exit::Fine)
+}
+
+/// Names the lost shards to the user, and returns the header that names them to the member.
+async fn lost_shards(context: &Context) -> Result<Option<MetadataValue<Ascii>>, Failure> {
+    let survey = Survey::take(&context.client_options()?, Freshness::Any).await?;
+    let mut header = survey.map.planned.to_string();
+    for rank in (0..survey.map.shards.len()).filter(|rank| survey.is_lost(*rank)) {
+        note!("The snapshot leaves out shard {}, {}.", rank + 1, words::range(&survey.range(rank)));
+        header += &format!(",{rank}");
+    }
+    Ok(header.contains(',').then(|| header.parse().expect("numbers and commas are a valid header")))
+}
+
+/// Writes a member's snapshot to the file. Its last bytes must be the SHA-256 of the others, as in
+/// etcd's snapshots.
+async fn copy(
+    client: &Client,
+    mut file: &File,
+    (form, lost): (Form, Option<MetadataValue<Ascii>>),
+    failed: impl Fn(io::Error) -> Failure,
+) -> Result<(), Failure> {
+    let (_, channel) = client.connect(0).await?;
+    let saved = Cell::new(0);
+    let copying = async {
+        let mut stub = client::maintenance(channel);
+        let mut request = tonic::Request::new(SnapshotRequest {});
+        let name = if form == Form::Etcd { "etcd" } else { "synod" };
+        request.metadata_mut().insert("snapshot-format", MetadataValue::from_static(name));
+        lost.map(|lost| request.metadata_mut().insert("lost-shards", lost));
+        let pieces = stub.snapshot(request).await;
+        let mut pieces = pieces.map_err(|error| client::failure_of(&error))?.into_inner();
+        let mut digest = Sha256Behind::default();
+        while let Some(piece) = pieces.message().await.map_err(|error| client::failure_of(&error))? {
+            if saved.get() == 0 && form == Form::Etcd && piece.blob.starts_with(b"synod snapshot") {
+                return Err(Failure::refused(
+                    "this member's version cannot write snapshots in etcd's format: upgrade the member",
+                ));
+            }
+            file.write_all(&piece.blob).map_err(&failed)?;
+            digest.update(&piece.blob);
+            saved.set(saved.get() + piece.blob.len() as u64);
+        }
+        // A damaged member names in its status what it has left out.
+        let trailers = pieces.trailers().await.ok().flatten().unwrap_or_default();
+        let left_out = trailers.get("grpc-message").map(|text| percent_decode(text.as_encoded_bytes()));
+        left_out.iter().flat_map(|parts| parts.lines()).for_each(|part| note!("Left out: {part}"));
+        let damaged = "the snapshot is damaged (its SHA-256 does not match); save it again";
+        if digest.fits() { Ok(()) } else { Err(Failure::unreachable(damaged)) }
+    };
+    show_while(|| format!("{} saved", size(saved.get() as i64)), copying).await
+}
+
+/// The SHA-256 of a stream without its last bytes, which should be that hash.
+struct Sha256Behind {
+    before: digest::Context,
+    end: Vec<u8>,
+}
+
+impl Default for Sha256Behind {
+    fn default() -> Self {
+        Self { before: digest::Context::new(&digest::SHA256), end: Vec::new() }
+    }
+}
+
+impl Sha256Behind {
+    fn update(&mut self, bytes: &[u8]) {
+        self.end.extend_from_slice(bytes);
+        let before = self.end.len().saturating_sub(digest::SHA256_OUTPUT_LEN);
+        self.before.update(&self.end[..before]);
+        self.end.drain(..before);
+    }
+
+    fn fits(self) -> bool {
+        self.before.finish().as_ref() == self.end
+    }
+}
+
+/// A temporary file beside the target, so that it can be renamed.
+fn part_of(path: &Path) -> Result<PathBuf, Failure> {
+    let Some(name) = path.file_name() else {
+        return Err(Failure::usage(format!("{}: expected the name of a file", path.display())));
+    };
+    let mut name = name.to_owned();
+    name.push(".part");
+    Ok(path.with_file_name(name))
+}

@@ -1,0 +1,105 @@
+//! `synod watch -i`: each line of standard input starts a watch or requests progress.
+
+use std::cell::RefCell;
+use std::ffi::OsString;
+use std::rc::Rc;
+
+use clap::Parser;
+use synod_cli_support::{Exit, Failure, note};
+use synod_client::Client;
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
+use tokio::sync::mpsc;
+use tokio::task::{JoinSet, LocalSet};
+
+use super::Target;
+use super::session::Session;
+use super::sink::{run_for_each, show};
+use crate::commands::txn::words;
+use crate::format::Printer;
+
+/// Most watches of a session.
+const WATCHES_MAX: usize = 1024;
+/// The longest line, with its end. Standard input may be a file without any line end.
+const LINE_BYTES_MAX: u64 = 4 << 20;
+
+/// A `watch` line, without its first word.
+#[derive(Debug, Parser)]
+#[command(no_binary_name = true, disable_help_flag = true)]
+struct WatchLine {
+    #[command(flatten)]
+    target: Target,
+}
+
+/// Runs until the end of standard input. A watch that the server cancels ends alone.
+pub async fn run(client: Client, printer: Printer<'static>) -> Result<Exit, Failure> {
+    LocalSet::new().run_until(follow(Rc::new(client), Rc::new(RefCell::new(printer)))).await
+}
+
+async fn follow(client: Rc<Client>, printer: Rc<RefCell<Printer<'static>>>) -> Result<Exit, Failure> {
+    let mut lines = BufReader::new(tokio::io::stdin()).take(LINE_BYTES_MAX + 1).lines();
+    let mut watches = JoinSet::new();
+    let mut progress: Vec<mpsc::Sender<()>> = Vec::new();
+    let mut has_input = false;
+    loop {
+        let line = tokio::select! {
+            line = lines.next_line() => line,
+            Some(ended) = watches.join_next() => {
+                ended.map_err(|error| Failure::internal(error.to_string()))??;
+                continue;
+            }
+        };
+        if lines.get_ref().limit() == 0 {
+            let most = LINE_BYTES_MAX >> 20;
+            return Err(Failure::usage(format!("expected lines of at most {most} MiB, found a longer one")));
+        }
+        lines.get_mut().set_limit(LINE_BYTES_MAX + 1);
+        let Some(line) = line.map_err(|error| Failure::usage(format!("reading standard input: {error}")))?
+        else {
+            let empty = "standard input is empty: expected lines such as `watch greeting`";
+            return if has_input { Ok(Exit::Fine) } else { Err(Failure::usage(empty)) };
+        };
+        has_input = true;
+        let words = match words::split(&line) {
+            Ok(words) => words,
+            Err(problem) => {
+                note!("Invalid command {line} ({problem})");
+                continue;
+            }
+        };
+        match words.first().and_then(|word| word.to_str()) {
+            Some("watch") if progress.len() < WATCHES_MAX => match begin(words[1..].to_vec()) {
+                Ok((session, command)) => {
+                    progress.push(session.progress_requests());
+                    watches.spawn_local(watch(client.clone(), printer.clone(), session, command));
+                }
+                Err(problem) => note!("Invalid command {line} ({problem})"),
+            },
+            Some("watch") => note!("the limit of {WATCHES_MAX} watches is reached"),
+            Some("progress") => {
+                progress.retain(|watch| !watch.is_closed());
+                // Fails if enough progress requests are waiting, which will be answered.
+                progress.iter().for_each(|watch| watch.try_send(()).unwrap_or_default());
+            }
+            _ => note!("Invalid command {line} (watch and progress supported)"),
+        }
+    }
+}
+
+fn begin(words: Vec<OsString>) -> Result<(Session, Vec<String>), String> {
+    let line: WatchLine = crate::cli::parse_script_line(words).map_err(|error| error.kind().to_string())?;
+    let request = line.target.request().map_err(|failure| failure.message.unwrap_or_default())?;
+    Ok((Session::new(request), line.target.command))
+}
+
+async fn watch(
+    client: Rc<Client>,
+    printer: Rc<RefCell<Printer<'static>>>,
+    mut session: Session,
+    command: Vec<String>,
+) -> Result<(), Failure> {
+    let each = async |answer| {
+        show(&mut printer.borrow_mut(), &answer)?;
+        run_for_each(&command, &answer).await
+    };
+    session.run(&client, each).await
+}

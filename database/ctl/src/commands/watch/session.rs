@@ -1,0 +1,176 @@
+//! A watch that reconnects.
+
+use std::time::{Duration, Instant};
+
+use synod_api::etcdserverpb::watch_request::RequestUnion;
+use synod_api::etcdserverpb::{WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchResponse};
+use synod_cli_support::{Exit, Failure, note};
+use synod_client::{self as client, Client};
+use tokio::sync::mpsc;
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::metadata::MetadataValue;
+
+/// How long a broken watch tries to reconnect.
+const RESUME_TIME_MAX: Duration = Duration::from_secs(60);
+/// Pause between two attempts.
+const RESUME_PAUSE: Duration = Duration::from_millis(200);
+/// Most buffered progress requests.
+const REQUESTS_MAX: usize = 16;
+
+/// A watch and its position.
+pub struct Session {
+    request: WatchCreateRequest,
+    /// All events before this revision were printed. At first it is the requested one.
+    next_revision: i64,
+    /// Whether a server has confirmed the watch.
+    has_begun: bool,
+    endpoint: usize,
+    progress: (mpsc::Sender<()>, mpsc::Receiver<()>),
+}
+
+/// How a connection ended.
+enum End {
+    /// The server canceled the watch.
+    Canceled,
+    /// The connection broke, and another one may continue.
+    Broken(String),
+}
+
+impl Session {
+    pub fn new(request: WatchCreateRequest) -> Self {
+        let next_revision = request.start_revision;
+        Self { request, next_revision, has_begun: false, endpoint: 0, progress: mpsc::channel(REQUESTS_MAX) }
+    }
+
+    /// Each message in this channel requests progress from the server.
+    pub fn progress_requests(&self) -> mpsc::Sender<()> {
+        self.progress.0.clone()
+    }
+
+    /// Passes every response to `show` until the server cancels the watch.
+    pub async fn run(
+        &mut self,
+        client: &Client,
+        mut show: impl AsyncFnMut(WatchResponse) -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        let mut broken_since: Option<Instant> = None;
+        let mut failures = 0;
+        loop {
+            let (failure, is_final) = match self.follow(client, &mut show, &mut broken_since).await {
+                Ok(End::Canceled) => return Ok(()),
+                // Before a server has confirmed the watch, each endpoint is tried once.
+                Ok(End::Broken(reason)) => {
+                    failures += 1;
+                    (Failure::unreachable(reason), !self.has_begun && failures >= client.endpoints())
+                }
+                Err(failure) => {
+                    let is_final = failure.exit != Exit::Unreachable || !self.has_begun;
+                    (failure, is_final)
+                }
+            };
+            let since = *broken_since.get_or_insert_with(|| {
+                let revision = self.next_revision;
+                let reason = failure.message.as_deref().unwrap_or_default();
+                if !is_final && self.has_begun {
+                    note!("the watch's connection broke ({reason}); resuming from revision {revision}");
+                }
+                Instant::now()
+            });
+            if is_final || since.elapsed() > RESUME_TIME_MAX {
+                return Err(failure);
+            }
+            self.endpoint += 1;
+            tokio::time::sleep(RESUME_PAUSE).await;
+        }
+    }
+
+    /// Runs the watch on one connection.
+    async fn follow(
+        &mut self,
+        client: &Client,
+        show: &mut impl AsyncFnMut(WatchResponse) -> Result<(), Failure>,
+        broken_since: &mut Option<Instant>,
+    ) -> Result<End, Failure> {
+        let (endpoint, channel) = client.connect(self.endpoint).await?;
+        self.endpoint = endpoint;
+        let (requests, queue) = mpsc::channel(REQUESTS_MAX);
+        let create = WatchCreateRequest { start_revision: self.next_revision, ..self.request.clone() };
+        requests
+            .try_send(message(RequestUnion::CreateRequest(create)))
+            .expect("a new queue has room for one");
+        let mut request = tonic::Request::new(ReceiverStream::new(queue));
+        request.metadata_mut().insert("hasleader", MetadataValue::from_static("true"));
+        let mut stub = client::watch(channel).max_decoding_message_size(client.answer_bytes_max());
+        // A healthy server confirms the watch at once. After that it may be silent for days.
+        let opening = async {
+            let mut answers = stub.watch(request).await?.into_inner();
+            let first = answers.message().await;
+            Ok::<_, tonic::Status>((answers, first))
+        };
+        let (mut answers, first) = match client.within_command_timeout(opening).await {
+            Ok(Ok(opened)) => opened,
+            Ok(Err(status)) => return broken_or_refused(&status),
+            Err(late) => return Ok(End::Broken(late.message.unwrap_or_default())),
+        };
+        let mut first = Some(first);
+        loop {
+            tokio::select! {
+                answer = async {
+                    match first.take() {
+                        Some(first) => first,
+                        None => answers.message().await,
+                    }
+                } => match answer {
+                    Ok(Some(answer)) => {
+                        *broken_since = None;
+                        if self.take(answer, show).await? {
+                            return Ok(End::Canceled);
+                        }
+                    }
+                    Ok(None) => return Ok(End::Broken("the server ended the stream".into())),
+                    Err(status) => return broken_or_refused(&status),
+                },
+                Some(()) = self.progress.1.recv() => {
+                    let progress = message(RequestUnion::ProgressRequest(WatchProgressRequest {}));
+                    if requests.send(progress).await.is_err() {
+                        return Ok(End::Broken("the stream was closed".into()));
+                    }
+                }
+            }
+        }
+    }
+
+    /// Shows a response, unless it only confirms the watch, and updates the position. Returns
+    /// whether it was the last one.
+    async fn take(
+        &mut self,
+        answer: WatchResponse,
+        show: &mut impl AsyncFnMut(WatchResponse) -> Result<(), Failure>,
+    ) -> Result<bool, Failure> {
+        let revision = answer.header.as_ref().map_or(0, |header| header.revision);
+        let is_last = answer.canceled;
+        let last_event = answer.events.last().and_then(|event| event.kv.as_ref()).map(|kv| kv.mod_revision);
+        let is_confirmation = answer.created && !is_last;
+        self.has_begun = true;
+        if is_confirmation {
+            self.next_revision = if self.next_revision <= 0 { revision + 1 } else { self.next_revision };
+            return Ok(false);
+        }
+        show(answer).await?;
+        self.next_revision =
+            self.next_revision.max(last_event.unwrap_or(if is_last { 0 } else { revision }) + 1);
+        Ok(is_last)
+    }
+}
+
+fn message(request: RequestUnion) -> WatchRequest {
+    WatchRequest { request_union: Some(request) }
+}
+
+fn broken_or_refused(status: &tonic::Status) -> Result<End, Failure> {
+    if client::is_lost_connection(status) {
+        Ok(End::Broken(client::failure_of(status).message.unwrap_or_default()))
+    } else {
+        Err(client::failure_of(status))
+    }
+}

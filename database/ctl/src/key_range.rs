@@ -1,0 +1,105 @@
+//! The keys that a command applies to: one key, a range, a prefix, or all from a key on.
+
+use std::ffi::{OsStr, OsString};
+use std::os::unix::ffi::OsStrExt as _;
+
+use bytes::Bytes;
+use synod_cli_support::Failure;
+use synod_client::{OPEN, prefix_end};
+
+/// The arguments that select keys.
+#[derive(Debug, clap::Args)]
+pub struct RangeArguments {
+    /// The key
+    key: OsString,
+    /// The end of a range of keys. The end itself is not included
+    range_end: Option<OsString>,
+    /// Select all keys that begin with KEY
+    #[arg(long)]
+    prefix: bool,
+    /// Select KEY and all keys after it
+    #[arg(long)]
+    from_key: bool,
+}
+
+impl RangeArguments {
+    /// The selected keys.
+    pub fn range(&self) -> Result<KeyRange, Failure> {
+        KeyRange::from_arguments(&self.key, self.range_end.as_deref(), self.prefix, self.from_key)
+    }
+
+    /// The first key as it was given, for messages.
+    pub fn key(&self) -> &[u8] {
+        self.key.as_bytes()
+    }
+}
+
+/// The API's range: an empty `end` stands for a single key, and a zero byte for no upper bound.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct KeyRange {
+    pub start: Bytes,
+    /// The key after the last one.
+    pub end: Bytes,
+}
+
+impl KeyRange {
+    /// The range for a command's arguments.
+    pub fn from_arguments(
+        key: impl AsRef<OsStr>,
+        range_end: Option<&OsStr>,
+        prefix: bool,
+        from_key: bool,
+    ) -> Result<Self, Failure> {
+        if prefix && from_key {
+            return Err(Failure::usage(
+                "`--prefix` and `--from-key` cannot be set at the same time, choose one",
+            ));
+        }
+        if range_end.is_some() && (prefix || from_key) {
+            return Err(Failure::usage(
+                "too many arguments, only accept one argument when `--prefix` or `--from-key` is set",
+            ));
+        }
+        let key = key.as_ref();
+        let start = Bytes::copy_from_slice(key.as_bytes());
+        Ok(match range_end {
+            Some(end) => Self { start, end: Bytes::copy_from_slice(end.as_bytes()) },
+            None if prefix && !key.is_empty() => Self { end: prefix_end(key.as_bytes()), start },
+            None if (prefix || from_key) && key.is_empty() => {
+                Self { start: Bytes::from_static(OPEN), end: Bytes::from_static(OPEN) }
+            }
+            None if from_key => Self { start, end: Bytes::from_static(OPEN) },
+            None => Self { start, end: Bytes::new() },
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn range(key: &str, end: Option<&str>, prefix: bool, from_key: bool) -> (Vec<u8>, Vec<u8>) {
+        let range = KeyRange::from_arguments(key, end.map(OsStr::new), prefix, from_key).expect("valid");
+        (range.start.to_vec(), range.end.to_vec())
+    }
+
+    #[test]
+    fn ranges_are_those_of_etcdctl() {
+        let pair = |start: &[u8], end: &[u8]| (start.to_vec(), end.to_vec());
+        assert_eq!(range("a", None, false, false), pair(b"a", b""));
+        assert_eq!(range("a", Some("c"), false, false), pair(b"a", b"c"));
+        assert_eq!(range("a", None, true, false), pair(b"a", b"b"));
+        assert_eq!(range("a", None, false, true), pair(b"a", b"\0"));
+        assert_eq!(range("", None, true, false), pair(b"\0", b"\0"));
+        assert_eq!(range("", None, false, true), pair(b"\0", b"\0"));
+        assert_eq!(prefix_end(b"a\xff\xff"), &b"b"[..]);
+        assert_eq!(prefix_end(b"\xff"), &b"\0"[..]);
+    }
+
+    #[test]
+    fn contradictions_are_refused() {
+        assert!(KeyRange::from_arguments("a", None, true, true).is_err());
+        assert!(KeyRange::from_arguments("a", Some(OsStr::new("b")), true, false).is_err());
+        assert!(KeyRange::from_arguments("a", Some(OsStr::new("b")), false, true).is_err());
+    }
+}

@@ -1,0 +1,99 @@
+//! `--force-new-cluster`: when it acts, when it is refused, and when it has no effect.
+
+use synod_cli_support::Failure;
+use synod_server::engine::{
+    MemberConfig, Membership, PeerMember, can_be_forced, force_new_cluster_with, forget_forced, mark_forced,
+    serving_member, survivors,
+};
+
+use super::{etcd_peers, member, peer_files, peer_options, refusal, runtime_to_ask};
+use crate::config::cluster::ClusterState;
+use crate::config::serve::ServeConfig;
+
+/// Makes a member the only one of its cluster if its flag is set. Returns a note for the user.
+pub fn force_new_cluster(config: &ServeConfig) -> Result<Option<&'static str>, Failure> {
+    if !config.force_new_cluster {
+        return Ok(None);
+    }
+    if !config.has_identity() && can_be_forced(&config.data_dir) {
+        return Ok(Some(
+            "--force-new-cluster: the data directory is empty, so this member creates a cluster WITHOUT \
+             DATA, as etcd does. If you expected data, stop the member and check --data-dir and its \
+             disk",
+        ));
+    }
+    if !can_be_forced(&config.data_dir) {
+        return Ok(Some(
+            "--force-new-cluster is ignored, because an earlier start used it or the directory was just \
+             restored. It works again after one start without it",
+        ));
+    }
+    let member = member(config)?;
+    let survivors = runtime_to_ask()?.block_on(survivors(&member, &peer_options(config)?));
+    refuse_if_served(config, &member)?;
+    force_new_cluster_with(&member, &survivors).map_err(|error| refusal(config, &error.into()))?;
+    Ok(Some(if survivors.is_empty() {
+        "--force-new-cluster: this member is now the only member of its cluster. Remove the flag, \
+         delete the data directories of the other members, and add them again"
+    } else {
+        "--force-new-cluster: this member is now the only voter. The other members that run stay in the \
+         cluster, and get votes when they have caught up. Remove the flag, delete the data directories of \
+         the members that `synod member list` lacks, and add them again"
+    }))
+}
+
+/// Refuses `--force-new-cluster` without data if the flags name other members: their data is the
+/// cluster's, and this member's disk is probably not mounted.
+pub fn check_forced(config: &ServeConfig) -> Result<(), Failure> {
+    let is_alone = config.initial_cluster.len() == 1 && config.initial_cluster_state == ClusterState::New;
+    // A member that has set its directory aside has no data either, but its flag was used before.
+    if !config.force_new_cluster || is_alone || config.has_identity() || !can_be_forced(&config.data_dir) {
+        return Ok(());
+    }
+    Err(Failure::usage(format!(
+        "--force-new-cluster: {} contains no data. Is its disk mounted? To start without data, remove \
+         the flag",
+        config.data_dir.display()
+    )))
+}
+
+/// Refuses a forced take-over while the other members in etcd's data serve.
+pub(super) fn check_take_over(config: &ServeConfig, etcd: &Membership) -> Result<(), Failure> {
+    let members = etcd.members.iter().map(|known| PeerMember {
+        id: known.id,
+        name: known.name.clone(),
+        urls: known.peer_urls.clone(),
+        addresses: Vec::new(),
+    });
+    let (cluster_id, member_id) = (etcd.cluster_id, etcd.member_id);
+    let mut member = MemberConfig { cluster_id, member_id, members: members.collect(), ..member(config)? };
+    if member.peer_tls.is_none() {
+        // The flags need not name the members that have TLS.
+        member.peer_tls = config.peer_tls.as_ref().and_then(|files| peer_files(files, false).ok());
+    }
+    refuse_if_served(config, &member)
+}
+
+/// Fails if the other members of a cluster serve without this one, whether they run Synod or etcd.
+fn refuse_if_served(config: &ServeConfig, member: &MemberConfig) -> Result<(), Failure> {
+    let tls = peer_options(config)?;
+    let asking = async { tokio::join!(serving_member(member, &tls), etcd_peers::serving(config, member)) };
+    let found = match runtime_to_ask()?.block_on(asking) {
+        (Some(url), _) => format!("the member at {url} still has a leader"),
+        (None, Some(url)) => format!("the etcd at {url} still has a leader or a majority"),
+        (None, None) => return Ok(()),
+    };
+    Err(Failure::usage(format!(
+        "--force-new-cluster: {found}, so this would create a second cluster. Remove the flag, or stop all \
+         other members first if you want to keep only this member's data"
+    )))
+}
+
+/// Records whether a member has started with the flag, so that a flag that is left in place does
+/// nothing. The member must run, because only then is its directory locked.
+pub(super) fn note_start(config: &ServeConfig) {
+    let note = if config.force_new_cluster { mark_forced } else { forget_forced };
+    if let Err(error) = note(&config.data_dir) {
+        tracing::warn!(%error, "cannot record whether --force-new-cluster was given: do not leave the flag in place");
+    }
+}

@@ -1,0 +1,65 @@
+//! `synod lab new`: creates a project that runs the user's own machine in the simulator.
+
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use synod_cli_support::{Exit, Failure};
+use synod_lab::template::{Crates, create};
+
+use super::output;
+
+const EXAMPLES: &str = "\
+Example:
+  synod lab new my-machine && cd my-machine && cargo run
+";
+
+/// The files of the libraries, by their paths in a checkout.
+const SOURCES: &[(&str, &[u8])] = include!(concat!(env!("OUT_DIR"), "/sources.rs"));
+
+#[derive(Debug, clap::Args)]
+#[command(before_help = EXAMPLES)]
+pub struct Arguments {
+    /// The directory to create; the package gets its name
+    #[arg(value_name = "DIR")]
+    folder: PathBuf,
+    /// The `lib` directory of a checkout of Synod to depend on
+    /// [default: the checkout you are in, or else a copy in the project]
+    #[arg(long, value_name = "DIR")]
+    crates: Option<PathBuf>,
+}
+
+pub fn run(arguments: &Arguments) -> Result<Exit, Failure> {
+    let (folder, copy) = (&arguments.folder, arguments.folder.join("synod"));
+    let found = arguments.crates.clone().map_or_else(Crates::found, |it| Crates::Checkout(renamed(it)));
+    let is_copied = found == Crates::Registry && !SOURCES.is_empty();
+    let crates = if is_copied { Crates::Checkout("synod/lib".into()) } else { found };
+    let files = create(folder, &crates).map_err(|error| Failure::usage(error.to_string()))?;
+    let mut names: String = files.iter().map(|file| format!("  {}\n", file.display())).collect();
+    if is_copied {
+        let failed = |error| Failure::internal(format!("cannot write {}: {error}", copy.display()));
+        write_sources(folder, &copy).map_err(failed)?;
+        names += &format!("  {}/ (a copy of the libraries that it uses)\n", copy.display());
+    }
+    output::print(&format!(
+        "{names}\nThe project has a counter, a client, a property and a deliberate bug. Find it:\n  cd {} && cargo run\n\n\
+         Then run the same machine as three real processes:\n  cargo run --features real -- live\n",
+        folder.display()
+    ))?;
+    Ok(Exit::Fine)
+}
+
+/// Up to 0.1.3, a checkout had its libraries in `crates`. Scripts may still name that folder.
+fn renamed(folder: PathBuf) -> PathBuf {
+    let today = folder.with_file_name("lib");
+    if folder.ends_with("crates") && !folder.join("sim").exists() && today.is_dir() { today } else { folder }
+}
+
+fn write_sources(project: &Path, copy: &Path) -> io::Result<()> {
+    for (name, content) in SOURCES {
+        // The project gets the versions of other crates with which the libraries were tested.
+        let file = if *name == "Cargo.lock" { project } else { copy }.join(name);
+        file.parent().map_or(Ok(()), fs::create_dir_all)?;
+        fs::write(file, content)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,28 @@
+//! The program `synod`.
+//!
+//! [`command_line`] parses the arguments, and [`commands`] passes them to the crate that has the
+//! command. Data goes to standard output; notes, prompts and errors go to standard error.
+
+mod allocator;
+mod command_line;
+mod commands;
+
+use std::process::ExitCode;
+
+use synod_cli_support::{log, note};
+
+fn main() -> ExitCode {
+    allocator::shorten_purge_delay();
+    let command_line = match command_line::parse(std::env::args_os(), |name| std::env::var_os(name)) {
+        Ok(command_line) => command_line,
+        Err(refusal) => return refusal.print().into(),
+    };
+    let exit = commands::run(command_line).unwrap_or_else(|failure| {
+        if let Some(message) = failure.message {
+            note!("Error: {message}");
+        }
+        failure.exit
+    });
+    log::flush();
+    exit.into()
+}

@@ -1,0 +1,36 @@
+//! Makes the syncs of a running member slow. strace does that for any program, also one in Go.
+
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, ensure};
+use synod_test_cluster::command::{output, words};
+use synod_test_cluster::{Member, Process};
+
+const ATTACH_WAIT_MAX: Duration = Duration::from_secs(5);
+
+pub fn check_installed() -> anyhow::Result<()> {
+    output(&mut words("strace -V")).map(drop).context("slow disks need strace: install that package")
+}
+
+/// Delays each `fsync` and `fdatasync` of the member until the returned process is dropped.
+pub fn attach(member: &Member, time: Duration) -> anyhow::Result<Process> {
+    let id = member.process.as_ref().context("the member does not run")?.id();
+    let mut command = Command::new("strace");
+    command.args(["-f", "-qq", "-o/dev/null", "--trace=fsync,fdatasync", &format!("--attach={id}")]);
+    command.arg(format!("--inject=fsync,fdatasync:delay_enter={}", time.as_micros()));
+    let tracer = Process::spawn(command.stdin(Stdio::null()).stderr(Stdio::null()))?;
+    let began = Instant::now();
+    while !is_traced(id)? {
+        ensure!(began.elapsed() < ATTACH_WAIT_MAX, "strace did not attach to {}", member.name);
+        std::thread::sleep(Duration::from_millis(1));
+    }
+    Ok(tracer)
+}
+
+/// Whether all threads of a process have a tracer.
+fn is_traced(id: u32) -> anyhow::Result<bool> {
+    let threads = std::fs::read_dir(format!("/proc/{id}/task"))?.flatten();
+    let mut states = threads.filter_map(|thread| std::fs::read_to_string(thread.path().join("status")).ok());
+    Ok(states.all(|status| !status.contains("TracerPid:\t0\n")))
+}

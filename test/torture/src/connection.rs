@@ -1,0 +1,169 @@
+//! Connections to members.
+
+use std::time::Duration;
+
+use synod_api::etcdserverpb::auth_client::AuthClient;
+use synod_api::etcdserverpb::cluster_client::ClusterClient;
+use synod_api::etcdserverpb::kv_client::KvClient;
+use synod_api::etcdserverpb::lease_client::LeaseClient;
+use synod_api::etcdserverpb::maintenance_client::MaintenanceClient;
+use synod_api::etcdserverpb::watch_client::WatchClient;
+use synod_api::etcdserverpb::watch_request::RequestUnion;
+use synod_api::etcdserverpb::{self as wire, AuthenticateRequest, StatusRequest};
+use synod_api::summary::{SummaryClient, SummaryRequest, SummaryResponse};
+use synod_check::specification::key_value::{Pair, Span};
+use synod_load::convert::{ends, pairs, range, signed, unsigned};
+use synod_test_cluster::Cluster;
+use tokio::sync::mpsc;
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::metadata::{Ascii, MetadataValue};
+use tonic::service::Interceptor;
+use tonic::service::interceptor::InterceptedService;
+use tonic::transport::{Channel, Endpoint};
+use tonic::{Request, Status, Streaming};
+
+/// How long a client waits for an answer before it gives the operation up.
+pub const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long connecting may take.
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long logging in may take.
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a member may take to answer a status request.
+const STATUS_TIMEOUT: Duration = Duration::from_millis(300);
+
+/// A user's name and password.
+#[derive(Clone, Copy, Debug)]
+pub struct Login {
+    pub name: &'static str,
+    pub password: &'static str,
+}
+
+/// The token of a login, which is sent with each request.
+#[derive(Clone, Debug, Default)]
+pub struct Token(Option<MetadataValue<Ascii>>);
+
+impl Token {
+    /// The token, which is empty without a login.
+    pub fn text(&self) -> &str {
+        self.0.as_ref().and_then(|token| token.to_str().ok()).unwrap_or_default()
+    }
+}
+
+impl Interceptor for Token {
+    fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
+        if let Some(token) = &self.0 {
+            request.metadata_mut().insert("token", token.clone());
+        }
+        Ok(request)
+    }
+}
+
+type Service = InterceptedService<Channel, Token>;
+
+/// A connection to one member. Answers may be of any size.
+#[derive(Clone, Debug)]
+pub struct Connection {
+    pub kv: KvClient<Service>,
+    pub lease: LeaseClient<Service>,
+    pub watch: WatchClient<Service>,
+    pub maintenance: MaintenanceClient<Service>,
+    pub cluster: ClusterClient<Service>,
+    pub auth: AuthClient<Service>,
+    pub token: Token,
+    /// The transport of all these clients.
+    pub service: Service,
+}
+
+impl Connection {
+    /// Connects to a member. If this fails, no request was sent.
+    pub async fn open(endpoint: &str) -> anyhow::Result<Self> {
+        Self::open_as(endpoint, None).await
+    }
+
+    /// Connects to a member and logs in.
+    pub async fn open_as(endpoint: &str, login: Option<Login>) -> anyhow::Result<Self> {
+        let endpoint = Endpoint::from_shared(endpoint.to_owned())?.connect_timeout(CONNECT_TIMEOUT);
+        // A paused process accepts connections and never answers.
+        let channel = tokio::time::timeout(CONNECT_TIMEOUT, endpoint.connect()).await??;
+        let token = match login {
+            Some(login) => tokio::time::timeout(LOGIN_TIMEOUT, log_in(&channel, login)).await??,
+            None => Token::default(),
+        };
+        let service = InterceptedService::new(channel, token.clone());
+        Ok(Self {
+            kv: KvClient::new(service.clone()).max_decoding_message_size(usize::MAX),
+            lease: LeaseClient::new(service.clone()),
+            watch: WatchClient::new(service.clone()).max_decoding_message_size(usize::MAX),
+            maintenance: MaintenanceClient::new(service.clone()),
+            cluster: ClusterClient::new(service.clone()),
+            auth: AuthClient::new(service.clone()),
+            token,
+            service,
+        })
+    }
+
+    /// The member's own keys at a revision, or at its newest for 0. Returns its revision too.
+    pub async fn all_keys(&mut self, revision: u64) -> Result<(u64, Vec<Pair>), Status> {
+        let request = wire::RangeRequest {
+            revision: signed(revision),
+            serializable: true,
+            ..range(&Span::everything())
+        };
+        let found = self.kv.range(request).await?.into_inner();
+        Ok((found.header.map_or(0, |header| unsigned(header.revision)), pairs(found.kvs)))
+    }
+
+    /// The member's status and its own list of members. This needs no login.
+    pub async fn summary(&self) -> Result<(wire::StatusResponse, Vec<wire::Member>), Status> {
+        let summary = SummaryClient::new(self.service.clone()).summary(SummaryRequest::WANTED).await?;
+        if let SummaryResponse { status: Some(status), list: Some(list), .. } = summary.into_inner() {
+            return Ok((status, list.members));
+        }
+        // etcd and earlier versions have no summary, and tell their status to any client.
+        Ok((self.maintenance.clone().status(StatusRequest {}).await?.into_inner(), Vec::new()))
+    }
+
+    /// The number of keys in a span, by a linearizable read.
+    pub async fn count(&mut self, span: &Span) -> Result<i64, Status> {
+        Ok(self.kv.range(wire::RangeRequest { count_only: true, ..range(span) }).await?.into_inner().count)
+    }
+
+    /// Watches a span with previous values. The answers end when the sender is dropped.
+    pub async fn watch(
+        &mut self,
+        span: &Span,
+        from: u64,
+    ) -> Result<(mpsc::Sender<wire::WatchRequest>, Streaming<wire::WatchResponse>), Status> {
+        let ((key, range_end), start_revision) = (ends(span), signed(from));
+        let create =
+            wire::WatchCreateRequest { key, range_end, start_revision, prev_kv: true, ..Default::default() };
+        let (requests, receiver) = mpsc::channel(4);
+        let create = wire::WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
+        requests.try_send(create).expect("a new channel has room");
+        Ok((requests, self.watch.watch(ReceiverStream::new(receiver)).await?.into_inner()))
+    }
+}
+
+/// Gets a token for a password.
+async fn log_in(channel: &Channel, login: Login) -> anyhow::Result<Token> {
+    let request = AuthenticateRequest { name: login.name.to_owned(), password: login.password.to_owned() };
+    let token = AuthClient::new(channel.clone()).authenticate(request).await?.into_inner().token;
+    Ok(Token(Some(token.parse()?)))
+}
+
+/// The index of the leader and its term, as far as a running member knows them.
+pub async fn leader(cluster: &Cluster) -> Option<(usize, u64)> {
+    let mut claims: Vec<(u64, u64)> = Vec::new();
+    let mut by_id: Vec<(u64, usize)> = Vec::new();
+    for index in cluster.running() {
+        let endpoint = cluster.members[index].endpoint();
+        let asking = async { anyhow::Ok(Connection::open(&endpoint).await?.summary().await?.0) };
+        let Ok(Ok(status)) = tokio::time::timeout(STATUS_TIMEOUT, asking).await else { continue };
+        let Some(header) = status.header else { continue };
+        by_id.push((header.member_id, index));
+        claims.push((status.raft_term, status.leader));
+    }
+    // If members disagree, the later term is right.
+    let (term, leader) = claims.into_iter().filter(|(_, leader)| *leader != 0).max()?;
+    by_id.into_iter().find(|(id, _)| *id == leader).map(|(_, index)| (index, term))
+}
