@@ -7,9 +7,20 @@
 
 use crate::source::{Finding, Source, occurrences, repository, root};
 
-/// A word in backticks that begins with one of these folders is a path.
-const FOLDERS: &[&str] =
-    &[".ci/", "database/", "deploy/", "docs/", "generate/", "lab/", "lib/", "program/", "test/", "xtask/"];
+/// A word in backticks that begins with one of these folders is a path. Releases had `crates/`.
+const FOLDERS: &[&str] = &[
+    ".ci/",
+    "crates/",
+    "database/",
+    "deploy/",
+    "docs/",
+    "generate/",
+    "lab/",
+    "lib/",
+    "program/",
+    "test/",
+    "xtask/",
+];
 /// The words between the attribute `deprecated` and the name of its item.
 const KEYWORDS: &[&str] = &["pub", "const", "fn", "type", "static", "mod", "struct", "enum", "trait"];
 

@@ -30,7 +30,8 @@ pub struct Arguments {
 
 pub fn run(arguments: &Arguments) -> Result<Exit, Failure> {
     let (folder, copy) = (&arguments.folder, arguments.folder.join("synod"));
-    let found = arguments.crates.clone().map_or_else(Crates::found, |it| Crates::Checkout(renamed(it)));
+    let found =
+        arguments.crates.clone().map_or_else(Crates::found, |it| Crates::Checkout(renamed(it, folder)));
     let is_copied = found == Crates::Registry && !SOURCES.is_empty();
     let crates = if is_copied { Crates::Checkout("synod/lib".into()) } else { found };
     let files = create(folder, &crates).map_err(|error| Failure::usage(error.to_string()))?;
@@ -49,9 +50,11 @@ pub fn run(arguments: &Arguments) -> Result<Exit, Failure> {
 }
 
 /// Up to 0.1.3, a checkout had its libraries in `crates`. Scripts may still name that folder.
-fn renamed(folder: PathBuf) -> PathBuf {
-    let today = folder.with_file_name("lib");
-    if folder.ends_with("crates") && !folder.join("sim").exists() && today.is_dir() { today } else { folder }
+fn renamed(folder: PathBuf, project: &Path) -> PathBuf {
+    // Cargo reads a relative path from the project, which does not exist yet.
+    let seen = folder.strip_prefix("..").map_or_else(|_| folder.clone(), |rest| project.with_file_name(rest));
+    let has_moved = folder.ends_with("crates") && seen.with_file_name("lib").join("sim").is_dir();
+    if has_moved { folder.with_file_name("lib") } else { folder }
 }
 
 fn write_sources(project: &Path, copy: &Path) -> io::Result<()> {
