@@ -14,7 +14,7 @@ mod browser;
 mod ci;
 mod compare_checkers;
 mod compare_cli;
-mod deb;
+mod dist;
 mod etcdctl;
 mod fuzz;
 mod generate;
@@ -39,7 +39,7 @@ enum Command {
     /// Measure Synod and etcd while a member is slow, silent or gone
     CompareFaults(Forwarded),
     CrossCheck(model_tests::CrossCheck),
-    Deb(deb::Deb),
+    Dist(dist::Dist),
     Engine(model_tests::Engine),
     Fuzz(fuzz::Fuzz),
     Generate(generate::Generate),
@@ -74,7 +74,7 @@ fn main() -> anyhow::Result<()> {
         Command::CompareCheckers(command) => command.run(),
         Command::CompareCli(command) => command.run(),
         Command::CrossCheck(command) => command.run(),
-        Command::Deb(command) => command.run(),
+        Command::Dist(command) => command.run(),
         Command::Engine(command) => command.run(),
         Command::Fuzz(command) => command.run(),
         Command::Generate(command) => command.run(),

@@ -35,6 +35,9 @@ pub struct NewCluster {
     /// The program; built from this tree if it is not named
     #[arg(long, value_name = "PROGRAM")]
     program: Option<PathBuf>,
+    /// Install this Debian package where no other process sees it, and use its files
+    #[arg(long, value_name = "FILE", conflicts_with = "program")]
+    package: Option<PathBuf>,
     /// This process is the workstation
     #[arg(long, hide = true)]
     inside: bool,
@@ -44,14 +47,25 @@ impl NewCluster {
     /// Runs the command.
     pub fn run(self) -> anyhow::Result<()> {
         ensure!(rustix::process::geteuid().is_root(), "{REQUIREMENTS}");
-        let program = Program::find_or_build(ServerKind::Synod, self.program, "--no-default-features")?.path;
+        let (flag, file) = match &self.package {
+            Some(package) => ("--package", std::path::absolute(package)?),
+            None => (
+                "--program",
+                Program::find_or_build(ServerKind::Synod, self.program, "--no-default-features")?.path,
+            ),
+        };
         if !self.inside {
             let mut again = words("unshare --net --mount --pid --fork --mount-proc --kill-child");
-            again.arg(std::env::current_exe()?).args(["new-cluster", "--inside", "--program"]);
-            return run(again.arg(program)).context(REQUIREMENTS);
+            again.arg(std::env::current_exe()?).args(["new-cluster", "--inside", flag]);
+            return run(again.arg(file)).context(REQUIREMENTS);
         }
         ensure!(std::process::id() == 1, "--inside would change the real machine's network and mounts");
-        set_up(&program)?;
+        all(&format!("mount -t tmpfs -o mode=755 tmpfs /run\ninstall -d {MACHINES}"))?;
+        let debian = |name| repository::root().join("deploy/debian").join(name);
+        set_up(&match self.package {
+            Some(_) => install(&file)?,
+            None => [file, debian("synod.service"), debian("synod.default")],
+        })?;
         let page = fs::read_to_string(repository::root().join(PAGE))?;
         let steps = page::steps(&page)?;
         for step in &steps {
@@ -62,12 +76,29 @@ impl NewCluster {
     }
 }
 
-/// Connects the machines, and gives each what the Debian package would.
-fn set_up(program: &Path) -> anyhow::Result<()> {
-    let all = |lines: &str| lines.lines().try_for_each(|line| run(&mut words(line)));
+fn all(lines: &str) -> anyhow::Result<()> {
+    lines.lines().try_for_each(|line| run(&mut words(line)))
+}
+
+/// Installs a package into overlays in memory. Returns its program, its unit and its settings.
+fn install(package: &Path) -> anyhow::Result<[PathBuf; 3]> {
+    for folder in ["/usr", "/etc", "/var"] {
+        let (upper, work) = (format!("/run/upper{folder}"), format!("/run/work{folder}"));
+        all(&format!(
+            "install -d {upper} {work}
+             mount -t overlay -o lowerdir={folder},upperdir={upper},workdir={work} overlay {folder}"
+        ))?;
+    }
+    run(words("dpkg --install").arg(package))?;
+    run(&mut words("id synod"))?;
+    Ok(["/usr/bin/synod", "/usr/lib/systemd/system/synod.service", "/etc/default/synod"].map(PathBuf::from))
+}
+
+/// Connects the machines, and gives each these files of the Debian package.
+fn set_up([program, unit, settings]: &[PathBuf; 3]) -> anyhow::Result<()> {
+    fs::copy(unit, format!("{MACHINES}/unit"))?;
     all(&format!(
-        "mount -t tmpfs -o mode=755 tmpfs /run
-         install -d {MACHINES} {MACHINES}/{WORKSTATION}/home
+        "install -d {MACHINES}/{WORKSTATION}/home
          touch {MACHINES}/synod {MACHINES}/variables
          ip link add name bridge up type bridge
          ip address add {WORKSTATION}/24 dev bridge"
@@ -86,10 +117,7 @@ fn set_up(program: &Path) -> anyhow::Result<()> {
         ))?;
         fs::write(format!("{folder}/etc/passwd"), "synod:x:999:999::/var/lib/synod:\n")?;
         fs::write(format!("{folder}/etc/group"), "synod:x:999:\n")?;
-        fs::copy(
-            repository::root().join("deploy/debian/synod.default"),
-            format!("{folder}/etc/default/synod"),
-        )?;
+        fs::copy(settings, format!("{folder}/etc/default/synod"))?;
     }
     Ok(())
 }
@@ -120,7 +148,7 @@ fn shell(mut enter: Command, address: &str, script: &str, step: &Step<'_>) -> an
         .env_clear()
         .env("PATH", format!("{MACHINES}:{}", std::env::var("PATH")?))
         .envs([("MACHINES", MACHINES), ("READY_LINE", READY_LINE)])
-        .env("UNIT", repository::root().join("deploy/debian/synod.service"))
+        .env("UNIT", format!("{MACHINES}/unit"))
         .output()?;
     let output = String::from_utf8_lossy(&[ended.stdout, ended.stderr].concat()).into_owned();
     step.judge(ended.status.success(), &output).with_context(|| format!("at {address}"))
