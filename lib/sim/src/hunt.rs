@@ -5,6 +5,7 @@
 //! clock or a key, depends on speed.
 
 use std::collections::BTreeMap;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -87,6 +88,9 @@ impl Hunt {
     ///
     /// # Errors
     /// When a plan cannot be run.
+    ///
+    /// # Panics
+    /// When code outside the machines panics. The message names the seed.
     pub fn go<S: Subject>(
         &self,
         plan: impl Fn(u64) -> Plan + Sync,
@@ -122,7 +126,12 @@ impl Hunt {
                 if index >= self.runs {
                     break;
                 }
-                let result = run(self.seed_of(index));
+                let seed = self.seed_of(index);
+                // A machine's panic is a violation. This one is of a judge, a client or a driver.
+                let result = catch_unwind(AssertUnwindSafe(|| run(seed))).unwrap_or_else(|_| {
+                    over.store(true, Ordering::Relaxed);
+                    panic!("the run with seed {seed} has panicked outside its machines")
+                });
                 let mut shared = shared.lock().expect("no thread panics while it holds the report");
                 shared.early.insert(index, result);
                 if self.report_in_order(&mut shared) {

@@ -67,11 +67,19 @@ fn a_short_campaign_with_shards_finds_nothing() {
 
 /// In these runs a read waits while its leader becomes the only member, a page of a copy ends
 /// before lost milestones, a cluster is restored while a node joins, a read is answered by an older
-/// copy, a member with an empty log is forced, and a starved leader is elected again.
+/// copy, a member with an empty log is forced, a starved leader is elected again, and the header of
+/// a segment rots while it is written to.
 #[test]
 fn runs_that_once_stood_still_end() {
-    let first =
-        vec![1_798_672_277, 1_798_672_905, 1_798_673_441, 1_798_685_425, 1_798_690_759, 1_798_696_084];
+    let first = vec![
+        1_798_672_277,
+        1_798_672_905,
+        1_798_673_441,
+        1_798_685_425,
+        1_798_690_759,
+        1_798_696_084,
+        1_798_704_299,
+    ];
     let hunt = Hunt { runs: first.len() as u64, first, twice: false, ..Hunt::default() };
     let campaign = Campaign { entry: database(), settings: database().settings(), hunt, findings: None };
     let report = campaign.go(&mut |_, _| true).expect("plans can be run").report;

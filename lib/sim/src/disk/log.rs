@@ -161,11 +161,18 @@ impl Disk {
             self.segments.push(Segment { sequence, first: self.next, bytes, synced: 0 });
         }
         let segment = self.segments.last_mut().expect("one was just made");
+        // A format reads the header, which a real process has in memory, where it does not rot.
+        let mut header = Vec::new();
+        if self.rotten {
+            format.header(segment.sequence, segment.first, &mut header);
+        }
+        segment.bytes[..header.len()].swap_with_slice(&mut header);
         let mut start = 0;
         for end in self.waiting_ends.drain(..) {
             format.frame(self.next, self.durable, &self.waiting[start..end], &mut segment.bytes);
             (start, self.next) = (end, self.next + 1);
         }
+        segment.bytes[..header.len()].copy_from_slice(&header);
         self.waiting.clear();
         self.syncing = Some(self.next - 1);
         let lasts = shape.sync.draw_nanos(self.draw.bits()) + self.stalled_until.since(now);
