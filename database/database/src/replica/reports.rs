@@ -157,11 +157,14 @@ impl Reports {
 
     /// The members to ask for the keys of a shard, the most promising first.
     pub fn sources<K: Kv>(&self, state: &State<K>, rank: usize) -> Vec<NodeId> {
+        let is_held = state.holdings.held().covers(&state.map.span(rank));
+        if is_held { vec![state.config.me] } else { self.other_sources(state, rank) }
+    }
+
+    /// The same without this member, whether or not it holds the shard.
+    pub fn other_sources<K: Kv>(&self, state: &State<K>, rank: usize) -> Vec<NodeId> {
         let (me, map) = (state.config.me, &state.map);
         let (shard, span) = (&map.shards[rank], map.span(rank));
-        if state.holdings.held().covers(&span) {
-            return vec![me];
-        }
         let mut members: Vec<NodeId> =
             shard.replicas.union(&shard.target).copied().filter(|id| *id != me).collect();
         // Each member begins with the replica that follows it, which spreads the load.

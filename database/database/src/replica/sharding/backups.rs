@@ -63,7 +63,7 @@ impl Backups {
         let first =
             Request::Copy { span: span.intersection(&state.map.span(rank)), cursor: cursor.clone(), until };
         let Some((span, sources)) = sources_of(base, &span, &cursor) else {
-            return calls.call_replicas(base, Owner::Backup(id), rank, ANY_ENTRY, first);
+            return ask_every_replica(base, calls, id, rank, first);
         };
         self.open
             .insert(id, Gathering { fallback: (rank, first), awaited: sources.len(), parts: Vec::new() });
@@ -98,15 +98,18 @@ impl Backups {
         match page {
             Some(page) => out.reply(id, reply(base.state.store.revision(), Some(Response::Copy(page)))),
             // The shard may have been split meanwhile, so its rank only says whom to ask.
-            None => calls.call_replicas(
-                base,
-                Owner::Backup(id),
-                rank.min(base.state.map.shards.len() - 1),
-                ANY_ENTRY,
-                first,
-            ),
+            None => ask_every_replica(base, calls, id, rank.min(base.state.map.shards.len() - 1), first),
         }
     }
+}
+
+/// Asks the others too if this member holds the shard. Its own copy may be damaged, or so new that
+/// it lacks the history.
+fn ask_every_replica<K: Kv>(base: &Base<K>, calls: &mut Calls, id: RequestId, rank: usize, request: Request) {
+    let Base { state, reports, .. } = base;
+    let me = state.holdings.held().covers(&state.map.span(rank)).then_some(state.config.me);
+    let members = me.into_iter().chain(reports.other_sources(state, rank)).collect();
+    calls.call(state, Owner::Backup(id), members, ANY_ENTRY, request);
 }
 
 /// The span of a page over several shards, and the members to ask, each with the ranks of its shards.
