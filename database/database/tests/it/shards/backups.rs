@@ -83,6 +83,29 @@ fn a_snapshot_outlasts_compactions_and_new_boundaries() {
     assert_eq!(sum(&whole, &Span::ALL), expected);
 }
 
+/// The new copy has no history from before the compaction, so the other replicas must supply it.
+#[test]
+fn a_snapshot_outlasts_a_move_to_its_own_member() {
+    let mut world = filled();
+    let replicas = [(1, "", Some("c")), (2, "c", Some("f")), (4, "f", None)];
+    let span = |start: &'static str, end: Option<&'static str>| Span {
+        start: start.into(),
+        end: end.map(Bytes::from),
+    };
+    let sums = replicas.map(|(id, start, end)| sum(world.replica(id), &span(start, end)));
+    let chunks = world.save(5, |world, chunks| {
+        if chunks == 2 {
+            world.fill("g", 2);
+            world.compact();
+            assert_eq!(world.plan(&[("", &[1, 2, 3]), ("c", &[2, 3, 4]), ("f", &[4, 5])]), Reply::Completed);
+            world.run(2_000);
+            assert!(world.replica(5).held_keys().covers(&span("f", None)));
+        }
+    });
+    let whole = finish(founding(&chunks, None).unwrap(), ME, &[ME]);
+    assert_eq!(sum(&whole, &Span::ALL), sums.into_iter().fold(0, u64::wrapping_add));
+}
+
 // Guarantee (shards): Members that are restored from one snapshot agree about the shards, and each
 // keeps only its own.
 #[test]
