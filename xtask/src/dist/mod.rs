@@ -109,7 +109,7 @@ fn make_package(stage: &Path, version: &str, folder: &Path) -> anyhow::Result<Pa
     write(&stage.join("DEBIAN/control"), control.as_bytes(), 0o644)?;
     write(&stage.join("DEBIAN/conffiles"), b"/etc/default/synod\n", 0o644)?;
     run(words("chmod -R u=rwX,go=rX").arg(stage))?;
-    let package = folder.join(format!("synod_{version}_{architecture}.deb"));
+    let package = folder.join(format!("synod_{version}-1_{architecture}.deb"));
     output(words("dpkg-deb --root-owner-group -Zgzip --build").arg(stage).arg(&package))?;
     Ok(package)
 }

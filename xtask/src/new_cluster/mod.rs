@@ -89,7 +89,9 @@ fn install(package: &Path) -> anyhow::Result<[PathBuf; 3]> {
              mount -t overlay -o lowerdir={folder},upperdir={upper},workdir={work} overlay {folder}"
         ))?;
     }
-    run(words("dpkg --install").arg(package))?;
+    // The settings of a member on this machine could lead to its data.
+    all("rm -f /etc/default/synod")?;
+    run(words("dpkg --force-confmiss --force-confnew --install").arg(package))?;
     run(&mut words("id synod"))?;
     Ok(["/usr/bin/synod", "/usr/lib/systemd/system/synod.service", "/etc/default/synod"].map(PathBuf::from))
 }
