@@ -4,7 +4,7 @@
 //!
 //! | it begins with | it is |
 //! |---|---|
-//! | a JSON object with `synod_history` | our own notation, one event a line ([`lines`]; `docs/build/histories.md`) |
+//! | a JSON object with `synod_history` | our own notation ([`lines`]; `docs/build/histories.md`) |
 //! | `{`, `[`, `(` or `;` | a Jepsen history in EDN: maps in a vector, in a list, or one after the other; with `:key`, one of the key-value logs that Porcupine is tested with |
 //! | a JSON object with a `type`, or an array of such | a Jepsen history in JSON, with the members that the maps of EDN have |
 //! | brackets and `:append`, `:r`, `"r"` or the like | transactions that committed, and nothing else: an example |
