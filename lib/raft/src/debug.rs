@@ -69,6 +69,10 @@ words! {
         Self::TimeoutNow { term } => "timeout now, {term}";
         Self::Outdated { term } => "outdated, {term}";
     }
+    PeerMessage {
+        Self::Log(message) => "{message:?}";
+        Self::Recovery(message) => "{message:?}";
+    }
     RecoveryMessage {
         Self::Request { term, .. } => "barrier request, {term}";
         Self::Barrier { entry, .. } => "barrier {entry:?}";

@@ -47,9 +47,10 @@
 //!
 //! Progress needs a majority of the voters that is up and connected. Safety needs only stable
 //! storage: a write stays once the disk has reported it as durable. A node whose disk was wiped
-//! or put back must return under another id, or with [`Raft::recover`]. Nodes are not malicious. An
-//! invalid message does no harm: it is dropped and counted. Leases, off by default, assume that
-//! clock rates stay within [`Config::lease_drift_ppm`].
+//! or put back must return under another id, or as a [`RaftNode`] with
+//! [`Options::has_lost_data`]. Nodes are not malicious. An invalid message does no harm: it is
+//! dropped and counted. Leases, off by default, assume that clock rates stay within
+//! [`Config::lease_drift_ppm`].
 //!
 //! # What it costs
 //!
@@ -151,6 +152,7 @@ mod learner_delay;
 mod log;
 mod membership;
 mod message;
+mod node;
 mod pictures;
 mod progress;
 mod quiescence;
@@ -186,6 +188,7 @@ pub use config::Config;
 pub use config::Flaws;
 pub use log::Log;
 pub use message::Message;
+pub use node::{Options, PeerMessage, RaftNode};
 pub use progress::{Mode, Progress, Transfer, Window};
 #[doc(hidden)]
 pub use recovery::RecoveryFlaw;
@@ -207,7 +210,7 @@ use transfer::LeadershipTransfer;
 /// This file, for programs that print the text above.
 pub const SOURCE: &str = include_str!("lib.rs");
 
-/// One node of one Raft group.
+/// One node of one Raft group. In a group whose nodes may lose data, use [`RaftNode`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Raft {
     me: NodeId,
@@ -216,7 +219,7 @@ pub struct Raft {
     applied: SnapshotMeta,
     /// See [`Raft::keep_log_behind_state`].
     keeps_log: bool,
-    /// See [`Raft::leave_writes_uncut`].
+    /// See [`Options::leaves_writes_uncut`].
     leaves_writes_uncut: bool,
     term: Term,
     vote: Option<NodeId>,

@@ -1,8 +1,8 @@
 //! Recovery of a node that has lost votes and entries: it follows, and has no vote until it has
 //! caught up.
 //!
-//! The program finds out about the loss, and calls [`Raft::recover`] at every start until
-//! [`Raft::recovered_at`] has a value. The node then keeps these rules:
+//! The program finds out about the loss, and starts the node with
+//! [`Options::has_lost_data`](super::Options::has_lost_data). The node then keeps these rules:
 //!
 //! 1. It says nothing that counts for a majority. It grants no vote, stands for no election,
 //!    answers no heartbeat, forwards no read, and acknowledges only entries that it knows to be
@@ -25,9 +25,7 @@ use synod_machine::{Context, Mono, NodeId};
 
 use super::{EntryId, Fx, Index, Job, Message, Mode, Payload, Progress, Raft, Term};
 
-/// A message between a recovering node and its leader. The program carries it from
-/// [`Raft::take_recovery_message`] to [`Raft::receive_recovery_message`]. It may be lost, repeated
-/// and delayed.
+/// A message between a recovering node and its leader. It may be lost, repeated and delayed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum RecoveryMessage {
@@ -62,8 +60,9 @@ pub enum RecoveryFlaw {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Recovery {
     stage: Stage,
-    flaw: Option<RecoveryFlaw>,
-    outgoing: Option<(NodeId, RecoveryMessage)>,
+    pub flaw: Option<RecoveryFlaw>,
+    /// The message that [`RaftNode`](super::RaftNode) sends at the end of the step.
+    pub outgoing: Option<(NodeId, RecoveryMessage)>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -87,15 +86,8 @@ pub(super) struct RecoveringFollower {
 }
 
 impl Raft {
-    /// Makes this node start as one that has lost votes or entries. Call this before the start.
-    pub fn recover(&mut self) {
+    pub(super) fn begin_recovery(&mut self) {
         self.recovery.stage = Stage::Recovering { nonce: 0, barrier: None };
-    }
-
-    /// Switches on a known bug.
-    #[doc(hidden)]
-    pub fn set_recovery_flaw(&mut self, flaw: Option<RecoveryFlaw>) {
-        self.recovery.flaw = flaw;
     }
 
     /// Whether this node follows without a vote, because it has lost data and not caught up yet.
@@ -111,13 +103,7 @@ impl Raft {
         }
     }
 
-    /// The message to send after the last step, and its receiver.
-    pub fn take_recovery_message(&mut self) -> Option<(NodeId, RecoveryMessage)> {
-        self.recovery.outgoing.take()
-    }
-
-    /// Makes a step for a peer's message.
-    pub fn receive_recovery_message(
+    pub(super) fn on_recovery_message(
         &mut self,
         cx: &Context<'_>,
         from: NodeId,

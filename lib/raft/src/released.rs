@@ -1,13 +1,50 @@
-//! The former names of public items, which released programs may use.
+//! The former names and forms of public items, which released programs may use.
 
 #![allow(missing_docs, reason = "each item is documented under its new name")]
 
-use crate::{Entry, EntryId, Log, Message, SnapshotMeta};
+use synod_machine::{Context, Effects, NodeId};
+
+use crate::{Entry, EntryId, Log, Message, Raft, RecoveryFlaw, RecoveryMessage, SnapshotMeta};
 
 #[deprecated(note = "renamed to EntryId")]
 pub type Place = EntryId;
 #[deprecated(note = "renamed to SnapshotMeta")]
 pub type SnapshotPoint = SnapshotMeta;
+
+impl Raft {
+    #[deprecated(note = "use RaftNode with Options::has_lost_data")]
+    pub fn recover(&mut self) {
+        self.begin_recovery();
+    }
+
+    #[deprecated(note = "RaftNode sends it as a PeerMessage")]
+    pub fn take_recovery_message(&mut self) -> Option<(NodeId, RecoveryMessage)> {
+        self.recovery.outgoing.take()
+    }
+
+    #[deprecated(note = "RaftNode receives it as a PeerMessage")]
+    pub fn receive_recovery_message(
+        &mut self,
+        cx: &Context<'_>,
+        from: NodeId,
+        message: RecoveryMessage,
+        fx: &mut Effects<'_, Raft>,
+    ) {
+        self.on_recovery_message(cx, from, message, fx);
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "use Options::recovery_flaw")]
+    pub fn set_recovery_flaw(&mut self, flaw: Option<RecoveryFlaw>) {
+        self.recovery.flaw = flaw;
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "use Options::leaves_writes_uncut")]
+    pub fn leave_writes_uncut(&mut self) {
+        self.leaves_writes_uncut = true;
+    }
+}
 
 impl Log {
     #[doc(hidden)]

@@ -147,12 +147,6 @@ impl Raft {
         })
     }
 
-    /// Switches on a known bug, for tests: a batch of any size becomes one write.
-    #[doc(hidden)]
-    pub fn leave_writes_uncut(&mut self) {
-        self.leaves_writes_uncut = true;
-    }
-
     pub(super) fn broadcast_appends(&mut self, cx: &Context<'_>, fx: &mut Fx) {
         if self.delays_entries() {
             self.delay_new_entries(fx);

@@ -16,7 +16,8 @@ use bytes::{Buf, BufMut, Bytes};
 use synod_machine::NodeId;
 
 use super::{
-    Chunk, Configuration, Entry, EntryId, Index, Message, Payload, RecoveryMessage, SnapshotMeta, Term, Write,
+    Chunk, Configuration, Entry, EntryId, Index, Message, Payload, PeerMessage, RecoveryMessage,
+    SnapshotMeta, Term, Write,
 };
 
 /// The format version that this code writes, and the only one that it reads.
@@ -25,6 +26,8 @@ pub const WIRE_VERSION: u8 = 1;
 pub const SET_MEMBERS_MAX: usize = 1024;
 /// Entries in one message or write.
 pub const ENTRIES_MAX: usize = 1 << 20;
+/// The version, and the first kind that no [`Message`] has.
+const RECOVERY_PREFIX: [u8; 2] = [WIRE_VERSION, 14];
 
 /// Why bytes could not be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -150,6 +153,29 @@ pub fn decode_recovery_message(bytes: Bytes) -> Result<RecoveryMessage, WireErro
     };
     input.end()?;
     Ok(message)
+}
+
+/// Appends a message of a [`RaftNode`](super::RaftNode) to `out`. A [`PeerMessage::Log`] has the
+/// bytes of [`encode_message`], so a group can change from `Raft` to `RaftNode` node by node.
+pub fn encode_peer_message(message: &PeerMessage, out: &mut impl BufMut) {
+    match message {
+        PeerMessage::Log(message) => encode_message(message, out),
+        PeerMessage::Recovery(message) => {
+            out.put_slice(&RECOVERY_PREFIX);
+            encode_recovery_message(message, out);
+        }
+    }
+}
+
+/// Decodes a message of a [`RaftNode`](super::RaftNode). Its payloads share `bytes`.
+///
+/// # Errors
+/// When the bytes are not exactly one message.
+pub fn decode_peer_message(bytes: Bytes) -> Result<PeerMessage, WireError> {
+    if bytes.starts_with(&RECOVERY_PREFIX) {
+        return decode_recovery_message(bytes.slice(RECOVERY_PREFIX.len()..)).map(PeerMessage::Recovery);
+    }
+    decode_message(bytes).map(PeerMessage::Log)
 }
 
 /// Appends a write to `out`.

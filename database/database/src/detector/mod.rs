@@ -35,7 +35,7 @@ use std::time::Duration;
 use synod_estimators::local_health::LocalHealth;
 use synod_machine::{Context, Input, Mono, NodeId};
 use synod_raft::quorum::Voters;
-use synod_raft::{self as raft, Raft, Role, Timing};
+use synod_raft::{self as raft, PeerMessage, Raft, RaftNode, Role, Timing};
 
 use self::handover::Handover;
 use self::heartbeats::Heartbeats;
@@ -172,23 +172,24 @@ impl Detector {
     }
 
     /// Notes an input before Raft gets it.
-    pub(crate) fn observe(&mut self, now: Mono, input: &Input<Raft>, raft: &Raft) {
+    pub(crate) fn observe(&mut self, now: Mono, input: &Input<RaftNode>, raft: &Raft) {
         match input {
             Input::Fire(raft::Timer::Heartbeat | raft::Timer::Election) => {
                 raft.overdue(now).into_iter().for_each(|late| self.own.fired(now, late));
             }
-            Input::Receive { from, message: raft::Message::Heartbeat { quiesce, .. } } => {
-                if let Some(heartbeats) = self.heartbeats.as_mut().filter(|it| it.leader == *from) {
-                    heartbeats.arrived(now, *quiesce);
+            Input::Receive { from, message: PeerMessage::Log(message) } => match *message {
+                raft::Message::Heartbeat { quiesce, .. } => {
+                    if let Some(heartbeats) = self.heartbeats.as_mut().filter(|it| it.leader == *from) {
+                        heartbeats.arrived(now, quiesce);
+                    }
                 }
-            }
-            Input::Receive { message: raft::Message::Vote { transfer: true, .. }, .. } => {
-                self.handover.note(now, self.unit)
-            }
-            Input::Receive { from, message: raft::Message::TimeoutNow { term } } if *term >= raft.term() => {
-                self.handover.note(now, self.unit);
-                self.cause = Some(Cause::Asked { leader: *from });
-            }
+                raft::Message::Vote { transfer: true, .. } => self.handover.note(now, self.unit),
+                raft::Message::TimeoutNow { term } if term >= raft.term() => {
+                    self.handover.note(now, self.unit);
+                    self.cause = Some(Cause::Asked { leader: *from });
+                }
+                _ => {}
+            },
             Input::Link { peer, up } => self.peers.entry(*peer).or_default().set_link(*up),
             _ => {}
         }

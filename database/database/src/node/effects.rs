@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::ops::{Deref, DerefMut};
 
 use synod_machine::{Context, Effects, Mono, NodeId, RequestId, Scope, Ticket};
-use synod_raft::{self as raft, Raft};
+use synod_raft::{self as raft, PeerMessage, RaftNode};
 
 use super::flow_control::Backlog;
 use super::{GroupConfig, Job, MemberMessage, Message, Node, Timer, Write};
@@ -106,9 +106,13 @@ pub(super) struct RaftScope<'l> {
     pub write_bytes: usize,
 }
 
-impl Scope<Raft, Node> for RaftScope<'_> {
-    fn message(&mut self, _: NodeId, message: raft::Message, _: Option<Ticket>) -> Message {
-        Message::Raft(message)
+impl Scope<RaftNode, Node> for RaftScope<'_> {
+    fn message(&mut self, _: NodeId, message: PeerMessage, _: Option<Ticket>) -> Message {
+        match message {
+            PeerMessage::Log(message) => Message::Raft(message),
+            PeerMessage::Recovery(message) => Message::Member(MemberMessage::Recovery(message)),
+            other => unreachable!("expected a message that a format level has, found {other:?}"),
+        }
     }
 
     fn timer(&mut self, timer: raft::Timer) -> Timer {

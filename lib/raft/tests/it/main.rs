@@ -105,7 +105,19 @@ fn encoded(message: &Message) -> Bytes {
 proptest! {
     #[test]
     fn messages_come_back(message in message()) {
+        prop_assert_eq!(decode_peer_message(encoded(&message)), Ok(PeerMessage::Log(message.clone())));
         prop_assert_eq!(decode_message(encoded(&message)), Ok(message));
+    }
+
+    #[test]
+    fn messages_of_a_recovery_come_back(nonce in number(), entry in entry_id()) {
+        let request = RecoveryMessage::Request { term: entry.term, nonce };
+        for message in [request, RecoveryMessage::Barrier { nonce, entry }].map(PeerMessage::Recovery) {
+            let mut out = Vec::new();
+            encode_peer_message(&message, &mut out);
+            prop_assert_eq!(decode_message(out.clone().into()), Err(WireError::Unknown(14)));
+            prop_assert_eq!(decode_peer_message(out.into()), Ok(message));
+        }
     }
 
     #[test]
@@ -121,7 +133,7 @@ proptest! {
             bytes[0] = WIRE_VERSION;
         }
         let bytes = Bytes::from(bytes);
-        let _ = decode_message(bytes.clone());
+        let _ = decode_peer_message(bytes.clone());
         let _ = decode_write(bytes);
     }
 

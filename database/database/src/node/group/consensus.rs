@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 use synod_machine::{Context, Effects, Input, NodeId, RequestId};
-use synod_raft::{self as raft, Index, Progress, Raft, Role, Term};
+use synod_raft::{self as raft, Index, Progress, RaftNode, Role, Term, Timing};
 use synod_storage::mvcc::LeaseId;
 
 use super::pending_reads::PendingReads;
@@ -20,7 +20,7 @@ pub(in crate::node) struct Consensus {
     pub me: NodeId,
     /// The number of this boot; 0 while the member recovers.
     pub boot: u64,
-    pub raft: Raft,
+    pub raft: RaftNode,
     pub role: Role,
     pub term: Term,
     /// The leader that clients are told of.
@@ -30,7 +30,7 @@ pub(in crate::node) struct Consensus {
     /// The requests that wait for a read index.
     pub(super) reads: PendingReads,
     /// Inputs for Raft, in order.
-    pub inputs: VecDeque<Input<Raft>>,
+    pub inputs: VecDeque<Input<RaftNode>>,
     /// Events and replies of Raft that are not handled yet.
     outputs: VecDeque<RaftOutput>,
     /// Commands to Raft that are not answered yet.
@@ -62,17 +62,16 @@ pub(in crate::node) enum RaftRequest {
 }
 
 impl Consensus {
-    pub fn new(config: &NodeConfig, applied: raft::SnapshotMeta, level: Level) -> Self {
+    pub fn new(config: &NodeConfig, applied: raft::SnapshotMeta, level: Level, timing: Timing) -> Self {
         let index = applied.index;
-        let mut raft = Raft::new(config.me, config.group.raft.clone(), applied);
-        raft.set_learner_delay(config.observer_delay);
-        if config.leaves_writes_uncut {
-            raft.leave_writes_uncut();
-        }
+        let mut options = raft::Options::from(config.group.raft.clone());
+        (options.has_lost_data, options.recovery_flaw) = (config.recovers, config.recovery_flaw);
+        (options.learner_delay, options.timing) = (config.observer_delay, Some(timing));
+        options.leaves_writes_uncut = config.leaves_writes_uncut;
         Consensus {
             me: config.me,
             boot: 0,
-            raft,
+            raft: RaftNode::new(config.me, options, applied),
             role: Role::Follower,
             term: Term::default(),
             leader: None,
@@ -91,7 +90,11 @@ impl Consensus {
     }
 
     /// Makes one step of Raft, and queues its events and replies.
-    pub fn step(&mut self, fx: &mut Fx<'_, '_>, step: impl FnOnce(&mut Raft, &mut Effects<'_, Raft>)) {
+    pub fn step(
+        &mut self,
+        fx: &mut Fx<'_, '_>,
+        step: impl FnOnce(&mut RaftNode, &mut Effects<'_, RaftNode>),
+    ) {
         let mut scope = RaftScope { outputs: &mut self.outputs, log: &mut *fx.log, write_bytes: 0 };
         fx.effects.scope(&mut scope, |fx| step(&mut self.raft, fx));
     }

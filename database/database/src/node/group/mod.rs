@@ -69,14 +69,12 @@ pub(super) struct Group {
 
 impl Group {
     pub fn new(config: &NodeConfig, state: StartState) -> Self {
-        let mut consensus = Consensus::new(config, state.applied, state.level);
         let mut detector = Detector::new(config.me, &config.group.raft);
         detector.flaw = config.detector_flaw;
-        consensus.raft.set_timing(detector.timing());
         Group {
-            recovery: Recovery::new(config, &mut consensus.raft),
+            recovery: Recovery::new(config),
             log_repair: LogRepair(config.remnant.clone()),
-            consensus,
+            consensus: Consensus::new(config, state.applied, state.level, detector.timing()),
             detector,
             leases: Leases::new(&config.group, state.leases),
             members: Members::new(config.votes),
@@ -146,7 +144,13 @@ impl Group {
         let Group { consensus, leases, .. } = self;
         match message {
             Message::Raft(message) if consensus.drops(&message, fx) => {}
-            Message::Raft(message) => return self.step_raft(cx, Input::Receive { from, message }, fx),
+            Message::Raft(message) => {
+                return self.step_raft(
+                    cx,
+                    Input::Receive { from, message: raft::PeerMessage::Log(message) },
+                    fx,
+                );
+            }
             Message::Shards(_) if self.recovery.is_under_way() => {}
             Message::Shards(messages) => fx.work(Job::ShardMessages { from, messages }),
             Message::Repair(message) => self.receive_repair(cx, (from, message), fx),
@@ -171,7 +175,8 @@ impl Group {
             Message::LeaseAnswer { id, lease, time, .. } => leases.take_answer(id, lease, time, fx),
             Message::LeaseRefused { id, .. } => leases.take_refusal(id, fx),
             Message::Member(MemberMessage::Recovery(message)) => {
-                self.with_raft(fx, |raft, fx| raft.receive_recovery_message(cx, from, message, fx))
+                let input = Input::Receive { from, message: raft::PeerMessage::Recovery(message) };
+                return self.step_raft(cx, input, fx);
             }
             Message::Member(MemberMessage::Probe(probe)) => {
                 return self.detector.receive(cx, (from, probe), &consensus.raft, fx);

@@ -5,7 +5,7 @@
 //! of the last step.
 
 use synod_machine::{Context, Effects, Input, Machine, NodeId, RequestId};
-use synod_raft::{self as raft, Raft, Role, Term};
+use synod_raft::{self as raft, PeerMessage, RaftNode, Role, Term};
 
 use super::Group;
 use super::consensus::RaftRequest;
@@ -16,7 +16,7 @@ use crate::node::{Event, Job, Refusal, Reply};
 
 impl Group {
     /// Passes an input to Raft.
-    pub fn step_raft(&mut self, cx: &Context<'_>, input: Input<Raft>, fx: &mut Fx<'_, '_>) {
+    pub fn step_raft(&mut self, cx: &Context<'_>, input: Input<RaftNode>, fx: &mut Fx<'_, '_>) {
         if matches!(input, Input::Fire(raft::Timer::Heartbeat)) {
             self.members.review_votes(cx, &mut self.consensus, fx);
         }
@@ -69,20 +69,22 @@ impl Group {
     pub(super) fn with_raft(
         &mut self,
         fx: &mut Fx<'_, '_>,
-        step: impl FnOnce(&mut Raft, &mut Effects<'_, Raft>),
+        step: impl FnOnce(&mut RaftNode, &mut Effects<'_, RaftNode>),
     ) {
         self.consensus.step(fx, step);
-        self.recovery.follow_step(&mut self.consensus.raft, fx);
+        self.recovery.follow_step(&self.consensus.raft);
     }
 
     /// Shows the detector an input for Raft, and lets it act if that is due.
-    fn detect(&mut self, cx: &Context<'_>, input: &Input<Raft>, fx: &mut Fx<'_, '_>) {
+    fn detect(&mut self, cx: &Context<'_>, input: &Input<RaftNode>, fx: &mut Fx<'_, '_>) {
         let Group { consensus, detector, .. } = self;
         detector.observe(cx.now, input, &consensus.raft);
         let lacks_leader = consensus.raft.leader().is_none();
         let is_due = match input {
             Input::Fire(raft::Timer::Heartbeat)
-            | Input::Receive { message: raft::Message::Heartbeat { .. }, .. } => detector.is_due(cx.now),
+            | Input::Receive { message: PeerMessage::Log(raft::Message::Heartbeat { .. }), .. } => {
+                detector.is_due(cx.now)
+            }
             Input::Fire(raft::Timer::Election) => lacks_leader || detector.is_due(cx.now),
             // The vote that has become durable may be the first slow write.
             Input::Durable(_) => lacks_leader,

@@ -11,7 +11,7 @@ use super::consensus::Consensus;
 use crate::level::exit_with;
 use crate::lives::REPLACE;
 use crate::node::effects::Fx;
-use crate::node::{Job, MemberMessage, Message, NodeConfig};
+use crate::node::{Job, NodeConfig};
 
 pub(in crate::node) struct Recovery {
     stage: Stage,
@@ -31,11 +31,7 @@ enum Stage {
 
 impl Recovery {
     /// Begins the recovery, if the configuration asks for one.
-    pub fn new(config: &NodeConfig, raft: &mut Raft) -> Self {
-        if config.recovers {
-            raft.recover();
-            raft.set_recovery_flaw(config.recovery_flaw);
-        }
+    pub fn new(config: &NodeConfig) -> Self {
         Recovery {
             stage: if config.recovers { Stage::CatchingUp } else { Stage::None },
             has_lost_data: false,
@@ -51,9 +47,8 @@ impl Recovery {
         self.has_lost_data
     }
 
-    /// Sends Raft's message about a recovery, if its step has made one. Ends the member if its
-    /// leader has contradicted its log.
-    pub fn follow_step(&mut self, raft: &mut Raft, fx: &mut Fx<'_, '_>) {
+    /// Ends the member if its leader has contradicted its log.
+    pub fn follow_step(&mut self, raft: &Raft) {
         if let Some(contradiction) = raft.contradiction() {
             self.has_lost_data = matches!(contradiction, Contradiction::Acknowledged { .. });
             exit_with(match contradiction {
@@ -65,9 +60,6 @@ impl Recovery {
                 ),
                 _ => format!("{contradiction}. Its data directory is an older copy, or has lost its end"),
             })
-        }
-        if let Some((to, message)) = raft.take_recovery_message() {
-            fx.send(to, Message::Member(MemberMessage::Recovery(message)));
         }
     }
 

@@ -2,37 +2,26 @@
 
 use std::time::Duration;
 
-use synod_machine::{Describe as _, NodeId};
+use synod_machine::NodeId;
 use synod_protocols::consensus::raft::*;
-use synod_protocols::consensus::replicated_log::GroupConfig;
 use synod_sim::manual::Cluster;
 
 const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 
 /// A node that goes on leading without a majority, as a deposed leader does for a while.
-fn boot(me: NodeId) -> Raft {
-    let config = Config { check_quorum: false, quiesce: false, lease_drift_ppm: None, ..Config::default() };
-    Raft::boot(&GroupConfig::new(config, NODES), me)
+fn boot(me: NodeId, mut options: Options) -> RaftNode {
+    options.config.check_quorum = false;
+    RaftNode::new(me, options, SnapshotMeta { configuration: Configuration::of(NODES), ..Default::default() })
 }
 
-/// Lets half a minute pass, and carries the messages of recoveries.
-fn run(cluster: &mut Cluster<Raft>) {
-    let end = cluster.now + Duration::from_secs(30);
-    while cluster.now < end && cluster.advance() {
-        for from in NODES {
-            let mut outgoing = None;
-            cluster.call(from, |raft, _, _| outgoing = raft.take_recovery_message());
-            if let Some((to, message)) = outgoing.filter(|(to, _)| cluster.connects(from, *to)) {
-                cluster.call(to, |raft, cx, fx| raft.receive_recovery_message(cx, from, message, fx));
-            }
-        }
-    }
+fn run(cluster: &mut Cluster<RaftNode>) {
+    cluster.run(Duration::from_secs(30), |_| ());
 }
 
 /// Returns whether the leader has committed anything with the wiped follower alone.
 fn commits_with_a_wiped_follower(flaw: Option<RecoveryFlaw>) -> bool {
     let mut cluster = Cluster::new().seeded(1);
-    NODES.into_iter().for_each(|id| cluster.start(id, boot(id)));
+    NODES.into_iter().for_each(|id| cluster.start(id, boot(id, Options::default())));
     run(&mut cluster);
     let leader = cluster.machines().find(|(_, raft)| raft.role() == Role::Leader).unwrap().0;
     let followers: Vec<NodeId> = NODES.into_iter().filter(|id| *id != leader).collect();
@@ -40,10 +29,9 @@ fn commits_with_a_wiped_follower(flaw: Option<RecoveryFlaw>) -> bool {
     let before = cluster.machine(leader).unwrap().commit();
     cluster.isolate(absent);
     cluster.wipe(wiped);
-    let mut raft = boot(wiped);
-    raft.recover();
-    raft.set_recovery_flaw(flaw);
-    cluster.start(wiped, raft);
+    let mut options = Options::default();
+    (options.has_lost_data, options.recovery_flaw) = (true, flaw);
+    cluster.start(wiped, boot(wiped, options));
     cluster.command(leader, Command::Propose("X".into()));
     run(&mut cluster);
     let has_committed = cluster.machine(leader).unwrap().commit() > before;

@@ -11,8 +11,7 @@ use synod_machine::{
     Context, Describe, Effects, Input, Machine, Mono, Needs, NodeId, Picture, RequestId, Scope, Sentence,
     Ticket, View,
 };
-use synod_protocols::consensus::raft::{self, Config, Raft, RecoveryFlaw, RecoveryMessage};
-use synod_protocols::consensus::replicated_log::GroupConfig;
+use synod_protocols::consensus::raft::{self, Config, Options, PeerMessage, Raft, RaftNode, RecoveryFlaw};
 use synod_sim::explore::{Observation, SmallWorld};
 
 use super::safety::{Past, with_safety};
@@ -23,7 +22,7 @@ const NODES: u64 = 3;
 /// A Raft node with the program around it.
 #[derive(Clone, Debug, Hash)]
 pub(super) struct Member {
-    raft: Raft,
+    raft: RaftNode,
     flaw: Option<RecoveryFlaw>,
     now: Mono,
     /// The writes of the copy, if this node's disk is the one that is put back.
@@ -39,22 +38,12 @@ pub(super) enum Command {
     PutCopyBack,
 }
 
-#[derive(Clone, PartialEq, Eq, Hash)]
-pub(super) enum Message {
-    Raft(raft::Message),
-    Recovery(RecoveryMessage),
-}
-
 synod_machine::words! {
     Command {
         Self::Campaign => "stand for election";
         Self::Resend(follower) => "resend to {follower}";
         Self::CopyDisk => "copy the disk";
         Self::PutCopyBack => "restart on the copy";
-    }
-    Message {
-        Self::Raft(message) => "{message:?}";
-        Self::Recovery(message) => "{message:?}";
     }
 }
 
@@ -64,7 +53,7 @@ pub(super) fn world(settings: &Settings, flaw: Option<RecoveryFlaw>) -> SmallWor
     let is_empty = settings.word("disk") == "empty";
     let boot = move |me| {
         let copy = (me == victim).then(Vec::new);
-        Member { raft: boot(me), flaw, now: Mono::ZERO, copy, is_copied: is_empty }
+        Member { raft: boot(me, Options::default()), flaw, now: Mono::ZERO, copy, is_copied: is_empty }
     };
     let see = |past: &mut Past, seen: Observation<'_, Member>| {
         if let Observation::Event { node, event } = seen {
@@ -91,27 +80,17 @@ pub(super) fn world(settings: &Settings, flaw: Option<RecoveryFlaw>) -> SmallWor
     })
 }
 
-fn boot(me: NodeId) -> Raft {
-    let plain = Config { pre_vote: false, check_quorum: false, suspicion: None, ..Config::default() };
-    Raft::boot(&GroupConfig::new(plain, (1..=NODES).map(NodeId)), me)
+fn boot(me: NodeId, mut options: Options) -> RaftNode {
+    options.config = Config { pre_vote: false, check_quorum: false, suspicion: None, ..Config::default() };
+    let configuration = raft::Configuration::of((1..=NODES).map(NodeId));
+    RaftNode::new(me, options, raft::SnapshotMeta { configuration, ..Default::default() })
 }
 
 impl Member {
-    fn with_raft(
-        &mut self,
-        fx: &mut Effects<'_, Member>,
-        step: impl FnOnce(&mut Raft, &Context<'_>, &mut Effects<'_, Raft>),
-    ) {
+    fn give(&mut self, input: Input<RaftNode>, fx: &mut Effects<'_, Member>) {
         let cx = Context::at(self.raft.id(), self.now);
         let mut scope = Wrap { copy: self.copy.as_mut().filter(|_| !self.is_copied) };
-        fx.scope(&mut scope, |fx| step(&mut self.raft, &cx, fx));
-        if let Some((to, message)) = self.raft.take_recovery_message() {
-            fx.send(to, Message::Recovery(message));
-        }
-    }
-
-    fn give(&mut self, input: Input<Raft>, fx: &mut Effects<'_, Member>) {
-        self.with_raft(fx, |raft, cx, fx| raft.step(cx, input, fx));
+        fx.scope(&mut scope, |fx| self.raft.step(&cx, input, fx));
     }
 
     fn obey(&mut self, command: Command, fx: &mut Effects<'_, Member>) {
@@ -128,9 +107,9 @@ impl Member {
             Command::CopyDisk => self.is_copied = true,
             Command::PutCopyBack => {
                 let saved = self.copy.take().unwrap_or_default();
-                self.raft = boot(self.raft.id());
-                self.raft.recover();
-                self.raft.set_recovery_flaw(self.flaw);
+                let mut options = Options::default();
+                (options.has_lost_data, options.recovery_flaw) = (true, self.flaw);
+                self.raft = boot(self.raft.id(), options);
                 self.give(Input::Start { saved }, fx);
             }
         }
@@ -138,7 +117,7 @@ impl Member {
 }
 
 impl Machine for Member {
-    type Message = Message;
+    type Message = PeerMessage;
     type Timer = raft::Timer;
     type Command = Command;
     type Reply = raft::Reply;
@@ -154,12 +133,7 @@ impl Machine for Member {
     fn step(&mut self, _: &Context<'_>, input: Input<Self>, fx: &mut Effects<'_, Self>) {
         match input {
             Input::Start { .. } => self.give(Input::Start { saved: Vec::new() }, fx),
-            Input::Receive { from, message: Message::Raft(message) } => {
-                self.give(Input::Receive { from, message }, fx)
-            }
-            Input::Receive { from, message: Message::Recovery(message) } => {
-                self.with_raft(fx, |raft, cx, fx| raft.receive_recovery_message(cx, from, message, fx))
-            }
+            Input::Receive { from, message } => self.give(Input::Receive { from, message }, fx),
             Input::Command { command, .. } => self.obey(command, fx),
             Input::Durable(ticket) => self.give(Input::Durable(ticket), fx),
             Input::Fire(_) | Input::Done(_) | Input::Link { .. } => {}
@@ -176,9 +150,9 @@ struct Wrap<'c> {
     copy: Option<&'c mut Vec<raft::Write>>,
 }
 
-impl Scope<Raft, Member> for Wrap<'_> {
-    fn message(&mut self, _: NodeId, message: raft::Message, _: Option<Ticket>) -> Message {
-        Message::Raft(message)
+impl Scope<RaftNode, Member> for Wrap<'_> {
+    fn message(&mut self, _: NodeId, message: PeerMessage, _: Option<Ticket>) -> PeerMessage {
+        message
     }
 
     fn timer(&mut self, timer: raft::Timer) -> raft::Timer {
