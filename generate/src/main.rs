@@ -28,14 +28,9 @@ const SOURCES: &[&str] = &[
 /// The methods that came after the release of their service. Programs implement its trait without
 /// them, so they have a default body and no type of their own.
 const ADDED_LATER: &[&str] = &["RangeStream", "Sample", "Auto", "Abandon"];
-/// The fields that came after the release of their message, which programs build field by field.
-/// They are in the descriptors, and in Rust in the module `later`. Each stands last in its message,
-/// because comments belong to fields by their position.
-const LATER_FIELDS: &[(&str, &str)] = &[
-    ("SnapshotResponse", "version"),
-    ("StatusResponse", "storageVersion"),
-    ("StatusResponse", "downgradeInfo"),
-];
+/// The messages of `rpc.proto` that have got fields since their release. Each is generated as a
+/// struct that can grow, with `Full` before its name. The module `frozen` has the released struct.
+const GROWN: &[&str] = &["SnapshotResponse", "StatusResponse"];
 /// Where the sources are, from the repository's root.
 const PROTO: &str = "database/api/proto";
 /// Where the result is.
@@ -58,14 +53,17 @@ fn main() -> anyhow::Result<()> {
 fn generate(proto: &Path, folder: &Path) -> anyhow::Result<()> {
     let mut descriptors = protox::compile(SOURCES, [proto])?;
     let mut with_comments = descriptors.clone();
+    let mut config = prost_build::Config::new();
     for message in with_comments.file.iter_mut().flat_map(|file| &mut file.message_type) {
-        let name = message.name().to_owned();
-        message.field.retain(|field| !LATER_FIELDS.contains(&(&name, field.name())));
+        if GROWN.contains(&message.name()) {
+            message.name = Some(format!("Full{}", message.name()));
+            config.message_attribute(format!(".etcdserverpb.{}", message.name()), "#[non_exhaustive]");
+        }
     }
     descriptors.file.iter_mut().for_each(|file| file.source_code_info = None);
     fs::write(folder.join("descriptors.bin"), descriptors.encode_to_vec())?;
     let (rows, table) = mpsc::channel();
-    prost_build::Config::new()
+    config
         .bytes(["."])
         .service_generator(Box::new(Table(rows)))
         .out_dir(folder)
@@ -105,6 +103,9 @@ impl ServiceGenerator for Table {
                     panic!("{proto_name}: the stubs have no form for a stream of requests alone")
                 }
             };
+            if GROWN.contains(&output_type.as_str()) {
+                *package_file += &format!("pub use crate::frozen::{output_type};");
+            }
             let end = if ADDED_LATER.contains(&proto_name.as_str()) {
                 "[] { Err(tonic::Status::unimplemented(\"\")) }".to_owned()
             } else if method.server_streaming {

@@ -1,5 +1,7 @@
-//! The messages and methods of the etcd v3 API, compatible with etcd 3.7 field by field. Three
-//! fields are apart from their messages, in [`later`].
+//! The messages and methods of the etcd v3 API, compatible with etcd 3.7 field by field.
+//!
+//! A released struct cannot take a new field. So a message that has grown has a successor with all
+//! fields, such as [`etcdserverpb::FullStatusResponse`].
 //!
 //! `cargo xtask generate` writes `generated/` from the files in `proto/`: the messages of each
 //! package, and one table of all methods. The macro `rpcs!` turns the table into [`RpcMethod`],
@@ -7,14 +9,15 @@
 //!
 //! `bytes` fields are [`Bytes`](prost::bytes::Bytes): slices of the buffer that a message came in.
 
-pub mod later;
+mod frozen;
 pub mod observers;
 mod released;
 mod rpcs;
 pub mod summary;
 
+pub use frozen::FullStatusClient;
 #[allow(deprecated)]
-pub use released::Method;
+pub use released::{Method, later};
 pub use rpcs::{Encoded, Kind, RpcMethod};
 
 /// The encoded `FileDescriptorSet` of all packages, for reflection.

@@ -1,7 +1,9 @@
 //! Asks a member for its status and its list of members, in a way that needs no user.
 
-use synod_api::etcdserverpb::{MemberListRequest, MemberListResponse, StatusRequest, StatusResponse};
-use synod_api::later::{FullStatus, StatusClient};
+use synod_api::FullStatusClient;
+use synod_api::etcdserverpb::{
+    FullStatusResponse, MemberListRequest, MemberListResponse, StatusRequest, StatusResponse,
+};
 use synod_api::observers::{ListRequest, ListResponse};
 use synod_api::summary::{Link, Outlook, Release, SummaryClient, SummaryRequest, SummaryResponse};
 use synod_cli_support::Failure;
@@ -70,9 +72,11 @@ impl Client {
 
     /// The status of a member, also for a client without a user. That one gets no later fields.
     /// The status of a member that has not caught up since its start has no revision.
-    pub async fn status(&self) -> Result<FullStatus, Failure> {
+    pub async fn status(&self) -> Result<FullStatusResponse, Failure> {
         match self
-            .call(Repeat::Allowed, async |channel| StatusClient::new(channel).status(StatusRequest {}).await)
+            .call(Repeat::Allowed, async |channel| {
+                FullStatusClient::new(channel).status(StatusRequest {}).await
+            })
             .await
         {
             Err(failure) if is_for_users(&failure) => {

@@ -423,8 +423,9 @@ pub struct HashKvResponse {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SnapshotRequest {}
+#[non_exhaustive]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SnapshotResponse {
+pub struct FullSnapshotResponse {
     #[prost(message, optional, tag = "1")]
     pub header: ::core::option::Option<ResponseHeader>,
     /// Bytes still to come after this blob.
@@ -432,6 +433,9 @@ pub struct SnapshotResponse {
     pub remaining_bytes: u64,
     #[prost(bytes = "bytes", tag = "3")]
     pub blob: ::prost::bytes::Bytes,
+    /// The storage version of the member (3.6).
+    #[prost(string, tag = "4")]
+    pub version: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WatchRequest {
@@ -856,8 +860,9 @@ pub struct DowngradeResponse {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StatusRequest {}
+#[non_exhaustive]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct StatusResponse {
+pub struct FullStatusResponse {
     #[prost(message, optional, tag = "1")]
     pub header: ::core::option::Option<ResponseHeader>,
     /// The etcd version whose behaviour is kept.
@@ -887,6 +892,12 @@ pub struct StatusResponse {
     /// The space quota in bytes (3.6).
     #[prost(int64, tag = "12")]
     pub db_size_quota: i64,
+    /// The version of etcd's schema (3.6).
+    #[prost(string, tag = "11")]
+    pub storage_version: ::prost::alloc::string::String,
+    /// (3.6)
+    #[prost(message, optional, tag = "13")]
+    pub downgrade_info: ::core::option::Option<DowngradeInfo>,
 }
 /// Whether a cluster of etcd is going back to an older version.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -940,6 +951,8 @@ pub use crate::rpcs::{watch_client, watch_server};
 pub use crate::rpcs::{lease_client, lease_server};
 pub use crate::rpcs::{cluster_client, cluster_server};
 pub use crate::rpcs::{maintenance_client, maintenance_server};
+pub use crate::frozen::StatusResponse;
+pub use crate::frozen::SnapshotResponse;
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AuthEnableRequest {}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

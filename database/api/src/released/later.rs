@@ -1,7 +1,5 @@
 //! The fields that etcd 3.6 added to messages whose structs were released without them.
-//!
-//! Programs build those structs field by field, so they can take no new one. On the wire, a message
-//! and its later fields are one message: [`Extended`].
+//! On the wire, a message and its later fields are one message: [`Extended`].
 
 use prost::bytes::{Buf, BufMut};
 use prost::encoding::{DecodeContext, WireType};

@@ -1,6 +1,10 @@
-//! The released list of methods. Programs may match all its variants, so it can take no new one.
+//! Former forms of public items, which released programs may use. They may match all variants of
+//! [`Method`], so it can take no new one.
 
 #![allow(deprecated)]
+
+#[deprecated(note = "use FullStatusResponse, FullSnapshotResponse and FullStatusClient")]
+pub mod later;
 
 use crate::rpcs::{Kind, RpcMethod};
 

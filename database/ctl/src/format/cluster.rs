@@ -3,10 +3,9 @@
 use std::time::Duration;
 
 use synod_api::etcdserverpb::{
-    AlarmMember, AlarmResponse, DowngradeResponse, HashKvResponse, Member, MemberAddResponse,
-    MemberListResponse, ResponseHeader,
+    AlarmMember, AlarmResponse, DowngradeResponse, FullStatusResponse, HashKvResponse, Member,
+    MemberAddResponse, MemberListResponse, ResponseHeader,
 };
-use synod_api::later::FullStatus;
 use synod_cli_support::go_syntax::duration;
 use synod_cli_support::size;
 use synod_client::json::{self, Object};
@@ -149,11 +148,11 @@ fn endpoint_json(endpoint: &str, name: &str, answer: Object) -> String {
 
 /// The endpoints that answered, with their status.
 #[derive(Debug)]
-pub struct EndpointStatuses(pub Vec<(String, FullStatus)>);
+pub struct EndpointStatuses(pub Vec<(String, FullStatusResponse)>);
 
 impl EndpointStatuses {
     fn table(&self, columns: Columns) -> Table {
-        let row = |(endpoint, FullStatus { message: status, later, .. }): &(String, FullStatus)| {
+        let row = |(endpoint, status): &(String, FullStatusResponse)| {
             let id = status.header.map_or(0, |header| header.member_id);
             let about = row![endpoint, format!("{id:x}"), status.version];
             let role = row![status.leader == id, status.is_learner];
@@ -170,10 +169,10 @@ impl EndpointStatuses {
             let unused = format!("{}%", used_percent.map_or(0, |used| 100_i64.saturating_sub(used)));
             let sizes =
                 row![size(status.db_size), size(status.db_size_in_use), unused, size(status.db_size_quota)];
-            let downgrade = later.downgrade_info.clone().unwrap_or_default();
+            let downgrade = status.downgrade_info.clone().unwrap_or_default();
             [
                 about,
-                row![later.storage_version],
+                row![status.storage_version],
                 sizes,
                 role,
                 log,
@@ -199,11 +198,10 @@ impl Answer for EndpointStatuses {
     fn write(&self, out: &mut Printer<'_>) -> Written {
         match out.format {
             Format::Fields => out.fields(Fields::new().each(&self.0, |all, (endpoint, status)| {
-                let FullStatus { message: status, later, .. } = status;
-                let downgrade = later.downgrade_info.clone().unwrap_or_default();
+                let downgrade = status.downgrade_info.clone().unwrap_or_default();
                 all.header(status.header)
                     .quoted("Version", &status.version)
-                    .quoted("StorageVersion", &later.storage_version)
+                    .quoted("StorageVersion", &status.storage_version)
                     .value("DBSize", status.db_size)
                     .value("DBSizeInUse", status.db_size_in_use)
                     .value("DBSizeQuota", status.db_size_quota)
@@ -219,8 +217,7 @@ impl Answer for EndpointStatuses {
                     .gap()
             })),
             Format::Json => out.line(json::list(self.0.iter().map(|(endpoint, status)| {
-                let FullStatus { message: status, later, .. } = status;
-                let downgrade = later.downgrade_info.as_ref().map(|info| {
+                let downgrade = status.downgrade_info.as_ref().map(|info| {
                     Object::new()
                         .switch("enabled", info.enabled)
                         .text("targetVersion", &info.target_version)
@@ -236,7 +233,7 @@ impl Answer for EndpointStatuses {
                     .texts("errors", &status.errors)
                     .number("dbSizeInUse", status.db_size_in_use)
                     .switch("isLearner", status.is_learner)
-                    .text("storageVersion", &later.storage_version)
+                    .text("storageVersion", &status.storage_version)
                     .number("dbSizeQuota", status.db_size_quota)
                     .object("downgradeInfo", downgrade);
                 endpoint_json(endpoint, "Status", fields)

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use synod_api::later::FullStatus;
 use tonic::Status;
 
 use super::edge::Edge;
@@ -54,12 +53,12 @@ impl<B: MemberApi> MaintenanceService<B> {
 
     /// The status with the fields of etcd 3.6, if the member reports that version or a later one.
     /// Unlike a summary, it is for clients that rely on its revision.
-    pub(crate) async fn full_status(&self) -> Result<FullStatus, Status> {
+    pub(crate) async fn full_status(&self) -> Result<pb::FullStatusResponse, Status> {
         self.0.backend.check_revision().await?;
-        let mut status = FullStatus::from(self.status(pb::StatusRequest {}).await?);
+        let mut status = pb::FullStatusResponse::from(self.status(pb::StatusRequest {}).await?);
         if let Some(version) = self.0.backend.etcd_version().storage() {
-            status.later.storage_version = version;
-            status.later.downgrade_info = Some(pb::DowngradeInfo::default());
+            status.storage_version = version;
+            status.downgrade_info = Some(pb::DowngradeInfo::default());
         }
         Ok(status)
     }

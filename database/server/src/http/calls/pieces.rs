@@ -3,7 +3,6 @@
 //! made when the client has read enough of those before.
 
 use bytes::Bytes;
-use synod_api::later::{Extended, SnapshotFields};
 use synod_grpc::{Code as ResetCode, Connection, StreamId};
 use tonic::{Code, Status};
 
@@ -68,10 +67,9 @@ impl<B: MemberApi> Calls<B> {
             (Some(CallState::SendingSnapshot), Some(Ok(blob))) => {
                 // The size of the rest is not known, and clients read to the end. As in etcd there
                 // is no header: the member's present revision is not that of the snapshot.
-                let mut response: Extended<_, SnapshotFields> =
-                    pb::SnapshotResponse { header: None, remaining_bytes: 0, blob }.into();
-                response.later.version =
-                    self.dispatch.edge.backend.etcd_version().storage().unwrap_or_default();
+                let mut response = pb::FullSnapshotResponse::default();
+                response.blob = blob;
+                response.version = self.dispatch.edge.backend.etcd_version().storage().unwrap_or_default();
                 self.count_sent(send_message(http, stream, &response));
             }
             (Some(CallState::SendingSnapshot | CallState::StreamingRange { .. }), Some(Err(error))) => {
