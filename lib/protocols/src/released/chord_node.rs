@@ -103,9 +103,7 @@ impl Chord {
 
     /// A founder in its state after the start, for tables without a network.
     pub fn founded(me: NodeId, config: Config) -> Self {
-        let mut chord = Chord::new(me, config);
-        chord.0.init_founder();
-        chord
+        Chord(keyed::Chord::founded(me, config))
     }
 
     pub fn me(&self) -> Peer {

@@ -1,12 +1,17 @@
 //! The former names and forms of public items, which released programs may use.
 
 #![allow(missing_docs, reason = "each item is documented under its new name")]
+#![allow(deprecated)]
 
+#[deprecated(note = "use chord::keyed, whose keys are bytes")]
 pub mod chord_node;
 mod fields;
 mod mirror;
+#[deprecated(note = "use quorum::keyed, whose keys are bytes")]
 pub mod quorum_node;
+#[deprecated(note = "use view_service::keyed, whose keys and values are bytes")]
 pub mod view_node;
+#[deprecated(note = "use view_service::keyed, whose keys and values are bytes")]
 pub mod view_server;
 
 use alloc::collections::BTreeMap;

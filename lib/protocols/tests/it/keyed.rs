@@ -10,7 +10,7 @@ use synod_machine::{Arguments, Describe, NodeId, Ticket};
 use synod_protocols::clocks::{Siblings, VersionVector};
 use synod_protocols::data::{Key, Value};
 use synod_protocols::gossip::epidemic;
-use synod_protocols::merkle::{Range, digest_of};
+use synod_protocols::merkle::Range;
 use synod_protocols::replication::quorum::keyed as quorum;
 use synod_protocols::replication::view_service::keyed as servers;
 use synod_protocols::routing::chord::keyed as chord;
@@ -338,13 +338,4 @@ fn a_ring_whose_nodes_all_restarted_is_founded_by_a_command() {
     group.run(10_000);
     assert!(group.cluster.machines().all(|(_, node)| node.owned_after().is_some()));
     group.takes_text(1, 3, "blue");
-}
-
-#[test]
-fn released_types_keep_their_texts_and_hashes() {
-    use synod_protocols::{replication::view_service::Log, routing::chord::Answer};
-    assert!(format!("{:?}", Answer::Value(Some("x".repeat(500).into()))).len() < 50);
-    let log = Log::default();
-    assert!(format!("{log:?}").ends_with("updates: {} }"));
-    assert_eq!(digest_of(&log), digest_of(&(log.registers(), log.committed(), log.registers())));
 }

@@ -18,6 +18,7 @@ mod pacelc;
 mod paxos;
 mod quorum;
 mod raft;
+mod released;
 mod replicated;
 mod replicated_log;
 mod rpc;

@@ -1,9 +1,11 @@
 //! Small worlds for the model checker: the view service, two servers, and one or two requests.
 
 use synod_machine::{Describe, NodeId, RequestId};
-use synod_protocols::replication::view_service::*;
+use synod_protocols::replication::view_service::keyed::{Event, Node, Reply};
+use synod_protocols::replication::view_service::{Arrangement, Config, Reads, invariants};
 use synod_sim::explore::{Budgets, Observation, SmallWorld};
 
+use super::machine::{command, setup};
 use crate::entry::*;
 use crate::mechanism::shorthand::*;
 
@@ -34,7 +36,6 @@ pub(super) static CHAIN: &[Exploration] = explained![
 
 const FIRST: NodeId = NodeId(2);
 const SECOND: NodeId = NodeId(3);
-const X: Key = Key('x');
 /// The first command of each world is a write, the second another one or a read.
 const WRITE: RequestId = RequestId(1);
 
@@ -50,7 +51,9 @@ struct Seen {
 
 fn observe(seen: &mut Seen, observation: Observation<'_, Node>) {
     let checked = match observation {
-        Observation::Event { event: Event::Committed(update), .. } => seen.history.committed(update),
+        Observation::Event { event: Event::Committed(update), .. } => {
+            seen.history.committed_at(update.lsn, update.request)
+        }
         Observation::Reply { id, reply: Reply::Written(lsn), .. } => {
             seen.is_written |= id == WRITE;
             seen.history.acknowledged(*lsn, id)
@@ -59,7 +62,7 @@ fn observe(seen: &mut Seen, observation: Observation<'_, Node>) {
             seen.is_late = seen.is_written;
             Ok(())
         }
-        Observation::Reply { reply: Reply::Value(0), .. } if seen.is_late => {
+        Observation::Reply { reply: Reply::Value(None), .. } if seen.is_late => {
             let sentence = "expected the value that was written before, found that of the beginning";
             seen.broken = Some(("linearizability", sentence.to_owned()));
             Ok(())
@@ -74,9 +77,9 @@ fn observe(seen: &mut Seen, observation: Observation<'_, Node>) {
 /// The clock of a node advances by the time after which a server is considered dead whenever its
 /// timer fires, and stands still otherwise.
 fn world(arrangement: Arrangement, budgets: Budgets) -> SmallWorld<Node, Seen> {
-    let config = Config::new(arrangement, [FIRST, SECOND]);
-    let step = config.dead_after;
-    let boot = move |node| Node::new(node, config.clone());
+    let setup = setup(Config::new(arrangement, [FIRST, SECOND]));
+    let step = setup.config.dead_after;
+    let boot = move |node| Node::boot(&setup, node);
     let holds = |seen: &Seen, property: &str| match &seen.broken {
         Some((broken, sentence)) if *broken == property => Err(sentence.clone()),
         _ => Ok(()),
@@ -95,14 +98,14 @@ fn world(arrangement: Arrangement, budgets: Budgets) -> SmallWorld<Node, Seen> {
 
 fn takeover(arrangement: Arrangement) -> SmallWorld<Node, Seen> {
     world(arrangement, Budgets { crashes: 1, timeouts: 1, ..Budgets::NONE })
-        .command(FIRST, Command::Write(X, 1))
-        .command(SECOND, Command::Write(X, 2))
+        .command(FIRST, command(b'x', Some(1)))
+        .command(SECOND, command(b'x', Some(2)))
 }
 
 /// A write at the one server, and a read at the `old` one that is considered dead.
 fn stale_read(arrangement: Arrangement, old: NodeId) -> SmallWorld<Node, Seen> {
     let other = if old == FIRST { SECOND } else { FIRST };
     world(arrangement, Budgets { timeouts: 1, ..Budgets::NONE })
-        .command(other, Command::Write(X, 1))
-        .command(old, Command::Read(X))
+        .command(other, command(b'x', Some(1)))
+        .command(old, command(b'x', None))
 }

@@ -3,12 +3,14 @@
 
 use std::time::Duration;
 
-use synod_machine::{Mono, NodeId};
+use synod_machine::{Describe as _, Mono, NodeId};
+use synod_protocols::replication::view_service::keyed::{Event, Node, Reply};
 use synod_protocols::replication::view_service::*;
 use synod_protocols::replication::{chain, primary_backup};
 use synod_sim::manual::Cluster;
 use synod_sim::{Delay, PlanError, Stream, World};
 
+use super::machine::{command, setup};
 use super::servers::Servers;
 use crate::entry::*;
 use crate::mechanism::shorthand::*;
@@ -183,7 +185,7 @@ struct Group {
 
 impl Group {
     fn new(settings: &Settings, seed: u64) -> Self {
-        let mut config = config_in_full::<Node>(settings, settings.integer("servers") + 1, "");
+        let mut config = config_in_full::<Node>(settings, settings.integer("servers") + 1, "").config;
         config.repeat_after += settings.duration("delay") * 4;
         let mut cluster = Cluster::new().seeded(seed);
         cluster.delay = Delay::Constant(TO_SERVICE);
@@ -192,7 +194,7 @@ impl Group {
             cluster.delays.extend(config.servers.iter().map(|to| ((*from, *to), delay.clone())));
         }
         for node in std::iter::once(SERVICE).chain(config.servers.clone()) {
-            cluster.start(node, Node::new(node, config.clone()));
+            cluster.start(node, Node::boot(&setup(config.clone()), node));
         }
         Group { cluster, config, history: invariants::History::default(), away: Vec::new(), kills: 0 }
     }
@@ -224,7 +226,7 @@ impl Group {
                 next_write = self.cluster.now + pause(draw);
                 if let Some(primary) = self.primary() {
                     value += 1;
-                    self.cluster.command(primary, Command::Write(Key('x'), value));
+                    self.cluster.command(primary, command(b'x', Some(value)));
                 }
             }
         }
@@ -247,7 +249,7 @@ impl Group {
                 return Ok(());
             }
             if !std::mem::replace(&mut is_written, true) {
-                self.cluster.command(node, Command::Write(Key('x'), 0));
+                self.cluster.command(node, command(b'x', Some(0)));
             }
         }
         Err(format!("expected all servers back in the view within {SETTLING_MAX} s after a run, found fewer"))
@@ -273,7 +275,7 @@ impl Group {
         let now = self.cluster.now;
         let back = self.away.extract_if(.., |(at, _)| *at <= now).collect::<Vec<_>>();
         for (_, node) in back {
-            self.cluster.start(node, Node::new(node, self.config.clone()));
+            self.cluster.start(node, Node::boot(&setup(self.config.clone()), node));
         }
     }
 
@@ -286,8 +288,10 @@ impl Group {
                 let _ = self.history.acknowledged(lsn, request);
             }
         }
-        for (_, _, Event::Committed(update)) in self.cluster.events.drain(..) {
-            let _ = self.history.committed(&update);
+        for (_, _, event) in self.cluster.events.drain(..) {
+            if let Event::Committed(update) = event {
+                let _ = self.history.committed_at(update.lsn, update.request);
+            }
         }
     }
 }

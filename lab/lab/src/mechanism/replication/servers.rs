@@ -44,7 +44,7 @@ pub struct Servers {
 impl Servers {
     /// The ensemble of a run.
     pub(super) fn of(plan: &Plan, settings: &Settings) -> Self {
-        let mut config = settings.config::<view_service::Node>(plan.nodes);
+        let mut config = settings.config::<view_service::keyed::Node>(plan.nodes).config;
         if settings.iter().any(|(name, value)| name == "reads" && value == "any") {
             let reads = if plan.workload.is_multiple_of(3) { Reads::Everywhere } else { Reads::Tail };
             config.arrangement = Arrangement::Chain { reads };

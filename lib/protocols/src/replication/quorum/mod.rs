@@ -107,6 +107,7 @@ pub use versioned_value::{Tag, VersionedValue};
 
 #[allow(deprecated)]
 pub use crate::released::Copy;
+#[allow(deprecated)]
 pub use crate::released::quorum_node::{Command, Key, Message, Quorum, Record, Reply, invariants};
 
 /// This file, for programs that print the text above.

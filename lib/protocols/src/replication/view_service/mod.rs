@@ -74,5 +74,7 @@ pub use keyed::invariants;
 pub use keyed::service::Service;
 pub use types::*;
 
+#[allow(deprecated)]
 pub use crate::released::view_node::{Command, Event, Message, Node, Record, Reply};
+#[allow(deprecated)]
 pub use crate::released::view_server::{Key, Log, Server, Update};

@@ -133,6 +133,7 @@ pub use types::*;
 
 #[allow(deprecated)]
 pub use crate::released::Standing;
+#[allow(deprecated)]
 pub use crate::released::chord_node::{Answer, Chord, Command, Message, Question, Reply};
 
 /// This file, for programs that print the text above.

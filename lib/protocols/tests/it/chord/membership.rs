@@ -67,7 +67,8 @@ fn lookups_find_the_owner_both_ways() {
     let mut world = founded(9, 3, &ids);
     for key in (0..256).step_by(5) {
         for manner in [LookupMode::Iterative, LookupMode::Recursive] {
-            let request = world.command(NodeId(61), Command::Lookup { key: Identifier(key), manner });
+            let request =
+                world.command(NodeId(61), Command::Lookup { key: Key::At(Identifier(key)), manner });
             while world.reply(request).is_none() {
                 assert!(world.advance(), "an answer comes");
             }
@@ -90,8 +91,10 @@ fn a_lookup_right_after_a_departure_names_the_node_before_it() {
     while world.reply(left).is_none() {
         assert!(world.advance(), "an answer comes");
     }
-    let lookup =
-        world.command(NodeId(160), Command::Lookup { key: Identifier(100), manner: LookupMode::Iterative });
+    let lookup = world.command(
+        NodeId(160),
+        Command::Lookup { key: Key::At(Identifier(100)), manner: LookupMode::Iterative },
+    );
     let Some(Reply::Found(found)) = world.reply(lookup) else { panic!("{:?}", world.reply(lookup)) };
     assert_eq!((found.predecessor, found.owner), (peer(60), peer(160)));
 }

@@ -6,6 +6,7 @@ mod values;
 use synod_machine::{Arguments, Mono, NodeId};
 use synod_protocols::data;
 use synod_protocols::routing::chord::invariants::Members;
+use synod_protocols::routing::chord::keyed::{Chord, Command, Key, Reply};
 use synod_protocols::routing::chord::*;
 use synod_sim::manual::{Cluster, Environment};
 
@@ -22,7 +23,7 @@ fn peer(id: u64) -> Peer {
 }
 
 fn members(nodes: &Cluster<Chord, impl Environment<Chord>>) -> Members<'_> {
-    Members::of(nodes.machines().map(|(_, chord)| chord))
+    Members::of_keyed(nodes.machines().map(|(_, chord)| chord))
 }
 
 impl Stage<Chord> for Numbered {
@@ -64,7 +65,6 @@ fn scripts_read_as_they_did() {
 }
 
 fn operate(world: &mut World<keyed::Node>, number: u64) {
-    use keyed::{Command, Key};
     let key = Key::Name(data::Key::new(number.to_string()).unwrap());
     let command = match number % 4 {
         0 => Command::Put { key, value: data::Value::new("x").unwrap() },
@@ -76,7 +76,7 @@ fn operate(world: &mut World<keyed::Node>, number: u64) {
 }
 
 fn is_stored(world: &World<keyed::Node>, since: Mono) -> bool {
-    world.replies.iter().any(|(at, .., reply)| *at > since && *reply == keyed::Reply::Stored)
+    world.replies.iter().any(|(at, .., reply)| *at > since && *reply == Reply::Stored)
 }
 
 // False identifiers of peers can send recursive lookups round the ring for ever.

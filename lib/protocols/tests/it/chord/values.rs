@@ -34,7 +34,7 @@ proptest! {
         prop_assume!(live.len() > 1);
         let table = |peer: Peer| {
             let config = Config { ring, id: peer.id, successors: 7, founders: peers.clone(), ..Config::default() };
-            Chord::founded(peer.node, config)
+            <Chord>::founded(peer.node, config)
         };
         let asking = *from.get(&live);
         let mut search = Search::new(ring, Identifier(key), advise(table(asking).table(), Identifier(key)));

@@ -7,7 +7,9 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use synod_machine::{Arguments, Describe, NodeId};
-use synod_protocols::replication::{quorum, shared_memory};
+use synod_protocols::data::{Key, Value};
+use synod_protocols::replication::quorum::keyed as quorum;
+use synod_protocols::replication::shared_memory;
 use synod_sim::Delay;
 
 use crate::steered::{Outcome, Stage, World, run_scripts};
@@ -24,12 +26,17 @@ trait Store: Describe {
     fn copies(&self, nodes: &[NodeId]) -> Vec<NodeId>;
     /// Whether a reply has the value 1, or `None` if the request was refused.
     fn has_first_value(reply: &Self::Reply) -> Option<bool>;
+    fn read() -> Self::Command;
     fn write(value: u64) -> Self::Command;
+}
+
+fn key() -> Key {
+    Key::new("k1").unwrap()
 }
 
 impl Store for quorum::Quorum {
     fn copies(&self, _: &[NodeId]) -> Vec<NodeId> {
-        self.preference(quorum::Key(1))
+        self.preference(&key())
     }
 
     fn has_first_value(reply: &quorum::Reply) -> Option<bool> {
@@ -40,12 +47,13 @@ impl Store for quorum::Quorum {
         }
     }
 
+    fn read() -> quorum::Command {
+        quorum::Command::Read { key: key() }
+    }
+
     fn write(value: u64) -> quorum::Command {
-        quorum::Command::Write {
-            key: quorum::Key(1),
-            value: value.to_string().into(),
-            seen: Default::default(),
-        }
+        let value = Value::new(value.to_string()).unwrap();
+        quorum::Command::Write { key: key(), value, seen: Default::default() }
     }
 }
 
@@ -56,6 +64,10 @@ impl Store for shared_memory::Replica {
 
     fn has_first_value(reply: &shared_memory::Reply) -> Option<bool> {
         (*reply != shared_memory::Reply::Unavailable).then_some(*reply == shared_memory::Reply::Value(1))
+    }
+
+    fn read() -> shared_memory::Command {
+        shared_memory::Command::Read(shared_memory::Key(0))
     }
 
     fn write(value: u64) -> shared_memory::Command {
@@ -79,8 +91,7 @@ impl<M: Store> Stage<M> for Probe {
         let mut out = String::new();
 
         let (_, written) = ask(world, near, M::write(1)).ok_or("the write was refused without a fault")?;
-        let read = M::parse_command("read", &Arguments(vec![(None, "x")]))?;
-        let (is_fresh, read) = ask(world, far, read).ok_or("the read was refused without a fault")?;
+        let (is_fresh, read) = ask(world, far, M::read()).ok_or("the read was refused without a fault")?;
         let value = if is_fresh { "the new value" } else { "the old value" };
         writeln!(out, "no partition: {near} acknowledges a write after {} ms", written.as_millis())?;
         writeln!(out, "no partition: {far} then reads {value} in {} ms", read.as_millis())?;

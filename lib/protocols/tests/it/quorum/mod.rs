@@ -5,7 +5,6 @@ mod values;
 use bytes::Bytes;
 use synod_machine::{Mono, NodeId};
 use synod_protocols::data::{Key, Value};
-use synod_protocols::replication::quorum;
 use synod_protocols::replication::quorum::keyed::{Command, Quorum, Reply};
 
 use crate::extremes::{Trial, World};
@@ -13,7 +12,7 @@ use crate::steered::run_scripts;
 
 #[test]
 fn scripts_read_as_they_did() {
-    run_scripts::<quorum::Quorum, ()>("quorum/scripts", 6);
+    run_scripts::<Quorum, ()>("quorum/scripts", 6);
 }
 
 /// Writes the current time, or reads, at one of the key's nodes.

@@ -161,6 +161,7 @@ fn command<M: Describe, S: Stage<M>>(
 fn found<M: Describe, S: Stage<M>>(world: &mut World<M, S>, args: &mut ArgumentConsumer<'_>) -> Outcome<()> {
     let nodes: Vec<NodeId> = next(args)?;
     let mut config = configured::<M>(&nodes, S::OPTIONS);
+    S::configure(&mut config);
     while let Some((option, value)) = args.next_key() {
         M::set_option(&mut config, option, value).map_err(|error| format!("{option}={value}: {error}"))?;
     }

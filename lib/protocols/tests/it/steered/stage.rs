@@ -26,6 +26,9 @@ pub trait Stage<M: Describe>: Default {
         unreachable!("{name} is listed and not implemented")
     }
 
+    /// Sets what has no option, before the options of a `nodes` line.
+    fn configure(config: &mut M::Config) {}
+
     /// Prepares the nodes of a `nodes` line after their start.
     fn founded(world: &mut World<M, Self>) -> Outcome<()> {
         Ok(())

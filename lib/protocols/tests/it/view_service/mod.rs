@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use synod_machine::{Arguments, Mono, NodeId};
-use synod_protocols::data;
-use synod_protocols::replication::view_service::*;
+use synod_protocols::data::{Key, Value};
+use synod_protocols::replication::view_service::keyed::{Command, Message, Node, Reply, Setup};
 
 use crate::extremes::{Trial, World};
 use crate::steered::{self, Outcome, Stage, run_for, run_scripts};
@@ -20,11 +20,16 @@ impl Stage<Node> for Serving {
 
     /// `fill n2 41`: a client makes this many updates, which are not shown.
     fn run(servers: &mut Servers, _: &str, args: &Arguments<'_>) -> Outcome<String> {
-        for value in 1..=args.at(1)? {
-            servers.command(args.at(0)?, Command::Write(Key('x'), value));
+        for value in 1..=args.at::<u64>(1)? {
+            servers.command(args.at(0)?, Command::Write(Key::new("x")?, Value::new(value.to_string())?));
             Self::founded(servers)?;
         }
         Ok(String::new())
+    }
+
+    /// As in the papers, the server that commits an update answers the client.
+    fn configure(setup: &mut Setup) {
+        setup.replies_anywhere = true;
     }
 
     fn founded(servers: &mut Servers) -> Outcome<()> {
@@ -45,22 +50,9 @@ fn scripts_read_as_they_did() {
     run_scripts::<Node, Serving>("view_service/chain", 5);
 }
 
-/// Released programs import variants, and leave types to inference.
-#[test]
-fn the_types_with_letters_need_no_annotations() {
-    use Command::{Read, Write};
-    let mut log = Log::default();
-    let update = Update { lsn: Lsn(1), request: synod_machine::RequestId(1), key: Key('x'), value: 7 };
-    assert!(log.replace_after(Lsn(0), &[update]) && log.pending(Key('x')).is_some());
-    log.commit(Lsn(1), Lsn(1), 0);
-    assert_eq!((log.value(Key('x')), log.value(Key('y')), log.len()), (7, 0, 0));
-    assert_eq!(format!("{:?}", [Read(Key('x')), Write(Key('x'), 7)]), "[read x, write x=7]");
-}
-
-fn trial(options: &str) -> Trial<keyed::Node> {
-    use keyed::{Command, Node, Reply};
+fn trial(options: &str) -> Trial<Node> {
     let write_and_read = |world: &mut World<Node>, number: u64| {
-        let (key, value) = (data::Key::new("x").unwrap(), data::Value::new(number.to_string()).unwrap());
+        let (key, value) = (Key::new("x").unwrap(), Value::new(number.to_string()).unwrap());
         let first = world.machine(NodeId(1)).and_then(|service| service.view().servers.first().copied());
         world.command(first.unwrap_or(NodeId(2)), Command::Write(key.clone(), value));
         world.command(NodeId(2 + number % 3), Command::Read(key));

@@ -3,10 +3,12 @@
 
 use synod_machine::{NodeId, RequestId};
 use synod_protocols::clocks::VersionVector;
-use synod_protocols::replication::quorum::{Command, Config, Key, Quorum, Reply};
+use synod_protocols::data::Value;
+use synod_protocols::replication::quorum::Config;
 use synod_protocols::routing::hash_ring::{self, HashRing, Member};
 use synod_sim::explore::{Observation, SmallWorld};
 
+use super::machine::{Command, Quorum, Reply, key};
 use crate::entry::*;
 use crate::mechanism::shorthand::*;
 
@@ -50,12 +52,13 @@ fn world(write_back: bool) -> SmallWorld<Quorum, Seen> {
         ring.insert(NodeId(node), Member { weight: 1, zone: node });
     }
     let config = Config { write_back, read_repair: false, ..Config::default() };
-    let write = Command::Write { key: Key(1), value: "new".into(), seen: VersionVector::new() };
+    let value = Value::new("new").expect("the value is short");
+    let write = Command::Write { key: key(1), value, seen: VersionVector::new() };
     let boot = move |node| Quorum::new(node, ring.clone(), config.clone());
     SmallWorld::with_history(3, boot, Seen::default(), observe)
         .command(NodeId(1), write)
-        .command(NodeId(2), Command::Read { key: Key(1) })
-        .command(NodeId(3), Command::Read { key: Key(1) })
+        .command(NodeId(2), Command::Read { key: key(1) })
+        .command(NodeId(3), Command::Read { key: key(1) })
         .synchronous_disk()
         .always("atomicity", |view| {
             if view.history().inversion {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use synod_machine::{NodeId, RequestId};
+use synod_protocols::routing::chord::keyed::{Chord, Command, Key, Reply};
 use synod_protocols::routing::chord::*;
 use synod_sim::{Delay, Odds, Stream};
 
@@ -133,7 +134,7 @@ impl Churn {
             ring.crash(*node, *at);
         }
         for (number, (node, at, key)) in self.lookups.into_iter().enumerate() {
-            let command = Command::Lookup { key, manner: LookupMode::Iterative };
+            let command = Command::Lookup { key: Key::At(key), manner: LookupMode::Iterative };
             ring.request(node, at, RequestId(number as u64), command);
         }
         ring.start(&mut found);

@@ -8,6 +8,7 @@ use synod_machine::{NodeId, RequestId};
 use super::{Datum, Lsn, Server, Update};
 use crate::BrokenInvariant;
 
+#[allow(deprecated)]
 pub use crate::released::view_node::update_propagation;
 
 /// All updates that were committed or acknowledged so far. No server keeps them for ever.

@@ -81,18 +81,20 @@ impl Describe for Chord {
         Chord::new(node, setup.of_node(node))
     }
 
-    /// A key is a name. `lookup at=54` finds the owner of a position.
+    /// A key is a name, or a position such as `at=54`.
     fn parse_command(name: &str, arguments: &Arguments<'_>) -> Result<Command, TextError> {
-        let key = || data::Key::argument(arguments, 0).map(Key::Name);
+        let position = arguments.get("at")?.map(|at| Key::At(Identifier(at)));
+        let value_index = usize::from(position.is_none());
+        let key = || position.map_or_else(|| data::Key::argument(arguments, 0).map(Key::Name), Ok);
         match name {
             "lookup" => Ok(Command::Lookup {
-                key: arguments.get("at")?.map_or_else(key, |at| Ok(Key::At(Identifier(at))))?,
+                key: key()?,
                 manner: match arguments.get("recursive")? {
                     Some(true) => LookupMode::Recursive,
                     _ => LookupMode::Iterative,
                 },
             }),
-            "put" => Ok(Command::Put { key: key()?, value: Value::argument(arguments, 1)? }),
+            "put" => Ok(Command::Put { key: key()?, value: Value::argument(arguments, value_index)? }),
             "get" => Ok(Command::Get { key: key()? }),
             "leave" => Ok(Command::Leave),
             "join" => Ok(Command::Join),

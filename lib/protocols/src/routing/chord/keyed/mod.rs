@@ -130,6 +130,13 @@ impl<K: RingKey> Chord<K> {
         }
     }
 
+    /// A founder in its state after the start, for tables without a network.
+    pub fn founded(me: NodeId, config: Config) -> Self {
+        let mut chord = Self::with(me, config);
+        chord.init_founder();
+        chord
+    }
+
     /// This node.
     pub fn me(&self) -> Peer {
         self.table.me
