@@ -11,20 +11,8 @@ use synod_test_cluster::{Program, ServerKind, command};
 /// The runs mostly wait for their timers.
 const AT_ONCE: usize = 4;
 /// The words of a report about a message or a timer that was late. That can violate the properties
-/// of the mechanisms below, so such a run of theirs is repeated. No other run is.
+/// of a timed mechanism, so such a run of it is repeated. No other run is.
 const LATE: &str = "and the plan allows";
-const TIMED: &[&str] = &[
-    "berkeley",
-    "chord",
-    "heartbeat",
-    "ntp",
-    "phi-accrual",
-    "rpc",
-    "swim",
-    "three-phase-commit",
-    "token-ring",
-    "two-generals",
-];
 const TRIES_MAX: usize = 3;
 
 /// Mechanisms, and faults that they claim to survive.
@@ -62,8 +50,10 @@ impl Live {
         let runs: Vec<_> = names.map(|name| (name, &[][..])).chain(WITH_FAULTS.iter().copied()).collect();
         let waiting = Mutex::new(runs.iter());
         let next = || waiting.lock().expect("no thread panics").next();
-        let work =
-            || std::iter::from_fn(next).filter(|(name, faults)| !passes(&program, name, faults)).count();
+        let is_timed =
+            |name: &str| entries.iter().any(|entry| entry["name"] == name && entry["is_timed"] == true);
+        let fails = |(name, faults): &&(&str, &[&str])| !passes(&program, name, faults, is_timed(name));
+        let work = || std::iter::from_fn(next).filter(fails).count();
         let failed: usize = std::thread::scope(|scope| {
             let workers = [(); AT_ONCE].map(|()| scope.spawn(work));
             workers.into_iter().map(|worker| worker.join().expect("no thread panics")).sum()
@@ -74,7 +64,7 @@ impl Live {
     }
 }
 
-fn passes(program: &Path, name: &str, faults: &[&str]) -> bool {
+fn passes(program: &Path, name: &str, faults: &[&str], is_timed: bool) -> bool {
     let label = if faults.is_empty() { name.to_owned() } else { format!("{name} with faults") };
     let lab = |verb| {
         let faults = faults.iter().flat_map(|fault| ["--fault", fault]);
@@ -94,7 +84,7 @@ fn passes(program: &Path, name: &str, faults: &[&str]) -> bool {
             |error| error.to_string(),
             |output| String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned(),
         );
-        if !may_repeat(name, &said) {
+        if !may_repeat(is_timed, &said) {
             break;
         }
         println!("late    {label}: this machine was too slow for it\n{said}");
@@ -103,8 +93,8 @@ fn passes(program: &Path, name: &str, faults: &[&str]) -> bool {
     false
 }
 
-fn may_repeat(name: &str, report: &str) -> bool {
-    TIMED.contains(&name) && report.split_whitespace().collect::<Vec<_>>().join(" ").contains(LATE)
+fn may_repeat(is_timed: bool, report: &str) -> bool {
+    is_timed && report.split_whitespace().collect::<Vec<_>>().join(" ").contains(LATE)
 }
 
 #[cfg(test)]
@@ -114,7 +104,7 @@ mod tests {
     #[test]
     fn only_a_late_run_of_a_timed_mechanism_is_repeated() {
         let late = "a real timer was 3ms late, and the\n  plan allows 1ms";
-        assert!(may_repeat("swim", late));
-        assert!(!may_repeat("raft", late) && !may_repeat("swim", "accuracy violated"));
+        assert!(may_repeat(true, late));
+        assert!(!may_repeat(false, late) && !may_repeat(true, "accuracy violated"));
     }
 }

@@ -1,16 +1,13 @@
 //! The catalogue: all mechanisms of the laboratory, with their experiments and figures.
 
 mod names;
-mod notation;
 
-use crate::entry::{Entry, Experiment, Family, Figure};
+use crate::entry::{About, Card, Entry, Experiment, Family, Figure};
 use crate::mechanism::{
     clocks, commit, consensus, database, failure, gossip, kerberos, mutex, replication, routing, rpc,
     snapshot, time_sync,
 };
 use crate::suggest;
-
-pub use notation::notation;
 
 #[allow(deprecated)]
 pub use crate::released::SURVEY;
@@ -84,8 +81,24 @@ pub fn entry(name: &str) -> Result<&'static dyn Entry, String> {
 
 /// The other names of the entry `name`, as textbooks and papers use them.
 pub fn aliases(name: &str) -> Vec<&'static str> {
-    let of_entry = names::ALIASES.iter().filter(|aliases| aliases.entry == name);
-    of_entry.flat_map(names::Aliases::names).collect()
+    card(name).names().map(|(alias, _)| alias).collect()
+}
+
+/// The explanations of a mechanism's signs, each a clause without a full stop.
+pub fn notation(mechanism: &str) -> &'static [&'static str] {
+    card(mechanism).notation
+}
+
+/// The card of the entry with exactly this name.
+pub(crate) fn card(name: &str) -> &'static Card {
+    ENTRIES.iter().find(|entry| entry.name() == name).map_or(&Card::EMPTY, |entry| entry.card())
+}
+
+impl About {
+    /// The name as a heading, such as `Two-phase commit`.
+    pub fn title(&self) -> String {
+        card(self.name).heading(self.name)
+    }
 }
 
 /// The family of that name, or of a name such as `mutual exclusion`.
@@ -95,21 +108,22 @@ pub fn family(name: &str) -> Option<Family> {
 
 /// The entry with a name or an alias, and the number of the figures that the alias is about.
 fn named(name: &str) -> Option<(&'static dyn Entry, &'static str)> {
-    let with_key = |key: &str| ENTRIES.iter().copied().find(|entry| names::key(entry.name()) == key);
+    let with_alias = |key: &str| {
+        let section = |entry: &dyn Entry| entry.card().names().find(|(alias, _)| names::key(alias) == key);
+        ENTRIES.iter().find_map(|entry| Some((*entry, section(*entry)?.1)))
+    };
+    let with_name = |key: &str| ENTRIES.iter().find(|entry| names::key(entry.name()) == key);
+    let with_key = |key: &str| with_alias(key).or_else(|| Some((*with_name(key)?, "")));
     // The title of a family is no alias, even if its subtitle is one.
-    let is_family =
-        |key: &str| with_key(key).is_none() && names::aliases(key).is_none() && names::family(key).is_some();
-    names::keys(name).take_while(|key| !is_family(key)).find_map(|key| match names::aliases(&key) {
-        Some(aliases) => Some((with_key(&names::key(aliases.entry))?, aliases.section)),
-        None => Some((with_key(&key)?, "")),
-    })
+    let is_family = |key: &str| with_key(key).is_none() && names::family(key).is_some();
+    names::keys(name).take_while(|key| !is_family(key)).find_map(|key| with_key(&key))
 }
 
 /// The error for a name that is neither known nor an alias.
 fn unknown(name: &str) -> String {
     let typed = name.to_lowercase().replace([' ', '_'], "-");
     let own = || ENTRIES.iter().map(|entry| entry.name());
-    let all = own().chain(names::ALIASES.iter().flat_map(names::Aliases::names));
+    let all = own().chain(own().flat_map(aliases));
     match suggest::nearest(&typed, all).and_then(named) {
         Some((entry, _)) => format!("no such mechanism: {name}; did you mean {}?", entry.name()),
         None => suggest::unknown("mechanism", name, own()),

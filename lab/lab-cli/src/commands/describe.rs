@@ -62,6 +62,7 @@ pub fn document(entry: &'static dyn Entry) -> Value {
         "question": about.question,
         "survives": about.survives,
         "needs": report::entry::needs(entry.needs()),
+        "is_timed": entry.card().is_timed,
         "parameters": parameters(about.parameters),
         "properties": about.properties.iter().map(|property| json!({
             "name": property.name, "sentence": property.sentence, "source": property.source,

@@ -40,6 +40,7 @@ fn card(entry: &'static dyn Entry) -> Value {
         "name": about.name, "title": about.title(), "question": about.question, "family": about.family.name(),
         "chapter": about.chapter, "aliases": catalogue::aliases(about.name), "lessons": lessons.collect::<Vec<_>>(),
         "weaknesses": about.weaknesses.iter().map(|it| weakness(entry, it)).collect::<Vec<_>>(),
+        "thumbnail": entry.card().thumbnail,
     })
 }
 

@@ -68,3 +68,24 @@ impl Family {
         }
     }
 }
+
+impl Family {
+    /// The family's subject, and the question that its mechanisms answer.
+    pub const fn heading(self) -> (&'static str, &'static str) {
+        match self {
+            Family::Clocks => ("Logical clocks", "What happened first?"),
+            Family::Snapshot => ("Snapshots", "What is the state of it all?"),
+            Family::Consensus => ("Consensus", "Can we agree?"),
+            Family::Mutex => ("Mutual exclusion", "Who goes first?"),
+            Family::Commit => ("Atomic commit", "All or nothing?"),
+            Family::Replication => ("Replication", "Which copy is right?"),
+            Family::Routing => ("Routing", "Where is the data?"),
+            Family::Failure => ("Failure detection", "Who is alive?"),
+            Family::TimeSync => ("Clock synchronization", "What time is it?"),
+            Family::Rpc => ("Remote calls", "Did my call run?"),
+            Family::Kerberos => ("Authentication", "Who are you?"),
+            Family::Gossip => ("Gossip", "Has everyone heard?"),
+            Family::Database => ("The whole database", "Does it hold up?"),
+        }
+    }
+}

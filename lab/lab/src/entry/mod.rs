@@ -18,12 +18,11 @@ mod reason;
 mod sample;
 mod settings;
 mod tables;
-mod titles;
 mod trial;
 mod weakness;
 
 pub use about::{About, Cost, Figure, Property};
-pub use adaptor::{Entry, Mechanism};
+pub use adaptor::{Card, Entry, Mechanism};
 pub use experiment::{Expected, Experiment, Row, Tolerance, Value};
 pub use exploration::Exploration;
 pub use family::Family;

@@ -118,63 +118,11 @@ const DATA_FLOW_SAYS: &[Sentence] = &[
     Sentence::new("gets read answer {index}, *", "{node} may read once it has applied entry {index}."),
 ];
 
-/// A script has its own notation for commands. These sentences come before those of the machine.
-fn script_sentences(mechanism: &str) -> &'static [Sentence] {
-    const MEMORY: &[Sentence] = &[
-        Sentence::new(
-            "command classify",
-            "{node} gets a write in the next configuration, to find its class.",
-        ),
-        Sentence::turning(
-            "command read * {key} & answers {value}",
-            "{node} reads {key} from its own copy: {value}.",
-        ),
-        Sentence::new("command read * {key}", "Before it reads {key}, {node} must wait for the sequencer."),
-        Sentence::turning(
-            "command write * {update} & answers written",
-            "{node} writes {update}, and answers at once.",
-        ),
-        Sentence::new(
-            "command write * {update}",
-            "Before it writes {update}, {node} must wait for the sequencer.",
-        ),
-    ];
-    const MUTEX: &[Sentence] =
-        &[Sentence::new("becomes waiting & not sends *", "{node} wants to enter, and waits.")];
-    match mechanism {
-        "consistency" | "cap" => MEMORY,
-        "token-ring" | "ricart-agrawala" | "maekawa" => MUTEX,
-        "matrix-clock" => {
-            const { &[Sentence::new("command append * {record}", "{node} adds the record {record} to its log.")] }
-        }
-        "multi-paxos" => {
-            const { &[Sentence::new("gets alive *", "{node} hears that {from} still follows it.")] }
-        }
-        "rpc" => {
-            const {
-                &[Sentence::new(
-                    "sends import *",
-                    "The stub of {node} has no server yet, and asks the binder.",
-                )]
-            }
-        }
-        "lrpc" => {
-            const {
-                &[Sentence::new(
-                    "command overwrite * {value}",
-                    "Another thread of {node} tries to change the argument to {value}.",
-                )]
-            }
-        }
-        _ => &[],
-    }
-}
-
 impl Lesson {
     /// The pictures and the sentences of the figure.
     pub(super) fn pictures(&self) -> (&'static [Picture], Vec<Sentence>) {
         let (pictures, sentences) = self.scene();
-        (pictures, [script_sentences(self.entry.name()), sentences].concat())
+        (pictures, [self.entry.card().script_sentences, sentences].concat())
     }
 
     fn scene(&self) -> (&'static [Picture], &'static [Sentence]) {

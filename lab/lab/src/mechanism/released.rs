@@ -14,6 +14,7 @@ macro_rules! released_entry {
             type Subject = EnsembleSubject<$ensemble>;
 
             const ABOUT: &'static About = $successor::ABOUT;
+            const CARD: &'static Card = $successor::CARD;
             const REASONS: &'static [Reason] = $successor::REASONS;
 
             fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {

@@ -23,7 +23,8 @@ fn every_mechanism_boots_alone_and_takes_its_examples() {
     let mut problems = Vec::new();
     for entry in mechanisms() {
         let name = entry.name();
-        let mechanism = standalone::of(entry).unwrap_or_else(|| panic!("add {name} to standalone.rs"));
+        let mechanism =
+            standalone::of(entry).unwrap_or_else(|| panic!("the card of {name} has no standalone form"));
         let nodes: Vec<_> = (1..=mechanism.nodes).map(NodeId).collect();
         for options in mechanism.options.chunks(1).chain([&[][..]]) {
             let booted = nodes.iter().try_for_each(|node| mechanism.boot(*node, &nodes, options).map(drop));

@@ -109,7 +109,7 @@ function section(family) {
     h("h2", {}, family.question)),
     h("ul", {}, family.mechanisms.map((card) => h("li", {},
       h("a", { class: "card", href: mechanismLink(card.name), "data-mechanism": card.name },
-        thumbnail(card.name), h("h3", {}, card.title), h("p", {}, card.question),
+        thumbnail(card.thumbnail), h("h3", {}, card.title), h("p", {}, card.question),
         h("small", {}, [card.lessons.length && count(card.lessons.length, "example"),
           card.weaknesses.length && count(card.weaknesses.length, "weakness", "weaknesses")].filter(Boolean).join(" · ")))))));
 }

@@ -21,7 +21,7 @@ export function mechanismView(mechanism, signal) {
     h("nav", { class: "crumbs", "aria-label": "Breadcrumb" }, h("a", { href: "/lab" }, "Laboratory"),
       h("a", { href: `/lab#${new URLSearchParams({ q: mechanism.subject })}` }, mechanism.subject)),
     h("header", {}, h("div", {}, h("h1", {}, mechanism.title), h("p", { class: "lead" }, mechanism.question)),
-      thumbnail(mechanism.name)),
+      thumbnail(mechanism.thumbnail)),
     h("div", { class: "doing" },
       part("Watch it", "A short run that you can step through and disturb.", form),
       lessons.length > 0 && part("Predict it", "A worked example that asks before it shows.", h("ul", { class: "rows" },

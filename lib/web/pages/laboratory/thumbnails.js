@@ -7,57 +7,14 @@ const [WIDTH, HEIGHT] = [200, 84];
 /**
  * A picture is a layout, a number of nodes, and marks.
  * - `time`: a line for each node, time running right in twelve units. `0>1@2` is a message at 2
- *   that
- *   takes two units (`0>1@2+4`: four); `x` in place of `>` loses it,
- *   and `<` colours it as an answer.
- *   `0=2-5` is a bar, `0#7` a crash, and `0:3:text` a label.
+ *   that takes two units (`0>1@2+4`: four); `x` in place of `>` loses it, and `<` colours it as an
+ *   answer. `0=2-5` is a bar, `0#7` a crash, and `0:3:text` a label.
  * - `ring`, `row`: nodes as dots. `0>1`, `0<1` and `0x1` are messages, `*0` is filled, `#0` is
  *   down.
- * @type {Record<string, string>}
+ * @param {string} picture
  */
-const PICTURES = {
-  flp: "time 3 0>1@0 1<0@2.5 0>1@5 1<0@7.5 2>1@1+10.5 0:11:?",
-  "ben-or": "time 3 0>1@0 2>1@0 1<0@2.5 1<2@2.5 0:5.7:0 1:5.7:1 2:5.7:1 1>0@7 1>2@7 0:11:1 1:11:1 2:11:1",
-  "two-generals": "time 2 0>1@0 1<0@2.3 0>1@4.6 1<0@6.9 0x1@9.2+3",
-  paxos: "time 3 0>1@0 0>2@0 1<0@2.5 2<0@3 0>1@6.5 0>2@6.5 1<0@9 2<0@9.5",
-  "multi-paxos": "time 3 0=3-12 0>2@0+1.5 2<0@1.5+1.5 0>1@4 0>2@4 0>1@6.5 0>2@6.5 0>1@9 0>2@9",
-  raft: "time 3 0=0-3.5 0>1@.5 0>2@.5 0#4 1>2@5+1.3 2<1@6.4+1.3 1=7.7-12 1>2@9 1x0@9+3",
-  clocks: "time 3 0:.5:1 0>1@1.5 1:4.5:3 1>2@5.5 2:8.3:5 2<0@9.3 0:12:7",
-  "differential-clock": "time 3 0>1@0 1:4.3:+n1:2 1>2@6.5 2:11:+n2:3",
-  "matrix-clock": "ring 3 0>1 1>2 2>0 1<0 2<1 0<2 *0",
-  "chandy-lamport": "time 3 0:.5:S 0>1@1.3 1:4:S 1>2@4.8 2:7.6:S 2<1@.5+8.5 2>1@8.4+2.6",
-  "lai-yang": "time 3 0:2:S 0=3-12 0>1@3 1=5-12 1>2@7 2=9-12 2<1@1+9.5",
-  central: "time 3 0>1@0+1.5 1<0@1.7+1.5 0=3.2-6 2>1@3+1.5 0>1@6+1.5 1<2@7.7+1.5 2=9.2-12",
-  "lamport-mutex": "time 3 0>1@0 0>2@0 1<0@2.4 2<0@3 0=5-9 0>1@9 0>2@9",
-  "token-ring": "ring 6 *0 0>1 1>2 2>3 3>4 4>5 5>0",
-  "ricart-agrawala": "time 3 0>2@0 2>0@.6 2<0@2.6 0=4.6-7.4 0<2@7.4 2=9.4-12",
-  maekawa: "ring 7 *0 *1 *3 0>1 0>3 2<1 4<1",
-  "two-phase-commit": "time 3 1>0@0 1>2@0 0<1@2.6 2<1@2.6 1:5.6:✓ 1>0@6.7 1>2@6.7 0<1@9.4 2<1@9.4",
-  "three-phase-commit":
-    "time 3 1>0@0+1.6 1>2@0+1.6 0<1@2+1.6 2<1@2+1.6 1>0@4.4+1.6 1>2@4.4+1.6 0<1@6.4+1.6 2<1@6.4+1.6 1>0@9+1.6 1>2@9+1.6",
-  "paxos-commit": "time 4 0>1@0 0>2@0 0>3@0 0#3.5 2<1@4 3<1@4.5 1>2@8.5 1>3@8.5",
-  "primary-backup": "time 3 0=0-12 0>1@1.5 0>2@1.5 1<0@4.5 2<0@5.5 0:9.5:ok",
-  chain: "row 4 *0 0>1 1>2 2>3",
-  consistency: "time 3 0:1.2:x=1 0>1@3 0>2@3+8 1:7.2:1 2:7.2:0",
-  cap: "time 2 0>1@0 1<0@2.3 0x1@5+3 1x0@7+3 0:11:1 1:11:0",
-  quorum: "ring 5 *0 *1 *2 0>1 0>2 2<3 4<3",
-  chord: "ring 8 *6 6>7 6>0 6>2 2<3",
-  heartbeat: "time 2 0>1@0+1.2 0>1@2.2+1.2 0>1@4.4+1.2 0#6.6 1:10:?",
-  "phi-accrual": "time 2 0>1@0+1 0>1@1.6+1 0>1@3.6+1 0#5 1:6.4:1 1:8.6:3 1:11.2:φ8",
-  swim: "ring 4 *3 3x1 3>0 3>2 0<1 2<1",
-  cristian: "time 2 1>0@1+3 0:5.5:t 0<1@7+3",
-  berkeley: "time 3 1>0@0 1>2@0 0<1@2.6 2<1@2.6 1>0@6.5 1>2@6.5 0:10.7:−20 2:10.7:+15",
-  ntp: "time 2 1:.3:T1 1>0@1.6+2.2 0:5:T2 0:7.2:T3 0<1@8.3+2.2 1:11.8:T4",
-  rpc: "time 2 0>1@0 1=2-3.4 1x0@3.4+3 0>1@7 1<0@9.6",
-  lrpc: "time 2 0=0-3 0>1@3+.5 1=3.5-8 1<0@8+.5 0=8.5-12",
-  kerberos: "time 3 1>0@0+1.6 0<1@1.9+1.6 1>0@4+1.6 0<1@5.9+1.6 1>2@8+1.6 2<1@9.9+1.6",
-  rumor: "ring 8 *6 *0 *1 *4 *3 6>0 6>4 0>1 4>3",
-  database: "time 4 0>1@0+1.5 1=0-12 1>2@2.6+1.5 1>3@2.6+2 2<1@4.8+1.5 3#5.6 1<0@7.2+1.5 0:10.5:ok",
-};
-
-/** @param {string} name a mechanism */
-export function thumbnail(name) {
-  const [layout, nodes, ...marks] = (PICTURES[name] ?? "ring 3 0>1 1>2 2>0").split(" ");
+export function thumbnail(picture) {
+  const [layout, nodes, ...marks] = picture.split(" ");
   return svg("svg", { class: "thumbnail", viewBox: `0 0 ${WIDTH} ${HEIGHT}`, "aria-hidden": "true" },
     layout === "time" ? overTime(Number(nodes), marks) : inSpace(layout, Number(nodes), marks));
 }

@@ -8,7 +8,7 @@
 /**
  * @typedef {Named & { question: string, family: string, chapter: string, aliases: string[],
  *   lessons: (Named & { section: string })[],
- *   weaknesses: Weakness[] }} Card
+ *   thumbnail: string, weaknesses: Weakness[] }} Card
  */
 /** @typedef {{ name: string, subject: string, question: string, mechanisms: Card[] }} Family */
 /**

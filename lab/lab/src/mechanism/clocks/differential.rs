@@ -101,6 +101,7 @@ impl Mechanism for Differential {
     type Subject = EnsembleSubject<Processes<Both>>;
 
     const ABOUT: &'static About = &ABOUT;
+    const CARD: &'static Card = &CARD;
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
         let claims = Claimed { nodes: plan.nodes, ..Claimed::default() };
@@ -115,6 +116,16 @@ impl Mechanism for Differential {
         plan.safety = ms(60);
     }
 }
+
+const CARD: Card = Card {
+    title: "Differential vector clock",
+    aliases: "singhal-kshemkalyani differential-vector-clock",
+    notation: &["{n2:11} of {n1:7 n2:11} is the changed part of a vector clock, which is all that is \
+             sent"],
+    thumbnail: "time 3 0>1@0 1:4.3:+n1:2 1>2@6.5 2:11:+n2:3",
+    standalone: Some(super::standalone),
+    ..Card::EMPTY
+};
 
 static ABOUT: About = About {
     name: "differential-clock",

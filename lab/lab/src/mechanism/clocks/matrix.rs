@@ -145,6 +145,7 @@ impl Mechanism for Matrix {
     type Subject = EnsembleSubject<Processes<Logged>>;
 
     const ABOUT: &'static About = &ABOUT;
+    const CARD: &'static Card = &CARD;
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
         let claims = Claimed {
@@ -170,6 +171,19 @@ impl Mechanism for Matrix {
 }
 
 const WB: &str = "Wuu and Bernstein 1984";
+
+const CARD: Card = Card {
+    aliases: "matrix-time wuu-bernstein",
+    notation: &["row i of [a b c|d e f|g h i] is the vector clock of node i, as the sender knows it; \
+             the records are those that the receiver may lack"],
+    thumbnail: "ring 3 0>1 1>2 2>0 1<0 2<1 0<2 *0",
+    script_sentences: &[Sentence::new(
+        "command append * {record}",
+        "{node} adds the record {record} to its log.",
+    )],
+    standalone: Some(super::standalone),
+    ..Card::EMPTY
+};
 
 static ABOUT: About = About {
     name: "matrix-clock",

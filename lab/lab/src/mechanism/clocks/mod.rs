@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use synod_machine::Machine as _;
+use synod_machine::{Machine as _, NodeId};
 use synod_protocols::clocks::{LogicalClock, Stamped, vector};
-use synod_sim::{Plan, Swarm};
+use synod_sim::live::Launch;
+use synod_sim::{Plan, Standalone, Swarm};
 
 use crate::entry::*;
 use crate::mechanism::shorthand::*;
@@ -33,6 +34,7 @@ impl Mechanism for Clocks {
     type Subject = EnsembleSubject<Processes<AllClocks>>;
 
     const ABOUT: &'static About = &ABOUT;
+    const CARD: &'static Card = &CARD;
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
         let claims = Claimed {
@@ -86,6 +88,21 @@ fn space<C: LogicalClock>(settings: &Settings) -> Swarm {
         ..Swarm::default()
     }
 }
+
+const CARD: Card = Card {
+    title: "Lamport and vector clocks",
+    aliases: "logical-clock logical-time happens-before happened-before causality hybrid-clock \
+             hybrid-logical-clock hlc version-vector dotted-version-vector",
+    parts: &[
+        ("2.1", "lamport-clock lamport-scalar-clock scalar-clock lamport-timestamp lamport-time"),
+        ("2.2", "vector-clock vector-time vector-timestamp"),
+    ],
+    notation: &["a word is a message without content; C is its Lamport clock, V its vector clock, and l \
+             its hybrid clock (milliseconds + counter)"],
+    thumbnail: "time 3 0:.5:1 0>1@1.5 1:4.5:3 1>2@5.5 2:8.3:5 2<0@9.3 0:12:7",
+    standalone: Some(standalone),
+    ..Card::EMPTY
+};
 
 static ABOUT: About = About {
     name: "clocks",
@@ -146,3 +163,19 @@ static ABOUT: About = About {
     experiments: &[measure::VECTOR, measure::HYBRID, measure::SIBLINGS],
     must_exercise: MUST_EXERCISE,
 };
+
+/// A clock needs an application, so a real node runs the laboratory's, and takes its parameters.
+fn standalone(entry: &'static dyn Entry) -> Standalone {
+    let boot = move |me: NodeId, nodes: &[NodeId], options: &[(&str, &str)]| {
+        if !nodes.iter().copied().eq((1..=nodes.len() as u64).map(NodeId)) {
+            return Err("expected the nodes n1, n2 and so on, without a gap".to_owned());
+        }
+        let (mut settings, size) = (entry.settings(), nodes.len().to_string());
+        for (name, value) in [("nodes", size.as_str())].iter().chain(options) {
+            settings.put(name, value).map_err(|error| error.to_string())?;
+        }
+        let program = entry.program(&entry.story(1, &settings), &settings, Launch::first(me));
+        Ok(program.expect("the clocks have an encoding"))
+    };
+    Standalone::without_commands(entry.name(), boot).examples(&[], &["pace=1s", "utterances=1000"])
+}

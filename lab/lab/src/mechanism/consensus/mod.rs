@@ -11,3 +11,5 @@ pub mod raft;
 mod register;
 mod shared;
 pub mod two_generals;
+
+const BALLOT: &str = "1.n3 is the ballot of round 1 that n3 leads";

@@ -5,7 +5,14 @@ use std::time::Duration;
 use super::properties::PROPERTIES;
 use super::shards::{COPIES_MAX, SHARDS_MAX};
 use super::{COPIES, LENGTH, ROT, SHARDS, planted};
-use crate::entry::{About, Family, Figure, Parameter};
+use crate::entry::{About, Card, Family, Figure, Parameter};
+
+pub(super) const CARD: Card = Card {
+    title: "The Synod database",
+    aliases: "data-flow data-flow-summary put etcd key-value-store",
+    thumbnail: "time 4 0>1@0+1.5 1=0-12 1>2@2.6+1.5 1>3@2.6+2 2<1@4.8+1.5 3#5.6 1<0@7.2+1.5 0:10.5:ok",
+    ..Card::EMPTY
+};
 
 pub(super) static ABOUT: About = About {
     name: "database",

@@ -204,6 +204,7 @@ impl Mechanism for DatabaseMechanism {
     type Subject = DatabaseSubject;
 
     const ABOUT: &'static About = &about::ABOUT;
+    const CARD: &'static crate::entry::Card = &about::CARD;
 
     fn client_history(subject: &mut DatabaseSubject) -> Result<&mut ClientHistory, &'static str> {
         Ok(subject.client_history())

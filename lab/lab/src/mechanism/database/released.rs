@@ -54,6 +54,7 @@ impl Mechanism for DatabaseEntry {
     type Subject = Database;
 
     const ABOUT: &'static About = DatabaseMechanism::ABOUT;
+    const CARD: &'static crate::entry::Card = DatabaseMechanism::CARD;
 
     fn client_history(subject: &mut Database) -> Result<&mut ClientHistory, &'static str> {
         Ok(subject.client_history())

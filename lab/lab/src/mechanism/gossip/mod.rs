@@ -3,7 +3,7 @@
 use synod_machine::Machine;
 use synod_protocols::gossip::epidemic::SOURCE;
 use synod_protocols::gossip::rumor::residue_of_push;
-use synod_sim::{Plan, Swarm};
+use synod_sim::{Plan, Standalone, Swarm};
 
 use crate::entry::*;
 use crate::mechanism::shorthand::*;
@@ -28,6 +28,7 @@ impl Mechanism for RumorMechanism {
     type Subject = EnsembleSubject<Sites>;
 
     const ABOUT: &'static About = &ABOUT;
+    const CARD: &'static Card = &CARD;
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> EnsembleSubject<Sites> {
         EnsembleSubject::portable(Sites::new(plan, settings))
@@ -56,6 +57,23 @@ impl Mechanism for RumorMechanism {
 }
 
 const HOURS: u64 = 3_600;
+
+const CARD: Card = Card {
+    title: "Rumors and anti-entropy",
+    aliases: "gossip anti-entropy epidemic epidemic-information-dissemination rumour rumor-mongering \
+             rumour-mongering push-gossip merkle-tree sir",
+    notation: &["4=502 is the value 502 of the key 4; heard says whether the receiver needed or knew it"],
+    thumbnail: "ring 8 *6 *0 *1 *4 *3 6>0 6>4 0>1 4>3",
+    standalone: Some(|entry| {
+        Standalone::of::<synod_protocols::gossip::epidemic::keyed::Site>(entry.name())
+            .preset(&[("rumor-cycle", "200ms"), ("anti-entropy-cycle", "1s")])
+            .examples(
+                &["put colour blue", "get colour", "delete colour"],
+                &["direction=push", "k=3", "rumor-cycle=100ms", "anti-entropy-cycle=1s", "comparison=merkle"],
+            )
+    }),
+    ..Card::EMPTY
+};
 
 static ABOUT: About = About {
     name: "rumor",

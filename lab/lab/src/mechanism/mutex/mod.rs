@@ -1,6 +1,6 @@
 //! Mutual exclusion in the laboratory: one workload and one set of properties for all mechanisms.
 
-use synod_machine::{Describe, Never};
+use synod_machine::{Describe, Never, Sentence};
 use synod_protocols::mutex::{Command, Reply};
 use synod_sim::{Delay, Plan, Swarm};
 
@@ -56,3 +56,6 @@ fn reorder(plan: &mut Plan) {
 fn in_millis(time: std::time::Duration) -> f64 {
     time.as_secs_f64() * 1e3
 }
+
+const SCRIPT_SENTENCES: &[Sentence] =
+    &[Sentence::new("becomes waiting & not sends *", "{node} wants to enter, and waits.")];

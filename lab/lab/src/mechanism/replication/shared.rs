@@ -1,7 +1,7 @@
 //! The common parts of the entries of primary-backup and chain replication.
 
 use synod_machine::Machine;
-use synod_protocols::replication::view_service::Node;
+use synod_protocols::replication::view_service::keyed::Node;
 use synod_sim::{Delay, DiskShape, NetworkShape, Plan, Swarm, Tolerance};
 
 use crate::entry::*;
@@ -35,6 +35,7 @@ macro_rules! mechanism {
             type Subject = EnsembleSubject<super::servers::Servers>;
 
             const ABOUT: &'static About = &$about;
+            const CARD: &'static Card = &CARD;
 
             fn subject(&self, plan: &synod_sim::Plan, settings: &Settings) -> Self::Subject {
                 EnsembleSubject::portable(super::servers::Servers::of(plan, settings))
@@ -67,7 +68,7 @@ pub(super) use mechanism;
 /// replaced.
 pub(super) fn space(settings: &Settings) -> Swarm {
     Swarm {
-        needs: Node::NEEDS,
+        needs: <Node>::NEEDS,
         nodes: settings.sizes(&[3, 4, 5]),
         safety: (secs(2), secs(10)),
         tolerance: Tolerance { wipes_max: 0, lost_max: 0 },

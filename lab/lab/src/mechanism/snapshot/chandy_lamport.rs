@@ -5,7 +5,7 @@ use synod_protocols::snapshot::WithMarkers;
 use synod_protocols::snapshot::chandy_lamport::{Event, Message, Messages, SOURCE, messages};
 use synod_protocols::snapshot::stable_property::Event as Detection;
 use synod_protocols::snapshot::transfers::{Account, Transfer, Transfers};
-use synod_sim::{Delay, Plan};
+use synod_sim::{Delay, Plan, Standalone};
 
 use super::ensemble::{Branch, Branches, Seen, Sent};
 use super::explore::{CIRCLE, circle, two_snapshots};
@@ -45,6 +45,7 @@ impl Mechanism for ChandyLamport {
     type Subject = EnsembleSubject<Branches<WithMarkers>>;
 
     const ABOUT: &'static About = &ABOUT;
+    const CARD: &'static Card = &CARD;
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> EnsembleSubject<Branches<WithMarkers>> {
         EnsembleSubject::portable(Branches::of(plan, settings))
@@ -70,6 +71,19 @@ parameters! {
 
 const PARAMETERS: &[Parameter] =
     &[NODES, BALANCE, TRANSFERS, HANDED_ON, PACE, LOGGED, SNAPSHOTS, PERIOD, CHANNELS];
+
+const CARD: Card = Card {
+    title: "Chandy–Lamport",
+    aliases: "snapshot distributed-snapshot global-snapshot chandy-lamport-snapshot global-state \
+             consistent-cut global-state-and-consistent-cuts",
+    notation: &["n1/2 is the second snapshot of n1", super::MONEY],
+    thumbnail: "time 3 0:.5:S 0>1@1.3 1:4:S 1>2@4.8 2:7.6:S 2<1@.5+8.5 2>1@8.4+2.6",
+    standalone: Some(|entry| {
+        Standalone::of::<WithMarkers>(entry.name())
+            .examples(&["pay n2 10", "snapshot"], &["channels=ring", "period=5s"])
+    }),
+    ..Card::EMPTY
+};
 
 static ABOUT: About = About {
     name: "chandy-lamport",

@@ -5,7 +5,7 @@ use synod_protocols::snapshot::WithColours;
 use synod_protocols::snapshot::chandy_lamport::{Event, SnapshotId};
 use synod_protocols::snapshot::lai_yang::{Body, LaiYang, Message, SOURCE, messages};
 use synod_protocols::snapshot::transfers::{Account, Transfer, Transfers};
-use synod_sim::Plan;
+use synod_sim::{Plan, Standalone};
 
 use super::ensemble::{Branch, Branches, Seen, Sent};
 use super::explore::{CIRCLE, circle, two_snapshots};
@@ -47,6 +47,7 @@ impl Mechanism for LaiYangEntry {
     type Subject = EnsembleSubject<Branches<WithColours>>;
 
     const ABOUT: &'static About = &ABOUT;
+    const CARD: &'static Card = &CARD;
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
         EnsembleSubject::portable(Branches::of(plan, settings))
@@ -64,6 +65,16 @@ impl Mechanism for LaiYangEntry {
 const LY: &str = "Lai and Yang 1987";
 
 static PARAMETERS: &[Parameter] = &[NODES, BALANCE, TRANSFERS, HANDED_ON, PACE, LOGGED, SNAPSHOTS];
+
+const CARD: Card = Card {
+    title: "Lai–Yang",
+    notation: &["the colour counts the snapshots that the sender has recorded", super::MONEY],
+    thumbnail: "time 3 0:2:S 0=3-12 0>1@3 1=5-12 1>2@7 2=9-12 2<1@1+9.5",
+    standalone: Some(|entry| {
+        Standalone::of::<WithColours>(entry.name()).examples(&["pay n2 10", "snapshot"], &[])
+    }),
+    ..Card::EMPTY
+};
 
 static ABOUT: About = About {
     name: "lai-yang",

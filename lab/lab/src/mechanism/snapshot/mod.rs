@@ -64,3 +64,6 @@ fn stage(plan: &mut Plan) {
     plan.client = Delay::Constant(micros(100));
     (plan.workload, plan.safety) = (SCENE_WORKLOAD, ms(20));
 }
+
+const MONEY: &str = "money 100 is a transfer, and a task makes its receiver send another; a part is the \
+                     balance that a node has recorded, with the transfers in transit to it";

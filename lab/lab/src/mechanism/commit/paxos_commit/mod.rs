@@ -4,7 +4,7 @@ use synod_machine::NodeId;
 use synod_protocols::commit::Accounts;
 use synod_protocols::commit::paxos_commit::cost::{self, Setting};
 use synod_protocols::commit::paxos_commit::{Config, Flaws, PaxosCommit, Record, SOURCE};
-use synod_sim::{Fault, FaultKind, Odds, Plan, Swarm};
+use synod_sim::{Fault, FaultKind, Odds, Plan, Standalone, Swarm};
 
 use super::about::*;
 use super::bank::{self, Bank};
@@ -40,6 +40,7 @@ impl Mechanism for PaxosCommitEntry {
     type Subject = EnsembleSubject<Bank<Node>>;
 
     const ABOUT: &'static About = &ABOUT;
+    const CARD: &'static Card = &CARD;
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
         EnsembleSubject::portable(Bank::new(config(plan, settings), settings.duration("think")).staged(plan))
@@ -101,6 +102,17 @@ fn setting(settings: &Settings, faster: bool) -> Setting {
     let participants = settings.integer("nodes");
     Setting { participants, failures: failures(participants, settings), together: true, faster }
 }
+
+const CARD: Card = Card {
+    title: "Paxos Commit",
+    notation: &[super::TRANSACTION, "2a proposes a vote to the acceptors, and 2b reports the accepted votes"],
+    thumbnail: "time 4 0>1@0 0>2@0 0>3@0 0#3.5 2<1@4 3<1@4.5 1>2@8.5 1>3@8.5",
+    standalone: Some(|entry| {
+        Standalone::of::<PaxosCommit<Accounts>>(entry.name())
+            .examples(&["commit 1 n1=a+5 n2=b+5,b?"], &["acceptors=n1..n3", "faster=yes"])
+    }),
+    ..Card::EMPTY
+};
 
 static ABOUT: About = About {
     name: "paxos-commit",

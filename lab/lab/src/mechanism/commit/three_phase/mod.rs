@@ -5,7 +5,7 @@ use std::time::Duration;
 use synod_machine::NodeId;
 use synod_protocols::commit::Accounts;
 use synod_protocols::commit::three_phase::{Config, Flaws, Record, SOURCE, ThreePhase, cost};
-use synod_sim::{Delay, Fault, FaultKind, Odds, Plan, Script, Swarm};
+use synod_sim::{Delay, Fault, FaultKind, Odds, Plan, Script, Standalone, Swarm};
 
 use super::about::*;
 use super::bank::{self, Bank};
@@ -35,6 +35,7 @@ impl Mechanism for ThreePhaseCommit {
     type Subject = EnsembleSubject<Bank<Node>>;
 
     const ABOUT: &'static About = &ABOUT;
+    const CARD: &'static Card = &CARD;
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
         EnsembleSubject::portable(Bank::new(config(plan, settings), settings.duration("think")).staged(plan))
@@ -98,6 +99,21 @@ fn total_failure(plan: &mut Plan) {
         plan.faults.faults.push(Fault { at, what: FaultKind::Crash(node), lasts: None });
     }
 }
+
+const CARD: Card = Card {
+    title: "Three-phase commit",
+    aliases: "3pc three-phase 3-phase-commit",
+    notation: &[super::TRANSACTION],
+    thumbnail: "time 3 1>0@0+1.6 1>2@0+1.6 0<1@2+1.6 2<1@2+1.6 1>0@4.4+1.6 1>2@4.4+1.6 0<1@6.4+1.6 \
+             2<1@6.4+1.6 1>0@9+1.6 1>2@9+1.6",
+    is_timed: true,
+    standalone: Some(|entry| {
+        Standalone::of::<ThreePhase<Accounts>>(entry.name())
+            .preset(&[("answers-within", "1s"), ("patience", "2s")])
+            .examples(&["commit 1 n1=a+5 n2=b+5,b?"], &["answers-within=1s"])
+    }),
+    ..Card::EMPTY
+};
 
 static ABOUT: About = About {
     name: "three-phase-commit",

@@ -4,7 +4,7 @@ use synod_protocols::commit::two_phase::cost::{self, Load};
 use synod_protocols::commit::two_phase::{
     Accounts, Config, Flaws, Message, Operation, Presumption, Record, SOURCE, TwoPhase,
 };
-use synod_sim::{Delay, NetworkShape, Plan, Script, Swarm};
+use synod_sim::{Delay, NetworkShape, Plan, Script, Standalone, Swarm};
 
 use super::about::*;
 use super::bank;
@@ -41,6 +41,7 @@ impl Mechanism for TwoPhaseCommit {
     type Subject = EnsembleSubject<Bank>;
 
     const ABOUT: &'static About = &ABOUT;
+    const CARD: &'static Card = &CARD;
 
     const REASONS: &'static [Reason] = &[Reason::new(
         "blocking",
@@ -96,6 +97,17 @@ fn config(plan: &Plan, settings: &Settings) -> Config {
 fn load(settings: &Settings) -> Load {
     Load { updating: settings.integer("nodes").saturating_sub(1), reading: 0 }
 }
+
+const CARD: Card = Card {
+    title: "Two-phase commit",
+    aliases: "2pc two-phase 2-phase-commit acid presumed-abort presumed-commit",
+    thumbnail: "time 3 1>0@0 1>2@0 0<1@2.6 2<1@2.6 1:5.6:✓ 1>0@6.7 1>2@6.7 0<1@9.4 2<1@9.4",
+    standalone: Some(|entry| {
+        Standalone::of::<TwoPhase<Accounts>>(entry.name())
+            .examples(&["commit 1 n1=a+5 n2=b+5,b?"], &["presumption=abort", "cooperative=yes"])
+    }),
+    ..Card::EMPTY
+};
 
 static ABOUT: About = About {
     name: "two-phase-commit",

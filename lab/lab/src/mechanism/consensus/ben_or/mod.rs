@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use synod_machine::Machine;
 use synod_protocols::consensus::ben_or::{Coin, Config, Flaws, Process, SOURCE, cost};
-use synod_sim::{Delay, Odds, Plan, Swarm, Tolerance};
+use synod_sim::{Delay, Odds, Plan, Standalone, Swarm, Tolerance};
 
 use super::binary::{self, Processes};
 use crate::entry::*;
@@ -22,6 +22,7 @@ impl Mechanism for BenOr {
     type Subject = EnsembleSubject<Processes<Process>>;
 
     const ABOUT: &'static About = &ABOUT;
+    const CARD: &'static Card = &CARD;
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
         EnsembleSubject::portable(Processes::new(config(plan.nodes, plan.workload, settings), plan, settings))
@@ -70,6 +71,17 @@ parameters! {
 }
 
 const PROOF: &str = "Ben-Or 1983; Aguilera and Toueg 2012";
+
+const CARD: Card = Card {
+    title: "Ben-Or",
+    aliases: "randomized-consensus common-coin",
+    thumbnail: "time 3 0>1@0 2>1@0 1<0@2.5 1<2@2.5 0:5.7:0 1:5.7:1 2:5.7:1 1>0@7 1>2@7 0:11:1 1:11:1 \
+             2:11:1",
+    standalone: Some(|entry| {
+        Standalone::of::<Process>(entry.name()).examples(&["propose 1"], &["faults=1", "common-coin=7"])
+    }),
+    ..Card::EMPTY
+};
 
 static ABOUT: About = About {
     name: "ben-or",

@@ -3,7 +3,7 @@
 
 use synod_machine::Machine;
 use synod_protocols::consensus::flp::{Process, SOURCE, cost};
-use synod_sim::{Delay, Plan, Swarm, Tolerance};
+use synod_sim::{Delay, Plan, Standalone, Swarm, Tolerance};
 
 use super::binary::{self, Processes};
 use crate::entry::*;
@@ -21,6 +21,7 @@ impl Mechanism for Flp {
     type Subject = EnsembleSubject<Processes<Process>>;
 
     const ABOUT: &'static About = &ABOUT;
+    const CARD: &'static Card = &CARD;
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
         let config = settings.config::<Process>(plan.nodes);
@@ -63,6 +64,14 @@ fn crash_in_the_middle(plan: &mut Plan) {
 }
 
 const THEOREM_1: &str = "Fischer, Lynch and Paterson 1985, theorem 1";
+
+const CARD: Card = Card {
+    title: "FLP impossibility",
+    aliases: "flp-impossibility fischer-lynch-paterson impossibility",
+    thumbnail: "time 3 0>1@0 1<0@2.5 0>1@5 1<0@7.5 2>1@1+10.5 0:11:?",
+    standalone: Some(|entry| Standalone::of::<Process>(entry.name()).examples(&["propose 1"], &[])),
+    ..Card::EMPTY
+};
 
 static ABOUT: About = About {
     name: "flp",

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use synod_machine::Machine;
+use synod_machine::{Machine, Sentence};
 use synod_protocols::consensus::multi_paxos::{Config, Flaws, MultiPaxos, SOURCE, cost};
-use synod_sim::{Plan, Swarm};
+use synod_sim::{Plan, Standalone, Swarm};
 
 use super::shared::{self, ANY_YES_NO, has_option};
 use super::{log_clients, log_measure};
@@ -24,6 +24,7 @@ impl Mechanism for MultiPaxosEntry {
     type Subject = EnsembleSubject<Group>;
 
     const ABOUT: &'static About = &ABOUT;
+    const CARD: &'static Card = &CARD;
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
         let snapshots = has_option("snapshots", 0, plan, settings);
@@ -83,6 +84,20 @@ fn config(plan: &Plan, settings: &Settings) -> Config {
 
 /// A broken rule violates one of these properties.
 const SAFETY: &[&str] = &["agreement", "prefix", "P1a", "votes kept", "one value a ballot", "durability"];
+
+const CARD: Card = Card {
+    title: "Multi-Paxos",
+    notation: &[super::BALLOT, "2: 10 is the value 10 in slot 2; #4 is a round of heartbeats"],
+    thumbnail: "time 3 0=3-12 0>2@0+1.5 2<0@1.5+1.5 0>1@4 0>2@4 0>1@6.5 0>2@6.5 0>1@9 0>2@9",
+    script_sentences: &[Sentence::new("gets alive *", "{node} hears that {from} still follows it.")],
+    standalone: Some(|entry| {
+        Standalone::of::<MultiPaxos>(entry.name()).examples(
+            &["propose blue", "read", "members n1..n4"],
+            &["members=n1..n3", "retry=200ms", "window=16"],
+        )
+    }),
+    ..Card::EMPTY
+};
 
 static ABOUT: About = About {
     name: "multi-paxos",

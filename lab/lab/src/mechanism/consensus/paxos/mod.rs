@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use synod_machine::{Machine, NodeId};
 use synod_protocols::consensus::paxos::{Config, Flaws, SOURCE, cost};
-use synod_sim::{Delay, Fault, FaultKind, Odds, Plan, Swarm, Tolerance};
+use synod_sim::{Delay, Fault, FaultKind, Odds, Plan, Standalone, Swarm, Tolerance};
 
 use super::shared;
 use crate::client_history::ClientHistory;
@@ -26,6 +26,7 @@ impl Mechanism for SingleDecree {
     type Subject = EnsembleSubject<Group>;
 
     const ABOUT: &'static About = &ABOUT;
+    const CARD: &'static Card = &CARD;
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
         let (nodes, is_apart) = (plan.nodes, are_apart(settings) && plan.nodes >= 4);
@@ -105,6 +106,19 @@ parameters! {
     /// The role that sends the outcome to the learners.
     const ANNOUNCE = word("announce", &["proposer", "acceptors"]);
 }
+
+const CARD: Card = Card {
+    aliases: "basic-paxos single-decree-paxos flexible-paxos synod",
+    notation: &[super::BALLOT, "the value follows the colon"],
+    thumbnail: "time 3 0>1@0 0>2@0 1<0@2.5 2<0@3 0>1@6.5 0>2@6.5 1<0@9 2<0@9.5",
+    standalone: Some(|entry| {
+        Standalone::of::<synod_protocols::consensus::paxos::Paxos<String>>(entry.name()).examples(
+            &["propose blue", "learn"],
+            &["proposers=n1,n2", "acceptors=n1..n3", "learners=n1..n3", "announce=acceptors", "retry=200ms"],
+        )
+    }),
+    ..Card::EMPTY
+};
 
 static ABOUT: About = About {
     name: "paxos",

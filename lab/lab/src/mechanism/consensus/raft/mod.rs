@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use synod_machine::{Machine, NodeId};
 use synod_protocols::consensus::raft::{Config, Flaws, Raft, SOURCE};
-use synod_sim::{Delay, Fault, FaultKind, Plan, Stream, Swarm};
+use synod_sim::{Delay, Fault, FaultKind, Plan, Standalone, Stream, Swarm};
 
 use super::shared::{self, ANY_YES_NO, has_option};
 use crate::client_history::ClientHistory;
@@ -28,6 +28,7 @@ impl Mechanism for PlainRaft {
     type Subject = Group;
 
     const ABOUT: &'static About = &ABOUT;
+    const CARD: &'static Card = &CARD;
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> Group {
         Group::new(plan.nodes, config(plan, settings))
@@ -105,6 +106,19 @@ fn restless_leaders(plan: &mut Plan) {
         at += draw.duration(ms(20), ms(250));
     }
 }
+
+const CARD: Card = Card {
+    aliases: "raft-consensus leader-election log-replication replicated-log \
+             state-machine-replication append-entries",
+    thumbnail: "time 3 0=0-3.5 0>1@.5 0>2@.5 0#4 1>2@5+1.3 2<1@6.4+1.3 1=7.7-12 1>2@9 1x0@9+3",
+    standalone: Some(|entry| {
+        Standalone::with_worker::<Raft, NoSnapshots>(entry.name()).examples(
+            &["propose blue", "read", "transfer n2", "configure voters=n1..n3 learners=n4"],
+            &["members=n1..n3", "heartbeat=50ms", "pre-vote=true", "check-quorum=true"],
+        )
+    }),
+    ..Card::EMPTY
+};
 
 static ABOUT: About = About {
     name: "raft",

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use synod_machine::{Group, Machine, NodeId};
 use synod_protocols::consensus::two_generals::{Command, FIRST, General, Protocol, SECOND, SOURCE, cost};
-use synod_sim::{ALL_STARTED, Clients, Delay, Odds, Plan, Swarm, Violation};
+use synod_sim::{ALL_STARTED, Clients, Delay, Odds, Plan, Standalone, Swarm, Violation};
 
 use crate::entry::*;
 use crate::mechanism::shorthand::*;
@@ -49,6 +49,7 @@ impl Mechanism for TwoGenerals {
     type Subject = EnsembleSubject<Generals>;
 
     const ABOUT: &'static About = &ABOUT;
+    const CARD: &'static Card = &CARD;
 
     /// All messages arrive before dawn.
     fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
@@ -87,6 +88,21 @@ const PROTOCOL: &[Parameter] = parameters![
     /// The messengers for each message (m).
     integer("messengers", 1, 1..=16),
 ];
+
+const CARD: Card = Card {
+    aliases: "coordinated-attack 2-generals",
+    thumbnail: "time 2 0>1@0 1<0@2.3 0>1@4.6 1<0@6.9 0x1@9.2+3",
+    is_timed: true,
+    standalone: Some(|entry| {
+        let mut general = Standalone::of::<General>(entry.name())
+            .preset(&[("dawn", "30s")])
+            .unanswered("attack")
+            .examples(&["attack"], &["messages=3", "dawn=30s"]);
+        general.nodes = 2;
+        general
+    }),
+    ..Card::EMPTY
+};
 
 static ABOUT: About = About {
     name: "two-generals",

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use synod_machine::NodeId;
 use synod_protocols::failure::heartbeat::*;
-use synod_sim::{Delay, EPOCH, Plan, Shown, Swarm};
+use synod_sim::{Delay, EPOCH, Plan, Shown, Standalone, Swarm};
 
 use super::detectors::{self, Detectors, calm};
 
@@ -36,6 +36,7 @@ impl Mechanism for Heartbeat {
     type Subject = EnsembleSubject<Detectors<Detector>>;
 
     const ABOUT: &'static About = &ABOUT;
+    const CARD: &'static Card = &CARD;
 
     const REASONS: &'static [Reason] = &[
         Reason::new("unsynchronized", STALE, was_stale),
@@ -86,6 +87,19 @@ parameters! {
     /// since the last heartbeat.
     const FRESHNESS = word("freshness", &["nfd-s", "nfd-e", "common"]);
 }
+
+const CARD: Card = Card {
+    title: "Heartbeats",
+    aliases: "heartbeat-detector heartbeat-based-detector heartbeat-failure-detector",
+    thumbnail: "time 2 0>1@0+1.2 0>1@2.2+1.2 0>1@4.4+1.2 0#6.6 1:10:?",
+    is_timed: true,
+    standalone: Some(|entry| {
+        Standalone::of::<synod_protocols::failure::heartbeat::Detector>(entry.name())
+            .preset(&[("interval", "500ms"), ("shift", "1s")])
+            .examples(&[], &["interval=1s", "shift=500ms", "freshness=nfd-e", "confirmations=1"])
+    }),
+    ..Card::EMPTY
+};
 
 static ABOUT: About = About {
     name: "heartbeat",

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use synod_machine::NodeId;
 use synod_protocols::failure::phi_accrual::*;
-use synod_sim::{Plan, Swarm};
+use synod_sim::{Plan, Standalone, Swarm};
 
 use super::detectors::{self, Detectors, calm};
 
@@ -37,6 +37,7 @@ impl Mechanism for PhiAccrual {
     type Subject = EnsembleSubject<Detectors<Detector>>;
 
     const ABOUT: &'static About = &ABOUT;
+    const CARD: &'static Card = &CARD;
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
         Detectors::subject(plan, settings.config::<Detector>(plan.nodes))
@@ -64,6 +65,18 @@ parameters! {
     /// The time that is added to the mean gap (Akka's acceptable pause).
     const PAUSE = duration("pause", ms(0), ms(0)..=secs(600));
 }
+
+const CARD: Card = Card {
+    aliases: "phi accrual phi-accrual-detector phi-accrual-failure-detector",
+    thumbnail: "time 2 0>1@0+1 0>1@1.6+1 0>1@3.6+1 0#5 1:6.4:1 1:8.6:3 1:11.2:φ8",
+    is_timed: true,
+    standalone: Some(|entry| {
+        Standalone::of::<synod_protocols::failure::phi_accrual::Detector>(entry.name())
+            .preset(&[("interval", "500ms"), ("deviation-min", "100ms")])
+            .examples(&[], &["interval=1s", "threshold=8", "fit=normal", "window=100", "pause=1s"])
+    }),
+    ..Card::EMPTY
+};
 
 static ABOUT: About = About {
     name: "phi-accrual",

@@ -3,7 +3,7 @@
 use synod_machine::{Machine, NodeId};
 use synod_protocols::failure::swim::cost::*;
 use synod_protocols::failure::swim::{Lifeguard, SOURCE, Swim};
-use synod_sim::{ALL_STARTED, Delay, Fault, FaultKind, Odds, Plan, Script, Swarm};
+use synod_sim::{ALL_STARTED, Delay, Fault, FaultKind, Odds, Plan, Script, Standalone, Swarm};
 
 use crate::entry::*;
 use crate::mechanism::shorthand::*;
@@ -26,6 +26,7 @@ impl Mechanism for SwimEntry {
     type Subject = EnsembleSubject<Members>;
 
     const ABOUT: &'static About = &ABOUT;
+    const CARD: &'static Card = &CARD;
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
         let mut setup = config_in_full::<Swim>(settings, plan.nodes, "");
@@ -99,6 +100,22 @@ static PARAMETERS: &[Parameter] = parameters![
     /// Loss rate of a message, for the cost formulas (1 - p).
     number("loss", 0.01, 0.0..=1.0),
 ];
+
+const CARD: Card = Card {
+    title: "SWIM",
+    aliases: "lifeguard membership group-membership ping-req",
+    notation: &["n3:suspect:i1 is a rumour about n3 in its incarnation 1, and n3:i1 says that it is \
+             alive; ping-req n3 asks a helper to ping n3"],
+    thumbnail: "ring 4 *3 3x1 3>0 3>2 0<1 2<1",
+    is_timed: true,
+    standalone: Some(|entry| {
+        Standalone::of::<Swim>(entry.name()).examples(
+            &["members", "say hello", "leave"],
+            &["period=1s", "helpers=3", "lifeguard=all", "sync=30s"],
+        )
+    }),
+    ..Card::EMPTY
+};
 
 static ABOUT: About = About {
     name: "swim",

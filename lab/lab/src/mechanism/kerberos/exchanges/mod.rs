@@ -2,7 +2,7 @@
 
 use synod_machine::Machine;
 use synod_protocols::kerberos::exchanges::{Party, SOURCE, cost};
-use synod_sim::{Plan, Swarm, Tolerance};
+use synod_sim::{Plan, Standalone, Swarm, Tolerance};
 
 use crate::entry::*;
 use crate::mechanism::shorthand::*;
@@ -20,6 +20,7 @@ impl Mechanism for Exchanges {
     type Subject = EnsembleSubject<Parties>;
 
     const ABOUT: &'static About = &ABOUT;
+    const CARD: &'static Card = &CARD;
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
         let parties = Parties::new(settings, plan.nodes, Workload::Drawn(settings.duration("think")));
@@ -64,6 +65,27 @@ const ATTACKS: &[&str] = &[
     "reflect",
     "impersonate",
 ];
+
+const CARD: Card = Card {
+    aliases: "kerberos-authentication kerberos-authentication-flow authentication kdc security \
+             security-in-distributed-systems",
+    notation: &[
+        "p5 is the principal at n5, and krbtgt is the ticket-granting service",
+        "{x}k is x encrypted with k; K(p5) is the long-term key of p5, and S with four digits a \
+             session key",
+        "T5 is a ticket for p5, A5 an authenticator of p5, and t a timestamp",
+        "as, tgs and ap are the exchanges with the authentication server, the ticket-granting \
+             service and the application; every packet passes the adversary",
+    ],
+    thumbnail: "time 3 1>0@0+1.6 0<1@1.9+1.6 1>0@4+1.6 0<1@5.9+1.6 1>2@8+1.6 2<1@9.9+1.6",
+    standalone: Some(|entry| {
+        Standalone::of::<Party>(entry.name()).examples(
+            &["access n2", "destroy"],
+            &["lifetime=60s", "skew=5s", "cache=durable", "password=wrong"],
+        )
+    }),
+    ..Card::EMPTY
+};
 
 static ABOUT: About = About {
     name: "kerberos",

@@ -1,6 +1,7 @@
 //! Central mutual exclusion in the laboratory.
 
 use synod_protocols::mutex::central::{Process, SOURCE, messages_per_entry, synchronization_delay};
+use synod_sim::Standalone;
 use synod_sim::explore::Budgets;
 
 use super::ensemble::Processes;
@@ -18,6 +19,7 @@ impl Mechanism for Central {
     type Subject = EnsembleSubject<Processes<Process>>;
 
     const ABOUT: &'static About = &ABOUT;
+    const CARD: &'static Card = &CARD;
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
         let mut clients = Workload::drawn(plan, settings);
@@ -40,6 +42,16 @@ impl Mechanism for Central {
 
 /// The coordinator n1 has no client, because its own entries would cost no messages.
 const FIRST_CLIENT: u64 = 2;
+
+const CARD: Card = Card {
+    title: "Central coordinator",
+    aliases: "central-mutex central-server centralized-mutex lock-server",
+    thumbnail: "time 3 0>1@0+1.5 1<0@1.7+1.5 0=3.2-6 2>1@3+1.5 0>1@6+1.5 1<2@7.7+1.5 2=9.2-12",
+    standalone: Some(|entry| {
+        Standalone::of::<Process>(entry.name()).examples(&["enter", "leave"], &[]).unanswered("leave")
+    }),
+    ..Card::EMPTY
+};
 
 static ABOUT: About = About {
     name: "central",

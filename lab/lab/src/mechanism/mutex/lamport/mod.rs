@@ -1,6 +1,7 @@
 //! Lamport's mutual exclusion in the laboratory.
 
 use synod_protocols::mutex::lamport::{Process, SOURCE, messages_per_entry, synchronization_delay};
+use synod_sim::Standalone;
 
 use super::ensemble::Processes;
 use super::explore::{PARAMETERS, world};
@@ -17,6 +18,7 @@ impl Mechanism for Lamport {
     type Subject = EnsembleSubject<Processes<Process>>;
 
     const ABOUT: &'static About = &ABOUT;
+    const CARD: &'static Card = &CARD;
 
     const REASONS: &'static [Reason] =
         &[Reason::new("no-fifo", "two processes are inside", |witness| witness.property() == "exclusion")];
@@ -38,6 +40,17 @@ impl Mechanism for Lamport {
         plan.safety = ms(25);
     }
 }
+
+const CARD: Card = Card {
+    title: "Lamport's mutex",
+    aliases: "lamport-mutual-exclusion",
+    notation: &["the number of a message is a Lamport timestamp"],
+    thumbnail: "time 3 0>1@0 0>2@0 1<0@2.4 2<0@3 0=5-9 0>1@9 0>2@9",
+    standalone: Some(|entry| {
+        Standalone::of::<Process>(entry.name()).examples(&["enter", "leave"], &[]).unanswered("leave")
+    }),
+    ..Card::EMPTY
+};
 
 static ABOUT: About = About {
     name: "lamport-mutex",

@@ -1,7 +1,7 @@
 //! Maekawa's algorithm in the laboratory.
 
 use synod_protocols::mutex::maekawa::{Coterie, Maekawa as Process, SOURCE, Setup, cost, invariants};
-use synod_sim::Odds;
+use synod_sim::{Odds, Standalone};
 
 use super::ensemble::Processes;
 use super::measure::DELAY;
@@ -20,6 +20,7 @@ impl Mechanism for Maekawa {
     type Subject = EnsembleSubject<Processes<Process>>;
 
     const ABOUT: &'static About = &ABOUT;
+    const CARD: &'static Card = &CARD;
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
         EnsembleSubject::portable(processes(
@@ -67,6 +68,19 @@ parameters! {
 const SECTION_3_2: &str = "Maekawa 1985, section 3.2";
 const STUCK: &[&str] = &["no deadlock", "liveness"];
 const ANY_PROPERTY: &[&str] = &["exclusion", "no deadlock", "liveness"];
+
+const CARD: Card = Card {
+    aliases: "maekawa-quorum coterie",
+    notation: &["n4@2 is the request of n4 with the timestamp 2"],
+    thumbnail: "ring 7 *0 *1 *3 0>1 0>3 2<1 4<1",
+    script_sentences: super::SCRIPT_SENTENCES,
+    standalone: Some(|entry| {
+        Standalone::of::<synod_protocols::mutex::maekawa::Maekawa>(entry.name())
+            .examples(&["enter", "leave"], &["coterie=grid"])
+            .unanswered("leave")
+    }),
+    ..Card::EMPTY
+};
 
 static ABOUT: About = About {
     name: "maekawa",

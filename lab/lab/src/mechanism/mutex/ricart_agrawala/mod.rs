@@ -6,6 +6,7 @@ use synod_machine::Needs;
 use synod_protocols::mutex::ricart_agrawala::{
     Detector, Process, SOURCE, Setup, messages_per_entry, synchronization_delay,
 };
+use synod_sim::Standalone;
 use synod_sim::explore::Budgets;
 
 use super::ensemble::Processes;
@@ -24,6 +25,7 @@ impl Mechanism for RicartAgrawala {
     type Subject = EnsembleSubject<Processes<Process>>;
 
     const ABOUT: &'static About = &ABOUT;
+    const CARD: &'static Card = &CARD;
 
     const REASONS: &'static [Reason] =
         &[Reason::new("later-defers", "two processes are inside", |witness| {
@@ -76,6 +78,19 @@ parameters! {
 }
 
 const PAPER: &str = "Ricart and Agrawala 1981";
+
+const CARD: Card = Card {
+    title: "Ricart–Agrawala",
+    notation: &["the number of a message is a Lamport timestamp"],
+    thumbnail: "time 3 0>2@0 2>0@.6 2<0@2.6 0=4.6-7.4 0<2@7.4 2=9.4-12",
+    script_sentences: super::SCRIPT_SENTENCES,
+    standalone: Some(|entry| {
+        Standalone::of::<Process>(entry.name())
+            .examples(&["enter", "leave"], &["permissions=kept", "detector-delay=1s"])
+            .unanswered("leave")
+    }),
+    ..Card::EMPTY
+};
 
 static ABOUT: About = About {
     name: "ricart-agrawala",

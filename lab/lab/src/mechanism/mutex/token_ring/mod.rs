@@ -4,7 +4,7 @@ use synod_protocols::mutex::token_ring::{
     Config, Process, SOURCE, longest_synchronization_delay, messages_per_entry, messages_per_regeneration,
     shortest_synchronization_delay,
 };
-use synod_sim::Odds;
+use synod_sim::{Odds, Standalone};
 
 use super::ensemble::Processes;
 use super::workload::Workload;
@@ -22,6 +22,7 @@ impl Mechanism for TokenRing {
     type Subject = EnsembleSubject<Processes<Process>>;
 
     const ABOUT: &'static About = &ABOUT;
+    const CARD: &'static Card = &CARD;
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
         let delay_max = plan.network.delay_bound.unwrap_or(plan.network.delay.most());
@@ -52,6 +53,24 @@ impl Mechanism for TokenRing {
 
 const PAPER: &str = "Le Lann 1977";
 const TWO_TOKENS: &[&str] = &["one token", "exclusion"];
+
+const CARD: Card = Card {
+    aliases: "token-ring-mutex",
+    notation: &["1.n3 is the first generation of the token, which n3 has made"],
+    thumbnail: "ring 6 *0 0>1 1>2 2>3 3>4 4>5 5>0",
+    script_sentences: super::SCRIPT_SENTENCES,
+    is_timed: true,
+    standalone: Some(|entry| {
+        Standalone::of::<Process>(entry.name())
+            .preset(&[("delay-max", "100ms"), ("round-max", "1s"), ("rest", "50ms")])
+            .examples(
+                &["enter", "leave"],
+                &["rest=100ms", "delay-max=100ms", "attempts=5", "regeneration=never"],
+            )
+            .unanswered("leave")
+    }),
+    ..Card::EMPTY
+};
 
 static ABOUT: About = About {
     name: "token-ring",

@@ -61,7 +61,7 @@
 
 use synod_check::model::Model;
 use synod_protocols::replication::shared_memory::{Command, Config, Key, Level};
-use synod_sim::{Plan, Swarm};
+use synod_sim::{Plan, Standalone, Swarm};
 
 use super::memory::{self, Demand, Memories, Scene};
 use crate::client_history::ClientHistory;
@@ -79,6 +79,7 @@ impl Mechanism for Cap {
     type Subject = EnsembleSubject<Memories>;
 
     const ABOUT: &'static About = &ABOUT;
+    const CARD: &'static Card = &CARD;
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
         let levels: &[Level] = match settings.word("gives-up").as_str() {
@@ -131,6 +132,19 @@ fn parted(plan: &mut Plan) {
     set_faults(plan, "at 0.05s partition n1 | n2 for 1s");
     plan.safety = plan.safety.max(ms(1_000));
 }
+
+const CARD: Card = Card {
+    title: "CAP and PACELC",
+    aliases: "pacelc brewer cap-triangle partition-tolerance",
+    thumbnail: "time 2 0>1@0 1<0@2.3 0x1@5+3 1x0@7+3 0:11:1 1:11:0",
+    script_sentences: memory::SCRIPT_SENTENCES,
+    standalone: Some(|entry| {
+        Standalone::of::<synod_protocols::replication::shared_memory::Replica>(entry.name())
+            .preset(&[("exchange-every", "250ms")])
+            .examples(&["write x=7", "read x"], &["level=causal", "fast-writes=true"])
+    }),
+    ..Card::EMPTY
+};
 
 static ABOUT: About = About {
     name: "cap",

@@ -1,6 +1,7 @@
 //! Chain replication in the laboratory, with reads at the tail or everywhere (CRAQ).
 
 use synod_protocols::replication::chain::{SOURCE, cost};
+use synod_sim::Standalone;
 
 use super::{explore, measure, shared};
 use crate::entry::*;
@@ -12,6 +13,18 @@ pub struct ChainMechanism;
 pub use super::released::Chain;
 
 shared::mechanism!(ChainMechanism, ABOUT);
+
+const CARD: Card = Card {
+    title: "Chain replication",
+    aliases: "chain-replication craq",
+    thumbnail: "row 4 *0 0>1 1>2 2>3",
+    standalone: Some(|entry| {
+        Standalone::of::<synod_protocols::replication::view_service::keyed::Node>(entry.name())
+            .preset(&[("reads", "tail"), ("alive-every", "200ms")])
+            .examples(&["put colour blue", "get colour"], &["reads=everywhere", "alive-every=200ms"])
+    }),
+    ..Card::EMPTY
+};
 
 static ABOUT: About = About {
     name: "chain",

@@ -2,7 +2,7 @@
 
 use synod_check::model::Model;
 use synod_protocols::replication::shared_memory::{Command, Config, Key, Level, Replica, SOURCE, cost};
-use synod_sim::{Plan, Swarm};
+use synod_sim::{Plan, Standalone, Swarm};
 
 use super::memory::{self, Demand, Memories, Scene};
 use crate::client_history::ClientHistory;
@@ -18,6 +18,7 @@ impl Mechanism for Consistency {
     type Subject = EnsembleSubject<Memories>;
 
     const ABOUT: &'static About = &ABOUT;
+    const CARD: &'static Card = &CARD;
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
         let model = match settings.word("model").as_str() {
@@ -84,6 +85,20 @@ fn flapping(plan: &mut Plan) {
 }
 
 const HERLIHY: &str = "Herlihy and Wing 1990";
+
+const CARD: Card = Card {
+    title: "Consistency models",
+    aliases: "consistency-model consistency-models-spectrum linearizability strict-consistency \
+             sequential-consistency causal-consistency eventual-consistency shared-memory",
+    thumbnail: "time 3 0:1.2:x=1 0>1@3 0>2@3+8 1:7.2:1 2:7.2:0",
+    script_sentences: memory::SCRIPT_SENTENCES,
+    standalone: Some(|entry| {
+        Standalone::of::<Replica>(entry.name())
+            .preset(&[("exchange-every", "250ms")])
+            .examples(&["write x=7", "read x"], &["level=causal", "fast-writes=true"])
+    }),
+    ..Card::EMPTY
+};
 
 static ABOUT: About = About {
     name: "consistency",

@@ -8,6 +8,7 @@ mod side_by_side;
 
 use std::time::Duration;
 
+use synod_machine::Sentence;
 use synod_protocols::replication::shared_memory::{Command, Config, Level};
 use synod_sim::{Delay, Odds, Plan, Swarm};
 
@@ -100,3 +101,20 @@ pub(super) fn without_faults(plan: &mut Plan) {
     (plan.network.queue_bytes_max, plan.network.bytes_per_second) = (None, None);
     set_delay(plan, Delay::Constant(ms(5)));
 }
+
+pub(super) const SCRIPT_SENTENCES: &[Sentence] = &[
+    Sentence::new("command classify", "{node} gets a write in the next configuration, to find its class."),
+    Sentence::turning(
+        "command read * {key} & answers {value}",
+        "{node} reads {key} from its own copy: {value}.",
+    ),
+    Sentence::new("command read * {key}", "Before it reads {key}, {node} must wait for the sequencer."),
+    Sentence::turning(
+        "command write * {update} & answers written",
+        "{node} writes {update}, and answers at once.",
+    ),
+    Sentence::new(
+        "command write * {update}",
+        "Before it writes {update}, {node} must wait for the sequencer.",
+    ),
+];

@@ -1,6 +1,7 @@
 //! Primary-backup replication in the laboratory, synchronous and asynchronous.
 
 use synod_protocols::replication::primary_backup::{SOURCE, cost};
+use synod_sim::Standalone;
 
 use super::{explore, measure, shared};
 use crate::entry::*;
@@ -12,6 +13,18 @@ pub struct PrimaryBackupMechanism;
 pub use super::released::PrimaryBackup;
 
 shared::mechanism!(PrimaryBackupMechanism, ABOUT);
+
+const CARD: Card = Card {
+    title: "Primary-backup",
+    aliases: "primary-backup-replication primary-secondary passive-replication view-service",
+    thumbnail: "time 3 0=0-12 0>1@1.5 0>2@1.5 1<0@4.5 2<0@5.5 0:9.5:ok",
+    standalone: Some(|entry| {
+        Standalone::of::<synod_protocols::replication::view_service::keyed::Node>(entry.name())
+            .preset(&[("alive-every", "200ms")])
+            .examples(&["put colour blue", "get colour"], &["acknowledge=at-once", "alive-every=200ms"])
+    }),
+    ..Card::EMPTY
+};
 
 static ABOUT: About = About {
     name: "primary-backup",

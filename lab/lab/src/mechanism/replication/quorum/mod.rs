@@ -5,7 +5,7 @@ use std::time::Duration;
 use synod_machine::Machine;
 use synod_protocols::replication::quorum::keyed::Quorum as Node;
 use synod_protocols::replication::quorum::{SOURCE, cost};
-use synod_sim::{Delay, DiskShape, Fault, FaultKind, NetworkShape, Plan, Swarm, Tolerance};
+use synod_sim::{Delay, DiskShape, Fault, FaultKind, NetworkShape, Plan, Standalone, Swarm, Tolerance};
 
 use crate::client_history::ClientHistory;
 use crate::entry::*;
@@ -30,6 +30,7 @@ impl Mechanism for QuorumMechanism {
     type Subject = EnsembleSubject<Replicas>;
 
     const ABOUT: &'static About = &ABOUT;
+    const CARD: &'static Card = &CARD;
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
         EnsembleSubject::portable(Replicas::of(plan, settings, sizes(settings, plan.nodes)))
@@ -117,6 +118,21 @@ fn forget(plan: &mut Plan) {
     plan.faults.faults = [(40, 1), (50, 2), (60, 3)].map(wipe).into();
     plan.network = NetworkShape::default();
 }
+
+const CARD: Card = Card {
+    title: "Quorums",
+    aliases: "quorum-replication quorum-based-replication sloppy-quorum read-repair abd dynamo",
+    thumbnail: "ring 5 *0 *1 *2 0>1 0>2 2<3 4<3",
+    standalone: Some(|entry| {
+        Standalone::of::<Node>(entry.name())
+            .preset(&[("again-after", "250ms"), ("give-up-after", "3s"), ("offer-every", "1s")])
+            .examples(
+                &["put colour blue", "get colour", "put colour red after=n1:1,n2:1"],
+                &["copies=3", "read=2", "write=2", "versions=tags", "read-repair=true", "sloppy=true"],
+            )
+    }),
+    ..Card::EMPTY
+};
 
 static ABOUT: About = About {
     name: "quorum",

@@ -5,7 +5,7 @@ use std::time::Duration;
 use synod_machine::{Machine, NodeId};
 use synod_protocols::routing::chord::keyed::Chord as Node;
 use synod_protocols::routing::chord::{Ring, SOURCE, cost};
-use synod_sim::{Delay, Fault, FaultKind, Plan, Swarm};
+use synod_sim::{Delay, Fault, FaultKind, Plan, Standalone, Swarm};
 
 use super::hash_ring;
 use crate::entry::*;
@@ -34,6 +34,7 @@ impl Mechanism for ChordMechanism {
     type Subject = EnsembleSubject<ChordNodes>;
 
     const ABOUT: &'static About = &ABOUT;
+    const CARD: &'static Card = &CARD;
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
         EnsembleSubject::portable(ChordNodes::of(plan, settings))
@@ -98,6 +99,29 @@ const SUCCESSORS: u64 = 3;
 /// The properties of which a false report of death violates one.
 const ANY_PROPERTY: &[&str] =
     &["one live successor", "one ordered ring", "ordered lists", "one owner", "latest value", "liveness"];
+
+const CARD: Card = Card {
+    aliases: "dht distributed-hash-table distributed-hash-tables-and-consistent-hashing",
+    parts: &[("8.1", "chord-dht finger-table"), ("8.2", "consistent-hashing hash-ring virtual-node vnode")],
+    notation: &["keys and nodes are numbers on a ring; #2 pairs a question with its answer; succ lists \
+             the successors, pred is the predecessor, and nearer names a node closer to the key"],
+    thumbnail: "ring 8 *6 6>7 6>0 6>2 2<3",
+    is_timed: true,
+    standalone: Some(|entry| {
+        Standalone::of::<synod_protocols::routing::chord::keyed::Node>(entry.name())
+            .preset(&[
+                ("answer-timeout", "2s"),
+                ("stabilize-every", "1s"),
+                ("fix-finger-every", "1s"),
+                ("retry-after", "250ms"),
+            ])
+            .examples(
+                &["put colour blue", "get colour", "lookup colour", "leave", "join", "found"],
+                &["founders=n1,n2", "successors=3", "answer-timeout=2s", "stabilize-every=1s"],
+            )
+    }),
+    ..Card::EMPTY
+};
 
 static ABOUT: About = About {
     name: "chord",

@@ -1,9 +1,9 @@
 //! The semantics of remote procedure calls in the laboratory.
 
-use synod_machine::{FromText, Machine};
+use synod_machine::{FromText, Machine, Sentence};
 use synod_protocols::rpc::call::ledger::Ledger;
 use synod_protocols::rpc::call::{Party, SOURCE, Semantics, cost};
-use synod_sim::{Delay, Odds, Plan, Swarm, Tolerance};
+use synod_sim::{Delay, Odds, Plan, Standalone, Swarm, Tolerance};
 
 use crate::entry::*;
 use crate::mechanism::shorthand::*;
@@ -22,6 +22,7 @@ impl Mechanism for Call {
     type Subject = EnsembleSubject<Parties>;
 
     const ABOUT: &'static About = &ABOUT;
+    const CARD: &'static Card = &CARD;
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> EnsembleSubject<Parties> {
         let setup = config_in_full::<Party<Ledger>>(settings, plan.nodes, "");
@@ -59,6 +60,24 @@ impl Mechanism for Call {
 fn semantics(word: &str) -> Vec<Semantics> {
     Semantics::from_text(word).map_or(Semantics::ALL.to_vec(), |one| vec![one])
 }
+
+const CARD: Card = Card {
+    title: "Remote procedure call",
+    aliases: "remote-procedure-call remote-procedure-call-mechanics rpc-and-ipc-internals call \
+             rpc-calls stub marshalling marshaling at-most-once at-least-once exactly-once",
+    notation: &["n3.1#2 is call 2 of n3 in its life 1; 1(42) calls procedure 1 with the argument 42"],
+    thumbnail: "time 2 0>1@0 1=2-3.4 1x0@3.4+3 0>1@7 1<0@9.6",
+    script_sentences: &[Sentence::new(
+        "sends import *",
+        "The stub of {node} has no server yet, and asks the binder.",
+    )],
+    is_timed: true,
+    standalone: Some(|entry| {
+        Standalone::of::<Party<Ledger>>(entry.name())
+            .examples(&["post at-most-once 5", "count at-least-once"], &["attempts=5", "retry=200ms"])
+    }),
+    ..Card::EMPTY
+};
 
 static ABOUT: About = About {
     name: "rpc",

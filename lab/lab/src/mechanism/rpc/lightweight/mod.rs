@@ -1,8 +1,8 @@
 //! Lightweight remote procedure calls in the laboratory.
 
-use synod_machine::Machine;
+use synod_machine::{Machine, Sentence};
 use synod_protocols::rpc::lightweight::{Domain, Flaws, SOURCE};
-use synod_sim::{Plan, Swarm};
+use synod_sim::{Plan, Standalone, Swarm};
 
 use crate::entry::*;
 use crate::mechanism::shorthand::*;
@@ -20,6 +20,7 @@ impl Mechanism for Lightweight {
     type Subject = EnsembleSubject<Domains>;
 
     const ABOUT: &'static About = &ABOUT;
+    const CARD: &'static Card = &CARD;
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
         let config = settings.config::<Domain>(plan.nodes);
@@ -57,6 +58,22 @@ parameters! {
 }
 
 const PAPER: &str = "Bershad et al. 1990";
+
+const CARD: Card = Card {
+    title: "Lightweight RPC",
+    aliases: "lightweight-rpc lightweight-remote-procedure-call local-rpc local-call ipc a-stack",
+    notation: &["b1.0 is A-stack 0 of the binding b1; (42), copy 2 is a value after its second copy"],
+    thumbnail: "time 2 0=0-3 0>1@3+.5 1=3.5-8 1<0@8+.5 0=8.5-12",
+    script_sentences: &[Sentence::new(
+        "command overwrite * {value}",
+        "Another thread of {node} tries to change the argument to {value}.",
+    )],
+    standalone: Some(|entry| {
+        Standalone::of::<Domain>(entry.name())
+            .examples(&["call 7", "terminate"], &["transport=messages", "stacks=2"])
+    }),
+    ..Card::EMPTY
+};
 
 static ABOUT: About = About {
     name: "lrpc",

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use synod_machine::Machine;
 use synod_protocols::time_sync::berkeley::*;
-use synod_sim::{Plan, Swarm};
+use synod_sim::{Plan, Standalone, Swarm};
 
 use super::ensemble::Clocks;
 use super::timekeeper::BERKELEY_DRIFT_PPM as DRIFT_PPM;
@@ -21,6 +21,7 @@ impl Mechanism for BerkeleyEntry {
     type Subject = EnsembleSubject<Clocks<Berkeley>>;
 
     const ABOUT: &'static About = &ABOUT;
+    const CARD: &'static Card = &CARD;
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
         // Only clocks that differ by less than γ are averaged, and the story is about that average.
@@ -79,6 +80,18 @@ static PARAMETERS: &[Parameter] = parameters![
     /// at least two intervals.
     duration("election", secs(5), TIMES),
 ];
+
+const CARD: Card = Card {
+    title: "Berkeley algorithm",
+    thumbnail: "time 3 1>0@0 1>2@0 0<1@2.6 2<1@2.6 1>0@6.5 1>2@6.5 0:10.7:−20 2:10.7:+15",
+    is_timed: true,
+    standalone: Some(|entry| {
+        Standalone::of::<synod_protocols::time_sync::berkeley::Berkeley>(entry.name())
+            .preset(&[("round-trip", "200ms"), ("gamma", "200ms")])
+            .examples(&[], &["interval=10s", "round-trip=50ms"])
+    }),
+    ..Card::EMPTY
+};
 
 static ABOUT: About = About {
     name: "berkeley",

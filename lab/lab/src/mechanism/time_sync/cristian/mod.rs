@@ -5,7 +5,7 @@ use std::time::Duration;
 use synod_machine::{Machine, NodeId};
 use synod_protocols::time_sync::cristian::*;
 
-use synod_sim::{Plan, Swarm};
+use synod_sim::{Plan, Standalone, Swarm};
 
 use super::ensemble::Clocks;
 use super::{INITIAL, calm, compare};
@@ -21,6 +21,7 @@ impl Mechanism for CristianEntry {
     type Subject = EnsembleSubject<Clocks<Cristian>>;
 
     const ABOUT: &'static About = &ABOUT;
+    const CARD: &'static Card = &CARD;
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
         EnsembleSubject::portable(Clocks::new(config(settings), settings.duration("initial"), plan.workload))
@@ -71,6 +72,17 @@ static PARAMETERS: &[Parameter] = parameters![
     /// The highest drift of a clock, in parts per million (ρ).
     integer("drift", 100, 1..=500),
 ];
+
+const CARD: Card = Card {
+    title: "Cristian's algorithm",
+    thumbnail: "time 2 1>0@1+3 0:5.5:t 0<1@7+3",
+    standalone: Some(|entry| {
+        Standalone::of::<synod_protocols::time_sync::cristian::Cristian>(entry.name())
+            .preset(&[("error", "50ms"), ("deviation", "60ms")])
+            .examples(&[], &["min=0s", "error=50ms", "deviation=100ms", "attempts=5"])
+    }),
+    ..Card::EMPTY
+};
 
 static ABOUT: About = About {
     name: "cristian",

@@ -2,7 +2,7 @@
 
 use synod_machine::Machine;
 use synod_protocols::time_sync::ntp::{Ntp, SOURCE};
-use synod_sim::{FaultKind, Plan, Swarm};
+use synod_sim::{FaultKind, Plan, Standalone, Swarm};
 
 use super::ensemble::Clocks;
 use super::{INITIAL, calm};
@@ -24,6 +24,7 @@ impl Mechanism for NtpEntry {
     type Subject = EnsembleSubject<Clocks<Ntp>>;
 
     const ABOUT: &'static About = &ABOUT;
+    const CARD: &'static Card = &CARD;
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
         // A link that is slow from the start is an asymmetric path, not a fault.
@@ -84,6 +85,20 @@ static PARAMETERS: &[Parameter] = parameters![
     /// Whether a node ignores the servers that follow it.
     switch("loop-test", true),
 ];
+
+const CARD: Card = Card {
+    title: "NTP",
+    aliases: "network-time-protocol ntp-internals marzullo",
+    parts: &[("10.1", "offset-and-delay offset-and-delay-estimation"), ("10.2", "ntp-hierarchy stratum")],
+    notation: &["T2-T1 is the server's clock at the receipt minus the client's at the request: the \
+             client's offset plus the delay of the way there"],
+    thumbnail: "time 2 1:.3:T1 1>0@1.6+2.2 0:5:T2 0:7.2:T3 0<1@8.3+2.2 1:11.8:T4",
+    is_timed: true,
+    standalone: Some(|entry| {
+        Standalone::of::<Ntp>(entry.name()).examples(&["read"], &["primaries=1", "min-poll=4", "max-poll=6"])
+    }),
+    ..Card::EMPTY
+};
 
 static ABOUT: About = About {
     name: "ntp",

@@ -1,6 +1,8 @@
 //! [`Mechanism`], which a mechanism implements, and [`Entry`], the same without its types, for the
 //! catalogue.
 
+mod card;
+
 use std::fmt;
 use std::time::Duration;
 
@@ -10,6 +12,7 @@ use synod_sim::{
     Fault, FaultKind, Hunt, Plan, PlanError, Program, Report, Run, Subject, Swarm, TraceOptions,
 };
 
+pub use self::card::Card;
 use super::{About, Domain, Origin, Reason, Settings};
 use crate::client_history::ClientHistory;
 use crate::replay::{self, ReplayOptions, Replayed};
@@ -23,6 +26,9 @@ pub trait Mechanism: Sync + 'static {
 
     /// Its description.
     const ABOUT: &'static About;
+
+    /// Its other names, its pictures, and its form for real processes.
+    const CARD: &'static Card = &Card::EMPTY;
 
     /// The subject of a run.
     fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject;
@@ -80,6 +86,11 @@ pub trait Mechanism: Sync + 'static {
 pub trait Entry: Sync {
     /// Its description.
     fn about(&self) -> &'static About;
+
+    /// Its other names, its pictures, and its form for real processes.
+    fn card(&self) -> &'static Card {
+        &Card::EMPTY
+    }
 
     /// The needs of its machine.
     fn needs(&self) -> Needs;
@@ -247,6 +258,10 @@ impl<M: Mechanism> Entry for M {
         M::ABOUT
     }
 
+    fn card(&self) -> &'static Card {
+        M::CARD
+    }
+
     fn needs(&self) -> Needs {
         <M::Subject as Subject>::Machine::NEEDS
     }
@@ -340,7 +355,7 @@ impl<M: Mechanism> Entry for M {
         trace: Option<Box<dyn fmt::Write>>,
     ) -> Result<Replayed, PlanError> {
         let make = |plan: &Plan| self.subject(plan, settings);
-        with_heading(M::ABOUT, settings, |heading| {
+        with_heading(self, settings, |heading| {
             replay::replay_as(plan, make, heading, options, trace, M::client_history)
         })
     }
@@ -353,7 +368,7 @@ impl<M: Mechanism> Entry for M {
         goes_on: &mut dyn FnMut(u64) -> bool,
     ) -> Result<Option<Run>, PlanError> {
         let subject = self.subject(&plan, settings);
-        with_heading(M::ABOUT, settings, |heading| {
+        with_heading(self, settings, |heading| {
             replay::trace(plan, (subject, M::client_history), heading, out, goes_on)
         })
     }
@@ -367,7 +382,7 @@ impl<M: Mechanism> Entry for M {
         host: (Box<dyn Host>, f64),
     ) -> Result<Replayed, live::Error> {
         let subject = (self.subject(&plan, settings), M::client_history as _);
-        with_heading(M::ABOUT, settings, |heading| replay::live(plan, subject, heading, options, trace, host))
+        with_heading(self, settings, |heading| replay::live(plan, subject, heading, options, trace, host))
     }
 
     fn program(&self, plan: &Plan, settings: &Settings, launch: Launch) -> Option<Program> {
@@ -390,9 +405,10 @@ fn apply_weakness(plan: &mut Plan, settings: &Settings) {
 }
 
 /// Calls `record` with the heading of an entry's trace, which has a title and a whole verdict.
-fn with_heading<T>(about: &About, settings: &Settings, record: impl FnOnce(&TraceOptions<'_>) -> T) -> T {
+fn with_heading<T>(entry: &dyn Entry, settings: &Settings, record: impl FnOnce(&TraceOptions<'_>) -> T) -> T {
     let weakness = settings.weakness().map_or(String::new(), |weakness| format!(", {}", weakness.name));
-    let title = format!("{}{weakness}", about.title());
+    let about = entry.about();
+    let title = format!("{}{weakness}", entry.card().heading(about.name));
     let properties: Vec<_> = about.properties.iter().map(|property| property.name).collect();
     record(&TraceOptions { machine: about.name, title: Some(&title), properties: &properties })
 }
