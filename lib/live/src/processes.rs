@@ -6,14 +6,14 @@ use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
 use std::os::unix::net::{UnixDatagram, UnixStream};
 use std::os::unix::process::CommandExt;
-use std::process::{Child, Command};
+use std::process::Command;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
-use rustix::process::{Pid, Signal, kill_process};
 use synod_machine::NodeId;
 use synod_sim::Encoded;
 use synod_sim::live::{Host, Launch};
+use synod_trial::{Child, Signal};
 use tempfile::TempDir;
 
 use crate::channel::{self, DATAGRAM_BYTES_MAX, Datagram, Frame, Welcome, read_frame, write_frame};
@@ -68,11 +68,11 @@ impl Processes {
     fn start(&self, launch: Launch) -> io::Result<Process> {
         let (ours, theirs) = UnixStream::pair()?;
         // In a group of its own, a process outlives Ctrl-C, and can remove the run's directory.
-        let child = Command::new(std::env::current_exe()?)
-            .args(&self.arguments)
-            .stdin(OwnedFd::from(theirs))
-            .process_group(0)
-            .spawn()?;
+        let mut command = Command::new(std::env::current_exe()?);
+        let child =
+            Child::spawn(command.args(&self.arguments).stdin(OwnedFd::from(theirs)).process_group(0))?;
+        // The command has the other end of the socket, which would hide the child's exit.
+        drop(command);
         let (frames, queued) = mpsc::channel();
         let mut process = Process { child, address: None, frames };
         let (scenario, folder) = (self.scenario.clone(), self.folder.path().to_owned());
@@ -138,8 +138,7 @@ impl Host for Processes {
     fn pause(&mut self, node: NodeId, is_paused: bool) -> Result<(), String> {
         let Some(process) = self.children.get(&node) else { return Ok(()) };
         let signal = if is_paused { Signal::STOP } else { Signal::CONT };
-        kill_process(Pid::from_child(&process.child), signal)
-            .map_err(|error| format!("cannot signal {node}: {error}"))
+        process.child.signal(signal).map_err(|error| format!("cannot signal {node}: {error}"))
     }
 
     fn kill(&mut self, node: NodeId) -> Result<Vec<Encoded>, String> {
@@ -182,14 +181,6 @@ impl Process {
     fn introduce(&self, peer: NodeId, other: &Process) {
         // `next` reports a process that has ended.
         other.address.inspect(|address| drop(self.frames.send(Frame::Peer(peer, *address))));
-    }
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        // Both fail only if the process has ended already.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 

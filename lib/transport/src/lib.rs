@@ -73,6 +73,8 @@ mod ecdsa;
 pub mod frame;
 mod greeting;
 mod hello;
+#[doc(hidden)]
+pub mod host;
 mod introduction;
 mod keys;
 mod lane;

@@ -1,12 +1,11 @@
 //! Keeps other web sites away from the pages: checks the host and origin of each request, sets the
 //! security headers, and keeps the visitor's token in a cookie.
 
-use std::net::IpAddr;
-
 use http::header::{COOKIE, HOST, ORIGIN};
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method};
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+use synod_transport::host::{Host, is_own_origin};
 
 use crate::Error;
 
@@ -28,14 +27,12 @@ impl Guard {
     pub(crate) fn check(&self, request: &Parts) -> Result<(), Error> {
         let header = |name: &str| request.headers.get(name).and_then(|value| value.to_str().ok());
         let authority = header(HOST.as_str()).unwrap_or_default();
-        if !self.is_own_host(authority) {
+        let host = Host::of(authority);
+        if !host.is_literal() && !self.hosts.iter().any(|name| host.matches(name)) {
             let advice = "open the pages by the server's IP address, or add the name to --web-hosts";
             return Err(Error::new(421, format!("`{authority}` is no name of this server: {advice}")));
         }
-        // A proxy in front of a plain listener may add TLS.
-        let schemes: &[&str] = if self.is_tls { &["https://"] } else { &["http://", "https://"] };
-        let is_own =
-            |origin: &str| schemes.iter().any(|scheme| origin.strip_prefix(scheme) == Some(authority));
+        let is_own = |origin| is_own_origin(origin, authority, self.is_tls);
         let only_reads = [Method::GET, Method::HEAD].contains(&request.method);
         let is_foreign =
             header("sec-fetch-site").is_some_and(|site| !["same-origin", "none"].contains(&site));
@@ -44,24 +41,13 @@ impl Guard {
             && !(is_foreign && request.uri.path().starts_with("/api/"));
         if !is_allowed {
             let found = header(ORIGIN.as_str()).unwrap_or("none");
-            let expected = format!("{}{authority}", schemes[0]);
+            let expected = format!("http{}://{authority}", if self.is_tls { "s" } else { "" });
             return Err(Error::new(
                 403,
                 format!("expected a request with the origin {expected}, found {found}"),
             ));
         }
         Ok(())
-    }
-
-    /// A foreign site can point its own name at this server (DNS rebinding), but not an IP address.
-    fn is_own_host(&self, authority: &str) -> bool {
-        let Ok(authority) = authority.parse::<http::uri::Authority>() else { return false };
-        let host = authority.host().trim_matches(['[', ']']).trim_end_matches('.').to_ascii_lowercase();
-        let matches = |name: &String| match name.strip_prefix("*.") {
-            Some(domain) => host.split_once('.').is_some_and(|(_, rest)| rest.eq_ignore_ascii_case(domain)),
-            None => name.eq_ignore_ascii_case(&host),
-        };
-        host == "localhost" || host.parse::<IpAddr>().is_ok() || self.hosts.iter().any(matches)
     }
 
     /// The token in the visitor's cookie.

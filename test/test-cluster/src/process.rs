@@ -4,12 +4,13 @@ use std::ffi::OsString;
 use std::fs::OpenOptions;
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 use std::sync::LazyLock;
 
 use anyhow::Context as _;
-use rustix::process::{Pid, Rlimit, getrlimit, kill_process, prlimit};
+use rustix::process::{Pid, Rlimit, getrlimit, prlimit};
 pub use rustix::process::{Resource, Signal};
+use synod_trial::Child;
 
 use crate::command;
 
@@ -42,7 +43,7 @@ impl Process {
 
     /// Starts a command unchanged.
     pub fn spawn(command: &mut Command) -> anyhow::Result<Self> {
-        Ok(Self { child: command.spawn().with_context(|| format!("cannot start {command:?}"))? })
+        Ok(Self { child: Child::spawn(command).with_context(|| format!("cannot start {command:?}"))? })
     }
 
     /// Its process id.
@@ -66,7 +67,7 @@ impl Process {
 
     /// Sends it a signal.
     pub fn signal(&self, signal: Signal) -> anyhow::Result<()> {
-        kill_process(Pid::from_child(&self.child), signal).context("cannot send a signal to a process")
+        self.child.signal(signal).context("cannot send a signal to a process")
     }
 
     /// Sets a resource limit of the process, and returns the old one.
@@ -75,13 +76,5 @@ impl Process {
         let limit = Rlimit { current: bound, maximum: getrlimit(resource).maximum };
         let before = prlimit(Some(Pid::from_child(&self.child)), resource, limit);
         Ok(before.context("cannot limit a process")?.current)
-    }
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        // Fails only if it has exited already.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }

@@ -17,16 +17,17 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("protocols", &["machine", "raft", "estimators", "kerberos"]),
     ("sim", &["machine"]),
     ("run", &["machine", "storage"]),
-    ("live", &["machine", "sim", "run"]),
+    ("live", &["machine", "sim", "run", "trial"]),
     ("template", &["machine", "sim", "live"]),
     ("check", &[]),
     ("storage", &[]),
     ("transport", &[]),
     ("test-support", &[]),
+    ("trial", &[]),
     ("grpc", &[]),
     ("lrpc", &[]),
     ("api", &[]),
-    ("test-cluster", &["test-support"]),
+    ("test-cluster", &["test-support", "trial"]),
     ("web", &["machine", "transport"]),
     ("load", &["api", "check"]),
     ("database", &["machine", "raft", "estimators", "storage"]),
@@ -60,7 +61,10 @@ const MAY_USE: &[(&str, &[&str])] = &[
         &["cli-support", "client", "startup", "api", "transport", "server", "web", "machine", "raft"],
     ),
     ("check-cli", &["cli-support", "check", "web"]),
-    ("available-server", &["cli-support", "available", "machine", "run", "sim", "storage", "check"]),
+    (
+        "available-server",
+        &["cli-support", "available", "machine", "run", "sim", "storage", "check", "transport", "trial"],
+    ),
     ("lab-cli", &["cli-support", "check-cli", "lab", "live", "sim", "web"]),
     ("test-servers", &["api", "grpc", "server"]),
     (
@@ -81,7 +85,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "web",
         ],
     ),
-    ("torture", &["api", "check", "test-cluster", "load", "test-support"]),
+    ("torture", &["api", "check", "test-cluster", "load", "test-support", "trial"]),
 ];
 /// Crates that also build without the standard library. The compiler then proves that they reach no
 /// clock, disk or network.

@@ -1,10 +1,10 @@
 //! The requests and the clients that a listener serves.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 use std::sync::Arc;
 
 use ::http::{HeaderMap, HeaderValue, Response, StatusCode, header};
+use synod_transport::host::{Host, is_own_origin};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::plain::{self, Body};
@@ -76,10 +76,9 @@ impl Door {
     /// own name point here (CVE-2018-5702). With TLS the certificate prevents that.
     pub fn refuse_host(&self, host: Option<&str>) -> Option<Response<Body>> {
         let hosts = self.access.hosts.as_ref().filter(|_| !self.is_tls)?;
-        let name = host_name(host.unwrap_or(""));
-        let is_local = || name.parse::<IpAddr>().is_ok() || !name.contains('.');
-        if hosts.iter().any(|host| host.eq_ignore_ascii_case(name)) || self.accepts_local_names && is_local()
-        {
+        let host @ Host(name) = Host::of(host.unwrap_or(""));
+        let is_local = host.is_literal() || !name.contains('.');
+        if hosts.iter().any(|name| host.matches(name)) || self.accepts_local_names && is_local {
             return None;
         }
         let body = format!(
@@ -108,9 +107,9 @@ impl Door {
         let Some(origin) = request.get(header::ORIGIN) else { return false };
         let Ok(origin) = origin.to_str() else { return true };
         let is_named = self.access.origins.as_ref().is_some_and(|origins| origins.contains(origin));
-        let hosts = origin.split_once("://").zip(request.get(header::HOST));
-        !is_named
-            && !hosts.is_some_and(|((_, page), own)| own.as_bytes().eq_ignore_ascii_case(page.as_bytes()))
+        let host = request.get(header::HOST).and_then(|host| host.to_str().ok());
+        // Programs name either scheme, whichever they use.
+        !is_named && !host.is_some_and(|host| is_own_origin(origin, host, false))
     }
 
     /// Lets scripts of other origins read a response.
@@ -129,14 +128,6 @@ impl Door {
         ];
         headers.extend(fields.map(|(name, value)| (name, HeaderValue::from_static(value))));
     }
-}
-
-/// A host without its port.
-fn host_name(host: &str) -> &str {
-    if let Some((address, _)) = host.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
-        return address;
-    }
-    host.split_once(':').map_or(host, |(name, _)| name)
 }
 
 #[cfg(test)]

@@ -1,7 +1,6 @@
 //! The HTTP routes of a node. `docs/teach/available-store.md` describes them.
 
 use std::fmt::Display;
-use std::net::IpAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -14,6 +13,7 @@ use percent_encoding::percent_decode_str;
 use synod_available::{Command, KEY_BYTES_MAX, Refusal, Reply, Store, VALUE_BYTES_MAX};
 use synod_run::{Node, Warning};
 use synod_storage::kv::FjallViews;
+use synod_transport::host::Host;
 use tokio::sync::Semaphore;
 
 use crate::protocol::{CONTEXT, MULTIPART, Member, Stage, Status, join_parts, parse_node};
@@ -139,11 +139,7 @@ impl Service {
         if head.headers.contains_key(ORIGIN) {
             return Err(Problem::new(StatusCode::FORBIDDEN, "web pages may not use this store"));
         }
-        let is_local = |host: &HeaderValue| {
-            let Ok(authority) = http::uri::Authority::try_from(host.as_bytes()) else { return false };
-            let host = authority.host().trim_matches(['[', ']']);
-            host.parse::<IpAddr>().is_ok() || host.eq_ignore_ascii_case("localhost")
-        };
+        let is_local = |host: &HeaderValue| host.to_str().is_ok_and(|host| Host::of(host).is_literal());
         if self.is_loopback && !head.headers.get(HOST).is_none_or(is_local) {
             let text =
                 "expected `localhost` or an IP address as the host, since this node listens on loopback";

@@ -9,8 +9,8 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 use synod_cli_support::Failure;
+use synod_trial::relay::{self, Shaping};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::sync::watch;
 
@@ -80,23 +80,8 @@ impl Network {
         self.until_open(ends).await;
         let target = target.borrow().ok_or(io::ErrorKind::NotConnected)?;
         let mut far = TcpStream::connect(target).await?;
-        near.set_nodelay(true)?;
-        far.set_nodelay(true)?;
         far.write_all(&first).await?;
-        let ((near_in, near_out), (far_in, far_out)) = (near.split(), far.split());
-        tokio::try_join!(self.pass(near_in, far_out, ends), self.pass(far_in, near_out, ends)).map(drop)
-    }
-
-    async fn pass(&self, mut from: ReadHalf<'_>, mut to: WriteHalf<'_>, ends: Ends) -> io::Result<()> {
-        let mut buffer = vec![0; 64 << 10];
-        loop {
-            let read = from.read(&mut buffer).await;
-            self.until_open(ends).await;
-            match read? {
-                0 => return to.shutdown().await,
-                length => to.write_all(&buffer[..length]).await?,
-            }
-        }
+        relay::join((near, far), Shaping::default(), |_| self.until_open(ends)).await
     }
 
     async fn until_open(&self, ends: Ends) {

@@ -3,11 +3,11 @@
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant, SystemTime};
 
-use rustix::process::{Pid, Signal, kill_process};
 use synod_cli_support::Failure;
+use synod_trial::{Child, Signal};
 
 /// The bound of a wait. Only something that is stuck takes this long, even on a busy machine.
 pub const PATIENCE: Duration = Duration::from_secs(90);
@@ -62,7 +62,10 @@ impl Process {
             let mut command = Command::new(std::env::current_exe()?);
             // The user's variables for etcd must not point it at a real cluster.
             command.args(arguments.split_whitespace()).current_dir(directory).env_clear();
-            Ok((command.stdin(Stdio::null()).stdout(file.try_clone()?).stderr(file).spawn()?, log_start))
+            Ok((
+                Child::spawn(command.stdin(Stdio::null()).stdout(file.try_clone()?).stderr(file))?,
+                log_start,
+            ))
         };
         let (child, log_start) = start().map_err(cannot("start a process"))?;
         Ok(Process { child, log, log_start })
@@ -90,8 +93,7 @@ impl Process {
     }
 
     pub fn signal(&self, signal: Signal) -> Result<(), Failure> {
-        kill_process(Pid::from_child(&self.child), signal)
-            .map_err(|error| cannot("send a signal")(error.into()))
+        self.child.signal(signal).map_err(cannot("send a signal"))
     }
 
     /// The most resident memory that it has had. Only Linux tells.
@@ -104,14 +106,6 @@ impl Process {
     fn output(&self) -> String {
         let log = fs::read(&self.log).unwrap_or_default();
         String::from_utf8_lossy(log.get(self.log_start..).unwrap_or_default()).into_owned()
-    }
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        // These fail only if it has ended already.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 

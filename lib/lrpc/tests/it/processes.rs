@@ -5,10 +5,11 @@
 
 use std::io::{BufRead, BufReader, Read, Write, stdin};
 use std::path::{Path, PathBuf};
-use std::process::{Child, ChildStderr, Command, Stdio};
+use std::process::{ChildStderr, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use synod_lrpc::{Client, Interface};
+use synod_trial::Child;
 
 pub const ECHO: u32 = 1;
 pub const FAIL: u32 = 2;
@@ -53,6 +54,7 @@ impl Place {
             .stdout(Stdio::null())
             .stderr(Stdio::piped())
             .spawn()
+            .map(Child::from)
             .unwrap();
         let mut process = Process { reports: BufReader::new(child.stderr.take().unwrap()), child };
         process.wait_for("ready");
@@ -97,13 +99,6 @@ impl Process {
             .filter(|thread| read(thread, "comm").as_deref() == Some("lrpc-serve\n"))
             .filter_map(|thread| read(&thread, file))
             .collect()
-    }
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 

@@ -3,7 +3,7 @@
 use std::io::{BufRead, BufReader, Lines, Write};
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::path::Path;
-use std::process::{Child, ChildStdout, Command, Stdio};
+use std::process::{ChildStdout, Command, Stdio};
 use std::time::Duration;
 
 use synod_machine::{Arguments, Describe, Never, NodeId};
@@ -13,6 +13,7 @@ use synod_protocols::consensus::replicated::{Error, Replicated};
 use synod_protocols::replication::{quorum, view_service};
 use synod_protocols::{gossip, routing};
 use synod_run::{Config, Node, Portable};
+use synod_trial::Child;
 
 #[expect(dead_code, reason = "the test calls `run` in place of `main`")]
 #[path = "../../examples/counter.rs"]
@@ -89,7 +90,7 @@ impl Process {
             own.into_iter().chain(addresses.iter().map(ToString::to_string)).collect();
         let mut command = Command::new(std::env::current_exe().unwrap());
         command.args(["killed_processes_lose_nothing", "--nocapture"]).env(CHILD, arguments.join("\n"));
-        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+        let mut child = Child::spawn(command.stdin(Stdio::piped()).stdout(Stdio::piped())).unwrap();
         let lines = BufReader::new(child.stdout.take().unwrap()).lines();
         Process(child, lines)
     }
@@ -101,13 +102,6 @@ impl Process {
     /// The next sum, until the process ends.
     fn sum(&mut self) -> Option<u64> {
         self.1.find_map(|line| line.unwrap().rsplit_once("sum ")?.1.parse().ok())
-    }
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        self.0.kill().unwrap();
-        self.0.wait().unwrap();
     }
 }
 

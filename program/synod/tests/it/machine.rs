@@ -5,12 +5,12 @@ use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::os::unix::net::UnixDatagram;
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
-use rustix::process::{Pid, Signal, kill_process};
 use synod_test_support::free_ports;
+use synod_trial::{Child, Signal};
 use tempfile::TempDir;
 
 /// The exit code, the standard output and the standard error of a script.
@@ -146,7 +146,10 @@ impl Machine {
         let (log, path) =
             tempfile::NamedTempFile::new_in(&self.directory).expect("a log").keep().expect("kept");
         let copy = File::try_clone(&log).expect("a second handle");
-        Member { process: self.shell(script).stdout(log).stderr(copy).spawn().expect("a shell"), log: path }
+        Member {
+            process: Child::spawn(self.shell(script).stdout(log).stderr(copy)).expect("a shell"),
+            log: path,
+        }
     }
 }
 
@@ -210,20 +213,12 @@ impl Member {
     }
 
     pub fn terminate(&self) {
-        kill_process(Pid::from_child(&self.process), Signal::TERM).expect("it runs");
+        self.process.signal(Signal::TERM).expect("it runs");
     }
 
     pub fn stop(mut self) {
         self.terminate();
         assert_eq!(self.wait(), Some(0), "{}", self.log());
-    }
-}
-
-impl Drop for Member {
-    fn drop(&mut self) {
-        // It has ended already if it was stopped.
-        let _ = self.process.kill();
-        let _ = self.process.wait();
     }
 }
 

@@ -1,7 +1,9 @@
 //! The project that `synod lab new` writes, between real processes.
 
 use std::io::{BufRead, BufReader, Write};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
+
+use synod_trial::Child;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_template");
 
@@ -11,14 +13,6 @@ fn it_runs_live() {
     let output = Command::new(PROGRAM).arg("live").output().unwrap();
     let told = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success() && told.contains("steps of 3 real processes"), "{output:?}");
-}
-
-struct Killed(Child);
-
-impl Drop for Killed {
-    fn drop(&mut self) {
-        let _ = self.0.kill().and_then(|()| self.0.wait());
-    }
 }
 
 // Guarantee (runtime): A node takes commands while nobody reads its output, and prints every reply
@@ -33,18 +27,18 @@ fn a_node_goes_on_while_its_output_is_blocked() {
         command.args(["node", "--peers", "n1=127.0.0.1:0", "--timeout", "60s"]).current_dir(&folder);
         command
     };
-    let started = node().stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
-    let mut running = Killed(started.unwrap());
-    let greeting = BufReader::new(running.0.stderr.as_mut().unwrap()).lines().next().unwrap().unwrap();
+    let started = Child::spawn(node().stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()));
+    let mut running = started.unwrap();
+    let greeting = BufReader::new(running.stderr.as_mut().unwrap()).lines().next().unwrap().unwrap();
     assert!(greeting.contains("listens on"), "{greeting}");
-    running.0.stdin.as_mut().unwrap().write_all("add 1\n".repeat(COMMANDS).as_bytes()).unwrap();
+    running.stdin.as_mut().unwrap().write_all("add 1\n".repeat(COMMANDS).as_bytes()).unwrap();
     let has_all = |_| {
         let output = node().args(["--send", "add 0"]).output().unwrap();
         assert!(output.status.success(), "{output:?}");
         output.stdout == format!("{COMMANDS}\n").as_bytes()
     };
     assert!((0..=COMMANDS).any(has_all));
-    let lines = BufReader::new(running.0.stdout.as_mut().unwrap()).lines();
+    let lines = BufReader::new(running.stdout.as_mut().unwrap()).lines();
     let sums = lines.filter_map(|line| line.unwrap().strip_prefix("add 1 -> ")?.parse().ok());
     let mut sums: Vec<usize> = sums.take(COMMANDS).collect();
     sums.sort_unstable();

@@ -5,7 +5,7 @@
 use std::io::{Read as _, Write as _};
 use std::net::{IpAddr, TcpListener, TcpStream};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -15,6 +15,7 @@ use synod_transport::AnyServer;
 
 use self::Verdict::{Accepted, OnlyByEtcd, OnlyBySynod, Refused};
 use super::*;
+use synod_trial::Child;
 
 /// docs/operate/tls.md gives the reason for each row in which the two programs differ.
 #[derive(Clone, Copy, Debug)]
@@ -264,7 +265,7 @@ fn the_work_for_a_chain_is_bounded() {
 
 /// An etcd that trusts the first certificate of every chain.
 struct Etcd {
-    process: Child,
+    _process: Child,
     port: u16,
     _directory: tempfile::TempDir,
 }
@@ -289,8 +290,9 @@ impl Etcd {
             .arg(format!("--listen-peer-urls=http://{HOST}:0"))
             .current_dir(&directory)
             .stderr(Stdio::null())
-            .spawn();
-        let etcd = Etcd { process: process.unwrap(), port, _directory: directory };
+            .spawn()
+            .map(Child::from);
+        let etcd = Etcd { _process: process.unwrap(), port, _directory: directory };
         crate::common::until("etcd's port", || TcpStream::connect((HOST, port)).ok());
         etcd
     }
@@ -308,11 +310,5 @@ impl Etcd {
         let connection = ClientConnection::new(Arc::new(config), HOST.try_into().unwrap()).unwrap();
         let mut stream = StreamOwned::new(connection, TcpStream::connect((HOST, self.port)).unwrap());
         stream.write_all(b"GET /version HTTP/1.0\r\n\r\n").and_then(|()| stream.read_exact(&mut [0])).is_ok()
-    }
-}
-
-impl Drop for Etcd {
-    fn drop(&mut self) {
-        let _ = self.process.kill().and_then(|()| self.process.wait());
     }
 }
