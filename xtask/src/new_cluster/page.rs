@@ -4,9 +4,7 @@
 //! `console`, each line with a prompt is a step, and the lines below it are part of its output.
 
 use anyhow::{bail, ensure};
-
-/// Stands for lines of output that the page leaves out.
-const OMISSION: &str = "[...]";
+use synod_test_support::manual;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Place {
@@ -19,21 +17,15 @@ pub enum Place {
 pub struct Step<'a> {
     pub place: Place,
     pub commands: &'a str,
-    shown: Vec<&'a str>,
+    shown: &'a str,
 }
 
 impl Step<'_> {
-    /// Fails unless the commands ended as the page says. Digits do not count, because the leader,
-    /// sizes and times vary.
+    /// Fails unless the commands ended as the page says.
     pub fn judge(&self, has_succeeded: bool, output: &str) -> anyhow::Result<()> {
-        let shows_error = self.shown.iter().any(|line| line.starts_with("Error"));
+        let shows_error = self.shown.lines().any(|line| line.starts_with("Error"));
         ensure!(has_succeeded != shows_error, "the exit code is not the expected one:\n{output}");
-        let plain = |line: &str| line.replace(|character: char| character.is_ascii_digit(), "");
-        let mut printed = output.lines().map(plain);
-        for line in &self.shown {
-            ensure!(printed.any(|printed| printed == plain(line)), "expected {line:?}, found:\n{output}");
-        }
-        Ok(())
+        manual::compare(self.shown, output, &[]).map_err(anyhow::Error::msg)
     }
 }
 
@@ -41,7 +33,7 @@ pub fn steps(page: &str) -> anyhow::Result<Vec<Step<'_>>> {
     let mut steps = Vec::new();
     for block in page.split("```").skip(1).step_by(2) {
         let (head, text) = block.split_once('\n').unwrap_or((block, ""));
-        let whole = |place| Step { place, commands: text, shown: Vec::new() };
+        let whole = |place| Step { place, commands: text, shown: "" };
         match head {
             "sh workstation" => steps.push(whole(Place::Workstation)),
             "sh members" => steps.push(whole(Place::EachMember)),
@@ -54,11 +46,7 @@ pub fn steps(page: &str) -> anyhow::Result<Vec<Step<'_>>> {
 
 fn prompted(text: &str) -> Step<'_> {
     let (commands, output) = text.split_once('\n').unwrap_or((text, ""));
-    Step {
-        place: Place::Workstation,
-        commands,
-        shown: output.lines().filter(|line| *line != OMISSION).collect(),
-    }
+    Step { place: Place::Workstation, commands, shown: output }
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use serde_json::Value;
 use synod_test_cluster::Process;
+use synod_test_support::manual;
 
 use super::stage::{Stage, port, stop, until};
 
@@ -99,7 +100,11 @@ pub fn falseticker(stage: &Stage) -> anyhow::Result<String> {
     let found = query(stage, &format!("{all} --interval 10ms"))?;
     let statuses = [0, 1, 2, 3].map(|index| found["servers"][index]["status"] == "falseticker");
     ensure!(statuses == [false, true, false, false] && number(&found["offset"]).abs() < 0.01, "{found}");
-    stage.run(&format!("synod ntp query {all} --interval 10ms"), "s ahead of the majority")?;
+    let last_is_wrong = [0, 2, 3, 1].map(|index| &*addresses[index]).join(" ");
+    let table =
+        stage.run(&format!("synod ntp query {last_is_wrong} --interval 10ms"), "s ahead of the majority")?;
+    let shown = manual::shown("docs/teach/ntp.md", "$ synod ntp query");
+    manual::compare(&shown, &table, &["ahead", "behind"]).map_err(anyhow::Error::msg)?;
     stage.fails(&format!("synod ntp query {two} --interval 10ms"), "No majority")?;
 
     let (_server, ours) = serve(stage, &format!("{all} --poll 250ms"))?;

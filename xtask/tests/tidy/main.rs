@@ -9,6 +9,7 @@ mod circles;
 mod deprecations;
 mod drivers;
 mod durability;
+mod figures;
 mod generated;
 mod guarantees;
 mod leftovers;
@@ -114,6 +115,12 @@ fn documents_point_to_what_exists() {
 #[test]
 fn texts_can_be_followed() {
     apply(&[wording::unavailable_sources, wording::headless_clauses]);
+}
+
+#[test]
+fn figures_and_sessions_can_be_checked() {
+    apply(&[figures::wrong_ratios]);
+    judge(figures::unchecked_sessions(source::repository()));
 }
 
 #[test]

@@ -288,6 +288,8 @@ fn the_promises_hold_for_real_processes() {
 fn the_comparison_shows_what_each_gave_up() {
     let machine = Machine::new();
     let output = machine.ok("synod available compare --seconds 3 --dir out");
+    let page = "docs/teach/available-store.md";
+    synod_test_support::manual::assert_shown(page, "Answered during", &output, &["kept", "broken"]);
     let lines = ["database       writes at the cut-off node\n", "store, R=W=1   linearizability"];
     assert!(lines.iter().all(|line| output.contains(line)), "{output}");
     let code = |name| machine.run(&format!("synod check out/{name}.jsonl")).0;

@@ -9,6 +9,7 @@ mod full_disk;
 mod log;
 mod lost_data;
 mod machine;
+mod manual;
 #[cfg(feature = "lab")]
 mod node;
 mod pages;

@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 use synod_test_support::free_ports;
+use synod_test_support::manual::assert_shown;
 
 use crate::machine::{Machine, Member, PLAIN, serve, wait_until};
 
@@ -38,11 +39,13 @@ fn keys_stay_while_an_operator_moves_their_shards() {
 
     let (code, plan, error) = machine.run("synod shard rebalance --keep-boundaries");
     assert!(code == 64 && error.contains("add --yes") && plan.contains("cannot be undone"), "{plan}{error}");
+    assert_shown("docs/operate/shards.md", "$ synod shard rebalance", &plan, &[]);
     machine.ok("synod shard rebalance --dry-run");
     assert_eq!(replicas(&machine), ["n1,n2,n3,n4"; 2]);
 
     machine.ok("synod shard rebalance --keep-boundaries --without n4 --yes");
     assert_eq!(replicas(&machine), ["n1,n2,n3"; 2]);
+    assert_shown("docs/operate/shards.md", "$ synod shard list", &machine.ok("synod shard list"), &[]);
     machine.ok("synod shard move 2 --from n3 --to n4 --yes");
     assert_eq!(replicas(&machine), ["n1,n2,n3", "n1,n2,n4"]);
     let status = machine.ok("synod status");

@@ -2,10 +2,10 @@
 //!
 //! Both run in turn for several rounds, in clusters of three members on the loopback interface and
 //! in clusters of one, with default settings: every change is synced before it is acknowledged.
-//! `synod bench` drives both, with an ordinary gRPC library, as users' programs do. Ratios are of
-//! measurements in one round; the table shows the median of the rounds and the spread. CPU time is
-//! the user and system time of all members. It varies less than the rate, because the load
-//! generator runs on the same cores.
+//! `synod bench` drives both, with an ordinary gRPC library, as users' programs do. The table shows
+//! the round with the median ratio, and the spread of the ratios. CPU time is the user and system
+//! time of all members. It varies less than the rate, because the load generator runs on the same
+//! cores.
 //!
 //! Without `--etcd`, Debian's etcd 3.5 is downloaded once to a cache below the target folder.
 

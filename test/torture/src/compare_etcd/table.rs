@@ -166,14 +166,19 @@ impl Row {
             let values =
                 |rounds: &Vec<Figures>| rounds.iter().filter_map(|all| all.get(&figure).copied()).collect();
             let [ours, theirs]: [Vec<f64>; 2] = self.rounds.each_ref().map(values);
-            let pairs = ours.iter().zip(&theirs).filter(|(_, theirs)| **theirs > 0.0);
-            let ratios = spread(pairs.map(|(ours, theirs)| ours / theirs).collect());
-            let [_, ours, _] = spread(ours)?;
+            let mut pairs: Vec<_> = ours.iter().zip(&theirs).filter(|(_, theirs)| **theirs > 0.0).collect();
+            pairs.sort_by(|one, other| (one.0 / one.1).total_cmp(&(other.0 / other.1)));
+            let ratios = spread(pairs.iter().map(|(ours, theirs)| *ours / *theirs).collect());
+            // Both figures are from the round with the median ratio, so a reader can divide them.
+            let (ours, theirs) = match pairs.get(pairs.len() / 2) {
+                Some((ours, theirs)) => (**ours, Some(**theirs)),
+                None => (spread(ours)?[1], theirs.first().copied()),
+            };
             let target = self.targets.iter().find(|(of, _)| *of == figure);
             let texts = [
                 Some(figure.name().to_owned()),
                 Some(figure.show(ours)),
-                spread(theirs).map(|[_, theirs, _]| figure.show(theirs)),
+                theirs.map(|theirs| figure.show(theirs)),
                 ratios.map(|[least, median, most]| format!("{median:.2} ({least:.2}-{most:.2})")),
                 target.map(|(_, target)| figure.verdict(*target, ours, ratios.map(|ratios| ratios[1]))),
             ];
@@ -209,7 +214,7 @@ mod tests {
         let (text, markdown) = (table.text(), table.markdown());
         assert!(text.contains("3.00 (2.00-3.00)  >= 2.00: reached"), "{text}");
         assert!(text.contains("0.50 (0.50-0.50)  <= 0.34: MISSED"), "{text}");
-        assert!(markdown.contains("| 200 / 100 (3.00) | 0.01 / 0.01 (1.00) |"), "{markdown}");
+        assert!(markdown.contains("| 90 / 30 (3.00) | 0.01 / 0.01 (1.00) |"), "{markdown}");
         assert!(markdown.contains("| p99, ms <= 0.50, CPU, us <= 0.34 |"), "{markdown}");
         assert!(Figure::of_bench(&json!({}), 1.0).is_err());
     }
