@@ -11,7 +11,7 @@ permissions:
 jobs:
   checks:
     runs-on: ubuntu-latest
-    timeout-minutes: 90
+    timeout-minutes: 240
     # The checks need Debian's packages, and root for network namespaces and disks of their own.
     container:
       image: rust:1.95-bookworm
@@ -24,4 +24,6 @@ jobs:
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: rustup component add clippy rustfmt
-      - run: .ci/run --install
+      - run: rustup target add aarch64-unknown-linux-gnu aarch64-apple-darwin
+      # A pull request gets the steps that its changes need, and the main branch gets all.
+      - run: .ci/run --install ${{ github.event_name == 'push' && '--all' || '--since origin/main' }}

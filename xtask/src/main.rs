@@ -14,6 +14,7 @@ mod browser;
 mod ci;
 mod compare_checkers;
 mod compare_cli;
+mod compile;
 mod dist;
 mod etcdctl;
 mod fuzz;
@@ -38,6 +39,7 @@ enum Command {
     CompareEtcd(Forwarded),
     /// Measure Synod and etcd while a member is slow, silent or gone
     CompareFaults(Forwarded),
+    Compile(compile::Compile),
     CrossCheck(model_tests::CrossCheck),
     Dist(dist::Dist),
     Engine(model_tests::Engine),
@@ -73,6 +75,7 @@ fn main() -> anyhow::Result<()> {
         Command::Ci(command) => command.run(),
         Command::CompareCheckers(command) => command.run(),
         Command::CompareCli(command) => command.run(),
+        Command::Compile(command) => command.run(),
         Command::CrossCheck(command) => command.run(),
         Command::Dist(command) => command.run(),
         Command::Engine(command) => command.run(),

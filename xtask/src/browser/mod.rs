@@ -20,6 +20,9 @@ pub struct Arguments {
     /// Only these files of xtask/browser, such as `run` or `cluster`
     #[arg(value_name = "PAGE")]
     pages: Vec<String>,
+    /// Only check the types of the scripts, which needs no program
+    #[arg(long, conflicts_with_all = ["pages", "program"])]
+    types: bool,
     /// The program; by default it is built from this tree
     #[arg(long, value_name = "PROGRAM")]
     program: Option<PathBuf>,
@@ -52,9 +55,16 @@ impl Arguments {
         for page in &self.pages {
             ensure!(known.contains(page), "expected one of {}, found `{page}`", known.join(", "));
         }
+        let compiler = install_packages()?.join("node_modules/typescript/bin/tsc");
+        let mut check = Command::new("node");
+        command::run(
+            check.arg(compiler).args(["--project", "lib/web/tsconfig.json"]).current_dir(repository::root()),
+        )?;
+        if self.types {
+            println!("The scripts of the pages match their types.");
+            return Ok(());
+        }
         let tools = Tools::install(self.program.clone())?;
-        let compiler = tools.folder.join("node_modules/typescript/bin/tsc");
-        command::run(tools.node().arg(compiler).args(["--project", "lib/web/tsconfig.json"]))?;
         let pages = if self.pages.is_empty() { &known } else { &self.pages };
         let files = pages.iter().map(|page| format!("xtask/browser/{page}.test.js"));
         command::run(tools.node().args(["--test", "--test-reporter=spec"]).args(files))?;
@@ -73,21 +83,27 @@ impl Picture {
     }
 }
 
+/// Installs npm's packages, and returns their folder.
+fn install_packages() -> anyhow::Result<PathBuf> {
+    command::install("node", "nodejs")?;
+    let folder = repository::target().join("browser");
+    fs::create_dir_all(&folder)?;
+    let packages = fs::read(repository::root().join("xtask/browser/package.json"))?;
+    let stamp = folder.join("installed.json");
+    if fs::read(&stamp).ok().as_ref() != Some(&packages) {
+        fs::write(folder.join("package.json"), &packages)?;
+        let flags = ["install", "--include=dev", "--ignore-scripts", "--no-audit", "--no-fund"];
+        command::run(Command::new(command::install("npm", "npm")?).args(flags).current_dir(&folder))?;
+        fs::write(stamp, packages)?;
+    }
+    Ok(folder)
+}
+
 impl Tools {
     fn install(program: Option<PathBuf>) -> anyhow::Result<Tools> {
         let installed = ["chromium-browser", "google-chrome"].into_iter().find_map(command::find);
         let chromium = installed.map_or_else(|| command::install("chromium", "chromium"), Ok)?;
-        command::install("node", "nodejs")?;
-        let folder = repository::target().join("browser");
-        fs::create_dir_all(&folder)?;
-        let packages = fs::read(repository::root().join("xtask/browser/package.json"))?;
-        let stamp = folder.join("installed.json");
-        if fs::read(&stamp).ok().as_ref() != Some(&packages) {
-            fs::write(folder.join("package.json"), &packages)?;
-            let flags = ["install", "--include=dev", "--ignore-scripts", "--no-audit", "--no-fund"];
-            command::run(Command::new(command::install("npm", "npm")?).args(flags).current_dir(&folder))?;
-            fs::write(stamp, packages)?;
-        }
+        let folder = install_packages()?;
         Ok(Tools { synod: Program::find_or_build(ServerKind::Synod, program, "")?.path, chromium, folder })
     }
 

@@ -1,0 +1,118 @@
+//! The steps, with their lanes and the files that they depend on.
+
+/// Placeholder for the path of `synod` in a step's command.
+pub const PROGRAM: &str = "<synod>";
+
+/// The steps of a lane run one after the other, and beside those of the other lanes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Lane {
+    /// It begins at once, and builds the programs. The other lanes wait for that.
+    Tests,
+    /// Its steps start real processes, and mostly wait for them.
+    Processes,
+    /// Its steps only compute. They have the lowest priority, so they take the time that is left.
+    Computing,
+    /// Its steps need the machine for themselves, so it begins when the others have ended.
+    Last,
+}
+
+/// One check.
+pub struct Step {
+    pub name: &'static str,
+    pub lane: Lane,
+    /// A bound for hangs. It includes the time that the other lanes take from the step.
+    pub minutes_max: u64,
+    pub what: &'static str,
+    /// The command line. The programs `xtask`, `torture` and `synod` are those that the step `test`
+    /// has built, and [`PROGRAM`] stands for the path of `synod`.
+    pub command: &'static str,
+    /// If there are any, the short form has the step only when a changed path contains one of them.
+    pub paths: &'static [&'static str],
+}
+
+const fn step(lane: Lane, name: &'static str, minutes_max: u64, what: &'static str) -> Step {
+    Step { name, lane, minutes_max, what, command: "", paths: &[] }
+}
+
+impl Step {
+    const fn runs(self, command: &'static str) -> Step {
+        Step { command, ..self }
+    }
+
+    const fn after_changes(self, paths: &'static [&'static str]) -> Step {
+        Step { paths, ..self }
+    }
+}
+
+use Lane::{Computing, Last, Processes, Tests};
+
+pub const STEPS: &[Step] = &[
+    step(Tests, "format", 2, "the code is formatted").runs("cargo fmt --all --check"),
+    step(Tests, "test", 55, "all tests pass, including the tidy rules").runs("cargo test --workspace"),
+    step(Computing, "lint", 40, "clippy has no warnings")
+        .runs("cargo clippy --workspace --all-targets -- -D warnings"),
+    step(Computing, "simulate", 15, "simulated faults reveal no bug")
+        .runs("synod lab hunt database --runs 200"),
+    step(Computing, "small", 15, "the program builds without the laboratory")
+        .runs("cargo clippy -p synod --no-default-features -- -D warnings")
+        .after_changes(&["program/synod/"]),
+    step(Computing, "generate", 15, "the API's code matches its protocol files")
+        .runs("xtask generate --check")
+        .after_changes(&["database/api/", "generate/"]),
+    step(Computing, "docs", 30, "the documentation of the crates has no dead links")
+        .runs("env RUSTDOCFLAGS=-Dwarnings cargo doc --workspace --no-deps --lib")
+        .after_changes(&["/src/lib.rs"]),
+    step(Computing, "outside", 30, "the fuzz targets and the benchmarks compile")
+        .runs("xtask compile outside")
+        .after_changes(&["test/fuzz/", "test/benches/"]),
+    step(Computing, "targets", 40, "the program compiles for arm64, with Linux and macOS")
+        .runs("xtask compile targets")
+        .after_changes(&["Cargo.lock", "xtask/src/compile.rs"]),
+    step(Computing, "packages", 40, "each crate builds from its package")
+        .runs("xtask compile packages")
+        .after_changes(&["Cargo.toml", "build.rs"]),
+    step(Computing, "api", 90, "the crates have every released item")
+        .runs("xtask released --program <synod>")
+        .after_changes(&["xtask/src/released/", "/src/released"]),
+    step(Processes, "types", 5, "the scripts of the pages match their types").runs("xtask browser --types"),
+    step(Processes, "released", 2, "all released flags exist")
+        .runs("xtask released --commands-only --program <synod>"),
+    step(Processes, "interop", 12, "public etcd clients work")
+        .runs("xtask interop --short --program <synod>"),
+    step(Processes, "torture", 8, "real faults lose no write")
+        .runs("torture torture --short --program <synod>"),
+    step(Processes, "services", 6, "chrony and MIT Kerberos agree with ours")
+        .runs("xtask services --program <synod>")
+        .after_changes(&["ntp", "kdc", "kerberos", "lib/run/", "xtask/src/services/"]),
+    step(Processes, "live", 6, "every mechanism runs as real processes")
+        .runs("xtask live --program <synod>")
+        .after_changes(&["lib/live/", "lib/run/", "lib/protocols/src/", "lib/sim/src/", "xtask/src/live.rs"]),
+    step(Processes, "shards", 6, "etcdctl also works on ten shards")
+        .runs("xtask interop --short --shards --suites none --program <synod>")
+        .after_changes(&["shard", "xtask/src/interop/"]),
+    step(Processes, "manual", 2, "the manual's first cluster starts")
+        .runs("xtask new-cluster --program <synod>")
+        .after_changes(&["new-cluster.md", "database/startup/", "xtask/src/new_cluster/"]),
+    step(Processes, "etcdctl", 10, "flags and output match etcd's programs")
+        .runs("xtask compare-cli <synod>")
+        .after_changes(&["database/ctl/", "database/startup/", "xtask/src/compare_cli/"]),
+    step(Processes, "sweep", 4, "damaged files cost nothing")
+        .runs("torture torture --sweep --short --seed 1 --program <synod>")
+        .after_changes(&["lib/storage/", "database/datadir/", "repair", "test/torture/src/sweep.rs"]),
+    step(Processes, "dist", 10, "the package installs, and starts the manual's first cluster")
+        .runs("xtask dist --program <synod>")
+        .after_changes(&["deploy/", "xtask/src/dist/"]),
+    step(Last, "browser", 8, "the web pages work in a browser")
+        .runs("xtask browser --program <synod>")
+        .after_changes(&[
+            "lib/web/",
+            "pictures",
+            "/src/routes",
+            "cluster-pages/",
+            "browser/",
+            "check/src/report",
+        ]),
+    step(Last, "upgrade", 90, "every release can be upgraded under load")
+        .runs("torture upgrade --slowdown 4 --program <synod>")
+        .after_changes(&["database/database/src/level.rs", "test/torture/src/upgrade.rs"]),
+];
