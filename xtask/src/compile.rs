@@ -45,7 +45,12 @@ impl Compile {
                     packages.iter().filter(|it| it["publish"].as_array().is_some_and(Vec::is_empty));
                 let excluded =
                     private.filter_map(|it| it["name"].as_str()).flat_map(|name| ["--exclude", name]);
-                run(cargo("package --workspace --allow-dirty").args(excluded).env("CARGO_INCREMENTAL", "0"))
+                // In the usual folder, the programs of the packages would replace those of the tests.
+                let folder = repository::target().join("packages");
+                run(cargo("package --workspace --allow-dirty")
+                    .env("CARGO_TARGET_DIR", folder)
+                    .args(excluded)
+                    .env("CARGO_INCREMENTAL", "0"))
             }
         }
     }

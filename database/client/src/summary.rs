@@ -70,7 +70,7 @@ impl Client {
         }
     }
 
-    /// The status of a member, also for a client without a user. That one gets no later fields.
+    /// The status of a member, also for a client without a user. It gets no fields of etcd 3.6.
     /// The status of a member that has not caught up since its start has no revision.
     pub async fn status(&self) -> Result<FullStatusResponse, Failure> {
         match self

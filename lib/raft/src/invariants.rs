@@ -112,8 +112,8 @@ impl History {
         self.nodes.remove(&node);
     }
 
-    /// A node has lost data, and will [recover](Raft::recover). The entries that it had on disk
-    /// still count for majorities.
+    /// A node has lost data, and will [recover](crate::Options::has_lost_data). The entries that it
+    /// had on disk still count for majorities.
     pub fn lost_data(&mut self, node: NodeId) {
         if let Some(past) = self.nodes.remove(&node) {
             self.lost.insert(node, past.disk);

@@ -26,7 +26,7 @@ pub const WIRE_VERSION: u8 = 1;
 pub const SET_MEMBERS_MAX: usize = 1024;
 /// Entries in one message or write.
 pub const ENTRIES_MAX: usize = 1 << 20;
-/// The version, and the first kind that no [`Message`] has.
+/// The version, and the kind that is reserved for the messages of a recovery.
 const RECOVERY_PREFIX: [u8; 2] = [WIRE_VERSION, 14];
 
 /// Why bytes could not be decoded.
@@ -157,6 +157,7 @@ pub fn decode_recovery_message(bytes: Bytes) -> Result<RecoveryMessage, WireErro
 
 /// Appends a message of a [`RaftNode`](super::RaftNode) to `out`. A [`PeerMessage::Log`] has the
 /// bytes of [`encode_message`], so a group can change from `Raft` to `RaftNode` node by node.
+/// A node can recover only once its leader is a `RaftNode`.
 pub fn encode_peer_message(message: &PeerMessage, out: &mut impl BufMut) {
     match message {
         PeerMessage::Log(message) => encode_message(message, out),

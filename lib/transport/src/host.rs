@@ -12,8 +12,9 @@ pub struct Host<'a>(pub &'a str);
 impl<'a> Host<'a> {
     /// The host of a header such as `example.org:80` or `[::1]:2379`.
     pub fn of(header: &'a str) -> Self {
-        let address = header.strip_prefix('[').and_then(|rest| rest.split_once(']'));
-        Host(address.or(header.split_once(':')).map_or(header, |(name, _)| name))
+        let is_port = |(_, port): &(&str, &str)| port.bytes().all(|byte| byte.is_ascii_digit());
+        let name = header.rsplit_once(':').filter(is_port).map_or(header, |(name, _)| name);
+        Host(name.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(name))
     }
 
     /// Whether it is an IP address or `localhost`, which no site can have as its name.
@@ -32,10 +33,11 @@ impl<'a> Host<'a> {
 }
 
 /// Whether a request with these `Origin` and `Host` headers comes from a page of the server itself.
-/// A proxy in front of a plain listener may add TLS, so that listener accepts both schemes.
+/// A proxy in front of a plain listener may add TLS, so that listener accepts any scheme.
 pub fn is_own_origin(origin: &str, host: &str, is_tls: bool) -> bool {
-    let page = origin.strip_prefix("https://").or(origin.strip_prefix("http://").filter(|_| !is_tls));
-    page.is_some_and(|page| page.eq_ignore_ascii_case(host))
+    let is_own =
+        |(scheme, page): (&str, &str)| (scheme == "https" || !is_tls) && page.eq_ignore_ascii_case(host);
+    origin.split_once("://").is_some_and(is_own)
 }
 
 #[test]
@@ -43,7 +45,9 @@ fn only_names_and_origins_of_the_server_match() {
     for header in ["localhost", "LocalHost.:80", "10.0.0.1:2379", "[::1]", "[::1]:2379"] {
         assert!(Host::of(header).is_literal(), "{header}");
     }
-    for header in ["", "localhost.evil.example", "10.0.0.1.evil.example:80", "[evil.example]", "::1"] {
+    for header in
+        ["", "localhost.evil.example", "10.0.0.1.evil.example:80", "[::1]x", "localhost:1@evil.example"]
+    {
         assert!(!Host::of(header).is_literal(), "{header}");
     }
     let matches = |name| ["A.b.org.:1", "x.a.b.org", "b.org"].map(|header| Host::of(header).matches(name));

@@ -115,12 +115,18 @@ mod tests {
             let shaping = Shaping { delay, gather, piece_bytes_max, seed: 7 };
             let ((mut sender, near), (far, mut receiver)) = (pair().await, pair().await);
             tokio::spawn(join((near, far), shaping, |_| async {}));
+            // The answer follows when the sender has closed its direction.
             let send = async {
                 sender.write_all(&sent).await?;
-                sender.shutdown().await
+                sender.shutdown().await?;
+                sender.read_u8().await
             };
             let mut found = Vec::new();
-            tokio::try_join!(send, receiver.read_to_end(&mut found)).unwrap();
+            let answer = async {
+                receiver.read_to_end(&mut found).await?;
+                receiver.write_u8(7).await
+            };
+            assert_eq!(tokio::try_join!(send, answer).unwrap(), (7, ()));
             assert!(found == sent, "{shaping:?} changes what it passes on");
         }
     }

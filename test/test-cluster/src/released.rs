@@ -8,7 +8,7 @@ use anyhow::Context as _;
 use crate::command::{cargo, output, run, words};
 use crate::repository;
 
-/// Their commits, oldest first. `xtask/src/released` lists the commands of each, and the server's
+/// Their commits, oldest first. `xtask/src/released` lists their commands, and the server's
 /// tests have data that each has written.
 pub const COMMITS: &[&str] = &[
     "209711f9da66a8c55061f95be6d6349a57413cd9",

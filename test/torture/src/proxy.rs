@@ -77,7 +77,7 @@ async fn join(from: TcpStream, to: SocketAddr, shaping: Shaping, shared: Shared)
 }
 
 fn choose_shaping(rng: &mut Rng) -> Shaping {
-    let none = Shaping { seed: rng.below(u64::MAX), ..Shaping::default() };
+    let none = Shaping { piece_bytes_max: Some(usize::MAX), seed: rng.below(u64::MAX), ..Shaping::default() };
     match rng.below(4) {
         0 => Shaping { piece_bytes_max: Some(rng.pick(&[1, 7, 100, 1_400])), ..none },
         1 => Shaping { delay: rng.milliseconds(1, 40), ..none },

@@ -1,4 +1,4 @@
-//! `cargo xtask ci`: everything that must pass before a change is merged, as named steps.
+//! `cargo xtask ci`: the checks for a change or a release, as named steps.
 //!
 //! All steps run even if one fails, so that one run reports every problem. A step that exceeds its
 //! time limit is killed and counts as failed. Steps that need `synod` use the debug build of the
@@ -9,6 +9,7 @@ mod test_log;
 
 use std::fs::{self, File};
 use std::io::{BufRead as _, BufReader, Write as _};
+use std::panic::{catch_unwind, resume_unwind};
 use std::path::PathBuf;
 use std::process::{self, Stdio};
 use std::sync::OnceLock;
@@ -80,7 +81,7 @@ impl Ci {
         }
         let left_out: Vec<_> = STEPS.iter().filter(|step| !is_chosen(step)).map(|step| step.name).collect();
         if !left_out.is_empty() {
-            println!("Left out: {}. The flag --all runs them.", left_out.join(", "));
+            println!("These steps did not run: {}", left_out.join(", "));
         }
         if outcomes.iter().any(|outcome| outcome.failure.is_some()) {
             process::exit(1);
@@ -96,7 +97,7 @@ impl Ci {
             None => git("merge-base HEAD @{upstream}").unwrap_or_else(|_| "HEAD".to_owned()),
         };
         let lists = [git(&format!("diff --name-only {base}")), git("ls-files --others --exclude-standard")];
-        Ok(lists.into_iter().flatten().collect())
+        if git("rev-parse HEAD").is_err() { Ok(String::new()) } else { lists.into_iter().collect() }
     }
 
     fn steps(&self, changed_paths: &str) -> anyhow::Result<Vec<&'static Step>> {
@@ -122,11 +123,11 @@ fn perform_all(steps: &[&'static Step]) -> Vec<Outcome> {
         if lane != Lane::Tests {
             built.wait();
         }
-        let outcomes: Vec<_> =
-            steps.iter().filter(|step| step.lane == lane).map(|step| perform(step, &built)).collect();
+        let steps = steps.iter().filter(|step| step.lane == lane);
+        let outcomes = catch_unwind(|| steps.map(|step| perform(step, &built)).collect::<Vec<_>>());
         // The other lanes also begin if the build has failed or was left out.
         built.get_or_init(|| ());
-        outcomes
+        outcomes.unwrap_or_else(|panic| resume_unwind(panic))
     };
     let mut outcomes: Vec<Outcome> = std::thread::scope(|scope| {
         let lanes =

@@ -51,11 +51,11 @@ pub const STEPS: &[Step] = &[
     step(Tests, "test", 55, "all tests pass, including the tidy rules").runs("cargo test --workspace"),
     step(Computing, "lint", 40, "clippy has no warnings")
         .runs("cargo clippy --workspace --all-targets -- -D warnings"),
-    step(Computing, "simulate", 15, "simulated faults reveal no bug")
+    step(Computing, "simulate", 30, "simulated faults reveal no bug")
         .runs("synod lab hunt database --runs 200"),
     step(Computing, "small", 15, "the program builds without the laboratory")
         .runs("cargo clippy -p synod --no-default-features -- -D warnings")
-        .after_changes(&["program/synod/"]),
+        .after_changes(&["program/synod/", "Cargo.toml"]),
     step(Computing, "generate", 15, "the API's code matches its protocol files")
         .runs("xtask generate --check")
         .after_changes(&["database/api/", "generate/"]),
@@ -64,7 +64,7 @@ pub const STEPS: &[Step] = &[
         .after_changes(&["/src/lib.rs"]),
     step(Computing, "outside", 30, "the fuzz targets and the benchmarks compile")
         .runs("xtask compile outside")
-        .after_changes(&["test/fuzz/", "test/benches/"]),
+        .after_changes(&["test/fuzz/", "test/benches/", "/src/lib.rs"]),
     step(Computing, "targets", 40, "the program compiles for arm64, with Linux and macOS")
         .runs("xtask compile targets")
         .after_changes(&["Cargo.lock", "xtask/src/compile.rs"]),
@@ -86,7 +86,15 @@ pub const STEPS: &[Step] = &[
         .after_changes(&["ntp", "kdc", "kerberos", "lib/run/", "xtask/src/services/"]),
     step(Processes, "live", 6, "every mechanism runs as real processes")
         .runs("xtask live --program <synod>")
-        .after_changes(&["lib/live/", "lib/run/", "lib/protocols/src/", "lib/sim/src/", "xtask/src/live.rs"]),
+        .after_changes(&[
+            "lib/live/",
+            "lib/trial/",
+            "lab/lab",
+            "lib/run/",
+            "lib/protocols/src/",
+            "lib/sim/src/",
+            "xtask/src/live.rs",
+        ]),
     step(Processes, "shards", 6, "etcdctl also works on ten shards")
         .runs("xtask interop --short --shards --suites none --program <synod>")
         .after_changes(&["shard", "xtask/src/interop/"]),
@@ -95,7 +103,13 @@ pub const STEPS: &[Step] = &[
         .after_changes(&["new-cluster.md", "database/startup/", "xtask/src/new_cluster/"]),
     step(Processes, "etcdctl", 10, "flags and output match etcd's programs")
         .runs("xtask compare-cli <synod>")
-        .after_changes(&["database/ctl/", "database/startup/", "xtask/src/compare_cli/"]),
+        .after_changes(&[
+            "database/ctl/",
+            "database/client/",
+            "program/synod/src/",
+            "database/startup/",
+            "xtask/src/compare_cli/",
+        ]),
     step(Processes, "sweep", 4, "damaged files cost nothing")
         .runs("torture torture --sweep --short --seed 1 --program <synod>")
         .after_changes(&["lib/storage/", "database/datadir/", "repair", "test/torture/src/sweep.rs"]),
@@ -110,7 +124,7 @@ pub const STEPS: &[Step] = &[
             "/src/routes",
             "cluster-pages/",
             "browser/",
-            "check/src/report",
+            "check/src/page",
         ]),
     step(Last, "upgrade", 90, "every release can be upgraded under load")
         .runs("torture upgrade --slowdown 4 --program <synod>")

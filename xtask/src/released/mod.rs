@@ -18,8 +18,10 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use anyhow::{Context as _, ensure};
-use synod_test_cluster::{Program, ServerKind, released, repository};
+use synod_test_cluster::{Program, ServerKind};
 
+/// Every line that `--list` has printed for any release.
+const COMMANDS: &str = include_str!("commands.txt");
 const ACCEPTED: &str = include_str!("accepted.txt");
 
 /// Compare commands, flags and public functions with those of the released versions
@@ -52,15 +54,10 @@ impl Released {
                 offered.iter().for_each(|what| println!("{what}"));
                 return Ok(());
             }
-            for commit in released::COMMITS {
-                // The file has the output of `--list` for that version.
-                let file = format!("xtask/src/released/{}.txt", &commit[..7]);
-                let released = std::fs::read_to_string(repository::root().join(&file)).context(file)?;
-                println!("{} commands, flags and values were released in {commit}", released.lines().count());
-                for what in released.lines().filter(|what| !offered.contains(*what)) {
-                    if !commands::accepts(&program.path, what)? {
-                        found.push(what.to_owned());
-                    }
+            println!("{} commands, flags and values were released", COMMANDS.lines().count());
+            for what in COMMANDS.lines().filter(|what| !offered.contains(*what)) {
+                if !commands::accepts(&program.path, what)? {
+                    found.push(what.to_owned());
                 }
             }
         }

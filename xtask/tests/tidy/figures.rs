@@ -1,5 +1,5 @@
 //! The manual's figures and sessions can be checked: a ratio is the quotient of the figures beside
-//! it, and a test compares each session with the program.
+//! it, and a test reads each page that shows a session.
 
 use crate::source::{Finding, Source};
 

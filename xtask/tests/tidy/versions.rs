@@ -1,11 +1,11 @@
 //! Each release has a version of its own, and the workspace has a new one.
 //!
-//! A release is registered by a file in `xtask/src/released/` that is named after its commit. The
-//! table of versions in the page on upgrading gives it its version.
+//! A release is registered by its commit in a list of the test cluster. The table of versions in
+//! the page on upgrading gives it its version.
 
 use crate::source::{Finding, Source};
 
-const RELEASES: &str = "xtask/src/released/";
+const RELEASES: &str = "test/test-cluster/src/released.rs";
 const PAGE: &str = "docs/operate/upgrading.md";
 const MANIFEST: &str = "Cargo.toml";
 /// Stands in the table for the commit of the version that is not released yet.
@@ -20,7 +20,7 @@ pub fn ambiguous_versions(sources: &[Source]) -> Vec<Finding> {
     let current = table["workspace"]["package"]["version"].as_str().expect("the workspace has a version");
     let mut findings = Vec::new();
     let mut taken = vec![current];
-    for commit in sources.iter().filter_map(released_commit) {
+    for commit in file(RELEASES).text.split('"').filter_map(short_commit) {
         match version_of(page, &format!("`{commit}`")) {
             None => {
                 findings.push(page.finding(0, format!("add the release {commit} to the table of versions")))
@@ -43,9 +43,8 @@ pub fn ambiguous_versions(sources: &[Source]) -> Vec<Finding> {
     findings
 }
 
-fn released_commit(source: &Source) -> Option<&str> {
-    let name = source.path.strip_prefix(RELEASES)?.strip_suffix(".txt")?;
-    name.chars().all(|c| c.is_ascii_hexdigit()).then_some(name)
+fn short_commit(text: &str) -> Option<&str> {
+    (text.len() == 40 && text.chars().all(|c| c.is_ascii_hexdigit())).then(|| &text[..7])
 }
 
 /// The first cell of the row whose last cell is `commit`, if that is a version.
@@ -58,13 +57,13 @@ fn version_of<'a>(page: &'a Source, commit: &str) -> Option<&'a str> {
 #[test]
 fn ambiguous_versions_are_found() {
     let places = |[first, second, unreleased, workspace]: [&str; 4]| -> Vec<String> {
-        let table = format!("| {first} | `a1` |\n| {second} | `b2` |\n| {unreleased} | {UNRELEASED} |\n");
-        let mut sources = vec![
+        let table =
+            format!("| {first} | `aaaaaaa` |\n| {second} | `bbbbbbb` |\n| {unreleased} | {UNRELEASED} |\n");
+        let sources = [
+            Source::new(RELEASES, &format!("{:?}", ["a", "b"].map(|digit| digit.repeat(40)))),
             Source::new(PAGE, &table),
             Source::new(MANIFEST, &format!("[workspace.package]\nversion = \"{workspace}\"\n")),
         ];
-        sources
-            .extend(["a1", "b2", "accepted"].map(|name| Source::new(&format!("{RELEASES}{name}.txt"), "")));
         ambiguous_versions(&sources).into_iter().map(|finding| finding.location).collect()
     };
     assert_eq!(places(["0.1.0", "0.1.1", "0.1.2", "0.1.2"]), [""; 0]);

@@ -111,7 +111,7 @@ impl Scope<RaftNode, Node> for RaftScope<'_> {
         match message {
             PeerMessage::Log(message) => Message::Raft(message),
             PeerMessage::Recovery(message) => Message::Member(MemberMessage::Recovery(message)),
-            other => unreachable!("expected a message that a format level has, found {other:?}"),
+            other => unreachable!("expected a message about the log or a recovery, found {other:?}"),
         }
     }
 

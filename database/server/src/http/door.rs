@@ -108,7 +108,7 @@ impl Door {
         let Ok(origin) = origin.to_str() else { return true };
         let is_named = self.access.origins.as_ref().is_some_and(|origins| origins.contains(origin));
         let host = request.get(header::HOST).and_then(|host| host.to_str().ok());
-        // Programs name either scheme, whichever they use.
+        // A program may name any scheme, whatever the listener uses.
         !is_named && !host.is_some_and(|host| is_own_origin(origin, host, false))
     }
 

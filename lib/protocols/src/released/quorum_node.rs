@@ -178,6 +178,7 @@ pub mod invariants {
 
     /// An acknowledged write is at `W` of the key's nodes (Gifford 1979) or at nodes that stand in for
     /// them, as long as no disk is lost. `nodes` is the number of nodes that have it.
+    #[deprecated(note = "compare the number of nodes with the write quorum")]
     pub fn stored_at_quorum(nodes: usize, write: usize, key: Key) -> Result<(), String> {
         if nodes >= write {
             return Ok(());

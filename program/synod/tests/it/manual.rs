@@ -10,16 +10,17 @@ use crate::machine::{Machine, wait_until};
 #[test]
 fn the_session_of_the_readme() {
     let (machine, ports) = (Machine::new(), synod_test_support::free_ports(8).expect("free ports"));
-    let mut cluster = machine.start(&format!("exec synod dev --listen 127.0.0.1:{} --data d2", ports[0]));
+    // The pages take the port before the first member's.
+    let mut cluster = machine.start(&format!("exec synod dev --listen 127.0.0.1:{} --data d2", ports[1]));
     cluster.wait_for_words("Ctrl-C");
     let run = |command: &str, port: u16| machine.run(&format!("{command} --endpoints=127.0.0.1:{port}"));
     assert_shown(
         "README.md",
         "$ etcdctl",
-        &run("unset ETCDCTL_ENDPOINTS; etcdctl put greeting hello", ports[0]).1,
+        &run("unset ETCDCTL_ENDPOINTS; etcdctl put greeting hello", ports[1]).1,
         &[],
     );
-    let status = || run("unset ETCDCTL_ENDPOINTS; synod status", ports[2]);
+    let status = || run("unset ETCDCTL_ENDPOINTS; synod status", ports[3]);
     wait_until(|| status().0 == 0);
     assert_shown("README.md", "$ synod status", &status().1, &[]);
 }

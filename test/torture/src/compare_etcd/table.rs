@@ -169,10 +169,11 @@ impl Row {
             let mut pairs: Vec<_> = ours.iter().zip(&theirs).filter(|(_, theirs)| **theirs > 0.0).collect();
             pairs.sort_by(|one, other| (one.0 / one.1).total_cmp(&(other.0 / other.1)));
             let ratios = spread(pairs.iter().map(|(ours, theirs)| *ours / *theirs).collect());
+            let [_, median, _] = spread(ours.clone())?;
             // Both figures are from the round with the median ratio, so a reader can divide them.
             let (ours, theirs) = match pairs.get(pairs.len() / 2) {
                 Some((ours, theirs)) => (**ours, Some(**theirs)),
-                None => (spread(ours)?[1], theirs.first().copied()),
+                None => (median, theirs.first().copied()),
             };
             let target = self.targets.iter().find(|(of, _)| *of == figure);
             let texts = [
@@ -180,7 +181,7 @@ impl Row {
                 Some(figure.show(ours)),
                 theirs.map(|theirs| figure.show(theirs)),
                 ratios.map(|[least, median, most]| format!("{median:.2} ({least:.2}-{most:.2})")),
-                target.map(|(_, target)| figure.verdict(*target, ours, ratios.map(|ratios| ratios[1]))),
+                target.map(|(_, target)| figure.verdict(*target, median, ratios.map(|ratios| ratios[1]))),
             ];
             Some(texts.map(Option::unwrap_or_default))
         };

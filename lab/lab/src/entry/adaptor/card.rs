@@ -5,7 +5,7 @@ use synod_sim::Standalone;
 
 use super::Entry;
 
-/// The part of an entry's description that only people and real processes need. Unlike
+/// An entry's names and pictures, and its form for real processes. Unlike
 /// [`About`](crate::entry::About), it can grow.
 #[derive(Clone, Copy)]
 #[non_exhaustive]
@@ -25,7 +25,7 @@ pub struct Card {
     /// Whether a late message or timer can violate its properties.
     pub is_timed: bool,
     /// The node that a person starts. Where the times of the library suit only a simulation,
-    /// presets make it bear round trips of 50 ms, and keep an idle group quiet.
+    /// presets adapt them to round trips of 50 ms, and keep an idle group quiet.
     pub standalone: Option<fn(&'static dyn Entry) -> Standalone>,
 }
 
@@ -51,7 +51,7 @@ impl Card {
         letters.next().into_iter().flat_map(char::to_uppercase).chain(letters).collect()
     }
 
-    /// Each alias, with the number of the figures that it is about, or an empty one.
+    /// Each alias, with the number of its figures. That is empty for the whole mechanism.
     pub(crate) fn names(&self) -> impl Iterator<Item = (&'static str, &'static str)> + use<> {
         let lists = [("", self.aliases)].into_iter().chain(self.parts.iter().copied());
         lists.flat_map(|(section, names)| names.split_whitespace().map(move |name| (name, section)))

@@ -31,10 +31,9 @@
 //!   answer, the next nodes on the ring take their place and count for `R` and `W`. They keep the
 //!   copy with a hint for its owner, and hand it over when the owner is back: `keyed/hints.rs`.
 //!
-//! [`keyed::Quorum`] is the machine, and its keys and values are bytes. [`Quorum`] runs the same code
-//! with numbers as keys. `keyed/coordinator.rs` is the node that receives a client's request,
-//! `keyed/replica.rs` the node that has a copy, `keyed/invariants.rs` the properties below, `cost.rs`
-//! the formulas.
+//! [`keyed::Quorum`] is the machine, and its keys and values are bytes. `keyed/coordinator.rs` is
+//! the node that receives a client's request, `keyed/replica.rs` the node that has a copy,
+//! `keyed/invariants.rs` the properties below, `cost.rs` the formulas.
 //!
 //! # What is guaranteed
 //!

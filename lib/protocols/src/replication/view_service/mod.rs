@@ -30,10 +30,9 @@
 //!   heartbeat, and ends before the service may leave it out (Gray and Cheriton, "Leases", SOSP
 //!   1989).
 //!
-//! [`keyed::Node`] is the machine, and its keys and values are bytes. [`Node`] runs the same code on
-//! the letters and numbers of the papers' examples. `keyed/service.rs` is the view service,
-//! `keyed/server/` a server, `keyed/log.rs` its log, `keyed/invariants.rs` the properties
-//! below.
+//! [`keyed::Node`] is the machine, and its keys and values are bytes. `keyed/service.rs` is the
+//! view service, `keyed/server/` a server, `keyed/log.rs` its log, `keyed/invariants.rs` the
+//! properties below.
 //!
 //! # What is guaranteed
 //!

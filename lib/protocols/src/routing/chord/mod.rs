@@ -32,9 +32,8 @@
 //! - **Keys move** when a node joins (from its successor to it) and when a node leaves (from it to
 //!   its successor): `keyed/keys.rs`.
 //!
-//! [`keyed::Chord`] is the machine, and its keys and values are bytes. [`Chord`] runs the same code
-//! with identifiers as keys. `table.rs` is the routing table, `invariants.rs` the properties below
-//! as functions, `cost.rs` the formulas.
+//! [`keyed::Chord`] is the machine, and its keys and values are bytes. `table.rs` is the routing
+//! table, `invariants.rs` the properties below as functions, `cost.rs` the formulas.
 //!
 //! # What is guaranteed
 //!
@@ -95,7 +94,7 @@
 //! let peers: Vec<Peer> = [8, 14, 21, 42, 56].into_iter().map(|id| Peer { id: Identifier(id), node: NodeId(id) }).collect();
 //! let node = |peer: Peer| {
 //!     let config = Config { ring, id: peer.id, successors: 2, founders: peers.clone(), ..Config::default() };
-//!     Chord::founded(peer.node, config)
+//!     <keyed::Chord>::founded(peer.node, config)
 //! };
 //! let mut search = Search::new(ring, Identifier(50), advise(node(peers[0]).table(), Identifier(50)));
 //! let mut asked = Vec::new();

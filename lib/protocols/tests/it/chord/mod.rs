@@ -64,6 +64,16 @@ fn scripts_read_as_they_did() {
     run_scripts::<Chord, Numbered>("chord/scripts", 1);
 }
 
+#[test]
+fn a_key_is_a_name_or_a_position() {
+    let put =
+        |words: &[_]| <Chord as synod_machine::Describe>::parse_command("put", &Arguments(words.to_vec()));
+    let (name, value, at) = ((None, "colour"), (None, "blue"), (Some("at"), "5"));
+    assert!(matches!(put(&[name, value]), Ok(Command::Put { key: Key::Name(_), .. })));
+    assert!(matches!(put(&[at, value]), Ok(Command::Put { key: Key::At(Identifier(5)), .. })));
+    assert!(put(&[name, value, at]).is_err());
+}
+
 fn operate(world: &mut World<keyed::Node>, number: u64) {
     let key = Key::Name(data::Key::new(number.to_string()).unwrap());
     let command = match number % 4 {

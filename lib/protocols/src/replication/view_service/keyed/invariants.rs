@@ -92,7 +92,8 @@ fn lost_write(lsn: Lsn, lost: RequestId, found: RequestId) -> BrokenInvariant {
     BrokenInvariant::new("no lost write", sentence)
 }
 
-/// Checks [`update_propagation`] for any type of data.
+/// A server has no update that its upstream neighbour lacks (van Renesse and Schneider 2004,
+/// section 3: *update propagation invariant*).
 pub(crate) fn propagation<'a, K: Datum + 'a, V: Datum + 'a>(
     servers: impl Iterator<Item = (NodeId, &'a Server<K, V>)> + Clone,
 ) -> Result<(), BrokenInvariant> {

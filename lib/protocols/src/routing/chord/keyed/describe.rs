@@ -85,6 +85,9 @@ impl Describe for Chord {
     fn parse_command(name: &str, arguments: &Arguments<'_>) -> Result<Command, TextError> {
         let position = arguments.get("at")?.map(|at| Key::At(Identifier(at)));
         let value_index = usize::from(position.is_none());
+        if position.is_some() && arguments.at::<alloc::string::String>(usize::from(name == "put")).is_ok() {
+            return Err(TextError::Invalid("expected a key's name or `at=`, found both".into()));
+        }
         let key = || position.map_or_else(|| data::Key::argument(arguments, 0).map(Key::Name), Ok);
         match name {
             "lookup" => Ok(Command::Lookup {
