@@ -423,6 +423,8 @@ impl Raft {
         if self.may_be_voter() || self.is_led_learner() {
             let rest = self.election_timeout().start().saturating_sub(self.silent_for(cx.now));
             fx.arm(Timer::Election, rest..=rest);
+        } else if self.seeks_leader() {
+            self.arm_randomized_election(fx);
         } else {
             fx.disarm(Timer::Election);
         }
@@ -446,6 +448,7 @@ impl Raft {
             } else if self.is_led_learner() {
                 self.forget_silent_leader(cx, fx);
             }
+            self.seek_leader(fx);
             return;
         }
         if self.on_adaptive_timer(cx, late, fx) {
@@ -474,7 +477,7 @@ impl Raft {
     }
 
     /// A learner starts no election. But its clients have to learn that it is cut off, as those of
-    /// a voter do. It waits for the next leader without a timer.
+    /// a voter do. It then waits for the next leader.
     fn forget_silent_leader(&mut self, cx: &Context<'_>, fx: &mut Fx) {
         let rest = self.config.election_most.saturating_sub(self.silent_for(cx.now));
         if rest.is_zero() {

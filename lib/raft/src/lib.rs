@@ -451,6 +451,9 @@ impl Raft {
             fx.note("raft.nonsense", 1);
             return;
         }
+        if matches!(message, Message::Outdated { term } if term <= self.term) && self.is_leader() {
+            self.wake(cx, fx);
+        }
         if !self.update_term(cx, from, &message, fx) {
             return;
         }

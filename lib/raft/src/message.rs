@@ -134,9 +134,10 @@ pub enum Message {
         /// The leader's term.
         term: Term,
     },
-    /// The receiver sent a message of an older term.
+    /// The receiver sent a message of an older term. A node without a vote also sends this to wake
+    /// a quiescent leader.
     Outdated {
-        /// The newer term.
+        /// The sender's term.
         term: Term,
     },
 }

@@ -5,8 +5,9 @@
 //! heartbeat interval, the leader sends a last heartbeat with the flag `quiesce` and stops its
 //! timers. Followers that agree stop their election timers. Any event wakes a node: a proposal, a
 //! read, a message other than that heartbeat, or a broken connection. A follower that missed the
-//! last heartbeat eventually sends a pre-vote, which is refused and wakes the leader. The drawback:
-//! if the leader dies without a broken connection, this is noticed only at the next request.
+//! last heartbeat eventually sends a pre-vote, which is refused and wakes the leader. A learner or
+//! a recovering node sends [`Message::Outdated`] instead. The drawback: if the leader dies without
+//! a broken connection, this is noticed only at the next request.
 
 use synod_machine::{Context, Mono};
 
@@ -60,6 +61,24 @@ impl Raft {
         self.quiescent = true;
         fx.disarm(Timer::Election);
         true
+    }
+
+    /// Whether this node sends no pre-votes, and its leader may be quiescent without its knowledge.
+    pub(super) fn seeks_leader(&self) -> bool {
+        let has_no_vote = self.is_recovering() || self.log.configuration().learners.contains(&self.me);
+        self.config.quiesce && self.leader.is_none() && has_no_vote
+    }
+
+    /// Wakes the leader with a message that counts for no majority.
+    pub(super) fn seek_leader(&mut self, fx: &mut Fx) {
+        if !self.seeks_leader() {
+            return;
+        }
+        let peers = self.log.configuration().members().filter(|peer| *peer != self.me);
+        for peer in peers.collect::<alloc::vec::Vec<_>>() {
+            self.send(peer, Message::Outdated { term: self.term }, fx);
+        }
+        self.arm_randomized_election(fx);
     }
 
     /// Starts the timers again, because something happened.

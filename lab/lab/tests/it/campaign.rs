@@ -67,8 +67,8 @@ fn a_short_campaign_with_shards_finds_nothing() {
 
 /// In these runs a read waits while its leader becomes the only member, a page of a copy ends
 /// before lost milestones, a cluster is restored while a node joins, a read is answered by an older
-/// copy, a member with an empty log is forced, a starved leader is elected again, and the header of
-/// a segment rots while it is written to.
+/// copy, a member with an empty log is forced, a starved leader is elected again, the header of a
+/// segment rots while it is written to, and a member loses its disk beside a quiescent leader.
 #[test]
 fn runs_that_once_stood_still_end() {
     let first = vec![
@@ -79,6 +79,7 @@ fn runs_that_once_stood_still_end() {
         1_798_690_759,
         1_798_696_084,
         1_798_704_299,
+        1_798_712_647,
     ];
     let hunt = Hunt { runs: first.len() as u64, first, twice: false, ..Hunt::default() };
     let campaign = Campaign { entry: database(), settings: database().settings(), hunt, findings: None };

@@ -51,3 +51,33 @@ fn a_recovering_follower_completes_no_majority() {
     assert!(!commits_with_a_wiped_follower(None));
     assert!(commits_with_a_wiped_follower(Some(RecoveryFlaw::AcknowledgesUncommitted)));
 }
+
+// Guarantee (raft): A learner or a recovering node finds a quiescent leader, even if no connection
+// breaks at its restart.
+#[test]
+fn a_node_without_a_vote_wakes_a_quiescent_leader() {
+    let learner = NodeId(4);
+    let boot = |me, has_lost_data| {
+        let mut options = Options::from(Config { quiesce: true, ..Config::default() });
+        options.has_lost_data = has_lost_data;
+        let configuration = Configuration { learners: [learner].into(), ..Configuration::of(NODES) };
+        RaftNode::new(me, options, SnapshotMeta { configuration, ..Default::default() })
+    };
+    for has_lost_data in [false, true] {
+        let mut cluster = Cluster::new().seeded(1);
+        NODES.into_iter().chain([learner]).for_each(|id| cluster.start(id, boot(id, false)));
+        run(&mut cluster);
+        assert!(cluster.machines().all(|(_, raft)| raft.is_quiescent()));
+        let (follower, _) = cluster.machines().find(|(_, raft)| raft.role() == Role::Follower).unwrap();
+        let node = if has_lost_data { follower } else { learner };
+        if has_lost_data {
+            cluster.wipe(node)
+        } else {
+            cluster.crash(node, 0)
+        }
+        cluster.start(node, boot(node, has_lost_data));
+        run(&mut cluster);
+        let raft = cluster.machine(node).unwrap();
+        assert!(raft.leader().is_some() && !raft.is_recovering() && raft.is_quiescent(), "{raft:?}");
+    }
+}
