@@ -51,8 +51,8 @@ impl Describe for Quorum {
     fn parse_command(name: &str, arguments: &Arguments<'_>) -> Result<Command, TextError> {
         let key = || Key::argument(arguments, 0);
         match name {
-            "get" => Ok(Command::Read { key: key()? }),
-            "put" => Ok(Command::Write {
+            "get" | "read" => Ok(Command::Read { key: key()? }),
+            "put" | "write" => Ok(Command::Write {
                 key: key()?,
                 value: Value::argument(arguments, 1)?,
                 seen: arguments
