@@ -62,7 +62,8 @@ impl Collector for ClientVersions {
                 ([("client_api_version", version), ("type", kind)], count.load(Ordering::Relaxed))
             })
         });
-        let (name, help) = ("etcd_server_client_requests", "Calls by the API version of their client.");
+        let name = "etcd_server_client_requests";
+        let help = "Calls by the API version of their client. After 16 versions, new ones count as other.";
         encode_counters(&mut encoder, name, help, series.filter(|(_, count)| *count > 0))
     }
 }
