@@ -45,10 +45,11 @@ impl Compile {
                     packages.iter().filter(|it| it["publish"].as_array().is_some_and(Vec::is_empty));
                 let excluded =
                     private.filter_map(|it| it["name"].as_str()).flat_map(|name| ["--exclude", name]);
-                // In the usual folder, the programs of the packages would replace those of the tests.
-                let folder = repository::target().join("packages");
+                // Cargo keeps the packages that it has unpacked for a folder, even if they have
+                // changed since. So each run has a new one.
+                let folder = tempfile::tempdir_in(repository::target())?;
                 run(cargo("package --workspace --allow-dirty")
-                    .env("CARGO_TARGET_DIR", folder)
+                    .env("CARGO_TARGET_DIR", folder.path())
                     .args(excluded)
                     .env("CARGO_INCREMENTAL", "0"))
             }
