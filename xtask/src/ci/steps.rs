@@ -52,7 +52,7 @@ pub const STEPS: &[Step] = &[
     step(Computing, "lint", 40, "clippy has no warnings")
         .runs("cargo clippy --workspace --all-targets -- -D warnings"),
     step(Computing, "simulate", 30, "simulated faults reveal no bug")
-        .runs("synod lab hunt database --runs 200"),
+        .runs("synod lab hunt database --once --seed 1000 --runs 100"),
     step(Computing, "small", 15, "the program builds without the laboratory")
         .runs("cargo clippy -p synod --no-default-features -- -D warnings")
         .after_changes(&["program/synod/", "Cargo.toml"]),

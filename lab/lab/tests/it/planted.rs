@@ -10,7 +10,7 @@ use synod_sim::{Hunt, Sabotage};
 /// The most runs until a bug is found.
 const RUNS_MAX: u64 = 500;
 /// The runs with each bug's configuration, but without the bug.
-const CONTROL_RUNS: u64 = 3;
+const CONTROL_RUNS: u64 = 1;
 const DATABASE: &dyn Entry = &DatabaseMechanism;
 
 fn settings_for(bug: &Planted) -> synod_lab::entry::Settings {

@@ -215,7 +215,7 @@ mod tests {
         let (text, markdown) = (table.text(), table.markdown());
         assert!(text.contains("3.00 (2.00-3.00)  >= 2.00: reached"), "{text}");
         assert!(text.contains("0.50 (0.50-0.50)  <= 0.34: MISSED"), "{text}");
-        assert!(markdown.contains("| 90 / 30 (3.00) | 0.01 / 0.01 (1.00) |"), "{markdown}");
+        assert!(markdown.contains("| 300 / 100 (3.00) | 0.01 / 0.01 (1.00) |"), "{markdown}");
         assert!(markdown.contains("| p99, ms <= 0.50, CPU, us <= 0.34 |"), "{markdown}");
         assert!(Figure::of_bench(&json!({}), 1.0).is_err());
     }
