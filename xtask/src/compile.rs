@@ -8,6 +8,8 @@ use synod_test_cluster::command::{cargo, find, output, run, words};
 use synod_test_cluster::repository;
 
 const TARGETS: [&str; 2] = ["aarch64-unknown-linux-gnu", "aarch64-apple-darwin"];
+/// A version of Rust for which conda-forge has the standard libraries of both targets.
+const CONDA_RUST: &str = "1.94.0";
 
 /// Check the builds that the tests do not make
 #[derive(clap::Args)]
@@ -67,7 +69,8 @@ fn check_outside(package: &str) -> anyhow::Result<()> {
 /// are switched off, and no C compiler for the target is needed.
 fn check_target(target: &str, libraries: &[&str]) -> anyhow::Result<()> {
     let folder = repository::target().join("targets");
-    let mut check = cargo(&format!("check --quiet --package synod --ignore-rust-version --target {target}"));
+    let mut check =
+        cargo(&format!("check --quiet --keep-going --package synod --ignore-rust-version --target {target}"));
     for library in libraries {
         check.args(["--config", &format!("target.{target}.{library}.rustc-link-lib=[]")]);
     }
@@ -80,8 +83,8 @@ fn check_target(target: &str, libraries: &[&str]) -> anyhow::Result<()> {
             let mut install = words("micromamba create --yes --quiet --channel conda-forge --prefix");
             run(install
                 .arg(&toolchain)
-                .arg("rust")
-                .args(TARGETS.map(|target| format!("rust-std-{target}"))))?;
+                .arg(format!("rust={CONDA_RUST}"))
+                .args(TARGETS.map(|target| format!("rust-std-{target}={CONDA_RUST}"))))?;
         }
         check.env("RUSTC", toolchain.join("bin/rustc"));
     }

@@ -9,8 +9,8 @@ use std::time::{Duration, SystemTime};
 
 use nix::libc::{in_addr, in_pktinfo, in6_pktinfo};
 use nix::sys::socket::{
-    ControlMessage, ControlMessageOwned, MsgFlags, MultiHeaders, RecvMsg, SockaddrStorage, recvmmsg, recvmsg,
-    sendmsg, sendto, setsockopt, sockopt,
+    ControlMessage, ControlMessageOwned, MsgFlags, RecvMsg, SockaddrStorage, recvmsg, sendmsg, sendto,
+    setsockopt, sockopt,
 };
 use tokio::io::Interest;
 use tokio::net::UdpSocket;
@@ -19,8 +19,6 @@ use tokio::net::UdpSocket;
 const WAIT_MAX: Duration = Duration::from_millis(100);
 /// Room for a timestamp and a local address.
 const CONTROL_BYTES: usize = 128;
-/// The most datagrams that one system call receives.
-const BATCH_MAX: usize = 16;
 
 /// A UDP socket for a standard protocol. It answers from the address that was asked, which clients
 /// insist on, and a plain socket does not do on a host with several addresses.
@@ -31,7 +29,7 @@ pub struct Datagrams {
 }
 
 /// The same for a thread that does nothing else. It needs far fewer system calls, because it waits
-/// in the call that receives, and that call takes all datagrams that are there.
+/// in the call that receives, and on Linux that call takes all datagrams that are there.
 #[derive(Debug)]
 pub struct BlockingDatagrams {
     socket: std::net::UdpSocket,
@@ -144,7 +142,21 @@ impl BlockingDatagrams {
         }
     }
 
+    #[cfg(not(target_os = "linux"))]
     fn receive_batch(&mut self, bytes_max: usize) -> io::Result<()> {
+        self.buffers.resize(bytes_max, 0);
+        let (mut parts, mut control) = ([IoSliceMut::new(&mut self.buffers)], [0; CONTROL_BYTES]);
+        let message = recvmsg(self.socket.as_raw_fd(), &mut parts, Some(&mut control), MsgFlags::empty())?;
+        self.batch.push_back((0, Arrival::of(&message)?));
+        Ok(())
+    }
+
+    #[cfg(target_os = "linux")]
+    fn receive_batch(&mut self, bytes_max: usize) -> io::Result<()> {
+        use nix::sys::socket::{MultiHeaders, recvmmsg};
+        /// The most datagrams that one system call receives.
+        const BATCH_MAX: usize = 16;
+
         self.buffers.resize(BATCH_MAX * bytes_max, 0);
         let mut parts: Vec<_> =
             self.buffers.chunks_mut(bytes_max).map(|buffer| [IoSliceMut::new(buffer)]).collect();

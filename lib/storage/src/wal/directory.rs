@@ -219,7 +219,6 @@ pub(crate) use self::direct::request as request_direct;
 
 /// Writes past the page cache, where the system and the file system support it.
 mod direct {
-    use crate::wal::buffer::AlignedBuffer;
     use std::fs;
     use std::path::Path;
 
@@ -229,7 +228,7 @@ mod direct {
     pub fn works(probe: &Path) -> bool {
         let mut options = fs::OpenOptions::new();
         request(options.write(true));
-        let zeros = AlignedBuffer::zeroed(super::BLOCK_BYTES);
+        let zeros = crate::wal::buffer::AlignedBuffer::zeroed(super::BLOCK_BYTES);
         options
             .open(probe)
             .and_then(|file| std::os::unix::fs::FileExt::write_at(&file, zeros.bytes(), 0))
