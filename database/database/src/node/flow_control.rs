@@ -5,7 +5,7 @@
 //! | pending at its origin | [`GroupConfig::pending_bytes_max`] | The client is refused. |
 //! | ahead of the replicas of its shard | their window (`replica/pace.rs`) | It waits for them. |
 //! | proposed, not applied at its origin | [`GroupConfig::window_bytes`] | It waits its turn. |
-//! | waiting for a reservation | the leader's window | It passes. |
+//! | waiting for a reservation | the leader's window | A forwarded one is sent again. |
 //! | in the leader's log, not committed | Raft's `uncommitted_bytes_max` | The leader refuses. |
 //! | not on disk, or not applied | [`GroupConfig::backlog_bytes_max`] | The node takes no more. |
 //!

@@ -245,7 +245,7 @@ impl Proposals {
         self.forwarded.remove(&name);
     }
 
-    /// Records that Raft has refused forwarded proposals, so that their next copies count.
+    /// Records that forwarded proposals were refused or dropped, so that their next copies count.
     pub fn drop_forwarded(&mut self, consensus: &Consensus, names: Vec<ChangeName>) {
         for name @ (origin, boot, sequence) in names {
             self.forwarded.remove(&name);

@@ -48,7 +48,7 @@ impl Group {
                     self.handle_raft_reply(cx, *id, raft::Reply::Refused(raft::Refusal::Overloaded), fx);
                     continue;
                 }
-                self.reservations.validate(
+                let dropped = self.reservations.validate(
                     cx,
                     consensus,
                     shards.status(),
@@ -56,6 +56,7 @@ impl Group {
                     batch,
                     fx,
                 );
+                self.proposals.drop_forwarded(consensus, dropped);
                 if batch.is_empty() {
                     consensus.take_request(*id);
                     continue;

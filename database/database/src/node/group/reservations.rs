@@ -7,7 +7,7 @@
 //! keeps its place among the changes of its keys. Older reservations come first. Safety does not
 //! rest on them.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -21,8 +21,8 @@ use crate::Level;
 use crate::auth::Caller;
 use crate::change::{Change, ChangeName, Envelope};
 use crate::decided::Decided;
+use crate::node::ShardStatus;
 use crate::node::effects::Fx;
-use crate::node::{GroupConfig, ShardStatus};
 use crate::session::INTERNAL;
 use crate::shard_map::SpanSet;
 
@@ -30,7 +30,8 @@ use crate::shard_map::SpanSet;
 const RESERVED_FOR: Duration = Duration::from_millis(250);
 /// The most reservations. Each is compared with every proposal.
 const RESERVATIONS_MAX: usize = 64;
-/// The most proposals that wait for reservations. Further ones pass.
+/// The most forwarded proposals that wait for reservations. Further ones are dropped, and their
+/// origins send them again. If they passed, they could outdate each other's decisions without end.
 const DEFERRED_MAX: usize = 1_024;
 /// A decision that is older by more entries is outdated. This bounds the time of a check.
 const CHECKED_ENTRIES_MAX: u64 = 8_192;
@@ -43,7 +44,10 @@ pub(super) struct Reservations {
     /// The last reservations whose time ran out, with their beginnings.
     expired: VecDeque<(ChangeName, Mono)>,
     deferred: Vec<Bytes>,
-    deferred_bytes: usize,
+    /// The place in `deferred` of each of the leader's own proposals.
+    own: BTreeMap<u64, usize>,
+    /// The bytes of the other ones.
+    forwarded_bytes: usize,
 }
 
 struct Reservation {
@@ -56,7 +60,8 @@ struct Reservation {
 
 impl Reservations {
     /// Marks the outdated decisions of a batch, and takes out the proposals that have to wait. Raft
-    /// must get the batch next, so that the log is the one that was checked.
+    /// must get the batch next, so that the log is the one that was checked. Returns the names of
+    /// the forwarded proposals that have to wait, and for which there is no room.
     pub fn validate(
         &mut self,
         cx: &Context<'_>,
@@ -65,22 +70,30 @@ impl Reservations {
         pending: &mut PendingProposals,
         batch: &mut Vec<Bytes>,
         fx: &mut Fx<'_, '_>,
-    ) {
+    ) -> Vec<ChangeName> {
+        let mut dropped = Vec::new();
         let matters = |bytes: &Bytes| {
             Envelope::peek_level(bytes) == Level::SHARDS || (status.is_some() && !Envelope::is_put(bytes))
         };
         if (self.held.is_empty() && !batch.iter().any(matters)) || consensus.raft.role() != Role::Leader {
-            return;
+            return dropped;
         }
         let mut taken: Vec<Envelope> = Vec::new();
         for mut bytes in std::mem::take(batch) {
             let mut envelope = Envelope::decode(bytes.clone()).expect("a proposal is an envelope");
             let name = envelope.name();
-            if self.must_wait(fx.config, &envelope) {
-                // It takes effect later, even if Raft refuses the rest of this batch.
-                pending.mark_sent((envelope.origin == consensus.me).then_some(envelope.sequence));
-                self.deferred_bytes += bytes.len();
-                self.deferred.push(bytes);
+            if self.must_wait(&envelope) {
+                if envelope.origin == consensus.me {
+                    self.defer_own(pending, envelope.sequence, bytes);
+                } else if self.deferred.len() - self.own.len() < DEFERRED_MAX
+                    && self.forwarded_bytes < fx.config.window_bytes(true)
+                {
+                    self.forwarded_bytes += bytes.len();
+                    self.deferred.push(bytes);
+                } else {
+                    fx.note("forwarded change without room to wait", 1);
+                    dropped.push(name);
+                }
                 continue;
             }
             if let Change::Decided(caller, decided) = &mut envelope.change {
@@ -109,6 +122,7 @@ impl Reservations {
             taken.push(envelope);
             batch.push(bytes);
         }
+        dropped
     }
 
     /// Ends the reservations whose time is over.
@@ -123,14 +137,25 @@ impl Reservations {
         self.end(consensus, |reservation| reservation.name == name);
     }
 
-    fn must_wait(&self, config: &GroupConfig, envelope: &Envelope) -> bool {
+    fn must_wait(&self, envelope: &Envelope) -> bool {
         let mut older = self.held.iter().take_while(|reservation| reservation.name != envelope.name());
-        self.deferred.len() < DEFERRED_MAX
-            && self.deferred_bytes < config.window_bytes(true)
-            && envelope.change.operation().is_some()
+        envelope.change.operation().is_some()
             && envelope.origin != INTERNAL
             && older
                 .any(|reservation| envelope.change.conflicts_with(&reservation.caller, &reservation.decided))
+    }
+
+    /// Keeps the newest copy of a proposal, unless it has timed out. So the bound on pending
+    /// proposals covers these too.
+    fn defer_own(&mut self, pending: &mut PendingProposals, sequence: u64, bytes: Bytes) {
+        // It takes effect later, even if Raft refuses the rest of this batch.
+        pending.mark_sent([sequence]);
+        if let Some(place) = self.own.get(&sequence) {
+            self.deferred[*place] = bytes;
+        } else if pending.envelope(sequence).is_some() {
+            self.own.insert(sequence, self.deferred.len());
+            self.deferred.push(bytes);
+        }
     }
 
     fn reserve(&mut self, reservation: Reservation) {
@@ -151,7 +176,7 @@ impl Reservations {
         let ended = self.held.extract_if(.., |reservation| ends(reservation)).count();
         if ended > 0 && waiting > 0 {
             let deferred = std::mem::take(&mut self.deferred);
-            self.deferred_bytes = 0;
+            (self.own, self.forwarded_bytes) = Default::default();
             let names = deferred.iter().filter_map(|bytes| Envelope::peek_name(bytes)).collect();
             consensus.request(RaftRequest::Forwarded(names), raft::Command::ProposeBatch(deferred));
         }

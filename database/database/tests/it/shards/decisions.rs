@@ -65,6 +65,27 @@ fn a_decision_about_a_busy_key_does_not_starve() {
     assert_eq!((outdated_decisions(0), outdated_decisions(355)), (0, 1));
 }
 
+// Guarantee (shards): A transaction keeps its place even if more changes arrive than can wait.
+#[test]
+fn changes_without_room_to_wait_do_not_overtake_a_decision() {
+    let mut world = World::divided(2, &[("", &[2, 3]), ("c", &[1, 4])], |_| ());
+    world.change(1, put("a", 0));
+    world.elect(1);
+    for replica in [2, 3] {
+        let delay = synod_sim::Delay::Constant(Duration::from_millis(100));
+        world.cluster.delays.insert((NodeId(replica), NodeId(5)), delay);
+    }
+    let txn = world.send(5, Command::Propose(Change::Store(put_if("a", CompareResult::Greater, "g"))));
+    world.run(30);
+    let puts: Vec<_> =
+        (0..1_100).map(|_| world.send(4, Command::Propose(Change::Store(put("a", 0))))).collect();
+    for id in [txn].into_iter().chain(puts) {
+        assert!(matches!(world.wait(id), Reply::Applied { outcome: Ok(_), .. }), "{:?}", world.wait(id));
+    }
+    assert_eq!(world.cluster.notes.get("decision outdated"), None);
+    assert!(world.cluster.notes.contains_key("forwarded change without room to wait"));
+}
+
 #[test]
 fn a_decision_without_replicas_fails_and_holds_nothing_up() {
     let mut world = World::divided(3, &[("", &[1]), ("c", &[2, 3, 4])], |_| ());
