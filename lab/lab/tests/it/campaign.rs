@@ -68,8 +68,8 @@ fn a_short_campaign_with_shards_finds_nothing() {
 /// In these runs a read waits while its leader becomes the only member, a page of a copy ends
 /// before lost milestones, a cluster is restored while a node joins, a read is answered by an older
 /// copy, a member with an empty log is forced, a starved leader is elected again, the header of a
-/// segment rots while it is written to, a member loses its disk beside a quiescent leader, and
-/// more transactions compete for their keys than can wait at the leader.
+/// segment rots while it is written to, a member loses its disk beside a quiescent leader, more
+/// transactions compete than can wait at the leader, and splits leave no turn for moves.
 #[test]
 fn runs_that_once_stood_still_end() {
     let first = vec![
@@ -82,6 +82,7 @@ fn runs_that_once_stood_still_end() {
         1_798_704_299,
         1_798_712_647,
         1_798_722_595,
+        1_798_726_993,
     ];
     let hunt = Hunt { runs: first.len() as u64, first, twice: false, ..Hunt::default() };
     let campaign = Campaign { entry: database(), settings: database().settings(), hunt, findings: None };

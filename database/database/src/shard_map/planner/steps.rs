@@ -79,6 +79,8 @@ pub fn upkeep(
     let is_tight = draft.holders().any(|member| draft.fill(member) > TIGHT);
     let wait = if is_own_plan || is_tight { Duration::ZERO } else { rest };
     let rules: &[fn(&mut Draft<'_>) -> Option<Reason>] = match mode {
+        // Under fast growth some shard is always too large, so splits would leave no turn for moves.
+        AutoMode::On if is_tight => &[complete, spread_zones, make_room, merge, split, gather],
         AutoMode::On => &[complete, spread_zones, merge, split, make_room, gather],
         _ => &[complete, spread_zones],
     };

@@ -124,6 +124,14 @@ fn an_unsound_replica_is_replaced_after_a_time() {
 }
 
 #[test]
+fn a_nearly_full_member_gets_room_before_its_shards_are_split() {
+    let mut model = Model::new(7, &[("", [1, 2, 3]), ("g", [1, 4, 5]), ("m", [1, 2, 6])]);
+    ["a", "h", "n"].into_iter().for_each(|prefix| model.put(prefix, 250, (1_000, 0)));
+    let reason = model.next().map(|step| step.reason);
+    assert!(matches!(reason, Some(Reason::Full(NodeId(1), _))), "{reason:?}");
+}
+
+#[test]
 fn a_member_that_returns_begins_its_time_anew() {
     let mut model = two_shards();
     for condition in [Condition::Absent, Condition::Sound, Condition::Absent] {

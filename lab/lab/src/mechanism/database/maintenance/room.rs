@@ -77,7 +77,7 @@ pub struct Sample {
     full: Vec<NodeId>,
     is_divided: bool,
     /// The keys of which the store has exactly the history since `swept`. `None` while it removes
-    /// or copies some.
+    /// or copies some, or counts them anew.
     exact: Option<SpanSet>,
     swept: Revision,
 }
@@ -119,8 +119,8 @@ impl Sample {
         }
         let (held, mut shards) = (replica.held_keys(), replica.shard_map().iter());
         let is_copying = shards.any(|(span, shard)| shard.names(self.node) && !held.covers(&span));
-        self.exact =
-            (!replica.is_compacting() && !replica.is_clearing() && !is_copying).then(|| held.clone());
+        let is_busy = replica.is_compacting() || replica.is_clearing() || replica.is_counting();
+        self.exact = (!is_busy && !is_copying).then(|| held.clone());
     }
 }
 
