@@ -35,6 +35,8 @@ pub struct Usage {
     pub compacted: Revision,
     /// The disk, which only the driver knows. The default is never full.
     pub disk: DiskSpace,
+    /// Whether `bytes` is too low, because the store counts its content anew.
+    pub is_counting: bool,
 }
 
 /// The space on a member's disk.
@@ -59,7 +61,7 @@ impl Usage {
     /// The usage of a store, from the numbers that
     /// [`Replica::usage`](crate::replica::Replica::usage) has given.
     pub fn new(bytes: u64, revision: Revision, compacted: Revision) -> Usage {
-        Usage { bytes, revision, compacted, disk: DiskSpace::default() }
+        Usage { bytes, revision, compacted, disk: DiskSpace::default(), is_counting: false }
     }
 }
 
@@ -107,7 +109,9 @@ impl Quota {
         }
         let is_well_below = |bytes: u64| now.bytes < bytes / 100 * ROOM_PERCENT;
         let has_changed = |full: Usage| now.compacted != full.compacted || is_well_below(full.bytes);
-        (self.limit_bytes == 0 || is_well_below(self.limit_bytes)) && full.is_none_or(has_changed)
+        !now.is_counting
+            && (self.limit_bytes == 0 || is_well_below(self.limit_bytes))
+            && full.is_none_or(has_changed)
     }
 
     /// Whether a full store accepts an operation anyway: the transaction that Kubernetes makes

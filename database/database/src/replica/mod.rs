@@ -226,12 +226,6 @@ impl<K: Kv> Replica<K> {
         self.base.state.store.quota_bytes()
     }
 
-    /// Whether the usage is too low, because the store counts its content anew.
-    #[doc(hidden)]
-    pub fn is_counting(&self) -> bool {
-        self.base.state.store.is_counting()
-    }
-
     /// The present usage of the store.
     pub fn usage(&self) -> Usage {
         self.base.state.usage()

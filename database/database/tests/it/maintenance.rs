@@ -114,6 +114,21 @@ fn an_alarm_that_arrives_after_the_room_is_lowered() {
 }
 
 #[test]
+fn a_store_that_counts_anew_keeps_its_alarm() {
+    let mut member = Member::new(3, MaintenanceConfig::default());
+    member.apply(Change::Store(put_of(QUOTA_BYTES)));
+    member.expect(0, RAISE);
+    member.commit(RAISE);
+    assert_eq!(member.step_after(1), []);
+    let (facts, later) = (Facts::of(&member.replica), member.now + Duration::from_secs(5));
+    let mut step = |is_counting| {
+        let usage = changed(member.replica.usage(), |it| (it.bytes, it.is_counting) = (0, is_counting));
+        member.maintenance.step(later, &facts, usage, Some(ME))
+    };
+    assert_eq!([step(true), step(false)], [vec![], vec![Action::Request(LOWER.0, LOWER.1)]]);
+}
+
+#[test]
 fn the_alarm_of_a_large_request_or_an_operator_stays_until_a_compaction() {
     for is_by_hand in [false, true] {
         let mut member = Member::new(3, MaintenanceConfig::default());

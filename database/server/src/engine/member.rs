@@ -184,7 +184,7 @@ impl Member {
         if let Some(kerberos) = options.kerberos {
             shared.auth.kerberos.get_or_init(|| kerberos);
         }
-        shared.store.set_size_bytes(replica.quota_bytes());
+        shared.store.set_size(replica.usage());
         let reporter = Reporter::new(&replica, &shared);
         shared.recovery.set_recovering(is_recovering);
         shared.update_raft_status(|raft| {

@@ -151,7 +151,10 @@ impl Reservations {
         // It takes effect later, even if Raft refuses the rest of this batch.
         pending.mark_sent([sequence]);
         if let Some(place) = self.own.get(&sequence) {
-            self.deferred[*place] = bytes;
+            // An older copy, which has waited before, may arrive after the one with a decision.
+            if pending.envelope(sequence) == Some(&bytes) {
+                self.deferred[*place] = bytes;
+            }
         } else if pending.envelope(sequence).is_some() {
             self.own.insert(sequence, self.deferred.len());
             self.deferred.push(bytes);

@@ -196,7 +196,8 @@ impl<K: Kv> State<K> {
     pub fn usage(&self) -> Usage {
         let counts_dead_data = self.config.maintenance_flaw == Some(MaintenanceFlaw::DeadDataCounts);
         let bytes = if counts_dead_data { self.store.size_bytes() } else { self.store.quota_bytes() };
-        Usage::new(bytes, self.store.revision(), self.store.compacted())
+        let usage = Usage::new(bytes, self.store.revision(), self.store.compacted());
+        Usage { is_counting: self.store.is_counting(), ..usage }
     }
 
     pub fn lacks_room_for_copies(&self) -> bool {

@@ -79,9 +79,7 @@ pub fn upkeep(
     let is_tight = draft.holders().any(|member| draft.fill(member) > TIGHT);
     let wait = if is_own_plan || is_tight { Duration::ZERO } else { rest };
     let rules: &[fn(&mut Draft<'_>) -> Option<Reason>] = match mode {
-        // Under fast growth some shard is always too large, so splits would leave no turn for moves.
-        AutoMode::On if is_tight => &[complete, spread_zones, make_room, merge, split, gather],
-        AutoMode::On => &[complete, spread_zones, merge, split, make_room, gather],
+        AutoMode::On => &[complete, spread_zones, merge, relieve, split, make_room, gather],
         _ => &[complete, spread_zones],
     };
     let by_size = rules.iter().find_map(|rule| {
@@ -239,9 +237,22 @@ fn gather(draft: &mut Draft<'_>) -> Option<Reason> {
     (!moved.is_empty()).then_some(Reason::Apart(moved))
 }
 
+/// Makes room at the members that are nearly full. This cannot wait for the splits: under fast
+/// growth some shard is always too large.
+fn relieve(draft: &mut Draft<'_>) -> Option<Reason> {
+    make_room_above(draft, TIGHT)
+}
+
 fn make_room(draft: &mut Draft<'_>) -> Option<Reason> {
+    make_room_above(draft, 0)
+}
+
+fn make_room_above(draft: &mut Draft<'_>, fill: u64) -> Option<Reason> {
     let mut givers = Vec::new();
-    while let Some((rank, from, to)) = move_by_size(draft).filter(|_| givers.len() < MOVES_MAX) {
+    while let Some((rank, from, to)) = move_by_size(draft)
+        && givers.len() < MOVES_MAX
+        && draft.fill(from) > fill
+    {
         draft.hand_over(rank, from, to);
         givers.push(from);
     }

@@ -16,6 +16,9 @@ use super::shards::{HeldView, Shards};
 use super::space::Space;
 use crate::metrics::Metrics;
 
+/// The bit of the size that stands for [`Usage::is_counting`], so that both are read at once.
+const IS_COUNTING: u64 = 1 << 63;
+
 /// Snapshots that are sent at once.
 const SNAPSHOTS_MAX: usize = 2;
 
@@ -104,17 +107,19 @@ impl PublishedStore {
 
     /// The size of the store that the quota counts. The engine's own size is in `views`.
     pub fn size_bytes(&self) -> u64 {
-        self.size_bytes.load(Ordering::Relaxed)
+        self.size_bytes.load(Ordering::Relaxed) & !IS_COUNTING
     }
 
     pub fn usage(&self) -> Usage {
-        let mut usage = Usage::new(self.size_bytes(), self.revision(), self.compacted());
-        usage.disk = *self.space.disk.borrow();
+        let size = self.size_bytes.load(Ordering::Relaxed);
+        let mut usage = Usage::new(size & !IS_COUNTING, self.revision(), self.compacted());
+        (usage.disk, usage.is_counting) = (*self.space.disk.borrow(), size & IS_COUNTING != 0);
         usage
     }
 
-    pub fn set_size_bytes(&self, bytes: u64) {
-        self.size_bytes.store(bytes, Ordering::Relaxed);
+    pub fn set_size(&self, usage: Usage) {
+        let flag = if usage.is_counting { IS_COUNTING } else { 0 };
+        self.size_bytes.store(usage.bytes | flag, Ordering::Relaxed);
     }
 
     /// The work of a defragmentation, for a thread of its own.

@@ -158,7 +158,7 @@ impl Applier {
     /// to change the store; in a divided keyspace other work may apply entries as well.
     fn publish(&mut self, changes: bool, began: Instant) {
         let replica = &mut self.replica;
-        self.shared.store.set_size_bytes(replica.quota_bytes());
+        self.shared.store.set_size(replica.usage());
         // A repair changes the store too, and applies the entries that have waited for it.
         let is_damaged = replica.is_damaged();
         let repairs = std::mem::replace(&mut self.is_damaged, is_damaged) || is_damaged;

@@ -119,7 +119,7 @@ impl Sample {
         }
         let (held, mut shards) = (replica.held_keys(), replica.shard_map().iter());
         let is_copying = shards.any(|(span, shard)| shard.names(self.node) && !held.covers(&span));
-        let is_busy = replica.is_compacting() || replica.is_clearing() || replica.is_counting();
+        let is_busy = replica.is_compacting() || replica.is_clearing() || self.usage.is_counting;
         self.exact = (!is_busy && !is_copying).then(|| held.clone());
     }
 }
