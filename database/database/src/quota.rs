@@ -100,7 +100,7 @@ impl Quota {
     /// Whether a store that was `full` has room again. One large request raises the alarm far below
     /// the quota, so the store must also have been compacted since, or have shrunk.
     pub fn has_room_again(self, now: Usage, full: Option<Usage>) -> bool {
-        if self.is_full(now) {
+        if self.is_full(now) || (now.is_counting && self.limit_bytes > 0) {
             return false;
         }
         // Somebody else may have filled the disk, and freed it.
@@ -108,10 +108,9 @@ impl Quota {
             return now.disk.has_room_again();
         }
         let is_well_below = |bytes: u64| now.bytes < bytes / 100 * ROOM_PERCENT;
-        let has_changed = |full: Usage| now.compacted != full.compacted || is_well_below(full.bytes);
-        !now.is_counting
-            && (self.limit_bytes == 0 || is_well_below(self.limit_bytes))
-            && full.is_none_or(has_changed)
+        let has_shrunk = |full: Usage| !now.is_counting && is_well_below(full.bytes);
+        let has_changed = |full: Usage| now.compacted != full.compacted || has_shrunk(full);
+        (self.limit_bytes == 0 || is_well_below(self.limit_bytes)) && full.is_none_or(has_changed)
     }
 
     /// Whether a full store accepts an operation anyway: the transaction that Kubernetes makes

@@ -287,6 +287,9 @@ impl Maintenance {
             (true, false) if !self.is_raising() => self.full = None,
             _ => {}
         }
+        if let Some(full) = self.full.as_mut().filter(|full| full.is_counting) {
+            (full.bytes, full.is_counting) = (usage.bytes, usage.is_counting);
+        }
         let owes_alarm = std::mem::take(&mut self.owes_alarm);
         if has_no_space {
             if self.has_caught_up && !self.is_raising() && facts.quota.has_room_again(usage, self.full) {

@@ -67,6 +67,13 @@ impl Member {
         self.maintenance.step(self.now, &Facts::of(&self.replica), self.usage(), Some(self.leader))
     }
 
+    /// A later step, at which the store reports this size, and the disk has room.
+    fn step_with(&mut self, bytes: u64, is_counting: bool) -> Vec<Action> {
+        self.now = self.now + Duration::from_secs(5);
+        let usage = changed(self.replica.usage(), |it| (it.bytes, it.is_counting) = (bytes, is_counting));
+        self.maintenance.step(self.now, &Facts::of(&self.replica), usage, Some(self.leader))
+    }
+
     #[track_caller]
     fn expect(&mut self, seconds: u64, (purpose, command): (Purpose, Command)) {
         assert_eq!(self.step_after(seconds), [Action::Request(purpose, command)]);
@@ -115,17 +122,23 @@ fn an_alarm_that_arrives_after_the_room_is_lowered() {
 
 #[test]
 fn a_store_that_counts_anew_keeps_its_alarm() {
+    for disk in [DiskSpace::default(), DiskSpace::new(0, 1 << 30)] {
+        let mut member = Member { disk, ..Member::new(3, MaintenanceConfig::default()) };
+        member.apply(Change::Store(put_of(QUOTA_BYTES)));
+        member.expect(0, RAISE);
+        member.commit(RAISE);
+        assert_eq!(member.step_after(1), []);
+        assert_eq!(member.step_with(0, true), []);
+        assert_eq!(member.step_with(0, false), [Action::Request(LOWER.0, LOWER.1)]);
+    }
+}
+
+#[test]
+fn an_alarm_that_was_raised_during_a_count_ends_when_the_counted_store_shrinks() {
     let mut member = Member::new(3, MaintenanceConfig::default());
-    member.apply(Change::Store(put_of(QUOTA_BYTES)));
-    member.expect(0, RAISE);
     member.commit(RAISE);
-    assert_eq!(member.step_after(1), []);
-    let (facts, later) = (Facts::of(&member.replica), member.now + Duration::from_secs(5));
-    let mut step = |is_counting| {
-        let usage = changed(member.replica.usage(), |it| (it.bytes, it.is_counting) = (0, is_counting));
-        member.maintenance.step(later, &facts, usage, Some(ME))
-    };
-    assert_eq!([step(true), step(false)], [vec![], vec![Action::Request(LOWER.0, LOWER.1)]]);
+    assert_eq!([member.step_with(10, true), member.step_with(5_000, false)], [[], []]);
+    assert_eq!(member.step_with(4_000, false), [Action::Request(LOWER.0, LOWER.1)]);
 }
 
 #[test]
