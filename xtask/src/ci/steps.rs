@@ -48,7 +48,24 @@ use Lane::{Computing, Last, Processes, Tests};
 
 pub const STEPS: &[Step] = &[
     step(Tests, "format", 2, "the code is formatted").runs("cargo fmt --all --check"),
-    step(Tests, "test", 55, "all tests pass, including the tidy rules").runs("cargo test --workspace"),
+    step(Tests, "test", 55, "the tests pass, including the tidy rules").runs("cargo test --workspace"),
+    step(Tests, "slow", 45, "every planted bug is found, and the other slow tests pass")
+        .runs("cargo test --workspace --tests -- --ignored")
+        .after_changes(&[
+            "lib/machine/",
+            "lib/raft/",
+            "lib/estimators/",
+            "lib/protocols/",
+            "lib/kerberos/",
+            "lib/sim/",
+            "lib/check/",
+            "lib/storage/",
+            "lab/lab/",
+            "database/database/",
+            "database/datadir/",
+            "test/template/",
+            "full_disk.rs",
+        ]),
     step(Computing, "lint", 40, "clippy has no warnings")
         .runs("cargo clippy --workspace --all-targets -- -D warnings"),
     step(Computing, "simulate", 30, "simulated faults reveal no bug")

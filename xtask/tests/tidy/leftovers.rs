@@ -25,10 +25,11 @@ pub fn markers(source: &Source) -> Vec<Finding> {
         .collect()
 }
 
-/// Finds ignored tests.
+/// Finds ignored tests, except the slow ones, which have to pass in a step of their own.
 pub fn ignored_tests(source: &Source) -> Vec<Finding> {
     let attributes = source.code.match_indices("#[ignore").map(|(at, _)| at);
     attributes
+        .filter(|at| !source.text[*at..].starts_with("#[ignore = \"slow\"]"))
         .map(|at| source.finding(at, "a test that is not run proves nothing: repair it or remove it"))
         .collect()
 }
@@ -99,7 +100,9 @@ fn markers_are_found() {
 
 #[test]
 fn ignored_tests_are_found() {
-    assert_eq!(ignored_tests(&Source::new("a.rs", "#[test]\n#[ignore = \"slow\"]\nfn a() {}")).len(), 1);
+    let found =
+        |why| ignored_tests(&Source::new("a.rs", &format!("#[ignore = \"{why}\"]\nfn a() {{}}"))).len();
+    assert_eq!([found("it fails"), found("slow")], [1, 0]);
 }
 
 #[test]

@@ -223,7 +223,24 @@ fn every_topic_is_listed_once_and_leads_to_its_mechanism() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_exploration_has_its_expected_result() {
+    assert_eq!(unfinished_explorations(&Explore::default()), Vec::<String>::new());
+}
+
+#[test]
+fn every_exploration_begins_as_expected() {
+    let unfinished = unfinished_explorations(&Explore { states_max: 3_000, ..Explore::default() });
+    let all: usize = ENTRIES.iter().map(|entry| entry.about().explorations.len()).sum();
+    assert!(
+        unfinished.len() * 3 < all * 2,
+        "expected that a third of {all} end, found {unfinished:?} unfinished"
+    );
+}
+
+/// Asserts the result of each exploration that has one, and names the others.
+fn unfinished_explorations(explore: &Explore) -> Vec<String> {
+    let mut unfinished = Vec::new();
     for entry in ENTRIES {
         let about = entry.about();
         let mut names = BTreeSet::new();
@@ -231,12 +248,14 @@ fn every_exploration_has_its_expected_result() {
             let name = format!("{} {}", about.name, exploration.name);
             assert!(names.insert(exploration.name), "two explorations are called {name}");
             assert!(exploration.sentence.ends_with('.'), "{name}: {}", exploration.sentence);
-            let report = (exploration.run)(&exploration.settings(), &Explore::default(), &mut |_| {});
-            let found = report.violation().map(|found| found.property.as_str());
-            assert_eq!(found, exploration.violates, "{name}: {report}");
-            assert!(found.is_some() || report.exit_code() == 0, "{name}: {report}");
+            let report = (exploration.run)(&exploration.settings(), explore, &mut |_| {});
+            match report.violation().map(|found| found.property.as_str()) {
+                None if report.exit_code() != 0 => unfinished.push(name),
+                found => assert_eq!(found, exploration.violates, "{name}: {report}"),
+            }
         }
     }
+    unfinished
 }
 
 /// The bound on states, because repeated packets cause others without end.

@@ -17,10 +17,11 @@ fn run(length: &str) -> Run {
 
 // Guarantee (cluster): The memory for checking a run does not grow with the length of the run.
 #[test]
+#[ignore = "slow"]
 fn what_is_held_does_not_grow_with_the_run() {
-    let (short, long) = (run("1m"), run("10m"));
+    let (short, long) = (run("2m"), run("20m"));
     assert_eq!((&short.found, &long.found), (&None, &None));
-    assert!(long.simulated > Duration::from_secs(10 * 60));
+    assert!(long.simulated > Duration::from_secs(20 * 60));
     let count = |run: &Run, name| run.exercised.count(name);
     for name in ["client.operations", "client.windows judged", "store.revisions"] {
         assert!(count(&long, name) > 5 * count(&short, name), "{name}: {short:?}, {long:?}");

@@ -10,7 +10,7 @@ use synod_sim::{Hunt, Sabotage};
 /// The most runs until a bug is found.
 const RUNS_MAX: u64 = 500;
 /// The runs with each bug's configuration, but without the bug.
-const CONTROL_RUNS: u64 = 1;
+const CONTROL_RUNS: u64 = 3;
 const DATABASE: &dyn Entry = &DatabaseMechanism;
 
 fn settings_for(bug: &Planted) -> synod_lab::entry::Settings {
@@ -33,6 +33,7 @@ fn hunt_for(bug: &'static Planted) -> Option<(u64, String)> {
 // Guarantee (cluster): Reads under a leader lease are current while clock drift is within its
 // bound. A hunt finds stale reads when it is not.
 #[test]
+#[ignore = "slow"]
 fn every_bug_that_is_put_back_is_found() {
     let mut missed = Vec::new();
     for bug in BUGS {
@@ -47,6 +48,7 @@ fn every_bug_that_is_put_back_is_found() {
 
 /// The plan and configuration that a bug is hunted with cause no violation by themselves.
 #[test]
+#[ignore = "slow"]
 fn no_focus_finds_anything_without_its_bug() {
     for bug in BUGS.iter().filter(|bug| bug.name != "drift-past-the-bound") {
         let plan = |seed| {

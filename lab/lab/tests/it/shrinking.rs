@@ -40,16 +40,24 @@ fn shrunk(scenario: &Scenario) -> (Shrunk, Scenario) {
 /// `synod lab break` does that.
 const RECORDS_TRIED_MAX: u64 = 120_000;
 
-/// All weaknesses except the database's, which has its own tests.
-fn weaknesses() -> impl Iterator<Item = (&'static dyn Entry, &'static Weakness)> {
-    let mechanisms = ENTRIES.iter().copied().filter(|entry| entry.name() != "database");
-    mechanisms.flat_map(|entry| entry.about().weaknesses.iter().map(move |weakness| (entry, weakness)))
+#[test]
+#[ignore = "slow"]
+fn every_weakness_is_found_and_shrinks_to_a_run_that_is_explained() {
+    first_weaknesses_shrink(usize::MAX);
 }
 
 #[test]
-fn every_weakness_is_found_and_shrinks_to_a_run_that_is_explained() {
+fn the_first_weakness_of_each_mechanism_shrinks_to_a_run_that_is_explained() {
+    first_weaknesses_shrink(1);
+}
+
+/// Takes `count` weaknesses of each mechanism but the database, which has its own tests.
+fn first_weaknesses_shrink(count: usize) {
+    let mechanisms = ENTRIES.iter().copied().filter(|entry| entry.name() != "database");
+    let of =
+        |entry: &'static dyn Entry| entry.about().weaknesses.iter().take(count).map(move |it| (entry, it));
     // Each thread takes the next weakness.
-    let queue = Mutex::new(weaknesses());
+    let queue = Mutex::new(mechanisms.flat_map(of));
     let next = || queue.lock().expect("no thread panics while it takes one").next();
     let cores = thread::available_parallelism().map_or(1, usize::from);
     let results: Vec<(bool, Result<(), String>)> = thread::scope(|scope| {

@@ -23,6 +23,7 @@ fn cargo(folder: &Path, command: &str) -> Output {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_first_hunt_finds_the_bug_and_the_fix_removes_it() {
     let folder = tempfile::tempdir().expect("a folder");
     let project = folder.path().join("my-machine");

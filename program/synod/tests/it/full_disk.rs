@@ -61,6 +61,7 @@ fn puts_are_refused_before_the_disk_is_full() {
 // Guarantee (store): After puts of small values have raised `NOSPACE`, all of them can be deleted
 // at once.
 #[test]
+#[ignore = "slow"]
 fn the_alarm_leaves_room_for_the_deletion_of_small_values() {
     let Some((machine, _disk)) = with_small_disk() else { return };
     let _member = start(&machine);
