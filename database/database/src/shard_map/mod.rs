@@ -70,6 +70,14 @@ pub struct Shard {
 }
 
 impl Shard {
+    /// Whether a member copies the shard however full it is, because the deletions that make room
+    /// may depend on that. It is a replica that lacks changes, or the shard takes no changes until
+    /// it has a new replica.
+    pub fn needs_copy_at(&self, member: NodeId, is_in_touch: impl Fn(NodeId) -> bool) -> bool {
+        let in_touch = self.replicas.iter().filter(|replica| is_in_touch(**replica)).count();
+        self.replicas.contains(&member) || in_touch <= self.replicas.len() / 2
+    }
+
     /// Whether a member holds it or shall hold it.
     pub fn names(&self, member: NodeId) -> bool {
         self.replicas.contains(&member) || self.target.contains(&member)

@@ -272,15 +272,15 @@ impl Copies {
     }
 
     fn may_request_page<K: Kv>(&self, base: &Base<K>, number: u64) -> bool {
-        // A replica that is behind catches up however full it is: the changes that it lacks may be
-        // the deletions that make room.
         let State { map, config, .. } = &base.state;
-        let is_replica =
-            |copy: &ShardCopy| map.shards[map.rank(&copy.span.start)].replicas.contains(&config.me);
+        let is_needed = |copy: &ShardCopy| {
+            let shard = &map.shards[map.rank(&copy.span.start)];
+            shard.needs_copy_at(config.me, |member| base.reports.is_in_touch(&base.state, member))
+        };
         !self.is_suspended
             && !base.impairment.has_holes
             && base.impairment.stalled.is_none()
-            && (!base.state.lacks_room_for_copies() || self.open.get(&number).is_some_and(is_replica))
+            && (!base.state.lacks_room_for_copies() || self.open.get(&number).is_some_and(is_needed))
             && self.debt < config.sharding.copy_bytes_per_tick()
             && base.persistence.bytes < config.persist_bytes.saturating_mul(UNPERSISTED_FACTOR_MAX)
     }

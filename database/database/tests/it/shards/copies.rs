@@ -183,6 +183,20 @@ fn a_full_replica_copies_the_changes_that_it_lacks() {
 }
 
 #[test]
+fn a_full_member_copies_a_shard_that_takes_no_deletions_without_it() {
+    let mut world = World::divided(14, &[("", &[1, 2]), ("c", &[3, 4])], |_| ());
+    world.elect(4);
+    world.fill("a", 5);
+    world.crash(5);
+    world.start_with_quota(5, 1);
+    world.run(2_000);
+    world.crash(1);
+    assert_eq!(world.plan(&[("", &[2, 5]), ("c", &[3, 4])]), Reply::Completed);
+    world.assert_replicas_agree();
+    assert_eq!(world.stored_keys(5), 5);
+}
+
+#[test]
 fn a_copy_keeps_to_its_rate_and_shows_its_progress() {
     let mut world = World::copying(3);
     let before = world.copied_bytes(5);

@@ -86,8 +86,9 @@ impl Reporter {
 
     fn report_room(&mut self, replica: &Replica<Engine>) {
         let is_copying = !self.lacked.spans().is_empty();
-        let is_new = |shard: &Shard| shard.names(replica.node()) && !shard.replicas.contains(&replica.node());
-        let lacks_room = is_copying && replica.lacks_room_for_copies() && self.map.shards.iter().any(is_new);
+        let me = replica.node();
+        let waits = |shard: &Shard| shard.names(me) && !shard.needs_copy_at(me, |it| replica.is_in_touch(it));
+        let lacks_room = is_copying && replica.lacks_room_for_copies() && self.map.shards.iter().any(waits);
         if std::mem::replace(&mut self.lacks_room, lacks_room) != lacks_room {
             if lacks_room {
                 tracing::warn!("this member stops copying shards: {LACKS_ROOM}");
