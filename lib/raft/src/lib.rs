@@ -451,7 +451,9 @@ impl Raft {
             fx.note("raft.nonsense", 1);
             return;
         }
-        if matches!(message, Message::Outdated { term } if term <= self.term) && self.is_leader() {
+        // A removed learner may seek a leader for ever.
+        let is_led = matches!(&self.state, State::Leader(leader) if leader.progress.contains_key(&from));
+        if is_led && matches!(message, Message::Outdated { term } if term <= self.term) {
             self.wake(cx, fx);
         }
         if !self.update_term(cx, from, &message, fx) {

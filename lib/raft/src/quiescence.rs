@@ -6,8 +6,9 @@
 //! timers. Followers that agree stop their election timers. Any event wakes a node: a proposal, a
 //! read, a message other than that heartbeat, or a broken connection. A follower that missed the
 //! last heartbeat eventually sends a pre-vote, which is refused and wakes the leader. A learner or
-//! a recovering node sends [`Message::Outdated`] instead. The drawback: if the leader dies without
-//! a broken connection, this is noticed only at the next request.
+//! a recovering node sends [`Message::Outdated`] instead, if it knows the members. The drawback: if
+//! the leader dies or such a node is wiped without a broken connection, this is noticed only at the
+//! next request.
 
 use synod_machine::{Context, Mono};
 

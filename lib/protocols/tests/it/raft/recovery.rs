@@ -52,8 +52,8 @@ fn a_recovering_follower_completes_no_majority() {
     assert!(commits_with_a_wiped_follower(Some(RecoveryFlaw::AcknowledgesUncommitted)));
 }
 
-// Guarantee (raft): A learner or a recovering node finds a quiescent leader, even if no connection
-// breaks at its restart.
+// Guarantee (raft): A learner or a recovering node that knows the members finds a quiescent leader,
+// even if no connection breaks at its restart.
 #[test]
 fn a_node_without_a_vote_wakes_a_quiescent_leader() {
     let learner = NodeId(4);
