@@ -33,11 +33,10 @@ impl<'a> Host<'a> {
 }
 
 /// Whether a request with these `Origin` and `Host` headers comes from a page of the server itself.
-/// A proxy in front of a plain listener may add TLS, so that listener accepts any scheme.
+/// A proxy in front of a plain listener may add TLS, so that listener accepts both schemes.
 pub fn is_own_origin(origin: &str, host: &str, is_tls: bool) -> bool {
-    let is_own =
-        |(scheme, page): (&str, &str)| (scheme == "https" || !is_tls) && page.eq_ignore_ascii_case(host);
-    origin.split_once("://").is_some_and(is_own)
+    let page = origin.strip_prefix("https://").or_else(|| origin.strip_prefix("http://").filter(|_| !is_tls));
+    page.is_some_and(|page| page.eq_ignore_ascii_case(host))
 }
 
 #[test]
@@ -52,7 +51,8 @@ fn only_names_and_origins_of_the_server_match() {
     }
     let matches = |name| ["A.b.org.:1", "x.a.b.org", "b.org"].map(|header| Host::of(header).matches(name));
     assert_eq!([matches("a.b.org"), matches("*.b.org")], [[true, false, false]; 2]);
-    let own =
-        |is_tls| ["https://A:1", "http://a:1", "http://a", "null"].map(|it| is_own_origin(it, "a:1", is_tls));
+    let own = |is_tls| {
+        ["https://A:1", "http://a:1", "http://a", "app://a:1"].map(|it| is_own_origin(it, "a:1", is_tls))
+    };
     assert_eq!([own(false), own(true)], [[true, true, false, false], [true, false, false, false]]);
 }

@@ -39,7 +39,7 @@ impl RingKey for Key {
     fn position(&self, ring: Ring) -> Identifier {
         match self {
             Key::Name(name) => ring.of_name(name),
-            Key::At(position) => *position,
+            Key::At(position) => Identifier(ring.distance(Identifier(0), *position)),
         }
     }
 
