@@ -8,6 +8,7 @@ use std::future::poll_fn;
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::task::Poll;
 
 use bytes::{Bytes, BytesMut};
 use prost::Message;
@@ -18,8 +19,8 @@ use synod_api::etcdserverpb::watch_request::RequestUnion;
 use synod_api::etcdserverpb::*;
 use synod_grpc::{Connection, Event, Limits, Messages, Request, StreamId, Wire};
 use synod_server::tls::ServerFiles;
+use synod_trial::relay::{self, Shaping};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
-use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 use tokio_rustls::TlsAcceptor;
@@ -97,27 +98,20 @@ impl CuttableProxy {
         tokio::spawn(async move {
             while let Ok((client, _)) = listener.accept().await {
                 let server = TcpStream::connect(&server).await.expect("the server is there");
-                let (from_client, to_client) = client.into_split();
-                let (from_server, to_server) = server.into_split();
-                tokio::spawn(pass(from_client, to_server, cut.clone()));
-                tokio::spawn(pass(from_server, to_client, cut.clone()));
+                let cut = cut.clone();
+                let gate = move |_| {
+                    let state = if cut.load(Ordering::SeqCst) { Poll::Pending } else { Poll::Ready(()) };
+                    poll_fn(move |_| state)
+                };
+                tokio::spawn(relay::join((client, server), Shaping::default(), gate));
             }
         });
         Self { endpoint, is_cut }
     }
 
-    /// From now on all data is dropped, and no connection is closed.
+    /// From now on no data passes, and no connection is closed.
     pub fn cut(&self) {
         self.is_cut.store(true, Ordering::SeqCst);
-    }
-}
-
-async fn pass(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, is_cut: Arc<AtomicBool>) {
-    let mut bytes = [0; 4096];
-    while let Ok(count @ 1..) = from.read(&mut bytes).await {
-        if !is_cut.load(Ordering::SeqCst) && to.write_all(&bytes[..count]).await.is_err() {
-            return;
-        }
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io::{BufRead, BufReader, Write, stdin};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -14,6 +14,7 @@ use synod_protocols::consensus::multi_paxos::MultiPaxos;
 use synod_protocols::consensus::raft::Raft;
 use synod_protocols::consensus::replicated::{Consensus, Replicated, StateMachine};
 use synod_run::{Config, Node, Portable};
+use synod_trial::Child;
 
 const KEYS: u64 = 20_000;
 const VALUE_BYTES: usize = 256;
@@ -67,12 +68,6 @@ impl Nodes {
     }
 }
 
-impl Drop for Nodes {
-    fn drop(&mut self) {
-        self.0.iter_mut().for_each(|node| drop(node.kill().and_then(|()| node.wait())));
-    }
-}
-
 fn compare(synod: &str) -> Outcome<()> {
     let mut results = Results::new();
     for round in 1..=ROUNDS {
@@ -108,7 +103,7 @@ fn measure_database(synod: &str, results: &mut Results) -> Outcome<()> {
              --listen-peer-urls {peer} --initial-advertise-peer-urls {peer} --initial-cluster m0={},m1={},m2={}",
             peers[0], peers[1], peers[2]
         );
-        nodes.0.push(command(arguments)?.stdout(Stdio::null()).stderr(Stdio::null()).spawn()?);
+        nodes.0.push(command(arguments)?.stdout(Stdio::null()).stderr(Stdio::null()).spawn()?.into());
     }
     let bench = |in_flight| -> Outcome<u64> {
         let (endpoints, seconds) = (clients.join(","), LENGTH.as_secs());
@@ -137,7 +132,7 @@ fn measure_map(log: &str, results: &mut Results) -> Outcome<()> {
     for id in ["1", "2", "3"] {
         let mut command = Command::new(std::env::current_exe()?);
         command.args([log, id]).arg(folder.path().join(id)).args(addresses.iter().map(ToString::to_string));
-        nodes.0.push(command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?);
+        nodes.0.push(command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?.into());
     }
     // The first load fills the map.
     let leader = load(&mut nodes.0[0], 64)?[0] as usize - 1;
