@@ -224,31 +224,25 @@ async fn await_rest(server: &mut Server) -> anyhow::Result<()> {
 /// The results as a Markdown table.
 fn table(costs: &Costs) -> String {
     let mut text =
-        "| load | members | busiest member, µs | leader, µs | mean, µs | ratio (range) | target |\n\
-                    |---|--:|--:|--:|--:|--:|---|\n"
+        "| load | members | leader, µs | mean, µs | busiest of three, µs | busiest, µs | ratio (range) | target |\n\
+                    |---|--:|--:|--:|--:|--:|--:|---|\n"
             .to_owned();
     for (&(load, members), rounds) in costs {
-        let of = |part: fn(&Cost) -> f64| spread(rounds.iter().map(part))[1];
-        let (busiest, leader, mean) = (of(|cost| cost.busiest), of(|cost| cost.leader), of(|cost| cost.mean));
-        let ratios =
-            costs[&(load, COPIES)].iter().zip(rounds).map(|(three, more)| three.busiest / more.busiest);
-        let [least, ratio, most] = spread(ratios);
+        let ratio_of = |(three, more): (&Cost, &Cost)| three.busiest / more.busiest;
+        let mut pairs: Vec<_> = costs[&(load, COPIES)].iter().zip(rounds).collect();
+        pairs.sort_by(|one, other| ratio_of(*one).total_cmp(&ratio_of(*other)));
+        // All figures are from the round with the median ratio, so a reader can divide them.
+        let [least, median, most] = [0, pairs.len() / 2, pairs.len() - 1].map(|at| pairs[at]);
+        let (three, Cost { busiest, leader, mean }) = (median.0.busiest, median.1);
+        let [least, ratio, most] = [least, median, most].map(ratio_of);
         let verdict = |target| format!("{target:.1}: {}", if ratio >= target { "met" } else { "missed" });
         let (name, target) = (load.name(), load.target(members).map(verdict).unwrap_or_default());
         let _ = writeln!(
             text,
-            "| {name} | {members} | {busiest:.1} | {leader:.1} | {mean:.1} | {ratio:.2} ({least:.2}-{most:.2}) | {target} |"
+            "| {name} | {members} | {leader:.1} | {mean:.1} | {three:.1} | {busiest:.1} | {ratio:.2} ({least:.2}-{most:.2}) | {target} |"
         );
     }
     text
-}
-
-/// The least value, the median and the greatest value.
-fn spread(values: impl Iterator<Item = f64>) -> [f64; 3] {
-    let mut values: Vec<f64> = values.collect();
-    values.sort_by(f64::total_cmp);
-    let last = values.len() - 1;
-    [values[0], values[last / 2].midpoint(values[last.div_ceil(2)]), values[last]]
 }
 
 #[cfg(test)]
@@ -264,7 +258,10 @@ mod tests {
             ((Load::PutsOnShards, 9), rounds([10.0, 10.0, 30.0])),
         ]);
         let table = table(&costs);
-        assert!(table.contains("| 6 | 20.0 | 1.0 | 2.0 | 2.00 (1.50-3.00) | 1.6: met |"), "{table}");
-        assert!(table.contains("| 9 | 10.0 | 1.0 | 2.0 | 2.00 (2.00-3.00) | 2.2: missed |"), "{table}");
+        assert!(table.contains("| 6 | 1.0 | 2.0 | 20.0 | 10.0 | 2.00 (1.50-3.00) | 1.6: met |"), "{table}");
+        assert!(
+            table.contains("| 9 | 1.0 | 2.0 | 60.0 | 30.0 | 2.00 (2.00-3.00) | 2.2: missed |"),
+            "{table}"
+        );
     }
 }
