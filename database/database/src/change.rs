@@ -67,7 +67,7 @@ pub enum Change {
     Publish(Attributes),
     /// A change of the members.
     Membership(Option<Caller>, MembershipChange),
-    /// The addition of a learner, with a limit in the place of [`LEARNERS_MAX`]. The limit is in
+    /// The addition of a learner, with a limit in the place of `LEARNERS_MAX`. The limit is in
     /// the log because members may be configured differently, and must all decide alike.
     FurtherLearner {
         /// The caller, who needs the role root.

@@ -28,8 +28,8 @@
 //! [`generate`] makes histories that are correct by construction, and can plant a named anomaly in
 //! them. They test these checkers, and can test others.
 //!
-//! [`format`] reads histories from files in several notations, Jepsen's among them, and [`judge`]
-//! goes from a file's content to a verdict for people.
+//! [`mod@format`] reads histories from files in several notations, Jepsen's among them, and
+//! [`judge`] goes from a file's content to a verdict for people.
 //!
 //! The crate is independent of servers and simulators, opens no file and reads no clock. Times are
 //! [`Duration`](std::time::Duration)s since the start of the observed run.

@@ -143,7 +143,7 @@ impl Transport {
     }
 
     /// As [`Transport::queue`], and returns the id that the receiver finds in the frame's
-    /// [`Permit`].
+    /// [`Permit`](crate::Permit).
     ///
     /// # Errors
     /// The errors of [`Transport::send`].

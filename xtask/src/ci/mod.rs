@@ -224,7 +224,7 @@ mod tests {
         assert!(Ci { only: owned(&["nonsense"]), ..Ci::default() }.steps("").is_err());
         let short = names(Ci::default(), "README.md\n");
         assert!(["test", "lint", "types", "interop"].iter().all(|name| short.contains(name)), "{short:?}");
-        assert_eq!(names(Ci::default(), "lib/web/pages/a.js\n"), [&short[..], &["browser"]].concat());
+        assert_eq!(names(Ci::default(), "xtask/browser/a.js\n"), [&short[..], &["browser"]].concat());
     }
 
     /// Otherwise a file that has moved would take its step out of the short form in silence.

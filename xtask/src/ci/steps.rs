@@ -77,20 +77,20 @@ pub const STEPS: &[Step] = &[
         .runs("xtask generate --check")
         .after_changes(&["database/api/", "generate/"]),
     step(Computing, "docs", 30, "the documentation of the crates has no dead links")
-        .runs("env RUSTDOCFLAGS=-Dwarnings cargo doc --workspace --no-deps --lib")
-        .after_changes(&["/src/lib.rs"]),
+        .runs("env RUSTDOCFLAGS=-Dwarnings cargo doc --workspace --no-deps --lib --keep-going")
+        .after_changes(&["lib/", "database/", "lab/"]),
     step(Computing, "outside", 30, "the fuzz targets and the benchmarks compile")
         .runs("xtask compile outside")
-        .after_changes(&["test/fuzz/", "test/benches/", "/src/lib.rs"]),
+        .after_changes(&["test/fuzz/", "test/benches/", "lib/", "database/"]),
     step(Computing, "targets", 40, "the program compiles for arm64, with Linux and macOS")
         .runs("xtask compile targets")
-        .after_changes(&["Cargo.lock", "xtask/src/compile.rs"]),
+        .after_changes(&["Cargo.lock", "xtask/src/compile.rs", "lib/", "database/", "lab/", "program/"]),
     step(Computing, "packages", 40, "each crate builds from its package")
         .runs("xtask compile packages")
         .after_changes(&["Cargo.toml", "build.rs"]),
     step(Computing, "api", 90, "the crates have every released item")
         .runs("xtask released --program <synod>")
-        .after_changes(&["xtask/src/released/", "/src/released"]),
+        .after_changes(&["xtask/src/released/", "lib/", "database/", "lab/lab/", "lab/available/"]),
     step(Processes, "types", 5, "the scripts of the pages match their types").runs("xtask browser --types"),
     step(Processes, "released", 2, "all released flags exist")
         .runs("xtask released --commands-only --program <synod>"),
@@ -138,6 +138,7 @@ pub const STEPS: &[Step] = &[
         .after_changes(&[
             "lib/web/",
             "pictures",
+            "lab/lab/src/",
             "/src/routes",
             "cluster-pages/",
             "browser/",
@@ -145,5 +146,5 @@ pub const STEPS: &[Step] = &[
         ]),
     step(Last, "upgrade", 90, "every release can be upgraded under load")
         .runs("torture upgrade --slowdown 4 --program <synod>")
-        .after_changes(&["database/database/src/level.rs", "test/torture/src/upgrade.rs"]),
+        .after_changes(&["/level.rs", "wire", "codec", "database/datadir/", "test/torture/src/upgrade.rs"]),
 ];

@@ -3,17 +3,21 @@
 
 use crate::source::{Finding, Source};
 
-/// Finds cells of the form `a / b (r)` in which `r` is not `a / b`, whatever the rounding was.
+/// Finds `a / b (r)` and `a | b | r (range)` in which `r` is not `a / b`, whatever the rounding was.
 pub fn wrong_ratios(source: &Source) -> Vec<Finding> {
-    let is_wrong = |cell: &str| {
-        let (ours, rest) = cell.trim().split_once(" / ")?;
-        let (theirs, ratio) = rest.strip_suffix(')')?.split_once(" (")?;
+    let is_wrong = |row: &str| {
+        let mut cells = row.lines().next()?.split('|').map(str::trim);
+        let first = cells.next()?;
+        let (ours, (theirs, ratio)) = match first.split_once(" / ") {
+            Some((ours, rest)) => (ours, rest.strip_suffix(')')?.split_once(" (")?),
+            None => (first, (cells.next()?, cells.next().filter(|it| it.contains('-'))?.split_once(" (")?.0)),
+        };
         let [ours, theirs, ratio] = [range(ours)?, range(theirs)?, range(ratio)?];
         Some(ours.0 / theirs.1 > ratio.1 || ours.1 / theirs.0 < ratio.0)
     };
     let cells = source.text.match_indices('|').filter(|_| source.is_markdown());
     cells
-        .filter(|(at, _)| source.text[at + 1..].split('|').next().and_then(is_wrong) == Some(true))
+        .filter(|(at, _)| is_wrong(&source.text[at + 1..]) == Some(true))
         .map(|(at, _)| {
             source.finding(at, "the ratio is not the quotient of its figures: take all three from one round")
         })
@@ -43,6 +47,36 @@ pub fn unchecked_sessions(sources: &[Source]) -> Vec<Finding> {
         .collect()
 }
 
+/// Finds messages in the manual's tables that no code has. A capital letter, a number and `...`
+/// stand for any text.
+pub fn unknown_messages(sources: &[Source]) -> Vec<Finding> {
+    let code = sources.iter().filter(|source| source.path.contains("/src/") && source.path.ends_with(".rs"));
+    let code: String = code.flat_map(|source| source.text.split("\\\n").map(str::trim_start)).collect();
+    let varies =
+        |word: &&str| *word == "..." || word.chars().all(|it| it.is_ascii_uppercase() || it.is_ascii_digit());
+    let is_known = |message: &&str| {
+        message.split(' ').collect::<Vec<_>>().split(varies).all(|words| code.contains(&words.join(" ")))
+    };
+    let mut findings = Vec::new();
+    for page in sources.iter().filter(|source| source.is_markdown()) {
+        for (at, _) in ["\n| message |", "\n| reason |"].iter().flat_map(|head| page.text.match_indices(head))
+        {
+            let cells = page.text[at + 1..].lines().map_while(|row| row.split('|').nth(1));
+            let messages = cells.flat_map(|cell| cell.split('`').skip(1).step_by(2));
+            let unknown = messages.filter(|message| !is_known(message));
+            findings
+                .extend(unknown.map(|it| page.finding(at + 1, format!("no code has the message {it:?}"))));
+        }
+    }
+    findings
+}
+
+#[test]
+fn a_message_that_no_code_has_is_found() {
+    let page = Source::new("a.md", "\n| message |\n| `entry N is lost` |\n| `entry N is gone` |\n");
+    assert_eq!(unknown_messages(&[page, Source::new("a/src/a.rs", "\"entry {index} is lost\"")]).len(), 1);
+}
+
 #[test]
 fn a_wrong_ratio_and_an_unchecked_session_are_found() {
     let wrong = |cell: &str| wrong_ratios(&Source::new("a.md", &format!("| put | {cell} |"))).len();
@@ -50,6 +84,7 @@ fn a_wrong_ratio_and_an_unchecked_session_are_found() {
         ["15261 / 8480 (2.20)", "15261 / 8480 (1.80)", "9 / 44 (0.21)", "2 / 3"].map(wrong),
         [1, 0, 0, 0]
     );
+    assert_eq!(["98 | 159 | 0.66 (0.61-0.66)", "98 | 159 | 0.62 (0.61-0.66)"].map(wrong), [1, 0]);
     let sources = ["a.md", "b.md"].map(|path| Source::new(path, "```\n$ synod\n```"));
     let all: Vec<_> = sources.into_iter().chain([Source::new("a.rs", "shown(\"a.md\")")]).collect();
     assert_eq!(unchecked_sessions(&all).len(), 1);

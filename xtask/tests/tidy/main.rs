@@ -121,6 +121,7 @@ fn texts_can_be_followed() {
 fn figures_and_sessions_can_be_checked() {
     apply(&[figures::wrong_ratios]);
     judge(figures::unchecked_sessions(source::repository()));
+    judge(figures::unknown_messages(source::repository()));
 }
 
 #[test]

@@ -21,7 +21,7 @@ const KEEPALIVE_TIME_MIN: Duration = Duration::from_secs(10);
 const KEEPALIVE_TIMEOUT_OF_ZERO: Duration = Duration::from_secs(20);
 
 /// The commands that connect to no cluster, and whether they have a use for the output flags.
-const LOCAL_COMMANDS: [(&str, bool); 12] = [
+const LOCAL_COMMANDS: [(&str, bool); 13] = [
     ("ntp", false),
     ("available", false),
     ("lab", false),
@@ -31,6 +31,7 @@ const LOCAL_COMMANDS: [(&str, bool); 12] = [
     ("man", false),
     ("version", false),
     ("check", false),
+    ("salvage", false),
     ("hashkv", true),
     ("snapshot restore", true),
     ("snapshot status", true),
@@ -42,13 +43,13 @@ pub fn hide_unused(command: clap::Command, name: &str) -> clap::Command {
     // The subcommands of `check` test a running cluster.
     let is_named =
         |local: &str| name == local || (local != "check" && name.starts_with(&format!("{local} ")));
-    let Some(&(_, has_output)) = LOCAL_COMMANDS.iter().find(|(local, _)| is_named(local)) else {
-        return command;
-    };
+    let local = LOCAL_COMMANDS.iter().find(|(local, _)| is_named(local));
+    let is_proxy = is_named("gateway") || is_named("grpc-proxy");
+    let has_output = local.map_or(!is_proxy, |(_, has_output)| *has_output);
     command.mut_args(|argument| {
-        let is_output = argument.get_help_heading() == Some("Output");
-        let is_unused = argument.is_global_set() && !(is_output && has_output);
-        if is_unused { argument.hide(true) } else { argument }
+        let is_used =
+            if argument.get_help_heading() == Some("Output") { has_output } else { local.is_none() };
+        if argument.is_global_set() && !is_used { argument.hide(true) } else { argument }
     })
 }
 

@@ -30,14 +30,14 @@
 //!
 //! A thread takes all that is in its queue at once. So batches form under load, and nothing waits
 //! for a batch to fill. Unless the load is heavy, waking a thread costs as much as its work. Then
-//! the caller runs core or apply on its own thread ([`state::combiner`]): apply only for changes of
+//! the caller runs core or apply on its own thread (`state::combiner`): apply only for changes of
 //! single keys. A member without peers also writes its log that way, under light load and if the
 //! disk has been quick. With peers the disk's thread does better, since it batches their writes.
 //!
 //! # Failures
 //! When the log or the store fails, or an invariant is broken, the member stops, gives the reason
 //! once, and is not restarted. [`Member::failure`] resolves with the reason. A thread that hangs
-//! reports nothing, so another one watches them all ([`watchdog`]).
+//! reports nothing, so another one watches them all (`watchdog`).
 
 mod auth;
 mod background;

@@ -1,8 +1,8 @@
 //! The client port: gRPC over HTTP/2, and probes over HTTP/1.1 or HTTP/2, on one socket, with or
 //! without TLS.
 //!
-//! A connection is a task: the TLS handshake, a look at the first bytes ([`sniff`]), then HTTP. A
-//! request goes straight from HTTP to its service ([`dispatch`]), with no layers between.
+//! A connection is a task: the TLS handshake, a look at the first bytes (`sniff`), then HTTP. A
+//! request goes straight from HTTP to its service (`dispatch`), with no layers between.
 //!
 //! # What a hostile client can cost
 //! Until its protocol is known: a task, a few bytes, and [`Limits::head_timeout`]. After that, what

@@ -10,13 +10,13 @@
 //!
 //! # Guarantees
 //! - The events do not depend on how the input is split into reads.
-//! - No input causes a panic, or makes the connection hold more than [`Limits`](crate::Limits), the
+//! - No input causes a panic, or makes the connection hold more than [`Limits`], the
 //!   constants of [`limits`](crate::limits) and the queues of the streams.
 //! - Windows are respected in both directions (section 5.2), also when the peer changes them while
 //!   streams are open (section 6.9.2).
 //! - No bytes of the connection's window are lost, however its streams end. Each byte is free, or
 //!   released and not announced yet, or held by an open stream. All streams end in
-//!   [`Connection::close`], which releases what they held.
+//!   `Connection::close`, which releases what they held.
 //! - A message that fits into the windows is encoded straight into the output. Its header is a few
 //!   bytes once its fields are in the compression tables.
 //!

@@ -290,6 +290,10 @@ fn the_comparison_shows_what_each_gave_up() {
     let output = machine.ok("synod available compare --seconds 3 --dir out");
     let page = "docs/teach/available-store.md";
     synod_test_support::manual::assert_shown(page, "Answered during", &output, &["kept", "broken"]);
+    // Only the verdict for R = W = 2 varies.
+    let verdicts = synod_test_support::manual::shown(page, "  linearizable ");
+    let verdicts: Vec<_> = verdicts.split_whitespace().collect();
+    assert_eq!([verdicts[1], verdicts[3]], ["kept", "broken"]);
     let lines = ["database       writes at the cut-off node\n", "store, R=W=1   linearizability"];
     assert!(lines.iter().all(|line| output.contains(line)), "{output}");
     let code = |name| machine.run(&format!("synod check out/{name}.jsonl")).0;
