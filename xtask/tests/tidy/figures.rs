@@ -3,7 +3,7 @@
 
 use crate::source::{Finding, Source};
 
-/// Finds `a / b (r)` and `a | b | r (range)` in which `r` is not `a / b`, whatever the rounding was.
+/// Finds `a / b (r)` and `a | b | r (range)` in which `r` is not `a / b`, despite any rounding.
 pub fn wrong_ratios(source: &Source) -> Vec<Finding> {
     let is_wrong = |row: &str| {
         let mut cells = row.lines().next()?.split('|').map(str::trim);
