@@ -69,8 +69,8 @@ fn a_short_campaign_with_shards_finds_nothing() {
 /// before lost milestones, a cluster is restored while a node joins, a read is answered by an older
 /// copy, a member with an empty log is forced, a starved leader is elected again, the header of a
 /// segment rots while it is written to, a member loses its disk beside a quiescent leader, more
-/// transactions compete than can wait at the leader, splits leave no turn for moves, and a shard
-/// without a majority fills the member that copies it.
+/// transactions compete than can wait at the leader, splits leave no turn for moves, a shard
+/// without a majority fills the member that copies it, and a settlement outlasts a recovery.
 #[test]
 fn runs_that_once_stood_still_end() {
     let first = vec![
@@ -85,6 +85,7 @@ fn runs_that_once_stood_still_end() {
         1_798_722_595,
         1_798_726_993,
         1_798_726_968_300,
+        1_798_729_002_606,
     ];
     let hunt = Hunt { runs: first.len() as u64, first, twice: false, ..Hunt::default() };
     let campaign = Campaign { entry: database(), settings: database().settings(), hunt, findings: None };

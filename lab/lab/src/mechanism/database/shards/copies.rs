@@ -51,6 +51,9 @@ pub struct Durability {
     /// The states before the losses that are not repaired yet. A settlement that is on its way to
     /// the log may rest on one.
     lost: BTreeMap<NodeId, (Index, SpanSet)>,
+    /// The same for the losses that were repaired under the present map. A settlement may have left
+    /// the leader before the repair, and has no effect on a later map.
+    repaired: BTreeMap<NodeId, (Index, SpanSet)>,
     /// The map that was checked last.
     checked: ShardMap,
     /// Whether the maps are those of an earlier cluster.
@@ -72,7 +75,7 @@ impl Durability {
         if has_lost_data {
             self.lost.entry(replica.node()).or_insert_with(|| known.clone());
         } else {
-            self.lost.remove(&replica.node());
+            self.repaired.extend(self.lost.remove_entry(&replica.node()));
         }
         if (known.0, &known.1) != (index, held) {
             *known = (index, held.clone());
@@ -86,6 +89,7 @@ impl Durability {
             return Ok(());
         }
         let before = std::mem::replace(&mut self.checked, map.clone());
+        let states = [&self.members, &self.lost, &std::mem::take(&mut self.repaired)];
         for (span, shard) in map.iter().filter(|_| map.truncation > Index(0)) {
             let earlier = &before.shards[before.rank(&span.start)].replicas;
             let is_given_up = !earlier.is_subset(&shard.replicas);
@@ -95,7 +99,7 @@ impl Durability {
                 continue;
             }
             let has_it = |(index, held): &(Index, SpanSet)| *index >= map.truncation && held.covers(&span);
-            let counts = |id: &&NodeId| self.members.get(id).into_iter().chain(self.lost.get(id)).any(has_it);
+            let counts = |id: &&NodeId| states.iter().filter_map(|states| states.get(id)).any(has_it);
             let count = shard.replicas.iter().filter(counts).count();
             if count <= shard.replicas.len() / 2 {
                 let sentence = format!(
