@@ -14,7 +14,7 @@ pub struct CrossCheck {
 impl CrossCheck {
     /// Runs the command.
     pub fn run(self) -> anyhow::Result<()> {
-        let tests = "test --package synod-check --test it -- cross_check:: objects:: transactions:: views::";
+        let tests = "test --package synod-check --test it -- --include-ignored cross_check:: objects:: transactions:: views::";
         run(cargo(tests).env("CROSS_CHECK_CASES", self.cases.to_string()))
     }
 }

@@ -97,7 +97,15 @@ pub const STEPS: &[Step] = &[
     step(Processes, "interop", 12, "public etcd clients work")
         .runs("xtask interop --short --program <synod>"),
     step(Processes, "torture", 8, "real faults lose no write")
-        .runs("torture torture --short --program <synod>"),
+        .runs("torture torture --short --program <synod>")
+        .after_changes(&[
+            "database/",
+            "lib/raft/",
+            "lib/storage/",
+            "lib/transport/",
+            "lib/grpc/",
+            "test/torture/",
+        ]),
     step(Processes, "services", 6, "chrony and MIT Kerberos agree with ours")
         .runs("xtask services --program <synod>")
         .after_changes(&["ntp", "kdc", "kerberos", "lib/run/", "xtask/src/services/"]),

@@ -66,7 +66,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
         &["cli-support", "available", "machine", "run", "sim", "storage", "check", "transport", "trial"],
     ),
     ("lab-cli", &["cli-support", "check-cli", "lab", "live", "sim", "web"]),
-    ("test-servers", &["api", "grpc", "server"]),
+    ("test-servers", &["api", "grpc", "server", "trial"]),
     (
         "synod",
         &[

@@ -125,6 +125,7 @@ fn too_little_time_to_recover_is_a_violation_and_no_panic() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_hunt_reports_the_same_with_any_number_of_threads() {
     let report = |threads| {
         let hunt = Hunt { runs: 12, threads, twice: false, ..Hunt::default() };

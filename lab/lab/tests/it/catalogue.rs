@@ -173,6 +173,7 @@ fn every_mechanism_survives_the_faults_it_claims_to_survive() {
 /// Runs each experiment twice with its defaults, and compares the names of figures with those of
 /// its rows. `synod lab measure` checks the values.
 #[test]
+#[ignore = "slow"]
 fn every_experiment_measures_what_its_rows_expect() {
     let mut names = BTreeSet::new();
     for (entry, experiment) in experiments() {

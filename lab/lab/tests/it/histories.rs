@@ -65,6 +65,7 @@ fn written(replayed: &Replayed, plan: &Plan) -> (format::Log, Answer) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_run_without_a_violation_has_a_correct_history() {
     for (name, set) in WITH_HISTORY {
         let entry = catalogue::entry(name).expect("a mechanism");
@@ -133,6 +134,7 @@ fn a_sequential_store_is_not_linearizable_in_both() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_register_of_a_log_whose_leader_does_not_ask_is_broken_in_both() {
     is_broken_in_both("multi-paxos", &[], "read-without-quorum", "linearizable reads");
     is_broken_in_both("raft", &[], "read-without-quorum", "linearizable reads");

@@ -227,6 +227,7 @@ fn counters_agree_with_the_definitions() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn sets_agree_with_the_definitions() {
     for with_elements in [false, true] {
         all_models_agree(&Set::default(), &[], &|shape| generate::set(shape, 2, with_elements));
@@ -239,6 +240,7 @@ fn swaps_agree_with_the_definitions() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn locks_agree_with_the_definitions() {
     all_models_agree(&Lock, &[95_307], &generate::lock);
 }
