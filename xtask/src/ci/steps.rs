@@ -64,6 +64,7 @@ pub const STEPS: &[Step] = &[
             "database/database/",
             "database/datadir/",
             "test/template/",
+            "database/server/",
             "full_disk.rs",
         ]),
     step(Computing, "lint", 40, "clippy has no warnings")

@@ -181,7 +181,7 @@ impl Row {
                 Some(figure.show(ours)),
                 theirs.map(|theirs| figure.show(theirs)),
                 ratios.map(|[least, median, most]| format!("{median:.2} ({least:.2}-{most:.2})")),
-                target.map(|(_, target)| figure.verdict(*target, ours, ratios.map(|ratios| ratios[1]))),
+                target.map(|(_, target)| figure.verdict(*target, median, ratios.map(|ratios| ratios[1]))),
             ];
             Some(texts.map(Option::unwrap_or_default))
         };
