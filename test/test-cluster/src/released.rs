@@ -35,7 +35,7 @@ pub fn source(commit: &str) -> anyhow::Result<PathBuf> {
 }
 
 /// Builds the program of a released version, unless it exists, and returns its path. The program is
-/// only lightly optimized, so it is not for benchmarks.
+/// hardly optimized, so it is not for benchmarks.
 pub fn program(commit: &str) -> anyhow::Result<PathBuf> {
     let source = source(commit)?;
     let target = source.with_extension("target");
@@ -43,7 +43,9 @@ pub fn program(commit: &str) -> anyhow::Result<PathBuf> {
     if !program.exists() {
         println!("building the released program in {}", source.display());
         let mut build = cargo("build --release --locked --no-default-features --package synod");
-        build.envs([("CARGO_PROFILE_RELEASE_OPT_LEVEL", "1"), ("CARGO_PROFILE_RELEASE_LTO", "off")]);
+        for setting in ["opt-level=0", "lto=false", "codegen-units=16", "package.blowfish.opt-level=1"] {
+            build.args(["--config", &format!("profile.release.{setting}")]);
+        }
         run(build.current_dir(&source).env("CARGO_TARGET_DIR", &target))?;
     }
     Ok(program)

@@ -61,16 +61,17 @@ pub const STEPS: &[Step] = &[
             "lib/check/",
             "lib/storage/",
             "lab/lab/",
+            "lab/available",
             "database/database/",
             "database/datadir/",
             "test/template/",
             "database/server/",
-            "full_disk.rs",
+            "program/synod/tests/",
         ]),
     step(Computing, "lint", 40, "clippy has no warnings")
         .runs("cargo clippy --workspace --all-targets -- -D warnings"),
-    step(Computing, "simulate", 30, "simulated faults reveal no bug")
-        .runs("synod lab hunt database --once --seed 1000 --runs 100"),
+    step(Computing, "simulate", 30, "simulated runs repeat exactly, and reveal no bug")
+        .runs("synod lab hunt database --seed 1000 --runs 50"),
     step(Computing, "small", 15, "the program builds without the laboratory")
         .runs("cargo clippy -p synod --no-default-features -- -D warnings")
         .after_changes(&["program/synod/", "Cargo.toml"]),
@@ -95,8 +96,11 @@ pub const STEPS: &[Step] = &[
     step(Processes, "types", 5, "the scripts of the pages match their types").runs("xtask browser --types"),
     step(Processes, "released", 2, "all released flags exist")
         .runs("xtask released --commands-only --program <synod>"),
-    step(Processes, "interop", 12, "public etcd clients work")
-        .runs("xtask interop --short --program <synod>"),
+    step(Processes, "interop", 6, "etcdctl gets the same results as from etcd")
+        .runs("xtask interop --short --suites none --program <synod>"),
+    step(Processes, "clients", 12, "the test suites of public etcd clients pass")
+        .runs("xtask interop --short --program <synod>")
+        .after_changes(&["database/", "lib/grpc/", "lib/storage/", "xtask/src/interop/"]),
     step(Processes, "torture", 8, "real faults lose no write")
         .runs("torture torture --short --program <synod>")
         .after_changes(&[

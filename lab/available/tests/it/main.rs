@@ -90,6 +90,7 @@ fn records_that_are_too_large_stay_where_they_are() {
 // Guarantee (available store): The hunts find a planted bug for each promise, in a run that is
 // correct without it.
 #[test]
+#[ignore = "slow"]
 fn planted_bugs_are_found() {
     for (flaw, property, seed) in [
         (Flaw::AckBeforeSync, "durability", 250),

@@ -1,5 +1,5 @@
 //! A short campaign of the database, which begins with all seeds that once found a bug. It finds
-//! nothing and exercises everything. Runs are deterministic.
+//! nothing and exercises everything.
 
 use std::path::Path;
 use std::time::Duration;
@@ -33,7 +33,7 @@ fn a_short_campaign_finds_nothing_and_exercises_everything() {
     let mut first: Vec<u64> = known.iter().map(|finding| finding.seed).collect();
     first.dedup();
     let runs = RUNS + first.len() as u64;
-    let hunt = Hunt { first, runs, violations_max: 3, ..Hunt::default() };
+    let hunt = Hunt { first, runs, violations_max: 3, twice: false, ..Hunt::default() };
     let campaign = Campaign { entry: database(), settings: database().settings(), hunt, findings: None };
     let outcome = campaign.go(&mut |_, _| true).expect("plans can be run");
     let found: Vec<_> = outcome.report.violations.iter().map(|run| (run.seed, &run.found)).collect();

@@ -43,19 +43,9 @@ const RECORDS_TRIED_MAX: u64 = 120_000;
 #[test]
 #[ignore = "slow"]
 fn every_weakness_is_found_and_shrinks_to_a_run_that_is_explained() {
-    first_weaknesses_shrink(usize::MAX);
-}
-
-#[test]
-fn the_first_weakness_of_each_mechanism_shrinks_to_a_run_that_is_explained() {
-    first_weaknesses_shrink(1);
-}
-
-/// Takes `count` weaknesses of each mechanism but the database, which has its own tests.
-fn first_weaknesses_shrink(count: usize) {
+    // The database has its own tests.
     let mechanisms = ENTRIES.iter().copied().filter(|entry| entry.name() != "database");
-    let of =
-        |entry: &'static dyn Entry| entry.about().weaknesses.iter().take(count).map(move |it| (entry, it));
+    let of = |entry: &'static dyn Entry| entry.about().weaknesses.iter().map(move |it| (entry, it));
     // Each thread takes the next weakness.
     let queue = Mutex::new(mechanisms.flat_map(of));
     let next = || queue.lock().expect("no thread panics while it takes one").next();

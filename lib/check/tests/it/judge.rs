@@ -350,6 +350,7 @@ fn with_stale_read(history: &CasHistory, values: impl Fn(usize) -> Vec<u64>) -> 
 /// The report names the impossible read, the expected value, and that the value it returned was
 /// overwritten, and none of the other twenty thousand operations.
 #[test]
+#[ignore = "slow"]
 fn the_core_of_a_stale_read_in_a_long_history_is_a_handful() {
     let shape = Shape { seed: 1, clients: 10, operations: 20_000, lost_per_mille: 0 };
     let few_values = |_| vec![1, 2, 3, 4, 5];

@@ -285,6 +285,7 @@ fn the_promises_hold_for_real_processes() {
 // Guarantee (available store): In the same partition, the database stays linearizable and refuses
 // writes at the cut-off node. With R = W = 1 the store takes them, and is not linearizable.
 #[test]
+#[ignore = "slow"]
 fn the_comparison_shows_what_each_gave_up() {
     let machine = Machine::new();
     let output = machine.ok("synod available compare --seconds 3 --dir out");
@@ -301,6 +302,7 @@ fn the_comparison_shows_what_each_gave_up() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_benchmark_counts_the_copies_that_move() {
     let output = Machine::new().ok("synod available bench --keys 1000 --seconds 1 --in-flight 8");
     let share = output.split_once("takes ").and_then(|(_, rest)| rest.split_once('%')?.0.parse::<f64>().ok());

@@ -101,6 +101,7 @@ fn the_reserve_lets_a_member_work_on_a_full_disk() {
 
 // Guarantee (store): A read does not keep dead files on the disk.
 #[test]
+#[ignore = "slow"]
 fn dead_files_are_freed_after_a_read() {
     let machine = Machine::new();
     let _member = machine.serve("", "");

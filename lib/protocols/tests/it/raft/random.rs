@@ -246,6 +246,7 @@ fn every_invariant_holds_with_arbitrary_estimates() {
 // Guarantee (raft): A read index covers every entry that was committed before the read began.
 /// The other known bugs are weaknesses in the laboratory.
 #[test]
+#[ignore = "slow"]
 fn the_bugs_of_forwarded_reads_and_joint_changes_are_found() {
     let none = Flaws::default();
     for flaws in [Flaws { read_joins_question: true, ..none }, Flaws { skip_joint: true, ..none }] {
