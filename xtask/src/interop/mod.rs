@@ -168,7 +168,9 @@ impl Server {
     fn run_script(&self) -> Vec<Output> {
         let mut names = Names::new(&self.endpoints);
         let run = |step: &Step| {
-            let words: Vec<String> = step.command.split(' ').map(|word| names.expand(word)).collect();
+            // The default of 2 s includes the check of a password, which a busy machine can exceed.
+            let words = ["--dial-timeout=15s"].into_iter().chain(step.command.split(' '));
+            let words: Vec<String> = words.map(|word| names.expand(word)).collect();
             let stop = match step.expected {
                 Expected::SameUntil(words) => Stop::AtOutput(words),
                 Expected::Effect(command, words) => Stop::AtOutputOf(command, words),

@@ -52,7 +52,9 @@ async fn wait_for_all_links(cluster: &Cluster) {
 async fn wait_for_advice(cluster: &Cluster, member: usize, words: &str) {
     let mut maintenance = cluster.maintenance(member).await;
     wait_until(words, async || {
-        ok(maintenance.status(pb::StatusRequest {})).await.errors.iter().any(|error| error.contains(words))
+        // A member that has just started refuses the call until it has joined, or knows of a loss.
+        let status = soon(maintenance.status(pb::StatusRequest {})).await;
+        status.is_ok_and(|status| status.get_ref().errors.iter().any(|error| error.contains(words)))
     })
     .await;
 }
