@@ -34,8 +34,8 @@ pub fn source(commit: &str) -> anyhow::Result<PathBuf> {
     Ok(folder)
 }
 
-/// Builds the program of a released version, unless it exists, and returns its path. The program is
-/// hardly optimized, so it is not for benchmarks.
+/// Builds the program of a released version, unless it exists, and returns its path. Most of it is
+/// not optimized, so it is not for benchmarks.
 pub fn program(commit: &str) -> anyhow::Result<PathBuf> {
     let source = source(commit)?;
     let target = source.with_extension("target");
@@ -43,7 +43,7 @@ pub fn program(commit: &str) -> anyhow::Result<PathBuf> {
     if !program.exists() {
         println!("building the released program in {}", source.display());
         let mut build = cargo("build --release --locked --no-default-features --package synod");
-        for setting in ["opt-level=0", "lto=false", "codegen-units=16", "package.blowfish.opt-level=1"] {
+        for setting in ["opt-level=0", "lto='off'", "codegen-units=16", "package.blowfish.opt-level=1"] {
             build.args(["--config", &format!("profile.release.{setting}")]);
         }
         run(build.current_dir(&source).env("CARGO_TARGET_DIR", &target))?;

@@ -61,7 +61,9 @@ pub const STEPS: &[Step] = &[
             "lib/check/",
             "lib/storage/",
             "lab/lab/",
-            "lab/available",
+            "lib/trial/",
+            "lab/check-cli/",
+            "available",
             "database/database/",
             "database/datadir/",
             "test/template/",
@@ -159,5 +161,12 @@ pub const STEPS: &[Step] = &[
         ]),
     step(Last, "upgrade", 90, "every release can be upgraded under load")
         .runs("torture upgrade --slowdown 4 --program <synod>")
-        .after_changes(&["/level.rs", "wire", "codec", "database/datadir/", "test/torture/src/upgrade.rs"]),
+        .after_changes(&[
+            "/level.rs",
+            "wire",
+            "codec",
+            "database/datadir/",
+            "/upgrade.rs",
+            "test-cluster/src/released.rs",
+        ]),
 ];
