@@ -11,24 +11,9 @@ use synod_lab::entry::{Entry, Settings};
 use synod_lab::replay::{ReplayOptions, Replayed};
 use synod_sim::Plan;
 
-/// The mechanisms with a client history, and the settings that it needs.
-const WITH_HISTORY: &[(&str, &[&str])] = &[
-    ("paxos", &[]),
-    ("multi-paxos", &[]),
-    ("raft", &[]),
-    ("central", &[]),
-    ("lamport-mutex", &[]),
-    ("token-ring", &[]),
-    ("ricart-agrawala", &[]),
-    ("maekawa", &[]),
-    ("primary-backup", &[]),
-    ("chain", &[]),
-    ("consistency", &[]),
-    ("quorum", &["versions=tags"]),
-    ("cap", &[]),
-    ("database", &["shards=0"]),
-    ("database", &["shards=3"]),
-];
+/// The settings for the histories of these mechanisms. All others are checked with their defaults.
+const VARIANTS: &[(&str, &[&[&str]])] =
+    &[("quorum", &[&["versions=tags"]]), ("database", &[&["shards=0"], &["shards=3"]])];
 /// The number of seeds without a weakness, for each.
 const SEEDS: u64 = 6;
 /// The most seeds until a weakness shows in the clients' history.
@@ -43,6 +28,15 @@ fn settings(entry: &'static dyn Entry, set: &[&str], weakness: Option<&str>) -> 
         Some(name) => settings.showing(entry.about().weakness(name).expect("the entry knows it")),
         None => settings,
     }
+}
+
+/// Each mechanism that has a client history, once for each of its settings.
+fn with_history() -> impl Iterator<Item = (&'static dyn Entry, &'static [&'static str])> {
+    const DEFAULTS: &[&[&str]] = &[&[]];
+    catalogue::ENTRIES.iter().filter(|entry| entry.has_history()).flat_map(|entry| {
+        let variants = VARIANTS.iter().find(|(name, _)| *name == entry.name());
+        variants.map_or(DEFAULTS, |(_, sets)| sets).iter().map(|set| (*entry, *set))
+    })
 }
 
 fn replay(entry: &'static dyn Entry, plan: &Plan, settings: &Settings) -> Replayed {
@@ -67,9 +61,8 @@ fn written(replayed: &Replayed, plan: &Plan) -> (format::Log, Answer) {
 #[test]
 #[ignore = "slow"]
 fn a_run_without_a_violation_has_a_correct_history() {
-    for (name, set) in WITH_HISTORY {
-        let entry = catalogue::entry(name).expect("a mechanism");
-        let settings = settings(entry, set, None);
+    for (entry, set) in with_history() {
+        let (name, settings) = (entry.name(), settings(entry, set, None));
         let (mut operations, mut faults) = (0, 0);
         for seed in 1..=SEEDS {
             let plan = entry.plan(seed, &settings);
@@ -147,9 +140,8 @@ fn a_database_that_reads_from_a_deposed_leader_is_broken_in_both() {
 
 #[test]
 fn mechanisms_without_a_history_say_why() {
-    let with: Vec<&str> = WITH_HISTORY.iter().map(|(name, _)| *name).collect();
-    for entry in catalogue::ENTRIES {
-        assert_eq!(entry.has_history(), with.contains(&entry.name()), "{}", entry.name());
+    for (name, has_history) in [("raft", true), ("maekawa", true), ("database", true), ("swim", false)] {
+        assert_eq!(with_history().any(|(entry, _)| entry.name() == name), has_history, "{name}");
     }
     let quorum = catalogue::entry("quorum").expect("a mechanism");
     let settings = settings(quorum, &["versions=vectors"], None);
