@@ -53,7 +53,8 @@ fn an_urgent_frame_passes_large_ones_that_stand_still() {
         start(&runtime, config)
     });
     nodes.iter().for_each(|node| introduce(node, &nodes));
-    nodes[0].until_up(2);
+    // Frames that are queued before the link's clock starts all have one time, and so one pong.
+    until("the first pong", || nodes[0].transport.links()[&2].since_pong);
     nodes[1].seen().keep_permits = true;
     for _ in 0..8 {
         nodes[0].transport.send(2, Bytes::from(vec![0; 2 << 20])).unwrap();
