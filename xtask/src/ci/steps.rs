@@ -72,18 +72,18 @@ pub const STEPS: &[Step] = &[
         ]),
     step(Computing, "lint", 40, "clippy has no warnings")
         .runs("cargo clippy --workspace --all-targets -- -D warnings"),
-    step(Computing, "simulate", 30, "simulated runs repeat exactly, and reveal no bug")
+    step(Computing, "simulate", 40, "simulated runs repeat exactly, and reveal no bug")
         .runs("synod lab hunt database --seed 1000 --runs 50"),
-    step(Computing, "small", 15, "the program builds without the laboratory")
+    step(Computing, "small", 40, "the program builds without the laboratory")
         .runs("cargo clippy -p synod --no-default-features -- -D warnings")
         .after_changes(&["program/synod/", "Cargo.toml"]),
-    step(Computing, "generate", 15, "the API's code matches its protocol files")
+    step(Computing, "generate", 40, "the API's code matches its protocol files")
         .runs("xtask generate --check")
         .after_changes(&["database/api/", "generate/"]),
-    step(Computing, "docs", 30, "the documentation of the crates has no dead links")
+    step(Computing, "docs", 40, "the documentation of the crates has no dead links")
         .runs("env RUSTDOCFLAGS=-Dwarnings cargo doc --workspace --no-deps --lib --keep-going")
         .after_changes(&["lib/", "database/", "lab/"]),
-    step(Computing, "outside", 30, "the fuzz targets and the benchmarks compile")
+    step(Computing, "outside", 40, "the fuzz targets and the benchmarks compile")
         .runs("xtask compile outside")
         .after_changes(&["test/fuzz/", "test/benches/", "lib/", "database/"]),
     step(Computing, "targets", 40, "the program compiles for arm64, with Linux and macOS")
