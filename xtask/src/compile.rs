@@ -53,6 +53,8 @@ impl Compile {
                 run(cargo("package --workspace --allow-dirty")
                     .env("CARGO_TARGET_DIR", folder.path())
                     .args(excluded)
+                    // A package has none of the workspace's profiles.
+                    .env("CARGO_PROFILE_DEV_DEBUG", "false")
                     .env("CARGO_INCREMENTAL", "0"))
             }
         }

@@ -89,7 +89,7 @@ pub const STEPS: &[Step] = &[
     step(Computing, "targets", 40, "the program compiles for arm64, with Linux and macOS")
         .runs("xtask compile targets")
         .after_changes(&["Cargo.lock", "xtask/src/compile.rs", "lib/", "database/", "lab/", "program/"]),
-    step(Computing, "packages", 40, "each crate builds from its package")
+    step(Computing, "packages", 60, "each crate builds from its package")
         .runs("xtask compile packages")
         .after_changes(&["Cargo.toml", "build.rs"]),
     step(Computing, "api", 90, "the crates have every released item")
