@@ -60,7 +60,9 @@ pub const STEPS: &[Step] = &[
             "lib/sim/",
             "lib/check/",
             "lib/storage/",
-            "lab/lab/",
+            "lab/lab",
+            "lib/run/",
+            "lib/live/",
             "lib/trial/",
             "lab/check-cli/",
             "available",
@@ -111,6 +113,8 @@ pub const STEPS: &[Step] = &[
             "lib/storage/",
             "lib/transport/",
             "lib/grpc/",
+            "lib/trial/",
+            "test/test-cluster/",
             "test/torture/",
         ]),
     step(Processes, "services", 6, "chrony and MIT Kerberos agree with ours")
@@ -147,7 +151,7 @@ pub const STEPS: &[Step] = &[
         .after_changes(&["lib/storage/", "database/datadir/", "repair", "test/torture/src/sweep.rs"]),
     step(Processes, "dist", 10, "the package installs, and starts the manual's first cluster")
         .runs("xtask dist --program <synod>")
-        .after_changes(&["deploy/", "xtask/src/dist/"]),
+        .after_changes(&["deploy/", "new-cluster.md", "xtask/src/dist/"]),
     step(Last, "browser", 8, "the web pages work in a browser")
         .runs("xtask browser --program <synod>")
         .after_changes(&[
