@@ -226,6 +226,11 @@ impl Lessor {
         expired
     }
 
+    /// The number of leases that [`Lessor::expired`] has returned, and that wait for their revocation.
+    pub(crate) fn revoking(&self) -> usize {
+        self.deadlines.times.len().saturating_sub(self.deadlines.order.len())
+    }
+
     /// Returns these leases from [`Lessor::expired`] again at time `at`: the proposals to revoke
     /// them were refused.
     pub fn retry_revoke(&mut self, ids: &[LeaseId], at: Mono) {

@@ -73,7 +73,8 @@ pub struct GroupConfig {
     pub reads_max: usize,
     /// The most bytes of proposals in one message to the leader; one larger proposal is sent alone.
     pub forward_bytes_max: usize,
-    /// The most leases that are revoked at a time, or checkpointed.
+    /// The most leases that are revoked in one step, or checkpointed. At most 256 revocations are
+    /// under way at a time.
     pub lease_ends_max: usize,
     /// The remaining time of a lease is recorded when it was not renewed for this time.
     pub lease_checkpoint_every: Duration,

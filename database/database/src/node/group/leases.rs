@@ -18,6 +18,10 @@ use crate::node::effects::Fx;
 use crate::node::{GroupConfig, Message, Refusal, Reply, Timer};
 use crate::{LeaseTime, Level};
 
+/// The most revocations of expired leases that are proposed and not applied. A client's change waits
+/// behind them in the log.
+const REVOCATIONS_MAX: usize = 256;
+
 /// The times of the leases, and the requests about them.
 pub(in crate::node) struct Leases {
     lessor: Lessor,
@@ -297,7 +301,8 @@ impl Leases {
     }
 
     fn revoke_expired(&mut self, cx: &Context<'_>, consensus: &mut Consensus, fx: &mut Fx<'_, '_>) {
-        for lease in self.lessor.expired(cx.now, fx.config.lease_ends_max) {
+        let room = REVOCATIONS_MAX.saturating_sub(self.lessor.revoking());
+        for lease in self.lessor.expired(cx.now, room.min(fx.config.lease_ends_max)) {
             let change = Change::Store(Operation::LeaseRevoke { id: lease });
             fx.note("lease expired", 1);
             match consensus.leader {
@@ -335,7 +340,10 @@ impl Leases {
     }
 
     fn arm_timer(&mut self, cx: &Context<'_>, fx: &mut Fx<'_, '_>) {
-        let next = [self.lessor.next_deadline(), self.lessor.next_checkpoint()].into_iter().flatten().min();
+        // The next applied revocation ends this pause. A timer stays, to show if the leader stands still.
+        let pause = (self.lessor.revoking() >= REVOCATIONS_MAX).then(|| cx.now + fx.config.resend_after);
+        let expiry = self.lessor.next_deadline().max(pause);
+        let next = [expiry, self.lessor.next_checkpoint()].into_iter().flatten().min();
         if std::mem::replace(&mut self.timer, next) == next {
             return;
         }

@@ -248,6 +248,24 @@ fn an_expired_lease_is_ended_by_one_entry_and_never_early() {
     assert_eq!(driver.notes["lease expired"], 1);
 }
 
+// Guarantee (node): When many leases expire together, a client's change waits for at most 256 of them.
+#[test]
+fn expired_leases_wait_until_earlier_revocations_are_applied() {
+    let mut driver = Driver::leading();
+    for id in 1..=600 {
+        driver.ask(Command::Propose(Change::Store(Operation::LeaseGrant { id, ttl_seconds: 10 })));
+    }
+    let expiry = driver.now + Duration::from_secs(10);
+    for expected in [256, 512, 600] {
+        while driver.next_timer().is_some_and(|(at, ..)| at <= expiry) {
+            driver.fire_next();
+        }
+        assert_eq!(driver.notes["lease expired"], expected);
+        driver.run();
+    }
+    assert_eq!(driver.replica().view().leases(), Ok(Vec::new()));
+}
+
 /// The remaining time of lease 7.
 fn remaining(driver: &mut Driver, command: Command) -> Duration {
     let [Reply::Lease(Some(time))] = driver.ask(command)[..] else { panic!("it exists") };
