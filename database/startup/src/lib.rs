@@ -5,4 +5,5 @@
 //! members, and ends the process.
 
 pub mod config;
+mod memory;
 pub mod serving;

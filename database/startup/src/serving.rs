@@ -36,15 +36,13 @@ use tokio::runtime::Runtime;
 use crate::config::certificates::TlsFiles;
 use crate::config::serve::ServeConfig;
 use crate::config::urls::Url;
+use crate::memory;
 use file_limit::Share;
 pub use file_limit::raise_limit as raise_file_limit;
 pub use force::{check_forced, force_new_cluster};
 pub use restore::restore;
 pub use shutdown::{Shutdown, exit_on_panic};
 pub use take_over::take_over_etcd;
-
-/// Size of a member's block cache.
-const CACHE_BYTES: u64 = 16 << 20;
 
 /// Why a process stops serving.
 #[derive(Debug)]
@@ -179,6 +177,7 @@ async fn try_start(
     member.learners_max = Some(config.learners_max);
     member.store_format = config.store_format;
     member.scrub_bytes_per_second = Some(config.scrub_bytes_per_second);
+    member.version_cache_bytes = Some(memory::version_cache_bytes(config.cache_bytes, threads.here));
     member.kerberos = kerberos(config)?;
     member.etcd_version = config.etcd_version;
     member.retained_entries_max = Some(config.retained_entries);
@@ -360,7 +359,7 @@ fn member(config: &ServeConfig) -> Result<MemberConfig, Failure> {
         election: config.election_timeout,
         snapshot_entries: config.snapshot_entries,
         quota_bytes: config.quota_bytes.unwrap_or(0),
-        cache_bytes: CACHE_BYTES,
+        cache_bytes: memory::BLOCK_CACHE_BYTES,
     })
 }
 

@@ -356,6 +356,11 @@ impl<K: Kv> Replica<K> {
         self.base.reports.zones(&self.base.state)
     }
 
+    /// Calls [`Store::set_version_cache_bytes`](synod_storage::mvcc::Store::set_version_cache_bytes).
+    pub fn set_version_cache_bytes(&mut self, bytes: usize) {
+        self.base.state.store.set_version_cache_bytes(bytes);
+    }
+
     /// Changes [`ReplicaConfig::zone`].
     pub fn set_zone(&mut self, zone: String) {
         self.base.state.config.zone = zone;

@@ -30,6 +30,8 @@ pub struct MemberOptions {
     pub store_format: StoreFormat,
     /// The rate at which the scrubber reads the store; `None` for 16 MiB, and 0 for no scrubber.
     pub scrub_bytes_per_second: Option<u64>,
+    /// The most bytes for the newest versions of rewritten keys; `None` for 14 MiB.
+    pub version_cache_bytes: Option<usize>,
     /// The keys and rules for logins with Kerberos tickets; `None` for no such logins.
     pub kerberos: Option<Arc<Kerberos>>,
 }

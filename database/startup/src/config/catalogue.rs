@@ -298,6 +298,12 @@ const LIMITS: &[Flag] = &[
          and an old one gets it a day after the cluster's upgrade.",
     ),
     value(
+        "cache-bytes",
+        "0",
+        "The most memory for the store's caches, in bytes. It must be at least 44040192 (42 MiB). 0 means a 32nd of \
+         the memory that the machine or the control group allows.",
+    ),
+    value(
         "scrub-bytes-per-second",
         "16777216",
         "The rate at which the member reads its store from the disk to find damage. It pauses between two passes. \

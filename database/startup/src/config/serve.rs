@@ -21,6 +21,7 @@ use super::reader::Reader;
 use super::settings::{ConfigError, FREE_TEXTS, Origin, Settings};
 use super::urls::Url;
 use super::web::WebConfig;
+use crate::memory::CACHE_BYTES_MIN;
 
 /// The default quota of the store, in bytes.
 pub(crate) const QUOTA_BYTES_DEFAULT: u64 = 2 << 30;
@@ -114,6 +115,8 @@ pub struct ServeConfig {
     pub(crate) store_format: StoreFormat,
     /// The rate of the scrubber; 0 for none.
     pub(crate) scrub_bytes_per_second: u64,
+    /// The memory for the store's caches; `None` for a share of the machine's.
+    pub(crate) cache_bytes: Option<u64>,
     /// Size limit of the store, if there is one.
     pub(crate) quota_bytes: Option<u64>,
     pub(crate) request_bytes_max: u32,
@@ -181,6 +184,7 @@ impl ServeConfig {
             learners_max: read.number("max-learners", "a number of learners, such as 3")?,
             etcd_version: read.etcd_version()?,
             store_format: read.store_format()?,
+            cache_bytes: read.cache_bytes()?,
             scrub_bytes_per_second: read
                 .number("scrub-bytes-per-second", "a number of bytes, such as 16777216")?,
             quota_bytes: read.quota()?,
@@ -281,6 +285,15 @@ impl Reader<'_> {
                 continue;
             };
             self.notes.push(format!("{}: {problem}", setting.origin_name()));
+        }
+    }
+
+    fn cache_bytes(&self) -> Result<Option<u64>, ConfigError> {
+        let expected = format!("0, or a number of bytes from {CACHE_BYTES_MIN} on");
+        match self.number("cache-bytes", &expected)? {
+            0 => Ok(None),
+            bytes @ CACHE_BYTES_MIN.. => Ok(Some(bytes)),
+            _ => Err(self.setting("cache-bytes").expected(&expected)),
         }
     }
 

@@ -76,6 +76,7 @@ const EFFECTS: &[Effect] = &[
     ("max-learners=0", |c| c.learners_max == 0),
     ("experimental-max-learners=3", |c| c.learners_max == 3),
     ("reported-etcd-version=3.6.14", |c| c.etcd_version.as_str() == "3.6.14"),
+    ("cache-bytes=100000000", |c| c.cache_bytes == Some(100_000_000)),
     ("scrub-bytes-per-second=0", |c| c.scrub_bytes_per_second == 0),
     ("store-format=3", |c| c.store_format == synod_server::engine::StoreFormat::Kept),
     ("kerberos-keytab=k", |c| c.auth.keytab == Some("k".into())),

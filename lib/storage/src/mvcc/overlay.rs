@@ -37,7 +37,7 @@ pub(super) enum Ignored {
 pub(super) struct Overlay<K> {
     pub engine: K,
     changes: [Changes; Space::COUNT],
-    cache: VersionCache,
+    pub cache: VersionCache,
     pub arena: Arena,
     pub tombstones: RangeTombstones,
     pub gaps: Gaps,

@@ -36,6 +36,7 @@ use super::{
     record::{Lease, Position, damaged, lease_key, meta_key, split},
     repair_progress::Repair,
     state::{STATE_KEY, State, load_state},
+    version_cache::VersionCache,
 };
 use crate::kv::{Blocks, Kv, Reader, Space, Span};
 
@@ -352,6 +353,12 @@ impl<K: Kv> Store<K> {
     #[doc(hidden)]
     pub fn set_range_tombstone_keys_min(&mut self, keys: u64) {
         self.range_tombstone_keys_min = keys;
+    }
+
+    /// Empties the cache that spares a change the read of its key, and sets its limit in bytes. That
+    /// is 14 MiB at first. The cache grows only with the keys that are rewritten.
+    pub fn set_version_cache_bytes(&mut self, bytes: usize) {
+        self.overlay.cache = VersionCache::new(bytes);
     }
 
     /// The approximate size of the engine in bytes. A quota counts [`Store::quota_bytes`].

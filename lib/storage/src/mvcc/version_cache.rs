@@ -9,16 +9,19 @@
 //! # How it works
 //! Each flush puts here what it writes to `Current`. The cache is set-associative: a hash of the
 //! key chooses a row of [`ROW_SLOTS`] slots, and in a full row the slots are replaced in turn. The
-//! number of rows doubles as they fill, up to [`ROWS_MAX`]. Values are needed less often than the
-//! rest of a version: for watches, for requests for the previous version, and when a key's first
-//! version is superseded. So when there are too many bytes of values, these are evicted first, row
-//! by row.
+//! rows are split one at a time as they fill, so growth causes no pause (Litwin, "Linear hashing",
+//! VLDB 1980). Values are needed less often than the rest of a version: for watches, for requests
+//! for the previous version, and when a version moves to `Past`. So they are evicted first, row by
+//! row, until they have a quarter of the capacity.
+//!
+//! Many keys never get a second version. So only a nearly empty cache takes first versions, and its
+//! size follows the keys that are rewritten.
 //!
 //! An entry always equals what the engine holds: deleting a key removes it here too, and replacing
 //! the engine's content clears the cache. So no answer depends on what is cached.
 //!
 //! # Cost
-//! At most [`BYTES_MAX`] bytes, [`VALUES_MAX`] of them values, and up to 4.2 MB for the slots.
+//! About 80 bytes for each key beside the key and its value, up to the capacity.
 
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
@@ -27,20 +30,25 @@ use super::record::Version;
 
 /// The slots that a key can be in.
 const ROW_SLOTS: usize = 8;
-const ROWS_MIN: usize = 16;
-const ROWS_MAX: usize = 16_384;
-/// The most bytes of keys and versions.
-const BYTES_MAX: usize = 10 << 20;
-/// The most bytes of values.
-const VALUES_MAX: usize = 4 << 20;
+/// The rows of one allocation.
+const CHUNK_ROWS: usize = 256;
+/// The capacity in bytes, unless the owner sets another.
+const CAPACITY: usize = 14 << 20;
+/// A cache with this many bytes of keys and versions takes no first versions.
+const FIRST_VERSIONS_BYTES_MAX: usize = 4 << 20;
 /// Longer keys and values are not cached: a few large ones would evict many small ones.
 const KEY_BYTES_MAX: usize = 512;
 const VALUE_BYTES_MAX: usize = 16 << 10;
 
+type Row = [Option<Slot>; ROW_SLOTS];
+
 /// The cache.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub(super) struct VersionCache {
-    rows: Vec<[Option<Slot>; ROW_SLOTS]>,
+    /// The most bytes of rows, keys and versions.
+    capacity: usize,
+    chunks: Vec<Vec<Row>>,
+    rows: usize,
     /// The number of slots in use.
     used: usize,
     bytes: usize,
@@ -61,9 +69,10 @@ struct Slot {
 }
 
 impl Slot {
-    fn of(hash: u64, key: &[u8], version: &Bytes) -> Option<Self> {
+    fn of(hash: u64, key: &[u8], version: &Bytes, takes_first: bool) -> Option<Self> {
         let key_bytes = u16::try_from(key.len()).ok().filter(|_| key.len() <= KEY_BYTES_MAX)?;
-        let value = Version::decode_current(version.clone()).ok()?.value;
+        let value =
+            Version::decode_current(version.clone()).ok().filter(|it| takes_first || it.version > 1)?.value;
         let has_value = value.len() <= VALUE_BYTES_MAX;
         let value_bytes = if has_value { value.len() as u16 } else { 0 };
         let end = if has_value { version.len() } else { version.len() - value.len() };
@@ -92,12 +101,23 @@ impl Slot {
     }
 }
 
+impl Default for VersionCache {
+    fn default() -> Self {
+        Self::new(CAPACITY)
+    }
+}
+
 impl VersionCache {
+    /// An empty cache for so many bytes.
+    pub fn new(capacity: usize) -> Self {
+        Self { capacity, chunks: vec![vec![Row::default()]], rows: 1, used: 0, bytes: 0, values: 0, next: 0 }
+    }
+
     /// The version that the engine has under `key`, if it is cached. Without `with_value` the value
     /// is missing.
     pub fn get(&self, key: &[u8], with_value: bool) -> Option<Bytes> {
         let hash = xxh3_64(key);
-        let row = self.rows.get(self.row_of(hash))?;
+        let row = self.row(self.row_of(hash));
         let slot = row.iter().flatten().find(|slot| slot.matches(hash, key))?;
         let version = slot.version();
         if with_value {
@@ -113,35 +133,47 @@ impl VersionCache {
         if version.is_some_and(|version| self.overwrite(hash, key, version)) {
             return;
         }
-        let Some(slot) = version.and_then(|version| Slot::of(hash, key, version)) else {
+        let takes_first = self.bytes < FIRST_VERSIONS_BYTES_MAX;
+        let Some(slot) = version.and_then(|version| Slot::of(hash, key, version, takes_first)) else {
             return self.remove(hash, key);
         };
-        if self.used * 2 >= self.rows.len() * ROW_SLOTS && self.rows.len() < ROWS_MAX {
-            self.grow();
+        if self.used * 2 >= self.rows * ROW_SLOTS {
+            self.split_row();
         }
         self.insert(slot);
-        while self.values > VALUES_MAX {
-            self.evict_row(|slot| Some(slot.without_value()));
-        }
-        while self.bytes > BYTES_MAX {
-            self.evict_row(|_| None);
+        while self.used > 0 && self.size() > self.capacity {
+            let keeps_keys = self.values > self.capacity / 4;
+            self.evict_row(|slot| keeps_keys.then(|| slot.without_value()));
         }
     }
 
     /// Removes everything.
     pub fn clear(&mut self) {
-        *self = Self::default();
+        *self = Self::new(self.capacity);
+    }
+
+    fn size(&self) -> usize {
+        self.bytes + self.rows * size_of::<Row>()
     }
 
     fn row_of(&self, hash: u64) -> usize {
-        // The number of rows is a power of two, or zero.
-        hash as usize & self.rows.len().wrapping_sub(1)
+        let whole = self.rows.next_power_of_two();
+        let row = hash as usize & (whole - 1);
+        if row < self.rows { row } else { row - whole / 2 }
+    }
+
+    fn row(&self, row: usize) -> &Row {
+        &self.chunks[row / CHUNK_ROWS][row % CHUNK_ROWS]
+    }
+
+    fn row_mut(&mut self, row: usize) -> &mut Row {
+        &mut self.chunks[row / CHUNK_ROWS][row % CHUNK_ROWS]
     }
 
     /// Reuses the key's slot if the new version has the same size. Returns whether it has.
     fn overwrite(&mut self, hash: u64, key: &[u8], version: &Bytes) -> bool {
         let row = self.row_of(hash);
-        let mut slots = self.rows.get_mut(row).into_iter().flatten().flatten();
+        let mut slots = self.row_mut(row).iter_mut().flatten();
         let Some(slot) = slots.find(|slot| slot.matches(hash, key)) else { return false };
         let value_bytes = Version::decode_current(version.clone()).map(|version| version.value.len());
         let fits = slot.has_value
@@ -156,14 +188,14 @@ impl VersionCache {
     fn remove(&mut self, hash: u64, key: &[u8]) {
         let row = self.row_of(hash);
         let is_own = |slot: &Option<Slot>| slot.as_ref().is_some_and(|slot| slot.matches(hash, key));
-        if let Some(at) = self.rows.get(row).and_then(|row| row.iter().position(is_own)) {
+        if let Some(at) = self.row(row).iter().position(is_own) {
             self.set(row, at, None);
         }
     }
 
     fn insert(&mut self, new: Slot) {
         let row = self.row_of(new.hash);
-        let slots = &self.rows[row];
+        let slots = self.row(row);
         let is_own =
             |slot: &Option<Slot>| slot.as_ref().is_some_and(|slot| slot.matches(new.hash, new.key()));
         let at = slots.iter().position(is_own).or_else(|| slots.iter().position(Option::is_none));
@@ -176,7 +208,7 @@ impl VersionCache {
 
     /// Applies `evict` to every slot of the next row.
     fn evict_row(&mut self, evict: impl Fn(Slot) -> Option<Slot>) {
-        self.next = self.next.wrapping_add(1) % self.rows.len();
+        self.next = self.next.wrapping_add(1) % self.rows;
         let row = self.next;
         for at in 0..ROW_SLOTS {
             if let Some(slot) = self.set(row, at, None) {
@@ -192,7 +224,7 @@ impl VersionCache {
             self.bytes += slot.data.len();
             self.values += usize::from(slot.value_bytes);
         }
-        let old = std::mem::replace(&mut self.rows[row][at], new);
+        let old = std::mem::replace(&mut self.row_mut(row)[at], new);
         if let Some(slot) = &old {
             self.used -= 1;
             self.bytes -= slot.data.len();
@@ -201,12 +233,16 @@ impl VersionCache {
         old
     }
 
-    fn grow(&mut self) {
-        let rows = (self.rows.len() * 2).max(ROWS_MIN);
-        let old = std::mem::replace(&mut self.rows, vec![Default::default(); rows]);
-        (self.used, self.bytes, self.values) = (0, 0, 0);
-        for slot in old.into_iter().flatten().flatten() {
-            self.insert(slot);
+    /// Adds a row, which takes about half of the keys of an older one.
+    fn split_row(&mut self) {
+        let (new, old) = (self.rows, self.rows - (1 << self.rows.ilog2()));
+        self.chunks.resize_with(new / CHUNK_ROWS + 1, Vec::new);
+        self.chunks[new / CHUNK_ROWS].push(Row::default());
+        self.rows += 1;
+        for at in 0..ROW_SLOTS {
+            if self.row(old)[at].as_ref().is_some_and(|slot| self.row_of(slot.hash) == new) {
+                self.row_mut(new)[at] = self.row_mut(old)[at].take();
+            }
         }
     }
 }
@@ -230,7 +266,7 @@ mod tests {
     }
 
     fn check_totals(cache: &VersionCache) {
-        let data: Vec<&Slot> = cache.rows.iter().flatten().flatten().collect();
+        let data: Vec<&Slot> = cache.chunks.iter().flatten().flatten().flatten().collect();
         assert_eq!(cache.used, data.len());
         assert_eq!(cache.bytes, data.iter().map(|slot| slot.data.len()).sum::<usize>());
         assert_eq!(cache.values, data.iter().map(|slot| usize::from(slot.value_bytes)).sum::<usize>());
@@ -244,15 +280,16 @@ mod tests {
         fn what_it_knows_is_what_was_written_last(
             writes in prop::collection::vec((0u32..200, any::<Option<u8>>()), 0..600),
             thinned in 0usize..600,
+            capacity in 0usize..60_000,
         ) {
-            let mut cache = VersionCache::default();
+            let mut cache = VersionCache::new(capacity);
             let mut model = BTreeMap::new();
             for (step, (number, value)) in writes.into_iter().enumerate() {
                 let written = value.map(|value| version(i64::from(value), vec![value; usize::from(value)]));
                 cache.update(&key(number), written.as_ref());
                 model.insert(key(number), written);
                 if step == thinned {
-                    (0..cache.rows.len()).for_each(|_| cache.evict_row(|slot| Some(slot.without_value())));
+                    (0..cache.rows).for_each(|_| cache.evict_row(|slot| Some(slot.without_value())));
                 }
                 for (key, written) in &model {
                     if let Some(found) = cache.get(key, true) {
@@ -271,27 +308,36 @@ mod tests {
         }
     }
 
+    // Guarantee (store): The cache of versions grows with the keys that are rewritten, up to its capacity.
     #[test]
-    fn it_knows_most_of_as_many_keys_as_three_quarters_of_its_slots() {
-        const KEYS: u32 = (ROWS_MAX * ROW_SLOTS / 4 * 3) as u32;
-        let mut cache = VersionCache::default();
-        for number in 0..KEYS {
-            cache.update(&key(number), Some(&version(2, vec![7; 256])));
+    fn it_keeps_rewritten_keys_and_gives_up_their_values_first() {
+        const KEYS: u32 = 20_000;
+        // The percentages of the keys and of the values that it knows.
+        for (capacity, written, keys, values) in [
+            (32 << 20, 2, 90..=100, 90..=100),
+            (8 << 20, 2, 90..=100, 25..=40),
+            (32 << 20, 1, 15..=25, 15..=25),
+        ] {
+            let (mut cache, version) = (VersionCache::new(capacity), version(written, vec![7; 1_000]));
+            (0..KEYS).for_each(|number| cache.update(&key(number), Some(&version)));
+            for (with_value, expected) in [(false, keys), (true, values)] {
+                let known = (0..KEYS).filter(|number| cache.get(&key(*number), with_value).is_some()).count();
+                assert!(
+                    expected.contains(&(known as u32 * 100 / KEYS)),
+                    "{known} of version {written} in {capacity}"
+                );
+            }
         }
-        let known = (0..KEYS).filter(|number| cache.get(&key(*number), false).is_some()).count();
-        assert!(known as u32 > KEYS / 10 * 9, "it knows {known} of {KEYS}");
-        let whole = (0..KEYS).filter(|number| cache.get(&key(*number), true).is_some()).count();
-        assert!(whole * 256 > VALUES_MAX / 10 * 9, "it knows {whole} values");
     }
 
     #[test]
     fn its_size_is_bounded() {
         let mut cache = VersionCache::default();
-        let value = version(1, vec![0; VALUE_BYTES_MAX]);
+        let value = version(2, vec![0; VALUE_BYTES_MAX]);
         let long = |number| Bytes::from(format!("{number:0$}", KEY_BYTES_MAX));
         for number in 0..40_000 {
             cache.update(&long(number), Some(&value));
-            assert!(cache.bytes <= BYTES_MAX && cache.values <= VALUES_MAX && cache.rows.len() <= ROWS_MAX);
+            assert!(cache.size() <= CAPACITY);
         }
         check_totals(&cache);
         assert_eq!(cache.get(&long(39_999), true), Some(value), "the last one is there");

@@ -139,6 +139,7 @@ fn gates_versions_and_limits_of_learners_are_checked() {
         assert!(notes(gates).contains(expected), "{}", notes(gates));
     }
     assert_refused(&[
+        ("--cache-bytes=512", "from 44040192 on"),
         ("--store-format=5", "expected auto, 3 or 4"),
         ("--reported-etcd-version=3.7", "expected a version of etcd 3 with three numbers"),
         ("--max-learners=-1", "expected a number of learners"),

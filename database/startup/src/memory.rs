@@ -1,0 +1,68 @@
+//! The budget for a member's caches, and its division.
+//!
+//! The caches of blocks and scans have fixed sizes, because the system caches the same files. The
+//! rest is for the newest versions of rewritten keys.
+
+use std::fs;
+use std::path::Path;
+
+/// The least budget.
+pub const CACHE_BYTES_MIN: u64 = 42 << 20;
+pub const BLOCK_CACHE_BYTES: u64 = 16 << 20;
+/// The engine's own limit.
+const SCAN_CACHE_BYTES: u64 = 12 << 20;
+/// The default budget of a process is this fraction of its memory.
+const MEMORY_FRACTION: u64 = 32;
+
+/// The limit for the cache of versions in each of the `members` of this process.
+pub fn version_cache_bytes(budget: Option<u64>, members: usize) -> usize {
+    let share =
+        || Some(limit(|path| fs::read_to_string(path).ok())? / MEMORY_FRACTION / members.max(1) as u64);
+    let budget = budget.or_else(share).unwrap_or(0).max(CACHE_BYTES_MIN);
+    usize::try_from(budget - BLOCK_CACHE_BYTES - SCAN_CACHE_BYTES).unwrap_or(usize::MAX)
+}
+
+/// The bytes that Linux allows this process: the machine's, or fewer if its control group or one
+/// above that has a limit.
+fn limit(read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
+    let number = |text: &str| text.split_whitespace().next()?.parse::<u64>().ok();
+    let mut least = number(read("/proc/meminfo".as_ref())?.split_once("MemTotal:")?.1)?.saturating_mul(1024);
+    for line in read("/proc/self/cgroup".as_ref()).unwrap_or_default().lines() {
+        let (root, files, group): (_, &[_], _) = match line.splitn(3, ':').collect::<Vec<_>>()[..] {
+            [_, "", group] => ("/sys/fs/cgroup", &["memory.max", "memory.high"], group),
+            [_, "memory", group] => ("/sys/fs/cgroup/memory", &["memory.limit_in_bytes"], group),
+            _ => continue,
+        };
+        // A container may have its own group at the root, whatever the path says.
+        for group in Path::new(group.trim_start_matches('/')).ancestors() {
+            let limits =
+                files.iter().filter_map(|file| number(&read(&Path::new(root).join(group).join(file))?));
+            least = limits.fold(least, u64::min);
+        }
+    }
+    Some(least)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_lowest_limit_counts() {
+        for (groups, file, content, expected) in [
+            ("0::/a/b\n", "a/b/memory.max", "max\n", 2_048_000),
+            ("0::/a/b\n", "a/memory.high", "5000\n", 5_000),
+            ("0::/\n", "memory.max", "6000\n", 6_000),
+            ("5:cpu:/\n4:memory:/docker/1\n", "memory/memory.limit_in_bytes", "7000\n", 7_000),
+            ("4:memory:/\n", "memory/memory.limit_in_bytes", "9223372036854771712\n", 2_048_000),
+        ] {
+            let read = |path: &Path| match path.to_str()? {
+                "/proc/meminfo" => Some("MemTotal:   2000 kB\nMemFree: 1 kB\n".to_owned()),
+                "/proc/self/cgroup" => Some(groups.to_owned()),
+                _ => (path == Path::new("/sys/fs/cgroup").join(file)).then(|| content.to_owned()),
+            };
+            assert_eq!(limit(read), Some(expected), "{file}");
+        }
+        assert_eq!(limit(|_| None), None);
+    }
+}
