@@ -14,6 +14,7 @@ use anyhow::{Context as _, bail, ensure};
 use synod_test_cluster::{Cluster, Program, ServerKind};
 
 use crate::compare_etcd::Server;
+use crate::compare_etcd::kubernetes::{Objects, PERIOD_UPDATES};
 use crate::journal::Shared;
 use crate::shards::{COPIES, Shards};
 
@@ -60,6 +61,7 @@ enum Load {
     Gets,
     PutsOnShards,
     GetsOnShards,
+    KubernetesOnShards,
 }
 
 impl Load {
@@ -68,6 +70,7 @@ impl Load {
             Self::Gets => "get, all keys everywhere",
             Self::PutsOnShards => "put, three copies",
             Self::GetsOnShards => "get, three copies",
+            Self::KubernetesOnShards => "Kubernetes, three copies",
         }
     }
 
@@ -77,6 +80,7 @@ impl Load {
             (Self::Gets, 9) => Some(2.0),
             (Self::PutsOnShards, 6) => Some(1.6),
             (Self::PutsOnShards, 9) => Some(2.2),
+            (Self::KubernetesOnShards, 6) => Some(1.5),
             _ => None,
         }
     }
@@ -116,7 +120,7 @@ impl Scale {
              Clients take them in turn, for at least {operations} operations.\n\
              There are {KEYS} keys, chosen evenly, with values of 256 bytes. `synod shard rebalance` has\n\
              placed the copies. A ratio compares the busiest members of one round. Each cell is the\n\
-             median of {rounds} rounds.",
+             median of {rounds} rounds. The load of Kubernetes is that of compare-etcd.",
             table(&costs)
         );
         Ok(())
@@ -136,19 +140,20 @@ impl Scale {
             await_rest(server).await?;
         }
         self.measure(&mut servers, Load::PutsOnShards, costs).await?;
-        self.measure(&mut servers, Load::GetsOnShards, costs).await
+        self.measure(&mut servers, Load::GetsOnShards, costs).await?;
+        self.measure(&mut servers, Load::KubernetesOnShards, costs).await
     }
 
     async fn measure(&self, servers: &mut [Server], load: Load, costs: &mut Costs) -> anyhow::Result<()> {
-        let workload = if load == Load::PutsOnShards { "put" } else { "get" };
         // These are so quick that a cluster would get only one or two turns.
         let operations =
             self.operations.saturating_mul(if load == Load::Gets { QUICK_GETS_FACTOR } else { 1 });
-        self.run_load(servers, workload, WARM_UP_OPERATIONS).await?;
-        for Usage { answers, seconds, leader } in self.run_load(servers, workload, operations).await? {
+        self.run_load(servers, load, WARM_UP_OPERATIONS).await?;
+        for Usage { answers, seconds, leader } in self.run_load(servers, load, operations).await? {
             let each: Vec<f64> = seconds.iter().map(|seconds| seconds * 1e6 / answers).collect();
             eprintln!(
-                "  {answers} {workload}s; m{} leads; microseconds at each member: {each:.2?}",
+                "  {}: {answers} operations; m{} leads; microseconds at each member: {each:.2?}",
+                load.name(),
                 leader + 1
             );
             let (busiest, sum) = (each.iter().copied().fold(0.0, f64::max), each.iter().sum::<f64>());
@@ -163,7 +168,7 @@ impl Scale {
     async fn run_load(
         &self,
         servers: &mut [Server],
-        workload: &str,
+        load: Load,
         operations: u32,
     ) -> anyhow::Result<Vec<Usage>> {
         let mut usages = Vec::new();
@@ -175,28 +180,24 @@ impl Scale {
             .filter(|(_, usage)| usage.answers < f64::from(operations))
             .min_by(|(_, one), (_, other)| one.answers.total_cmp(&other.answers))
         {
-            self.run_slice(server, workload, usage).await?;
+            self.run_slice(server, load, usage).await?;
         }
         Ok(usages)
     }
 
     /// Runs a load for a moment, and counts the time until the cluster is at rest.
-    async fn run_slice(&self, server: &mut Server, workload: &str, usage: &mut Usage) -> anyhow::Result<()> {
+    async fn run_slice(&self, server: &mut Server, load: Load, usage: &mut Usage) -> anyhow::Result<()> {
         let members = server.cluster.members.len();
-        let (in_flight, connections) =
-            (usize::from(self.in_flight) * members, CONNECTIONS_PER_MEMBER * members);
-        let load = format!(
-            "{workload} --round-robin --no-fill --keys {KEYS} --in-flight {in_flight} --connections {connections}"
-        );
+        let in_flight = usize::from(self.in_flight) * members;
+        let objects = match load {
+            Load::KubernetesOnShards => Some(Objects::list(server, KEYS.into(), in_flight as u64).await?),
+            _ => None,
+        };
         let before = server.cpu_seconds_of_each()?;
-        let report = server.bench_report(&format!("{load} --seconds {SLICE_SECONDS}")).await?;
-        ensure!(
-            report["errors"] == 0,
-            "expected every {workload} to succeed, found {}",
-            report["first_error"]
-        );
-        let answers = report["answers"].as_f64().filter(|answers| *answers > 0.0);
-        usage.answers += answers.context("expected answers from synod bench, found none")?;
+        usage.answers += match objects {
+            Some(objects) => objects.run_period().await.map(|()| PERIOD_UPDATES as f64)?,
+            None => bench(server, if load == Load::PutsOnShards { "put" } else { "get" }, in_flight).await?,
+        };
         await_rest(server).await?;
         for ((seconds, after), before) in
             usage.seconds.iter_mut().zip(server.cpu_seconds_of_each()?).zip(before)
@@ -206,6 +207,18 @@ impl Scale {
         ensure!(server.leader().await? == usage.leader, "the leader has changed; measure on an idle machine");
         Ok(())
     }
+}
+
+/// Runs `synod bench` for one slice, and returns the number of its answers.
+async fn bench(server: &Server, workload: &str, in_flight: usize) -> anyhow::Result<f64> {
+    let connections = CONNECTIONS_PER_MEMBER * server.cluster.members.len();
+    let load = format!(
+        "{workload} --round-robin --no-fill --keys {KEYS} --in-flight {in_flight} --connections {connections}"
+    );
+    let report = server.bench_report(&format!("{load} --seconds {SLICE_SECONDS}")).await?;
+    ensure!(report["errors"] == 0, "expected every {workload} to succeed, found {}", report["first_error"]);
+    let answers = report["answers"].as_f64().filter(|answers| *answers > 0.0);
+    answers.context("expected answers from synod bench, found none")
 }
 
 async fn await_rest(server: &mut Server) -> anyhow::Result<()> {

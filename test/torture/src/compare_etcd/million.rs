@@ -24,7 +24,7 @@ const KEYS: u64 = 1_000_000;
 /// Puts per transaction and concurrent transactions while the keys are written.
 const LOAD_PUTS: u64 = 100;
 const LOAD_IN_FLIGHT: u64 = 8;
-const VALUE_BYTES: usize = 64;
+pub const VALUE_BYTES: usize = 64;
 /// Reads of one key with the count of all keys behind it.
 const READS: u64 = 50;
 /// The puts that run during maintenance, and the time before it starts.
@@ -35,7 +35,7 @@ const BEFORE: Duration = Duration::from_secs(1);
 pub async fn measure(program: &Program, generator: &Path, table: &mut Table) -> anyhow::Result<()> {
     let (kind, mut server) = (program.kind, Server::start(Cluster::temporary(program, 1)?, generator)?);
     let keys = Keys { prefix: "m/".to_owned(), count: KEYS, per_range: KEYS };
-    let rate = KEYS as f64 / load(&server, &keys).await?;
+    let rate = KEYS as f64 / load(&server, &keys, VALUE_BYTES).await?;
     let resident = server.resident()?;
     server.wait_until_idle().await?;
     let figures = [(Rate, rate), (Resident, resident), (Disk, server.disk()?)];
@@ -73,8 +73,8 @@ pub async fn measure(program: &Program, generator: &Path, table: &mut Table) -> 
 }
 
 /// Writes the keys, and returns how many seconds it took.
-pub async fn load(server: &Server, keys: &Keys) -> anyhow::Result<f64> {
-    let values = Values::letters(VALUE_BYTES);
+pub async fn load(server: &Server, keys: &Keys, value_bytes: usize) -> anyhow::Result<f64> {
+    let values = Values::letters(value_bytes);
     let (began, mut clients) = (Instant::now(), JoinSet::new());
     for client in 0..LOAD_IN_FLIGHT {
         let (service, keys, values) = (server.connect().await?.service, keys.clone(), values.clone());

@@ -9,8 +9,10 @@
 //!
 //! Without `--etcd`, Debian's etcd 3.5 is downloaded once to a cache below the target folder.
 
+mod bursts;
 mod check_perf;
 mod failover;
+pub mod kubernetes;
 mod large_objects;
 mod larger_than_memory;
 mod log;
@@ -75,6 +77,9 @@ pub struct CompareEtcd {
     /// Measure everything, the rows of --larger and --check-perf too; takes most of an hour a round
     #[arg(long, conflicts_with_all = ["larger", "check_perf", "only"])]
     whole: bool,
+    /// Leave out etcd, for example while Synod is profiled
+    #[arg(long, conflicts_with = "etcd")]
+    alone: bool,
     /// Print a Markdown table, as in docs/operate/performance.md
     #[arg(long)]
     markdown: bool,
@@ -91,10 +96,12 @@ impl CompareEtcd {
             print!("{}", large_objects::churn(&synod, u64::from(minutes)).await?);
             return Ok(());
         }
-        let etcd =
-            self.etcd.clone().map_or_else(|| debian::folder().map(|folder| folder.join("etcd")), Ok)?;
-        let (generator, etcd) = (synod.path.clone(), Program::find(ServerKind::Etcd, Some(etcd))?);
-        let (programs, mut table) = ([synod, etcd], Table::default());
+        let (generator, mut programs, mut table) = (synod.path.clone(), vec![synod], Table::default());
+        if !self.alone {
+            let etcd =
+                self.etcd.clone().map_or_else(|| debian::folder().map(|folder| folder.join("etcd")), Ok)?;
+            programs.push(Program::find(ServerKind::Etcd, Some(etcd))?);
+        }
         let is_usual = !self.larger && self.check_perf.is_empty();
         let loads =
             if self.whole { check_perf::LOADS.map(str::to_owned).into() } else { self.check_perf.clone() };
@@ -121,6 +128,19 @@ impl CompareEtcd {
             for load in large_objects::LOADS.iter().filter(|load| is_usual && self.wants(load.name)) {
                 for program in each(load.name.into()) {
                     large_objects::measure(load, program, &generator, &mut table).await?;
+                }
+            }
+            for size in kubernetes::SIZES
+                .into_iter()
+                .filter(|size| is_usual && kubernetes::names(size.0).iter().any(|name| self.wants(name)))
+            {
+                for program in each(format!("{} keys", size.0)) {
+                    kubernetes::measure(size, program, &generator, &mut table).await?;
+                }
+            }
+            for name in bursts::NAMES.into_iter().filter(|name| is_usual && self.wants(name)) {
+                for program in each(name.into()) {
+                    bursts::measure(name, program, &generator, &mut table).await?;
                 }
             }
             for load in &loads {

@@ -1,5 +1,6 @@
 //! A running cluster under measurement: its load, and its use of CPU, memory and disk.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
@@ -7,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use synod_check::specification::key_value::Span;
+use synod_load::Keys;
 use synod_test_cluster::command::checked;
 use synod_test_cluster::{Cluster, Process, READY_WAIT_MAX, Signal};
 
@@ -103,6 +105,20 @@ impl Server {
         self.of_each("stat", |stat| Some(ticks_of(stat)? / TICKS_PER_SECOND))
     }
 
+    /// User and system time of each thread of the members.
+    pub fn cpu_seconds_of_threads(&self) -> anyhow::Result<BTreeMap<PathBuf, f64>> {
+        let mut threads = BTreeMap::new();
+        for process in self.cluster.members.iter().filter_map(|member| member.process.as_ref()) {
+            for thread in fs::read_dir(format!("/proc/{}/task", process.id()))? {
+                let path = thread?.path();
+                // The thread may have ended since it was listed.
+                let ticks = fs::read_to_string(path.join("stat")).ok().and_then(|stat| ticks_of(&stat));
+                threads.extend(ticks.map(|ticks| (path, ticks / TICKS_PER_SECOND)));
+            }
+        }
+        Ok(threads)
+    }
+
     /// The bytes that all members have written to their disks.
     pub fn written(&self) -> anyhow::Result<f64> {
         let bytes = |io: &str| io.lines().find_map(|line| line.strip_prefix("write_bytes: "))?.parse().ok();
@@ -136,6 +152,11 @@ impl Server {
         let blocks = |file| fs::metadata(data.join(file)).map_or(0, |metadata| metadata.blocks());
         Ok(crate::damage::files_below(data)?.into_iter().map(blocks).sum::<u64>() as f64 * 512.0)
     }
+}
+
+/// The keys of `synod bench`.
+pub fn bench_keys(count: u64) -> Keys {
+    Keys { prefix: "bench/".to_owned(), count, per_range: 1 }
 }
 
 fn ticks_of(stat: &str) -> Option<f64> {

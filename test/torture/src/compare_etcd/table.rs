@@ -20,6 +20,8 @@ pub enum Figure {
     Cpu,
     /// Bytes that all members write to their disks per answer.
     Written,
+    /// CPU time of the busiest thread of any member per answer, in microseconds.
+    Thread,
     Seconds,
     /// CPU time of all members, as a share of one core.
     CpuShare,
@@ -58,6 +60,7 @@ impl Figure {
             Self::P99 => ("p99, ms", 1.0, 1),
             Self::Cpu => ("CPU, us", 1.0, 0),
             Self::Written => ("written, kB", 1e-3, 1),
+            Self::Thread => ("thread, us", 1.0, 1),
             Self::Seconds => ("time, s", 1.0, 2),
             Self::CpuShare => ("of a core, %", 100.0, 2),
             Self::Resident => ("resident, MB", 1e-6, 0),

@@ -4,12 +4,13 @@
 use anyhow::{Context as _, ensure};
 use synod_api::etcdserverpb::watch_request::RequestUnion;
 use synod_api::etcdserverpb::{LeaseGrantRequest, PutRequest, WatchCreateRequest, WatchRequest};
-use synod_load::{Keys, convert};
+use synod_load::convert;
 use synod_test_cluster::{Cluster, Program, Signal};
 use tokio::task::JoinSet;
 use tokio_stream::StreamExt as _;
 
 use super::million;
+use super::server::bench_keys;
 use super::server::{LARGE_QUOTA, Server};
 use super::table::Figure::{self, Cpu, Disk, P99, Rate, Resident, Seconds};
 use super::table::Figures;
@@ -66,14 +67,10 @@ async fn bench(server: &mut Server, arguments: &str) -> anyhow::Result<Figures> 
     Ok(figures)
 }
 
-fn bench_keys(count: u64) -> Keys {
-    Keys { prefix: "bench/".to_owned(), count, per_range: 1 }
-}
-
 /// Keys are written, the member is restarted, and keys are read.
 async fn keys(mut server: Server, count: u64) -> anyhow::Result<Lines> {
     let before = server.cpu_seconds()?;
-    let seconds = million::load(&server, &bench_keys(count)).await?;
+    let seconds = million::load(&server, &bench_keys(count), million::VALUE_BYTES).await?;
     let cpu = (server.cpu_seconds()? - before) * 1e6 / count as f64;
     let mut written = Figures::from([(Seconds, seconds), (Rate, count as f64 / seconds), (Cpu, cpu)]);
     written.extend([(Resident, server.resident()?), (Disk, server.disk()?)]);

@@ -1,0 +1,187 @@
+//! The load of a large Kubernetes cluster: compare-and-put of small objects under random keys, a
+//! watch with previous values for each API server, and compaction.
+//!
+//! Every server gets the same number of updates, because their cost depends on the store's state.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, ensure};
+use synod_api::etcdserverpb::{CompactionRequest, RangeRequest};
+use synod_check::specification::key_value::{Reply, Request};
+use synod_load::convert::{answer, range, signed, unsigned};
+use synod_load::{Call, Keys, Rng, Values};
+use synod_test_cluster::{Cluster, Program};
+use tokio::task::JoinSet;
+
+use super::million;
+use super::server::{LARGE_QUOTA, Server, bench_keys};
+use super::table::Figure::{Cpu, Rate, Resident, Thread, Written};
+use super::table::{Table, Targets};
+use crate::connection::Connection;
+
+/// The names of the rows begin with these, for so many keys.
+pub const SIZES: [(&str, u64); 2] = [("among 10,000", 10_000), ("among 1,000,000", 1_000_000)];
+/// The size of a node's lease.
+const VALUE_BYTES: usize = 450;
+const WATCHES: usize = 6;
+const IN_FLIGHT: u64 = 64;
+/// A measurement has this many periods. Each one compacts the changes of the period before it.
+const PERIODS: u64 = 3;
+pub const PERIOD_UPDATES: u64 = 50_000;
+/// The keys of one request while their revisions are listed.
+const LISTED_KEYS: u64 = 10_000;
+const PERIOD_TIME_MAX: Duration = Duration::from_secs(600);
+
+/// The rows of one size, which are measured together.
+pub fn names(size: &str) -> [String; 2] {
+    ["put", "kubernetes"].map(|load| format!("{size}: {load} n3"))
+}
+
+/// Measures plain puts and then the whole load, among so many keys in three members.
+pub async fn measure(
+    (size, keys): (&str, u64),
+    program: &Program,
+    generator: &Path,
+    table: &mut Table,
+) -> anyhow::Result<()> {
+    const ROWS: [(bool, Targets); 2] =
+        [(false, &[(Cpu, 0.5), (Written, 0.8)]), (true, &[(Cpu, 0.35), (Written, 0.8)])];
+    let mut cluster = Cluster::temporary(program, 3)?;
+    cluster.flags = LARGE_QUOTA;
+    let server = Server::start(cluster, generator)?;
+    million::load(&server, &bench_keys(keys), VALUE_BYTES).await?;
+    let mut objects = Objects::list(&server, keys, IN_FLIGHT).await?;
+    for (name, (is_whole, targets)) in names(size).into_iter().zip(ROWS) {
+        if is_whole {
+            // The puts met mostly first versions, but a node has renewed its lease before.
+            million::load(&server, &bench_keys(keys), VALUE_BYTES).await?;
+            objects = Objects::list(&server, keys, IN_FLIGHT).await?;
+            // The first compaction has all earlier history to remove.
+            objects.run_period().await?;
+        }
+        server.wait_until_idle().await?;
+        let (cpu, written, threads) =
+            (server.cpu_seconds()?, server.written()?, server.cpu_seconds_of_threads()?);
+        let (began, updates) = (Instant::now(), (PERIODS * PERIOD_UPDATES) as f64);
+        for _ in 0..PERIODS {
+            if is_whole { objects.run_period().await? } else { objects.run(JoinSet::new(), false).await? }
+        }
+        let rate = updates / began.elapsed().as_secs_f64();
+        server.wait_until_idle().await?;
+        let spent = |(thread, seconds)| seconds - threads.get(&thread).unwrap_or(&0.0);
+        let busiest = server.cpu_seconds_of_threads()?.into_iter().map(spent).fold(0.0, f64::max);
+        let figures = [
+            (Rate, rate),
+            (Cpu, (server.cpu_seconds()? - cpu) * 1e6 / updates),
+            (Written, (server.written()? - written) / updates),
+            (Thread, busiest * 1e6 / updates),
+            (Resident, server.resident()?),
+        ];
+        table.add(&name, targets, program.kind, figures);
+    }
+    Ok(())
+}
+
+/// The keys of a cluster that no other client changes, and a connection to each member.
+pub struct Objects {
+    keys: Keys,
+    values: Values,
+    /// The last revision of each key.
+    revisions: Vec<AtomicU64>,
+    newest: AtomicU64,
+    connections: Vec<Connection>,
+    clients: u64,
+}
+
+impl Objects {
+    /// Reads the revisions of so many keys of `synod bench`. Each of the `clients` will update its
+    /// own share of them.
+    pub async fn list(server: &Server, count: u64, clients: u64) -> anyhow::Result<Arc<Self>> {
+        let (keys, mut connections, mut revisions) = (bench_keys(count), Vec::new(), Vec::new());
+        for endpoint in server.cluster.endpoints() {
+            connections.push(Connection::open(&endpoint).await?);
+        }
+        for first in (0..count).step_by(LISTED_KEYS as usize) {
+            let request = RangeRequest { keys_only: true, ..range(&keys.span(first, LISTED_KEYS)) };
+            let found = connections[0].kv.range(request).await?.into_inner().kvs;
+            revisions.extend(found.iter().map(|kv| unsigned(kv.mod_revision)));
+        }
+        ensure!(revisions.len() as u64 == count, "expected {count} keys, found {}", revisions.len());
+        let newest = AtomicU64::new(revisions.iter().copied().max().unwrap_or(0));
+        let (values, revisions) =
+            (Values::letters(VALUE_BYTES), revisions.into_iter().map(AtomicU64::new).collect());
+        Ok(Arc::new(Self { keys, values, revisions, newest, connections, clients }))
+    }
+
+    /// Makes [`PERIOD_UPDATES`] updates while the earlier history is compacted, and waits until all
+    /// watches have them.
+    pub async fn run_period(self: &Arc<Self>) -> anyhow::Result<()> {
+        let (mut tasks, newest) = (JoinSet::new(), self.newest.load(Relaxed));
+        for mut connection in self.connections.iter().cycle().take(WATCHES).cloned() {
+            let (requests, mut answers) =
+                connection.watch(&self.keys.span(0, self.keys.count), newest + 1).await?;
+            tasks.spawn(async move {
+                let (_requests, mut events) = (requests, 0);
+                while events < PERIOD_UPDATES {
+                    let answer = answers.message().await?.filter(|answer| !answer.canceled);
+                    let found = answer.context("a watch has ended")?.events;
+                    ensure!(
+                        found.iter().all(|event| event.prev_kv.is_some()),
+                        "an event has no previous value"
+                    );
+                    events += found.len() as u64;
+                }
+                Ok(())
+            });
+        }
+        let (mut kv, revision) = (self.connections[0].kv.clone(), signed(newest));
+        tasks.spawn(async move {
+            Ok(kv.compact(CompactionRequest { revision, physical: false }).await.map(drop)?)
+        });
+        self.run(tasks, true).await
+    }
+
+    /// Makes [`PERIOD_UPDATES`] updates, and waits for them and for the other tasks.
+    async fn run(
+        self: &Arc<Self>,
+        mut tasks: JoinSet<anyhow::Result<()>>,
+        compares: bool,
+    ) -> anyhow::Result<()> {
+        let (seed, deadline) = (self.newest.load(Relaxed), tokio::time::Instant::now() + PERIOD_TIME_MAX);
+        for client in 0..self.clients {
+            tasks.spawn(Arc::clone(self).update(client, Rng::new(seed, client), compares));
+        }
+        let late = || format!("the updates and their events were not done within {PERIOD_TIME_MAX:?}");
+        while let Some(ended) =
+            tokio::time::timeout_at(deadline, tasks.join_next()).await.with_context(late)?
+        {
+            ended??;
+        }
+        Ok(())
+    }
+
+    async fn update(self: Arc<Self>, client: u64, mut rng: Rng, compares: bool) -> anyhow::Result<()> {
+        for _ in (client..PERIOD_UPDATES).step_by(self.clients as usize) {
+            let number = rng.below(self.keys.count / self.clients) * self.clients + client;
+            let (key, value, known) =
+                (self.keys.key(number), self.values.take(), &self.revisions[number as usize]);
+            let request = match compares {
+                true => Request::put_if_unchanged(&key, known.load(Relaxed), value),
+                false => Request::put(&key, value),
+            };
+            let service = self.connections[rng.below(self.connections.len() as u64) as usize].service.clone();
+            let (found, _) =
+                answer(&request, Call::of(&request).send(service).await?).map_err(anyhow::Error::msg)?;
+            ensure!(
+                !matches!(found.reply, Reply::Txn { succeeded: false, .. }),
+                "another client has changed {key}"
+            );
+            known.store(found.revision, Relaxed);
+            self.newest.fetch_max(found.revision, Relaxed);
+        }
+        Ok(())
+    }
+}
