@@ -50,7 +50,7 @@ pub(super) fn apply<K: Kv>(
             return;
         }
         let (published, list_version) = (base.state.store.revision(), base.state.cluster.list_version());
-        let mut batch = Batch { is_watched: base.hub.watches() > 0, ..Batch::default() };
+        let mut batch = Batch { is_watched: base.hub.has_watches(), ..Batch::default() };
         let mut result = apply_entry(base, sharding, first, &mut batch);
         // A batch ends before a compaction that could remove events which watches still need.
         while let Some(entry) = entries.next_if(|entry| {
@@ -173,13 +173,11 @@ fn finish_batch<K: Kv>(
     base.state.flush();
     // Replies follow the flush: a client must be able to read the revision in its reply.
     out.replies.extend(batch.replies);
+    let (revision, mut outputs, mut unblocked) = (base.state.store.revision(), HubOutput::new(), Vec::new());
     if let Some((span, before)) = &batch.abandoned {
-        let (revision, mut outputs) = (base.state.store.revision(), HubOutput::new());
         sharding.copies.abandon(span);
-        let streams = base.hub.cancel_within(span, revision, &mut outputs);
+        unblocked = base.hub.cancel_within(span, revision, &mut outputs);
         sharding.watches.skip_to(&mut base.hub, *before, revision);
-        streams.into_iter().for_each(|stream| base.hub.answer_progress(stream, revision, &mut outputs));
-        reply_to_watches(outputs, out);
     }
     if base.state.map.is_divided() {
         sharding.watches.sort(base, published);
@@ -187,14 +185,18 @@ fn finish_batch<K: Kv>(
         base.reports.report_status(&base.state, out);
         out.done.extend(batch.denied.into_iter().map(Done::Denied));
     }
-    let mut outputs = HubOutput::new();
     for (revision, events) in &batch.revisions {
         match events {
-            RevisionEvents::Now(events) => base.hub.publish(*revision, events, &mut outputs),
+            RevisionEvents::Now { events, .. } => base.hub.publish(*revision, events, &mut outputs),
             RevisionEvents::Later(range) => base.hub.publish_later(*revision, range),
         }
     }
+    // Progress vouches for all earlier events, so it follows those of the batch.
+    unblocked.into_iter().for_each(|stream| base.hub.answer_progress(stream, revision, &mut outputs));
     reply_to_watches(outputs, out);
+    if base.may_catch_up() {
+        base.missed_runs += batch.revisions.len();
+    }
     // The list comes first: a leader acts on the list that it has when the entry is applied.
     if base.state.cluster.list_version() != list_version {
         base.state.report_list(out);

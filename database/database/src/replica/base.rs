@@ -16,8 +16,8 @@ use crate::node::{Done, Node, Reply};
 use crate::shard_map::Shard;
 use crate::watch::{Hub, HubOutput, WatchControl};
 
-/// The most watch outputs that are read from history before other jobs have their turn.
-const CATCH_UP_OUTPUTS_MAX: usize = 64;
+/// The most pages of history that are read for watches before other jobs have their turn.
+const CATCH_UP_PAGES_MAX: usize = 64;
 /// A step that expands a range tombstone counts as this number of steps: it writes keys, and
 /// possibly their versions, while other steps only remove entries.
 const EXPANSION_STEPS: u32 = 8;
@@ -27,6 +27,9 @@ pub(super) struct Base<K: Kv> {
     pub persistence: Persistence,
     pub reports: Reports,
     pub hub: Hub,
+    /// The runs of events that were published while watches waited for history. The next step reads
+    /// two further pages for each, so that these watches gain on the writers.
+    pub missed_runs: usize,
     pub impairment: Impairment,
 }
 
@@ -38,6 +41,7 @@ impl<K: Kv> Base<K> {
             persistence: Persistence::default(),
             reports: Reports::default(),
             hub: Hub::default(),
+            missed_runs: 0,
             impairment: Impairment::default(),
         })
     }
@@ -145,8 +149,10 @@ impl<K: Kv> Base<K> {
         let (view, waits) = (self.state.store.view(), !self.impairment.is_lost);
         let (history, mut outputs) =
             (PatientHistory { view, waits, has_met_damage: Cell::default() }, HubOutput::new());
-        let has_more = self.hub.catch_up(&history, CATCH_UP_OUTPUTS_MAX, &mut outputs);
-        self.impairment.pauses_watches = history.has_met_damage.get() && !has_more;
+        let pages = (1 + 2 * std::mem::take(&mut self.missed_runs)).min(CATCH_UP_PAGES_MAX);
+        let has_more = self.hub.catch_up(&history, pages, &mut outputs);
+        self.impairment.pauses_watches =
+            history.has_met_damage.get() && !has_more && self.hub.wants_history();
         reply_to_watches(outputs, out);
         has_more
     }

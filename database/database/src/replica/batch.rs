@@ -6,12 +6,19 @@ use synod_storage::mvcc::{Event, Events, KeyRange, Revision};
 
 use crate::change::ChangeName;
 use crate::node::{Applied, Reply};
+use crate::watch::bytes_of;
+
+/// Consecutive revisions reach a watch as one output, up to this many events and bytes. One message
+/// for many events costs the member and the client far less than one for each.
+const RUN_EVENTS_MAX: usize = 256;
+const RUN_BYTES_MAX: usize = 256 << 10;
 
 #[derive(Default)]
 pub(super) struct Batch {
     /// Whether there are watches. Otherwise no events are collected.
     pub is_watched: bool,
     pub applied: Applied,
+    /// The runs of revisions, each with its last one.
     pub revisions: Vec<(Revision, RevisionEvents)>,
     pub replies: Vec<(RequestId, Reply)>,
     /// The transactions on a divided keyspace whose callers lacked a permission.
@@ -20,9 +27,12 @@ pub(super) struct Batch {
     pub abandoned: Option<(Span, Revision)>,
 }
 
-/// The changes of a revision, for watches.
+/// The changes of a run of revisions, for watches.
 pub(super) enum RevisionEvents {
-    Now(Vec<Event>),
+    Now {
+        events: Vec<Event>,
+        bytes: usize,
+    },
     /// A range tombstone deleted keys of this range. The history has the events later.
     Later(KeyRange),
 }
@@ -37,8 +47,21 @@ impl Batch {
     pub fn add_revision(&mut self, revision: Revision, events: Vec<Event>, later: Option<KeyRange>) {
         match later {
             Some(range) if self.is_watched => self.revisions.push((revision, RevisionEvents::Later(range))),
-            None if !events.is_empty() => self.revisions.push((revision, RevisionEvents::Now(events))),
+            None if !events.is_empty() => self.add_events(revision, events),
             _ => {}
+        }
+    }
+
+    fn add_events(&mut self, revision: Revision, events: Vec<Event>) {
+        let bytes = bytes_of(&events);
+        match self.revisions.last_mut() {
+            Some((last, RevisionEvents::Now { events: run, bytes: run_bytes }))
+                if run.len() + events.len() <= RUN_EVENTS_MAX && *run_bytes + bytes <= RUN_BYTES_MAX =>
+            {
+                (*last, *run_bytes) = (revision, *run_bytes + bytes);
+                run.extend(events);
+            }
+            _ => self.revisions.push((revision, RevisionEvents::Now { events, bytes })),
         }
     }
 }

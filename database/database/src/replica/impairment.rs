@@ -3,7 +3,7 @@
 use std::cell::Cell;
 
 use synod_raft::{Configuration, Entry};
-use synod_storage::kv::Reader;
+use synod_storage::kv::{Reader, Span};
 use synod_storage::mvcc::{Event, KeyRange, Revision, StoreError, Tolerance, View};
 
 use super::state::unless_damaged;
@@ -57,7 +57,16 @@ impl<S: Reader> History for PatientHistory<S> {
         from: Revision,
         prev_kv: bool,
     ) -> Result<(Vec<Event>, Revision), StoreError> {
-        match self.view.events(range, from, prev_kv) {
+        self.events_within(&[range.span()], from, prev_kv)
+    }
+
+    fn events_within(
+        &self,
+        spans: &[Span],
+        from: Revision,
+        prev_kv: bool,
+    ) -> Result<(Vec<Event>, Revision), StoreError> {
+        match self.view.events_within(spans, from, prev_kv) {
             Err(error) if error.is_damage() && self.waits => {
                 self.has_met_damage.set(true);
                 Ok((Vec::new(), from))

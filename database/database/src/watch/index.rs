@@ -15,8 +15,8 @@ pub struct WatchIndex<W> {
     keys: BTreeMap<Bytes, BTreeSet<W>>,
     /// The watches of a range, by its begin and end.
     ranges: BTreeMap<Range, BTreeSet<W>>,
-    /// The index of `ranges`. It is `None` after they have changed.
-    range_index: Option<RangeIndex>,
+    /// The index of `ranges`.
+    range_index: RangeIndex,
 }
 
 impl<W: Copy + Ord> WatchIndex<W> {
@@ -30,7 +30,7 @@ impl<W: Copy + Ord> WatchIndex<W> {
         } else {
             let members = self.ranges.entry((range.key.clone(), range.end.clone())).or_default();
             if members.is_empty() {
-                self.range_index = None;
+                self.range_index.insert((range.key.clone(), range.end.clone()));
             }
             members.insert(watch);
         }
@@ -40,7 +40,7 @@ impl<W: Copy + Ord> WatchIndex<W> {
         if range.end.is_empty() {
             remove_from(&mut self.keys, &range.key, watch);
         } else if remove_from(&mut self.ranges, &(range.key.clone(), range.end.clone()), watch) {
-            self.range_index = None;
+            self.range_index.remove(&(range.key.clone(), range.end.clone()));
         }
     }
 
@@ -49,14 +49,13 @@ impl<W: Copy + Ord> WatchIndex<W> {
     }
 
     /// The watches that have a key in common with a range.
-    pub fn meeting(&mut self, range: &KeyRange) -> Vec<W> {
+    pub fn meeting(&self, range: &KeyRange) -> Vec<W> {
         let span = range.span();
         let keys = self.keys.range::<Bytes, _>((Bound::Included(&span.start), Bound::Unbounded));
         let keys = keys.take_while(|(key, _)| span.contains(key));
         let mut found: Vec<W> = keys.flat_map(|(_, members)| members).copied().collect();
         if range.end.is_empty() {
-            let index = self.range_index.get_or_insert_with(|| RangeIndex::new(self.ranges.keys()));
-            index.containing(&range.key, &mut |watched| found.extend(&self.ranges[watched]));
+            self.range_index.containing(&range.key, &mut |watched| found.extend(&self.ranges[watched]));
         } else {
             let meets = |(key, end): &Range| KeyRange { key: key.clone(), end: end.clone() }.meets(range);
             found.extend(self.ranges.iter().filter(|(it, _)| meets(it)).flat_map(|(_, members)| members));
@@ -65,8 +64,7 @@ impl<W: Copy + Ord> WatchIndex<W> {
     }
 
     /// The watches that have events, and these events, grouped by watched range.
-    pub fn matches<'e>(&mut self, events: &'e [Event]) -> Vec<(Vec<W>, Vec<&'e Event>)> {
-        let index = &*self.range_index.get_or_insert_with(|| RangeIndex::new(self.ranges.keys()));
+    pub fn matches<'e>(&self, events: &'e [Event]) -> Vec<(Vec<W>, Vec<&'e Event>)> {
         let mut by_key: BTreeMap<&Bytes, Vec<&Event>> = BTreeMap::new();
         let mut by_range: BTreeMap<&Range, Vec<&Event>> = BTreeMap::new();
         for event in events {
@@ -74,7 +72,7 @@ impl<W: Copy + Ord> WatchIndex<W> {
             if let Some((key, _)) = self.keys.get_key_value(key) {
                 by_key.entry(key).or_default().push(event);
             }
-            index.containing(key, &mut |range| by_range.entry(range).or_default().push(event));
+            self.range_index.containing(key, &mut |range| by_range.entry(range).or_default().push(event));
         }
         let keys = by_key.into_iter().map(|(key, events)| (self.keys[key].iter().copied().collect(), events));
         let ranges = by_range

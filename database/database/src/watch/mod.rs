@@ -14,11 +14,13 @@
 //! In a divided keyspace, a watch is **local** if the member holds all its keys. Any other watch is
 //! **remote**: its events are fetched from the history of other members (`hub/remote.rs`).
 
+mod history;
 mod hub;
 mod index;
 mod range_index;
 mod types;
 
+pub use history::History;
 pub(crate) use hub::{Fetched, Serial};
-pub use hub::{History, Hub, HubOutput};
+pub use hub::{Hub, HubOutput};
 pub use types::*;

@@ -1,9 +1,10 @@
 //! Finds the watched ranges that contain a key, in logarithmic time for each.
 //!
-//! The ranges lie in an array, ordered by their begins. The middle of each part of it is the root
-//! of a binary tree, and knows the last end in its part, so that parts which end before the key are
-//! skipped (an augmented interval tree: Cormen, Leiserson, Rivest and Stein, section 14.3). Ranges
-//! seldom change between two events, so the array is built anew when they have.
+//! The ranges form an AVL tree, ordered by their begins. Each node knows the last end in its subtree,
+//! so that subtrees which end before the key are skipped (an interval tree: Cormen, Leiserson, Rivest
+//! and Stein, section 14.3). An insertion or removal changes one path.
+
+use std::cmp::Ordering;
 
 use bytes::Bytes;
 
@@ -13,58 +14,103 @@ pub type Range = (Bytes, Bytes);
 /// The end that is above every key.
 const INFINITE: &[u8] = b"\0";
 
+const LEFT: usize = 0;
+const RIGHT: usize = 1;
+
 #[derive(Clone, Debug, Default)]
-pub struct RangeIndex {
-    ranges: Vec<Range>,
-    /// The last end in the subtree of each range.
-    last_ends: Vec<Bytes>,
+pub struct RangeIndex(Option<Box<Node>>);
+
+#[derive(Clone, Debug)]
+struct Node {
+    range: Range,
+    last_end: Bytes,
+    height: u8,
+    children: [RangeIndex; 2],
 }
 
 impl RangeIndex {
-    /// The ranges come in the order of their begins.
-    pub fn new<'r>(ranges: impl Iterator<Item = &'r Range>) -> Self {
-        let ranges: Vec<Range> = ranges.cloned().collect();
-        let last_ends = ranges.iter().map(|(_, end)| end.clone()).collect();
-        let mut index = RangeIndex { ranges, last_ends };
-        index.find_last_end(0, index.ranges.len());
-        index
+    /// Adds a range that it does not have.
+    pub fn insert(&mut self, range: Range) {
+        let Some(node) = &mut self.0 else {
+            let (last_end, children) = (range.1.clone(), Default::default());
+            self.0 = Some(Box::new(Node { range, last_end, height: 1, children }));
+            return;
+        };
+        node.children[usize::from(range > node.range)].insert(range);
+        self.balance();
+    }
+
+    pub fn remove(&mut self, range: &Range) {
+        let Some(node) = &mut self.0 else { return };
+        match range.cmp(&node.range) {
+            Ordering::Less => node.children[LEFT].remove(range),
+            Ordering::Greater => node.children[RIGHT].remove(range),
+            Ordering::Equal => match node.children[RIGHT].first().cloned() {
+                Some(successor) => {
+                    node.children[RIGHT].remove(&successor);
+                    node.range = successor;
+                }
+                None => self.0 = node.children[LEFT].0.take(),
+            },
+        }
+        self.balance();
     }
 
     /// Calls `found` with each range that contains the key.
     pub fn containing<'i>(&'i self, key: &[u8], found: &mut impl FnMut(&'i Range)) {
-        self.search(0, self.ranges.len(), key, found);
+        let Some(node) = self.0.as_ref().filter(|node| ends_after(&node.last_end, key)) else { return };
+        node.children[LEFT].containing(key, found);
+        if node.range.0[..] <= *key {
+            if ends_after(&node.range.1, key) {
+                found(&node.range);
+            }
+            node.children[RIGHT].containing(key, found);
+        }
     }
 
-    fn find_last_end(&mut self, from: usize, to: usize) -> Option<Bytes> {
-        if from >= to {
-            return None;
-        }
-        let middle = from.midpoint(to);
-        let parts = [self.find_last_end(from, middle), self.find_last_end(middle + 1, to)];
-        for end in parts.into_iter().flatten() {
-            if self.last_ends[middle][..] != *INFINITE && ends_after(&end, &self.last_ends[middle]) {
-                self.last_ends[middle] = end;
-            }
-        }
-        Some(self.last_ends[middle].clone())
+    fn first(&self) -> Option<&Range> {
+        self.0.as_ref().map(|node| node.children[LEFT].first().unwrap_or(&node.range))
     }
 
-    fn search<'i>(&'i self, from: usize, to: usize, key: &[u8], found: &mut impl FnMut(&'i Range)) {
-        if from >= to {
-            return;
+    fn height(&self) -> u8 {
+        self.0.as_ref().map_or(0, |node| node.height)
+    }
+
+    /// Restores the balance and the summary of the root after a change in one of its subtrees.
+    fn balance(&mut self) {
+        let Some(node) = &mut self.0 else { return };
+        let Some(side) = node.higher_side(2) else { return node.summarize() };
+        let child = &mut node.children[side];
+        if child.0.as_ref().and_then(|child| child.higher_side(1)) == Some(1 - side) {
+            child.rotate(1 - side);
         }
-        let middle = from.midpoint(to);
-        if !ends_after(&self.last_ends[middle], key) {
-            return;
-        }
-        self.search(from, middle, key, found);
-        let range = &self.ranges[middle];
-        if range.0[..] <= *key {
-            if ends_after(&range.1, key) {
-                found(range);
-            }
-            self.search(middle + 1, to, key, found);
-        }
+        self.rotate(side);
+    }
+
+    /// Makes the child on this side the root.
+    fn rotate(&mut self, side: usize) {
+        let mut old = self.0.take().expect("a tree with a higher side has a root");
+        let mut new = old.children[side].0.take().expect("the higher side has a node");
+        old.children[side].0 = new.children[1 - side].0.take();
+        old.summarize();
+        new.children[1 - side].0 = Some(old);
+        new.summarize();
+        self.0 = Some(new);
+    }
+}
+
+impl Node {
+    /// The side that is higher than the other by at least so many levels.
+    fn higher_side(&self, levels: u8) -> Option<usize> {
+        let [left, right] = self.children.each_ref().map(RangeIndex::height);
+        (left.abs_diff(right) >= levels).then_some(usize::from(right > left))
+    }
+
+    fn summarize(&mut self) {
+        self.height = 1 + self.children[LEFT].height().max(self.children[RIGHT].height());
+        let ends = self.children.iter().flat_map(|child| &child.0).map(|child| &child.last_end);
+        let last = ends.chain([&self.range.1]).max_by_key(|end| (end[..] == *INFINITE, *end));
+        self.last_end = last.expect("the node has an end itself").clone();
     }
 }
 
@@ -84,13 +130,30 @@ mod tests {
         proptest::collection::vec(0_u8..4, 0..4).prop_map(Bytes::from)
     }
 
+    fn balanced_height(index: &RangeIndex) -> u8 {
+        let Some(node) = &index.0 else { return 0 };
+        let [left, right] = node.children.each_ref().map(balanced_height);
+        assert!(left.abs_diff(right) <= 1, "expected similar heights, found {left} and {right}");
+        1 + left.max(right)
+    }
+
     proptest! {
         #[test]
         fn it_finds_what_a_look_at_each_range_finds(
-            ranges in proptest::collection::btree_set((key(), key()), 0..40),
+            added in proptest::collection::vec((key(), key()), 0..80),
+            removed in 0_usize..80,
             key in key(),
         ) {
-            let index = RangeIndex::new(ranges.iter());
+            let (mut index, mut ranges) = (RangeIndex::default(), BTreeSet::new());
+            for range in added.iter().chain(added.iter().take(removed)) {
+                if ranges.remove(range) {
+                    index.remove(range);
+                } else {
+                    ranges.insert(range.clone());
+                    index.insert(range.clone());
+                }
+                balanced_height(&index);
+            }
             let mut found = BTreeSet::new();
             index.containing(&key, &mut |range| {
                 assert!(found.insert(range.clone()), "{range:?} is found twice");

@@ -66,7 +66,7 @@ pub enum WatchOutput {
     Events {
         /// The watch.
         id: WatchId,
-        /// The store's revision at the time of the output; not below that of the events.
+        /// The revision of the last event, or the store's newest if the events are from history.
         revision: Revision,
         /// The events; never empty.
         events: Arc<[Event]>,

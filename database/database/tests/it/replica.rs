@@ -370,7 +370,8 @@ fn a_watch_is_told_of_many_deletions_when_they_are_carried_out() {
     let out = idle(&mut replica);
     let mut expected: Vec<_> = (0..KEYS).map(|number| (deleted, key(number), true)).collect();
     expected.push((put_again, key(7), false));
-    let one = vec![(deleted, key(7), false), (put_again, key(7), false)];
+    // The watches share their events, and the API removes the previous versions for the second.
+    let one = vec![(deleted, key(7), true), (put_again, key(7), false)];
     let mut found = told(&out);
     found.sort_unstable();
     assert_eq!(found, [(1, expected), (2, one)]);
@@ -382,4 +383,27 @@ fn a_watch_is_told_of_many_deletions_when_they_are_carried_out() {
     );
     assert!(is_told, "progress comes behind its events: {of_one:?}");
     assert_eq!(replica.watches_behind(), 0);
+}
+
+// Guarantee (node): A watch stays synced through a large batch, and its responses stay small.
+#[test]
+fn the_revisions_of_a_batch_reach_a_watch_in_few_outputs() {
+    for (value_bytes, expected) in [(1, vec![256, 44]), (2_600, vec![100; 3])] {
+        let mut replica = open(config(ME, &[ME]));
+        let create = WatchCreate { range: KeyRange::prefix("k"), ..WatchCreate::default() };
+        work(&mut replica, Job::Watch { stream: STREAM, control: WatchControl::Create(create) });
+        let entry = |index| {
+            let (key, value) = (format!("k{index:03}").into(), vec![0; value_bytes].into());
+            own(index, Operation::Put(PutRequest { key, value, ..PutRequest::default() }))
+        };
+        let entries: Vec<Entry> = (1..=300).map(entry).chain([own(301, put("other", 0))]).collect();
+        let mut found = Vec::new();
+        for (_, reply) in apply(&mut replica, &entries).replies {
+            if let Reply::Watch(WatchOutput::Events { revision, events, .. }) = reply {
+                assert_eq!(revision, events[events.len() - 1].kv.mod_revision);
+                found.push(events.len());
+            }
+        }
+        assert_eq!((found, replica.watches_behind()), (expected, 0));
+    }
 }

@@ -114,12 +114,14 @@ enum Step {
     Progress(u64),
     /// The same changes, so many times.
     Publish(Vec<(usize, bool)>, usize),
+    /// Several revisions at once.
+    PublishRun(Vec<Vec<(usize, bool)>>),
     /// The keys from one index up to another are deleted by a range tombstone.
     DeleteLater(usize, usize),
     /// The oldest range tombstone is expanded.
     CarryOut,
     Take(u64),
-    /// At most this many outputs are read from history.
+    /// At most this many pages are read from history.
     CatchUp(usize),
     /// All but this many revisions are compacted.
     Compact(Revision),
@@ -151,11 +153,12 @@ fn steps() -> impl Strategy<Value = Step> {
         1 => (stream.clone(), id).prop_map(|(stream, id)| Step::Cancel(stream, id)),
         1 => stream.clone().prop_map(Step::Progress),
         6 => changes.clone().prop_map(|changes| Step::Publish(changes, 1)),
+        3 => prop::collection::vec(changes.clone(), 2..9).prop_map(Step::PublishRun),
         1 => changes.prop_map(|changes| Step::Publish(changes, 300)),
         1 => (0..KEYS.len(), 1..=KEYS.len()).prop_map(|(from, to)| Step::DeleteLater(from, to)),
         2 => Just(Step::CarryOut),
         3 => stream.clone().prop_map(Step::Take),
-        3 => (0..70usize).prop_map(Step::CatchUp),
+        3 => prop_oneof![0..3usize, 0..70usize].prop_map(Step::CatchUp),
         1 => (0..30i64).prop_map(Step::Compact),
         1 => (0..5usize).prop_map(Step::Replace),
         1 => stream.prop_map(Step::Close),
@@ -190,6 +193,11 @@ impl World {
                     let events = &self.past.revisions[revision as usize - 2];
                     self.hub.publish(revision, events, &mut self.out);
                 }
+            }
+            Step::PublishRun(run) => {
+                let first = self.past.revisions.len();
+                let last = run.iter().fold(0, |_, changes| self.past.change(changes));
+                self.hub.publish(last, &self.past.revisions[first..].concat(), &mut self.out);
             }
             Step::DeleteLater(from, to) => {
                 let keys: Vec<(usize, bool)> = (from..to).map(|key| (key, false)).collect();
@@ -439,4 +447,34 @@ fn a_stream_falls_behind_when_its_untaken_events_are_large() {
     assert_eq!((out.len() - 1, hub.behind(), hub.wants_history()), (8, 1, false));
     hub.taken(RequestId(1), 1);
     assert!(hub.wants_history());
+}
+
+fn watch_key(hub: &mut Hub, past: &Past, stream: u64, key: &'static str, start_revision: Revision) {
+    let create = WatchCreate { range: KeyRange::key(key), start_revision, ..WatchCreate::default() };
+    hub.control(RequestId(stream), WatchControl::Create(create), past, &mut HubOutput::new());
+}
+
+// Guarantee (node): Watches that resume together share their reads of the history.
+#[test]
+fn many_watches_read_the_history_at_most_twice() {
+    let (mut hub, past) = (Hub::default(), past(30 * PAGE_REVISIONS as usize));
+    (0..300).for_each(|stream| {
+        watch_key(&mut hub, &past, stream, KEYS[stream as usize % 4], 2 + stream as i64 % 80)
+    });
+    while hub.catch_up(&past, 1, &mut HubOutput::new()) {}
+    assert!(hub.behind() == 0 && past.reads.get() <= 60, "{} reads", past.reads.get());
+}
+
+// Guarantee (node): A watch that is far behind, or waits for missing events, delays no other for long.
+#[test]
+fn a_recent_watch_passes_old_and_stalled_ones() {
+    let (mut hub, mut past) = (Hub::default(), past(100));
+    past.untold.insert(100, KeyRange::key("b"));
+    watch_key(&mut hub, &past, 0, "a", 2);
+    (1..=100).for_each(|stream| watch_key(&mut hub, &past, stream, "b", 100));
+    watch_key(&mut hub, &past, 101, "c", 100);
+    assert!(hub.catch_up(&past, 2, &mut HubOutput::new()));
+    assert_eq!(hub.behind(), 101, "the watch of c is synced");
+    assert!(!hub.catch_up(&past, 64, &mut HubOutput::new()), "stalled watches are no work");
+    assert_eq!(hub.behind(), 100);
 }

@@ -9,10 +9,11 @@
 
 use super::{
     Event, EventKind, KeyRange, KeyValue, Revision, StoreError, View,
+    changes::place_in,
     record::{LoggedChange, Position, damaged},
     versions::{as_damage, superseded_version, version_at, written_version},
 };
-use crate::kv::{Direction, Reader, Space};
+use crate::kv::{Direction, Reader, Space, Span};
 
 /// Limits of a page of history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,37 +53,66 @@ impl<S: Reader> View<S> {
         prev_kv: bool,
         limits: HistoryLimits,
     ) -> Result<HistoryPage, StoreError> {
-        let compacted = self.state.compacted;
+        let mut page = HistoryPage { events: Vec::new(), next_revision: from };
+        self.fill(&mut page, &[range.span()], prev_kv, limits).map(|()| page)
+    }
+
+    /// The same for the keys of several spans, which ascend and do not overlap. The page ends before
+    /// damaged history, so only a page that begins there fails.
+    pub fn history_within(
+        &self,
+        spans: &[Span],
+        from: Revision,
+        prev_kv: bool,
+        limits: HistoryLimits,
+    ) -> Result<HistoryPage, StoreError> {
+        let mut page = HistoryPage { events: Vec::new(), next_revision: from };
+        match self.fill(&mut page, spans, prev_kv, limits) {
+            Err(error) if error.is_damage() && page.next_revision > from => {
+                page.events.retain(|event| event.kv.mod_revision < page.next_revision);
+                Ok(page)
+            }
+            filled => filled.map(|()| page),
+        }
+    }
+
+    /// Reads from the page's next revision on. After an error, the page has a part of that revision.
+    fn fill(
+        &self,
+        page: &mut HistoryPage,
+        spans: &[Span],
+        prev_kv: bool,
+        limits: HistoryLimits,
+    ) -> Result<(), StoreError> {
+        let (from, compacted) = (page.next_revision, self.state.compacted);
         if from < compacted {
             return Err(StoreError::Compacted { requested: from, compacted });
         }
         // The log has the deletions of a range tombstone once all of it is expanded.
-        let end = self.tombstones.first_overlapping(&range.span(), from).unwrap_or(self.state.revision + 1);
-        let mut page = HistoryPage { events: Vec::new(), next_revision: end.max(from) };
+        let tombstones = spans.iter().filter_map(|span| self.tombstones.first_overlapping(span, from));
+        let end = tombstones.min().unwrap_or(self.state.revision + 1);
         if from >= end {
-            return Ok(page);
+            return Ok(());
         }
-        let (mut bytes, mut changes, mut at) = (0, 0, from);
-        let span = LoggedChange::span(Position { main: from, sub: 0 }, end);
-        for entry in self.snapshot.scan_heads(Space::Log, span, Direction::Forward) {
+        let (mut bytes, logged) = (0, LoggedChange::span(Position { main: from, sub: 0 }, end));
+        for (changes, entry) in self.snapshot.scan_heads(Space::Log, logged, Direction::Forward).enumerate() {
             let change = LoggedChange::decode_head(entry?).map_err(damaged(Space::Log))?;
-            let full = page.events.len() >= limits.events_max
+            let is_full = page.events.len() >= limits.events_max
                 || bytes >= limits.bytes_max
                 || changes >= limits.changes_max;
-            if full && change.position.main > at {
-                page.next_revision = change.position.main;
-                break;
+            let at = change.position.main;
+            if std::mem::replace(&mut page.next_revision, at) < at && is_full {
+                return Ok(());
             }
-            at = change.position.main;
-            changes += 1;
-            if range.contains(&change.key) {
+            if place_in(spans, &change.key).is_some() {
                 let event = self.event(change, prev_kv && at > compacted);
                 let event = event.map_err(|error| as_damage(error, &self.snapshot.gaps))?;
                 bytes += event_bytes(&event);
                 page.events.push(event);
             }
         }
-        Ok(page)
+        page.next_revision = end;
+        Ok(())
     }
 
     pub(super) fn event(&self, change: LoggedChange, prev_kv: bool) -> Result<Event, StoreError> {

@@ -4,7 +4,8 @@
 //! run of shards, so that a shard which is away stalls no other watch. A lane has one *fetch* at a
 //! time, for all its watches that are at about the same revision. The fetch reads pages of history
 //! from each shard that may have changed, and lets the events out up to the revision that all of
-//! these shards have reached. It holds one page for each *part*, or one revision if that is larger.
+//! these shards have reached. Each *part* has its next page under way until a whole one waits for the
+//! other parts. So a fetch holds two pages for each part, or one revision if that is larger.
 //!
 //! A page costs its source a walk through the changes of all its keys. So a part is all shards that
 //! one member is asked for, and a fetch over many shards has as few parts as it can.
@@ -23,7 +24,7 @@ use crate::node::Node;
 use crate::replica::base::{Base, reply_to_watches};
 use crate::shard_map::SpanSet;
 use crate::shard_messages::{EventsRequest, Request, Response};
-use crate::watch::{Fetched, Hub, HubOutput, Serial};
+use crate::watch::{Fetched, Hub, HubOutput, Serial, bytes_of};
 
 /// Watches share a fetch if they are at most this number of revisions apart.
 const SHARED_REVISIONS: Revision = 1_000;
@@ -34,8 +35,9 @@ const SPANS_BYTES_MAX: usize = 16 << 10;
 const PART_BYTES_MAX: usize = 4 * SPANS_BYTES_MAX;
 /// Up to so many shards are parts of their own, whose calls go on to the next replica by themselves.
 const SEPARATE_SHARDS_MAX: usize = 2;
-/// The parts of a fetch share the size of one page, but each gets at least this fraction of it.
-const PAGE_SHARES_MAX: usize = 16;
+/// The parts of a fetch share the size of this many pages. A round trip has to bring more events
+/// than the writers add meanwhile.
+const FETCH_PAGES: usize = 8;
 
 #[derive(Default)]
 pub(in crate::replica) struct Watches {
@@ -80,8 +82,20 @@ struct Part {
     /// The request for the next page.
     request: EventsRequest,
     is_asked: bool,
+    /// Whether it may ask for a page before the other parts have reached it.
+    reads_ahead: bool,
     /// The events that have not been let out, with their sub-revisions.
     events: Vec<(u32, Event)>,
+}
+
+impl Part {
+    /// `from` is the first revision that its fetch has not let out.
+    fn needs_page(&self, from: Revision) -> bool {
+        let EventsRequest { from: next, to, bytes_max, .. } = &self.request;
+        let bytes = |(_, event): &(u32, Event)| size_of::<Event>() + bytes_of(std::slice::from_ref(event));
+        let has_room = || (self.events.iter().map(bytes).sum::<usize>() as u64) < *bytes_max;
+        !self.is_asked && (next.revision <= from || (self.reads_ahead && next.revision <= *to && has_room()))
+    }
 }
 
 impl Watches {
@@ -200,18 +214,20 @@ impl Watches {
         let ranks: Vec<usize> = (key.ranks.0..key.ranks.1).filter(has_changed).collect();
         let request = EventsRequest { spans: keys, from: EventCursor::at(from), to, prev_kv, bytes_max: 0 };
         let mut parts = divide(base, &ranks, &request, &BTreeSet::new());
-        let bytes_max = base.state.config.sharding.page_bytes / parts.len().clamp(1, PAGE_SHARES_MAX);
+        let bytes_max =
+            base.state.config.sharding.page_bytes.div_ceil(parts.len().div_ceil(FETCH_PAGES).max(1));
         parts.iter_mut().for_each(|part| part.request.bytes_max = bytes_max as u64);
         *last_fetch += 1;
         let to = (to, base.state.point.index);
         lane.fetch = Some(Fetch { number: *last_fetch, watches, from, to, parts, is_stalled: false });
     }
 
-    /// Asks for the next page of each part that holds the fetch back.
+    /// Asks for the next page of each part that holds the fetch back, or soon will.
     fn ask_parts<K: Kv>(&mut self, base: &Base<K>, calls: &mut Calls, key: LaneKey) {
         let Some(fetch) = self.open_fetch(key).filter(|fetch| !fetch.is_stalled) else { return };
         for (place, part) in fetch.parts.iter_mut().enumerate() {
-            if part.request.from.revision <= fetch.from && !std::mem::replace(&mut part.is_asked, true) {
+            if part.needs_page(fetch.from) {
+                part.is_asked = true;
                 let members = match part.source {
                     Some((member, _)) => vec![member],
                     None => base.reports.sources(&base.state, part.ranks[0]),
@@ -230,6 +246,8 @@ impl Watches {
         response: Option<Response>,
         out: &mut Output<Node>,
     ) {
+        // A fetch ends early for waiting watches, and would drop what it has read ahead.
+        let is_alone = self.lanes.get(&key).is_some_and(|lane| lane.waiting.is_empty());
         let Some(fetch) = self.open_fetch(key).filter(|it| it.number == number) else { return };
         let part = &mut fetch.parts[place];
         assert!(
@@ -237,13 +255,15 @@ impl Watches {
             "expected events for a part that was asked for, found some for the shards {:?}",
             part.ranks
         );
-        part.is_asked = false;
+        (part.is_asked, part.reads_ahead) = (false, false);
         match response {
             Some(Response::Events(EventPage { events, next })) if next > part.request.from => {
-                part.request.from = next;
+                (part.request.from, part.reads_ahead) = (next, is_alone);
                 part.events.extend(events);
                 self.let_out(base, key, out);
             }
+            // The watches get the earlier events first. Then the part is asked again.
+            _ if part.request.from.revision > fetch.from => {}
             None | Some(Response::Compacted(_)) if part.source.is_some() => {
                 let failed = part
                     .source
@@ -298,10 +318,15 @@ impl Watches {
             (one.kv.mod_revision, sub, &one.kv.key).cmp(&(next.kv.mod_revision, next_sub, &next.kv.key))
         });
         let events: Vec<Event> = events.into_iter().map(|(_, event)| event).collect();
-        let (fetched, mut outputs) = (Fetched { events: &events, end, revision: last }, HubOutput::new());
-        base.hub.feed(&mut fetch.watches, &fetched, revision, &mut outputs);
+        let (mut left, mut outputs) = (&events[..], HubOutput::new());
+        while fetch.from < end {
+            // Clients limit the size of a message, so an output has one page at most.
+            let events = take_page(&mut left, base.state.config.sharding.page_bytes);
+            fetch.from = left.first().map_or(end, |next| next.kv.mod_revision);
+            let fetched = Fetched { events, end: fetch.from, revision: last };
+            base.hub.feed(&mut fetch.watches, &fetched, revision, &mut outputs);
+        }
         reply_to_watches(outputs, out);
-        fetch.from = end;
         let needs_next = |serial: &Serial| base.hub.wanted(*serial).is_some_and(|wanted| wanted.from == end);
         if end > last || !lane.waiting.is_empty() || !fetch.watches.iter().any(needs_next) {
             self.end_fetch(base, key);
@@ -331,6 +356,18 @@ impl Watches {
     fn open_fetch(&mut self, key: LaneKey) -> Option<&mut Fetch> {
         self.lanes.get_mut(&key)?.fetch.as_mut()
     }
+}
+
+/// Takes the first revisions of some events, up to the one that reaches `bytes_max`.
+fn take_page<'e>(events: &mut &'e [Event], bytes_max: usize) -> &'e [Event] {
+    let (mut taken, mut bytes) = (0, 0);
+    for revision in events.chunk_by(|one, next| one.kv.mod_revision == next.kv.mod_revision) {
+        (taken, bytes) = (taken + revision.len(), bytes + size_of_val(revision) + bytes_of(revision));
+        if bytes >= bytes_max {
+            break;
+        }
+    }
+    events.split_off(..taken).expect("so many were counted")
 }
 
 /// Divides a request for the keys of some shards into parts, without the members that have `failed`.
@@ -365,7 +402,14 @@ fn divide<K: Kv>(
                 prev_kv: *prev_kv,
                 bytes_max: *bytes_max,
             };
-            parts.push(Part { ranks, source, request, is_asked: false, events: Vec::new() });
+            parts.push(Part {
+                ranks,
+                source,
+                request,
+                is_asked: false,
+                reads_ahead: false,
+                events: Vec::new(),
+            });
         }
     }
     parts

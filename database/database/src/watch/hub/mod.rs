@@ -1,57 +1,23 @@
 //! All watches of one replica.
 
+mod catch_up;
 mod remote;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use synod_machine::RequestId;
-use synod_storage::kv::{Reader, Span};
-use synod_storage::mvcc::{Event, EventKind, HistoryLimits, KeyRange, Revision, StoreError, View};
+use synod_storage::kv::Span;
+use synod_storage::mvcc::{Event, EventKind, KeyRange, Revision};
 
 use self::remote::Remote;
 use super::index::WatchIndex;
 use super::{
-    STREAM_BYTES_MAX, STREAM_OUTPUTS_MAX, WatchControl, WatchCreate, WatchEnd, WatchId, WatchOutput, bytes_of,
+    History, STREAM_BYTES_MAX, STREAM_OUTPUTS_MAX, WatchControl, WatchCreate, WatchEnd, WatchId, WatchOutput,
+    bytes_of,
 };
 
 pub(crate) use self::remote::{Fetched, Serial};
-
-/// The history from which watches that are behind are fed.
-pub trait History {
-    /// The store's newest revision.
-    fn revision(&self) -> Revision;
-    /// The oldest revision that can be read.
-    fn compacted(&self) -> Revision;
-    /// A page of the events in `range` since revision `from`, and the revision where the next page
-    /// begins. If that is `from`, the events there are not in the history yet.
-    fn events(
-        &self,
-        range: &KeyRange,
-        from: Revision,
-        prev_kv: bool,
-    ) -> Result<(Vec<Event>, Revision), StoreError>;
-}
-
-impl<S: Reader> History for View<S> {
-    fn revision(&self) -> Revision {
-        View::revision(self)
-    }
-
-    fn compacted(&self) -> Revision {
-        View::compacted(self)
-    }
-
-    fn events(
-        &self,
-        range: &KeyRange,
-        from: Revision,
-        prev_kv: bool,
-    ) -> Result<(Vec<Event>, Revision), StoreError> {
-        let page = self.history(range, from, prev_kv, HistoryLimits::default())?;
-        Ok((page.events, page.next_revision))
-    }
-}
 
 /// Outputs with their streams, in order.
 pub type HubOutput = Vec<(RequestId, WatchOutput)>;
@@ -60,10 +26,12 @@ pub type HubOutput = Vec<(RequestId, WatchOutput)>;
 #[derive(Clone, Debug, Default)]
 pub struct Hub {
     streams: BTreeMap<RequestId, Stream>,
-    /// The synced local watches.
-    synced: WatchIndex<WatchKey>,
+    /// All local watches, synced or not.
+    index: WatchIndex<WatchKey>,
     /// The local watches that have to read history.
     behind: BTreeSet<WatchKey>,
+    /// The number of pages of history that have been read for them.
+    pages: u64,
     remote: Remote,
 }
 
@@ -131,6 +99,8 @@ struct Watch {
     /// It is behind because its next events are deferred ([`Hub::publish_later`]), not because of
     /// its client.
     is_deferred: bool,
+    /// [`Hub::pages`] when it last fell behind or was given a page.
+    waits_since: u64,
 }
 
 impl Hub {
@@ -214,55 +184,58 @@ impl Hub {
         lost.into_iter().map(|(stream, _)| stream).collect()
     }
 
-    /// Sends the events of a new revision to its watches, in the order of their changes.
+    /// Sends the events of the new revisions up to `revision` to their watches. The events are in the
+    /// order of their changes, and a watch gets all of its own as one output.
     pub fn publish(&mut self, revision: Revision, events: &[Event], out: &mut HubOutput) {
-        if self.synced.is_empty() {
-            return;
-        }
-        let mut slow = Vec::new();
-        for (members, matched) in self.synced.matches(events) {
-            // Watches with the same filters share one copy of the events: 100 watches cost 100
-            // references.
-            let mut shared: [Option<Arc<[Event]>>; 4] = [const { None }; 4];
-            for key in members {
-                let (stream, id) = key;
+        let behind = std::mem::take(&mut self.behind);
+        let slow = self.deliver(events, |key| !behind.contains(key), revision, None, out);
+        self.behind = behind;
+        self.behind.extend(slow);
+    }
+
+    /// Sends the events of a run of whole revisions to the watches that are `chosen`. Returns those
+    /// whose clients have no room for them. Without a `header`, an output names its last revision.
+    fn deliver(
+        &mut self,
+        events: &[Event],
+        chosen: impl Fn(&WatchKey) -> bool,
+        revision: Revision,
+        header: Option<Revision>,
+        out: &mut HubOutput,
+    ) -> BTreeSet<WatchKey> {
+        let mut slow = BTreeSet::new();
+        for (members, matched) in self.index.matches(events) {
+            let mut shared = SharedEvents::new();
+            for key @ (stream, id) in members.into_iter().filter(&chosen) {
                 let Some(state) = self.streams.get_mut(&stream) else { continue };
                 let Some(watch) = state.watches.get_mut(&id) else { continue };
-                if revision < watch.next {
+                let Some(first) = watch.lacked(&matched).iter().find(|event| watch.wants(event)) else {
                     continue;
-                }
-                let filter = usize::from(watch.no_put) | usize::from(watch.no_delete) << 1;
-                let events = shared[filter].get_or_insert_with(|| {
-                    matched.iter().filter(|event| watch.wants(event)).map(|event| (*event).clone()).collect()
-                });
-                if events.is_empty() {
-                    continue;
-                }
+                };
                 if !state.untaken.has_room() {
-                    watch.next = revision;
-                    slow.push(key);
+                    (watch.next, watch.waits_since) = (first.kv.mod_revision, self.pages);
+                    slow.insert(key);
                     continue;
                 }
-                state.untaken.add(events);
-                (watch.next, state.progress_min) = (revision + 1, revision);
-                out.push((stream, WatchOutput::Events { id, revision, events: Arc::clone(events) }));
+                let events = watch.share_of(&matched, &mut shared);
+                let last = events.last().unwrap_or(first).kv.mod_revision;
+                state.untaken.add(&events);
+                (watch.next, state.progress_min) = (last + 1, revision);
+                let revision = header.unwrap_or(last);
+                out.push((stream, WatchOutput::Events { id, revision, events }));
             }
         }
-        for key in slow {
-            self.unindex(key);
-            self.behind.insert(key);
-        }
+        slow
     }
 
     /// Defers the events of a new revision that deleted the keys of a range: they will be in the
     /// history later, and watches that want them wait for it.
     pub fn publish_later(&mut self, revision: Revision, deleted: &KeyRange) {
-        for key in self.synced.meeting(deleted) {
-            let Some(watch) = self.watch_mut(key) else { continue };
-            if revision >= watch.next && !watch.no_delete {
-                (watch.next, watch.is_deferred) = (revision, true);
-                self.unindex(key);
-                self.behind.insert(key);
+        for key in self.index.meeting(deleted) {
+            if self.watch(key).is_some_and(|watch| revision >= watch.next && !watch.no_delete)
+                && let Some(watch) = self.fall_behind(key, revision)
+            {
+                watch.is_deferred = true;
             }
         }
     }
@@ -273,35 +246,24 @@ impl Hub {
         self.behind.iter().any(|key| is_deferred(*key) && self.has_room(key.0))
     }
 
-    /// Feeds watches that are behind, and whose clients have room, from history. Returns whether
-    /// there is more to do now.
-    pub fn catch_up(&mut self, history: &impl History, outputs_max: usize, out: &mut HubOutput) -> bool {
-        let mut outputs = 0;
-        let behind: Vec<WatchKey> = self.behind.iter().copied().collect();
-        for key in behind {
-            let mut advances = true;
-            while advances && self.behind.contains(&key) && self.has_room(key.0) {
-                if outputs >= outputs_max {
-                    return true;
-                }
-                outputs += 1;
-                advances = self.catch_up_one(key, history, out);
-            }
-            self.answer_progress(key.0, history.revision(), out);
-        }
-        false
-    }
-
     /// Continues after the store was replaced by a snapshot. The watches have the events up to
     /// revision `seen`, and read those that follow from the new store's history.
     pub fn replaced(&mut self, seen: Revision) {
-        for key in self.synced.all() {
-            self.unindex(key);
-            self.behind.insert(key);
-            if let Some(watch) = self.watch_mut(key) {
-                watch.next = watch.next.max(seen + 1);
-            }
+        for key in self.index.all() {
+            self.fall_behind(key, seen + 1);
         }
+    }
+
+    /// Lets a watch read history from a revision on. Returns it unless it was behind before.
+    fn fall_behind(&mut self, key: WatchKey, from: Revision) -> Option<&mut Watch> {
+        let pages = self.behind.insert(key).then_some(self.pages)?;
+        let watch = self.watch_mut(key)?;
+        (watch.next, watch.waits_since) = (watch.next.max(from), pages);
+        Some(watch)
+    }
+
+    pub(crate) fn has_watches(&self) -> bool {
+        !self.index.is_empty() || self.has_remote()
     }
 
     /// Number of watches.
@@ -338,8 +300,16 @@ impl Hub {
             return;
         }
         let next = if start_revision <= 0 { revision + 1 } else { start_revision };
-        let watch =
-            Watch { range, start: start_revision, next, no_put, no_delete, prev_kv, is_deferred: false };
+        let watch = Watch {
+            range,
+            start: start_revision,
+            next,
+            no_put,
+            no_delete,
+            prev_kv,
+            is_deferred: false,
+            waits_since: self.pages,
+        };
         self.streams.entry(stream).or_default().progress_min = revision;
         if self.remote.holds(&watch.range) {
             self.add_local((stream, id), watch, revision);
@@ -355,58 +325,11 @@ impl Hub {
     }
 
     fn add_local(&mut self, key: WatchKey, watch: Watch, revision: Revision) {
-        let is_synced = watch.next > revision;
-        self.streams.entry(key.0).or_default().watches.insert(key.1, watch);
-        if is_synced {
-            self.index(key);
-        } else {
+        if watch.next <= revision {
             self.behind.insert(key);
         }
-    }
-
-    /// Feeds one watch a page of history. Returns whether it has advanced.
-    fn catch_up_one(&mut self, key: WatchKey, history: &impl History, out: &mut HubOutput) -> bool {
-        let (stream, id) = key;
-        let revision = history.revision();
-        let Some(watch) = self.watch_mut(key) else {
-            self.behind.remove(&key);
-            return true;
-        };
-        if watch.next > revision {
-            watch.is_deferred = false;
-            self.behind.remove(&key);
-            self.index(key);
-            return true;
-        }
-        let read = if watch.next < history.compacted() {
-            Err(StoreError::Compacted { requested: watch.next, compacted: history.compacted() })
-        } else {
-            history.events(&watch.range, watch.next, watch.prev_kv)
-        };
-        let (mut events, next) = match read {
-            Ok(read) => read,
-            Err(error) => {
-                let reason = match error {
-                    StoreError::Compacted { compacted, .. } => WatchEnd::Compacted(compacted),
-                    other => WatchEnd::Refused(other.to_string()),
-                };
-                self.remove(key);
-                out.push((stream, WatchOutput::Canceled { id, revision, reason }));
-                return true;
-            }
-        };
-        events.retain(|event| watch.wants(event));
-        let Some(state) = self.streams.get_mut(&stream) else { return false };
-        let Some(watch) = state.watches.get_mut(&id) else { return false };
-        assert!(next >= watch.next, "history must not go back: from {} to {next}", watch.next);
-        let advances = next > watch.next;
-        watch.next = next;
-        if !events.is_empty() {
-            state.untaken.add(&events);
-            state.progress_min = revision;
-            out.push((stream, WatchOutput::Events { id, revision, events: events.into() }));
-        }
-        advances
+        self.index.insert(&watch.range, key);
+        self.streams.entry(key.0).or_default().watches.insert(key.1, watch);
     }
 
     pub(crate) fn answer_progress(&mut self, stream: RequestId, revision: Revision, out: &mut HubOutput) {
@@ -442,27 +365,31 @@ impl Hub {
         self.streams.get_mut(&stream)?.watches.get_mut(&id)
     }
 
-    fn index(&mut self, key: WatchKey) {
-        if let Some(watch) = self.streams.get(&key.0).and_then(|state| state.watches.get(&key.1)) {
-            self.synced.insert(&watch.range, key);
-        }
-    }
-
-    fn unindex(&mut self, key: WatchKey) {
-        if let Some(watch) = self.streams.get(&key.0).and_then(|state| state.watches.get(&key.1)) {
-            self.synced.remove(&watch.range, key);
-        }
-    }
-
     fn remove(&mut self, key: WatchKey) -> bool {
-        self.unindex(key);
+        let local = self.streams.get_mut(&key.0).and_then(|state| state.watches.remove(&key.1));
+        let Some(watch) = local else { return self.remove_if_remote(key) };
+        self.index.remove(&watch.range, key);
         self.behind.remove(&key);
-        self.streams.get_mut(&key.0).is_some_and(|state| state.watches.remove(&key.1).is_some())
-            || self.remove_if_remote(key)
+        true
     }
 }
 
+/// The events for the watches of one range, by the number that they lack and their filters. A
+/// hundred watches that want the same events cost a hundred references.
+type SharedEvents = BTreeMap<(usize, bool, bool), Arc<[Event]>>;
+
 impl Watch {
+    /// Those events of its range that it wants and lacks.
+    fn share_of(&self, matched: &[&Event], shared: &mut SharedEvents) -> Arc<[Event]> {
+        let lacked = self.lacked(matched);
+        let wanted = || lacked.iter().copied().filter(|event| self.wants(event)).cloned().collect();
+        Arc::clone(shared.entry((lacked.len(), self.no_put, self.no_delete)).or_insert_with(wanted))
+    }
+
+    fn lacked<'m, 'e>(&self, matched: &'m [&'e Event]) -> &'m [&'e Event] {
+        &matched[matched.partition_point(|event| event.kv.mod_revision < self.next)..]
+    }
+
     fn wants(&self, event: &Event) -> bool {
         match event.kind {
             EventKind::Put => !self.no_put,

@@ -6,12 +6,11 @@
 //! watch that nothing touches costs no message, and no compaction can cancel it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use synod_machine::RequestId;
 use synod_storage::mvcc::{Event, KeyRange, Revision};
 
-use super::{Hub, HubOutput, Stream, Watch, WatchKey};
+use super::{Hub, HubOutput, SharedEvents, Stream, Watch, WatchKey};
 use crate::shard_map::SpanSet;
 use crate::watch::index::WatchIndex;
 use crate::watch::{WatchEnd, WatchId, WatchOutput};
@@ -180,18 +179,14 @@ impl Hub {
         out: &mut HubOutput,
     ) {
         for (members, matched) in self.remote.index.matches(fetched.events) {
-            // Watches that want the same events share one copy of them.
-            let mut shared: BTreeMap<_, Arc<[Event]>> = BTreeMap::new();
+            let mut shared = SharedEvents::new();
             for serial in members {
                 let remote = self.remote.watches.get_mut(&serial).filter(|_| watches.contains(&serial));
                 let Some(RemoteWatch { key: (stream, id), watch, progress_min, .. }) = remote else {
                     continue;
                 };
                 let Some(state) = self.streams.get_mut(stream) else { continue };
-                let first = matched.partition_point(|event| event.kv.mod_revision < watch.next);
-                let events = shared.entry((first, watch.no_put, watch.no_delete)).or_insert_with(|| {
-                    matched[first..].iter().copied().filter(|event| watch.wants(event)).cloned().collect()
-                });
+                let events = watch.share_of(&matched, &mut shared);
                 let Some(event) = events.first() else { continue };
                 if !state.untaken.has_room() {
                     watch.next = event.kv.mod_revision;
@@ -199,10 +194,9 @@ impl Hub {
                     watches.remove(&serial);
                     continue;
                 }
-                state.untaken.add(events);
+                state.untaken.add(&events);
                 state.progress_min = state.progress_min.max(fetched.revision);
                 *progress_min = fetched.revision.max(*progress_min);
-                let events = Arc::clone(events);
                 out.push((*stream, WatchOutput::Events { id: *id, revision: fetched.revision, events }));
             }
         }

@@ -469,3 +469,19 @@ fn the_history_of_many_shards_takes_few_calls() {
         assert!((1..=5).contains(&count) && bytes < 1_000, "{count} calls with {bytes} bytes");
     }
 }
+
+// Guarantee (shards): A watch over several shards gets at most one page in a response.
+#[test]
+fn the_pages_of_several_parts_are_not_joined_into_one_output() {
+    let mut world = World::divided(1, &[("", &[1, 2]), ("f", &[3, 4])], |config| config.page_bytes = 4_000);
+    let keys: Vec<String> = (0..40).map(|number| format!("{}{number}", ["a", "g"][number % 2])).collect();
+    for key in &keys {
+        let put =
+            PutRequest { key: key.clone().into(), value: vec![0; 1_000].into(), ..PutRequest::default() };
+        world.change(1, Operation::Put(put));
+    }
+    let client = Client::at(5);
+    client.watch(&mut world, 1, KeyRange::all(), 1);
+    client.expect(&mut world, 1, &keys.join(" "));
+    assert_eq!(client.batches(&world, 1).map(<[Event]>::len).max(), Some(4));
+}

@@ -1,0 +1,123 @@
+//! Feeds the local watches that are behind from the store's history.
+//!
+//! A page of history is read once for all watches that need it. Every other page is that of the
+//! watch which is furthest behind, so it reaches the others and joins them. The remaining pages are
+//! for the watch that has waited longest, so an old watch cannot hold back a recent one.
+//!
+//! A page fails if one of its keys is damaged or deferred. Then its watches are divided into halves,
+//! until only those of that key are left.
+
+use std::collections::BTreeSet;
+
+use synod_storage::mvcc::{HistoryLimits, Revision, StoreError};
+
+use super::{History, Hub, HubOutput, Watch, WatchEnd, WatchKey, WatchOutput};
+use crate::shard_map::SpanSet;
+
+impl Hub {
+    /// Feeds the watches that are behind, and whose clients have room, up to `pages_max` pages of
+    /// history. Returns whether there is more to do now.
+    pub fn catch_up(&mut self, history: &impl History, pages_max: usize, out: &mut HubOutput) -> bool {
+        let (revision, compacted) = (history.revision(), history.compacted());
+        let streams: BTreeSet<_> = self.behind.iter().map(|(stream, _)| *stream).collect();
+        for (key, next) in self.ready().map(|(key, watch)| (key, watch.next)).collect::<Vec<_>>() {
+            if next > revision {
+                self.advance(key, next, revision);
+            } else if next < compacted {
+                self.cancel(key, StoreError::Compacted { requested: next, compacted }, revision, out);
+            }
+        }
+        let has_more = self.read_pages(history, pages_max, out);
+        streams.into_iter().for_each(|stream| self.answer_progress(stream, revision, out));
+        has_more
+    }
+
+    fn read_pages(&mut self, history: &impl History, mut pages: usize, out: &mut HubOutput) -> bool {
+        let (mut stalled, mut halves) = (BTreeSet::new(), Vec::new());
+        while let Some((from, mut group)) = halves.pop().or_else(|| self.next_group(&stalled)) {
+            if pages == 0 {
+                return true;
+            }
+            let read = self.read_page(history, from, &group, out);
+            let is_deferred =
+                |key: &WatchKey| self.watch(*key).is_some_and(|it| it.is_deferred && it.next == from);
+            match (read, &group[..]) {
+                (Ok(true), _) => pages -= 1,
+                // Deferred watches of one revision wait for the same range tombstone.
+                (Ok(false), keys) if keys.len() == 1 || keys.iter().all(is_deferred) => stalled.extend(keys),
+                (Err(error), &[key]) => self.cancel(key, error, history.revision(), out),
+                _ => {
+                    group.retain(|key| self.watch(*key).is_some_and(|watch| watch.next == from));
+                    group
+                        .sort_by_cached_key(|key| self.watch(*key).map(|it| (it.is_deferred, &it.range.key)));
+                    halves.extend(group.chunks(group.len().div_ceil(2)).map(|half| (from, half.to_vec())));
+                }
+            }
+        }
+        false
+    }
+
+    /// The watches that are behind, and whose clients have room.
+    fn ready(&self) -> impl Iterator<Item = (WatchKey, &Watch)> {
+        self.behind
+            .iter()
+            .filter(|key| self.has_room(key.0))
+            .filter_map(|key| Some((*key, self.watch(*key)?)))
+    }
+
+    /// The first revision of the next page, and the watches that it may reach.
+    fn next_group(&self, stalled: &BTreeSet<WatchKey>) -> Option<(Revision, Vec<WatchKey>)> {
+        let ready: Vec<_> = self.ready().filter(|(key, _)| !stalled.contains(key)).collect();
+        let turn = |watch: &Watch| if self.pages.is_multiple_of(2) { 0 } else { watch.waits_since };
+        let (_, from) = ready.iter().map(|(_, watch)| (turn(watch), watch.next)).min()?;
+        let reach = from..from + HistoryLimits::default().changes_max as Revision;
+        let near = ready.into_iter().filter(|(_, watch)| reach.contains(&watch.next));
+        Some((from, near.map(|(key, _)| key).collect()))
+    }
+
+    /// Gives a group the page that begins at `from`. Returns whether the history has that page yet.
+    fn read_page(
+        &mut self,
+        history: &impl History,
+        from: Revision,
+        group: &[WatchKey],
+        out: &mut HubOutput,
+    ) -> Result<bool, StoreError> {
+        let (revision, watches) = (history.revision(), group.iter().filter_map(|key| self.watch(*key)));
+        let keys: SpanSet = watches.clone().map(|watch| watch.range.span()).collect();
+        let (events, end) = match keys.spans() {
+            [] => (Vec::new(), revision + 1),
+            spans => history.events_within(spans, from, watches.clone().any(|watch| watch.prev_kv))?,
+        };
+        assert!(end >= from, "expected a page that ends at revision {from} or later, found {end}");
+        if end == from {
+            return Ok(false);
+        }
+        self.pages += 1;
+        let is_reached = |key: &WatchKey| self.watch(*key).is_some_and(|watch| watch.next < end);
+        let reached: BTreeSet<WatchKey> = group.iter().copied().filter(is_reached).collect();
+        let slow = self.deliver(&events, |key| reached.contains(key), revision, Some(revision), out);
+        reached.difference(&slow).for_each(|key| self.advance(*key, end, revision));
+        Ok(true)
+    }
+
+    /// Notes that a watch has all events before `next`.
+    fn advance(&mut self, key: WatchKey, next: Revision, revision: Revision) {
+        let pages = self.pages;
+        let Some(watch) = self.watch_mut(key) else { return };
+        (watch.next, watch.waits_since) = (next, pages);
+        if next > revision {
+            watch.is_deferred = false;
+            self.behind.remove(&key);
+        }
+    }
+
+    fn cancel(&mut self, key: WatchKey, error: StoreError, revision: Revision, out: &mut HubOutput) {
+        let reason = match error {
+            StoreError::Compacted { compacted, .. } => WatchEnd::Compacted(compacted),
+            other => WatchEnd::Refused(other.to_string()),
+        };
+        self.remove(key);
+        out.push((key.0, WatchOutput::Canceled { id: key.1, revision, reason }));
+    }
+}
