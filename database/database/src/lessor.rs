@@ -226,7 +226,8 @@ impl Lessor {
         expired
     }
 
-    /// The number of leases that [`Lessor::expired`] has returned, and that wait for their revocation.
+    /// The number of leases that [`Lessor::expired`] has returned, and that wait for their
+    /// revocation.
     pub(crate) fn revoking(&self) -> usize {
         self.deadlines.times.len().saturating_sub(self.deadlines.order.len())
     }

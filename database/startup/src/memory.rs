@@ -13,12 +13,14 @@ pub const BLOCK_CACHE_BYTES: u64 = 16 << 20;
 const SCAN_CACHE_BYTES: u64 = 12 << 20;
 /// The default budget of a process is this fraction of its memory.
 const MEMORY_FRACTION: u64 = 32;
+/// The highest default. A snapshot or a lost block empties the cache, and changes wait meanwhile.
+const DEFAULT_BYTES_MAX: u64 = 1 << 30;
 
 /// The limit for the cache of versions in each of the `members` of this process.
 pub fn version_cache_bytes(budget: Option<u64>, members: usize) -> usize {
     let share =
         || Some(limit(|path| fs::read_to_string(path).ok())? / MEMORY_FRACTION / members.max(1) as u64);
-    let budget = budget.or_else(share).unwrap_or(0).max(CACHE_BYTES_MIN);
+    let budget = budget.unwrap_or_else(|| share().unwrap_or(0).min(DEFAULT_BYTES_MAX)).max(CACHE_BYTES_MIN);
     usize::try_from(budget - BLOCK_CACHE_BYTES - SCAN_CACHE_BYTES).unwrap_or(usize::MAX)
 }
 
@@ -30,7 +32,9 @@ fn limit(read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
     for line in read("/proc/self/cgroup".as_ref()).unwrap_or_default().lines() {
         let (root, files, group): (_, &[_], _) = match line.splitn(3, ':').collect::<Vec<_>>()[..] {
             [_, "", group] => ("/sys/fs/cgroup", &["memory.max", "memory.high"], group),
-            [_, "memory", group] => ("/sys/fs/cgroup/memory", &["memory.limit_in_bytes"], group),
+            [_, names, group] if names.split(',').any(|name| name == "memory") => {
+                ("/sys/fs/cgroup/memory", &["memory.limit_in_bytes"], group)
+            }
             _ => continue,
         };
         // A container may have its own group at the root, whatever the path says.
@@ -53,7 +57,7 @@ mod tests {
             ("0::/a/b\n", "a/b/memory.max", "max\n", 2_048_000),
             ("0::/a/b\n", "a/memory.high", "5000\n", 5_000),
             ("0::/\n", "memory.max", "6000\n", 6_000),
-            ("5:cpu:/\n4:memory:/docker/1\n", "memory/memory.limit_in_bytes", "7000\n", 7_000),
+            ("5:cpu:/\n4:pids,memory:/docker/1\n", "memory/memory.limit_in_bytes", "7000\n", 7_000),
             ("4:memory:/\n", "memory/memory.limit_in_bytes", "9223372036854771712\n", 2_048_000),
         ] {
             let read = |path: &Path| match path.to_str()? {

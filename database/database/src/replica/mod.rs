@@ -356,7 +356,8 @@ impl<K: Kv> Replica<K> {
         self.base.reports.zones(&self.base.state)
     }
 
-    /// Calls [`Store::set_version_cache_bytes`](synod_storage::mvcc::Store::set_version_cache_bytes).
+    /// Calls
+    /// [`Store::set_version_cache_bytes`](synod_storage::mvcc::Store::set_version_cache_bytes).
     pub fn set_version_cache_bytes(&mut self, bytes: usize) {
         self.base.state.store.set_version_cache_bytes(bytes);
     }

@@ -1,8 +1,8 @@
 //! Finds the watched ranges that contain a key, in logarithmic time for each.
 //!
-//! The ranges form an AVL tree, ordered by their begins. Each node knows the last end in its subtree,
-//! so that subtrees which end before the key are skipped (an interval tree: Cormen, Leiserson, Rivest
-//! and Stein, section 14.3). An insertion or removal changes one path.
+//! The ranges form an AVL tree, ordered by their begins. Each node knows the last end in its
+//! subtree, so that subtrees which end before the key are skipped (an interval tree: Cormen,
+//! Leiserson, Rivest and Stein, section 14.3). An insertion or removal changes one path.
 
 use std::cmp::Ordering;
 

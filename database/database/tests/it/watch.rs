@@ -465,7 +465,8 @@ fn many_watches_read_the_history_at_most_twice() {
     assert!(hub.behind() == 0 && past.reads.get() <= 60, "{} reads", past.reads.get());
 }
 
-// Guarantee (node): A watch that is far behind, or waits for missing events, delays no other for long.
+// Guarantee (node): A watch that is far behind, or waits for missing events, delays no other for
+// long.
 #[test]
 fn a_recent_watch_passes_old_and_stalled_ones() {
     let (mut hub, mut past) = (Hub::default(), past(100));

@@ -147,10 +147,10 @@ impl<B: MemberApi> ElectionService<B> {
             };
             let leader = KeyRange { key: leader, end: Bytes::new() };
             let mut changes = Changes::new(&self.0, [leader], next_revision, false);
-            while let Some((revision, event)) = changes.next().await?
+            while let Some((_, event)) = changes.next().await?
                 && event.kind == EventKind::Put
             {
-                send(self.0.header(revision), convert::key_value(event.kv)).await?;
+                send(self.0.header(event.kv.mod_revision), convert::key_value(event.kv)).await?;
             }
         }
     }

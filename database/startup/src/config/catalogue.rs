@@ -301,7 +301,7 @@ const LIMITS: &[Flag] = &[
         "cache-bytes",
         "0",
         "The most memory for the store's caches, in bytes. It must be at least 44040192 (42 MiB). 0 means a 32nd of \
-         the memory that the machine or the control group allows.",
+         the memory that the machine or the control group allows, up to 1 GiB.",
     ),
     value(
         "scrub-bytes-per-second",

@@ -57,8 +57,8 @@ impl<S: Reader> View<S> {
         self.fill(&mut page, &[range.span()], prev_kv, limits).map(|()| page)
     }
 
-    /// The same for the keys of several spans, which ascend and do not overlap. The page ends before
-    /// damaged history, so only a page that begins there fails.
+    /// The same for the keys of several spans, which ascend and do not overlap. The page ends
+    /// before damaged history, so only a page that begins there fails.
     pub fn history_within(
         &self,
         spans: &[Span],
@@ -76,7 +76,8 @@ impl<S: Reader> View<S> {
         }
     }
 
-    /// Reads from the page's next revision on. After an error, the page has a part of that revision.
+    /// Reads from the page's next revision on. After an error, the page has a part of that
+    /// revision.
     fn fill(
         &self,
         page: &mut HistoryPage,

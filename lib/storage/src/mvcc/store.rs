@@ -355,8 +355,8 @@ impl<K: Kv> Store<K> {
         self.range_tombstone_keys_min = keys;
     }
 
-    /// Empties the cache that spares a change the read of its key, and sets its limit in bytes. That
-    /// is 14 MiB at first. The cache grows only with the keys that are rewritten.
+    /// Empties the cache that spares a change the read of its key, and sets its limit in bytes.
+    /// That is 14 MiB at first. The cache grows only with the keys that are rewritten.
     pub fn set_version_cache_bytes(&mut self, bytes: usize) {
         self.overlay.cache = VersionCache::new(bytes);
     }

@@ -308,7 +308,8 @@ mod tests {
         }
     }
 
-    // Guarantee (store): The cache of versions grows with the keys that are rewritten, up to its capacity.
+    // Guarantee (store): The cache of versions grows with the keys that are rewritten, up to its
+    // capacity.
     #[test]
     fn it_keeps_rewritten_keys_and_gives_up_their_values_first() {
         const KEYS: u32 = 20_000;

@@ -18,8 +18,8 @@ use crate::node::effects::Fx;
 use crate::node::{GroupConfig, Message, Refusal, Reply, Timer};
 use crate::{LeaseTime, Level};
 
-/// The most revocations of expired leases that are proposed and not applied. A client's change waits
-/// behind them in the log.
+/// The most revocations of expired leases that are proposed and not applied. A client's change
+/// waits behind them in the log.
 const REVOCATIONS_MAX: usize = 256;
 
 /// The times of the leases, and the requests about them.
@@ -340,7 +340,8 @@ impl Leases {
     }
 
     fn arm_timer(&mut self, cx: &Context<'_>, fx: &mut Fx<'_, '_>) {
-        // The next applied revocation ends this pause. A timer stays, to show if the leader stands still.
+        // The next applied revocation ends this pause. A timer stays, to show if the leader stands
+        // still.
         let pause = (self.lessor.revoking() >= REVOCATIONS_MAX).then(|| cx.now + fx.config.resend_after);
         let expiry = self.lessor.next_deadline().max(pause);
         let next = [expiry, self.lessor.next_checkpoint()].into_iter().flatten().min();

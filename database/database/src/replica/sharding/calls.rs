@@ -12,7 +12,7 @@ use synod_machine::{NodeId, Output, RequestId};
 use synod_raft::Index;
 use synod_storage::kv::Kv;
 
-use super::page_sizes::{Asked, PageSizes};
+use super::page_sizes::{self, Asked, PageSizes};
 use crate::ShardFlaw;
 use crate::codec::Codec;
 use crate::node::{Done, Node};
@@ -308,8 +308,8 @@ impl Calls {
         let patience = if may_wait { self.page_sizes.patience(member) } else { 1 };
         let timeouts = if call.members.len() == 1 { LAST_TIMEOUTS * patience } else { 1 };
         call.deadline = state.now + config.call_timeout * timeouts;
-        let bytes =
-            if member == state.config.me { config.page_bytes } else { self.page_sizes.of(member, config) };
+        let limit = page_sizes::limit(&call.request, config);
+        let bytes = if member == state.config.me { limit } else { self.page_sizes.of(member, limit) };
         call.asked = Asked { member, at: state.now, bytes };
         let (index, page_bytes, request) = (call.index, bytes as u64, call.request.clone());
         self.send(

@@ -225,7 +225,8 @@ impl Sharding {
     }
 
     fn serve<K: Kv>(&mut self, state: &mut State<K>, request: Request, page_bytes: u64) -> Response {
-        let bytes = page_bytes.min(state.config.sharding.page_bytes as u64).max(1) as usize;
+        let bytes =
+            page_bytes.min(page_sizes::limit(&request, &state.config.sharding) as u64).max(1) as usize;
         let holds = |span: &Span| state.holdings.held().covers(span);
         match request {
             // Corrupt data must not spread.

@@ -13,6 +13,7 @@ use std::time::Duration;
 use synod_machine::NodeId;
 
 use crate::ShardingConfig;
+use crate::shard_messages::Request;
 
 /// The size of the first page from a member, in bytes.
 const FIRST_BYTES: usize = 64 << 10;
@@ -20,6 +21,21 @@ const FIRST_BYTES: usize = 64 << 10;
 const LEAST_BYTES: usize = 16 << 10;
 /// The wait for a page doubles up to this many times.
 const DOUBLINGS_MAX: u32 = 4;
+
+/// A watch that is far behind gets pages of this multiple of the usual size. Each round trip has to
+/// bring more events than the writers add meanwhile.
+pub(super) const LAGGING_PAGES: usize = 4;
+
+/// The most bytes of the page for a request, however fast the link is.
+pub(super) fn limit(request: &Request, config: &ShardingConfig) -> usize {
+    let usual = config.page_bytes;
+    match request {
+        Request::Events(events) => {
+            (events.bytes_max as usize).clamp(usual, usual.saturating_mul(LAGGING_PAGES))
+        }
+        _ => usual,
+    }
+}
 
 /// A request for a page.
 #[derive(Clone, Copy, Default)]
@@ -38,8 +54,8 @@ pub(super) struct PageSizes {
 
 impl PageSizes {
     /// The bytes to request from a member.
-    pub fn of(&self, member: NodeId, config: &ShardingConfig) -> usize {
-        self.bytes.get(&member).map_or(FIRST_BYTES, |bytes| LEAST_BYTES.max(*bytes)).min(config.page_bytes)
+    pub fn of(&self, member: NodeId, limit: usize) -> usize {
+        self.bytes.get(&member).map_or(FIRST_BYTES, |bytes| LEAST_BYTES.max(*bytes)).min(limit)
     }
 
     /// The multiple of the usual wait that a member gets for a page.
@@ -56,7 +72,8 @@ impl PageSizes {
             self.doublings
                 .entry(asked.member)
                 .and_modify(|doublings| *doublings = doublings.saturating_sub(1));
-            self.bytes.insert(asked.member, self.of(asked.member, config).max(asked.bytes.saturating_mul(2)));
+            self.bytes
+                .insert(asked.member, self.of(asked.member, usize::MAX).max(asked.bytes.saturating_mul(2)));
         }
     }
 
@@ -82,13 +99,13 @@ mod tests {
     fn the_size_follows_the_link_to_each_member() {
         let (config, mut sizes, member) = (ShardingConfig::default(), PageSizes::default(), NodeId(1));
         let mut after = |pages: usize, is_full, millis: Option<u64>| {
-            let asked = Asked { member, at: Duration::ZERO, bytes: sizes.of(member, &config) };
+            let asked = Asked { member, at: Duration::ZERO, bytes: sizes.of(member, config.page_bytes) };
             (0..pages).for_each(|_| match millis {
                 Some(millis) => sizes.note_response(asked, is_full, Duration::from_millis(millis), &config),
                 None => sizes.note_timeout(asked),
             });
-            assert_eq!(sizes.of(NodeId(2), &config), FIRST_BYTES);
-            sizes.of(member, &config) >> 10
+            assert_eq!(sizes.of(NodeId(2), config.page_bytes), FIRST_BYTES);
+            sizes.of(member, config.page_bytes) >> 10
         };
         assert_eq!([after(1, false, Some(0)), after(1, true, Some(400))], [64, 64]);
         assert_eq!([0; 5].map(|_| after(8, true, Some(200))), [128, 256, 512, 1_024, 1_024]);
@@ -101,7 +118,11 @@ mod tests {
     fn the_wait_doubles_only_when_the_page_cannot_shrink() {
         let (mut sizes, config, member) = (PageSizes::default(), ShardingConfig::default(), NodeId(2));
         let time_out = |_| {
-            sizes.note_timeout(Asked { member, at: Duration::ZERO, bytes: sizes.of(member, &config) });
+            sizes.note_timeout(Asked {
+                member,
+                at: Duration::ZERO,
+                bytes: sizes.of(member, config.page_bytes),
+            });
             sizes.patience(member)
         };
         assert_eq!([(); 6].map(time_out), [1, 2, 4, 8, 16, 16]);

@@ -4,8 +4,8 @@
 //! run of shards, so that a shard which is away stalls no other watch. A lane has one *fetch* at a
 //! time, for all its watches that are at about the same revision. The fetch reads pages of history
 //! from each shard that may have changed, and lets the events out up to the revision that all of
-//! these shards have reached. Each *part* has its next page under way until a whole one waits for the
-//! other parts. So a fetch holds two pages for each part, or one revision if that is larger.
+//! these shards have reached. Each *part* has its next page under way until a whole one waits for
+//! the other parts. So a fetch holds two pages for each part, or one revision if that is larger.
 //!
 //! A page costs its source a walk through the changes of all its keys. So a part is all shards that
 //! one member is asked for, and a fetch over many shards has as few parts as it can.
@@ -19,6 +19,7 @@ use synod_storage::kv::{Kv, Span};
 use synod_storage::mvcc::{Decision, Event, EventCursor, EventPage, KeyRange, Operation, Revision, Step};
 
 use super::calls::{Calls, LaneKey, Owner};
+use super::page_sizes::LAGGING_PAGES;
 use crate::ShardFlaw;
 use crate::node::Node;
 use crate::replica::base::{Base, reply_to_watches};
@@ -35,9 +36,8 @@ const SPANS_BYTES_MAX: usize = 16 << 10;
 const PART_BYTES_MAX: usize = 4 * SPANS_BYTES_MAX;
 /// Up to so many shards are parts of their own, whose calls go on to the next replica by themselves.
 const SEPARATE_SHARDS_MAX: usize = 2;
-/// The parts of a fetch share the size of this many pages. A round trip has to bring more events
-/// than the writers add meanwhile.
-const FETCH_PAGES: usize = 8;
+/// The parts of a fetch share the size of this many pages.
+const FETCH_PAGES: usize = 4;
 
 #[derive(Default)]
 pub(in crate::replica) struct Watches {
@@ -214,8 +214,9 @@ impl Watches {
         let ranks: Vec<usize> = (key.ranks.0..key.ranks.1).filter(has_changed).collect();
         let request = EventsRequest { spans: keys, from: EventCursor::at(from), to, prev_kv, bytes_max: 0 };
         let mut parts = divide(base, &ranks, &request, &BTreeSet::new());
-        let bytes_max =
-            base.state.config.sharding.page_bytes.div_ceil(parts.len().div_ceil(FETCH_PAGES).max(1));
+        let page_bytes =
+            base.state.config.sharding.page_bytes.saturating_mul(if key.is_old { LAGGING_PAGES } else { 1 });
+        let bytes_max = page_bytes.div_ceil(parts.len().div_ceil(FETCH_PAGES).max(1));
         parts.iter_mut().for_each(|part| part.request.bytes_max = bytes_max as u64);
         *last_fetch += 1;
         let to = (to, base.state.point.index);

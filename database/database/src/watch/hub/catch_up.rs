@@ -4,8 +4,8 @@
 //! watch which is furthest behind, so it reaches the others and joins them. The remaining pages are
 //! for the watch that has waited longest, so an old watch cannot hold back a recent one.
 //!
-//! A page fails if one of its keys is damaged or deferred. Then its watches are divided into halves,
-//! until only those of that key are left.
+//! A page fails if one of its keys is damaged or deferred. Then its watches are divided into
+//! halves, until only those of that key are left.
 
 use std::collections::BTreeSet;
 
@@ -38,23 +38,26 @@ impl Hub {
             if pages == 0 {
                 return true;
             }
-            let read = self.read_page(history, from, &group, out);
-            let is_deferred =
-                |key: &WatchKey| self.watch(*key).is_some_and(|it| it.is_deferred && it.next == from);
-            match (read, &group[..]) {
+            match (self.read_page(history, from, &group, out), &group[..]) {
                 (Ok(true), _) => pages -= 1,
-                // Deferred watches of one revision wait for the same range tombstone.
-                (Ok(false), keys) if keys.len() == 1 || keys.iter().all(is_deferred) => stalled.extend(keys),
+                (Ok(false), keys) if self.wait_alike(keys, from) => stalled.extend(keys),
                 (Err(error), &[key]) => self.cancel(key, error, history.revision(), out),
                 _ => {
                     group.retain(|key| self.watch(*key).is_some_and(|watch| watch.next == from));
-                    group
-                        .sort_by_cached_key(|key| self.watch(*key).map(|it| (it.is_deferred, &it.range.key)));
+                    group.sort_by_cached_key(|key| self.watch(*key).map(|it| (it.deferred, &it.range.key)));
                     halves.extend(group.chunks(group.len().div_ceil(2)).map(|half| (from, half.to_vec())));
                 }
             }
         }
         false
+    }
+
+    /// Whether all of a group need the same range tombstone at `from`, or the very same page.
+    fn wait_alike(&self, group: &[WatchKey], from: Revision) -> bool {
+        let watches: Vec<&Watch> = group.iter().filter_map(|key| self.watch(*key)).collect();
+        let is_same = |it: &&Watch| it.range == watches[0].range && it.prev_kv == watches[0].prev_kv;
+        watches.iter().all(|it| it.next == from)
+            && (watches.iter().all(|it| it.deferred == Some(from)) || watches.iter().all(is_same))
     }
 
     /// The watches that are behind, and whose clients have room.
@@ -107,7 +110,7 @@ impl Hub {
         let Some(watch) = self.watch_mut(key) else { return };
         (watch.next, watch.waits_since) = (next, pages);
         if next > revision {
-            watch.is_deferred = false;
+            watch.deferred = None;
             self.behind.remove(&key);
         }
     }

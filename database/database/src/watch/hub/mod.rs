@@ -96,9 +96,8 @@ struct Watch {
     no_put: bool,
     no_delete: bool,
     prev_kv: bool,
-    /// It is behind because its next events are deferred ([`Hub::publish_later`]), not because of
-    /// its client.
-    is_deferred: bool,
+    /// The revision whose deferred events ([`Hub::publish_later`]) have made it fall behind.
+    deferred: Option<Revision>,
     /// [`Hub::pages`] when it last fell behind or was given a page.
     waits_since: u64,
 }
@@ -184,8 +183,8 @@ impl Hub {
         lost.into_iter().map(|(stream, _)| stream).collect()
     }
 
-    /// Sends the events of the new revisions up to `revision` to their watches. The events are in the
-    /// order of their changes, and a watch gets all of its own as one output.
+    /// Sends the events of the new revisions up to `revision` to their watches. The events are in
+    /// the order of their changes, and a watch gets all of its own as one output.
     pub fn publish(&mut self, revision: Revision, events: &[Event], out: &mut HubOutput) {
         let behind = std::mem::take(&mut self.behind);
         let slow = self.deliver(events, |key| !behind.contains(key), revision, None, out);
@@ -235,14 +234,14 @@ impl Hub {
             if self.watch(key).is_some_and(|watch| revision >= watch.next && !watch.no_delete)
                 && let Some(watch) = self.fall_behind(key, revision)
             {
-                watch.is_deferred = true;
+                watch.deferred = Some(revision);
             }
         }
     }
 
     /// Whether some watch waits for deferred events, and its client has room.
     pub fn has_deferred(&self) -> bool {
-        let is_deferred = |key| self.watch(key).is_some_and(|watch| watch.is_deferred);
+        let is_deferred = |key| self.watch(key).is_some_and(|watch| watch.deferred.is_some());
         self.behind.iter().any(|key| is_deferred(*key) && self.has_room(key.0))
     }
 
@@ -307,7 +306,7 @@ impl Hub {
             no_put,
             no_delete,
             prev_kv,
-            is_deferred: false,
+            deferred: None,
             waits_since: self.pages,
         };
         self.streams.entry(stream).or_default().progress_min = revision;

@@ -262,7 +262,7 @@ impl Hub {
         if self.wanted(serial).is_some_and(|wanted| self.remote.holds(wanted.range))
             && let Some(RemoteWatch { key, mut watch, .. }) = self.remove_remote(serial)
         {
-            (watch.next, watch.is_deferred) = (watch.next.max(revision + 1), false);
+            (watch.next, watch.deferred) = (watch.next.max(revision + 1), None);
             self.add_local(key, watch, revision);
         }
     }

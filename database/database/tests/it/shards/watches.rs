@@ -485,3 +485,18 @@ fn the_pages_of_several_parts_are_not_joined_into_one_output() {
     client.expect(&mut world, 1, &keys.join(" "));
     assert_eq!(client.batches(&world, 1).map(<[Event]>::len).max(), Some(4));
 }
+
+// Guarantee (shards): A watch that is far behind fetches larger pages, so that it gains on its
+// writers.
+#[test]
+fn an_old_watch_gets_several_pages_in_a_round_trip() {
+    let mut world = World::divided(1, &[("", &[1, 2]), ("f", &[3, 4])], |config| config.page_bytes = 4_000);
+    for number in 0..1_010 {
+        let value = vec![0; 1_000].into();
+        let key = if number < 40 { "a" } else { "g" }.into();
+        world.change(1, Operation::Put(PutRequest { key, value, ..PutRequest::default() }));
+    }
+    Client::at(5).watch(&mut world, 1, KeyRange::key("a"), 1);
+    let (_, responses) = traffic(&mut world, put("g", 0));
+    assert!((12_000..20_000).contains(responses.iter().max().unwrap()), "{responses:?}");
+}
