@@ -135,7 +135,7 @@ impl<B: MemberApi> ElectionService<B> {
                 None => {
                     let mut changes = Changes::new(&self.0, [queue::range(&prefix)], next_revision, false);
                     loop {
-                        let Some((_, event)) = changes.next().await? else { continue 'leader };
+                        let Some(event) = changes.next().await? else { continue 'leader };
                         if event.kind == EventKind::Put {
                             let key = event.kv.key.clone();
                             next_revision = event.kv.mod_revision + 1;
@@ -147,7 +147,7 @@ impl<B: MemberApi> ElectionService<B> {
             };
             let leader = KeyRange { key: leader, end: Bytes::new() };
             let mut changes = Changes::new(&self.0, [leader], next_revision, false);
-            while let Some((_, event)) = changes.next().await?
+            while let Some(event) = changes.next().await?
                 && event.kind == EventKind::Put
             {
                 send(self.0.header(event.kv.mod_revision), convert::key_value(event.kv)).await?;

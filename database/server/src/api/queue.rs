@@ -199,12 +199,7 @@ pub struct Changes {
     stream: WatchStream,
     /// The events that were received and not taken yet.
     events: VecDeque<Event>,
-    /// The store's revision when they were sent.
-    revision: Revision,
 }
-
-/// An event, with the store's revision when it was sent.
-pub type Change = (Revision, Event);
 
 impl Changes {
     /// Watches ranges from a revision on, or only their deletions.
@@ -220,23 +215,22 @@ impl Changes {
             // Once the member has stopped, the outputs end, too.
             stream.controls.ask(WatchControl::Create(create));
         }
-        Changes { stream, events: VecDeque::new(), revision: 0 }
+        Changes { stream, events: VecDeque::new() }
     }
 
     /// The next event; `None` if the history that it was in has been compacted.
     ///
     /// # Errors
     /// When the member stops.
-    pub async fn next(&mut self) -> Result<Option<Change>, Status> {
+    pub async fn next(&mut self) -> Result<Option<Event>, Status> {
         loop {
             if let Some(event) = self.events.pop_front() {
-                return Ok(Some((self.revision, event)));
+                return Ok(Some(event));
             }
             match self.stream.outputs.recv().await {
                 None => return Err(errors::STOPPED.status()),
-                Some(WatchOutput::Events { revision, events, .. }) => {
+                Some(WatchOutput::Events { events, .. }) => {
                     self.stream.controls.taken_events(events.len());
-                    self.revision = revision;
                     self.events.extend(events.iter().cloned());
                 }
                 Some(WatchOutput::Canceled { reason: WatchEnd::Refused(text), .. }) => {
