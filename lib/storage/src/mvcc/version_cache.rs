@@ -21,7 +21,8 @@
 //! the engine's content clears the cache. So no answer depends on what is cached.
 //!
 //! # Cost
-//! About 80 bytes for each key beside the key and its value, up to the capacity.
+//! About 80 bytes for each key beside the key and its value, up to the capacity. Full rows drop about a
+//! tenth of the keys while the cache grows, and each of these costs one read of the engine.
 
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
@@ -315,8 +316,8 @@ mod tests {
         const KEYS: u32 = 20_000;
         // The percentages of the keys and of the values that it knows.
         for (capacity, written, keys, values) in [
-            (32 << 20, 2, 90..=100, 90..=100),
-            (8 << 20, 2, 90..=100, 25..=40),
+            (32 << 20, 2, 85..=100, 85..=100),
+            (8 << 20, 2, 85..=100, 25..=40),
             (32 << 20, 1, 15..=25, 15..=25),
         ] {
             let (mut cache, version) = (VersionCache::new(capacity), version(written, vec![7; 1_000]));

@@ -131,6 +131,10 @@ fn a_full_queue_drops_and_counts() {
     let mut slow = config(2);
     slow.limits.frame_bytes_max = 100_000;
     slow.limits.peer_inbound_bytes_max = 1000;
+    // A receiver that stops reading sends no pongs.
+    for timeouts in [&mut small.timeouts, &mut slow.timeouts] {
+        (timeouts.silence, timeouts.frame_stall) = (Duration::from_secs(3_600), Duration::from_secs(3_600));
+    }
     let nodes = cluster(&runtime, vec![small, slow]);
     assert_eq!(nodes[&1].transport.credit(2).bytes, 400_000);
     let too_large: Payload = vec![Bytes::from(vec![0; 100_000]), Bytes::from_static(b"!")].into();
@@ -140,19 +144,19 @@ fn a_full_queue_drops_and_counts() {
     nodes[&2].seen().keep_permits = true;
     let payload = Bytes::from(vec![5; 50_000]);
     let mut sent = 0_usize;
-    let mut full = 0;
+    let (mut full, mut accepted) = (0, std::time::Instant::now());
     until("a queue that stays full", || {
         match nodes[&1].transport.send(2, payload.clone()) {
-            Ok(()) => (sent, full) = (sent + 1, 0),
+            Ok(()) => (sent, accepted) = (sent + 1, std::time::Instant::now()),
             Err(NotSent::Full) => full += 1,
             Err(error) => panic!("expected the link to stay up, found: {error}"),
         }
-        (full == 10_000).then_some(())
+        let is_full = full > 0 && nodes[&1].transport.credit(2).bytes < 50_000;
+        (is_full && accepted.elapsed() > Duration::from_millis(100)).then_some(())
     });
     let counts = nodes[&1].counts(2);
-    assert!(counts.frames_dropped_full >= 10_000);
+    assert_eq!(counts.frames_dropped_full, full);
     assert_eq!(counts.frames_dropped_large, 1);
-    assert!(nodes[&1].transport.credit(2).bytes < 50_000);
     let held: usize = nodes[&2].seen().frames.iter().map(|(_, bytes)| bytes.len()).sum();
     assert!(held <= 1000 + 2 * 100_000, "expected the receiver to stop reading, found {held} bytes");
 
