@@ -25,9 +25,14 @@ pub fn difference(span: &Span, view: &View<MemorySnapshot>, truth: &View<MemoryS
     let keys = |of: &View<MemorySnapshot>, revision| {
         of.range(&RangeRequest { range: range.clone(), revision, ..RangeRequest::default() })
     };
-    let history =
-        |of: &View<MemorySnapshot>| of.history(&range, oldest, true, WHOLE_HISTORY).expect(IN_MEMORY);
-    let (found, mut expected) = (history(view), history(truth));
+    let history = |of: &View<MemorySnapshot>| of.history(&range, oldest, true, WHOLE_HISTORY);
+    let (found, mut expected) = match history(view) {
+        Ok(found) => (found, history(truth).expect(IN_MEMORY)),
+        // A change that was applied twice can point to itself.
+        Err(error) => {
+            return Some(format!("in the shard from {:?} the history is broken: {error}", span.start));
+        }
+    };
     // The history ends at a range tombstone that is not expanded yet.
     expected.events.retain(|event| event.kv.mod_revision < found.next_revision);
     let equal = found.events.iter().zip(&expected.events).take_while(|(one, other)| one == other).count();
