@@ -248,7 +248,7 @@ fn an_expired_lease_is_ended_by_one_entry_and_never_early() {
     assert_eq!(driver.notes["lease expired"], 1);
 }
 
-// Guarantee (node): When many leases expire together, a client's change waits for at most 256 of
+// Guarantee (node): When many leases expire together, each round trip revokes at most 256 of
 // them.
 #[test]
 fn expired_leases_wait_until_earlier_revocations_are_applied() {
