@@ -21,8 +21,8 @@
 //! the engine's content clears the cache. So no answer depends on what is cached.
 //!
 //! # Cost
-//! About 80 bytes for each key beside the key and its value, up to the capacity. Full rows drop about a
-//! tenth of the keys while the cache grows, and each of these costs one read of the engine.
+//! About 80 bytes for each key beside the key and its value, up to the capacity. Full rows drop
+//! about a tenth of the keys while the cache grows, and each costs one read of the engine.
 
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
