@@ -84,6 +84,7 @@ impl Server {
     /// two copies of its tables, so a figure taken meanwhile depends on the moment.
     pub async fn wait_until_idle(&self) -> anyhow::Result<()> {
         const PERIOD: Duration = Duration::from_secs(1);
+        const WAIT_MAX: Duration = Duration::from_secs(600);
         let began = Instant::now();
         loop {
             let before = self.cpu_seconds()?;
@@ -91,7 +92,7 @@ impl Server {
             if self.cpu_seconds()? - before < PERIOD.as_secs_f64() / 10.0 {
                 return Ok(());
             }
-            ensure!(began.elapsed() < READY_WAIT_MAX, "the members were not idle within {READY_WAIT_MAX:?}");
+            ensure!(began.elapsed() < WAIT_MAX, "the members were not idle within {WAIT_MAX:?}");
         }
     }
 
