@@ -20,6 +20,12 @@ pub trait History {
 
     /// The same for at least one span. The spans ascend and do not overlap. The page may also have
     /// events of the keys between them.
+    ///
+    /// # Errors
+    /// [`StoreError::Compacted`] if `from` is compacted, and others if the store cannot be read.
+    ///
+    /// # Panics
+    /// It may panic if there is no span.
     fn events_within(
         &self,
         spans: &[Span],

@@ -59,6 +59,9 @@ impl<S: Reader> View<S> {
 
     /// The same for the keys of several spans, which ascend and do not overlap. The page ends
     /// before damaged history, so only a page that begins there fails.
+    ///
+    /// # Errors
+    /// [`StoreError::Compacted`] if `from` is compacted, and others if the store cannot be read.
     pub fn history_within(
         &self,
         spans: &[Span],
