@@ -551,7 +551,8 @@ mod tests {
             addresses: vec![member.transport.local_addresses()[0].into()],
         }]);
 
-        let next = || deliveries.recv_timeout(Duration::from_secs(20)).expect("a delivery");
+        let deadline = Instant::now() + Duration::from_secs(60);
+        let next = || deliveries.recv_timeout(deadline - Instant::now()).expect("a delivery");
         // The member's first message shows that the record of its start is durable.
         let (mut is_up, mut has_started) = (false, false);
         while !(is_up && has_started) {
@@ -568,10 +569,11 @@ mod tests {
         };
         let next_answer = || loop {
             let Delivery::Frame { bytes, .. } = next() else { continue };
-            match Message::decode(bytes).unwrap() {
-                Message::Raft(raft::Message::Vote { .. })
-                | Message::Member(MemberMessage::Reads { asks: true, .. }) => {}
-                answer => return answer,
+            // The member's timers send other messages at any time.
+            if let answer @ (Message::Raft(raft::Message::Voted { .. })
+            | Message::Member(MemberMessage::Reads { asks: false, .. })) = Message::decode(bytes).unwrap()
+            {
+                return answer;
             }
         };
 
