@@ -73,7 +73,11 @@ pub(super) fn read_start(file: &dyn File, bytes_max: usize) -> io::Result<Vec<u8
 /// Like [`read_start`], but replaces the content of `bytes`.
 pub(super) fn read_start_into(file: &dyn File, bytes_max: usize, bytes: &mut Vec<u8>) -> io::Result<()> {
     let size = file.size()?.min(bytes_max as u64) as usize;
-    bytes.resize(size, 0);
+    // The system hands out zeroed pages. `resize` would write a whole segment once more.
+    if bytes.len() < size {
+        *bytes = vec![0; size];
+    }
+    bytes.truncate(size);
     let mut done = 0;
     while done < size {
         match file.read_at(&mut bytes[done..], done as u64) {

@@ -171,7 +171,7 @@ impl FileState {
     fn crash(&mut self, survives: &mut impl FnMut() -> bool) {
         for change in std::mem::take(&mut self.unsynced) {
             match change {
-                Change::Size(bytes) if survives() => self.durable.resize(bytes, 0),
+                Change::Size(bytes) if survives() => resize(&mut self.durable, bytes),
                 Change::Size(_) => {}
                 Change::Write { offset, bytes } => {
                     // Writes begin at whole blocks, so each chunk is in one sector.
@@ -185,10 +185,16 @@ impl FileState {
     }
 }
 
+/// Without optimization, `Vec::resize` writes one byte at a time.
+fn resize(file: &mut Vec<u8>, bytes: usize) {
+    file.truncate(bytes);
+    file.append(&mut vec![0; bytes - file.len()]);
+}
+
 fn overwrite(file: &mut Vec<u8>, offset: usize, bytes: &[u8]) {
     let end = offset + bytes.len();
     if file.len() < end {
-        file.resize(end, 0);
+        resize(file, end);
     }
     file[offset..end].copy_from_slice(bytes);
 }
@@ -300,7 +306,7 @@ impl File for MemoryFile {
 
     fn set_size(&self, bytes: u64) -> io::Result<()> {
         self.with(|file| {
-            file.current.resize(bytes as usize, 0);
+            resize(&mut file.current, bytes as usize);
             file.unsynced.push(Change::Size(bytes as usize));
         });
         Ok(())
@@ -314,7 +320,7 @@ impl File for MemoryFile {
             for change in std::mem::take(&mut file.unsynced) {
                 match change {
                     Change::Write { offset, bytes } => overwrite(&mut file.durable, offset, &bytes),
-                    Change::Size(bytes) => file.durable.resize(bytes, 0),
+                    Change::Size(bytes) => resize(&mut file.durable, bytes),
                 }
             }
         });
