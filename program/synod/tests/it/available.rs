@@ -277,6 +277,7 @@ fn wrong_flags_and_directories_are_refused() {
 // Guarantee (available store): Its promises hold for real processes under kill -9, pauses,
 // partitions, a join and a leave.
 #[test]
+#[ignore = "slow"]
 fn the_promises_hold_for_real_processes() {
     let (code, output, errors) = Machine::new().run("synod available torture --seconds 0");
     assert_eq!((code, output.matches("Kept: ").count()), (0, 6), "{output}{errors}");

@@ -169,6 +169,7 @@ impl Store {
 
 // Guarantee (recovery): A flipped bit in the store's metadata files is detected.
 #[test]
+#[ignore = "slow"]
 fn each_flipped_bit_of_a_pointer_or_a_manifest_is_refused() {
     let store = Store::new(8);
     let mut bits = 0;

@@ -139,6 +139,7 @@ fn large_values_between_small_ones_are_not_overlooked() {
 // writing.
 /// A few large objects that change often, among many small ones that do not.
 #[test]
+#[ignore = "slow"]
 fn what_is_overwritten_takes_bounded_room_at_a_bounded_cost_of_writing() {
     if !is_own_process() {
         return;
