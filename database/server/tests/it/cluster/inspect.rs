@@ -43,8 +43,9 @@ async fn a_member_describes_itself_and_explains_a_put_that_waited_for_a_leader()
     let (old, follower) = (cluster.leader().await, cluster.follower().await);
     cluster.put(follower, "early", "v").await;
     cluster.grant(follower, 7, 60).await;
-    cluster.kill(old);
+    // In the other order, the two followers may elect a leader between the kills.
     cluster.kill(3 - old - follower);
+    cluster.kill(old);
     let mut kv = cluster.kv(follower).await;
     let late = tokio::spawn(async move { ok(kv.put(put("late", "v"))).await });
     wait_until("the put to wait", async || describe(&cluster, follower).await["clients"]["waiting"] != 0)
