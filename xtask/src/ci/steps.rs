@@ -50,7 +50,7 @@ pub const STEPS: &[Step] = &[
     step(Tests, "format", 2, "the code is formatted").runs("cargo fmt --all --check"),
     step(Tests, "test", 55, "the tests pass, including the tidy rules").runs("cargo test --workspace"),
     step(Tests, "slow", 45, "every planted bug is found, and the other slow tests pass")
-        .runs("cargo test --workspace --tests -- --ignored")
+        .runs("cargo test --workspace --tests --no-fail-fast -- --ignored")
         .after_changes(&[
             "lib/machine/",
             "lib/raft/",
@@ -70,7 +70,8 @@ pub const STEPS: &[Step] = &[
             "database/datadir/",
             "test/template/",
             "database/server/",
-            "program/synod/tests/",
+            "program/",
+            "Cargo.lock",
         ]),
     step(Computing, "lint", 40, "clippy has no warnings")
         .runs("cargo clippy --workspace --all-targets -- -D warnings"),

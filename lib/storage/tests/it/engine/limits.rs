@@ -66,7 +66,7 @@ pub fn is_own_process() -> bool {
     let run = Command::new("sh")
         .args(["-c", r#"trap "" XFSZ; exec "$0" "$@""#])
         .arg(itself)
-        .args([test, "--exact", "--nocapture"])
+        .args([test, "--exact", "--include-ignored", "--nocapture"])
         .env(OWN_PROCESS, "1")
         .output();
     let Output { status, stdout, stderr } = run.expect("there is a shell");
