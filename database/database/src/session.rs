@@ -84,13 +84,6 @@ impl Sessions {
         true
     }
 
-    /// Takes back the record of a change that could not be applied, and will be applied next.
-    pub(crate) fn forget(&mut self, origin: NodeId, sequence: u64) {
-        if let Some(session) = self.sessions.get_mut(&origin) {
-            session.applied.retain(|applied| *applied != sequence);
-        }
-    }
-
     /// Whether [`Sessions::record`] would let a change take effect.
     pub(crate) fn is_new(&self, envelope: &Envelope) -> bool {
         self.sessions.get(&envelope.origin).is_none_or(|session| {

@@ -107,13 +107,11 @@ fn apply_entry<K: Kv>(
             state.cluster.members_changed += 1;
         }
         Payload::Command(bytes) => {
-            let answered = batch.applied.sequences.len();
+            let (answered, level) = (batch.applied.sequences.len(), state.cluster.own.level);
             if apply_command(base, sharding, index, &bytes, batch).is_err() {
                 let state = &mut base.state;
                 (state.point.index, state.point.term) = (last, last_term);
-                if let Some((origin, _, sequence)) = Envelope::peek_name(&bytes) {
-                    state.sessions.forget(origin, sequence);
-                }
+                state.cluster.own.level = level;
                 batch.applied.sequences.truncate(answered);
                 return Err(Entry { term, index, payload: Payload::Command(bytes) });
             }
@@ -146,16 +144,17 @@ fn apply_command<K: Kv>(
     if state.map.is_divided() && envelope.change.operation().is_some_and(|it| !is_shared(it)) {
         return sharding.apply(base, index, size, envelope, batch);
     }
-    if !state.sessions.record(&envelope) {
+    if !state.sessions.is_new(&envelope) {
         return Ok(());
     }
-    let reply = state.change(index, envelope.origin, envelope.change, batch)?;
+    let Envelope { origin, boot, sequence, .. } = envelope;
+    let reply = state.change(index, envelope, batch)?;
     if state.map.is_divided() && state.map.version == index {
         sharding.copies.review(state);
     }
-    if (envelope.origin, envelope.boot) == (state.config.me, state.boot) {
-        batch.applied.sequences.push(envelope.sequence);
-        batch.replies.push((RequestId(envelope.sequence), reply));
+    if (origin, boot) == (state.config.me, state.boot) {
+        batch.applied.sequences.push(sequence);
+        batch.replies.push((RequestId(sequence), reply));
     }
     Ok(())
 }

@@ -86,6 +86,7 @@ fn runs_that_once_stood_still_end() {
         1_798_726_993,
         1_798_726_968_300,
         1_798_729_002_606,
+        1_798_773_869_821,
     ];
     let hunt = Hunt { runs: first.len() as u64, first, twice: false, ..Hunt::default() };
     let campaign = Campaign { entry: database(), settings: database().settings(), hunt, findings: None };

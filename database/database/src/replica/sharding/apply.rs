@@ -56,11 +56,12 @@ impl Sharding {
             && !base.state.needs_lease_check(caller, operation)
             && let Some(spans) = spans_without_results(&base.state, operation)
         {
-            base.state.sessions.record(&envelope);
             if spans.is_empty() {
                 base.persistence.discount_foreign_entry(&base.state.config, index.0, size);
             }
-            return self.apply_parts(base, index, operation, None, spans, batch).map(drop);
+            self.apply_parts(base, index, operation, None, spans, batch).map(drop)?;
+            base.state.sessions.record(&envelope);
+            return Ok(());
         }
         let ranks = ranks_of(&base.state.map, operation, decided.map(|decided| &decided.decision));
         let is_open = decided
@@ -71,13 +72,13 @@ impl Sharding {
             }
             return Ok(());
         }
-        base.state.sessions.record(&envelope);
         if let Some(sequence) = own {
             batch.applied.sequences.push(sequence);
             self.reads.end_decision(sequence);
         }
         let is_denied = decided.is_some_and(|decided| decided.may_use_leases == Some(false));
         if let Err(error) = permitted.and(if is_denied { Err(AuthError::Denied) } else { Ok(()) }) {
+            base.state.sessions.record(&envelope);
             base.state.tally.count(operation, None, 0);
             batch.denied.extend(matches!(operation, Operation::Txn(_)).then(|| envelope.name()));
             batch.replies.extend(own.map(|sequence| (RequestId(sequence), Reply::Denied(error))));
@@ -100,6 +101,7 @@ impl Sharding {
             spans.push(NO_KEYS);
         }
         let parts = self.apply_parts(base, index, operation, decision, &spans, batch)?;
+        base.state.sessions.record(&envelope);
         match own {
             Some(sequence) => {
                 let known = parts.map(|parts| spans.into_iter().zip(parts).collect());

@@ -11,7 +11,7 @@ use synod_storage::mvcc::{LeaseId, Operation, Outcome, StoreError};
 
 use super::{Damaged, State, expect_engine, seconds, unless_damaged};
 use crate::auth::{AuthError, Caller, META_STATE, META_VERSION, Replays, TicketLogin, UserChange};
-use crate::change::Change;
+use crate::change::{Change, Envelope};
 use crate::codec::{Codec, decode_stored};
 use crate::decided::leases_of;
 use crate::node::{Applied, Reply};
@@ -23,21 +23,23 @@ use crate::{MembershipAction, MembershipChange};
 impl<K: Kv> State<K> {
     /// Applies the change of the entry at `index`, and returns the reply for its client. The
     /// operations on a divided keyspace are left to [`Sharding`](crate::replica::sharding).
-    pub fn change(
-        &mut self,
-        index: Index,
-        origin: NodeId,
-        change: Change,
-        batch: &mut Batch,
-    ) -> Result<Reply, Damaged> {
-        match change {
-            Change::Store(operation) => {
-                let caller = if origin == INTERNAL { Caller::Member } else { Caller::Nobody };
-                self.operate(index, &caller, &operation, batch)
+    ///
+    /// The sessions record an operation only when it has met no damage. A member that waits for a
+    /// repair may send them in a snapshot.
+    pub fn change(&mut self, index: Index, envelope: Envelope, batch: &mut Batch) -> Result<Reply, Damaged> {
+        let (caller, operation) = match &envelope.change {
+            Change::Store(operation) if envelope.origin == INTERNAL => (&Caller::Member, operation),
+            Change::Store(operation) => (&Caller::Nobody, operation),
+            Change::Guarded(caller, operation) => (caller, operation),
+            _ => {
+                // The record comes first, because giving up a shard flushes.
+                self.sessions.record(&envelope);
+                return Ok(self.change_metadata(index, envelope.origin, envelope.change, batch));
             }
-            Change::Guarded(caller, operation) => self.operate(index, &caller, &operation, batch),
-            change => Ok(self.change_metadata(index, origin, change, batch)),
-        }
+        };
+        let reply = self.operate(index, caller, operation, batch)?;
+        self.sessions.record(&envelope);
+        Ok(reply)
     }
 
     /// The store has its metadata in memory too, so these changes meet no damage.
