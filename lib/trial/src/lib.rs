@@ -1,6 +1,7 @@
-//! What trials on real processes share: child processes, and relays between them. This crate only
-//! serves Synod's own crates, and offers no API.
+//! What trials on real processes share: child processes, relays between them, and load. This crate
+//! only serves Synod's own crates, and offers no API.
 
+pub mod load;
 #[cfg(feature = "relay")]
 pub mod relay;
 

@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use synod_cli_support::{Exit, Failure, note};
+use synod_trial::load::Plan;
 use tokio::task::JoinSet;
 
 use super::database::{self, Cluster, MEMBERS};
@@ -78,7 +79,7 @@ pub async fn run(arguments: Arguments) -> Result<Exit, Failure> {
     let load = Arc::new(Load { is_database: false, addresses, next: 0.into(), end: keys });
     writeln!(out, "  store, HTTP/1.1, W=2    {:>8.0}", Arc::clone(&load).run(in_flight, time).await?)?;
     note!("Filling the store.");
-    load.run(in_flight, Duration::MAX).await?;
+    load.run(in_flight, Duration::from_secs(u32::MAX.into())).await?;
     let limit = PATIENCE + Duration::from_millis(keys);
     let before = wait_for_copies(&mut group, keys, limit).await?;
     writeln!(out, "Peak memory of each node with {keys} keys: {}", memory(&group))?;
@@ -125,26 +126,16 @@ async fn grpc_rate(
 impl Load {
     /// Goes on until the time or the keys are used up, and returns the puts per second.
     async fn run(self: Arc<Self>, in_flight: u64, time: Duration) -> Result<f64, Failure> {
-        let (began, mut clients) = (Instant::now(), JoinSet::new());
-        for address in self.addresses.iter().cycle().take(in_flight as usize) {
-            clients.spawn(Arc::clone(&self).client(Client::new(address), began, time));
-        }
-        let puts = clients.join_all().await.into_iter().sum::<Result<u64, Failure>>()?;
-        Ok(puts as f64 / began.elapsed().as_secs_f64())
+        let plan = Plan::new(time, None);
+        let addresses = self.addresses.iter().cycle().take(in_flight as usize);
+        let clients = addresses.map(|address| Arc::clone(&self).client(Client::new(address), plan.clone()));
+        JoinSet::from_iter(clients).join_all().await.into_iter().collect::<Result<(), _>>()?;
+        Ok(plan.answer_rate())
     }
 
-    async fn client(
-        self: Arc<Self>,
-        mut client: Client,
-        began: Instant,
-        time: Duration,
-    ) -> Result<u64, Failure> {
-        let (value, mut puts) = (Bytes::from(vec![b'v'; VALUE_BYTES]), 0);
-        while began.elapsed() < time {
-            let key = self.next.fetch_add(1, Relaxed);
-            if key >= self.end {
-                break;
-            }
+    async fn client(self: Arc<Self>, mut client: Client, plan: Plan) -> Result<(), Failure> {
+        let value = Bytes::from(vec![b'v'; VALUE_BYTES]);
+        for key in plan.turns().map(|_| self.next.fetch_add(1, Relaxed)).take_while(|key| *key < self.end) {
             let path = format!("/kv/bench/{key:010}");
             let put = if self.is_database {
                 database::put(&mut client, &path, &value).await
@@ -152,9 +143,9 @@ impl Load {
                 client.write(&path, Some(value.clone()), None).await
             };
             put.map_err(|miss| Failure::refused(format!("a put fails without any fault: {miss}")))?;
-            puts += 1;
+            plan.count(1);
         }
-        Ok(puts)
+        Ok(())
     }
 }
 

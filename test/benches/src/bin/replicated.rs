@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::io::{BufRead, BufReader, Write, stdin};
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use rand_xoshiro::Xoshiro256PlusPlus;
@@ -15,6 +15,7 @@ use synod_protocols::consensus::raft::Raft;
 use synod_protocols::consensus::replicated::{Consensus, Replicated, StateMachine};
 use synod_run::{Config, Node, Portable};
 use synod_trial::Child;
+use synod_trial::load::Plan;
 
 const KEYS: u64 = 20_000;
 const VALUE_BYTES: usize = 256;
@@ -59,7 +60,7 @@ impl Nodes {
         row: &mut [Vec<[u64; 2]>; 3],
         mut run: impl FnMut(&mut [Child], usize) -> Outcome<u64>,
     ) -> Outcome<()> {
-        let cpu = |nodes: &[Child]| nodes.iter().map(|node| cpu_time(node.id())).sum::<Outcome<Duration>>();
+        let cpu = |nodes: &[Child]| nodes.iter().map(|node| cpu_time(node.id())).sum::<Result<Duration, _>>();
         for (in_flight, rounds) in IN_FLIGHT.into_iter().zip(row) {
             let (before, puts) = (cpu(&self.0)?, run(&mut self.0, in_flight)?);
             rounds.push([puts / LENGTH.as_secs(), (cpu(&self.0)? - before).as_micros() as u64 / puts]);
@@ -181,14 +182,14 @@ fn put<M: Portable<Command = (Bytes, Bytes), Reply = Reply>>(
     in_flight: usize,
 ) -> Outcome<u64> {
     let (mut random, value) = (Xoshiro256PlusPlus::seed_from_u64(1), Bytes::from(vec![b'v'; VALUE_BYTES]));
-    let (start, mut open, mut puts) = (Instant::now(), VecDeque::new(), 0);
+    let (plan, mut open) = (Plan::new(LENGTH, None), VecDeque::new());
     loop {
-        while open.len() < in_flight && start.elapsed() < LENGTH {
+        for _ in plan.turns().take(in_flight - open.len()) {
             let key = format!("/bench/{:010}", random.next_u64() % KEYS);
             open.push_back(node.send((key.into(), value.clone()))?);
         }
-        let Some(reply) = open.pop_front() else { return Ok(puts) };
+        let Some(reply) = open.pop_front() else { return Ok(plan.answers()) };
         reply.wait(LIMIT)??;
-        puts += 1;
+        plan.count(1);
     }
 }

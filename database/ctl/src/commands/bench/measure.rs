@@ -1,6 +1,5 @@
 //! Runs a workload against a cluster and measures it.
 
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
@@ -8,10 +7,11 @@ use synod_cli_support::Failure;
 use synod_cli_support::progress::show_while;
 use synod_client::{self as client, Dialer, Options};
 use synod_load::{Call, Client, Load, Values, Workload};
+use synod_trial::load::{Plan, cpu_time};
 use tokio::task::JoinSet;
 
 use super::request_loop::{self, Caller};
-use super::run::{Measurement, Plan};
+use super::run::Measurement;
 use super::{plain, ring, watch};
 
 /// Connections that write the keys before reads are measured.
@@ -53,6 +53,7 @@ pub async fn measure(options: &Options, load: &Load, sending: &Sending) -> Resul
             .map(|number| Client::new(number, load.clone()).with_values(values.clone()))
             .collect()
     };
+    let own_cpu = || cpu_time(std::process::id()).unwrap_or_default();
     let (plan, cpu_before) = (Plan::new(sending.time, sending.rate), own_cpu());
     let running = async {
         if load.workload == Workload::Watch {
@@ -74,8 +75,8 @@ pub async fn measure(options: &Options, load: &Load, sending: &Sending) -> Resul
         Ok(Measurement::sum(loops.collect::<JoinSet<_>>().join_all().await))
     };
     let progress = || {
-        let (seconds, answers) = (plan.began.elapsed().as_secs_f64(), plan.answers.load(Ordering::Relaxed));
-        format!("{seconds:.1} of {:.0} s   {:.0}/s", sending.time.as_secs_f64(), answers as f64 / seconds)
+        let seconds = plan.began.elapsed().as_secs_f64();
+        format!("{seconds:.1} of {:.0} s   {:.0}/s", sending.time.as_secs_f64(), plan.answer_rate())
     };
     let mut measurement = show_while(progress, running).await?;
     if measurement.took.is_zero() {
@@ -109,14 +110,4 @@ pub async fn fill(options: &Options, load: &Load) -> Result<(), Failure> {
     };
     let filled = try_join_all((0..count).map(&fill_part)).await;
     filled.map(drop).map_err(|failure| failure.within("cannot write the keys"))
-}
-
-/// User and system time of this process.
-fn own_cpu() -> Duration {
-    const TICKS_PER_SECOND: u64 = 100;
-    let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
-    // Fields 14 and 15. The process name, field 2, is in parentheses and may contain anything.
-    let fields = stat.rsplit(')').next().unwrap_or_default().split_whitespace().skip(11).take(2);
-    let ticks: u64 = fields.filter_map(|field| field.parse::<u64>().ok()).sum();
-    Duration::from_millis(ticks * 1_000 / TICKS_PER_SECOND)
 }

@@ -9,9 +9,10 @@ use std::time::Instant;
 
 use synod_cli_support::Failure;
 use synod_client::{Channel, Client, PreciseSleep, is_lost_connection};
+use synod_trial::load::Plan;
 use tokio::task::JoinSet;
 
-use super::run::{Measurement, PAUSE_AFTER_ERROR, Plan};
+use super::run::{Measurement, PAUSE_AFTER_ERROR};
 
 /// Opens a connection for [`run`].
 pub async fn open(client: &Client, number: usize) -> Result<Arc<SharedChannel>, Failure> {
@@ -71,13 +72,8 @@ async fn call(
     measurement: Arc<Mutex<Measurement>>,
 ) -> synod_load::Client {
     let (mut generation, mut channel) = connection.get().await;
-    loop {
-        let now = Instant::now();
-        let intended = plan.next_start(now);
-        if now.max(intended) >= plan.until {
-            return caller;
-        }
-        if intended > now {
+    for intended in plan.turns() {
+        if intended > Instant::now() {
             PreciseSleep::until(intended).await;
         }
         let answer = caller.next_call().send(channel.clone()).await;
@@ -103,4 +99,5 @@ async fn call(
         measurement.lock().unwrap_or_else(PoisonError::into_inner).failed(&reason);
         tokio::time::sleep(PAUSE_AFTER_ERROR).await;
     }
+    caller
 }

@@ -11,9 +11,10 @@ use synod_cli_support::Failure;
 use synod_client::{ClientConnection, Dialer};
 use synod_grpc::{CallHead, Connection, Event, Messages, StreamId};
 use synod_load::{Call, Client};
+use synod_trial::load::Plan;
 
 use super::ring::Place;
-use super::run::{Measurement, PAUSE_AFTER_ERROR, Plan};
+use super::run::{Measurement, PAUSE_AFTER_ERROR};
 
 /// Pause between two attempts to reconnect.
 const PAUSE_BEFORE_DIALING: Duration = Duration::from_millis(50);

@@ -1,8 +1,6 @@
-//! The schedule of a run, and its result.
+//! The result of a run.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use hdrhistogram::Histogram;
 use synod_load::History;
@@ -11,37 +9,6 @@ use synod_load::History;
 const LATENCY_MICROS_MAX: u64 = 60_000_000;
 /// Pause after an error, since a server may refuse at once.
 pub const PAUSE_AFTER_ERROR: Duration = Duration::from_millis(10);
-
-/// When requests are sent.
-#[derive(Clone)]
-pub struct Plan {
-    pub began: Instant,
-    /// No request is sent after this time.
-    pub until: Instant,
-    rate: Option<u32>,
-    /// Number of the next request at a fixed rate.
-    next: Arc<AtomicU64>,
-    /// Number of answers so far, for the progress line.
-    pub answers: Arc<AtomicU64>,
-}
-
-impl Plan {
-    pub fn new(time: Duration, rate: Option<u32>) -> Self {
-        let began = Instant::now();
-        Self { began, until: began + time, rate, next: Arc::default(), answers: Arc::default() }
-    }
-
-    /// The intended time of the next request: now, or with a fixed rate that of its number.
-    pub fn next_start(&self, now: Instant) -> Instant {
-        let Some(rate) = self.rate else { return now };
-        let turn = self.next.fetch_add(1, Ordering::Relaxed);
-        self.began + Duration::from_secs_f64(turn as f64 / f64::from(rate))
-    }
-
-    pub fn count(&self, answers: u64) {
-        self.answers.fetch_add(answers, Ordering::Relaxed);
-    }
-}
 
 /// The result of a measurement.
 pub struct Measurement {

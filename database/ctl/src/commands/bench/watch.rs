@@ -11,11 +11,12 @@ use synod_cli_support::Failure;
 use synod_client::{ClientConnection, Dialer, PreciseSleep};
 use synod_grpc::{Event, Messages, StreamId};
 use synod_load::{Call, Load, Values, convert};
+use synod_trial::load::Plan;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
 use super::request_loop::{ANSWER_BYTES_MAX, Caller, call_end};
-use super::run::{Measurement, Plan};
+use super::run::Measurement;
 
 /// Each value begins with the time of its put, in nanoseconds since the beginning, with this many
 /// hexadecimal digits.
