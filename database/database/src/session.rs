@@ -194,6 +194,7 @@ mod tests {
                         let floor = session.filter(|s| s.boot == copy.boot).map_or(0, |s| s.floor);
                         let is_first = !admitted.contains(&name);
                         let expected = is_first && copy.boot >= newest_boot && copy.sequence >= floor;
+                        prop_assert_eq!(sessions.is_new(copy), expected, "{:?}", copy);
                         prop_assert_eq!(sessions.record(copy), expected, "{:?}", copy);
                         if expected {
                             admitted.insert(name);

@@ -587,6 +587,9 @@ mod tests {
         drop(hang);
         assert!(matches!(first, Message::Member(_)), "expected no vote before the sync, found {first:?}");
         let second = next_answer();
-        assert!(matches!(second, Message::Raft(_)), "expected the vote after the sync, found {second:?}");
+        assert!(
+            matches!(second, Message::Raft(raft::Message::Voted { granted: true, .. })),
+            "expected the vote after the sync, found {second:?}"
+        );
     }
 }

@@ -70,7 +70,8 @@ fn a_short_campaign_with_shards_finds_nothing() {
 /// copy, a member with an empty log is forced, a starved leader is elected again, the header of a
 /// segment rots while it is written to, a member loses its disk beside a quiescent leader, more
 /// transactions compete than can wait at the leader, splits leave no turn for moves, a shard
-/// without a majority fills the member that copies it, and a settlement outlasts a recovery.
+/// without a majority fills the member that copies it, a settlement outlasts a recovery, and a
+/// leader sends a snapshot while an entry waits for a repair.
 #[test]
 fn runs_that_once_stood_still_end() {
     let first = vec![

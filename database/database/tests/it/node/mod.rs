@@ -248,8 +248,8 @@ fn an_expired_lease_is_ended_by_one_entry_and_never_early() {
     assert_eq!(driver.notes["lease expired"], 1);
 }
 
-// Guarantee (node): When many leases expire together, each round trip revokes at most 256 of
-// them.
+// Guarantee (node): When many leases expire together, at most 256 revocations are proposed and not
+// yet applied.
 #[test]
 fn expired_leases_wait_until_earlier_revocations_are_applied() {
     let mut driver = Driver::leading();
