@@ -29,7 +29,8 @@ const SOURCES: &[&str] = &[
 /// them, so they have a default body and no type of their own.
 const ADDED_LATER: &[&str] = &["RangeStream", "Sample", "Auto", "Abandon"];
 /// The messages of `rpc.proto` that have got fields since their release. Each is generated as a
-/// struct that can grow, with `Full` before its name. The module `frozen` has the released struct.
+/// struct that can grow, with `Full` before its name. So are the stubs of a service that returns
+/// one. The module `released` has the old forms, in a file with the service's name.
 const GROWN: &[&str] = &["SnapshotResponse", "StatusResponse"];
 /// Where the sources are, from the repository's root.
 const PROTO: &str = "database/api/proto";
@@ -86,7 +87,11 @@ impl ServiceGenerator for Table {
             "Shards" => ("shards", "Shards"),
             _ => (package.as_str(), ""),
         };
-        let stem = name.to_lowercase();
+        let (mut stem, mut name) = (name.to_lowercase(), name.clone());
+        if service.methods.iter().any(|method| GROWN.contains(&method.output_type.as_str())) {
+            *package_file += &format!("#[allow(deprecated)] pub use crate::released::{stem}::*;");
+            (stem, name) = (format!("full_{stem}"), format!("Full{name}"));
+        }
         *package_file += &format!("pub use crate::rpcs::{{{stem}_client, {stem}_server}};");
         let mut rows = String::new();
         service.comments.append_with_indent(1, &mut rows);
@@ -103,9 +108,7 @@ impl ServiceGenerator for Table {
                     panic!("{proto_name}: the stubs have no form for a stream of requests alone")
                 }
             };
-            if GROWN.contains(&output_type.as_str()) {
-                *package_file += &format!("pub use crate::frozen::{output_type};");
-            }
+            let full = if GROWN.contains(&output_type.as_str()) { "Full" } else { "" };
             let end = if ADDED_LATER.contains(&proto_name.as_str()) {
                 "[] { Err(tonic::Status::unimplemented(\"\")) }".to_owned()
             } else if method.server_streaming {
@@ -115,7 +118,7 @@ impl ServiceGenerator for Table {
             };
             method.comments.append_with_indent(2, &mut rows);
             rows += &format!("        {prefix}{variant} = \"{proto_name}\", ");
-            rows += &format!("{kind} {name}({input_type}) -> {output_type} {end}\n");
+            rows += &format!("{kind} {name}({input_type}) -> {full}{output_type} {end}\n");
         }
         self.0.send(rows + "    }\n").expect("the receiver outlives the generator");
     }

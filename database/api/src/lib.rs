@@ -1,7 +1,7 @@
 //! The messages and methods of the etcd v3 API, compatible with etcd 3.7 field by field.
 //!
 //! A released struct cannot take a new field. So a message that has grown has a successor with all
-//! fields, such as [`etcdserverpb::FullStatusResponse`].
+//! fields, such as [`etcdserverpb::FullStatusResponse`], and so do the stubs of its service.
 //!
 //! `cargo xtask generate` writes `generated/` from the files in `proto/`: the messages of each
 //! package, and one table of all methods. The macro `rpcs!` turns the table into [`RpcMethod`],
@@ -9,13 +9,11 @@
 //!
 //! `bytes` fields are [`Bytes`](prost::bytes::Bytes): slices of the buffer that a message came in.
 
-mod frozen;
 pub mod observers;
 mod released;
 mod rpcs;
 pub mod summary;
 
-pub use frozen::FullStatusClient;
 #[allow(deprecated)]
 pub use released::{Method, later};
 pub use rpcs::{Encoded, Kind, RpcMethod};

@@ -3,7 +3,7 @@
 #![allow(missing_docs, reason = "the table has the comments of the protocol files")]
 
 pub(crate) mod client;
-mod server;
+pub(crate) mod server;
 
 pub use client::Encoded;
 
@@ -57,27 +57,42 @@ macro_rules! rpcs {
             }
         }
 
-        $(
-            /// The client of the service.
-            pub mod $client {
-                use crate::$package as pb;
-
-                crate::rpcs::client::client!($(#[$doc])* $Client {$(
-                    $(#[$method_doc])* $Method $Kind $function(pb::$Request) -> pb::$Response;
-                )*});
-            }
-
-            /// The trait of the service, and a server for its implementations.
-            pub mod $server {
-                use crate::$package as pb;
-
-                crate::rpcs::server::server!($(#[$doc])* $service $Trait $Server {$(
-                    $(#[$method_doc])* $Method $Kind $function(pb::$Request) -> pb::$Response [$($Stream)?] $body
-                )*});
-            }
-        )*
+        $(stubs!($(#[$doc])* $service $package $Trait $client $Client $server $Server {$(
+            $(#[$method_doc])* $Method $Kind $function($Request) -> $Response [$($Stream)?] $body
+        )*});)*
     };
 }
+
+/// Defines the modules with the client and the server of a service.
+macro_rules! stubs {
+    (
+        $(#[$doc:meta])*
+        $service:literal $package:ident $Trait:ident $client:ident $Client:ident $server:ident $Server:ident {$(
+            $(#[$method_doc:meta])*
+            $Method:ident $Kind:ident $function:ident($Request:ident) -> $Response:ident [$($Stream:ident)?] $body:tt
+        )*}
+    ) => {
+        /// The client of the service.
+        pub mod $client {
+            use crate::$package as pb;
+
+            crate::rpcs::client::client!($(#[$doc])* $Client {$(
+                $(#[$method_doc])* $Method $Kind $function(pb::$Request) -> pb::$Response;
+            )*});
+        }
+
+        /// The trait of the service, and a server for its implementations.
+        pub mod $server {
+            use crate::$package as pb;
+
+            crate::rpcs::server::server!($(#[$doc])* $service $Trait $Server {$(
+                $(#[$method_doc])* $Method $Kind $function(pb::$Request) -> pb::$Response [$($Stream)?] $body
+            )*});
+        }
+    };
+}
+
+pub(crate) use stubs;
 
 include!("generated/rpcs.rs");
 

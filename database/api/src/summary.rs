@@ -6,14 +6,16 @@
 //!
 //! A server without the extension skips the request's field, and its response lacks these fields.
 
-use crate::etcdserverpb::StatusResponse;
+use crate::etcdserverpb::FullStatusResponse;
 use crate::observers::ListResponse;
+#[allow(deprecated)]
+pub use crate::released::summary::{SummaryClient, SummaryResponse};
 
 /// A [`StatusRequest`](crate::etcdserverpb::StatusRequest) that can ask for a summary.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 #[non_exhaustive]
 pub struct SummaryRequest {
-    /// Whether the response shall be a [`SummaryResponse`].
+    /// Whether the response shall be a [`FullSummaryResponse`].
     #[prost(bool, tag = "1000")]
     pub summary: bool,
 }
@@ -26,10 +28,10 @@ impl SummaryRequest {
 /// What one member knows of itself and of its cluster.
 #[derive(Clone, PartialEq, prost::Message)]
 #[non_exhaustive]
-pub struct SummaryResponse {
+pub struct FullSummaryResponse {
     /// The member's status.
     #[prost(message, optional, tag = "1000")]
-    pub status: Option<StatusResponse>,
+    pub status: Option<FullStatusResponse>,
     /// Its list of members and observers, without their peer URLs.
     #[prost(message, optional, tag = "1001")]
     pub list: Option<ListResponse>,
@@ -107,8 +109,8 @@ pub struct Link {
 
 crate::rpcs::client::client!(
     /// The client of the extension.
-    SummaryClient {
+    FullSummaryClient {
         /// Asks for a member's summary.
-        Status Unary summary(SummaryRequest) -> SummaryResponse;
+        Status Unary summary(SummaryRequest) -> FullSummaryResponse;
     }
 );

@@ -45,9 +45,9 @@ use futures_util::future::LocalBoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use synod_api::etcdserverpb::auth_client::AuthClient;
 use synod_api::etcdserverpb::cluster_client::ClusterClient;
+use synod_api::etcdserverpb::full_maintenance_client::FullMaintenanceClient;
 use synod_api::etcdserverpb::kv_client::KvClient;
 use synod_api::etcdserverpb::lease_client::LeaseClient;
-use synod_api::etcdserverpb::maintenance_client::MaintenanceClient;
 use synod_api::etcdserverpb::watch_client::WatchClient;
 use synod_api::observers::ObserversClient;
 use synod_api::shards::shards_client::ShardsClient;
@@ -439,8 +439,8 @@ pub fn auth(channel: Channel) -> AuthClient<Channel> {
 }
 
 /// The stub for the status, alarms, hashes, snapshots and defragmentation.
-pub fn maintenance(channel: Channel) -> MaintenanceClient<Channel> {
-    MaintenanceClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX)
+pub fn maintenance(channel: Channel) -> FullMaintenanceClient<Channel> {
+    FullMaintenanceClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX)
 }
 
 /// The stub for the shard map, which only Synod has.

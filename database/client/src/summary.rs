@@ -1,11 +1,8 @@
 //! Asks a member for its status and its list of members, in a way that needs no user.
 
-use synod_api::FullStatusClient;
-use synod_api::etcdserverpb::{
-    FullStatusResponse, MemberListRequest, MemberListResponse, StatusRequest, StatusResponse,
-};
+use synod_api::etcdserverpb::{FullStatusResponse, MemberListRequest, MemberListResponse, StatusRequest};
 use synod_api::observers::{ListRequest, ListResponse};
-use synod_api::summary::{Link, Outlook, Release, SummaryClient, SummaryRequest, SummaryResponse};
+use synod_api::summary::{FullSummaryClient, FullSummaryResponse, Link, Outlook, Release, SummaryRequest};
 use synod_cli_support::Failure;
 use tonic::{Response, Status};
 
@@ -16,7 +13,7 @@ use crate::errors::{NOT_JOINED, PERMISSION_DENIED, USER_EMPTY};
 #[derive(Debug)]
 pub struct Summary {
     /// The answer to etcd's `Status`.
-    pub status: StatusResponse,
+    pub status: FullStatusResponse,
     /// Its own list, which needs no majority. A learner of etcd or of an earlier version refuses.
     pub list: Result<ListResponse, Status>,
     /// Empty for etcd and earlier versions.
@@ -30,9 +27,10 @@ pub struct Summary {
 impl Summary {
     /// Asks in one request, and in two more if the server has no summaries.
     pub async fn ask(channel: Channel) -> Result<Response<Summary>, Status> {
-        let response = SummaryClient::new(channel.clone()).summary(SummaryRequest::WANTED).await?;
-        if let SummaryResponse { status: Some(status), list: Some(list), links, release, outlook, .. } =
-            response.into_inner()
+        let response = FullSummaryClient::new(channel.clone()).summary(SummaryRequest::WANTED).await?;
+        if let FullSummaryResponse {
+            status: Some(status), list: Some(list), links, release, outlook, ..
+        } = response.into_inner()
         {
             return Ok(Response::new(Summary { status, list: Ok(list), links, release, outlook }));
         }
@@ -74,19 +72,17 @@ impl Client {
     /// The status of a member that has not caught up since its start has no revision.
     pub async fn status(&self) -> Result<FullStatusResponse, Failure> {
         match self
-            .call(Repeat::Allowed, async |channel| {
-                FullStatusClient::new(channel).status(StatusRequest {}).await
-            })
+            .call(Repeat::Allowed, async |channel| maintenance(channel).status(StatusRequest {}).await)
             .await
         {
             Err(failure) if is_for_users(&failure) => {
-                Ok(self.call(Repeat::Allowed, Summary::ask).await?.status.into())
+                Ok(self.call(Repeat::Allowed, Summary::ask).await?.status)
             }
             Err(failure) if failure.message.as_deref().is_some_and(|error| error.contains(NOT_JOINED)) => {
                 let mut status = self.call(Repeat::Allowed, Summary::ask).await?.status;
                 status.header.get_or_insert_default().revision = 0;
                 status.errors.push(NOT_JOINED.to_owned());
-                Ok(status.into())
+                Ok(status)
             }
             status => status,
         }

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use synod_api::etcdserverpb::auth_client::AuthClient;
 use synod_api::etcdserverpb::cluster_client::ClusterClient;
+use synod_api::etcdserverpb::full_maintenance_client::FullMaintenanceClient;
 use synod_api::etcdserverpb::kv_client::KvClient;
 use synod_api::etcdserverpb::lease_client::LeaseClient;
-use synod_api::etcdserverpb::maintenance_client::MaintenanceClient;
 use synod_api::etcdserverpb::watch_client::WatchClient;
 use synod_api::etcdserverpb::watch_request::RequestUnion;
 use synod_api::etcdserverpb::{self as wire, AuthenticateRequest, StatusRequest};
-use synod_api::summary::{SummaryClient, SummaryRequest, SummaryResponse};
+use synod_api::summary::{FullSummaryClient, FullSummaryResponse, SummaryRequest};
 use synod_check::specification::key_value::{Pair, Span};
 use synod_load::convert::{ends, pairs, range, signed, unsigned};
 use synod_test_cluster::Cluster;
@@ -66,7 +66,7 @@ pub struct Connection {
     pub kv: KvClient<Service>,
     pub lease: LeaseClient<Service>,
     pub watch: WatchClient<Service>,
-    pub maintenance: MaintenanceClient<Service>,
+    pub maintenance: FullMaintenanceClient<Service>,
     pub cluster: ClusterClient<Service>,
     pub auth: AuthClient<Service>,
     pub token: Token,
@@ -94,7 +94,7 @@ impl Connection {
             kv: KvClient::new(service.clone()).max_decoding_message_size(usize::MAX),
             lease: LeaseClient::new(service.clone()),
             watch: WatchClient::new(service.clone()).max_decoding_message_size(usize::MAX),
-            maintenance: MaintenanceClient::new(service.clone()),
+            maintenance: FullMaintenanceClient::new(service.clone()),
             cluster: ClusterClient::new(service.clone()),
             auth: AuthClient::new(service.clone()),
             token,
@@ -114,9 +114,9 @@ impl Connection {
     }
 
     /// The member's status and its own list of members. This needs no login.
-    pub async fn summary(&self) -> Result<(wire::StatusResponse, Vec<wire::Member>), Status> {
-        let summary = SummaryClient::new(self.service.clone()).summary(SummaryRequest::WANTED).await?;
-        if let SummaryResponse { status: Some(status), list: Some(list), .. } = summary.into_inner() {
+    pub async fn summary(&self) -> Result<(wire::FullStatusResponse, Vec<wire::Member>), Status> {
+        let summary = FullSummaryClient::new(self.service.clone()).summary(SummaryRequest::WANTED).await?;
+        if let FullSummaryResponse { status: Some(status), list: Some(list), .. } = summary.into_inner() {
             return Ok((status, list.members));
         }
         // etcd and earlier versions have no summary, and tell their status to any client.

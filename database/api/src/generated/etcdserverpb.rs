@@ -950,9 +950,9 @@ pub use crate::rpcs::{kv_client, kv_server};
 pub use crate::rpcs::{watch_client, watch_server};
 pub use crate::rpcs::{lease_client, lease_server};
 pub use crate::rpcs::{cluster_client, cluster_server};
-pub use crate::rpcs::{maintenance_client, maintenance_server};
-pub use crate::frozen::StatusResponse;
-pub use crate::frozen::SnapshotResponse;
+#[allow(deprecated)]
+pub use crate::released::maintenance::*;
+pub use crate::rpcs::{full_maintenance_client, full_maintenance_server};
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AuthEnableRequest {}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -43,15 +43,15 @@ rpcs! {
         MemberPromote = "MemberPromote", Unary member_promote(MemberPromoteRequest) -> MemberPromoteResponse [];
     }
     /// An operator's requests to one member.
-    service "etcdserverpb.Maintenance" in etcdserverpb: Maintenance, maintenance_client::MaintenanceClient, maintenance_server::MaintenanceServer {
+    service "etcdserverpb.Maintenance" in etcdserverpb: FullMaintenance, full_maintenance_client::FullMaintenanceClient, full_maintenance_server::FullMaintenanceServer {
         Alarm = "Alarm", Unary alarm(AlarmRequest) -> AlarmResponse [];
-        Status = "Status", Unary status(StatusRequest) -> StatusResponse [];
+        Status = "Status", Unary status(StatusRequest) -> FullStatusResponse [];
         Defragment = "Defragment", Unary defragment(DefragmentRequest) -> DefragmentResponse [];
         /// A hash of the member's whole state.
         Hash = "Hash", Unary hash(HashRequest) -> HashResponse [];
         /// A hash of all keys up to a revision, comparable between members.
         HashKv = "HashKV", Unary hash_kv(HashKvRequest) -> HashKvResponse [];
-        Snapshot = "Snapshot", ServerStream snapshot(SnapshotRequest) -> SnapshotResponse [SnapshotStream];
+        Snapshot = "Snapshot", ServerStream snapshot(SnapshotRequest) -> FullSnapshotResponse [SnapshotStream];
         /// Hands leadership to another member.
         MoveLeader = "MoveLeader", Unary move_leader(MoveLeaderRequest) -> MoveLeaderResponse [];
         Downgrade = "Downgrade", Unary downgrade(DowngradeRequest) -> DowngradeResponse [];

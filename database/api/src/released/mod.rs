@@ -3,8 +3,10 @@
 
 #![allow(deprecated)]
 
-#[deprecated(note = "use FullStatusResponse, FullSnapshotResponse and FullStatusClient")]
+#[deprecated(note = "use FullStatusResponse, FullSnapshotResponse and FullMaintenanceClient")]
 pub mod later;
+pub(crate) mod maintenance;
+pub(crate) mod summary;
 
 use crate::rpcs::{Kind, RpcMethod};
 

@@ -8,7 +8,7 @@ mod split;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 
-use synod_api::etcdserverpb::{Member, StatusResponse};
+use synod_api::etcdserverpb::{FullStatusResponse, Member};
 use synod_api::summary::Release;
 use synod_cli_support::{Exit, size};
 
@@ -41,7 +41,7 @@ pub struct MemberStatus {
     /// Its entry in the member list.
     pub member: Member,
     /// The error is a text for the user.
-    pub answer: Result<StatusResponse, String>,
+    pub answer: Result<FullStatusResponse, String>,
 }
 
 impl MemberStatus {
@@ -304,7 +304,7 @@ impl Report {
         self.voters().filter(|member| self.is_working(member)).count()
     }
 
-    fn answering(&self) -> impl Iterator<Item = (&Member, &StatusResponse)> {
+    fn answering(&self) -> impl Iterator<Item = (&Member, &FullStatusResponse)> {
         self.members.iter().filter_map(|member| Some((&member.member, member.answer.as_ref().ok()?)))
     }
 
@@ -330,7 +330,7 @@ impl Report {
     }
 
     fn alarms(&self) -> Vec<String> {
-        let of_member = |(member, status): (&Member, &StatusResponse)| {
+        let of_member = |(member, status): (&Member, &FullStatusResponse)| {
             let is_alarm = |error: &&String| !is_ailment(error) && *error != NO_LEADER;
             let raised = status.errors.iter().filter(is_alarm);
             let raised: Vec<&str> = raised.map(String::as_str).collect();
@@ -450,7 +450,7 @@ mod tests {
 
     use super::*;
 
-    fn member(id: u64, answer: Result<StatusResponse, String>) -> MemberStatus {
+    fn member(id: u64, answer: Result<FullStatusResponse, String>) -> MemberStatus {
         let member = Member {
             id,
             name: format!("n{id}"),
@@ -460,24 +460,23 @@ mod tests {
         MemberStatus { member, answer }
     }
 
-    fn status(id: u64, leader: u64) -> Result<StatusResponse, String> {
-        Ok(StatusResponse {
-            header: Some(ResponseHeader { cluster_id: 0xc, member_id: id, revision: 9, raft_term: 2 }),
-            version: "3.5.16".into(),
-            db_size: 20_480,
-            leader,
-            raft_index: 40 - id,
-            raft_term: 2,
-            raft_applied_index: 40 - id,
-            ..StatusResponse::default()
-        })
+    fn status(id: u64, leader: u64) -> Result<FullStatusResponse, String> {
+        let mut status = FullStatusResponse::default();
+        status.header = Some(ResponseHeader { cluster_id: 0xc, member_id: id, revision: 9, raft_term: 2 });
+        status.version = "3.5.16".into();
+        status.db_size = 20_480;
+        status.leader = leader;
+        status.raft_index = 40 - id;
+        status.raft_term = 2;
+        status.raft_applied_index = 40 - id;
+        Ok(status)
     }
 
-    fn silent() -> Result<StatusResponse, String> {
+    fn silent() -> Result<FullStatusResponse, String> {
         Err("Connection refused".into())
     }
 
-    fn three(answers: [Result<StatusResponse, String>; 3]) -> Report {
+    fn three(answers: [Result<FullStatusResponse, String>; 3]) -> Report {
         let members = answers.into_iter().zip(1..).map(|(answer, id)| member(id, answer)).collect();
         Report::new(members, Vec::new())
     }
@@ -613,7 +612,10 @@ mod tests {
     fn of_views(views: [(u64, u64, u64, &[u64]); 3]) -> Report {
         let answer = |((cluster_id, leader, raft_term, listed), id): ((u64, u64, u64, &[u64]), u64)| {
             let header = Some(ResponseHeader { cluster_id, member_id: id, ..ResponseHeader::default() });
-            let status = StatusResponse { header, leader, raft_term, ..StatusResponse::default() };
+            let mut status = FullStatusResponse::default();
+            status.header = header;
+            status.leader = leader;
+            status.raft_term = raft_term;
             let members = listed.iter().map(|id| member(*id, silent()).member).collect();
             let list = Ok(synod_server::proto::observers::ListResponse { members, ..Default::default() });
             (

@@ -223,7 +223,7 @@ pub fn age_ms(at: Instant, now: Instant) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use synod_api::etcdserverpb::{Member, StatusResponse};
+    use synod_api::etcdserverpb::{FullStatusResponse, Member};
     use synod_client::health::Report;
 
     use super::*;
@@ -231,7 +231,10 @@ mod tests {
     /// A round after `seconds` in which `leader` leads the term of its own number. Each member that
     /// answers has its uptime in seconds and its count of requests.
     fn round(start: Instant, seconds: u64, leader: u64, members: [Option<(u64, u64)>; 2]) -> Round {
-        let status = StatusResponse { leader, raft_term: leader, raft_index: 9, ..StatusResponse::default() };
+        let mut status = FullStatusResponse::default();
+        status.leader = leader;
+        status.raft_term = leader;
+        status.raft_index = 9;
         let member = |(answer, id): (&Option<_>, u64)| MemberStatus {
             member: Member { id, name: format!("n{id}"), ..Member::default() },
             answer: answer.map(|_| status.clone()).ok_or_else(|| "refused".to_owned()),

@@ -247,18 +247,16 @@ fn with_new_columns(answer: &impl Answer) -> String {
 
 #[test]
 fn endpoints() {
-    let status = StatusResponse {
-        header: header(5),
-        version: "3.5.16".into(),
-        db_size: 20_480,
-        leader: 7,
-        raft_index: 38,
-        raft_term: 2,
-        raft_applied_index: 37,
-        db_size_in_use: 4096,
-        ..StatusResponse::default()
-    };
-    let statuses = EndpointStatuses(vec![("127.0.0.1:23790".into(), status.into())]);
+    let mut status = FullStatusResponse::default();
+    status.header = header(5);
+    status.version = "3.5.16".into();
+    status.db_size = 20_480;
+    status.leader = 7;
+    status.raft_index = 38;
+    status.raft_term = 2;
+    status.raft_applied_index = 37;
+    status.db_size_in_use = 4096;
+    let statuses = EndpointStatuses(vec![("127.0.0.1:23790".into(), status)]);
     assert_eq!(
         written(&statuses, Format::Simple),
         "127.0.0.1:23790, 7, 3.5.16, 20 kB, true, false, 2, 38, 37, \n"

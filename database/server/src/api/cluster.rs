@@ -14,7 +14,7 @@ use super::{convert, errors};
 use crate::member_api::{Consistency, ListedMember, Member, MemberApi, MembershipAction, RequestError};
 use crate::proto::etcdserverpb as pb;
 use crate::proto::observers::{ListRequest, ListResponse};
-use crate::proto::summary::SummaryResponse;
+use crate::proto::summary::FullSummaryResponse;
 
 /// The Cluster service.
 pub struct ClusterService<B>(pub Arc<Edge<B>>);
@@ -53,10 +53,10 @@ impl<B: MemberApi> ClusterService<B> {
     }
 
     /// This member's status and its own list of members, as far as any client may know them.
-    pub(crate) async fn summary(&self) -> Result<SummaryResponse, Status> {
+    pub(crate) async fn summary(&self) -> Result<FullSummaryResponse, Status> {
         let list = self.public_member_list(ListRequest { linearizable: false, observers: true }).await?;
-        let mut summary = SummaryResponse::default();
-        summary.status = Some(MaintenanceService(Arc::clone(&self.0)).status(pb::StatusRequest {}).await?);
+        let mut summary = FullSummaryResponse::default();
+        summary.status = Some(MaintenanceService(Arc::clone(&self.0)).local_status().await?);
         summary.list = Some(list);
         summary.links = self.0.backend.links();
         summary.outlook = self.0.backend.outlook();

@@ -21,11 +21,8 @@ const ALARM_SPREADS_IN: Duration = Duration::from_millis(100);
 pub struct MaintenanceService<B>(pub Arc<Edge<B>>);
 
 impl<B: MemberApi> MaintenanceService<B> {
-    /// The member's status.
-    ///
-    /// # Errors
-    /// The backend's.
-    pub async fn status(&self, _request: pb::StatusRequest) -> Result<pb::StatusResponse, Status> {
+    /// The status with the fields of etcd 3.5, also before the member has caught up.
+    pub(crate) async fn local_status(&self) -> Result<pb::FullStatusResponse, Status> {
         let status = self.0.backend.status().await?;
         let position = self.0.backend.position();
         let mut problems = Vec::new();
@@ -36,26 +33,29 @@ impl<B: MemberApi> MaintenanceService<B> {
         problems.extend(self.0.backend.alarms().iter().map(describe));
         let stalled = self.0.metrics.health.complaints();
         problems.extend(stalled.iter().map(|complaint| format!("stalled: {complaint}")));
-        Ok(pb::StatusResponse {
-            header: self.0.header(position.revision),
-            version: self.0.backend.etcd_version().as_str().to_owned(),
-            db_size: signed(status.store_bytes),
-            leader: position.leader.unwrap_or(0),
-            raft_index: status.committed_index,
-            raft_term: position.term,
-            raft_applied_index: status.applied_index,
-            errors: problems,
-            db_size_in_use: signed(status.store_bytes_in_use),
-            is_learner: position.is_learner,
-            db_size_quota: signed(status.quota_bytes),
-        })
+        let mut response = pb::FullStatusResponse::default();
+        response.header = self.0.header(position.revision);
+        response.version = self.0.backend.etcd_version().as_str().to_owned();
+        response.db_size = signed(status.store_bytes);
+        response.leader = position.leader.unwrap_or(0);
+        response.raft_index = status.committed_index;
+        response.raft_term = position.term;
+        response.raft_applied_index = status.applied_index;
+        response.errors = problems;
+        response.db_size_in_use = signed(status.store_bytes_in_use);
+        response.is_learner = position.is_learner;
+        response.db_size_quota = signed(status.quota_bytes);
+        Ok(response)
     }
 
     /// The status with the fields of etcd 3.6, if the member reports that version or a later one.
     /// Unlike a summary, it is for clients that rely on its revision.
-    pub(crate) async fn full_status(&self) -> Result<pb::FullStatusResponse, Status> {
+    ///
+    /// # Errors
+    /// The backend's.
+    pub async fn full_status(&self) -> Result<pb::FullStatusResponse, Status> {
         self.0.backend.check_revision().await?;
-        let mut status = pb::FullStatusResponse::from(self.status(pb::StatusRequest {}).await?);
+        let mut status = self.local_status().await?;
         if let Some(version) = self.0.backend.etcd_version().storage() {
             status.storage_version = version;
             status.downgrade_info = Some(pb::DowngradeInfo::default());

@@ -29,8 +29,8 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
+use pb::full_maintenance_client::FullMaintenanceClient;
 use pb::lease_client::LeaseClient;
-use pb::maintenance_client::MaintenanceClient;
 use synod_server::engine::{AutoCompaction, MemberConfig, MemberOptions, PeerMember, StoreFormat, restore};
 use synod_server::http::Options;
 use synod_server::member_api::MemberApi as _;
@@ -144,7 +144,7 @@ fn expected(revision: i64) -> BTreeMap<String, Bytes> {
 async fn is_whole(channel: &Channel) {
     assert_eq!(all(channel, 0).await, expected(NEWEST));
     assert_eq!(all(channel, 100).await, expected(100), "at an old revision");
-    let mut maintenance = MaintenanceClient::new(channel.clone());
+    let mut maintenance = FullMaintenanceClient::new(channel.clone());
     let hash = ok(maintenance.hash_kv(pb::HashKvRequest { revision: NEWEST })).await;
     assert_eq!((hash.hash, hash.compact_revision), (HASH, COMPACTED));
     let ask = pb::LeaseTimeToLiveRequest { id: LEASE, keys: true };

@@ -238,7 +238,7 @@ async fn an_earlier_version_of_the_client_reads_the_status_without_a_user() {
     add_users(cluster.address(0)).await;
     let endpoint = tonic::transport::Endpoint::from_shared(format!("http://{}", cluster.address(0))).unwrap();
     let channel = soon(endpoint.user_agent("synod/0.1.0").unwrap().connect()).await.unwrap();
-    let mut maintenance = pb::maintenance_client::MaintenanceClient::new(channel.clone());
+    let mut maintenance = pb::full_maintenance_client::FullMaintenanceClient::new(channel.clone());
     assert_eq!(ok(maintenance.status(pb::StatusRequest {})).await.leader, 1);
     assert_eq!(ok(maintenance.alarm(pb::AlarmRequest::default())).await.alarms, []);
     let raise = pb::AlarmRequest { action: 1, member_id: 1, alarm: 1 };

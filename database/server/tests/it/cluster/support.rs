@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use pb::cluster_client::ClusterClient;
+use pb::full_maintenance_client::FullMaintenanceClient;
 use pb::lease_client::LeaseClient;
-use pb::maintenance_client::MaintenanceClient;
 use pb::watch_client::WatchClient;
 use pb::watch_request::RequestUnion;
 use synod_database::VoteConfig;
@@ -239,8 +239,8 @@ impl Cluster {
         LeaseClient::new(self.channel(member).await)
     }
 
-    pub async fn maintenance(&self, member: usize) -> MaintenanceClient<Channel> {
-        MaintenanceClient::new(self.channel(member).await)
+    pub async fn maintenance(&self, member: usize) -> FullMaintenanceClient<Channel> {
+        FullMaintenanceClient::new(self.channel(member).await)
     }
 
     pub async fn membership(&self, member: usize) -> ClusterClient<Channel> {

@@ -2,7 +2,7 @@
 
 use pb::alarm_request::AlarmAction;
 use pb::cluster_client::ClusterClient;
-use pb::maintenance_client::MaintenanceClient;
+use pb::full_maintenance_client::FullMaintenanceClient;
 use synod_server::proto::health::health_check_response::ServingStatus;
 use synod_server::proto::health::{HealthCheckRequest, health_client::HealthClient};
 use tonic::Request;
@@ -20,7 +20,7 @@ async fn members_and_status_are_reported() {
     assert_eq!(list.members[0].client_ur_ls, ["http://client-of-m0"]);
     assert_eq!(list.header.unwrap().revision, 0, "membership has no revision");
     assert_refused(cluster.member_add(pb::MemberAddRequest::default()).await, errors::BAD_MEMBER_URLS);
-    let mut maintenance = MaintenanceClient::new(channel);
+    let mut maintenance = FullMaintenanceClient::new(channel);
     let status = ok(maintenance.status(pb::StatusRequest {})).await;
     assert_eq!(status.version, "3.7.1");
     let pb::ResponseHeader { member_id: leader, raft_term, .. } = server.header(1);
@@ -67,7 +67,7 @@ async fn the_role_root_has_all_keys_and_a_token_may_name_its_scheme() {
 async fn a_downgrade_is_validated_and_never_begins() {
     use pb::downgrade_request::DowngradeAction;
     let server = Server::start().await;
-    let mut maintenance = MaintenanceClient::new(server.channel().await);
+    let mut maintenance = FullMaintenanceClient::new(server.channel().await);
     let ask = |action: DowngradeAction, version: &str| pb::DowngradeRequest {
         action: action.into(),
         version: version.to_owned(),
@@ -96,7 +96,7 @@ async fn a_downgrade_is_validated_and_never_begins() {
 #[tokio::test]
 async fn alarms_are_listed_and_lowering_none_succeeds() {
     let server = Server::start().await;
-    let mut maintenance = MaintenanceClient::new(server.channel().await);
+    let mut maintenance = FullMaintenanceClient::new(server.channel().await);
     let (member_id, alarm) = (3, pb::AlarmType::Nospace.into());
     let request = |action: AlarmAction| pb::AlarmRequest { action: action.into(), member_id, alarm };
     assert!(ok(maintenance.alarm(request(AlarmAction::Deactivate))).await.alarms.is_empty());
@@ -146,7 +146,7 @@ async fn a_learner_answers_local_reads_and_status_alone() {
         assert_refused(kv.put(write).await, errors::ApiError { code, ..errors::LEARNER });
     }
     kv.range(pb::RangeRequest { serializable: true, ..get("a") }).await.unwrap();
-    let mut maintenance = MaintenanceClient::new(channel.clone());
+    let mut maintenance = FullMaintenanceClient::new(channel.clone());
     assert!(ok(maintenance.status(pb::StatusRequest {})).await.is_learner);
     let mut cluster = ClusterClient::new(channel);
     assert_refused(cluster.member_list(pb::MemberListRequest::default()).await, errors::LEARNER);

@@ -19,8 +19,8 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use pb::auth_client::AuthClient;
+use pb::full_maintenance_client::FullMaintenanceClient;
 use pb::lease_client::LeaseClient;
-use pb::maintenance_client::MaintenanceClient;
 use serde_json::Value;
 use synod_server::engine::{MemberConfig, Membership, PeerMember, StoreFormat, restore};
 use synod_server::proto::shards::{ListRequest, shards_client::ShardsClient};
@@ -106,7 +106,7 @@ impl Archive {
         }
 
         let recorded = &self.json("expected-hash.json")[0]["HashKV"];
-        let maintenance = MaintenanceClient::new(channel.clone());
+        let maintenance = FullMaintenanceClient::new(channel.clone());
         let found =
             answer(async || maintenance.clone().hash_kv(pb::HashKvRequest { revision: newest }).await).await;
         assert_eq!(recorded["hash"], found.hash);

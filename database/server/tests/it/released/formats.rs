@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use pb::maintenance_client::MaintenanceClient;
+use pb::full_maintenance_client::FullMaintenanceClient;
 use synod_server::engine::StoreFormat;
 use synod_server::proto::etcdserverpb as pb;
 use synod_server::serve::Running;
@@ -65,7 +65,7 @@ async fn a_metric_shows_that_values_cannot_be_moved_until_they_can() {
     wait_until("the collector to fail", async || collector_fails(&running)).await;
     fs::remove_file(obstacle).expect("the link is removed");
     // This saves the pause before the next round.
-    ok(MaintenanceClient::new(channel).defragment(pb::DefragmentRequest {})).await;
+    ok(FullMaintenanceClient::new(channel).defragment(pb::DefragmentRequest {})).await;
     wait_until("the collector to work", async || !collector_fails(&running)).await;
     has_format(&running, 4).await;
 }

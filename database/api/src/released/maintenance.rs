@@ -1,17 +1,20 @@
-//! The messages as they were released, before etcd added fields to them.
+//! The service Maintenance as it was released, before etcd added fields to two of its messages.
 //!
 //! Programs build these structs field by field, so they can take no new one. Each has a generated
 //! successor with all fields, which can grow. Both have the same bytes, and a decoder skips the
 //! fields that its struct lacks.
 
+#![allow(missing_docs, reason = "the successor describes the methods")]
+
 use prost::Message;
 
-use crate::etcdserverpb::{FullSnapshotResponse, FullStatusResponse, ResponseHeader, StatusRequest};
+use crate::etcdserverpb::{FullSnapshotResponse, FullStatusResponse, ResponseHeader};
 
-/// Defines each struct, and its conversion to the successor.
+/// Defines each struct, and its conversions to and from the successor.
 macro_rules! frozen {
     ($($Name:ident -> $Full:ident { $(#[$wire:meta] $field:ident: $type:ty,)+ })+) => {$(
         #[doc = concat!("The released fields of a [`", stringify!($Full), "`].")]
+        #[deprecated(note = "use the message with Full before this name")]
         #[derive(Clone, PartialEq, Eq, Hash, Message)]
         pub struct $Name {$(
             #[doc = concat!("See [`", stringify!($Full), "::", stringify!($field), "`].")]
@@ -22,6 +25,12 @@ macro_rules! frozen {
         impl From<$Name> for $Full {
             fn from($Name { $($field),+ }: $Name) -> Self {
                 $Full { $($field,)+ ..Self::default() }
+            }
+        }
+
+        impl From<$Full> for $Name {
+            fn from($Full { $($field,)+ .. }: $Full) -> Self {
+                $Name { $($field),+ }
             }
         }
     )+};
@@ -48,13 +57,21 @@ frozen! {
     }
 }
 
-crate::rpcs::client::client!(
-    /// The client that reads all fields of a status.
-    FullStatusClient {
-        /// Asks for a member's status.
-        Status Unary status(StatusRequest) -> FullStatusResponse;
+crate::rpcs::stubs! {
+    /// An operator's requests to one member.
+    #[deprecated(note = "use full_maintenance_client and full_maintenance_server")]
+    "etcdserverpb.Maintenance" etcdserverpb Maintenance
+    maintenance_client MaintenanceClient maintenance_server MaintenanceServer {
+        Alarm Unary alarm(AlarmRequest) -> AlarmResponse [];
+        Status Unary status(StatusRequest) -> StatusResponse [];
+        Defragment Unary defragment(DefragmentRequest) -> DefragmentResponse [];
+        Hash Unary hash(HashRequest) -> HashResponse [];
+        HashKv Unary hash_kv(HashKvRequest) -> HashKvResponse [];
+        Snapshot ServerStream snapshot(SnapshotRequest) -> SnapshotResponse [SnapshotStream];
+        MoveLeader Unary move_leader(MoveLeaderRequest) -> MoveLeaderResponse [];
+        Downgrade Unary downgrade(DowngradeRequest) -> DowngradeResponse [];
     }
-);
+}
 
 #[test]
 fn a_released_struct_has_the_bytes_of_its_successor() {
@@ -75,5 +92,6 @@ fn a_released_struct_has_the_bytes_of_its_successor() {
         db_size_quota: 12,
     };
     let full = FullStatusResponse { storage_version: "11".into(), ..status.clone().into() };
+    assert_eq!(StatusResponse::from(full.clone()), status);
     assert_eq!(StatusResponse::decode(&full.encode_to_vec()[..]), Ok(status));
 }
