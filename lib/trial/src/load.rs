@@ -1,4 +1,4 @@
-//! The load generator of every benchmark: when requests are due, when the run ends, and its rate.
+//! The load generator for clusters: when requests are due, when the run ends, and its rate.
 //!
 //! The caller makes the requests, since each system has a client of its own.
 

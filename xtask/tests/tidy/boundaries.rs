@@ -53,7 +53,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("client", &["cli-support", "api", "grpc", "transport", "kerberos"]),
     ("ntp", &["cli-support", "machine", "protocols", "run"]),
     ("kdc", &["cli-support", "machine", "kerberos", "run", "api", "client", "ctl", "startup"]),
-    ("ctl", &["cli-support", "client", "api", "grpc", "check", "load", "database"]),
+    ("ctl", &["cli-support", "client", "api", "grpc", "check", "load", "trial", "database"]),
     ("startup", &["cli-support", "client", "transport", "server"]),
     ("proxy", &["cli-support", "client", "ctl", "startup", "transport", "server"]),
     (

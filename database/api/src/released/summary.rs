@@ -43,5 +43,5 @@ fn a_released_summary_has_the_bytes_of_its_successor() {
         outlook: Some(Outlook { is_cut_off: true, ..Outlook::default() }),
     };
     let bytes = full.encode_to_vec();
-    assert_eq!(SummaryResponse::decode(&bytes[..]).unwrap().encode_to_vec(), bytes);
+    assert_eq!(SummaryResponse::decode(&bytes[..]).map(|old| old.encode_to_vec()), Ok(bytes));
 }

@@ -52,7 +52,7 @@ impl<B: MemberApi> MaintenanceService<B> {
     /// Unlike a summary, it is for clients that rely on its revision.
     ///
     /// # Errors
-    /// The backend's.
+    /// The backend's. A member refuses until it has caught up after its start.
     pub async fn full_status(&self) -> Result<pb::FullStatusResponse, Status> {
         self.0.backend.check_revision().await?;
         let mut status = self.local_status().await?;

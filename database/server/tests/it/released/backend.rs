@@ -11,6 +11,7 @@ use synod_server::backend::shard_map::ShardError;
 use synod_server::backend::*;
 use synod_server::http::{self, Listener, Options};
 use synod_server::proto::etcdserverpb as pb;
+use synod_server::proto::summary::{SummaryClient, SummaryRequest};
 use synod_storage::mvcc::{
     KeyRange, KeyValue, LeaseId, Operation, Outcome, PutResponse, RangeRequest, RangeResponse, Revision,
     TxnRequest, TxnResponse,
@@ -147,4 +148,15 @@ async fn a_member_is_copied_outside_a_runtime() {
     let copy = tokio::task::block_in_place(|| copying.join().unwrap());
     assert!(copy.starts_with(b"synod snapshot 1\n"));
     assert_eq!(copy.len() % 512, 32, "it ends with its digest");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_released_stubs_read_a_status() {
+    let cluster = Cluster::start(1).await;
+    ok(cluster.kv(0).await.put(put("k", "v"))).await;
+    let mut maintenance = pb::maintenance_client::MaintenanceClient::new(cluster.channel(0).await);
+    let status: pb::StatusResponse = ok(maintenance.status(pb::StatusRequest {})).await;
+    assert_eq!(status.leader, status.header.unwrap().member_id);
+    let summary = ok(SummaryClient::new(cluster.channel(0).await).summary(SummaryRequest::WANTED)).await;
+    assert_eq!(summary.status.unwrap().leader, status.leader);
 }
