@@ -26,6 +26,7 @@ use crate::disks::Disks;
 use crate::fault::{Fault, FaultKind, Schedule};
 use crate::journal::Shared;
 use crate::network::{Cut, Cuts};
+use crate::patience::Patience;
 use crate::probes::Probes;
 use crate::reshaper::Reshaper;
 use crate::supervisor::Supervisor;
@@ -75,6 +76,8 @@ pub struct Nemesis {
     /// The newest revision in any answer, and since when it has been the newest, or since when
     /// there is a reason for that.
     progress: (u64, Instant),
+    /// The limit for the present pause of the writes, with the time at which that pause began.
+    standstill: Option<(Instant, Patience)>,
     /// The client endpoints of each machine's member.
     endpoints: Vec<Vec<String>>,
     /// Whether the members are being changed, so that there may be one more than clients know.
@@ -110,6 +113,7 @@ impl Nemesis {
             faulty: BTreeSet::new(),
             old_limits: Vec::new(),
             progress: (0, Instant::now()),
+            standstill: None,
             endpoints,
             is_changing: false,
             size: cluster.present().len(),

@@ -7,12 +7,15 @@ use anyhow::ensure;
 use super::{Nemesis, STEP_MAX};
 use crate::disks::Disks;
 use crate::network::Cuts;
+use crate::patience::Patience;
 use crate::testbed::VOTERS_MAX;
 
 /// Interval between two checks of the members.
 const WATCH_INTERVAL: Duration = Duration::from_millis(100);
 /// How long writes may fail while a majority has no fault.
 const STANDSTILL_MAX: Duration = Duration::from_secs(10);
+/// A shorter pause of the writes is not worth reading the members' logs.
+const STANDSTILL_MIN: Duration = Duration::from_secs(2);
 
 impl Nemesis {
     /// Waits, and checks the members meanwhile.
@@ -32,9 +35,13 @@ impl Nemesis {
 
     /// Waits until clients have seen this many more revisions.
     pub(super) async fn wait_for_writes(&mut self, count: u64) -> anyhow::Result<()> {
-        let (goal, began) = (self.shared.journal().latest_revision + count, Instant::now());
+        let goal = self.shared.journal().latest_revision + count;
+        let mut patience = Patience::new(STEP_MAX, &self.cluster.members);
         while self.shared.journal().latest_revision < goal {
-            ensure!(began.elapsed() < STEP_MAX, "Clients could not make {count} writes within {STEP_MAX:?}.");
+            ensure!(
+                patience.exhausted().is_none(),
+                "Clients could not make {count} writes within {STEP_MAX:?}."
+            );
             self.wait(WATCH_INTERVAL).await?;
         }
         Ok(())
@@ -59,19 +66,37 @@ impl Nemesis {
         // A start takes long on a busy machine, and has a limit of its own.
         let is_sound =
             |index: &usize| !self.faulty.contains(index) && self.cluster.members[*index].is_ready();
-        let sound = self.cluster.running().into_iter().filter(is_sound).count();
+        let sound = Vec::from_iter(self.cluster.running().into_iter().filter(is_sound));
         let is_cut = self.cuts.as_ref().is_some_and(Cuts::any);
         let members = self.cluster.present().len() + usize::from(self.is_changing);
         // Two members can be most replicas of every shard, and three can be most voters.
         let spare = if self.reshaper.is_some() { 1 } else { (members.min(VOTERS_MAX) - 1) / 2 };
         // One full disk raises NOSPACE for all members.
         let is_full = self.disks.as_ref().is_some_and(Disks::is_any_filled);
-        if sound + spare < members || is_cut || is_full {
+        if sound.len() + spare < members || is_cut || is_full {
             self.progress.1 = Instant::now();
         }
+        let since = self.progress.1;
+        if since.elapsed() < STANDSTILL_MIN {
+            return Ok(());
+        }
+        self.standstill.take_if(|(began, _)| *began != since);
+        let (_, patience) = self.standstill.get_or_insert_with(|| {
+            // A snapshot excuses the pause only if the majority needs its receiver.
+            let needed = sound.iter().filter(|_| sound.len() + spare == members);
+            (
+                since,
+                Patience::new(
+                    STANDSTILL_MAX - STANDSTILL_MIN,
+                    needed.map(|index| &self.cluster.members[*index]),
+                ),
+            )
+        });
         ensure!(
-            self.progress.1.elapsed() < STANDSTILL_MAX,
-            "No client could write for {STANDSTILL_MAX:?}, though {sound} members had no trouble."
+            patience.exhausted().is_none(),
+            "No client could write for {:.0?}, though {} members had no trouble.",
+            since.elapsed(),
+            sound.len()
         );
         Ok(())
     }
