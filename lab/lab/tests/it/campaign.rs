@@ -70,8 +70,8 @@ fn a_short_campaign_with_shards_finds_nothing() {
 /// copy, a member with an empty log is forced, a starved leader is elected again, the header of a
 /// segment rots while it is written to, a member loses its disk beside a quiescent leader, more
 /// transactions compete than can wait at the leader, splits leave no turn for moves, a shard
-/// without a majority fills the member that copies it, a settlement outlasts a recovery, and a
-/// leader sends a snapshot while an entry waits for a repair.
+/// without a majority fills the member that copies it, a settlement outlasts a recovery, a leader
+/// sends a snapshot while an entry waits for a repair, and a lost block makes room in a full store.
 #[test]
 fn runs_that_once_stood_still_end() {
     let first = vec![
@@ -88,6 +88,7 @@ fn runs_that_once_stood_still_end() {
         1_798_726_968_300,
         1_798_729_002_606,
         1_798_773_869_821,
+        1_798_785_878_357,
     ];
     let hunt = Hunt { runs: first.len() as u64, first, twice: false, ..Hunt::default() };
     let campaign = Campaign { entry: database(), settings: database().settings(), hunt, findings: None };

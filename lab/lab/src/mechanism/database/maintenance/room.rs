@@ -80,6 +80,8 @@ pub struct Sample {
     /// or copies some, or counts them anew.
     exact: Option<SpanSet>,
     swept: Revision,
+    /// Whether the store has lost blocks, which take no room until they are repaired.
+    has_gaps: bool,
 }
 
 /// Whether the world of a plan has quotas. Users raise alarms by hand, which would stop most runs.
@@ -121,6 +123,7 @@ impl Sample {
         let is_copying = shards.any(|(span, shard)| shard.names(self.node) && !held.covers(&span));
         let is_busy = replica.is_compacting() || replica.is_clearing() || self.usage.is_counting;
         self.exact = (!is_busy && !is_copying).then(|| held.clone());
+        self.has_gaps = replica.is_damaged() && replica.damage().damage.has_gaps;
     }
 }
 
@@ -221,7 +224,7 @@ impl Room {
         let reason = match sample.full.first() {
             Some(full) => format!("{full} has the alarm NOSPACE"),
             None if sample.is_disk_full() => "its disk is full".to_owned(),
-            None if sample.exact.is_some() && bytes + cost > self.quota_bytes(node) => {
+            None if sample.exact.is_some() && !sample.has_gaps && bytes + cost > self.quota_bytes(node) => {
                 format!("keys and values take {bytes} of its {} bytes", self.quota_bytes(node))
             }
             None => return Ok(()),
