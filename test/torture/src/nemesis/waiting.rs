@@ -35,13 +35,9 @@ impl Nemesis {
 
     /// Waits until clients have seen this many more revisions.
     pub(super) async fn wait_for_writes(&mut self, count: u64) -> anyhow::Result<()> {
-        let goal = self.shared.journal().latest_revision + count;
-        let mut patience = Patience::new(STEP_MAX, &self.cluster.members);
+        let (goal, began) = (self.shared.journal().latest_revision + count, Instant::now());
         while self.shared.journal().latest_revision < goal {
-            ensure!(
-                patience.exhausted().is_none(),
-                "Clients could not make {count} writes within {STEP_MAX:?}."
-            );
+            ensure!(began.elapsed() < STEP_MAX, "Clients could not make {count} writes within {STEP_MAX:?}.");
             self.wait(WATCH_INTERVAL).await?;
         }
         Ok(())
@@ -84,13 +80,8 @@ impl Nemesis {
         let (_, patience) = self.standstill.get_or_insert_with(|| {
             // A snapshot excuses the pause only if the majority needs its receiver.
             let needed = sound.iter().filter(|_| sound.len() + spare == members);
-            (
-                since,
-                Patience::new(
-                    STANDSTILL_MAX - STANDSTILL_MIN,
-                    needed.map(|index| &self.cluster.members[*index]),
-                ),
-            )
+            let members = needed.map(|index| &self.cluster.members[*index]);
+            (since, Patience::new(STANDSTILL_MAX - STANDSTILL_MIN, members))
         });
         ensure!(
             patience.exhausted().is_none(),

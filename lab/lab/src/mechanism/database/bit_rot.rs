@@ -8,7 +8,8 @@
 //! write may lack its answer there. And a shard may be left with only a damaged holder, because
 //! another one was removed or replaced. Or a damaged member waits at an entry for what the others
 //! have compacted, while it has yet to apply what they have lost, and the only sound member needs a
-//! snapshot. Then an item has no sound copy, and no repair is required.
+//! snapshot. Then an item has no sound copy, and no repair is required. The check of quotas
+//! allows for lost blocks in every world, because they take no room.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

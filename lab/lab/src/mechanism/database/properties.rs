@@ -90,7 +90,7 @@ pub const PROPERTIES: &[Property] = properties![
     new(EQUAL_REPLICAS, "state machine replication (Schneider 1990)"),
     /// A member raises NOSPACE only if etcd would need its quota for the keys and their history.
     new(NO_SPACE, "etcd maintenance, space quota"),
-    /// A store exceeds its quota only by the changes that were on their way when it got full.
+    /// A store exceeds its quota only by the changes that were on their way, and by repairs.
     new(NO_GROWTH, "etcd maintenance, space quota"),
     /// After keys are deleted and compacted, a member lowers its alarm without any further write.
     new(ROOM_RETURNS, "the maintenance of a member"),

@@ -216,15 +216,16 @@ impl Room {
     }
 
     /// Checks that a member of a whole keyspace may take `cost` bytes, by all that it has applied.
-    /// So stores exceed their quotas only by the changes that were on their way.
+    /// So stores exceed their quotas only by the changes that were on their way, and by repairs.
     fn check_growth(&mut self, sample: &Sample, cost: u64, oracle: &Oracle) -> Result<(), Violation> {
         self.history.follow(oracle);
         let Sample { node, usage, .. } = *sample;
         let bytes = self.history.size(usage.revision, usage.compacted, |_| true).payload_bytes;
+        let bytes = if sample.has_gaps { usage.bytes.min(bytes) } else { bytes };
         let reason = match sample.full.first() {
             Some(full) => format!("{full} has the alarm NOSPACE"),
             None if sample.is_disk_full() => "its disk is full".to_owned(),
-            None if sample.exact.is_some() && !sample.has_gaps && bytes + cost > self.quota_bytes(node) => {
+            None if sample.exact.is_some() && bytes + cost > self.quota_bytes(node) => {
                 format!("keys and values take {bytes} of its {} bytes", self.quota_bytes(node))
             }
             None => return Ok(()),
