@@ -177,6 +177,7 @@ impl Campaign {
         let (watchers, mut watcher) = self.start_watchers();
 
         self.shared.journal().writes_begin();
+        self.nemesis.writes_begin();
         let is_cut_short = matches!(action, Action::LoseMajority);
         match action {
             Action::InjectFaults => self.nemesis.run(began + self.plan.window).await?,

@@ -52,6 +52,11 @@ impl Nemesis {
         self.probes.judge(&self.cluster, is_touched, self.reshaper.is_some() && (is_cut || !is_whole))
     }
 
+    /// Starts the clock for a standstill, since no client runs between two windows.
+    pub fn writes_begin(&mut self) {
+        self.progress.1 = Instant::now();
+    }
+
     /// Fails if clients cannot write although enough members have no fault.
     fn check_progress(&mut self) -> anyhow::Result<()> {
         let latest = self.shared.journal().latest_revision;
