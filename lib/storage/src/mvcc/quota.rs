@@ -100,11 +100,21 @@ impl<K: Kv> Store<K> {
     /// Flushes, and counts anew, because entries were lost or restored.
     pub(super) fn restart_count(&mut self) -> Result<(), StoreError> {
         self.flush()?;
+        self.begin_count();
+        self.discard_stored_size();
+        Ok(())
+    }
+
+    /// Begins to count the engine's content. The overlay must have no changes of keys.
+    pub(super) fn begin_count(&mut self) {
         let recount = Some(Recount::of(self.overlay.engine.snapshot(), self.state));
         (self.overlay.sum_bytes, self.overlay.spans) = Default::default();
         self.sizing = Sizing { recount, ..Sizing::default() };
+    }
+
+    /// Removes the sum with the next batch, so that a restart counts, too.
+    pub(super) fn discard_stored_size(&mut self) {
         self.overlay.remove(Space::Meta, SIZE_KEY);
-        Ok(())
     }
 
     /// Whether the engine lacks the present sum.

@@ -156,13 +156,12 @@ impl<K: Kv> Store<K> {
         work: impl FnOnce(&mut Self) -> Result<bool, StoreError>,
     ) -> Result<bool, StoreError> {
         self.flush()?;
-        let had_gaps = !self.overlay.gaps.is_empty();
         self.overlay.begin(false);
         self.overlay.ignored = Ignored::All;
         // What a failing step has restored until then is right, too.
         let result = work(self);
         self.overlay.ignored = Ignored::None;
-        if had_gaps && self.overlay.gaps.is_empty() { self.restart_count() } else { self.flush() }?;
+        self.flush()?;
         result
     }
 

@@ -299,6 +299,11 @@ impl<K: Kv> Store<K> {
                 self.overlay.put(Space::Meta, STATE_KEY, state);
             }
         }
+        // The sum lacks the entries that were restored, whatever has closed the last gap.
+        let is_whole_again = self.overlay.gaps.is_empty() && !self.flushed_gaps.is_empty();
+        if is_whole_again {
+            self.discard_stored_size();
+        }
         let batch = self.overlay.take_batch();
         if !batch.is_empty() {
             self.overlay.engine.write(batch)?;
@@ -306,6 +311,9 @@ impl<K: Kv> Store<K> {
         self.flushed = self.state;
         self.flushed_tombstones.clone_from(&self.overlay.tombstones);
         self.flushed_gaps.clone_from(&self.overlay.gaps);
+        if is_whole_again {
+            self.begin_count();
+        }
         Ok(())
     }
 

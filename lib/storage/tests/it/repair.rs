@@ -460,3 +460,22 @@ fn lost_keys_of_a_compacted_deletion_leave_no_attachment_and_no_silent_hole() {
     store.hold_sweep("test", None);
     repair(&mut store, &mut peer);
 }
+
+#[test]
+fn restored_keys_count_for_the_quota_after_a_restart() {
+    let (mut store, mut peer) = (open(MemoryKv::new()), open(MemoryKv::new()));
+    for store in [&mut store, &mut peer] {
+        ["a", "b", "c"].into_iter().for_each(|key| drop(apply(store, &Operation::Put(put(key, "v")))));
+        apply(store, &Operation::Compact { revision: 4 });
+        sweep(store, 100);
+    }
+    store.engine_mut().damage_block(Space::Current, Span::prefix(Bytes::from("a")));
+    store.engine().scrub();
+    store.review_damage().unwrap();
+    while store.count_step(100).unwrap() == Sweep::Unfinished {}
+    assert!(store.quota_bytes() < peer.quota_bytes());
+    while store.is_damaged() {
+        assert!(repair_step(&mut store, Some(&peer)));
+    }
+    assert_eq!(open(store.into_engine()).quota_bytes(), peer.quota_bytes());
+}
