@@ -306,7 +306,9 @@ impl History {
         let log = raft.log();
         let Some(term) = past.disk.term(past.disk.last) else { return Ok(()) };
         let id = EntryId { term, index: past.disk.last };
-        if log.base().index >= id.index || log.matches(id) {
+        // A snapshot that contradicts the old log has replaced all of it (Raft, section 7).
+        let is_replaced = !past.disk.holds(log.base());
+        if log.base().index >= id.index || log.matches(id) || is_replaced {
             return Ok(());
         }
         let sentence = format!("{} had {id:?} on disk, and lacks it after its restart", raft.id());

@@ -89,6 +89,7 @@ fn runs_that_once_stood_still_end() {
         1_798_729_002_606,
         1_798_773_869_821,
         1_798_785_878_357,
+        1_798_793_709,
     ];
     let hunt = Hunt { runs: first.len() as u64, first, twice: false, ..Hunt::default() };
     let campaign = Campaign { entry: database(), settings: database().settings(), hunt, findings: None };
