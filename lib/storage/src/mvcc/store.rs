@@ -67,6 +67,7 @@ pub struct Store<K> {
     pub(super) formerly_compacted: Revision,
     /// Versions and deletions that the sweep has removed since this number was last taken.
     pub(super) swept_versions: u64,
+    revoked_keys: u64,
     /// The applied index that survives power loss.
     persisted_index: u64,
     /// Flushes that are becoming durable: the engine's sequence number, and the applied index.
@@ -142,6 +143,7 @@ impl<K: Kv> Store<K> {
             sweep_holds: BTreeMap::new(),
             formerly_compacted: 0,
             swept_versions: 0,
+            revoked_keys: 0,
             persisted_index: state.applied_index,
             persisting: VecDeque::new(),
         };
@@ -270,6 +272,12 @@ impl<K: Kv> Store<K> {
     /// The keys attached to a lease, in order, with what was not flushed yet.
     pub fn lease_keys(&self, id: LeaseId) -> Result<Vec<Bytes>, StoreError> {
         attached_keys(&self.overlay.live(), id)
+    }
+
+    /// The number of keys that [`Store::apply`] has deleted for the last lease that it revoked.
+    #[doc(hidden)]
+    pub fn last_revoked_keys(&self) -> u64 {
+        self.revoked_keys
     }
 
     /// Records how much of a lease's time remains, atomically with the operations of the same
@@ -437,6 +445,9 @@ impl<K: Kv> Store<K> {
         };
         let (revision, events, created_or_deleted) = execution.finish();
         self.counts.update(&mut self.overlay, &created_or_deleted)?;
+        if matches!(outcome, Outcome::LeaseRevoke) {
+            self.revoked_keys = created_or_deleted.len() as u64;
+        }
         Ok(Applied { outcome: Ok(outcome), revision, events, later: None })
     }
 

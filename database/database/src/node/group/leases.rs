@@ -21,6 +21,11 @@ use crate::{LeaseTime, Level};
 /// The most revocations of expired leases that are proposed and not applied. A client's change
 /// waits behind them in the log.
 const REVOCATIONS_MAX: usize = 256;
+/// After that many, the leader pauses for this multiple of the time that it took to apply them.
+/// Otherwise a follower that is only a little slower would fall behind by seconds.
+const REVOCATION_PAUSE_FACTOR: u32 = 2;
+/// A longer time is rather that of the network or the disk, where a pause helps nobody.
+const REVOCATION_PAUSE_MAX: Duration = Duration::from_millis(100);
 
 /// The times of the leases, and the requests about them.
 pub(in crate::node) struct Leases {
@@ -33,6 +38,15 @@ pub(in crate::node) struct Leases {
     /// the renewal of one with a checkpoint; with the time since when they wait.
     awaiting_entry: BTreeMap<LeaseRequest, Mono>,
     timer: Option<Mono>,
+    revocations: Revocations,
+}
+
+/// Whether further expired leases may be revoked.
+#[derive(Clone, Copy)]
+enum Revocations {
+    AllowedFrom(Mono),
+    /// [`REVOCATIONS_MAX`] were under way at this time, and most of them still are.
+    FullSince(Mono),
 }
 
 #[derive(Clone, Copy)]
@@ -52,6 +66,7 @@ impl Leases {
             requests: BTreeMap::new(),
             awaiting_entry: BTreeMap::new(),
             timer: None,
+            revocations: Revocations::AllowedFrom(Mono::ZERO),
         }
     }
 
@@ -301,6 +316,9 @@ impl Leases {
     }
 
     fn revoke_expired(&mut self, cx: &Context<'_>, consensus: &mut Consensus, fx: &mut Fx<'_, '_>) {
+        if !matches!(self.revocations, Revocations::AllowedFrom(at) if at <= cx.now) {
+            return;
+        }
         let room = REVOCATIONS_MAX.saturating_sub(self.lessor.revoking());
         for lease in self.lessor.expired(cx.now, room.min(fx.config.lease_ends_max)) {
             let change = Change::Store(Operation::LeaseRevoke { id: lease });
@@ -313,6 +331,9 @@ impl Leases {
                 }
                 _ => consensus.propose_internal(RaftRequest::Revoke(lease), change),
             }
+        }
+        if self.lessor.revoking() >= REVOCATIONS_MAX {
+            self.revocations = Revocations::FullSince(cx.now);
         }
     }
 
@@ -340,10 +361,18 @@ impl Leases {
     }
 
     fn arm_timer(&mut self, cx: &Context<'_>, fx: &mut Fx<'_, '_>) {
-        // The next applied revocation ends this pause. A timer stays, to show if the leader stands
-        // still.
-        let pause = (self.lessor.revoking() >= REVOCATIONS_MAX).then(|| cx.now + fx.config.resend_after);
-        let expiry = self.lessor.next_deadline().max(pause);
+        if let Revocations::FullSince(since) = self.revocations
+            && self.lessor.revoking() < REVOCATIONS_MAX / 2
+        {
+            let pause = (cx.now.since(since) * REVOCATION_PAUSE_FACTOR).min(REVOCATION_PAUSE_MAX);
+            self.revocations = Revocations::AllowedFrom(cx.now + pause);
+        }
+        let deadline = self.lessor.next_deadline();
+        let expiry = match self.revocations {
+            Revocations::AllowedFrom(at) => deadline.map(|deadline| deadline.max(at)),
+            // Applied revocations end this wait. A timer stays, to show if the leader stands still.
+            Revocations::FullSince(_) => deadline.max(Some(cx.now + fx.config.resend_after)),
+        };
         let next = [expiry, self.lessor.next_checkpoint()].into_iter().flatten().min();
         if std::mem::replace(&mut self.timer, next) == next {
             return;

@@ -126,10 +126,6 @@ impl<K: Kv> State<K> {
             self.tally.count(operation, None, 0);
             return Ok(Reply::Denied(error));
         }
-        let lease_keys = match operation {
-            Operation::LeaseRevoke { id } => keys_of(*id)?.len() as u64,
-            _ => 0,
-        };
         let is_repeated = self.config.flaws.apply_again_after_restart;
         let index = if is_repeated { index.0.max(self.store.applied_index() + 1) } else { index.0 };
         let before = self.store.revision();
@@ -139,7 +135,7 @@ impl<K: Kv> State<K> {
             after == before || after == before + 1,
             "expected revision {before} or the next one after entry {index}, found {after}"
         );
-        self.tally.count(operation, done.outcome.as_ref().ok(), lease_keys);
+        self.tally.count(operation, done.outcome.as_ref().ok(), self.store.last_revoked_keys());
         match (operation, &done.outcome) {
             (Operation::LeaseRevoke { id }, Ok(_)) => batch.applied.leases.push((*id, None)),
             (_, Ok(Outcome::LeaseGrant { id, ttl_seconds })) => {

@@ -267,6 +267,27 @@ fn expired_leases_wait_until_earlier_revocations_are_applied() {
     assert_eq!(driver.replica().view().leases(), Ok(Vec::new()));
 }
 
+#[test]
+fn a_leader_pauses_after_many_revocations_so_that_followers_keep_up() {
+    let mut driver = Driver::leading();
+    for id in 1..=600 {
+        driver.ask(Command::Propose(Change::Store(Operation::LeaseGrant { id, ttl_seconds: 10 })));
+    }
+    let expire = |driver: &mut Driver, leases| {
+        while driver.notes.get("lease expired").is_none_or(|expired| *expired < leases) {
+            driver.fire_next();
+        }
+        driver.now
+    };
+    expire(&mut driver, 256);
+    for (leases, applying_ms, pause_ms) in [(257, 10, 20), (513, 70, 100)] {
+        let applied = driver.now + Duration::from_millis(applying_ms);
+        driver.now = applied;
+        driver.run();
+        assert_eq!(expire(&mut driver, leases).since(applied), Duration::from_millis(pause_ms));
+    }
+}
+
 /// The remaining time of lease 7.
 fn remaining(driver: &mut Driver, command: Command) -> Duration {
     let [Reply::Lease(Some(time))] = driver.ask(command)[..] else { panic!("it exists") };
