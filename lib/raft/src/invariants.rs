@@ -307,7 +307,7 @@ impl History {
         let Some(term) = past.disk.term(past.disk.last) else { return Ok(()) };
         let id = EntryId { term, index: past.disk.last };
         // A snapshot that contradicts the old log has replaced all of it (Raft, section 7).
-        let is_replaced = !past.disk.holds(log.base());
+        let is_replaced = !past.disk.holds(log.base()) && self.entries.contains_key(&log.base());
         if log.base().index >= id.index || log.matches(id) || is_replaced {
             return Ok(());
         }

@@ -21,10 +21,10 @@ use crate::{LeaseTime, Level};
 /// The most revocations of expired leases that are proposed and not applied. A client's change
 /// waits behind them in the log.
 const REVOCATIONS_MAX: usize = 256;
-/// After that many, the leader pauses for this multiple of the time that it took to apply them.
+/// When most of these are applied, the leader pauses for this multiple of the time that they took.
 /// Otherwise a follower that is only a little slower would fall behind by seconds.
 const REVOCATION_PAUSE_FACTOR: u32 = 2;
-/// A longer time is rather that of the network or the disk, where a pause helps nobody.
+/// That time includes the commit, so without a limit a far follower would delay expiries a lot.
 const REVOCATION_PAUSE_MAX: Duration = Duration::from_millis(100);
 
 /// The times of the leases, and the requests about them.
