@@ -71,7 +71,8 @@ fn a_short_campaign_with_shards_finds_nothing() {
 /// segment rots while it is written to, a member loses its disk beside a quiescent leader, more
 /// transactions compete than can wait at the leader, splits leave no turn for moves, a shard
 /// without a majority fills the member that copies it, a settlement outlasts a recovery, a leader
-/// sends a snapshot while an entry waits for a repair, and a lost block makes room in a full store.
+/// sends a snapshot while an entry waits for a repair, a lost block makes room in a full store, and
+/// a member restarts on a snapshot that contradicts its log.
 #[test]
 fn runs_that_once_stood_still_end() {
     let first = vec![
