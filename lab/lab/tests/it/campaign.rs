@@ -115,6 +115,18 @@ fn damage_that_was_once_repaired_wrongly_is_repaired() {
     assert_eq!(report.exercised.count("damage.runs that end without a sound copy"), 0);
 }
 
+/// In the first run a replica is still copying when the other one's disk is due to be wiped. In the
+/// second a watch needs a damaged value of a shard's only holder.
+#[test]
+fn the_loss_of_a_last_copy_is_not_held_against_the_cluster() {
+    let first = vec![1_798_797_579_988, 1_798_797_580_664];
+    let hunt = Hunt { runs: first.len() as u64, first, twice: false, ..Hunt::default() };
+    let campaign = Campaign { entry: database(), settings: database().settings(), hunt, findings: None };
+    let report = campaign.go(&mut |_, _| true).expect("plans can be run").report;
+    let found: Vec<_> = report.violations.iter().map(|run| (run.seed, &run.found)).collect();
+    assert!(found.is_empty(), "{found:#?}");
+}
+
 /// Shrinking tries such plans.
 #[test]
 fn too_little_time_to_recover_is_a_violation_and_no_panic() {

@@ -8,14 +8,15 @@
 //! write may lack its answer there. And a shard may be left with only a damaged holder, because
 //! another one was removed or replaced. Or a damaged member waits at an entry for what the others
 //! have compacted, while it has yet to apply what they have lost, and the only sound member needs a
-//! snapshot. Then an item has no sound copy, and no repair is required. The check of quotas
-//! allows for lost blocks in every world, because they take no room.
+//! snapshot. Then an item has no sound copy: no repair is required, and a watch may end with an
+//! error. The check of quotas allows for lost blocks in every world, because they take no room.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use synod_database::node::{Node, Reply};
 use synod_database::replica::DamageReport;
+use synod_database::watch::{WatchEnd, WatchOutput};
 use synod_machine::NodeId;
 use synod_sim::{Clients, Plan, Stream};
 
@@ -39,6 +40,8 @@ pub struct BitRot {
     victim: Option<NodeId>,
     /// All that were.
     damaged: BTreeSet<NodeId>,
+    /// The result of [`lacks_sound_copy`] at the last tick.
+    lacks_copy: bool,
     draw: Stream,
 }
 
@@ -52,6 +55,7 @@ impl BitRot {
             ticks_between: (*draw.pick(&[1, 2, 6]), *draw.pick(&[2, 8, 40])),
             victim: None,
             damaged: BTreeSet::new(),
+            lacks_copy: false,
             draw,
         })
     }
@@ -65,6 +69,7 @@ impl BitRot {
         driver: &mut Driver,
         clients: &mut Clients<Node>,
     ) {
+        self.lacks_copy = lacks_sound_copy(view, members);
         let nodes = view.ids();
         for (node, replica) in nodes.iter().filter_map(|node| Some((*node, view.replica(*node)?))) {
             if replica.is_damaged() && replica.damage().must_recover {
@@ -108,11 +113,18 @@ impl BitRot {
     /// Whether a reply only says that damage was met. Its client learns nothing from it.
     pub fn explains(&self, from: NodeId, reply: &Reply, has_shards: bool) -> bool {
         let error = match reply {
-            Reply::Read { answer: Err(error), .. } | Reply::Applied { outcome: Err(error), .. } => error,
+            Reply::Read { answer: Err(error), .. } | Reply::Applied { outcome: Err(error), .. } => {
+                error.to_string()
+            }
+            Reply::Watch(WatchOutput::Canceled { reason: WatchEnd::Refused(error), .. })
+                if self.lacks_copy =>
+            {
+                error.clone()
+            }
             _ => return false,
         };
         let may_meet = self.damaged.contains(&from) || (has_shards && !self.damaged.is_empty());
-        may_meet && error.to_string().contains("bad data on disk")
+        may_meet && error.contains("bad data on disk")
     }
 }
 

@@ -57,6 +57,8 @@ struct Connection {
     opened: Duration,
     /// Its node has crashed or does not answer.
     broken: bool,
+    /// Whether the client still reads its outputs.
+    is_read: bool,
     untaken: u32,
     /// The time between two reads of its outputs.
     pace: Duration,
@@ -111,6 +113,13 @@ impl Watchers {
     /// A node's process has ended, and with it the connections to it.
     pub fn node_gone(&mut self, node: NodeId) {
         self.streams.iter_mut().filter(|stream| stream.node == node).for_each(|stream| stream.broken = true);
+    }
+
+    /// The client stops reading a stream after an error, and opens it again later.
+    pub fn give_up(&mut self, id: RequestId) {
+        if let Some(index) = self.by_id.get(&id) {
+            (self.streams[*index].broken, self.streams[*index].is_read) = (true, false);
+        }
     }
 
     /// Handles a stream's timer: reads outputs, or opens the stream again. Returns the time until
@@ -170,7 +179,9 @@ impl Watchers {
         output: &WatchOutput,
         oracle: &Oracle,
     ) -> Result<(), Violation> {
-        let Some(index) = self.by_id.get(&id).copied() else { return Ok(()) };
+        let Some(index) = self.by_id.get(&id).copied().filter(|index| self.streams[*index].is_read) else {
+            return Ok(());
+        };
         self.outputs += 1;
         let stream = &mut self.streams[index];
         let found = match output {
@@ -201,6 +212,7 @@ impl Watchers {
         }
         (stream.id, stream.node) = (id, *clients.draw.pick(targets));
         (stream.opened, stream.broken, stream.untaken) = (clients.now().since_start(), false, 0);
+        stream.is_read = true;
         self.by_id.insert(id, index);
         let ids: Vec<WatchId> = stream.watches.keys().copied().collect();
         for watch in ids {
@@ -395,6 +407,7 @@ fn draw_stream(load: &Load, keys: Keys, draw: &mut Stream) -> Connection {
         watches: (0..count as WatchId).map(|id| (id, draw_watch(keys, draw))).collect(),
         opened: Duration::ZERO,
         broken: true,
+        is_read: false,
         untaken: 0,
         // Fast, slow, or so slow that the stream overflows.
         pace: Duration::from_millis(*draw.pick(&[5, 50, 500, 4_000])),

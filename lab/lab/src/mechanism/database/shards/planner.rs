@@ -209,7 +209,10 @@ pub fn is_full(members: &BTreeSet<NodeId>, copies: u32, usable: &[NodeId]) -> bo
 pub fn survives_loss(map: &ShardMap, usable: &[NodeId], leaving: Option<NodeId>) -> bool {
     let is_sound = |member: &NodeId| usable.contains(member) || Some(*member) == leaving;
     let survives = |shard: &shard_map::Shard| {
-        shard.replicas.len().min(shard.target.len()) > 1 && shard.replicas.union(&shard.target).all(is_sound)
+        // A replica may still be copying. The cluster itself has to refuse a removal then.
+        (leaving.is_some() || shard.complete.len() != 1)
+            && shard.replicas.len().min(shard.target.len()) > 1
+            && shard.replicas.union(&shard.target).all(is_sound)
     };
     !map.is_divided() || map.shards.iter().all(survives)
 }

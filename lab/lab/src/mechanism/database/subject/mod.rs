@@ -473,7 +473,13 @@ impl Subject for DatabaseSubject {
         reply: Reply,
         clients: &mut Clients<Node>,
     ) -> Result<(), Violation> {
+        let has_met_damage =
+            self.rot.as_ref().is_some_and(|rot| rot.explains(from, &reply, self.planner.is_some()));
         if let Reply::Watch(output) = &reply {
+            if has_met_damage {
+                self.watchers.give_up(id);
+                return Ok(());
+            }
             return self.watchers.output(from, id, output, &self.oracle);
         }
         if reply == Reply::Refused(Refusal::TooLarge) {
@@ -483,7 +489,7 @@ impl Subject for DatabaseSubject {
         if self.maintainers.takes_reply(id, &reply, clients.now()) || self.driver.takes_reply(from, id) {
             return Ok(());
         }
-        if self.rot.as_ref().is_some_and(|rot| rot.explains(from, &reply, self.planner.is_some())) {
+        if has_met_damage {
             self.driver.count("damage.requests failed");
             return Ok(());
         }
