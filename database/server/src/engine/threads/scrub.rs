@@ -17,8 +17,8 @@ pub const SCRUB_BYTES_PER_SECOND: u64 = 16 << 20;
 const FIRST_PASS_AFTER: Duration = Duration::from_secs(5);
 /// The shortest pause between two passes.
 const PAUSE_MIN: Duration = Duration::from_secs(30);
-/// A pause is this many times as long as the pass before it.
-const PAUSE_PER_PASS: u32 = 4;
+/// A pause is this many times as long as the pass before it, to keep the cost of a put low.
+const PAUSE_PER_PASS: u32 = 14;
 /// How often a pause checks whether damage was found elsewhere.
 const CHECK_EVERY: Duration = Duration::from_secs(2);
 
