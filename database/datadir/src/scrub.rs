@@ -6,7 +6,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use synod_storage::kv::{damaged_small_files, read_from_disk};
+use synod_storage::kv::{damaged_small_files, read_from_disk, read_from_disk_into};
 use synod_storage::wal::format::{RecordNumber, SegmentHeader};
 use synod_storage::wal::scan::scan;
 
@@ -27,15 +27,16 @@ pub fn damaged_files(data_dir: &Path, mut pace: impl FnMut(u64) -> bool) -> Vec<
     // A file that is being written looks damaged, but not twice at one place.
     let (mut damaged, mut next) = (damaged_small_files(&member.join("store")), None);
     damaged.retain(|path| damaged_small_files(&member.join("store")).contains(path));
+    let mut buffer = Vec::new();
     for path in CHECKED_FILES.iter().map(|name| member.join(name)).chain(segments) {
-        let bytes = read_from_disk(&path).unwrap_or_default();
-        let place = find_damage(&path, &bytes, next);
+        let bytes = read_from_disk_into(&path, &mut buffer).unwrap_or_default();
+        let place = find_damage(&path, bytes, next);
         let is_still_there = || find_damage(&path, &read_from_disk(&path).unwrap_or_default(), next) == place;
         if place.is_some() && is_still_there() && path.exists() {
             damaged.push(path.clone());
             next = None;
         }
-        let header = SegmentHeader::decode(&bytes).ok().filter(|header| is_own(&path, header));
+        let header = SegmentHeader::decode(bytes).ok().filter(|header| is_own(&path, header));
         next = header.map(|header| header.first).or(next);
         if !pace(bytes.len() as u64) {
             break;

@@ -43,7 +43,9 @@ pub use self::fjall::{
 };
 #[cfg(feature = "disk")]
 #[doc(hidden)]
-pub use self::fjall::{Job, Remains, correct_flipped_bits, damaged_small_files, read_from_disk};
+pub use self::fjall::{
+    Job, Remains, correct_flipped_bits, damaged_small_files, read_from_disk, read_from_disk_into,
+};
 pub use self::heads::Head;
 pub(crate) use self::heads::HeadReader;
 #[doc(hidden)]

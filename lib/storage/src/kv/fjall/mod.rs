@@ -130,7 +130,7 @@ pub use self::{
     remains::Remains,
     scrub::Scrubbed,
     small_files::damaged_small_files,
-    tolerant_read::read_from_disk,
+    tolerant_read::{read_from_disk, read_from_disk_into},
 };
 use self::{
     current_file::{generation_path, sync_directory},
