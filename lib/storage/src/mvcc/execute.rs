@@ -193,6 +193,10 @@ impl<'a, K: Reader> Execution<'a, K> {
     }
 
     pub fn txn(&mut self, request: &TxnRequest) -> Result<TxnResponse, StoreError> {
+        if let Some(first) = request.compare.first().filter(|first| first.range.is_single()) {
+            // The comparison reports an error itself.
+            let _ = self.overlay.fetch(&first.range.key);
+        }
         let mut path = VecDeque::new();
         choose_path(&self.overlay.live(), request, &mut path)?;
         check_path_puts(&self.overlay.live(), request, &mut path.iter())?;
@@ -296,8 +300,7 @@ impl<'a, K: Reader> Execution<'a, K> {
     /// unless it is requested or has to move to `Past`. A version that a range tombstone deleted is
     /// expanded, and then there is none.
     fn newest(&mut self, key: &Bytes, with_value: bool) -> Result<Option<(Version, Bytes)>, StoreError> {
-        let value =
-            if with_value { self.overlay.superseded(key)? } else { self.overlay.newest(key, false)? };
+        let value = if with_value { self.overlay.superseded(key)? } else { self.overlay.fetch(key)? };
         let Some(value) = value else { return Ok(None) };
         let version = Version::decode_current(value.clone()).map_err(damaged(Space::Current))?;
         let deletion = self.overlay.tombstones.deletion(key, &value).map_err(damaged(Space::Current))?;
@@ -512,5 +515,54 @@ pub(super) fn holds_for(compare: &Compare, version: Option<&Version>) -> bool {
         CompareResult::NotEqual => order != Ordering::Equal,
         CompareResult::Greater => order == Ordering::Greater,
         CompareResult::Less => order == Ordering::Less,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use super::*;
+    use crate::kv::{Kv as _, KvError, MemoryKv};
+    use crate::mvcc::KeyRange;
+
+    /// An engine that counts its reads of single keys.
+    struct Counted(MemoryKv, Cell<usize>);
+
+    impl Reader for Counted {
+        fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, KvError> {
+            self.1.set(self.1.get() + 1);
+            self.0.get(space, key)
+        }
+
+        fn scan(
+            &self,
+            space: Space,
+            span: Span,
+            to: Direction,
+        ) -> impl Iterator<Item = Result<Entry, KvError>> {
+            self.0.scan(space, span, to)
+        }
+    }
+
+    // Guarantee (store): A put or a compare-and-put searches the engine once for its key.
+    #[test]
+    fn a_key_is_read_once_and_only_for_its_operation() {
+        let (mut overlay, mut state) =
+            (Overlay::new(Counted(MemoryKv::new(), Cell::new(0))), State::default());
+        for (key, version, compares) in [("a", 0, true), ("a", 1, true), ("b", 0, false), ("b", 1, false)] {
+            let put = PutRequest { key: key.into(), value: "v".into(), ..PutRequest::default() };
+            let (target, result) = (CompareTarget::Version(version), CompareResult::Equal);
+            let compare =
+                Vec::from_iter(compares.then(|| Compare { range: KeyRange::key(key), target, result }));
+            let txn = TxnRequest { compare, success: vec![RequestOp::Put(put)], failure: Vec::new() };
+            let mut execution = Execution::new(&mut overlay, state, compares);
+            assert!(execution.txn(&txn).unwrap().succeeded);
+            state.revision = execution.finish().0;
+            assert_eq!(overlay.engine.1.take(), 1, "version {version} of {key}");
+            let batch = overlay.take_batch();
+            overlay.engine.0.write(batch).unwrap();
+            overlay.cache.clear();
+        }
     }
 }

@@ -38,6 +38,8 @@ pub(super) struct Overlay<K> {
     pub engine: K,
     changes: [Changes; Space::COUNT],
     pub cache: VersionCache,
+    /// The key that the operation has last read from the engine's `Current`, and what it found.
+    fetched: Option<(Bytes, Option<Head>)>,
     pub arena: Arena,
     pub tombstones: RangeTombstones,
     pub gaps: Gaps,
@@ -65,6 +67,7 @@ impl<K> Overlay<K> {
             engine,
             changes: Default::default(),
             cache: VersionCache::default(),
+            fetched: None,
             arena: Arena::default(),
             tombstones: RangeTombstones::default(),
             gaps: Gaps::default(),
@@ -82,7 +85,7 @@ impl<K> Overlay<K> {
 
     /// Begins an operation. Only one that may fail after its first change keeps an undo log.
     pub fn begin(&mut self, may_roll_back: bool) {
-        self.undo = may_roll_back.then(Vec::new);
+        (self.undo, self.fetched) = (may_roll_back.then(Vec::new), None);
         self.sum_bytes_before = self.sum_bytes;
         self.spans.begin();
     }
@@ -148,6 +151,22 @@ impl<K> Overlay<K> {
         }
     }
 
+    /// As [`Overlay::newest`] without the value, but the operation's next reads of the key do not
+    /// search the engine again. A comparison, a put and a move to `Past` each need it.
+    pub fn fetch(&mut self, key: &Bytes) -> Result<Option<Bytes>, KvError>
+    where
+        K: Reader,
+    {
+        if let Some(known) = self.known(Space::Current, key, false) {
+            return Ok(known);
+        }
+        let copy = |head: Head| Head { bytes: Bytes::copy_from_slice(&head.bytes), ..head };
+        let head = self.guard(Space::Current, key, self.engine.get_head(Space::Current, key)?.map(copy))?;
+        // Whether a gap may be passed depends on the reader.
+        self.fetched = self.gaps.is_empty().then(|| (key.clone(), head.clone()));
+        Ok(head.map(|head| head.bytes))
+    }
+
     /// As [`Overlay::newest`] with the value, for a version that is superseded. If the tolerance
     /// allows it, a damaged value is left out, and noted as unread.
     pub fn superseded(&mut self, key: &[u8]) -> Result<Option<Bytes>, StoreError>
@@ -178,7 +197,7 @@ impl<K> Overlay<K> {
     /// Takes over the gaps after the engine has lost blocks. The cache must lose their keys, too:
     /// an operation would change one of them, and the repair would then bring back the old version.
     pub fn set_gaps(&mut self, gaps: Gaps) {
-        self.gaps = gaps;
+        (self.gaps, self.fetched) = (gaps, None);
         self.cache.clear();
     }
 
@@ -220,7 +239,13 @@ impl<K> Overlay<K> {
     fn known(&self, space: Space, key: &[u8], with_value: bool) -> Option<Option<Bytes>> {
         let changed = self.changes[space as usize].get(key).cloned();
         changed.or_else(|| match space {
-            Space::Current => self.cache.get(key, with_value).map(Some),
+            Space::Current => match &self.fetched {
+                Some((fetched, head)) if fetched == key => match head {
+                    Some(head) if with_value && head.omitted_bytes > 0 => None,
+                    _ => Some(head.as_ref().map(|head| head.bytes.clone())),
+                },
+                _ => self.cache.get(key, with_value).map(Some),
+            },
             _ if RESIDENT.contains(&space) => self.resident.as_ref()?.get(space, key).ok(),
             _ => None,
         })
@@ -228,7 +253,7 @@ impl<K> Overlay<K> {
 
     /// Returns all changes and clears them.
     pub fn take_batch(&mut self) -> Batch {
-        self.undo = None;
+        (self.undo, self.fetched) = (None, None);
         let mut batch = Batch::default();
         for space in Space::ALL {
             let changes = &mut self.changes[space as usize];
@@ -248,7 +273,7 @@ impl<K> Overlay<K> {
     }
 
     pub fn discard(&mut self) {
-        self.undo = None;
+        (self.undo, self.fetched) = (None, None);
         self.changes = Default::default();
         self.tombstones = RangeTombstones::default();
         self.gaps = Gaps::default();
