@@ -93,7 +93,7 @@ async fn add_watches(server: &Server) -> anyhow::Result<f64> {
 async fn expire(server: &Server) -> anyhow::Result<f64> {
     const LEASES: usize = 100_000;
     const CLIENTS: usize = 256;
-    const GRANTING: Duration = Duration::from_secs(60);
+    const GRANTING: Duration = Duration::from_secs(120);
     let (end, mut connection, mut clients) =
         (Instant::now() + GRANTING, server.connect().await?, JoinSet::new());
     for client in 0..CLIENTS {

@@ -27,6 +27,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use anyhow::Context as _;
 use synod_test_cluster::{Cluster, Program, ServerKind, Signal, command, debian};
 
 use rows::BENCH_ROWS;
@@ -102,6 +103,27 @@ impl CompareEtcd {
                 self.etcd.clone().map_or_else(|| debian::folder().map(|folder| folder.join("etcd")), Ok)?;
             programs.push(Program::find(ServerKind::Etcd, Some(etcd))?);
         }
+        // A failure in the last row must not cost the hours that the others took.
+        let measured = self.measure_rounds(&programs, &generator, &mut table).await;
+        for program in &programs {
+            let version = command::output(Command::new(&program.path).arg("--version"))?;
+            println!("{}", version.lines().next().unwrap_or_default());
+        }
+        print!("{}", if self.markdown { table.markdown() } else { table.text() });
+        if !self.whole {
+            eprintln!(
+                "--check-perf, --churn, --larger and --ten-times measure more, and --whole compares everything"
+            );
+        }
+        measured.context("the table has only the rows before this failure")
+    }
+
+    async fn measure_rounds(
+        &self,
+        programs: &[Program],
+        generator: &Path,
+        table: &mut Table,
+    ) -> anyhow::Result<()> {
         let is_usual = !self.larger && self.check_perf.is_empty();
         let loads =
             if self.whole { check_perf::LOADS.map(str::to_owned).into() } else { self.check_perf.clone() };
@@ -113,21 +135,21 @@ impl CompareEtcd {
                     .inspect(move |one| eprintln!("round {round} of {rounds}: {what}, {:?}", one.kind))
             };
             if is_usual && log::BATCHES.iter().any(|batch| self.wants(&log::name(batch))) {
-                log::measure(&mut table)?;
+                log::measure(table)?;
             }
             for members in [3, 1].into_iter().filter(|_| is_usual) {
                 for program in each(format!("cluster of {members}")) {
-                    self.measure(program, &generator, members, &mut table).await?;
+                    self.measure(program, generator, members, table).await?;
                 }
             }
             if is_usual && self.wants(million::NAME) {
                 for program in each("a million keys".into()) {
-                    million::measure(program, &generator, &mut table).await?;
+                    million::measure(program, generator, table).await?;
                 }
             }
             for load in large_objects::LOADS.iter().filter(|load| is_usual && self.wants(load.name)) {
                 for program in each(load.name.into()) {
-                    large_objects::measure(load, program, &generator, &mut table).await?;
+                    large_objects::measure(load, program, generator, table).await?;
                 }
             }
             for size in kubernetes::SIZES
@@ -135,21 +157,21 @@ impl CompareEtcd {
                 .filter(|size| is_usual && kubernetes::names(size.0).iter().any(|name| self.wants(name)))
             {
                 for program in each(format!("{} keys", size.0)) {
-                    kubernetes::measure(size, program, &generator, &mut table).await?;
+                    kubernetes::measure(size, program, generator, table).await?;
                 }
             }
             for name in bursts::NAMES.into_iter().filter(|name| is_usual && self.wants(name)) {
                 for program in each(name.into()) {
-                    bursts::measure(name, program, &generator, &mut table).await?;
+                    bursts::measure(name, program, generator, table).await?;
                 }
             }
             for load in &loads {
                 each(format!("check perf {load}"))
-                    .try_for_each(|one| check_perf::measure(one, load, &mut table))?;
+                    .try_for_each(|one| check_perf::measure(one, load, table))?;
             }
             if self.larger || self.whole {
                 for program in each("more data than memory".into()) {
-                    match larger_than_memory::measure(program, &generator, &mut table).await {
+                    match larger_than_memory::measure(program, generator, table).await {
                         // The kernel may kill etcd at the limit. The other rows still count.
                         Err(error) if program.kind == ServerKind::Etcd => {
                             eprintln!("etcd has no figures under the memory limit: {error:#}");
@@ -158,16 +180,6 @@ impl CompareEtcd {
                     }
                 }
             }
-        }
-        for program in &programs {
-            let version = command::output(Command::new(&program.path).arg("--version"))?;
-            println!("{}", version.lines().next().unwrap_or_default());
-        }
-        print!("{}", if self.markdown { table.markdown() } else { table.text() });
-        if !self.whole {
-            eprintln!(
-                "--check-perf, --churn, --larger and --ten-times measure more, and --whole compares everything"
-            );
         }
         Ok(())
     }
