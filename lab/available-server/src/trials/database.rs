@@ -1,6 +1,7 @@
 //! A cluster of the database in three processes, and requests to its JSON gateway.
 
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 
 use base64::Engine as _;
@@ -8,6 +9,7 @@ use base64::engine::general_purpose::STANDARD;
 use http::Method;
 use serde_json::Value;
 use synod_cli_support::Failure;
+use tokio::net::TcpSocket;
 
 use super::network::{Network, Place};
 use super::process::{PATIENCE, Process, cannot};
@@ -23,12 +25,8 @@ pub struct Cluster {
 
 impl Cluster {
     pub async fn start(directory: &Path, network: Option<&Network>) -> Result<Cluster, Failure> {
-        let reserve = |_| {
-            let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
-            Ok((listener.local_addr()?, listener))
-        };
-        let reserved = (0..2 * MEMBERS).map(reserve).collect::<Result<Vec<_>, _>>();
-        let (ports, listeners): (Vec<_>, Vec<_>) =
+        let reserved = (0..2 * MEMBERS).map(|_| reserve_port()).collect::<Result<Vec<_>, _>>();
+        let (ports, mut reservations): (Vec<_>, Vec<_>) =
             reserved.map_err(cannot("find ports"))?.into_iter().unzip();
         let (clients, peers) = ports.split_at(MEMBERS);
         let mut advertised = peers.to_vec();
@@ -41,7 +39,8 @@ impl Cluster {
         }
         let all: Vec<_> =
             (1..).zip(&advertised).map(|(number, at)| format!("m{number}=http://{at}")).collect();
-        drop(listeners);
+        // Other systems let no member listen on a reserved port.
+        reservations.retain(|_| cfg!(target_os = "linux"));
         let mut processes = Vec::new();
         for index in 0..MEMBERS {
             let (name, client) = (format!("m{}", index + 1), clients[index]);
@@ -78,6 +77,15 @@ impl Cluster {
     }
 }
 
+/// A port that the system gives to no other socket while this one exists. It does not listen, so
+/// Linux still lets a member ask for the port by its number.
+fn reserve_port() -> io::Result<(SocketAddr, TcpSocket)> {
+    let socket = TcpSocket::new_v4()?;
+    socket.set_reuseaddr(true)?;
+    socket.bind((Ipv4Addr::LOCALHOST, 0).into())?;
+    Ok((socket.local_addr()?, socket))
+}
+
 /// A linearizable read.
 pub async fn get(client: &mut Client, key: &str) -> Result<Option<String>, Miss> {
     let found = call(client, "/v3/kv/range", format!(r#"{{"key":"{}"}}"#, STANDARD.encode(key))).await?;
@@ -96,4 +104,20 @@ async fn call(client: &mut Client, path: &str, request: String) -> Result<Value,
     let response = client.send(Method::POST, path, None, request.into()).await?;
     let answer = serde_json::from_slice(response.body()).ok().filter(|_| response.status().is_success());
     answer.ok_or_else(|| Miss::Unknown(Miss::of(&response).to_string()))
+}
+
+#[cfg(test)]
+#[cfg(target_os = "linux")]
+mod tests {
+    use std::net::TcpListener;
+
+    use super::*;
+
+    #[test]
+    fn a_reserved_port_is_taken_but_a_member_can_listen_on_it() {
+        let (address, _reservation) = reserve_port().unwrap();
+        let refusal = TcpSocket::new_v4().unwrap().bind(address).unwrap_err();
+        assert_eq!(refusal.kind(), io::ErrorKind::AddrInUse);
+        TcpListener::bind(address).unwrap();
+    }
 }
