@@ -545,7 +545,7 @@ mod tests {
         }
     }
 
-    // Guarantee (store): A put or a compare-and-put searches the engine once for its key.
+    // Guarantee (store): A put or a compare-and-put reads a key with a short value only once.
     #[test]
     fn a_key_is_read_once_and_only_for_its_operation() {
         let (mut overlay, mut state) =
