@@ -1,7 +1,8 @@
 //! The budget for a member's caches, and its division.
 //!
-//! The caches of blocks and scans have fixed sizes, because the system caches the same files. The
-//! rest is for the newest versions of rewritten keys.
+//! The caches of blocks and scans have fixed sizes, because the system caches the same files. An
+//! eighth is for the filters and indexes of tables, and the rest for the newest versions of
+//! rewritten keys.
 
 use std::fs;
 use std::path::Path;
@@ -11,17 +12,21 @@ pub const CACHE_BYTES_MIN: u64 = 42 << 20;
 pub const BLOCK_CACHE_BYTES: u64 = 16 << 20;
 /// The engine's own limit.
 const SCAN_CACHE_BYTES: u64 = 12 << 20;
+/// The filters and indexes of tables may take this fraction of the budget.
+const PINNED_FRACTION: u64 = 8;
 /// The default budget of a process is this fraction of its memory.
 const MEMORY_FRACTION: u64 = 32;
 /// The highest default. A snapshot or a lost block empties the cache, and changes wait meanwhile.
 const DEFAULT_BYTES_MAX: u64 = 1 << 30;
 
-/// The limit for the cache of versions in each of the `members` of this process.
-pub fn version_cache_bytes(budget: Option<u64>, members: usize) -> usize {
+/// The limits for each of the `members` of this process: the bytes of filters and indexes, and
+/// those of the cache of versions.
+pub fn divide(budget: Option<u64>, members: usize) -> (u64, usize) {
     let share =
         || Some(limit(|path| fs::read_to_string(path).ok())? / MEMORY_FRACTION / members.max(1) as u64);
     let budget = budget.unwrap_or_else(|| share().unwrap_or(0).min(DEFAULT_BYTES_MAX)).max(CACHE_BYTES_MIN);
-    usize::try_from(budget - BLOCK_CACHE_BYTES - SCAN_CACHE_BYTES).unwrap_or(usize::MAX)
+    let pinned = budget / PINNED_FRACTION;
+    (pinned, usize::try_from(budget - BLOCK_CACHE_BYTES - SCAN_CACHE_BYTES - pinned).unwrap_or(usize::MAX))
 }
 
 /// The bytes that Linux allows this process: the machine's, or fewer if its control group or one

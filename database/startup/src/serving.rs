@@ -159,7 +159,8 @@ async fn try_start(
         wal_dir::link(&config.data_dir, directory)?;
     }
     let mut options = options(config)?;
-    let wanted = Share { connections: options.edge.limits.connections_max, threads: threads.member };
+    let wanted =
+        Share { connections: options.edge.limits.connections_max, threads: threads.member, spare_files: 0 };
     let share = wanted.within(file_limit::raise_limit(), threads.here)?;
     (options.edge.limits.connections_max, options.edge.threads) = (share.connections, share.threads);
     let metrics = Metrics::new();
@@ -177,7 +178,9 @@ async fn try_start(
     member.learners_max = Some(config.learners_max);
     member.store_format = config.store_format;
     member.scrub_bytes_per_second = Some(config.scrub_bytes_per_second);
-    member.version_cache_bytes = Some(memory::version_cache_bytes(config.cache_bytes, threads.here));
+    let (pinned_bytes, version_bytes) = memory::divide(config.cache_bytes, threads.here);
+    (member.pinned_bytes, member.version_cache_bytes) = (Some(pinned_bytes), Some(version_bytes));
+    member.spare_files = share.spare_files;
     member.kerberos = kerberos(config)?;
     member.etcd_version = config.etcd_version;
     member.retained_entries_max = Some(config.retained_entries);

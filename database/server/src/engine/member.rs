@@ -165,6 +165,7 @@ impl Member {
         let DataDir { id: directory_id, log, saved, mut replica, views, commit_progress, .. } = opened;
         replica.set_zone(zone.clone());
         options.version_cache_bytes.inspect(|bytes| replica.set_version_cache_bytes(*bytes));
+        options.pinned_bytes.inspect(|bytes| views.set_limits(*bytes, options.spare_files));
         replica.set_replace_after(votes.replace_after);
         // The store of an older version may be empty too, if all its entries are still in the log.
         let is_new =

@@ -32,6 +32,10 @@ pub struct MemberOptions {
     pub scrub_bytes_per_second: Option<u64>,
     /// The most bytes for the newest versions of rewritten keys; `None` for 14 MiB.
     pub version_cache_bytes: Option<usize>,
+    /// The limit for the tables' filters and indexes in memory, in bytes; `None` for 4 MiB.
+    pub pinned_bytes: Option<u64>,
+    /// The further files that the store may keep open. It counts only with `pinned_bytes`.
+    pub spare_files: usize,
     /// The keys and rules for logins with Kerberos tickets; `None` for no such logins.
     pub kerberos: Option<Arc<Kerberos>>,
 }

@@ -35,6 +35,8 @@ pub struct Share {
     pub connections: usize,
     /// Including the first one, which is the process's.
     pub threads: NonZeroUsize,
+    /// The files that neither needs, with which the store keeps more of its own open.
+    pub spare_files: usize,
 }
 
 impl Share {
@@ -60,7 +62,11 @@ impl Share {
             );
         }
         let left = usize::try_from(left - further * THREAD_FILES).unwrap_or(usize::MAX);
-        Ok(Share { connections: self.connections.min(left), threads })
+        Ok(Share {
+            connections: self.connections.min(left),
+            threads,
+            spare_files: left.saturating_sub(self.connections),
+        })
     }
 }
 
@@ -71,7 +77,7 @@ mod tests {
     use super::*;
 
     fn share(connections: usize, threads: usize) -> Share {
-        Share { connections, threads: NonZeroUsize::new(threads).unwrap() }
+        Share { connections, threads: NonZeroUsize::new(threads).unwrap(), spare_files: 0 }
     }
 
     fn connections_max(wanted: usize, files_max: u64, members: usize) -> Result<usize, Failure> {
@@ -81,7 +87,7 @@ mod tests {
     #[test]
     fn threads_take_files_from_clients_and_never_prevent_a_start() {
         let wanted = share(16_384, 128);
-        assert_eq!(wanted.within(65_536, 1), Ok(wanted));
+        assert_eq!(wanted.within(65_536, 1), Ok(Share { spare_files: 48_132, ..wanted }));
         assert_eq!(wanted.within(4_096, 1), Ok(share(3_076, 128)));
         assert_eq!(wanted.within(1_024, 1), Ok(share(272, 61)));
         assert_eq!(wanted.within(544, 1), Ok(share(32, 1)));

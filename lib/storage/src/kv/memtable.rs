@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::{Batch, Direction, Space, Span, tree::Tree};
+use super::{Batch, Direction, Space, Span, Write, tree::Tree};
 
 /// Estimated memory of an entry beside its key and value: its place in a half-filled node, and two
 /// allocations.
@@ -15,41 +15,19 @@ const GOLDEN_RATIO: u64 = 0x9e37_79b9_7f4a_7c15;
 #[derive(Clone, Debug, Default)]
 pub struct Memtable {
     spaces: [Tree<Option<Bytes>>; Space::COUNT],
-    bounds: [ValueBounds; Space::COUNT],
-}
-
-/// Upper bounds for the values of a space. They can save a scan.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct ValueBounds {
-    pub bytes_max: usize,
-    pub first_byte_max: u8,
 }
 
 impl Memtable {
     /// Adds a batch's changes.
     pub fn apply(&mut self, batch: Batch) {
         for write in batch.into_writes() {
-            self.set(write.space, write.key, write.value);
+            self.spaces[write.space as usize].insert(write.key, write.value);
         }
     }
 
     /// Sets the value of a key.
     pub fn insert(&mut self, space: Space, key: Bytes, value: Bytes) {
-        self.set(space, key, Some(value));
-    }
-
-    fn set(&mut self, space: Space, key: Bytes, value: Option<Bytes>) {
-        if let Some(value @ [first, ..]) = value.as_deref() {
-            let bounds = &mut self.bounds[space as usize];
-            bounds.bytes_max = bounds.bytes_max.max(value.len());
-            bounds.first_byte_max = bounds.first_byte_max.max(*first);
-        }
-        self.spaces[space as usize].insert(key, value);
-    }
-
-    /// Bounds for the values of a space, including those that were replaced.
-    pub fn value_bounds(&self, space: Space) -> ValueBounds {
-        self.bounds[space as usize]
+        self.spaces[space as usize].insert(key, Some(value));
     }
 
     /// The change of a key, if there is one: a value, or `None` for a removal.
@@ -68,26 +46,13 @@ impl Memtable {
     }
 
     /// All changes, ordered by space and key.
-    pub fn all(&self) -> impl Iterator<Item = (Space, Bytes, Option<Bytes>)> {
-        Space::ALL.into_iter().flat_map(|space| {
-            self.changes(space, Span::ALL, Direction::Forward).map(move |(key, value)| (space, key, value))
-        })
-    }
-
-    /// One of each `step` changes. Its place among them varies, because keys come in patterns.
-    pub fn sample(&self, step: u64) -> impl Iterator<Item = (Space, Bytes, Option<Bytes>)> {
-        // Otherwise the lowest key of each space would be in every sample.
-        let salt = self.entries();
-        let place = move |group: u64| (((group + salt).wrapping_mul(GOLDEN_RATIO) >> 32) * step) >> 32;
-        Space::ALL.into_iter().flat_map(move |space| {
-            let (mut changes, mut passed) = (self.changes(space, Span::ALL, Direction::Forward), 0);
-            (0..).map_while(move |group| {
-                // A skipped change costs nothing, while a filter would clone it.
-                let at = group * step + place(group);
-                let (key, value) = changes.nth((at - std::mem::replace(&mut passed, at + 1)) as usize)?;
-                Some((space, key, value))
-            })
-        })
+    pub fn writes(&self) -> Vec<Write> {
+        let mut writes = Vec::with_capacity(self.entries() as usize);
+        for space in Space::ALL {
+            let changes = self.changes(space, Span::ALL, Direction::Forward);
+            writes.extend(changes.map(|(key, value)| Write { space, key, value }));
+        }
+        writes
     }
 
     /// The number of changed keys.
@@ -99,6 +64,15 @@ impl Memtable {
     pub fn bytes(&self) -> u64 {
         self.spaces.iter().map(|tree| tree.bytes() + ENTRY_BYTES * tree.entries()).sum()
     }
+}
+
+/// One of each `step` writes. Its place among them varies, because keys come in patterns.
+pub fn sample(writes: &[Write], step: usize) -> impl Iterator<Item = &Write> {
+    // Otherwise the lowest key would be in every sample.
+    let groups = writes.chunks(step).zip(writes.len() as u64..);
+    groups.filter_map(move |(group, number)| {
+        group.get((((number.wrapping_mul(GOLDEN_RATIO) >> 32) * step as u64) >> 32) as usize)
+    })
 }
 
 #[cfg(test)]
@@ -113,7 +87,7 @@ mod tests {
         }
         for (step, period) in [(2_usize, 2_usize), (6, 3), (12, 12), (10, 4)] {
             let mut found = vec![0; period];
-            for (_, key, _) in memtable.sample(step as u64) {
+            for Write { key, .. } in sample(&memtable.writes(), step) {
                 found[usize::from(u16::from_be_bytes([key[0], key[1]])) % period] += 1;
             }
             let share = 12_000 / step / period;

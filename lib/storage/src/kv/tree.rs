@@ -152,25 +152,6 @@ impl<V: TreeValue> Iterator for Scan<V> {
         let entry = leaf.entries()?.at(index);
         Some((entry.0.clone(), entry.1.clone()))
     }
-
-    /// Skipped entries are not touched.
-    fn nth(&mut self, mut skipped: usize) -> Option<(Bytes, V)> {
-        loop {
-            if self.leaf.as_ref().is_none_or(|(_, left)| left.is_empty()) {
-                self.next_leaf();
-            }
-            let (_, left) = self.leaf.as_mut()?;
-            let here = left.len().min(skipped);
-            match self.direction {
-                Direction::Forward => left.start += here,
-                Direction::Backward => left.end -= here,
-            }
-            skipped -= here;
-            if left.start < left.end {
-                return self.next();
-            }
-        }
-    }
 }
 
 impl<V: TreeValue> Scan<V> {

@@ -75,9 +75,8 @@ impl FjallKv {
             lost.extend(table.lost.iter().flat_map(by_space));
         }
         let (mut memtable, visible) = (Memtable::default(), self.state.snapshot());
-        for (space, key, value) in visible.flushing.iter().chain([&visible.memtable]).flat_map(Memtable::all)
-        {
-            changes.push(space, key, value);
+        for write in visible.flushing.iter().chain([&visible.memtable]).flat_map(Memtable::writes) {
+            changes.push(write.space, write.key, write.value);
         }
         memtable.apply(changes);
         memtable.apply(record(&lost));

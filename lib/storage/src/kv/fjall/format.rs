@@ -8,7 +8,7 @@ use std::{
     },
 };
 
-use super::{KvError, Layout, current_file::point_to};
+use super::{KvError, Layout, current_file::point_to, limits::Limits};
 
 /// The format of an engine.
 pub struct Format {
@@ -18,6 +18,7 @@ pub struct Format {
     /// Whether `CURRENT` says format 4, durably.
     separates_values: AtomicBool,
     layout: OnceLock<Layout>,
+    limits: OnceLock<Limits>,
 }
 
 impl Format {
@@ -27,6 +28,7 @@ impl Format {
             live: Mutex::new(live),
             separates_values: AtomicBool::new(separates_values),
             layout: OnceLock::new(),
+            limits: OnceLock::new(),
         }
     }
 
@@ -42,6 +44,15 @@ impl Format {
 
     pub fn set_layout(&self, layout: Layout) {
         self.layout.get_or_init(|| layout);
+    }
+
+    pub fn limits(&self) -> Limits {
+        self.limits.get().copied().unwrap_or(Limits::DEFAULT)
+    }
+
+    /// Only the first call counts.
+    pub fn set_limits(&self, limits: Limits) {
+        self.limits.get_or_init(|| limits);
     }
 
     /// Makes `CURRENT` name a generation.

@@ -36,15 +36,15 @@ use fjall::{Database, Keyspace, KeyspaceCreateOptions, PersistMode};
 use lsm_tree::{AbstractTree as _, AnyTree, SeqNo};
 
 use super::{
-    FjallOptions, KvError, Space,
+    FjallOptions, KvError, Space, Write,
     compaction_filter::{FilterFactory, WriteControl},
     current_file::{replace_file, sync_directory},
     errors::{database_error, entry_error, failed, failure, may_be_damage, tree_error},
     findings::Found,
     format::Format,
     levels::Levels,
-    memtable::Memtable,
     panics::catch_panic,
+    pinned::PinnedTables,
     spare_manifest,
     tree_format::{CONTENT, KEYSPACES, TREE_POINTER, encode_pointer},
     value_set::ValueSet,
@@ -92,6 +92,7 @@ pub struct Generation {
     format: Arc<Format>,
     values: ValueSet,
     found: Found,
+    pinned: PinnedTables,
 }
 
 impl Generation {
@@ -130,7 +131,7 @@ impl Generation {
         };
         let unread = |error| entry_error(&path, error);
         let ledger = format.separates_values().then(|| open.1.tree.get(LEDGER_KEY, SeqNo::MAX));
-        let values = ValueSet::open(&path, ledger.transpose().map_err(unread)?.flatten().as_deref())?;
+        let values = ValueSet::open(&path, ledger.transpose().map_err(unread)?.flatten().as_deref(), format)?;
         values.ledger().is_converted |= format.separates_values() && open.1.tree.table_count() == 0;
         Ok(Arc::new(Self {
             format: Arc::clone(format),
@@ -147,6 +148,7 @@ impl Generation {
             levels,
             is_merging_all: AtomicBool::new(false),
             found: Found::default(),
+            pinned: PinnedTables::default(),
         }))
     }
 
@@ -195,24 +197,28 @@ impl Generation {
         &self.format
     }
 
+    pub fn pinned(&self) -> &PinnedTables {
+        &self.pinned
+    }
+
     pub fn values(&self) -> &ValueSet {
         &self.values
     }
 
-    /// Writes a memtable as an SSTable, durably and atomically, with the `ledger` of value files. It
-    /// adds `growth` bytes of live data.
+    /// Writes the sorted changes of a memtable as an SSTable, durably and atomically, with the
+    /// `ledger` of value files. They add `growth` bytes of live data.
     ///
     /// Content that is written in key order sets `is_last` and has a ledger for the last flush only.
     /// The keys of the size and of the ledger are behind all others, and tables that do not overlap
     /// need no compaction.
     pub fn flush(
         &self,
-        memtable: &Memtable,
+        writes: Vec<Write>,
         growth: i64,
         is_last: bool,
         ledger: Option<&[u8]>,
     ) -> Result<(), KvError> {
-        if memtable.entries() == 0 && ledger.is_none() {
+        if writes.is_empty() && ledger.is_none() {
             return Ok(());
         }
 
@@ -220,7 +226,7 @@ impl Generation {
         self.write("writing a table", |tree| {
             let mut run = tree.ingestion()?;
             let mut written = 0;
-            for (space, key, value) in memtable.all() {
+            for Write { space, key, value } in writes {
                 let key = prefixed(space, &key);
                 self.control.add_written(&mut written, key.len() + value.as_ref().map_or(0, Bytes::len));
                 match value {

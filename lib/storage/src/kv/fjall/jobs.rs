@@ -174,7 +174,7 @@ impl BackgroundJob {
         }
         self.checked_at = written;
         let snapshot = state.snapshot();
-        let effect = snapshot.tables.effect(&snapshot.memtable);
+        let effect = snapshot.tables.effect(&snapshot.memtable.writes());
         // The memtable's large values will not be in the tables, so the growth may be too high.
         if !self.generation.is_full_merge_worthwhile(effect.growth)
             && !self.collector.is_due(&snapshot.tables, effect.released)

@@ -68,9 +68,9 @@
 //!
 //! # Memory
 //! Two memtables, or up to [`MEMTABLES_MAX`] of the usual size if the disk is slow (then the writer
-//! waits), one cache of blocks, and the cache of scans (`scan_cache.rs`). A value from a read is a
-//! slice of its block, and a written value may be a slice of a larger buffer: keeping the value
-//! keeps that in memory.
+//! waits), one cache of blocks, the cache of scans (`scan_cache.rs`), and filters and indexes
+//! (`pinned.rs`). A value from a read is a slice of its block, and a written value may be a slice
+//! of a larger buffer: keeping the value keeps that in memory.
 //!
 //! # Why fjall
 //! Measured beside redb 4.6 on one machine, with a million keys of 24 bytes and values of 80,
@@ -93,9 +93,11 @@ mod format;
 mod generation;
 mod jobs;
 mod levels;
+mod limits;
 mod liveness;
 mod open;
 mod panics;
+mod pinned;
 mod priority;
 mod recovery_check;
 mod remains;
@@ -117,7 +119,7 @@ mod value_set;
 use std::{
     collections::BTreeSet,
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
 };
 
 use bytes::Bytes;
@@ -139,12 +141,14 @@ use self::{
     format::Format,
     generation::Generation,
     jobs::BackgroundThreads,
+    limits::{Limits, VALUE_FILES_MAX},
     snapshot::{FjallSnapshot, Lookup},
     tables::Tables,
+    value_pointer::Stored,
 };
 use super::{
     Batch, Blocks, Direction, Entry, Findings, Head, Kv, KvError, Layout, Reader, RecordLoss, Space, Span,
-    Split, Staging, TailName, damage::name_value, memtable, merged, tree::successor,
+    Split, Staging, TailName, Write, damage::name_value, memtable, merged, tree::successor,
 };
 
 /// The memtable may grow to this multiple of [`FjallOptions::layer_bytes`] while the one before it
@@ -177,6 +181,9 @@ pub struct FjallKv {
     /// The number of the newest generation, live or staged.
     newest: u64,
     manual: bool,
+    /// The last entry of `Current` that was read without its tail, with its tables and key. A
+    /// change often needs the tail next, and a second search would cost as much as reading it.
+    last_head: Mutex<Option<(Weak<Tables>, Vec<u8>, Stored)>>,
 }
 
 /// Takes snapshots of an engine on other threads.
@@ -284,6 +291,14 @@ impl FjallViews {
         self.state.collector_trouble()
     }
 
+    /// Sets how many bytes of the tables' filters and indexes stay in memory, and how many value
+    /// files stay open beyond the usual 64. Only the first call counts.
+    #[doc(hidden)]
+    pub fn set_limits(&self, pinned_bytes: u64, further_files: usize) {
+        let value_files = Limits::DEFAULT.value_files.saturating_add(further_files).min(VALUE_FILES_MAX);
+        self.state.tables().generation().format().set_limits(Limits { pinned_bytes, value_files });
+    }
+
     /// Announces that the engine will be closed. Then a wait for a flush or compaction ends at its
     /// first failure: a full disk must not delay the end of the process.
     pub fn begin_close(&self) {
@@ -318,6 +333,10 @@ impl FjallKv {
     /// The lock is released before a file is read.
     fn look_up(&self, space: Space, key: &[u8]) -> Lookup<Arc<Tables>> {
         self.state.with_snapshot(|visible| visible.look_up(space, key).map_err(Arc::clone))
+    }
+
+    fn last_head(&self) -> MutexGuard<'_, Option<(Weak<Tables>, Vec<u8>, Stored)>> {
+        self.last_head.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -394,11 +413,29 @@ impl Kv for FjallKv {
 
 impl Reader for FjallKv {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, KvError> {
-        snapshot::get(self.look_up(space, key), space, key)
+        let lookup = self.look_up(space, key);
+        if let (Space::Current, Err(tables)) = (space, &lookup)
+            && let Some((found_in, last, stored)) = { self.last_head().take() }
+            && found_in.as_ptr() == Arc::as_ptr(tables)
+            && last == key
+        {
+            return tables.value(space, key, stored).map(Some);
+        }
+        snapshot::get(lookup, space, key)
     }
 
     fn get_head(&self, space: Space, key: &[u8]) -> Result<Option<Head>, KvError> {
-        snapshot::get_head(self.look_up(space, key), space, key)
+        match self.look_up(space, key) {
+            Err(tables) if space == Space::Current => {
+                Ok(snapshot::stored(&tables, space, key)?.map(|stored| {
+                    if stored.tail.is_some() {
+                        *self.last_head() = Some((Arc::downgrade(&tables), key.to_vec(), stored.clone()));
+                    }
+                    stored.into_head()
+                }))
+            }
+            lookup => snapshot::get_head(lookup, space, key),
+        }
     }
 
     fn scan_heads(
@@ -562,7 +599,7 @@ mod tests {
         kv.write(put("a", "2")).unwrap();
         let generation = Arc::clone(before.tables.generation());
         let frozen = kv.state.freeze(0).expect("something was written");
-        generation.flush(&frozen.memtable, 0, true, None).unwrap();
+        generation.flush(frozen.memtable.writes(), 0, true, None).unwrap();
         // The compactor may do this at any time.
         kv.state.install_compacted(&generation);
         assert_eq!(kv.snapshot().tables.newest(), before.tables.newest(), "it is not shown yet");

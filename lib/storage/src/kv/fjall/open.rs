@@ -6,7 +6,7 @@
 use std::{
     fs,
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{Arc, Mutex},
 };
 
 use bytes::Bytes;
@@ -118,7 +118,16 @@ impl CheckedStore {
         };
         let state = Arc::new(EngineState::new(FjallSnapshot::of(&live)));
         let background = BackgroundThreads::start(&state, &live, options.layer_bytes, manual)?;
-        Ok(FjallKv { directory, options, background, state, format, newest, manual })
+        Ok(FjallKv {
+            directory,
+            options,
+            background,
+            state,
+            format,
+            newest,
+            manual,
+            last_head: Mutex::default(),
+        })
     }
 }
 

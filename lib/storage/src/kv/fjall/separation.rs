@@ -3,8 +3,8 @@
 //! # Problem
 //! A table is rewritten by every merge that overlaps it, with all its values. And the store writes
 //! a value into up to three entries during its life: the change in `Log`, the newest version in
-//! `Current`, and a superseded one in `Past`. With values of some kilobytes, as Kubernetes has
-//! them, nearly all work of the engine would be copying.
+//! `Current`, and a superseded one in `Past`. With values such as Kubernetes has, most work of the
+//! engine would be copying.
 //!
 //! # How it works
 //! This follows Lu et al., "WiscKey: Separating Keys from Values in SSD-conscious Storage" (FAST
@@ -14,8 +14,8 @@
 //!
 //! The layout also gives each tail a name, and entries with one name share one copy of their tail.
 //! A flush looks for that copy in the file that it writes, in the entry of `Log` that has the name
-//! as its key, and in the entries of `Current` that it replaces. It compares the bytes, so a wrong
-//! name only costs space.
+//! as its key, and for a tail of 1 KiB or more in the entries of `Current` that it replaces. It
+//! compares the bytes, so a wrong name only costs space.
 //!
 //! Nothing counts the pointers to a tail. The collector finds the files that hold mostly dead tails
 //! (`collector.rs`).
@@ -29,20 +29,23 @@
 //! Reading a large value that is not in a memtable takes a system call, or two. Its bytes are
 //! cached by the operating system, not by the engine. A flush with large values has two more syncs.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeSet, HashMap};
 
 use bytes::Bytes;
 
 use super::{
-    Direction, KvError, Layout, Space, Span, Split, TailName,
+    Direction, KvError, Layout, Space, Span, Split, TailName, Write,
     memtable::Memtable,
     tables::{SEPARATED_SPACES, Tables},
     value_file::Writer,
     value_pointer::{Pointer, Stored, escape, needs_escape},
 };
 
-/// Shorter tails stay in the tables, where a scan reads several with one block.
-const TAIL_BYTES_MIN: usize = 1 << 10;
+/// Shorter tails stay in the tables, where a scan reads many with one block. From here on, an entry
+/// with a pointer has less than a quarter of its whole size.
+const TAIL_BYTES_MIN: usize = 384;
+/// A shorter tail that moves to `Past` is written again: that costs less than finding its copy.
+const REPLACED_BYTES_MIN: usize = 1 << 10;
 
 /// Writes a memtable on top of `tables`, which must be the newest, durably and atomically. No entry
 /// gets a pointer into the files `victims`. `is_last` is as for `Generation::flush`.
@@ -53,8 +56,10 @@ pub fn flush(
     is_last: bool,
 ) -> Result<(), KvError> {
     let generation = tables.generation();
+    let mut writes = memtable.writes();
     if !generation.format().separates_values() {
-        return generation.flush(memtable, tables.effect(memtable).growth, is_last, None);
+        let growth = tables.effect(&writes).growth;
+        return generation.flush(writes, growth, is_last, None);
     }
     let values = generation.values();
     let number = values.next_number()?;
@@ -63,16 +68,16 @@ pub fn flush(
         memtable,
         victims,
         writer: Writer::new(&values.folder, number),
-        written: BTreeMap::new(),
+        written: HashMap::new(),
         replaced: None,
     };
-    let stored = separator.separate(generation.format().layout())?;
+    separator.separate(generation.format().layout(), &mut writes)?;
     let written = separator.writer.finish()?;
     written.inspect(|bytes| values.ledger().add(number, *bytes));
-    let effect = tables.effect(&stored);
+    let effect = tables.effect(&writes);
     let ledger = is_last.then(|| values.ledger().encode(effect.released));
     let before = generation.newest();
-    let result = generation.flush(&stored, effect.growth, is_last, ledger.as_deref());
+    let result = generation.flush(writes, effect.growth, is_last, ledger.as_deref());
     if result.is_ok() {
         values.ledger().mark_durable(effect.released);
         return result;
@@ -103,37 +108,29 @@ struct Separator<'a> {
     victims: &'a BTreeSet<u64>,
     writer: Writer<'a>,
     /// The tails that have a place by now.
-    written: BTreeMap<TailName, (Bytes, Pointer)>,
+    written: HashMap<TailName, (Bytes, Pointer)>,
     /// The tails of the entries of `Current` that the memtable replaces, once they are looked up.
-    replaced: Option<BTreeMap<TailName, Pointer>>,
+    replaced: Option<HashMap<TailName, Pointer>>,
 }
 
 impl Separator<'_> {
-    /// The memtable with the entries that the table gets.
-    fn separate(&mut self, layout: Option<Layout>) -> Result<Memtable, KvError> {
-        let mut stored = self.memtable.clone();
+    /// Gives the memtable's writes the form that they have in a table.
+    fn separate(&mut self, layout: Option<Layout>, writes: &mut [Write]) -> Result<(), KvError> {
         // The newest versions come first and in the order of their keys: lists read them so, and
         // neighbouring keys have the most similar values.
-        let others = SEPARATED_SPACES.into_iter().filter(|space| *space != Space::Current);
-        for space in [Space::Current].into_iter().chain(others) {
-            // With small values only, this scan would take a fifth of the flush.
-            let bounds = self.memtable.value_bounds(space);
-            if bounds.bytes_max < TAIL_BYTES_MIN && !needs_escape(&[bounds.first_byte_max]) {
-                continue;
-            }
-            for (key, value) in self.memtable.changes(space, Span::ALL, Direction::Forward) {
-                let Some(value) = value else { continue };
-                if let Some(layout) = layout
-                    && let Some(Split { head_bytes, name }) = long_tail(layout, space, &key, &value)
-                {
-                    let pointer = self.place(layout, space, name, value.slice(head_bytes..))?;
-                    stored.insert(space, key, pointer.encode(&value[..head_bytes]));
-                } else if needs_escape(&value) {
-                    stored.insert(space, key, escape(value));
-                }
+        let (log, rest) = writes.split_at_mut(writes.partition_point(|write| write.space == Space::Log));
+        for Write { space, key, value } in rest.iter_mut().chain(log) {
+            let Some(value) = value.as_mut().filter(|_| SEPARATED_SPACES.contains(space)) else { continue };
+            if let Some(layout) = layout
+                && let Some(Split { head_bytes, name }) = long_tail(layout, *space, key, value)
+            {
+                let pointer = self.place(layout, *space, name, value.slice(head_bytes..))?;
+                *value = pointer.encode(&value[..head_bytes]);
+            } else if needs_escape(value) {
+                *value = escape(value.clone());
             }
         }
-        Ok(stored)
+        Ok(())
     }
 
     /// Finds a copy of a tail, or writes one.
@@ -148,8 +145,11 @@ impl Separator<'_> {
             return Ok(*pointer);
         }
         let candidate = match space {
-            Space::Current => self.stored(Space::Log, &name).and_then(|stored| stored.tail),
-            Space::Past => self.replaced(layout).get(&name).copied(),
+            // An entry of `Log` in the memtable hides the one in the tables.
+            Space::Current if self.memtable.get(Space::Log, &name).is_none() => {
+                self.stored(Space::Log, &name).and_then(|stored| stored.tail)
+            }
+            Space::Past if tail.len() >= REPLACED_BYTES_MIN => self.replaced(layout).get(&name).copied(),
             _ => None,
         };
         let is_usable = |pointer: &Pointer| {
@@ -164,7 +164,7 @@ impl Separator<'_> {
         Ok(pointer)
     }
 
-    fn replaced(&mut self, layout: Layout) -> &BTreeMap<TailName, Pointer> {
+    fn replaced(&mut self, layout: Layout) -> &HashMap<TailName, Pointer> {
         let replaced = self.replaced.take().unwrap_or_else(|| {
             let named = |(key, _): (Bytes, _)| {
                 let stored = self.stored(Space::Current, &key)?;

@@ -136,7 +136,7 @@ pub fn get_head(
     }
 }
 
-fn stored(tables: &Tables, space: Space, key: &[u8]) -> Result<Option<Stored>, KvError> {
+pub fn stored(tables: &Tables, space: Space, key: &[u8]) -> Result<Option<Stored>, KvError> {
     tables.get(space, key)?.map(|entry| decode(tables.has_pointers(space), entry)).transpose()
 }
 

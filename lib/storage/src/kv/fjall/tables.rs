@@ -10,14 +10,15 @@
 use std::{ops::Bound, sync::Arc};
 
 use bytes::Bytes;
-use lsm_tree::{AbstractTree as _, InternalValue, SeqNo, UserValue, table::filter::standard_bloom};
+use lsm_tree::{AbstractTree as _, InternalValue, SeqNo, table::filter::standard_bloom};
 
 use super::{
-    Direction, Entry, KvError, Space, Span,
+    Direction, Entry, KvError, Space, Span, Write,
     errors::damaged,
     generation::{Generation, prefixed},
-    memtable::Memtable,
+    memtable::sample,
     name_value,
+    pinned::PinnedTable,
     retries::Retries,
     scan_cache::{CachedScan, ScanCache},
     successor,
@@ -49,7 +50,8 @@ pub struct Tables {
     /// The numbers of the tables, which the generation does not remove while these exist.
     _ids: Arc<[u64]>,
     newest: Option<SeqNo>,
-    get: Box<dyn Fn(&[u8]) -> lsm_tree::Result<Option<UserValue>> + Send + Sync>,
+    /// From the newest run to the oldest. The tables of a run are sorted and do not overlap.
+    runs: Vec<Vec<Arc<PinnedTable>>>,
     scan: Box<dyn Fn(Bounds) -> RawScan + Send + Sync>,
     cache: Arc<ScanCache>,
     /// Dropped last: this may remove the files.
@@ -97,17 +99,9 @@ impl Tables {
             table_bytes: tables.iter_tables().map(|table| table.metadata.file_size).sum(),
             _ids: ids,
             newest: tables.iter_tables().map(|table| table.get_highest_seqno()).max(),
-            get: Box::new(move |key| {
-                let hash = standard_bloom::Builder::get_hash(key);
-                let runs = tables.iter_levels().flat_map(|level| level.iter());
-                // The first table that has the key has its newest value.
-                for table in runs.filter_map(|run| run.get_for_key(key)) {
-                    if let Some(found) = table.get(key, SeqNo::MAX, hash)? {
-                        return Ok((!found.is_tombstone()).then_some(found.value));
-                    }
-                }
-                Ok(None)
-            }),
+            runs: generation
+                .pinned()
+                .of(tables.iter_levels().flat_map(|level| level.iter()).map(|run| &run[..])),
             scan: Box::new(move |bounds| {
                 Box::new(lsm_tree::Tree::create_internal_range(to_scan.clone(), &bounds, SeqNo::MAX, None))
             }),
@@ -141,13 +135,13 @@ impl Tables {
         &self.files
     }
 
-    /// Estimates from a sample what the entries of `memtable` do to these tables.
-    pub fn effect(&self, memtable: &Memtable) -> Effect {
-        let every = memtable.entries().div_ceil(SAMPLES_MAX).max(1);
+    /// Estimates from a sample what the writes of a memtable do to these tables.
+    pub fn effect(&self, writes: &[Write]) -> Effect {
+        let every = (writes.len() as u64).div_ceil(SAMPLES_MAX).max(1);
         let mut effect = Effect::default();
-        for (space, key, value) in memtable.sample(every) {
+        for &Write { space, ref key, ref value } in sample(writes, every as usize) {
             let bytes = |value: &Bytes| (key.len() + value.len()) as i64;
-            let replaced = self.peek(space, &key);
+            let replaced = self.peek(space, key);
             effect.growth +=
                 every.cast_signed() * (value.as_ref().map_or(0, bytes) - replaced.as_ref().map_or(0, bytes));
             let tail = replaced
@@ -223,7 +217,18 @@ impl Tables {
                 &long[..]
             }
         };
-        Ok((self.get)(key)?.map(Bytes::from))
+        let (hash, tree) = (standard_bloom::Builder::get_hash(key), self.generation.tree());
+        let pinned_bytes = self.generation.format().limits().pinned_bytes;
+        // The first table that has the key has its newest value.
+        for run in &self.runs {
+            let at = run.partition_point(|it| it.table.metadata.key_range.max().as_ref() < key);
+            if let Some(table) = run.get(at).filter(|it| it.table.metadata.key_range.min().as_ref() <= key)
+                && let Some(found) = table.for_lookup(tree, pinned_bytes).get(key, SeqNo::MAX, hash)?
+            {
+                return Ok((!found.is_tombstone()).then(|| found.value.into()));
+            }
+        }
+        Ok(None)
     }
 
     /// A forward scan that uses and fills the cache.

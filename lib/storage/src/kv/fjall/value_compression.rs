@@ -13,6 +13,8 @@ use lz4_flex::block;
 /// A tail is stored compressed if that saves at least this fraction. A smaller gain is not worth
 /// the time of each read.
 const SAVED_FRACTION_MIN: usize = 8;
+/// A shorter tail gains less than its compression and the read of a base would cost.
+const TAIL_BYTES_MIN: usize = 1 << 10;
 /// LZ4 does not look back further.
 const BASE_BYTES_MAX: usize = u16::MAX as usize;
 
@@ -41,6 +43,9 @@ pub struct Compressor {
 impl Compressor {
     /// The bytes to store. They are compressed if they are fewer than those of `tail`.
     pub fn compress<'a>(&'a mut self, tail: &'a [u8]) -> (Form, &'a [u8]) {
+        if tail.len() < TAIL_BYTES_MIN {
+            return (Form::Alone, tail);
+        }
         self.output.resize(block::get_maximum_output_size(tail.len()).max(self.output.len()), 0);
         if let Some(bytes) = self.compress_with_base(tail) {
             self.spent_bytes += bytes;

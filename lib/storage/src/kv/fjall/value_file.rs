@@ -17,24 +17,25 @@ use super::{
     current_file::sync_directory,
     early_writeback::{PIECE_BYTES, begin_writing_range},
     errors::{damage, failed, is_bad_sector},
+    format::Format,
+    limits::{Limits, VALUE_FILES_MAX},
     retries::Retries,
     value_compression::{Compressor, Form, decompress},
     value_pointer::{Extent, Pointer},
 };
 
-/// The number of value files that are kept open.
-const OPEN_FILES_MAX: usize = 64;
-
 /// The directory of a generation's value files, and the files that are open.
 pub struct Folder {
     path: PathBuf,
     /// A file's number chooses its slot. The newest files are read most, and never share one.
-    open: [Mutex<Option<(u64, Arc<File>)>>; OPEN_FILES_MAX],
+    open: Box<[Mutex<Option<(u64, Arc<File>)>>]>,
+    format: Arc<Format>,
 }
 
 impl Folder {
-    pub fn new(path: PathBuf) -> Self {
-        Self { path, open: std::array::from_fn(|_| Mutex::default()) }
+    pub fn new(path: PathBuf, format: &Arc<Format>) -> Self {
+        let open = (0..VALUE_FILES_MAX).map(|_| Mutex::default()).collect();
+        Self { path, open, format: Arc::clone(format) }
     }
 
     pub fn path(&self) -> &Path {
@@ -58,7 +59,10 @@ impl Folder {
     }
 
     pub fn close(&self, number: u64) {
-        self.slot(number).take_if(|(open, _)| *open == number);
+        // It may have been opened before the limits were set.
+        for limits in [Limits::DEFAULT, self.format.limits()] {
+            self.slot(number, limits).take_if(|(open, _)| *open == number);
+        }
     }
 
     /// Closes and removes a file.
@@ -110,7 +114,8 @@ impl Folder {
     }
 
     fn open(&self, number: u64) -> io::Result<Arc<File>> {
-        if let Some((_, file)) = self.slot(number).as_ref().filter(|(open, _)| *open == number) {
+        let limits = self.format.limits();
+        if let Some((_, file)) = self.slot(number, limits).as_ref().filter(|(open, _)| *open == number) {
             return Ok(Arc::clone(file));
         }
         let mut retries = Retries::default();
@@ -120,12 +125,12 @@ impl Folder {
                 opened => break Arc::new(opened?),
             }
         };
-        *self.slot(number) = Some((number, Arc::clone(&file)));
+        *self.slot(number, limits) = Some((number, Arc::clone(&file)));
         Ok(file)
     }
 
-    fn slot(&self, number: u64) -> MutexGuard<'_, Option<(u64, Arc<File>)>> {
-        self.open[number as usize % OPEN_FILES_MAX].lock().unwrap_or_else(PoisonError::into_inner)
+    fn slot(&self, number: u64, limits: Limits) -> MutexGuard<'_, Option<(u64, Arc<File>)>> {
+        self.open[number as usize % limits.value_files].lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn damage(&self, number: u64, extent: &Extent, evidence: &str) -> KvError {

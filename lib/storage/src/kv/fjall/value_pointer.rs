@@ -45,6 +45,7 @@ pub struct Extent {
 }
 
 /// A decoded entry: a whole value, or a head with the place of its tail.
+#[derive(Clone)]
 pub struct Stored {
     pub head: Bytes,
     pub tail: Option<Pointer>,

@@ -22,6 +22,7 @@ use super::{
     KvError,
     current_file::sync_directory,
     errors::{damaged, failed, unreadable},
+    format::Format,
     value_file::Folder,
 };
 
@@ -65,8 +66,8 @@ pub struct Ledger {
 impl ValueSet {
     /// Removes the files that `encoded` does not list. One that is missing or too short costs only
     /// its values, when they are read.
-    pub fn open(generation: &Path, encoded: Option<&[u8]>) -> Result<Self, KvError> {
-        let folder = Folder::new(generation.join(VALUES));
+    pub fn open(generation: &Path, encoded: Option<&[u8]>, format: &Arc<Format>) -> Result<Self, KvError> {
+        let folder = Folder::new(generation.join(VALUES), format);
         let unknown = || damaged(generation, "expected a list of value files, found other bytes");
         let mut ledger = encoded.map_or(Some(Ledger::default()), Ledger::decode).ok_or_else(unknown)?;
         // A listed file may be missing, and its number is still taken.

@@ -9,6 +9,7 @@ mod damage;
 mod faults;
 mod history;
 mod limits;
+mod lookups;
 mod model;
 mod room;
 mod values;

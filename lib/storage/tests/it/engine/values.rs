@@ -61,7 +61,7 @@ fn value_bytes(directory: &Path) -> u64 {
     value_files(directory).iter().map(|file| file.metadata().unwrap().len()).sum()
 }
 
-// Guarantee (store): A large value is written once, whichever entries have it during its life.
+// Guarantee (store): A value of 1 KiB or more is written once, whichever entries have it during its life.
 #[test]
 fn each_version_is_written_once_and_stays_out_of_the_tables() {
     let (directory, mut random) = (quick_directory(), Random(1));
@@ -76,6 +76,35 @@ fn each_version_is_written_once_and_stays_out_of_the_tables() {
     store.engine().views().defragment().unwrap();
     let left = value_bytes(directory.path());
     assert!(left <= (KEYS + 1) * VALUE_BYTES, "{left} bytes are left");
+}
+
+// Guarantee (store): A value as short as a node's lease in Kubernetes stays out of the tables too.
+#[test]
+fn a_short_version_is_written_again_only_when_it_moves_to_the_past() {
+    const LEASE_BYTES: u64 = 450;
+    let (directory, mut random) = (quick_directory(), Random(9));
+    let mut store = open_separated(directory.path());
+    for copies in [1, 3, 4] {
+        overwrite(&mut store, || random.bytes(LEASE_BYTES));
+        assert_eq!(value_bytes(directory.path()), copies * KEYS * LEASE_BYTES);
+    }
+}
+
+// Guarantee (store): A value is read from the place that it has now, whatever was read before.
+#[test]
+fn the_head_that_was_read_last_does_not_outlive_its_entry() {
+    let (directory, mut random) = (quick_directory(), Random(10));
+    let mut store = open_separated(directory.path());
+    overwrite(&mut store, || random.bytes(VALUE_BYTES));
+    let newest = |store: &Store<FjallKv>, key| store.engine().snapshot().get(Space::Current, key);
+    store.engine().get_head(Space::Current, b"k00").unwrap();
+    assert_eq!(store.engine().get(Space::Current, b"k01"), newest(&store, b"k01"));
+    store.engine().get_head(Space::Current, b"k00").unwrap();
+    let mut batch = Batch::default();
+    batch.push(Space::Current, "k00".into(), newest(&store, b"k01").unwrap());
+    store.engine_mut().write(batch).unwrap();
+    store.engine_mut().persist().unwrap();
+    assert_eq!(store.engine().get(Space::Current, b"k00"), newest(&store, b"k01"));
 }
 
 #[test]
