@@ -20,7 +20,7 @@ use crate::watch::{Hub, HubOutput, WatchControl};
 const CATCH_UP_PAGES_MAX: usize = 64;
 /// A step that expands a range tombstone counts as this number of steps: it writes keys, and
 /// possibly their versions, while other steps only remove entries.
-const EXPANSION_STEPS: u32 = 8;
+const EXPANSION_STEPS: usize = 8;
 
 pub(super) struct Base<K: Kv> {
     pub state: State<K>,
@@ -31,6 +31,8 @@ pub(super) struct Base<K: Kv> {
     /// two further pages for each, so that these watches gain on the writers.
     pub missed_runs: usize,
     pub impairment: Impairment,
+    /// The driver's limit for the changes of the next steps of a sweep.
+    pub sweep_changes_max: usize,
 }
 
 impl<K: Kv> Base<K> {
@@ -43,6 +45,7 @@ impl<K: Kv> Base<K> {
             hub: Hub::default(),
             missed_runs: 0,
             impairment: Impairment::default(),
+            sweep_changes_max: usize::MAX,
         })
     }
 
@@ -86,7 +89,9 @@ impl<K: Kv> Base<K> {
     }
 
     pub fn may_sweep(&self) -> bool {
-        self.state.compacting && self.persistence.allows_sweep() && !self.impairment.pauses_upkeep
+        self.state.compacting
+            && self.persistence.allows_sweep(&self.state.config)
+            && !self.impairment.pauses_upkeep
     }
 
     pub fn may_take_census(&self) -> bool {
@@ -103,11 +108,15 @@ impl<K: Kv> Base<K> {
         let State { store, config, compacting, .. } = &mut self.state;
         let had_tombstones = store.has_range_tombstones();
         store.set_tolerance(self.impairment.tolerance);
-        *compacting =
-            self.impairment.upkeep(store.compact_step(config.compact_step_changes)) != Some(Sweep::Done);
+        let changes = config.compact_step_changes.min(self.sweep_changes_max);
+        *compacting = self.impairment.upkeep(store.compact_step(changes)) != Some(Sweep::Done);
         store.set_tolerance(Tolerance::Strict);
-        self.persistence.sweep_steps += if had_tombstones { EXPANSION_STEPS } else { 1 };
-        if self.persistence.is_due_after_sweep() {
+        self.persistence.add_sweep_step(changes.saturating_mul(if had_tombstones {
+            EXPANSION_STEPS
+        } else {
+            1
+        }));
+        if self.persistence.is_due_after_sweep(config) {
             self.begin_persist(out);
         }
         // Watches may have waited for the events of a range tombstone.
@@ -129,8 +138,8 @@ impl<K: Kv> Base<K> {
     pub fn clear(&mut self, out: &mut Output<Node>) -> Sweep {
         let State { store, config, holdings, .. } = &mut self.state;
         let sweep = self.impairment.upkeep(holdings.clear_step(store, config.compact_step_changes));
-        self.persistence.sweep_steps += 1;
-        if self.persistence.is_due_after_sweep() {
+        self.persistence.add_sweep_step(config.compact_step_changes);
+        if self.persistence.is_due_after_sweep(config) {
             self.begin_persist(out);
         }
         sweep.unwrap_or(Sweep::Unfinished)

@@ -362,6 +362,16 @@ impl<K: Kv> Replica<K> {
         self.base.state.store.set_version_cache_bytes(bytes);
     }
 
+    /// If [`Worker::idle`] would remove compacted changes now, limits its steps to so many changes,
+    /// and returns the size of the next. So a driver with a clock can bound their time.
+    #[doc(hidden)]
+    pub fn limit_sweep(&mut self, changes_max: usize) -> Option<usize> {
+        self.base.may_sweep().then(|| {
+            self.base.sweep_changes_max = changes_max;
+            changes_max.min(self.base.state.config.compact_step_changes)
+        })
+    }
+
     /// Changes [`ReplicaConfig::zone`].
     pub fn set_zone(&mut self, zone: String) {
         self.base.state.config.zone = zone;

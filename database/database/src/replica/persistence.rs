@@ -7,13 +7,13 @@ use super::ReplicaConfig;
 use super::state::{State, expect_engine};
 use crate::shard_map::SpanSet;
 
-/// After this number of steps, a sweep waits until the engine has made them durable. Otherwise it
+/// After this number of whole steps, a sweep waits until the engine has made them durable. Otherwise it
 /// would produce changes faster than the engine writes them, and clients' changes would wait. If it
 /// waited more often, the engine would have to merge many small tables.
-const SWEEP_STEPS_MAX: u32 = 64;
+const SWEEP_STEPS_MAX: usize = 64;
 /// The steps that a sweep takes while the engine makes something durable. Under load it always
 /// does, and a sweep that only waited would let compacted history fill the quota.
-const SWEEP_STEPS_WHILE_PERSISTING: u32 = 16;
+const SWEEP_STEPS_WHILE_PERSISTING: usize = 16;
 /// This number of entries of other shards counts as one towards the next persist. The log cannot
 /// drop them before it, so they have to count.
 const FOREIGN_ENTRIES_PER_OWN: u64 = 4;
@@ -24,8 +24,8 @@ pub(super) struct Persistence {
     pub entries: u64,
     /// Their bytes, and those of copied pages.
     pub bytes: usize,
-    /// The steps of sweeps that are not being made durable yet.
-    pub sweep_steps: u32,
+    /// The sizes of the sweeps' steps that are not being made durable yet, in changes.
+    swept_changes: usize,
     /// The state that the engine is making durable, after its sequence number.
     under_way: Option<(u64, Persisted)>,
 }
@@ -44,13 +44,22 @@ impl Persistence {
     }
 
     /// Whether a sweep has made so many changes that the engine should persist them.
-    pub fn is_due_after_sweep(&self) -> bool {
-        !self.is_under_way() && self.sweep_steps >= SWEEP_STEPS_MAX
+    pub fn is_due_after_sweep(&self, config: &ReplicaConfig) -> bool {
+        !self.is_under_way() && self.sweep_steps(config) >= SWEEP_STEPS_MAX
     }
 
     /// Whether a sweep may take another step.
-    pub fn allows_sweep(&self) -> bool {
-        !self.is_under_way() || self.sweep_steps < SWEEP_STEPS_WHILE_PERSISTING
+    pub fn allows_sweep(&self, config: &ReplicaConfig) -> bool {
+        !self.is_under_way() || self.sweep_steps(config) < SWEEP_STEPS_WHILE_PERSISTING
+    }
+
+    /// Counts a step of a sweep over so many changes.
+    pub fn add_sweep_step(&mut self, changes: usize) {
+        self.swept_changes = self.swept_changes.saturating_add(changes.max(1));
+    }
+
+    fn sweep_steps(&self, config: &ReplicaConfig) -> usize {
+        self.swept_changes / config.compact_step_changes.max(1)
     }
 
     /// Counts an entry of other shards only in part. Each persist writes a table, and small tables
@@ -78,6 +87,6 @@ impl Persistence {
 
     /// Records that the whole store has been made durable in another way.
     pub fn settle(&mut self) {
-        *self = Persistence { sweep_steps: self.sweep_steps, ..Persistence::default() };
+        *self = Persistence { swept_changes: self.swept_changes, ..Persistence::default() };
     }
 }

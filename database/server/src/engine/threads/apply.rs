@@ -2,6 +2,7 @@
 
 mod meter;
 mod shards;
+mod sweep_pace;
 
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
@@ -19,6 +20,7 @@ use synod_storage::mvcc::Operation;
 
 use self::meter::Meter;
 pub use self::shards::Reporter;
+use self::sweep_pace::SweepPace;
 use crate::engine::state::clients::ClientResponse;
 use crate::engine::state::combiner::QueueWorker;
 use crate::engine::state::inputs::CoreInput;
@@ -60,6 +62,7 @@ pub struct Applier {
     persisting_since: Option<Instant>,
     /// When the last slow batch began.
     slow_at: Option<Instant>,
+    sweep_pace: SweepPace,
 }
 
 /// Whether the core's thread may do these jobs itself: they are few, and each touches few keys.
@@ -117,6 +120,7 @@ impl Applier {
             has_idle_work: true,
             persisting_since: None,
             slow_at: None,
+            sweep_pace: SweepPace::default(),
         }
     }
 
@@ -131,6 +135,7 @@ impl Applier {
         self.expect(&job);
         self.replica.work(self.now(), job, &mut self.out);
         self.publish(changes, began);
+        self.sweep_pace.add_work(began.elapsed());
     }
 
     /// Prepares readers for a job: a view can show its effects before they are published.
@@ -221,7 +226,9 @@ impl QueueWorker for Applier {
     fn run_timers(&mut self) {
         let began = Instant::now();
         let step_began = (self.meter.is_compacting() && self.has_idle_work).then_some(began);
+        let swept = self.replica.limit_sweep(self.sweep_pace.next_step());
         self.has_idle_work = self.replica.idle(self.now(), &mut self.out);
+        swept.inspect(|changes| self.sweep_pace.add_step(*changes, began.elapsed()));
         self.publish(false, began);
         let replica = &mut self.replica;
         self.shared.metrics.compacted_versions.inc_by(replica.take_swept_versions());

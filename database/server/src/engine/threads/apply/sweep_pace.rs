@@ -1,0 +1,60 @@
+//! Bounds the steps that remove compacted history by time, because changes wait for each.
+//!
+//! A change of the history takes microseconds if its blocks are in memory, and a hundred times as
+//! long if they are on a slow disk. So the size of a step follows from the time of the last ones.
+//! A step may always take twice as long as the jobs before it, or the history would outgrow its
+//! removal under a heavy load.
+
+use std::time::Duration;
+
+const STEP_TIME: Duration = Duration::from_millis(2);
+/// A step has a fixed cost too, for the beginning of its scan and for its batch.
+const STEP_CHANGES_MIN: usize = 32;
+
+#[derive(Default)]
+pub struct SweepPace {
+    /// A moving average. It is zero before the first step.
+    per_change: Duration,
+    /// The time of the jobs since the last step.
+    work: Duration,
+}
+
+impl SweepPace {
+    pub fn add_work(&mut self, took: Duration) {
+        self.work += took;
+    }
+
+    /// The most changes of the next step.
+    pub fn next_step(&mut self) -> usize {
+        let time = STEP_TIME.max(2 * std::mem::take(&mut self.work));
+        let changes = time.as_nanos().checked_div(self.per_change.as_nanos()).unwrap_or(0);
+        usize::try_from(changes).unwrap_or(usize::MAX).max(STEP_CHANGES_MIN)
+    }
+
+    pub fn add_step(&mut self, changes: usize, took: Duration) {
+        let per_change = took.div_f64(changes.max(1) as f64);
+        self.per_change =
+            if self.per_change.is_zero() { per_change } else { (self.per_change + per_change) / 2 };
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    // Guarantee (store): A step of a compaction takes about 2 ms, or twice as long as the work
+    // before it.
+    #[test]
+    fn a_step_follows_the_speed_of_the_disk_and_the_load() {
+        let mut pace = SweepPace::default();
+        for (micros, work_millis, expected) in [(5, 0, 400), (40, 0, 50), (1_000, 0, 32), (5, 10, 4_000)] {
+            let mut changes = 0;
+            for _ in 0..40 {
+                pace.add_work(Duration::from_millis(work_millis));
+                changes = pace.next_step();
+                pace.add_step(changes, Duration::from_micros(micros * changes as u64));
+            }
+            assert!(changes.abs_diff(expected) <= 1, "{changes} changes of {micros} µs");
+        }
+    }
+}
