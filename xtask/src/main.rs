@@ -88,15 +88,16 @@ fn main() -> anyhow::Result<()> {
         Command::Picture(command) => command.run(),
         Command::Released(command) => command.run(),
         Command::Services(command) => command.run(),
-        Command::CompareEtcd(_)
-        | Command::CompareFaults(_)
-        | Command::Scale(_)
-        | Command::Torture(_)
-        | Command::Upgrade(_) => Err(cargo("run --quiet --package synod-torture --")
-            .args(std::env::args_os().skip(1))
-            .exec()
-            .into()),
+        // A client that is not optimized would limit the rate, and take the cores from the servers.
+        Command::CompareEtcd(_) | Command::Scale(_) => forward("--release"),
+        Command::CompareFaults(_) | Command::Torture(_) | Command::Upgrade(_) => forward("--profile dev"),
     }
+}
+
+/// Replaces this process by the program of `test/torture`, built with these flags of Cargo.
+fn forward(profile: &str) -> anyhow::Result<()> {
+    let mut command = cargo(&format!("run --quiet {profile} --package synod-torture --"));
+    Err(command.args(std::env::args_os().skip(1)).exec().into())
 }
 
 #[cfg(test)]
