@@ -141,14 +141,19 @@ impl EngineState {
     }
 
     /// Adds a batch to the memtable. Waits while the memtable has `memtable_max` bytes or more,
-    /// because flushes are slow or fail.
+    /// because flushes are slow or fail. Both sizes grow with [`Tables::memtable_factor`].
     pub fn write(&self, batch: Batch, flushed_at: u64, memtable_max: u64) -> Result<(), KvError> {
-        let (bytes, is_due) = {
+        let (bytes, is_due, memtable_max) = {
             let mut visible = self.visible_mut();
             visible.snapshot.memtable.apply(batch);
             visible.written += 1;
             let bytes = visible.snapshot.memtable.bytes();
-            (bytes, bytes >= flushed_at && visible.snapshot.flushing.is_none())
+            let more = flushed_at * (visible.snapshot.tables.memtable_factor() - 1);
+            (
+                bytes,
+                bytes >= flushed_at + more && visible.snapshot.flushing.is_none(),
+                memtable_max + 2 * more,
+            )
         };
         self.is_backlogged.store(bytes >= memtable_max / 2, Ordering::Relaxed);
         if is_due {
@@ -276,7 +281,8 @@ impl EngineState {
     pub fn freeze(&self, flushed_at: u64) -> Option<Frozen> {
         let wanted = self.status().flush_requested;
         let is_due = |visible: &Visible| {
-            let is_full = visible.snapshot.memtable.bytes() >= flushed_at;
+            let is_full = visible.snapshot.memtable.bytes()
+                >= flushed_at.saturating_mul(visible.snapshot.tables.memtable_factor());
             is_full || wanted > visible.frozen || visible.snapshot.flushing.is_some()
         };
         if !is_due(&self.visible()) {

@@ -70,7 +70,8 @@
 //! Two memtables, or up to [`MEMTABLES_MAX`] of the usual size if the disk is slow (then the writer
 //! waits), one cache of blocks, the cache of scans (`scan_cache.rs`), and filters and indexes
 //! (`pinned.rs`). A value from a read is a slice of its block, and a written value may be a slice
-//! of a larger buffer: keeping the value keeps that in memory.
+//! of a larger buffer: keeping the value keeps that in memory. A large store with memory to spare
+//! has larger memtables (`tables.rs`).
 //!
 //! # Why fjall
 //! Measured beside redb 4.6 on one machine, with a million keys of 24 bytes and values of 80,

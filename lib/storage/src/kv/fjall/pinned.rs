@@ -10,7 +10,7 @@ use std::{
     collections::BTreeMap,
     sync::{
         Arc, Mutex, OnceLock, PoisonError, Weak,
-        atomic::{AtomicU64, Ordering::Relaxed},
+        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
     },
 };
 
@@ -29,6 +29,8 @@ pub struct PinnedTables {
 pub struct PinnedTable {
     /// `None` if the table could not be opened again. Its first handle then reports the cause.
     pinned: OnceLock<Option<Table>>,
+    /// Only one thread pins the table. Others do not wait for it: it may have a low priority.
+    is_claimed: AtomicBool,
     pub table: Table,
     total_bytes: Arc<AtomicU64>,
 }
@@ -41,7 +43,14 @@ impl PinnedTables {
         let mut find = |table: &Table| {
             let weak = known.entry(table.id()).or_default();
             let (table, total_bytes) = (table.clone(), Arc::clone(&self.bytes));
-            let new = || Arc::new(PinnedTable { pinned: OnceLock::new(), table, total_bytes });
+            let new = || {
+                Arc::new(PinnedTable {
+                    pinned: OnceLock::new(),
+                    is_claimed: false.into(),
+                    table,
+                    total_bytes,
+                })
+            };
             let found = weak.upgrade().unwrap_or_else(new);
             *weak = Arc::downgrade(&found);
             found
@@ -53,7 +62,10 @@ impl PinnedTables {
 impl PinnedTable {
     /// The handle for a lookup. The table is pinned if all pinned blocks fit into `bytes_max`.
     pub fn for_lookup(&self, tree: &AnyTree, bytes_max: u64) -> &Table {
-        if self.pinned.get().is_none() && self.total_bytes.load(Relaxed) + self.bytes() <= bytes_max {
+        if !self.is_claimed.load(Relaxed)
+            && self.total_bytes.load(Relaxed) + self.bytes() <= bytes_max
+            && !self.is_claimed.swap(true, Relaxed)
+        {
             self.pinned.get_or_init(|| self.pin(tree));
         }
         self.pinned.get().and_then(Option::as_ref).unwrap_or(&self.table)

@@ -28,8 +28,12 @@ use super::{
     value_pointer::{Extent, Stored},
 };
 
-/// The most tails that one walk over the pointers collects, which take about 10 MB.
-const TAILS_MAX: usize = 1 << 18;
+/// About the memory of a tail that a walk over the pointers has collected. A walk takes as much as
+/// a memtable, or half as much as the filters and indexes may.
+const BYTES_PER_TAIL: u64 = 32;
+/// In a large store it collects more, so that a pass needs at most so many further walks. They then
+/// take 5 bytes of memory for each pointer.
+const WALKS_MAX: usize = 8;
 /// The entries that a walk reads between two pauses.
 const STEP_ENTRIES: u64 = 4_096;
 /// What such an entry counts, in bytes.
@@ -62,13 +66,21 @@ struct Pass<'p> {
 pub fn scrub(state: &EngineState, pace: Pace<'_>) -> Result<Scrubbed, KvError> {
     let mut pass = Pass { state, pace, result: Scrubbed::default(), is_ended: false };
     pass.check_tables()?;
-    let mut after = None;
+    let generation = Arc::clone(state.tables().generation());
+    let memory = generation.table_bytes().max(generation.format().limits().pinned_bytes / 2);
+    let (mut after, mut tails_max) = (None, (memory / BYTES_PER_TAIL).max(1) as usize);
+    drop(generation);
     loop {
         let (mut tails, walked) = (BTreeSet::new(), Arc::downgrade(state.tables().generation()));
+        let mut pointers = 0;
         pass.walk(|_, _, _, stored| {
-            tails.extend(tails_of(&stored).filter(|tail| Some(*tail) > after));
-            while tails.len() > TAILS_MAX {
-                tails.pop_last();
+            pointers += usize::from(stored.tail.is_some());
+            for tail in tails_of(&stored).filter(|tail| Some(*tail) > after) {
+                if tails.len() < tails_max {
+                    tails.insert(tail);
+                } else if tails.last().is_some_and(|last| tail < *last) && tails.insert(tail) {
+                    tails.pop_last();
+                }
             }
         })?;
         let damaged = pass.check_tails(&Vec::from_iter(tails.iter().copied()), &walked)?;
@@ -83,10 +95,10 @@ pub fn scrub(state: &EngineState, pace: Pace<'_>) -> Result<Scrubbed, KvError> {
                 }
             })?;
         }
-        if tails.len() < TAILS_MAX || pass.is_ended {
+        if tails.len() < tails_max || pass.is_ended {
             return Ok(pass.result);
         }
-        after = tails.last().copied();
+        (after, tails_max) = (tails.last().copied(), tails_max.max(pointers / WALKS_MAX));
     }
 }
 

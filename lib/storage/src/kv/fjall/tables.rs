@@ -33,6 +33,10 @@ pub const SEPARATED_SPACES: [Space; 3] = [Space::Log, Space::Current, Space::Pas
 const SHORT_KEY_BYTES: usize = 127;
 /// The number of keys that a flush looks up to estimate how much data becomes dead.
 const SAMPLES_MAX: u64 = 1_024;
+/// A store is large if its value files have the size of so many memtables.
+const LARGE_STORE_MEMTABLES: u64 = 32;
+/// It is below `MEMTABLES_MAX`, so a writer never waits for a flush that is not due.
+const LARGE_MEMTABLE_FACTOR: u64 = 5;
 
 type Bounds = (Bound<Bytes>, Bound<Bytes>);
 type RawScan = Box<dyn DoubleEndedIterator<Item = lsm_tree::Result<InternalValue>> + Send>;
@@ -124,6 +128,20 @@ impl Tables {
     pub fn live_bytes(&self) -> u64 {
         let tables = self.generation.live_bytes().map_or(self.table_bytes, |live| live.min(self.table_bytes));
         tables + self.file_bytes.saturating_sub(self.dead_file_bytes)
+    }
+
+    /// How many times larger than usual the memtable above them may be.
+    ///
+    /// With its values apart, a memtable becomes a small table, and a large store would merge many
+    /// times as much for each of them. An engine with little memory has to accept that.
+    pub fn memtable_factor(&self) -> u64 {
+        let (usual, limits) = (self.generation.table_bytes(), self.generation.format().limits());
+        let is_large = self.file_bytes / LARGE_STORE_MEMTABLES >= usual;
+        if is_large && limits.pinned_bytes / LARGE_MEMTABLE_FACTOR >= usual {
+            LARGE_MEMTABLE_FACTOR
+        } else {
+            1
+        }
     }
 
     /// Whether they have no large value of the format before.

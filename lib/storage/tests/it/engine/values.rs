@@ -90,6 +90,57 @@ fn a_short_version_is_written_again_only_when_it_moves_to_the_past() {
     }
 }
 
+// Guarantee (store): A scrub finds a flipped bit in each of many values, and its work grows only in
+// proportion to their number.
+#[test]
+fn a_scrub_of_many_values_reads_each_pointer_only_a_few_times() {
+    const VALUES: u64 = 4_000;
+    const BYTES: u64 = 400;
+    let (directory, mut random) = (quick_directory(), Random(11));
+    let open = |layer_bytes| {
+        let options = FjallOptions { layer_bytes, ..FjallOptions::default() };
+        Store::open(FjallKv::open_without_threads(directory.path(), options).unwrap()).unwrap()
+    };
+    let mut store = open(8 << 20);
+    store.engine().views().separate_values().unwrap();
+    for key in 0..VALUES {
+        apply(&mut store, &Operation::Put(common::put(format!("k{key}"), random.bytes(BYTES))));
+    }
+    store.persist().unwrap();
+    drop(store);
+    // The first walk of this engine collects only 32 values.
+    let store = open(1 << 10);
+    store.engine().views().set_limits(0, 0);
+    let scrub = || store.engine().views().scrub(|_| true).unwrap();
+    let sound = scrub();
+    assert!(sound.damaged == 0 && sound.bytes < 5 * VALUES * BYTES, "{sound:?}");
+    for file in value_files(directory.path()) {
+        let mut bytes = fs::read(&file).unwrap();
+        bytes.iter_mut().step_by(BYTES as usize).for_each(|byte| *byte ^= 1);
+        fs::write(file, bytes).unwrap();
+    }
+    assert_eq!(scrub().damaged, VALUES);
+}
+
+// Guarantee (store): A large store has larger memtables, but only if it may use the memory.
+#[test]
+fn a_large_store_with_memory_to_spare_flushes_less_often() {
+    for (pinned_bytes, large_values, is_flushed) in [(1 << 20, 6, false), (0, 6, true), (1 << 20, 1, true)] {
+        let (directory, mut random) = (quick_directory(), Random(12));
+        let mut store = open_separated(directory.path());
+        store.engine().views().set_limits(pinned_bytes, 0);
+        (0..large_values).for_each(|_| overwrite(&mut store, || random.bytes(VALUE_BYTES)));
+        let mut flushes_after = |bytes| {
+            let before = store.persisted().unwrap();
+            apply(&mut store, &Operation::Put(common::put("new", random.bytes(bytes))));
+            store.flush().unwrap();
+            store.engine().step(Job::Flush);
+            store.persisted().unwrap() > before
+        };
+        assert_eq!([flushes_after(100_000), flushes_after(200_000)], [is_flushed, true]);
+    }
+}
+
 // Guarantee (store): A value is read from the place that it has now, whatever was read before.
 #[test]
 fn the_head_that_was_read_last_does_not_outlive_its_entry() {
