@@ -111,11 +111,8 @@ impl<K: Kv> Base<K> {
         let changes = config.compact_step_changes.min(self.sweep_changes_max);
         *compacting = self.impairment.upkeep(store.compact_step(changes)) != Some(Sweep::Done);
         store.set_tolerance(Tolerance::Strict);
-        self.persistence.add_sweep_step(changes.saturating_mul(if had_tombstones {
-            EXPANSION_STEPS
-        } else {
-            1
-        }));
+        let steps = if had_tombstones { EXPANSION_STEPS } else { 1 };
+        self.persistence.add_sweep_step(changes.saturating_mul(steps));
         if self.persistence.is_due_after_sweep(config) {
             self.begin_persist(out);
         }

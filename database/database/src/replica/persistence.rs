@@ -7,9 +7,9 @@ use super::ReplicaConfig;
 use super::state::{State, expect_engine};
 use crate::shard_map::SpanSet;
 
-/// After this number of whole steps, a sweep waits until the engine has made them durable. Otherwise it
-/// would produce changes faster than the engine writes them, and clients' changes would wait. If it
-/// waited more often, the engine would have to merge many small tables.
+/// After this number of whole steps, a sweep waits until the engine has made them durable.
+/// Otherwise it would produce changes faster than the engine writes them, and clients' changes
+/// would wait. If it waited more often, the engine would have to merge many small tables.
 const SWEEP_STEPS_MAX: usize = 64;
 /// The steps that a sweep takes while the engine makes something durable. Under load it always
 /// does, and a sweep that only waited would let compacted history fill the quota.

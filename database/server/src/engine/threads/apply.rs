@@ -130,12 +130,13 @@ impl Applier {
 
     fn work(&mut self, job: Job) {
         let changes = matches!(job, Job::Apply { .. } | Job::Snapshot(_));
+        let entries = if let Job::Apply { entries, .. } = &job { entries.len() } else { 0 };
         let began = Instant::now();
         self.meter.begin(&job, began);
         self.expect(&job);
         self.replica.work(self.now(), job, &mut self.out);
         self.publish(changes, began);
-        self.sweep_pace.add_work(began.elapsed());
+        self.sweep_pace.add_work(entries, began.elapsed());
     }
 
     /// Prepares readers for a job: a view can show its effects before they are published.

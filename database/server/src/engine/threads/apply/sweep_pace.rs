@@ -3,7 +3,8 @@
 //! A change of the history takes microseconds if its blocks are in memory, and a hundred times as
 //! long if they are on a slow disk. So the size of a step follows from the time of the last ones.
 //! A step may always take twice as long as the jobs before it, or the history would outgrow its
-//! removal under a heavy load.
+//! removal under a heavy load. It also has at least two changes for each of their entries, because
+//! its measured time includes the replica's other upkeep.
 
 use std::time::Duration;
 
@@ -15,20 +16,22 @@ const STEP_CHANGES_MIN: usize = 32;
 pub struct SweepPace {
     /// A moving average. It is zero before the first step.
     per_change: Duration,
-    /// The time of the jobs since the last step.
+    /// The time and the entries of the jobs since the last step.
     work: Duration,
+    entries: usize,
 }
 
 impl SweepPace {
-    pub fn add_work(&mut self, took: Duration) {
-        self.work += took;
+    pub fn add_work(&mut self, entries: usize, took: Duration) {
+        (self.entries, self.work) = (self.entries + entries, self.work + took);
     }
 
     /// The most changes of the next step.
     pub fn next_step(&mut self) -> usize {
         let time = STEP_TIME.max(2 * std::mem::take(&mut self.work));
         let changes = time.as_nanos().checked_div(self.per_change.as_nanos()).unwrap_or(0);
-        usize::try_from(changes).unwrap_or(usize::MAX).max(STEP_CHANGES_MIN)
+        let least = STEP_CHANGES_MIN.max(2 * std::mem::take(&mut self.entries));
+        usize::try_from(changes).unwrap_or(usize::MAX).max(least)
     }
 
     pub fn add_step(&mut self, changes: usize, took: Duration) {
@@ -47,10 +50,12 @@ mod tests {
     #[test]
     fn a_step_follows_the_speed_of_the_disk_and_the_load() {
         let mut pace = SweepPace::default();
-        for (micros, work_millis, expected) in [(5, 0, 400), (40, 0, 50), (1_000, 0, 32), (5, 10, 4_000)] {
+        for (micros, entries, work_millis, expected) in
+            [(5, 0, 0, 400), (40, 0, 0, 50), (1_000, 0, 0, 32), (1_000, 100, 1, 200), (5, 1, 10, 4_000)]
+        {
             let mut changes = 0;
             for _ in 0..40 {
-                pace.add_work(Duration::from_millis(work_millis));
+                pace.add_work(entries, Duration::from_millis(work_millis));
                 changes = pace.next_step();
                 pace.add_step(changes, Duration::from_micros(micros * changes as u64));
             }
