@@ -275,8 +275,9 @@ async fn a_salvage_keeps_the_sound_blocks_of_a_table() {
     for lease in [1, 2] {
         cluster.grant(0, lease, 9_000).await;
         ok(cluster.kv(0).await.put(pb::PutRequest { lease, ..put(&format!("a{lease}"), &large) })).await;
+        // These values stay in the tables, and ten of them fill a block.
         for key in 0..20 {
-            cluster.put(0, &format!("key{lease}-{key}"), &large[..500]).await;
+            cluster.put(0, &format!("key{lease}-{key}"), &large[..383]).await;
         }
         cluster.stop(0).await;
         cluster.restart(0).await;
