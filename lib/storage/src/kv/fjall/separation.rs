@@ -14,7 +14,7 @@
 //!
 //! The layout also gives each tail a name, and entries with one name share one copy of their tail.
 //! A flush looks for that copy in the file that it writes, in the entry of `Log` that has the name
-//! as its key, and for a tail of 1 KiB or more in the entries of `Current` that it replaces. It
+//! as its key, and in the entries of `Current` that it deletes or, from 1 KiB on, replaces. It
 //! compares the bytes, so a wrong name only costs space.
 //!
 //! Nothing counts the pointers to a tail. The collector finds the files that hold mostly dead tails
@@ -44,7 +44,8 @@ use super::{
 /// Shorter tails stay in the tables, where a scan reads many with one block. From here on, an entry
 /// with a pointer has less than a quarter of its whole size.
 const TAIL_BYTES_MIN: usize = 384;
-/// A shorter tail that moves to `Past` is written again: that costs less than finding its copy.
+/// A shorter tail that a put moves to `Past` is written again: that costs less than finding its
+/// copy. A deletion always finds it, because it has to work on a full disk.
 const REPLACED_BYTES_MIN: usize = 1 << 10;
 
 /// Writes a memtable on top of `tables`, which must be the newest, durably and atomically. No entry
@@ -69,7 +70,7 @@ pub fn flush(
         victims,
         writer: Writer::new(&values.folder, number),
         written: HashMap::new(),
-        replaced: None,
+        replaced: [None, None],
     };
     separator.separate(generation.format().layout(), &mut writes)?;
     let written = separator.writer.finish()?;
@@ -109,8 +110,9 @@ struct Separator<'a> {
     writer: Writer<'a>,
     /// The tails that have a place by now.
     written: HashMap<TailName, (Bytes, Pointer)>,
-    /// The tails of the entries of `Current` that the memtable replaces, once they are looked up.
-    replaced: Option<HashMap<TailName, Pointer>>,
+    /// The tails of the entries of `Current` that the memtable replaces, once they are looked up:
+    /// all of them, and only those that it deletes.
+    replaced: [Option<HashMap<TailName, Pointer>>; 2],
 }
 
 impl Separator<'_> {
@@ -149,7 +151,7 @@ impl Separator<'_> {
             Space::Current if self.memtable.get(Space::Log, &name).is_none() => {
                 self.stored(Space::Log, &name).and_then(|stored| stored.tail)
             }
-            Space::Past if tail.len() >= REPLACED_BYTES_MIN => self.replaced(layout).get(&name).copied(),
+            Space::Past => self.replaced(layout, tail.len() < REPLACED_BYTES_MIN).get(&name).copied(),
             _ => None,
         };
         let is_usable = |pointer: &Pointer| {
@@ -164,15 +166,19 @@ impl Separator<'_> {
         Ok(pointer)
     }
 
-    fn replaced(&mut self, layout: Layout) -> &HashMap<TailName, Pointer> {
-        let replaced = self.replaced.take().unwrap_or_else(|| {
+    fn replaced(&mut self, layout: Layout, only_deleted: bool) -> &HashMap<TailName, Pointer> {
+        let replaced = self.replaced[usize::from(only_deleted)].take().unwrap_or_else(|| {
             let named = |(key, _): (Bytes, _)| {
                 let stored = self.stored(Space::Current, &key)?;
                 Some((layout(Space::Current, &key, &stored.head)?.name, stored.tail?))
             };
-            self.memtable.changes(Space::Current, Span::ALL, Direction::Forward).filter_map(named).collect()
+            self.memtable
+                .changes(Space::Current, Span::ALL, Direction::Forward)
+                .filter(|(_, value)| !only_deleted || value.is_none())
+                .filter_map(named)
+                .collect()
         });
-        self.replaced.insert(replaced)
+        self.replaced[usize::from(only_deleted)].insert(replaced)
     }
 
     /// An entry of the tables. If it cannot be read, the tail is written again, and the readers that
