@@ -61,7 +61,8 @@ fn value_bytes(directory: &Path) -> u64 {
     value_files(directory).iter().map(|file| file.metadata().unwrap().len()).sum()
 }
 
-// Guarantee (store): A value of 1 KiB or more is written once, whichever entries have it during its life.
+// Guarantee (store): A value of 1 KiB or more is written once, whichever entries have it during its
+// life.
 #[test]
 fn each_version_is_written_once_and_stays_out_of_the_tables() {
     let (directory, mut random) = (quick_directory(), Random(1));
