@@ -4,6 +4,7 @@
 const LONGEST: usize = 15;
 
 /// Prints the result lines, and either the slowest test programs or the tests that did not end.
+/// The messages of failed tests come last, so that the end of a long output shows them.
 pub fn summarize(log: &str, took_seconds: f64) {
     log.lines().filter(|line| line.starts_with("test result:")).for_each(|line| println!("{line}"));
     if let Some((program, tests)) = unfinished(log) {
@@ -20,6 +21,13 @@ pub fn summarize(log: &str, took_seconds: f64) {
         took_seconds - ran
     );
     programs.iter().take(LONGEST).for_each(|(name, seconds)| println!("{seconds:>7.1} s  {name}"));
+    failures(log).for_each(|failure| println!("\n{failure}"));
+}
+
+/// The output of the failed tests of each test program.
+fn failures(log: &str) -> impl Iterator<Item = &str> {
+    let messages = log.split("  Running ").filter_map(|program| program.split_once("\nfailures:\n"));
+    messages.filter_map(|(_, messages)| Some(messages.rsplit_once("\nfailures:\n")?.0.trim()))
 }
 
 /// The test program that began and has no result, with its tests that the runner reported as slow
@@ -61,6 +69,12 @@ mod tests {
         let log = "   Compiling a\n     Running unittests src/lib.rs (target/debug/deps/a-1)\n\ntest result: ok. 2 passed; 0 \
                    failed; finished in 1.50s\n   Doc-tests b\ntest result: ok. 0 passed; finished in 0.00s\n";
         assert_eq!(times(log), [("unittests src/lib.rs (target/debug/deps/a-1)", 1.5), ("b", 0.0)]);
+    }
+
+    #[test]
+    fn the_message_of_a_failed_test_is_found() {
+        let log = "test x ... FAILED\n\nfailures:\n\n---- x stdout ----\nwhy\n\nfailures:\n    x\n";
+        assert_eq!(Vec::from_iter(failures(log)), ["---- x stdout ----\nwhy"]);
     }
 
     #[test]

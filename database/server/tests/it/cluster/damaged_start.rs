@@ -72,6 +72,23 @@ async fn killed_member() -> Cluster {
     cluster
 }
 
+/// Waits until all members are sound. A member that finds no leader within an election timeout
+/// restores its log from its peers, and is started again. Returns how many have done that.
+async fn recover(cluster: &mut Cluster) -> usize {
+    let mut restored = 0;
+    loop {
+        let has_ended = |member: &usize| cluster.running(*member).failure().now_or_never().is_some();
+        let is_sound = |member| cluster.running(member).handle().losses().is_empty();
+        let next = async || match cluster.members().find(has_ended) {
+            None => cluster.members().all(is_sound).then_some(None),
+            ended => Some(ended),
+        };
+        let Some(member) = wait_for("a whole log", next).await else { return restored };
+        cluster.restart_after_loss(member, "the damaged log is whole again").await;
+        restored += 1;
+    }
+}
+
 async fn refused_unchanged(config: MemberConfig) -> StartError {
     let (directory, before) = (config.data_dir.clone(), contents(&config.data_dir));
     let (error, after) = (refused(config).await, contents(&directory));
@@ -117,11 +134,10 @@ async fn a_member_that_has_lost_records_has_no_vote_until_it_has_caught_up() {
             _ => fs::remove_dir_all(segment.parent().unwrap()).unwrap(),
         }
         cluster.restart(1).await;
-        let backend = cluster.running(1).handle();
-        assert!(!backend.losses().is_empty(), "{key}: it starts as a sound member");
+        assert!(!cluster.running(1).handle().losses().is_empty(), "{key}: it starts as a sound member");
         cluster.restart(2).await;
         cluster.restart(0).await;
-        wait_until("the end of the recovery", async || backend.losses().is_empty()).await;
+        recover(&mut cluster).await;
         for member in cluster.members() {
             assert_eq!(cluster.value(member, key).await.unwrap(), "paid", "{key}");
         }
@@ -210,18 +226,7 @@ async fn three_damaged_logs_make_a_whole_one() {
         cluster.restart(member).await;
     }
     // With two votes there is a leader, and the third member may recover with its help.
-    let mut restored = 0;
-    loop {
-        let has_ended = |member: &usize| cluster.running(*member).failure().now_or_never().is_some();
-        let is_sound = |member| cluster.running(member).handle().losses().is_empty();
-        let next = async || match cluster.members().find(has_ended) {
-            None => cluster.members().all(is_sound).then_some(None),
-            ended => Some(ended),
-        };
-        let Some(member) = wait_for("a whole log", next).await else { break };
-        cluster.restart_after_loss(member, "the damaged log is whole again").await;
-        restored += 1;
-    }
+    let restored = recover(&mut cluster).await;
     assert!(restored >= 2, "only {restored} members have restored their logs");
     for (member, key) in cluster.members().flat_map(|member| keys.map(|key| (member, key))) {
         assert_eq!(cluster.value(member, key).await.unwrap(), "paid", "{key}");
