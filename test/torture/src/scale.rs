@@ -18,13 +18,12 @@ use crate::compare_etcd::kubernetes::{Objects, PERIOD_UPDATES};
 use crate::journal::Shared;
 use crate::shards::{COPIES, Shards};
 
-const KEYS: u32 = 100_000;
 const CONNECTIONS_PER_MEMBER: usize = 4;
 /// How often to check for the end of the work that a load leaves behind, such as merging tables.
 const AFTERMATH: Duration = Duration::from_millis(250);
-/// The operations before a measurement. The first change of a key costs twice as much as later
-/// ones, and merges take longer in a larger store. So all clusters get the same number.
-const WARM_UP_OPERATIONS: u32 = 3 * KEYS;
+/// The operations for each key before a measurement. The first change of a key costs twice as much
+/// as later ones, and merges take longer in a larger store. So all clusters get the same number.
+const WARM_UP_OPERATIONS: u32 = 3;
 /// Gets of held keys are measured in this multiple of the operations.
 const QUICK_GETS_FACTOR: u32 = 4;
 /// A load runs in slices of this number of seconds, until it has its operations.
@@ -52,10 +51,16 @@ pub struct Scale {
     /// The least number of operations in each measurement
     #[arg(long, default_value_t = 500_000, value_parser = clap::value_parser!(u32).range(1..))]
     operations: u32,
+    /// The number of keys
+    #[arg(long, default_value_t = 100_000, value_parser = clap::value_parser!(u32).range(65_536..=2_000_000))]
+    keys: u32,
+    /// Measure only these loads
+    #[arg(long, value_delimiter = ',')]
+    only: Vec<Load>,
 }
 
 /// A measured load.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
 enum Load {
     /// Linearizable gets while every member holds all keys.
     Gets,
@@ -112,13 +117,13 @@ impl Scale {
             eprintln!("round {round} of {}", self.rounds);
             self.measure_round(&program, &mut costs).await?;
         }
-        let Self { in_flight, operations, rounds, .. } = self;
+        let Self { in_flight, operations, rounds, keys, .. } = self;
         println!(
             "{}\n\
              The times are a member's user and system time for one operation of the whole cluster.\n\
              For each member there are {in_flight} requests in flight and {CONNECTIONS_PER_MEMBER} connections. \
              Clients take them in turn, for at least {operations} operations.\n\
-             There are {KEYS} keys, chosen evenly, with values of 256 bytes. `synod shard rebalance` has\n\
+             There are {keys} keys, chosen evenly, with values of 256 bytes. `synod shard rebalance` has\n\
              placed the copies. A ratio compares the busiest members of one round. Each cell is the\n\
              median of {rounds} rounds. The load of Kubernetes is that of compare-etcd.",
             table(&costs)
@@ -130,7 +135,7 @@ impl Scale {
         let mut servers = Vec::new();
         for members in [COPIES].into_iter().chain(self.members.iter().map(|&members| members.into())) {
             let server = Server::start(Cluster::temporary(program, members)?, &program.path)?;
-            server.bench_report(&format!("get --keys {KEYS} --keep-keys --seconds 1")).await?;
+            server.bench_report(&format!("get --keys {} --keep-keys --seconds 1", self.keys)).await?;
             servers.push(server);
         }
         self.measure(&mut servers, Load::Gets, costs).await?;
@@ -145,10 +150,13 @@ impl Scale {
     }
 
     async fn measure(&self, servers: &mut [Server], load: Load, costs: &mut Costs) -> anyhow::Result<()> {
+        if !self.only.is_empty() && !self.only.contains(&load) {
+            return Ok(());
+        }
         // These are so quick that a cluster would get only one or two turns.
         let operations =
             self.operations.saturating_mul(if load == Load::Gets { QUICK_GETS_FACTOR } else { 1 });
-        self.run_load(servers, load, WARM_UP_OPERATIONS).await?;
+        self.run_load(servers, load, WARM_UP_OPERATIONS * self.keys).await?;
         for Usage { answers, seconds, leader } in self.run_load(servers, load, operations).await? {
             let each: Vec<f64> = seconds.iter().map(|seconds| seconds * 1e6 / answers).collect();
             eprintln!(
@@ -190,13 +198,15 @@ impl Scale {
         let members = server.cluster.members.len();
         let in_flight = usize::from(self.in_flight) * members;
         let objects = match load {
-            Load::KubernetesOnShards => Some(Objects::list(server, KEYS.into(), in_flight as u64).await?),
+            Load::KubernetesOnShards => {
+                Some(Objects::list(server, self.keys.into(), in_flight as u64).await?)
+            }
             _ => None,
         };
         let before = server.cpu_seconds_of_each()?;
         usage.answers += match objects {
             Some(objects) => objects.run_period().await.map(|()| PERIOD_UPDATES as f64)?,
-            None => bench(server, if load == Load::PutsOnShards { "put" } else { "get" }, in_flight).await?,
+            None => bench(server, load, self.keys, in_flight).await?,
         };
         await_rest(server).await?;
         for ((seconds, after), before) in
@@ -210,10 +220,11 @@ impl Scale {
 }
 
 /// Runs `synod bench` for one slice, and returns the number of its answers.
-async fn bench(server: &Server, workload: &str, in_flight: usize) -> anyhow::Result<f64> {
+async fn bench(server: &Server, load: Load, keys: u32, in_flight: usize) -> anyhow::Result<f64> {
+    let workload = if load == Load::PutsOnShards { "put" } else { "get" };
     let connections = CONNECTIONS_PER_MEMBER * server.cluster.members.len();
     let load = format!(
-        "{workload} --round-robin --no-fill --keys {KEYS} --in-flight {in_flight} --connections {connections}"
+        "{workload} --round-robin --no-fill --keys {keys} --in-flight {in_flight} --connections {connections}"
     );
     let report = server.bench_report(&format!("{load} --seconds {SLICE_SECONDS}")).await?;
     ensure!(report["errors"] == 0, "expected every {workload} to succeed, found {}", report["first_error"]);
