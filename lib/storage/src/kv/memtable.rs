@@ -55,6 +55,11 @@ impl Memtable {
         writes
     }
 
+    /// Whether a clone or a scan of its present state exists.
+    pub fn is_shared(&self) -> bool {
+        self.spaces.iter().any(Tree::is_shared)
+    }
+
     /// The number of changed keys.
     pub fn entries(&self) -> u64 {
         self.spaces.iter().map(Tree::entries).sum()

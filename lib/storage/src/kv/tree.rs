@@ -120,6 +120,12 @@ impl<V: TreeValue> Tree<V> {
         self.bytes
     }
 
+    /// Whether a clone or a scan of its present state exists.
+    #[cfg(feature = "disk")]
+    pub fn is_shared(&self) -> bool {
+        Arc::strong_count(&self.root) > 1
+    }
+
     /// The number of entries.
     #[cfg_attr(not(feature = "disk"), allow(dead_code))]
     pub fn entries(&self) -> u64 {

@@ -13,7 +13,8 @@ use std::{
 };
 
 use super::{
-    Batch, KvError, generation::Generation, memtable::Memtable, snapshot::FjallSnapshot, tables::Tables,
+    Batch, KvError, generation::Generation, memtable::Memtable, retired::Retired, snapshot::FjallSnapshot,
+    tables::Tables,
 };
 
 /// A writer waits this long for a flush that keeps failing. Then the engine fails.
@@ -48,6 +49,7 @@ pub type ManualJob = Box<dyn FnMut(&EngineState) -> Duration + Send>;
 /// The shared state of an engine.
 pub struct EngineState {
     visible: RwLock<Visible>,
+    retired: Retired,
     status: Mutex<Status>,
     /// Notified whenever `status` changes.
     changed: Condvar,
@@ -103,6 +105,7 @@ impl EngineState {
     pub fn new(snapshot: FjallSnapshot) -> Self {
         Self {
             visible: RwLock::new(Visible { snapshot, written: 0, frozen: 0 }),
+            retired: Retired::default(),
             status: Mutex::default(),
             changed: Condvar::new(),
             is_backlogged: AtomicBool::new(false),
@@ -306,8 +309,9 @@ impl EngineState {
             (std::mem::replace(&mut visible.snapshot.tables, tables), visible.snapshot.flushing.take())
         };
         self.change(|status| status.durable = frozen.batches);
-        // This frees up to a hundred thousand allocations, after all locks are released.
-        drop((old, frozen));
+        self.retired.add(old.0, old.1);
+        drop(frozen);
+        self.retired.release();
     }
 
     /// Replaces the visible tables by others with the same content, which the collector has written.
@@ -315,7 +319,8 @@ impl EngineState {
         let old = std::mem::replace(&mut self.visible_mut().snapshot.tables, tables);
         // The compactor has another table to merge.
         self.notify();
-        drop(old);
+        self.retired.add(old, None);
+        self.retired.release();
     }
 
     /// The visible tables. For the flusher they have the newest content on disk.
@@ -365,7 +370,10 @@ impl EngineState {
             let is_as_old = tables.newest() <= visible.newest();
             (is_as_old && tables.version() > visible.version()).then(|| std::mem::replace(visible, tables))
         };
-        drop(old);
+        if let Some(old) = old {
+            self.retired.add(old, None);
+            self.retired.release();
+        }
     }
 }
 
@@ -449,6 +457,11 @@ impl EngineState {
         });
     }
 
+    /// Calls [`Retired::release`].
+    pub fn release_retired(&self) -> bool {
+        self.retired.release()
+    }
+
     /// The number of changes of the status.
     pub fn changes(&self) -> u64 {
         self.status().changes
@@ -490,6 +503,6 @@ impl EngineState {
             status.durable = written;
             (status.troubles, status.collector_trouble) = Default::default();
         });
-        drop(old);
+        self.retired.add(old.tables, old.flushing.into_iter().chain([old.memtable]));
     }
 }

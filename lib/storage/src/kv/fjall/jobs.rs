@@ -31,6 +31,8 @@ const PAUSE_MIN: Duration = Duration::from_millis(10);
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 /// How often the flusher checks whether a flush and a full compaction would free much space.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
+/// How often a job without work checks whether retired tables have lost their last reader.
+const RELEASE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The action after a step.
 enum Next {
@@ -83,6 +85,7 @@ impl BackgroundJob {
 
     /// Does the next piece of work, if there is any.
     fn step(&mut self, state: &EngineState) -> Next {
+        state.release_retired();
         match self.job {
             Job::Flush => self.flush(state),
             Job::Compact => self.compact(state),
@@ -107,7 +110,13 @@ impl BackgroundJob {
                 Next::Continue => {}
                 Next::Wait => {
                     let is_over = |changes| changes != seen || generation.is_interrupted();
-                    self.is_idle = state.wait_for_changes(CHECK_INTERVAL, is_over);
+                    let began = Instant::now();
+                    while state.release_retired()
+                        && began.elapsed() < CHECK_INTERVAL
+                        && state.wait_for_changes(RELEASE_INTERVAL, is_over)
+                    {}
+                    let left = CHECK_INTERVAL.saturating_sub(began.elapsed());
+                    self.is_idle = state.wait_for_changes(left, is_over);
                 }
                 Next::Retry(pause) => {
                     state.wait_for_changes(pause, |_| generation.is_interrupted());

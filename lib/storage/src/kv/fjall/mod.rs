@@ -26,7 +26,7 @@
 //! changes in two ways: a flush replaces the immutable memtable by tables that contain it, and a
 //! compaction replaces tables by others with the same content. Both are atomic, under a lock
 //! (`engine_state.rs`), and do not change earlier snapshots. Files stay until their last reader is
-//! gone.
+//! gone, and a background thread removes them (`retired.rs`).
 //!
 //! # Files
 //! ```text
@@ -102,6 +102,7 @@ mod pinned;
 mod priority;
 mod recovery_check;
 mod remains;
+mod retired;
 mod retries;
 mod scan_cache;
 mod scrub;
@@ -611,6 +612,25 @@ mod tests {
         assert_eq!(list(&before), [("a".into(), "1".into())]);
     }
 
+    // Guarantee (store): The files of merged tables are removed in the background, and never by a
+    // reader.
+    #[test]
+    fn the_last_reader_of_merged_tables_does_not_remove_them() {
+        let (directory, mut kv) = create(1 << 20, true);
+        let tables =
+            || fs::read_dir(directory.path().join("generation-1/keyspaces/1/tables")).unwrap().count();
+        for value in ["1", "2", "3"] {
+            kv.write(put("a", value)).unwrap();
+            kv.persist().unwrap();
+        }
+        let reader = kv.snapshot();
+        kv.views().defragment().unwrap();
+        drop(reader);
+        assert_eq!(tables(), 4);
+        kv.step(Job::Flush);
+        assert_eq!(tables(), 1);
+    }
+
     /// An attempt can fail right after it has changed the tree's pointer.
     #[test]
     fn a_failed_attempt_leaves_the_tree_as_it_was() {
@@ -705,7 +725,7 @@ mod tests {
     // Guarantee (store): Installing a snapshot replaces the store atomically.
     #[test]
     fn a_switch_replaces_the_content_and_old_snapshots_stay_readable() {
-        let (directory, mut kv) = create(1 << 20, false);
+        let (directory, mut kv) = create(1 << 20, true);
         kv.write(put("old", "1")).unwrap();
         let before = kv.snapshot();
         let mut staged = kv.stage().unwrap();
@@ -714,9 +734,11 @@ mod tests {
         kv.switch(staged).unwrap();
         assert_eq!((value(&kv, "old"), value(&kv, "new")), (None, Some("1".into())));
         assert_eq!(value(&before, "old"), Some("1".into()));
-        assert_eq!(generations(directory.path()).unwrap(), [1, 2]);
+        kv.step(Job::Flush);
         drop(before);
-        assert_eq!(generations(directory.path()).unwrap(), [2], "the old files go with the last snapshot");
+        assert_eq!(generations(directory.path()).unwrap(), [1, 2]);
+        kv.step(Job::Flush);
+        assert_eq!(generations(directory.path()).unwrap(), [2], "the old files go after the last snapshot");
         drop(kv);
         assert_eq!(value(&open(directory.path()).unwrap(), "new"), Some("1".into()));
     }
