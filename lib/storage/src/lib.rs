@@ -1,6 +1,7 @@
 //! A node's durable state: the write-ahead log and the multi-version store. Knows bytes and
 //! revisions, nothing of consensus.
 
+mod arena;
 #[cfg(feature = "disk")]
 pub mod bbolt;
 pub mod kv;

@@ -112,7 +112,11 @@ impl<V: TreeValue> Tree<V> {
 
     /// The entries of a span, in order.
     pub fn scan(&self, span: Span, direction: Direction) -> Scan<V> {
-        Scan { root: Arc::clone(&self.root), span, direction, leaf: None }
+        let mut scan = Scan { span, direction, path: Vec::new() };
+        if !scan.span.is_empty() && self.entries > 0 {
+            scan.descend(Arc::clone(&self.root), [true; 2]);
+        }
+        scan
     }
 
     /// The size of all keys and values in bytes.
@@ -135,53 +139,59 @@ impl<V: TreeValue> Tree<V> {
 
 /// The entries of a span, in order. Like a clone, it keeps the tree in memory.
 pub struct Scan<V> {
-    root: Arc<Node<V>>,
-    /// The part that is not read yet, without `leaf`.
     span: Span,
     direction: Direction,
-    /// The current leaf, and the indexes of its remaining entries.
-    leaf: Option<(Arc<Node<V>>, Range<usize>)>,
+    /// The nodes from the root to the current leaf.
+    path: Vec<Visit<V>>,
+}
+
+struct Visit<V> {
+    node: Arc<Node<V>>,
+    /// The indexes of its items that are not read yet.
+    left: Range<usize>,
+    /// The children that have the start and the end of the span. Those between need no search.
+    edges: [Option<usize>; 2],
 }
 
 impl<V: TreeValue> Iterator for Scan<V> {
     type Item = (Bytes, V);
 
     fn next(&mut self) -> Option<(Bytes, V)> {
-        if self.leaf.as_ref().is_none_or(|(_, left)| left.is_empty()) {
-            self.next_leaf();
+        loop {
+            let Visit { node, left, edges } = self.path.last_mut()?;
+            let index = match self.direction {
+                Direction::Forward => left.next(),
+                Direction::Backward => left.next_back(),
+            };
+            match (index, &node.items) {
+                (None, _) => drop(self.path.pop()),
+                (Some(index), Items::Leaf(entries)) => {
+                    let Entry(key, value) = entries.at(index);
+                    return Some((key.clone(), value.clone()));
+                }
+                (Some(index), Items::Branch(children)) => {
+                    let (child, edges) = (Arc::clone(&children.items[index].1), *edges);
+                    self.descend(child, edges.map(|edge| edge == Some(index)));
+                }
+            }
         }
-        let (leaf, left) = self.leaf.as_mut()?;
-        let index = match self.direction {
-            Direction::Forward => left.next()?,
-            Direction::Backward => left.next_back()?,
-        };
-        let entry = leaf.entries()?.at(index);
-        Some((entry.0.clone(), entry.1.clone()))
     }
 }
 
-impl<V: TreeValue> Scan<V> {
-    /// Finds the next leaf with entries in the span, and the range of these entries. The remaining
-    /// span begins after them.
-    fn next_leaf(&mut self) {
-        self.leaf = None;
-        if self.span.is_empty() {
-            return;
-        }
-        let found = match self.direction {
-            Direction::Forward => Node::leaf_from(&self.root, &self.span.start),
-            Direction::Backward => Node::leaf_below(&self.root, self.span.end.as_deref()),
+impl<V> Scan<V> {
+    fn descend(&mut self, node: Arc<Node<V>>, [has_start, has_end]: [bool; 2]) {
+        let bounds = [has_start.then_some(&self.span.start), self.span.end.as_ref().filter(|_| has_end)];
+        let (edges, end) = match &node.items {
+            Items::Leaf(entries) => {
+                let edges = bounds.map(|bound| bound.map(|key| entries.below(key, false)));
+                (edges, edges[1].unwrap_or(entries.len()))
+            }
+            Items::Branch(children) => {
+                let edges = bounds.map(|bound| bound.map(|key| children.child_of(key)));
+                (edges, edges[1].map_or(children.len(), |last| last + 1))
+            }
         };
-        let Some((leaf, entries)) = found.and_then(|leaf| Some((leaf, leaf.entries()?))) else { return };
-        let low = entries.below(&self.span.start, false);
-        let high = self.span.end.as_ref().map_or(entries.len(), |end| entries.below(end, false));
-        // The leaf may begin after the span's end, or end before its start. Then nothing is left.
-        match (self.direction, &entries.items[low..high.max(low)]) {
-            (_, []) => self.span.end = Some(self.span.start.clone()),
-            (Direction::Forward, [.., (_, last)]) => self.span.start = successor(&last.0),
-            (Direction::Backward, [(_, first), ..]) => self.span.end = Some(first.0.clone()),
-        }
-        self.leaf = Some((Arc::clone(leaf), low..high));
+        self.path.push(Visit { node, left: edges[0].unwrap_or(0)..end, edges });
     }
 }
 
@@ -273,38 +283,6 @@ impl<V: TreeValue> Node<V> {
                 if child.is_empty() {
                     children.items.remove(index);
                 }
-            }
-        }
-    }
-
-    fn entries(&self) -> Option<&Row<Entry<V>>> {
-        match &self.items {
-            Items::Leaf(entries) => Some(entries),
-            Items::Branch(_) => None,
-        }
-    }
-
-    /// The first leaf with an entry at or after `start`. Only the root can be empty, so this visits
-    /// at most two children on each level.
-    fn leaf_from<'n>(node: &'n Arc<Self>, start: &[u8]) -> Option<&'n Arc<Self>> {
-        match &node.items {
-            Items::Leaf(entries) => (entries.below(start, false) < entries.len()).then_some(node),
-            Items::Branch(children) => children.items[children.child_of(start)..]
-                .iter()
-                .find_map(|(_, child)| Self::leaf_from(child, start)),
-        }
-    }
-
-    /// The last leaf with an entry below `end`.
-    fn leaf_below<'n>(node: &'n Arc<Self>, end: Option<&[u8]>) -> Option<&'n Arc<Self>> {
-        match &node.items {
-            Items::Leaf(entries) => {
-                let below = end.map_or(entries.len(), |end| entries.below(end, false));
-                (below > 0).then_some(node)
-            }
-            Items::Branch(children) => {
-                let last = end.map_or(children.len() - 1, |end| children.child_of(end));
-                children.items[..=last].iter().rev().find_map(|(_, child)| Self::leaf_below(child, end))
             }
         }
     }

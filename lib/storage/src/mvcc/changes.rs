@@ -112,6 +112,12 @@ impl<S: Reader> View<S> {
 
 /// The place of the span that has a key, among spans that ascend and do not overlap.
 pub(super) fn place_in(spans: &[Span], key: &[u8]) -> Option<usize> {
+    // The keys of other kinds lie outside all spans, however many these are.
+    if let [first, _, _, .., last] = spans
+        && (*key < first.start[..] || last.end.as_ref().is_some_and(|end| *key >= end[..]))
+    {
+        return None;
+    }
     let place = spans.partition_point(|span| span.start[..] <= *key).checked_sub(1)?;
     spans[place].contains(key).then_some(place)
 }

@@ -143,7 +143,7 @@ impl<K: Kv> Store<K> {
                 next = Some(key);
                 break;
             }
-            if Version::decode_position(head.bytes.clone()).map_err(damaged(Space::Current))? < position {
+            if Version::decode_position(&head.bytes).map_err(damaged(Space::Current))? < position {
                 bytes += key.len() + head.bytes.len() + head.omitted_bytes;
                 taken.push((key, head));
             }
@@ -172,7 +172,8 @@ impl<K: Kv> Store<K> {
             };
             self.overlay.account(&change.key, -bytes);
             let space = if pointer.in_past { Space::Past } else { Space::Log };
-            self.overlay.remove(space, pointer.position.key());
+            let key = self.overlay.key_of(pointer.position);
+            self.overlay.remove(space, key);
             self.swept_versions += u64::from(change.position.main != self.formerly_compacted);
         }
         if watchable {
@@ -194,7 +195,7 @@ impl<K: Kv> Store<K> {
     /// Whether a change wrote its key's newest version.
     pub(super) fn is_newest(&self, change: &LoggedChange) -> Result<bool, StoreError> {
         let Some(newest) = self.overlay.get_beginning(Space::Current, &change.key)? else { return Ok(false) };
-        let position = Version::decode_position(newest).map_err(damaged(Space::Current))?;
+        let position = Version::decode_position(&newest).map_err(damaged(Space::Current))?;
         Ok(position == change.position)
     }
 }

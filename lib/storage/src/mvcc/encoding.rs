@@ -4,7 +4,9 @@
 //! numbers stay short. The decoder checks every length against its input, allocates nothing (byte
 //! strings are slices of the input), and refuses numbers that do not fit.
 
-use bytes::{Buf as _, Bytes};
+use std::ops::Deref;
+
+use bytes::{Buf, Bytes};
 
 use crate::kv::Span;
 
@@ -99,13 +101,45 @@ pub(crate) fn without_checksum(bytes: &Bytes, what: &'static str) -> Result<Byte
     Ok(bytes.slice(..cut))
 }
 
-/// Reads values from the front of shared bytes.
-pub(crate) struct Decoder {
-    rest: Bytes,
+/// What a [`Decoder`] reads. Each part of [`Bytes`] costs two atomic operations, so a caller that
+/// keeps no part gives a slice.
+pub(crate) trait Input: Buf + Deref<Target = [u8]> + Clone {
+    /// Removes and returns the first bytes.
+    fn take_front(&mut self, length: usize) -> Self;
+}
+
+impl Input for Bytes {
+    fn take_front(&mut self, length: usize) -> Self {
+        self.split_to(length)
+    }
+}
+
+impl Input for &[u8] {
+    fn take_front(&mut self, length: usize) -> Self {
+        let front;
+        (front, *self) = self.split_at(length);
+        front
+    }
+}
+
+/// Reads values from the front of some bytes.
+pub(crate) struct Decoder<B = Bytes> {
+    rest: B,
 }
 
 impl Decoder {
     pub fn new(bytes: Bytes) -> Self {
+        Self::of(bytes)
+    }
+
+    pub fn span(&mut self, what: &'static str) -> Result<Span, DecodeError> {
+        let (start, has_end) = (self.bytes(what)?, self.flag(what)?);
+        Ok(Span { start, end: Some(self.bytes(what)?).filter(|_| has_end) })
+    }
+}
+
+impl<B: Input> Decoder<B> {
+    pub fn of(bytes: B) -> Self {
         Self { rest: bytes }
     }
 
@@ -161,15 +195,10 @@ impl Decoder {
     }
 
     /// Length-prefixed bytes, as a slice of the input.
-    pub fn bytes(&mut self, what: &'static str) -> Result<Bytes, DecodeError> {
+    pub fn bytes(&mut self, what: &'static str) -> Result<B, DecodeError> {
         let length = self.varint(what)?;
         let length = usize::try_from(length).ok().filter(|length| *length <= self.rest.len());
-        Ok(self.rest.split_to(length.ok_or(DecodeError::Truncated { what })?))
-    }
-
-    pub fn span(&mut self, what: &'static str) -> Result<Span, DecodeError> {
-        let (start, has_end) = (self.bytes(what)?, self.flag(what)?);
-        Ok(Span { start, end: Some(self.bytes(what)?).filter(|_| has_end) })
+        Ok(self.rest.take_front(length.ok_or(DecodeError::Truncated { what })?))
     }
 
     /// Exactly `N` bytes.
@@ -180,7 +209,7 @@ impl Decoder {
     }
 
     /// Everything that is left.
-    pub fn rest(self) -> Bytes {
+    pub fn rest(self) -> B {
         self.rest
     }
 

@@ -100,7 +100,10 @@ impl<S: Reader> View<S> {
         }
         let (mut bytes, logged) = (0, LoggedChange::span(Position { main: from, sub: 0 }, end));
         for (changes, entry) in self.snapshot.scan_heads(Space::Log, logged, Direction::Forward).enumerate() {
-            let change = LoggedChange::decode_head(entry?).map_err(damaged(Space::Log))?;
+            let (log_key, head) = entry?;
+            // Most changes may be of other keys, so this does not take the entry apart.
+            let change =
+                LoggedChange::decode((&log_key[..], &head.bytes[..])).map_err(damaged(Space::Log))?;
             let is_full = page.events.len() >= limits.events_max
                 || bytes >= limits.bytes_max
                 || changes >= limits.changes_max;
@@ -108,7 +111,8 @@ impl<S: Reader> View<S> {
             if std::mem::replace(&mut page.next_revision, at) < at && is_full {
                 return Ok(());
             }
-            if place_in(spans, &change.key).is_some() {
+            if place_in(spans, change.key).is_some() {
+                let change = LoggedChange::decode_head((log_key, head)).map_err(damaged(Space::Log))?;
                 let event = self.event(change, prev_kv && at > compacted);
                 let event = event.map_err(|error| as_damage(error, &self.snapshot.gaps))?;
                 bytes += event_bytes(&event);

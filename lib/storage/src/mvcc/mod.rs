@@ -9,7 +9,6 @@
 //! damaged store goes on (`damage.rs`), and repairs itself from others (`repair.rs`).
 
 mod accounting;
-mod arena;
 mod census;
 mod changes;
 mod check;

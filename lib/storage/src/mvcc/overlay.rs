@@ -12,14 +12,14 @@ use bytes::Bytes;
 
 use super::{
     StoreError, Tolerance,
-    arena::Arena,
     census::SpanSums,
     damage_record::{Concessions, RESIDENT},
     gaps::Gaps,
     range_tombstones::{LiveReader, RangeTombstones},
-    record::{Version, damaged},
+    record::{Position, Version, damaged},
     version_cache::VersionCache,
 };
+use crate::arena::Arena;
 use crate::kv::{Batch, Direction, Entry, Head, KvError, MemorySnapshot, Reader, Space, Span, merged};
 
 type Changes = BTreeMap<Bytes, Option<Bytes>>;
@@ -111,6 +111,11 @@ impl<K> Overlay<K> {
         self.spans.add(key, bytes, self.undo.is_some());
     }
 
+    /// As [`Position::key`], for a key that is written.
+    pub fn key_of(&mut self, position: Position) -> Bytes {
+        self.arena.store(|_| (), &position.encode())
+    }
+
     pub fn put(&mut self, space: Space, key: Bytes, value: Bytes) {
         self.change(space, key, Some(value));
     }
@@ -176,7 +181,7 @@ impl<K> Overlay<K> {
         match self.newest(key, true).map_err(StoreError::from) {
             Err(error) if error.is_damage() && self.tolerance > Tolerance::Strict => {
                 let Some(head) = self.newest(key, false)? else { return Err(error) };
-                let position = Version::decode_position(head.clone()).map_err(damaged(Space::Current))?;
+                let position = Version::decode_position(&head).map_err(damaged(Space::Current))?;
                 self.concessions.unread.insert(position);
                 self.concessions.unread_because = Some(error);
                 Ok(Some(head))

@@ -109,7 +109,7 @@ impl RangeTombstones {
         if !self.0.iter().any(|tombstone| tombstone.span.contains(key)) {
             return Ok(None);
         }
-        let written = Version::decode_position(value.clone())?;
+        let written = Version::decode_position(value)?;
         let deletes =
             |tombstone: &&RangeTombstone| tombstone.position > written && tombstone.span.contains(key);
         Ok(self.0.iter().find(deletes).map(|tombstone| tombstone.position))

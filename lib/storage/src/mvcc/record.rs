@@ -35,9 +35,9 @@ use bytes::Bytes;
 
 use super::{
     KeyValue, LeaseId, Revision, StoreError,
-    arena::Arena,
-    encoding::{DecodeError, Decoder, put_bytes, put_signed, put_varint},
+    encoding::{DecodeError, Decoder, Input, put_bytes, put_signed, put_varint},
 };
+use crate::arena::Arena;
 use crate::kv::{Entry, Head, Space, Span, Split};
 
 /// Longest user key, in bytes. Even if escaping doubles it, it fits into an engine's key with its
@@ -70,7 +70,7 @@ impl Position {
     }
 
     /// Reads the short form.
-    pub fn take(decoder: &mut Decoder, what: &'static str) -> Result<Self, DecodeError> {
+    pub fn take(decoder: &mut Decoder<impl Input>, what: &'static str) -> Result<Self, DecodeError> {
         Ok(Self { main: decoder.signed(what)?, sub: decoder.unsigned_32(what)? })
     }
 
@@ -79,7 +79,8 @@ impl Position {
         Bytes::copy_from_slice(&self.encode())
     }
 
-    fn encode(self) -> [u8; POSITION_BYTES] {
+    /// The same without an allocation.
+    pub fn encode(self) -> [u8; POSITION_BYTES] {
         let mut out = [0; POSITION_BYTES];
         out[..8].copy_from_slice(&self.main.to_be_bytes());
         out[8..].copy_from_slice(&self.sub.to_be_bytes());
@@ -100,12 +101,12 @@ const VERSION_BYTES: usize = 32;
 
 /// A version of a key, without the key.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Version {
+pub(super) struct Version<B = Bytes> {
     pub position: Position,
     pub create_revision: Revision,
     pub version: i64,
     pub lease: LeaseId,
-    pub value: Bytes,
+    pub value: B,
 }
 
 impl Version {
@@ -143,14 +144,16 @@ impl Version {
     }
 
     /// The position of an encoded version.
-    pub fn decode_position(bytes: Bytes) -> Result<Position, DecodeError> {
-        let mut decoder = Decoder::new(bytes);
+    pub fn decode_position(bytes: &[u8]) -> Result<Position, DecodeError> {
+        let mut decoder = Decoder::of(bytes);
         decoder.format("version", FORMAT)?;
         Position::take(&mut decoder, "mod revision")
     }
+}
 
-    pub fn decode_current(bytes: Bytes) -> Result<Self, DecodeError> {
-        let mut decoder = Decoder::new(bytes);
+impl<B: Input> Version<B> {
+    pub fn decode_current(bytes: B) -> Result<Self, DecodeError> {
+        let mut decoder = Decoder::of(bytes);
         decoder.format("version", FORMAT)?;
         let position = Position::take(&mut decoder, "mod revision")?;
         let create_revision = decoder.signed("create revision")?;
@@ -188,7 +191,7 @@ impl VersionPointer {
         put_varint(out, u64::from(self.position.sub) << 1 | u64::from(self.in_past));
     }
 
-    fn decode(decoder: &mut Decoder) -> Result<Self, DecodeError> {
+    fn decode(decoder: &mut Decoder<impl Input>) -> Result<Self, DecodeError> {
         const WHAT: &str = "previous sub revision";
         let main = decoder.signed("previous main revision")?;
         let rest = decoder.varint(WHAT)?;
@@ -255,20 +258,20 @@ fn unescape(escaped: &[u8]) -> Result<Vec<u8>, DecodeError> {
 }
 
 /// An entry of the `Log`: one change of one key.
-pub(super) struct LoggedChange {
+pub(super) struct LoggedChange<B = Bytes> {
     pub position: Position,
     pub deleted: bool,
     /// The key's version before the change, if there was one.
     pub previous: Option<VersionPointer>,
     /// Whether the change has a milestone.
     pub milestone: bool,
-    pub key: Bytes,
+    pub key: B,
     /// The new version, encoded as in `Current`; none for a deletion and for a key's first version.
-    pub version: Option<Bytes>,
+    pub version: Option<B>,
     /// The bytes that `version` lacks at its end, if only the head of the entry was read.
     pub omitted_bytes: usize,
     /// The entry's key in the `Log`.
-    pub log_key: Bytes,
+    pub log_key: B,
 }
 
 /// The entries that a put writes.
@@ -339,12 +342,23 @@ impl LoggedChange {
         put_bytes(out, key);
     }
 
-    pub fn decode((log_key, value): Entry) -> Result<Self, DecodeError> {
-        let mut position = Decoder::new(log_key.clone());
+    pub fn decode_head((log_key, head): (Bytes, Head)) -> Result<Self, DecodeError> {
+        Ok(Self { omitted_bytes: head.omitted_bytes, ..Self::decode((log_key, head.bytes))? })
+    }
+
+    /// The length of the whole encoded version; 0 without one.
+    pub fn version_length(&self) -> usize {
+        self.version.as_ref().map_or(0, Bytes::len) + self.omitted_bytes
+    }
+}
+
+impl<B: Input> LoggedChange<B> {
+    pub fn decode((log_key, value): (B, B)) -> Result<Self, DecodeError> {
+        let mut position = Decoder::of(log_key.clone());
         let at = position.array::<POSITION_BYTES>("log key")?;
         // Only deletions that may share their position have their user key here.
         let expanded_key = position.rest();
-        let mut decoder = Decoder::new(value);
+        let mut decoder = Decoder::of(value);
         decoder.format("log entry", FORMAT)?;
         let kind = decoder.byte("kind of log entry")?;
         let pointer = match kind {
@@ -370,23 +384,14 @@ impl LoggedChange {
             log_key,
         })
     }
-
-    pub fn decode_head((log_key, head): (Bytes, Head)) -> Result<Self, DecodeError> {
-        Ok(Self { omitted_bytes: head.omitted_bytes, ..Self::decode((log_key, head.bytes))? })
-    }
-
-    /// The length of the whole encoded version; 0 without one.
-    pub fn version_length(&self) -> usize {
-        self.version.as_ref().map_or(0, Bytes::len) + self.omitted_bytes
-    }
 }
 
 /// The store's [`Layout`](crate::kv::Layout): the tail of an entry is the user's value, and its name
 /// is the position of the version.
 pub(super) fn split(space: Space, key: &Bytes, entry: &Bytes) -> Option<Split> {
     let encoded = match space {
-        Space::Log => LoggedChange::decode((key.clone(), entry.clone())).ok()?.version?,
-        Space::Current | Space::Past => entry.clone(),
+        Space::Log => LoggedChange::decode((&key[..], &entry[..])).ok()?.version?,
+        Space::Current | Space::Past => entry,
         _ => return None,
     };
     let version = Version::decode_current(encoded).ok()?;
@@ -481,7 +486,7 @@ mod tests {
             let position = Position { main, sub };
             let version = Version { position, create_revision, version, lease, value: value.into() };
             prop_assert_eq!(Version::decode_current(version.encode_current()), Ok(version.clone()));
-            prop_assert_eq!(Version::decode_position(version.encode_current()), Ok(position));
+            prop_assert_eq!(Version::decode_position(&version.encode_current()), Ok(position));
         }
 
         #[test]

@@ -280,7 +280,7 @@ impl<K: Kv> Store<K> {
             self.close_keys(&foreign);
             return Ok(true);
         };
-        let position = |(key, head): (Bytes, Head)| Ok((key, Version::decode_position(head.bytes)?));
+        let position = |(key, head): (Bytes, Head)| Ok((key, Version::decode_position(&head.bytes)?));
         let (span, known) = self.known(Space::Current, gap.span.intersection(own), position)?;
         let State { revision, compacted, .. } = self.state;
         // A version that a range tombstone hides is in `Current`, too.

@@ -128,7 +128,7 @@ impl<S: Reader> View<S> {
         }
         for entry in reader.scan_heads(Space::Current, Span::ALL, Direction::Forward) {
             let (key, head) = entry?;
-            let position = Version::decode_position(head.bytes).map_err(damaged(Space::Current))?;
+            let position = Version::decode_position(&head.bytes).map_err(damaged(Space::Current))?;
             if position.main >= compacted {
                 continue;
             }

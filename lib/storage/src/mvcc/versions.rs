@@ -62,7 +62,8 @@ pub(super) fn supersede<K>(
 ) -> VersionPointer {
     let pointer = state.pointer_to(version);
     if pointer.in_past && !overlay.concessions.unread.contains(&pointer.position) {
-        overlay.put(Space::Past, pointer.position.key(), value);
+        let key = overlay.key_of(pointer.position);
+        overlay.put(Space::Past, key, value);
     }
     pointer
 }
@@ -102,7 +103,7 @@ pub(super) fn superseded_version<R: Reader>(
 ) -> Result<Version, StoreError> {
     let VersionPointer { position, in_past } = pointer;
     let value = if in_past {
-        reader.get(Space::Past, &position.key())?
+        reader.get(Space::Past, &position.encode())?
     } else {
         read_change(reader, position)?.version
     };

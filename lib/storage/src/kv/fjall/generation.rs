@@ -49,6 +49,7 @@ use super::{
     tree_format::{CONTENT, KEYSPACES, TREE_POINTER, encode_pointer},
     value_set::ValueSet,
 };
+use crate::arena::Arena;
 
 /// With more runs in the first level no memtable is flushed, so that compactions can catch up.
 const RUNS_MAX: usize = 24;
@@ -225,9 +226,9 @@ impl Generation {
         let live_bytes = self.live_bytes().map_or(UNKNOWN, |live| live.saturating_add_signed(growth));
         self.write("writing a table", |tree| {
             let mut run = tree.ingestion()?;
-            let mut written = 0;
+            let (mut written, mut keys) = (0, Arena::default());
             for Write { space, key, value } in writes {
-                let key = prefixed(space, &key);
+                let key = keys.store(|out| out.push(space as u8), &key);
                 self.control.add_written(&mut written, key.len() + value.as_ref().map_or(0, Bytes::len));
                 match value {
                     Some(value) => run.write(key, value)?,

@@ -29,9 +29,10 @@
 //! Reading a large value that is not in a memtable takes a system call, or two. Its bytes are
 //! cached by the operating system, not by the engine. A flush with large values has two more syncs.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::{
     Direction, KvError, Layout, Space, Span, Split, TailName, Write,
@@ -40,6 +41,7 @@ use super::{
     value_file::Writer,
     value_pointer::{Pointer, Stored, escape, needs_escape},
 };
+use crate::arena::Arena;
 
 /// Shorter tails stay in the tables, where a scan reads many with one block. From here on, an entry
 /// with a pointer has less than a quarter of its whole size.
@@ -69,7 +71,8 @@ pub fn flush(
         memtable,
         victims,
         writer: Writer::new(&values.folder, number),
-        written: HashMap::new(),
+        written: FxHashMap::default(),
+        logged: FxHashSet::default(),
         replaced: [None, None],
     };
     separator.separate(generation.format().layout(), &mut writes)?;
@@ -109,10 +112,12 @@ struct Separator<'a> {
     victims: &'a BTreeSet<u64>,
     writer: Writer<'a>,
     /// The tails that have a place by now.
-    written: HashMap<TailName, (Bytes, Pointer)>,
+    written: FxHashMap<TailName, (Bytes, Pointer)>,
+    /// The memtable's keys of `Log`.
+    logged: FxHashSet<TailName>,
     /// The tails of the entries of `Current` that the memtable replaces, once they are looked up:
     /// all of them, and only those that it deletes.
-    replaced: [Option<HashMap<TailName, Pointer>>; 2],
+    replaced: [Option<FxHashMap<TailName, Pointer>>; 2],
 }
 
 impl Separator<'_> {
@@ -121,13 +126,19 @@ impl Separator<'_> {
         // The newest versions come first and in the order of their keys: lists read them so, and
         // neighbouring keys have the most similar values.
         let (log, rest) = writes.split_at_mut(writes.partition_point(|write| write.space == Space::Log));
+        if rest.iter().flat_map(|write| &write.value).any(|value| value.len() >= TAIL_BYTES_MIN) {
+            self.written.reserve(rest.len());
+            self.logged.reserve(log.len());
+            self.logged.extend(log.iter().filter_map(|write| TailName::try_from(&write.key[..]).ok()));
+        }
+        let mut entries = Arena::default();
         for Write { space, key, value } in rest.iter_mut().chain(log) {
             let Some(value) = value.as_mut().filter(|_| SEPARATED_SPACES.contains(space)) else { continue };
             if let Some(layout) = layout
                 && let Some(Split { head_bytes, name }) = long_tail(layout, *space, key, value)
             {
                 let pointer = self.place(layout, *space, name, value.slice(head_bytes..))?;
-                *value = pointer.encode(&value[..head_bytes]);
+                *value = entries.store(|out| pointer.encode(out), &value[..head_bytes]);
             } else if needs_escape(value) {
                 *value = escape(value.clone());
             }
@@ -143,12 +154,14 @@ impl Separator<'_> {
         name: TailName,
         tail: Bytes,
     ) -> Result<Pointer, KvError> {
-        if let Some((_, pointer)) = self.written.get(&name).filter(|(written, _)| *written == tail) {
+        // Most entries with one name share their memory, which then need not be read.
+        let is_same = |written: &Bytes| std::ptr::eq(&written[..], &tail[..]) || *written == tail;
+        if let Some((_, pointer)) = self.written.get(&name).filter(|(written, _)| is_same(written)) {
             return Ok(*pointer);
         }
         let candidate = match space {
             // An entry of `Log` in the memtable hides the one in the tables.
-            Space::Current if self.memtable.get(Space::Log, &name).is_none() => {
+            Space::Current if !self.logged.contains(&name) => {
                 self.stored(Space::Log, &name).and_then(|stored| stored.tail)
             }
             Space::Past => self.replaced(layout, tail.len() < REPLACED_BYTES_MIN).get(&name).copied(),
@@ -166,7 +179,7 @@ impl Separator<'_> {
         Ok(pointer)
     }
 
-    fn replaced(&mut self, layout: Layout, only_deleted: bool) -> &HashMap<TailName, Pointer> {
+    fn replaced(&mut self, layout: Layout, only_deleted: bool) -> &FxHashMap<TailName, Pointer> {
         let replaced = self.replaced[usize::from(only_deleted)].take().unwrap_or_else(|| {
             let named = |(key, _): (Bytes, _)| {
                 let stored = self.stored(Space::Current, &key)?;

@@ -52,9 +52,8 @@ pub struct Stored {
 }
 
 impl Pointer {
-    /// The entry for this tail behind `head`.
-    pub fn encode(&self, head: &[u8]) -> Bytes {
-        let mut out = Vec::with_capacity(2 + FILE_BYTES + 2 * EXTENT_BYTES + head.len());
+    /// Appends the beginning of the entry for this tail. The head follows.
+    pub fn encode(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(&[TAG, if self.base.is_some() { WITH_BASE } else { SEPARATED }]);
         out.put_u64_le(self.file);
         for extent in self.extents() {
@@ -62,8 +61,6 @@ impl Pointer {
             let rest = [extent.ordinal, extent.stored_bytes, extent.tail_bytes, extent.checksum];
             rest.into_iter().for_each(|number| out.put_u32_le(number));
         }
-        out.extend_from_slice(head);
-        out.into()
     }
 
     /// The parts of the file that a read needs.
@@ -165,7 +162,7 @@ mod tests {
             (Some(base), [b"\xff\x02", first, second, b"head"].concat()),
         ] {
             let pointer = Pointer { file: 1, tail, base };
-            let entry = pointer.encode(b"head");
+            let entry = crate::arena::Arena::default().store(|out| pointer.encode(out), b"head");
             assert_eq!(entry, expected);
             assert_eq!(Stored::decode(entry).unwrap().tail, Some(pointer));
         }

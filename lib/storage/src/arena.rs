@@ -1,4 +1,4 @@
-//! Memory for the records of puts, which stay in the engine's memtable until it is flushed.
+//! Memory for many small records that are freed together: those of a memtable, or of its flush.
 //!
 //! Records with an allocation each are scattered, and another thread reads and frees them later:
 //! each costs several cache misses. So records are written one after the other into chunks, with
@@ -14,7 +14,7 @@ const RECORD_BYTES_MAX: usize = CHUNK_BYTES_MAX / 8;
 
 /// The memory for records; see the module's documentation.
 #[derive(Debug, Default)]
-pub(super) struct Arena {
+pub(crate) struct Arena {
     /// The unused end of the newest chunk.
     free: BytesMut,
     chunk_bytes: usize,
