@@ -315,7 +315,7 @@ fn is_unconverted(tables: &Tables) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::kv::{FjallKv, FjallOptions};
+    use crate::kv::{FjallKv, FjallOptions, Reader as _, Space};
     use crate::mvcc::{DeleteRequest, Events, KeyRange, Operation, PutRequest, Store, Sweep};
 
     fn apply(store: &mut Store<FjallKv>, operation: &Operation) {
@@ -324,14 +324,60 @@ mod tests {
         store.flush().unwrap();
     }
 
+    fn put(byte: u8) -> Operation {
+        Operation::Put(PutRequest { key: "k".into(), value: vec![byte; 500].into(), ..PutRequest::default() })
+    }
+
+    fn create() -> (tempfile::TempDir, Arc<EngineState>, Store<FjallKv>) {
+        let directory = tempfile::tempdir().unwrap();
+        let engine = FjallKv::open_without_threads(directory.path(), FjallOptions::default()).unwrap();
+        engine.views().separate_values().unwrap();
+        (directory, Arc::clone(&engine.state), Store::open(engine).unwrap())
+    }
+
+    // Guarantee (store): A value that is read while the collector moves it stays readable as history.
+    #[test]
+    fn no_entry_gets_a_pointer_into_a_file_that_a_scan_finds_empty() {
+        let (_directory, state, mut store) = create();
+        store.set_version_cache_bytes(0);
+        apply(&mut store, &put(1));
+        store.persist().unwrap();
+        let (tables, mut moved) = (state.tables(), Memtable::default());
+        moved.insert(
+            Space::Current,
+            "k".into(),
+            state.snapshot().get(Space::Current, b"k").unwrap().unwrap(),
+        );
+        flush(&tables, &moved, &tables.files().keys().copied().collect(), true).unwrap();
+        apply(&mut store, &put(2));
+        state.install_rewritten(Tables::of(tables.generation()));
+        let (expected, mut collector) = (store.view().hash().unwrap(), Collector::new(1 << 20));
+        collector.begin(state.tables(), false);
+        store.persist().unwrap();
+        while !collector.is_idle() {
+            collector.step(&state).unwrap();
+        }
+        assert_eq!(store.view().hash(), Ok(expected));
+    }
+
+    // Guarantee (store): Overwritten values that the history still has begin no search for dead ones.
+    #[test]
+    fn a_logged_value_is_released_only_by_its_compaction() {
+        let (_directory, state, mut store) = create();
+        let released =
+            [put(1), put(2), put(3), put(4), Operation::Compact { revision: 5 }].map(|operation| {
+                apply(&mut store, &operation);
+                store.persist().unwrap();
+                state.tables().generation().values().ledger().released_bytes
+            });
+        assert_eq!(released, [0, 500, 500, 500, 2_000]);
+    }
+
     // Guarantee (store): Dead values that the estimate has missed are freed within minutes.
     /// This value is too small for the estimate to begin a round, and its deletion is not flushed.
     #[test]
     fn a_store_that_has_changed_is_scanned_after_some_time() {
-        let directory = tempfile::tempdir().unwrap();
-        let engine = FjallKv::open_without_threads(directory.path(), FjallOptions::default()).unwrap();
-        engine.views().separate_values().unwrap();
-        let (state, mut store) = (Arc::clone(&engine.state), Store::open(engine).unwrap());
+        let (_directory, state, mut store) = create();
         let put = PutRequest { key: "k".into(), value: vec![1; 100_000].into(), ..PutRequest::default() };
         apply(&mut store, &Operation::Put(put));
         store.persist().unwrap();

@@ -52,8 +52,8 @@ impl Cursor {
 
 /// Reads all pointers of one version of the tables, in steps.
 ///
-/// A flush only copies pointers that the tables have, or makes them for a new file. So a tail
-/// without a pointer in this version has none in any later one.
+/// A flush only copies pointers of this version or a later one, or makes them for a new file. So a
+/// tail without a pointer in this version has none in any later one.
 pub struct LivenessScan {
     tables: Arc<Tables>,
     cursor: Cursor,
@@ -81,6 +81,7 @@ pub struct Usage {
 
 impl LivenessScan {
     pub fn of(tables: Arc<Tables>) -> Self {
+        tables.generation().values().read_tails.begin_scan(tables.version());
         Self { tables, cursor: Cursor::default(), marks: BTreeMap::new() }
     }
 

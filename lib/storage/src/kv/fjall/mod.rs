@@ -100,6 +100,7 @@ mod open;
 mod panics;
 mod pinned;
 mod priority;
+mod read_tails;
 mod recovery_check;
 mod remains;
 mod retired;
@@ -415,15 +416,25 @@ impl Kv for FjallKv {
 
 impl Reader for FjallKv {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, KvError> {
-        let lookup = self.look_up(space, key);
-        if let (Space::Current, Err(tables)) = (space, &lookup)
-            && let Some((found_in, last, stored)) = { self.last_head().take() }
-            && found_in.as_ptr() == Arc::as_ptr(tables)
-            && last == key
+        let tables = match self.look_up(space, key) {
+            Err(tables) if space == Space::Current => tables,
+            lookup => return snapshot::get(lookup, space, key),
+        };
+        let last = self.last_head().take();
+        let stored = match last
+            .filter(|(found_in, last, _)| found_in.as_ptr() == Arc::as_ptr(&tables) && last == key)
         {
-            return tables.value(space, key, stored).map(Some);
+            Some((.., stored)) => Some(stored),
+            None => snapshot::stored(&tables, space, key)?,
+        };
+        let Some(stored) = stored else { return Ok(None) };
+        let (tail, value) = (stored.tail, tables.value(space, key, stored)?);
+        if let Some(pointer) = tail
+            && let Some(name) = tables.tail_name(key, &value)
+        {
+            tables.generation().values().read_tails.add(tables.version(), name, pointer);
         }
-        snapshot::get(lookup, space, key)
+        Ok(Some(value))
     }
 
     fn get_head(&self, space: Space, key: &[u8]) -> Result<Option<Head>, KvError> {

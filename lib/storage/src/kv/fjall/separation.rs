@@ -14,8 +14,9 @@
 //!
 //! The layout also gives each tail a name, and entries with one name share one copy of their tail.
 //! A flush looks for that copy in the file that it writes, in the entry of `Log` that has the name
-//! as its key, and in the entries of `Current` that it deletes or, from 1 KiB on, replaces. It
-//! compares the bytes, so a wrong name only costs space.
+//! as its key, among the tails that were just read (`read_tails.rs`), and in the entries of
+//! `Current` that it deletes or, from 1 KiB on, replaces. It compares the bytes or their checksum,
+//! so a wrong name only costs space.
 //!
 //! Nothing counts the pointers to a tail. The collector finds the files that hold mostly dead tails
 //! (`collector.rs`).
@@ -38,7 +39,7 @@ use super::{
     Direction, KvError, Layout, Space, Span, Split, TailName, Write,
     memtable::Memtable,
     tables::{SEPARATED_SPACES, Tables},
-    value_file::Writer,
+    value_file::{Writer, is_plain_copy},
     value_pointer::{Pointer, Stored, escape, needs_escape},
 };
 use crate::arena::Arena;
@@ -46,8 +47,8 @@ use crate::arena::Arena;
 /// Shorter tails stay in the tables, where a scan reads many with one block. From here on, an entry
 /// with a pointer has less than a quarter of its whole size.
 const TAIL_BYTES_MIN: usize = 384;
-/// A shorter tail that a put moves to `Past` is written again: that costs less than finding its
-/// copy. A deletion always finds it, because it has to work on a full disk.
+/// A shorter tail that a put moves from a cache to `Past` is written again: that costs less than
+/// finding its copy. A deletion always finds it, because it has to work on a full disk.
 const REPLACED_BYTES_MIN: usize = 1 << 10;
 
 /// Writes a memtable on top of `tables`, which must be the newest, durably and atomically. No entry
@@ -73,6 +74,7 @@ pub fn flush(
         writer: Writer::new(&values.folder, number),
         written: FxHashMap::default(),
         logged: FxHashSet::default(),
+        read: values.read_tails.take(),
         replaced: [None, None],
     };
     separator.separate(generation.format().layout(), &mut writes)?;
@@ -113,6 +115,7 @@ struct Separator<'a> {
     writer: Writer<'a>,
     /// The tails that have a place by now.
     written: FxHashMap<TailName, (Bytes, Pointer)>,
+    read: FxHashMap<TailName, Pointer>,
     /// The memtable's keys of `Log`.
     logged: FxHashSet<TailName>,
     /// The tails of the entries of `Current` that the memtable replaces, once they are looked up:
@@ -159,7 +162,9 @@ impl Separator<'_> {
         if let Some((_, pointer)) = self.written.get(&name).filter(|(written, _)| is_same(written)) {
             return Ok(*pointer);
         }
+        let read = self.read.get(&name).copied().filter(|_| space == Space::Past);
         let candidate = match space {
+            _ if read.is_some() => read,
             // An entry of `Log` in the memtable hides the one in the tables.
             Space::Current if !self.logged.contains(&name) => {
                 self.stored(Space::Log, &name).and_then(|stored| stored.tail)
@@ -169,7 +174,8 @@ impl Separator<'_> {
         };
         let is_usable = |pointer: &Pointer| {
             let copy = || self.tables.whole(Stored { head: Bytes::new(), tail: Some(*pointer) });
-            !self.victims.contains(&pointer.file) && copy().is_ok_and(|copy| copy == tail)
+            let is_verified = read.is_some() && is_plain_copy(&pointer.tail, &tail);
+            !self.victims.contains(&pointer.file) && (is_verified || copy().is_ok_and(|copy| copy == tail))
         };
         let pointer = match candidate.filter(is_usable) {
             Some(pointer) => pointer,

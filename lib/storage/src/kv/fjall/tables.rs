@@ -13,7 +13,7 @@ use bytes::Bytes;
 use lsm_tree::{AbstractTree as _, InternalValue, SeqNo, table::filter::standard_bloom};
 
 use super::{
-    Direction, Entry, KvError, Space, Span, Write,
+    Direction, Entry, KvError, Space, Span, TailName, Write,
     errors::damaged,
     generation::{Generation, prefixed},
     memtable::sample,
@@ -33,7 +33,7 @@ pub const SEPARATED_SPACES: [Space; 3] = [Space::Log, Space::Current, Space::Pas
 const SHORT_KEY_BYTES: usize = 127;
 /// The number of keys that a flush looks up to estimate how much data becomes dead.
 const SAMPLES_MAX: u64 = 1_024;
-/// A store is large if its value files have the size of so many memtables.
+/// A store is large if it has the size of so many memtables.
 const LARGE_STORE_MEMTABLES: u64 = 32;
 /// It is below `MEMTABLES_MAX`, so a writer never waits for a flush that is not due.
 const LARGE_MEMTABLE_FACTOR: u64 = 5;
@@ -67,7 +67,7 @@ pub struct Tables {
 pub struct Effect {
     /// The size of the new entries without that of the replaced ones.
     pub growth: i64,
-    /// The size of the tails that the replaced entries point to.
+    /// The size of the tails that the replaced entries point to, unless they surely live on.
     pub released: u64,
 }
 
@@ -132,11 +132,11 @@ impl Tables {
 
     /// How many times larger than usual the memtable above them may be.
     ///
-    /// With its values apart, a memtable becomes a small table, and a large store would merge many
-    /// times as much for each of them. An engine with little memory has to accept that.
+    /// A memtable becomes a much smaller table, and a large store would merge many times as much
+    /// for each of them. An engine with little memory has to accept that.
     pub fn memtable_factor(&self) -> u64 {
         let (usual, limits) = (self.generation.table_bytes(), self.generation.format().limits());
-        let is_large = self.file_bytes / LARGE_STORE_MEMTABLES >= usual;
+        let is_large = self.bytes() / LARGE_STORE_MEMTABLES >= usual;
         if is_large && limits.pinned_bytes / LARGE_MEMTABLE_FACTOR >= usual {
             LARGE_MEMTABLE_FACTOR
         } else {
@@ -164,10 +164,24 @@ impl Tables {
                 every.cast_signed() * (value.as_ref().map_or(0, bytes) - replaced.as_ref().map_or(0, bytes));
             let tail = replaced
                 .filter(|_| self.has_pointers(space))
-                .and_then(|entry| Stored::decode(entry).ok()?.tail);
+                .and_then(|entry| Stored::decode(entry).ok())
+                .filter(|stored| space != Space::Current || !self.is_logged(key, stored))
+                .and_then(|stored| stored.tail);
             effect.released += every * tail.map_or(0, |pointer| u64::from(pointer.tail.stored_bytes));
         }
         effect
+    }
+
+    /// Whether `Log` shares the tail of an entry of `Current`. It then lives until it is compacted.
+    fn is_logged(&self, key: &[u8], stored: &Stored) -> bool {
+        let logged =
+            || Stored::decode(self.peek(Space::Log, &self.tail_name(key, &stored.head)?)?).ok()?.tail;
+        stored.tail.is_some() && logged() == stored.tail
+    }
+
+    /// The name of the tail of an entry of `Current`, which may be only its head.
+    pub fn tail_name(&self, key: &[u8], value: &Bytes) -> Option<TailName> {
+        Some(self.generation.format().layout()?(Space::Current, &Bytes::copy_from_slice(key), value)?.name)
     }
 
     /// Whether the entries of a space have the form of `value_pointer.rs`.

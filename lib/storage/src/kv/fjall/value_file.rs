@@ -138,6 +138,12 @@ impl Folder {
     }
 }
 
+/// Whether an extent is not compressed, and has the length and the checksum of this tail.
+pub fn is_plain_copy(extent: &Extent, tail: &[u8]) -> bool {
+    [extent.stored_bytes as usize, extent.tail_bytes as usize] == [tail.len(); 2]
+        && extent.checksum == xxh3_64(tail) as u32
+}
+
 /// Writes a value file. Unless it is finished, the file is removed again.
 pub struct Writer<'f> {
     folder: &'f Folder,

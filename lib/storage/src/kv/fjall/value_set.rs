@@ -23,6 +23,7 @@ use super::{
     current_file::sync_directory,
     errors::{damaged, failed, unreadable},
     format::Format,
+    read_tails::ReadTails,
     value_file::Folder,
 };
 
@@ -37,6 +38,7 @@ pub type Files = BTreeMap<u64, Arc<u64>>;
 /// The value files of a generation.
 pub struct ValueSet {
     pub folder: Folder,
+    pub read_tails: ReadTails,
     ledger: Mutex<Ledger>,
 }
 
@@ -78,7 +80,7 @@ impl ValueSet {
                 folder.remove(number).map_err(failed("removing", &folder.file_path(number)))?;
             }
         }
-        Ok(Self { folder, ledger: Mutex::new(ledger) })
+        Ok(Self { folder, read_tails: ReadTails::default(), ledger: Mutex::new(ledger) })
     }
 
     /// Adds every file in the folder to the ledger.

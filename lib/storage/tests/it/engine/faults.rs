@@ -28,6 +28,8 @@ fn create_in_own_process(
 ) -> Option<(TempDir, FjallKv)> {
     let directory = is_own_process().then(|| tempfile::tempdir().unwrap())?;
     let kv = open(directory.path(), options()).unwrap();
+    // The tests count on memtables of one size.
+    kv.views().set_limits(0, 0);
     Some((directory, kv))
 }
 

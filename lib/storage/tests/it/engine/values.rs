@@ -20,6 +20,7 @@ use crate::common::{self, Random, apply, copy, quick_directory, reading, sweep};
 
 const KEYS: u64 = 40;
 const VALUE_BYTES: u64 = 10_000;
+const LEASE_BYTES: u64 = 450;
 /// No conversion of these stores takes more steps.
 const STEPS_MAX: usize = 200;
 
@@ -81,13 +82,15 @@ fn each_version_is_written_once_and_stays_out_of_the_tables() {
 
 // Guarantee (store): A value as short as a node's lease in Kubernetes stays out of the tables too.
 #[test]
-fn a_short_version_is_written_again_only_when_it_moves_to_the_past() {
-    const LEASE_BYTES: u64 = 450;
-    let (directory, mut random) = (quick_directory(), Random(9));
-    let mut store = open_separated(directory.path());
-    for copies in [1, 3, 4] {
-        overwrite(&mut store, || random.bytes(LEASE_BYTES));
-        assert_eq!(value_bytes(directory.path()), copies * KEYS * LEASE_BYTES);
+fn a_short_version_is_written_again_only_when_it_moves_from_the_cache_to_the_past() {
+    for (cache_bytes, copies) in [(1 << 20, [1, 3, 4]), (0, [1, 2, 3])] {
+        let (directory, mut random) = (quick_directory(), Random(9));
+        let mut store = open_separated(directory.path());
+        store.set_version_cache_bytes(cache_bytes);
+        for copies in copies {
+            overwrite(&mut store, || random.bytes(LEASE_BYTES));
+            assert_eq!(value_bytes(directory.path()), copies * KEYS * LEASE_BYTES);
+        }
     }
 }
 

@@ -1,0 +1,45 @@
+//! The places of the tails that the writer has read from `Current` since the last flush.
+//!
+//! The store reads a version before it moves it to `Past`. With its place, the flush neither
+//! searches for the tail nor writes it again.
+//!
+//! A liveness scan relies on a dead tail never getting a pointer again. So no place is kept from
+//! tables that are older than those of the last scan.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use rustc_hash::FxHashMap;
+
+use super::{TailName, value_pointer::Pointer};
+
+/// More than the largest memtable has. Each takes 80 bytes.
+const TAILS_MAX: usize = 1 << 15;
+
+/// The version of the tables of the last scan, and the places.
+#[derive(Default)]
+pub struct ReadTails(Mutex<(u64, Vec<(TailName, Pointer)>)>);
+
+impl ReadTails {
+    /// Notes a sound tail to which this version of the tables points.
+    pub fn add(&self, version: u64, name: TailName, pointer: Pointer) {
+        let (scanned, tails) = &mut *self.lock();
+        if version >= *scanned && tails.len() < TAILS_MAX {
+            tails.push((name, pointer));
+        }
+    }
+
+    /// Notes that a liveness scan of this version of the tables begins.
+    pub fn begin_scan(&self, version: u64) {
+        *self.lock() = (version, Vec::new());
+    }
+
+    /// Returns the places, and forgets them. They are valid until the next scan begins.
+    pub fn take(&self) -> FxHashMap<TailName, Pointer> {
+        let tails = std::mem::take(&mut self.lock().1);
+        tails.into_iter().collect()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, (u64, Vec<(TailName, Pointer)>)> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
