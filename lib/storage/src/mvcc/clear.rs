@@ -52,6 +52,7 @@ impl<K: Kv> Store<K> {
             return self.compact_step(entries_max);
         }
         self.flush()?;
+        self.overlay.forget_history();
         let engine = self.overlay.engine.snapshot();
         let (entries, is_last) = if space == Space::Log {
             take(engine.scan_heads(space, cursor.rest.clone(), Direction::Backward), entries_max)

@@ -17,7 +17,7 @@
 
 use super::{
     StoreError,
-    accounting::{deletion_bytes, logged_version_bytes, superseded_bytes},
+    accounting::{deletion_bytes, superseded_bytes},
     overlay::Ignored,
     range_tombstones::RangeTombstone,
     record::{LoggedChange, Position, Version, damaged, milestone_key},
@@ -113,7 +113,7 @@ impl<K: Kv> Store<K> {
         while done < changes.len() - usize::from(is_full)
             && before - self.overlay.sum_bytes < SWEPT_BYTES_MAX as i64
         {
-            self.forget_before(&changes[done], &changes[..done])?;
+            self.forget_before(&changes[done])?;
             done += 1;
         }
         Ok((changes, done))
@@ -159,16 +159,15 @@ impl<K: Kv> Store<K> {
     }
 
     /// Removes the version before `change`, and the change itself if it cannot be watched any more.
-    /// `earlier` are the changes that this step has read before it.
-    fn forget_before(&mut self, change: &LoggedChange, earlier: &[LoggedChange]) -> Result<(), StoreError> {
+    fn forget_before(&mut self, change: &LoggedChange) -> Result<(), StoreError> {
         let watchable = change.position.main == self.state.compacted;
         // An earlier change of the compacted revision can still be watched, too.
         if let Some(pointer) = change.previous
             && (!watchable || pointer.position.main < change.position.main)
         {
-            let bytes = match earlier.binary_search_by_key(&pointer.position, |it| it.position) {
-                Ok(at) if !pointer.in_past => logged_version_bytes(&earlier[at])?,
-                _ => superseded_bytes(&self.overlay, &change.key, pointer)?,
+            let bytes = match self.overlay.superseded.take(change.position) {
+                Some(bytes) => bytes,
+                None => superseded_bytes(&self.overlay, &change.key, pointer)?,
             };
             self.overlay.account(&change.key, -bytes);
             let space = if pointer.in_past { Space::Past } else { Space::Log };

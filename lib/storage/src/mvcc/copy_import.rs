@@ -58,6 +58,7 @@ impl<K: Kv> Store<K> {
     /// As [`Store::import_page`].
     pub fn import_decoded(&mut self, page: CopyPage) -> Result<CopyCursor, StoreError> {
         self.check_page(&page)?;
+        self.overlay.forget_history();
         let (span, cursor) = (&page.span, &page.cursor);
         if cursor.next_key().is_some_and(Bytes::is_empty) {
             let is_used = self.overlay.tombstones.first_overlapping(span, 0).is_some()

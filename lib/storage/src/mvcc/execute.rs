@@ -31,7 +31,7 @@ use super::{
     state::{State, Window},
     versions::{as_damage, expand_key, newest_version, newest_without_value, supersede},
 };
-use crate::kv::{Direction, Entry, HeadReader, Reader, Space, Span};
+use crate::kv::{Direction, Entry, Head, HeadReader, Reader, Space, Span};
 
 /// An operation while it is executed.
 pub(super) struct Execution<'a, K> {
@@ -110,7 +110,9 @@ impl<'a, K: Reader> Execution<'a, K> {
         let key = &request.key;
         let pointer = match (&previous, replaced) {
             (Some(previous), Some(replaced)) => {
-                Some(supersede(self.overlay, &self.before, previous, replaced))
+                self.overlay
+                    .note_superseded(position, version_bytes(key, previous) + replaced.omitted_bytes as i64);
+                Some(supersede(self.overlay, &self.before, previous, replaced.bytes))
             }
             _ => {
                 self.created_or_deleted.push((key.clone(), true));
@@ -184,7 +186,7 @@ impl<'a, K: Reader> Execution<'a, K> {
             // A key that was lost and created again has its old attachment, too.
             let newest = self.newest(&key, self.needs_previous_value(false))?;
             if let Some((_, value)) = newest.filter(|(version, _)| version.lease == id) {
-                self.delete_key(key, value, false)?;
+                self.delete_key(key, value.bytes, false)?;
             }
         }
         self.overlay.remove(Space::Lease, lease_key(id));
@@ -195,7 +197,7 @@ impl<'a, K: Reader> Execution<'a, K> {
     pub fn txn(&mut self, request: &TxnRequest) -> Result<TxnResponse, StoreError> {
         if let Some(first) = request.compare.first().filter(|first| first.range.is_single()) {
             // The comparison reports an error itself.
-            let _ = self.overlay.fetch(&first.range.key);
+            let _ = self.overlay.fetch(&first.range.key, self.events.is_some());
         }
         let mut path = VecDeque::new();
         choose_path(&self.overlay.live(), request, &mut path)?;
@@ -275,7 +277,7 @@ impl<'a, K: Reader> Execution<'a, K> {
         let keys = &request.range;
         if keys.is_single() {
             let newest = self.newest(&keys.key, self.needs_previous_value(request.prev_kv))?;
-            return Ok(newest.map(|(_, value)| (keys.key.clone(), value)).into_iter().collect());
+            return Ok(newest.map(|(_, value)| (keys.key.clone(), value.bytes)).into_iter().collect());
         }
         // These may be slices of blocks of tables, and keep the blocks in memory. Keys of a range
         // are neighbours in the blocks too, so little else is kept.
@@ -299,15 +301,21 @@ impl<'a, K: Reader> Execution<'a, K> {
     /// The newest version of `key`, decoded and as it is in `Current`. The value may be missing,
     /// unless it is requested or has to move to `Past`. A version that a range tombstone deleted is
     /// expanded, and then there is none.
-    fn newest(&mut self, key: &Bytes, with_value: bool) -> Result<Option<(Version, Bytes)>, StoreError> {
-        let value = if with_value { self.overlay.superseded(key)? } else { self.overlay.fetch(key)? };
-        let Some(value) = value else { return Ok(None) };
+    fn newest(&mut self, key: &Bytes, with_value: bool) -> Result<Option<(Version, Head)>, StoreError> {
+        let head = if with_value {
+            self.overlay.superseded(key)?.map(Head::from)
+        } else {
+            self.overlay.fetch(key, false)?
+        };
+        let Some(Head { bytes: value, omitted_bytes }) = head else { return Ok(None) };
         let version = Version::decode_current(value.clone()).map_err(damaged(Space::Current))?;
         let deletion = self.overlay.tombstones.deletion(key, &value).map_err(damaged(Space::Current))?;
-        if !with_value && (deletion.is_some() || self.before.pointer_to(&version).in_past) {
+        if omitted_bytes > 0 && (deletion.is_some() || self.before.pointer_to(&version).in_past) {
             return self.newest(key, true);
         }
-        let Some(deletion) = deletion else { return Ok(Some((version, value))) };
+        let Some(deletion) = deletion else {
+            return Ok(Some((version, Head { bytes: value, omitted_bytes })));
+        };
         expand_key(self.overlay, &self.before, key, value, deletion)?;
         Ok(None)
     }

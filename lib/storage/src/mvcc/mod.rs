@@ -45,6 +45,7 @@ mod snapshot;
 mod state;
 mod steps;
 mod store;
+mod superseded_sizes;
 mod types;
 mod version_cache;
 mod versions;

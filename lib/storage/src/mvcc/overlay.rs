@@ -17,10 +17,14 @@ use super::{
     gaps::Gaps,
     range_tombstones::{LiveReader, RangeTombstones},
     record::{Position, Version, damaged},
-    version_cache::VersionCache,
+    superseded_sizes::SupersededSizes,
+    version_cache::{CAPACITY, VersionCache},
 };
 use crate::arena::Arena;
 use crate::kv::{Batch, Direction, Entry, Head, KvError, MemorySnapshot, Reader, Space, Span, merged};
+
+/// The sizes of superseded versions may take this fraction of the bytes for caches.
+const SIZES_FRACTION: usize = 16;
 
 type Changes = BTreeMap<Bytes, Option<Bytes>>;
 
@@ -38,7 +42,10 @@ pub(super) struct Overlay<K> {
     pub engine: K,
     changes: [Changes; Space::COUNT],
     pub cache: VersionCache,
-    /// The key that the operation has last read from the engine's `Current`, and what it found.
+    pub superseded: SupersededSizes,
+    /// The sizes that the operation adds to these, unless it is rolled back.
+    superseding: Vec<(Position, i64)>,
+    /// The key that the operation has last read from the cache or the engine, and what it found.
     fetched: Option<(Bytes, Option<Head>)>,
     pub arena: Arena,
     pub tombstones: RangeTombstones,
@@ -61,12 +68,20 @@ pub(super) struct Overlay<K> {
     undo: Option<Vec<(Space, Bytes, Option<Option<Bytes>>)>>,
 }
 
+/// Empty caches for so many bytes together.
+pub(super) fn caches(bytes: usize) -> (VersionCache, SupersededSizes) {
+    (VersionCache::new(bytes - bytes / SIZES_FRACTION), SupersededSizes::new(bytes / SIZES_FRACTION))
+}
+
 impl<K> Overlay<K> {
     pub fn new(engine: K) -> Self {
+        let (cache, superseded) = caches(CAPACITY);
         Self {
             engine,
             changes: Default::default(),
-            cache: VersionCache::default(),
+            cache,
+            superseded,
+            superseding: Vec::new(),
             fetched: None,
             arena: Arena::default(),
             tombstones: RangeTombstones::default(),
@@ -88,11 +103,30 @@ impl<K> Overlay<K> {
         (self.undo, self.fetched) = (may_roll_back.then(Vec::new), None);
         self.sum_bytes_before = self.sum_bytes;
         self.spans.begin();
+        self.superseding.drain(..).for_each(|(put, bytes)| self.superseded.push(put, bytes));
+        if !self.gaps.is_empty() || self.tolerance > Tolerance::Strict {
+            self.forget_history();
+        }
+    }
+
+    /// Notes the size of the version that a put supersedes, unless damage may have cost its value.
+    pub fn note_superseded(&mut self, put: Position, bytes: i64) {
+        if self.gaps.is_empty() && self.tolerance == Tolerance::Strict {
+            self.superseding.push((put, bytes));
+        }
+    }
+
+    /// Drops what is remembered of the history, which is about to change in another way than by
+    /// operations and sweeps.
+    pub fn forget_history(&mut self) {
+        self.superseded.clear();
+        self.superseding.clear();
     }
 
     /// Undoes the operation that was begun with `may_roll_back`.
     pub fn rollback(&mut self) {
         self.concessions = Concessions::default();
+        self.superseding.clear();
         let Some(undo) = self.undo.take() else { return };
         self.sum_bytes = self.sum_bytes_before;
         self.spans.rollback();
@@ -156,20 +190,29 @@ impl<K> Overlay<K> {
         }
     }
 
-    /// As [`Overlay::newest`] without the value, but the operation's next reads of the key do not
-    /// search the engine again. A comparison, a put and a move to `Past` each need it.
-    pub fn fetch(&mut self, key: &Bytes) -> Result<Option<Bytes>, KvError>
+    /// As [`Overlay::newest`] without the value, but the operation's next reads of the key search
+    /// nothing again. A comparison, a put and a move to `Past` each need it. If the value
+    /// `is_wanted`, it is included where that costs no further read.
+    pub fn fetch(&mut self, key: &Bytes, is_wanted: bool) -> Result<Option<Head>, KvError>
     where
         K: Reader,
     {
-        if let Some(known) = self.known(Space::Current, key, false) {
-            return Ok(known);
+        if let Some(changed) = self.changes[Space::Current as usize].get(key) {
+            return Ok(changed.clone().map(Head::from));
+        }
+        if let Some((_, head)) = self.fetched.as_ref().filter(|(fetched, _)| fetched == key) {
+            return Ok(head.clone());
         }
         let copy = |head: Head| Head { bytes: Bytes::copy_from_slice(&head.bytes), ..head };
-        let head = self.guard(Space::Current, key, self.engine.get_head(Space::Current, key)?.map(copy))?;
+        let head = match self.cache.get(key, is_wanted) {
+            None => self.guard(Space::Current, key, self.engine.get_head(Space::Current, key)?.map(copy))?,
+            cached if is_wanted => cached,
+            // Keeping it would cost as much as finding it again.
+            cached => return Ok(cached),
+        };
         // Whether a gap may be passed depends on the reader.
         self.fetched = self.gaps.is_empty().then(|| (key.clone(), head.clone()));
-        Ok(head.map(|head| head.bytes))
+        Ok(head)
     }
 
     /// As [`Overlay::newest`] with the value, for a version that is superseded. If the tolerance
@@ -204,6 +247,7 @@ impl<K> Overlay<K> {
     pub fn set_gaps(&mut self, gaps: Gaps) {
         (self.gaps, self.fetched) = (gaps, None);
         self.cache.clear();
+        self.forget_history();
     }
 
     /// Notes that no key of a span exists any more, whatever a gap has lost there.
@@ -249,7 +293,10 @@ impl<K> Overlay<K> {
                     Some(head) if with_value && head.omitted_bytes > 0 => None,
                     _ => Some(head.as_ref().map(|head| head.bytes.clone())),
                 },
-                _ => self.cache.get(key, with_value).map(Some),
+                _ => {
+                    let head = self.cache.get(key, with_value)?;
+                    (!with_value || head.omitted_bytes == 0).then_some(Some(head.bytes))
+                }
             },
             _ if RESIDENT.contains(&space) => self.resident.as_ref()?.get(space, key).ok(),
             _ => None,
@@ -283,6 +330,7 @@ impl<K> Overlay<K> {
         self.tombstones = RangeTombstones::default();
         self.gaps = Gaps::default();
         self.cache.clear();
+        self.forget_history();
     }
 }
 

@@ -31,12 +31,11 @@ use super::{
     execute::{Execution, attached_keys},
     gaps::Gaps,
     key_counts::{KeyCounts, count},
-    overlay::Overlay,
+    overlay::{Overlay, caches},
     range_tombstones::{RANGE_TOMBSTONES_MAX, RangeTombstone, RangeTombstones},
     record::{Lease, Position, damaged, lease_key, meta_key, split},
     repair_progress::Repair,
     state::{STATE_KEY, State, load_state},
-    version_cache::VersionCache,
 };
 use crate::kv::{Blocks, Kv, Reader, Space, Span};
 
@@ -371,10 +370,10 @@ impl<K: Kv> Store<K> {
         self.range_tombstone_keys_min = keys;
     }
 
-    /// Empties the cache that spares a change the read of its key, and sets its limit in bytes.
-    /// That is 14 MiB at first. The cache grows only with the keys that are rewritten.
+    /// Empties the caches that spare changes and sweeps the reads of versions, and sets their limit
+    /// in bytes. That is 14 MiB at first. The caches grow only when keys are rewritten.
     pub fn set_version_cache_bytes(&mut self, bytes: usize) {
-        self.overlay.cache = VersionCache::new(bytes);
+        (self.overlay.cache, self.overlay.superseded) = caches(bytes);
     }
 
     /// The approximate size of the engine in bytes. A quota counts [`Store::quota_bytes`].

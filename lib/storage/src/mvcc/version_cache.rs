@@ -28,13 +28,14 @@ use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::record::Version;
+use crate::kv::Head;
 
 /// The slots that a key can be in.
 const ROW_SLOTS: usize = 8;
 /// The rows of one allocation.
 const CHUNK_ROWS: usize = 256;
 /// The capacity in bytes, unless the owner sets another.
-const CAPACITY: usize = 14 << 20;
+pub(super) const CAPACITY: usize = 14 << 20;
 /// A cache with this many bytes of keys and versions takes no first versions.
 const FIRST_VERSIONS_BYTES_MAX: usize = 4 << 20;
 /// Longer keys and values are not cached: a few large ones would evict many small ones.
@@ -65,20 +66,20 @@ struct Slot {
     /// The key, followed by its newest version as it is in `Current`, with or without the value.
     data: Box<[u8]>,
     key_bytes: u16,
+    /// The length of the value is in one of these, by whether `data` has it.
     value_bytes: u16,
-    has_value: bool,
+    omitted_bytes: u32,
 }
 
 impl Slot {
     fn of(hash: u64, key: &[u8], version: &Bytes, takes_first: bool) -> Option<Self> {
         let key_bytes = u16::try_from(key.len()).ok().filter(|_| key.len() <= KEY_BYTES_MAX)?;
         let value =
-            Version::decode_current(version.clone()).ok().filter(|it| takes_first || it.version > 1)?.value;
-        let has_value = value.len() <= VALUE_BYTES_MAX;
-        let value_bytes = if has_value { value.len() as u16 } else { 0 };
-        let end = if has_value { version.len() } else { version.len() - value.len() };
-        let data = [key, &version[..end]].concat().into();
-        Some(Self { hash, data, key_bytes, value_bytes, has_value })
+            Version::decode_current(&version[..]).ok().filter(|it| takes_first || it.version > 1)?.value;
+        let value_bytes = if value.len() <= VALUE_BYTES_MAX { value.len() } else { 0 };
+        let omitted_bytes = u32::try_from(value.len() - value_bytes).ok()?;
+        let data = [key, &version[..version.len() - omitted_bytes as usize]].concat().into();
+        Some(Self { hash, data, key_bytes, value_bytes: value_bytes as u16, omitted_bytes })
     }
 
     fn key(&self) -> &[u8] {
@@ -98,13 +99,7 @@ impl Slot {
             return self;
         }
         let data = self.data[..self.data.len() - usize::from(self.value_bytes)].into();
-        Self { data, value_bytes: 0, has_value: false, ..self }
-    }
-}
-
-impl Default for VersionCache {
-    fn default() -> Self {
-        Self::new(CAPACITY)
+        Self { data, value_bytes: 0, omitted_bytes: self.value_bytes.into(), ..self }
     }
 }
 
@@ -114,18 +109,15 @@ impl VersionCache {
         Self { capacity, chunks: vec![vec![Row::default()]], rows: 1, used: 0, bytes: 0, values: 0, next: 0 }
     }
 
-    /// The version that the engine has under `key`, if it is cached. Without `with_value` the value
-    /// is missing.
-    pub fn get(&self, key: &[u8], with_value: bool) -> Option<Bytes> {
+    /// The version that the engine has under `key`, if it is cached. The value is omitted if it is
+    /// not wanted, or not cached.
+    pub fn get(&self, key: &[u8], with_value: bool) -> Option<Head> {
         let hash = xxh3_64(key);
         let row = self.row(self.row_of(hash));
         let slot = row.iter().flatten().find(|slot| slot.matches(hash, key))?;
-        let version = slot.version();
-        if with_value {
-            slot.has_value.then(|| Bytes::copy_from_slice(version))
-        } else {
-            Some(Bytes::copy_from_slice(&version[..version.len() - usize::from(slot.value_bytes)]))
-        }
+        let (version, cut) = (slot.version(), if with_value { 0 } else { usize::from(slot.value_bytes) });
+        let bytes = Bytes::copy_from_slice(&version[..version.len() - cut]);
+        Some(Head { bytes, omitted_bytes: slot.omitted_bytes as usize + cut })
     }
 
     /// Records a write to the engine: a version, or `None` for a removed key.
@@ -176,8 +168,8 @@ impl VersionCache {
         let row = self.row_of(hash);
         let mut slots = self.row_mut(row).iter_mut().flatten();
         let Some(slot) = slots.find(|slot| slot.matches(hash, key)) else { return false };
-        let value_bytes = Version::decode_current(version.clone()).map(|version| version.value.len());
-        let fits = slot.has_value
+        let value_bytes = Version::decode_current(&version[..]).map(|version| version.value.len());
+        let fits = slot.omitted_bytes == 0
             && slot.version().len() == version.len()
             && value_bytes == Ok(usize::from(slot.value_bytes));
         if fits {
@@ -293,15 +285,10 @@ mod tests {
                     (0..cache.rows).for_each(|_| cache.evict_row(|slot| Some(slot.without_value())));
                 }
                 for (key, written) in &model {
-                    if let Some(found) = cache.get(key, true) {
-                        prop_assert_eq!(Some(&found), written.as_ref());
-                    }
-                    if let Some(found) = cache.get(key, false) {
-                        let written = Version::decode_current(written.clone().unwrap()).unwrap();
-                        let found = Version::decode_current(found).unwrap();
-                        prop_assert!(found.value.is_empty() || found.value == written.value);
-                        let value = found.value.clone();
-                        prop_assert_eq!(found, Version { value, ..written });
+                    for found in [true, false].into_iter().filter_map(|with_value| cache.get(key, with_value)) {
+                        let written = written.as_deref().unwrap();
+                        prop_assert_eq!(&found.bytes, &written[..written.len() - found.omitted_bytes]);
+                        prop_assert!([0, Version::decode_current(written).unwrap().value.len()].contains(&found.omitted_bytes));
                     }
                 }
             }
@@ -323,7 +310,8 @@ mod tests {
             let (mut cache, version) = (VersionCache::new(capacity), version(written, vec![7; 1_000]));
             (0..KEYS).for_each(|number| cache.update(&key(number), Some(&version)));
             for (with_value, expected) in [(false, keys), (true, values)] {
-                let known = (0..KEYS).filter(|number| cache.get(&key(*number), with_value).is_some()).count();
+                let heads = (0..KEYS).filter_map(|number| cache.get(&key(number), with_value));
+                let known = heads.filter(|head| !with_value || head.omitted_bytes == 0).count();
                 assert!(
                     expected.contains(&(known as u32 * 100 / KEYS)),
                     "{known} of version {written} in {capacity}"
@@ -334,7 +322,7 @@ mod tests {
 
     #[test]
     fn its_size_is_bounded() {
-        let mut cache = VersionCache::default();
+        let mut cache = VersionCache::new(CAPACITY);
         let value = version(2, vec![0; VALUE_BYTES_MAX]);
         let long = |number| Bytes::from(format!("{number:0$}", KEY_BYTES_MAX));
         for number in 0..40_000 {
@@ -342,9 +330,9 @@ mod tests {
             assert!(cache.size() <= CAPACITY);
         }
         check_totals(&cache);
-        assert_eq!(cache.get(&long(39_999), true), Some(value), "the last one is there");
+        assert_eq!(cache.get(&long(39_999), true), Some(value.into()), "the last one is there");
         cache.update(&long(39_999), Some(&version(2, vec![0; VALUE_BYTES_MAX + 1])));
-        assert_eq!(cache.get(&long(39_999), true), None, "a value that is too large is not known");
-        assert_eq!(cache.get(&long(39_999), false), Some(version(2, vec![])), "but what stands before it is");
+        let head = Head { bytes: version(2, vec![]), omitted_bytes: VALUE_BYTES_MAX + 1 };
+        assert_eq!(cache.get(&long(39_999), true), Some(head), "a value that is too large is omitted");
     }
 }
