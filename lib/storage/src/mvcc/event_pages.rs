@@ -6,12 +6,12 @@
 use bytes::Bytes;
 
 use super::{
-    Event, Revision, StoreError, View,
+    Event, Revision, Store, StoreError, View,
     changes::place_in,
     history::event_bytes,
     record::{LoggedChange, Position, damaged},
 };
-use crate::kv::{Direction, Reader, Space, Span};
+use crate::kv::{Direction, Kv, Reader, Space, Span};
 
 /// The most log entries that are read for a page, whether or not they are in its spans.
 const CHANGES_MAX: usize = 10_000;
@@ -41,6 +41,58 @@ impl EventCursor {
     /// The beginning of a revision.
     pub fn at(revision: Revision) -> EventCursor {
         EventCursor { revision, within: Bytes::new() }
+    }
+}
+
+impl<K: Kv> Store<K> {
+    /// As [`View::event_page`] of the present view. While it is asked for previous versions, the
+    /// store keeps its newest events in memory (`recent_events.rs`).
+    #[doc(hidden)]
+    pub fn event_page(
+        &mut self,
+        spans: &[Span],
+        from: &EventCursor,
+        until: Revision,
+        prev_kv: bool,
+        bytes_max: usize,
+    ) -> Result<EventPage, StoreError> {
+        let page = match self.recent_page(spans, from, until, prev_kv, bytes_max) {
+            Some(page) => page,
+            None => self.view().event_page(spans, from, until, prev_kv, bytes_max)?,
+        };
+        if prev_kv && !page.events.is_empty() {
+            self.overlay.recent.want(self.state.revision);
+        }
+        Ok(page)
+    }
+
+    /// The page, if it consists of whole revisions that are in memory.
+    fn recent_page(
+        &self,
+        spans: &[Span],
+        from: &EventCursor,
+        until: Revision,
+        prev_kv: bool,
+        bytes_max: usize,
+    ) -> Option<EventPage> {
+        if !from.within.is_empty() || from.revision <= self.state.compacted {
+            return None;
+        }
+        let (mut end, mut events, mut bytes) = (until.min(self.flushed.revision) + 1, Vec::new(), 0);
+        for (sub, event) in self.overlay.recent.between(from.revision, end)? {
+            if bytes >= bytes_max.max(1) {
+                end = event.kv.mod_revision;
+                break;
+            }
+            if place_in(spans, &event.kv.key).is_some() {
+                let prev_kv = event.prev_kv.as_ref().filter(|_| prev_kv).cloned();
+                let event = Event { kind: event.kind, kv: event.kv.clone(), prev_kv };
+                bytes += event_bytes(&event) + EVENT_OVERHEAD;
+                events.push((sub, event));
+            }
+        }
+        let is_whole = events.last().is_none_or(|(_, last)| last.kv.mod_revision < end);
+        is_whole.then(|| EventPage { events, next: EventCursor::at(end) })
     }
 }
 

@@ -66,6 +66,11 @@ impl<'a, K: Reader> Execution<'a, K> {
         self.step = Some(number);
     }
 
+    /// The number of events so far.
+    pub fn event_count(&self) -> usize {
+        self.events.as_ref().map_or(0, Vec::len)
+    }
+
     fn revision(&self) -> Revision {
         if self.changes == 0 { self.before.revision } else { self.next_revision() }
     }

@@ -34,6 +34,7 @@ mod range;
 mod range_counts;
 mod range_pages;
 mod range_tombstones;
+mod recent_events;
 mod record;
 mod repair;
 mod repair_messages;

@@ -16,6 +16,7 @@ use super::{
     damage_record::{Concessions, RESIDENT},
     gaps::Gaps,
     range_tombstones::{LiveReader, RangeTombstones},
+    recent_events::RecentEvents,
     record::{Position, Version, damaged},
     superseded_sizes::SupersededSizes,
     version_cache::{CAPACITY, VersionCache},
@@ -47,6 +48,7 @@ pub(super) struct Overlay<K> {
     superseding: Vec<(Position, i64)>,
     /// The key that the operation has last read from the cache or the engine, and what it found.
     fetched: Option<(Bytes, Option<Head>)>,
+    pub recent: RecentEvents,
     pub arena: Arena,
     pub tombstones: RangeTombstones,
     pub gaps: Gaps,
@@ -83,6 +85,7 @@ impl<K> Overlay<K> {
             superseded,
             superseding: Vec::new(),
             fetched: None,
+            recent: RecentEvents::default(),
             arena: Arena::default(),
             tombstones: RangeTombstones::default(),
             gaps: Gaps::default(),
@@ -119,6 +122,7 @@ impl<K> Overlay<K> {
     /// Drops what is remembered of the history, which is about to change in another way than by
     /// operations and sweeps.
     pub fn forget_history(&mut self) {
+        self.recent = RecentEvents::default();
         self.superseded.clear();
         self.superseding.clear();
     }

@@ -10,6 +10,7 @@ use super::{
     Store, StoreError,
     check::{TXN_NESTING_MAX, check_key, check_txn},
     execute::{Execution, check_lease, compare_holds},
+    recent_events::RecentEvents,
     state::Window,
     versions::newest_without_value,
 };
@@ -60,6 +61,9 @@ impl<K: Kv> Store<K> {
         let before = self.begin_operation(index, operation);
         let revision = self.state.revision + 1;
         let mut applied = AppliedParts { parts: Ok(Vec::new()), revision, events: Vec::new(), later: None };
+        let is_kept = self.overlay.recent.is_wanted(revision) && !self.is_damaged();
+        let (requested, events) = (events, if is_kept { Events::Collect } else { events });
+        let mut sub_revisions = Vec::new();
         applied.parts = match (operation, spans) {
             (Operation::LeaseRevoke { id }, _) => {
                 let is_held = |key: &[u8]| spans.iter().any(|span| span.contains(key));
@@ -70,7 +74,7 @@ impl<K: Kv> Store<K> {
             (Operation::Put(put), [span]) if put.is_blind() && span.contains(&put.key) => self
                 .run_alone(events, &mut applied, |it| it.put(put).map(drop))
                 .map(|()| vec![Part::default()]),
-            _ => self.run_parts(operation, decision, spans, events, &mut applied),
+            _ => self.run_parts(operation, decision, spans, events, &mut applied, &mut sub_revisions),
         };
         if let Some(error) = applied.parts.as_ref().err().filter(|error| error.is_fatal()) {
             self.take_back(before, error.clone())?;
@@ -79,6 +83,15 @@ impl<K: Kv> Store<K> {
         self.state.revision = revision;
         if let Some(error) = self.settle_concessions(revision, &mut applied.events) {
             applied.parts = Err(error);
+        }
+        if is_kept && applied.later.is_none() {
+            let sub_revisions = sub_revisions.into_iter().chain(std::iter::repeat(0));
+            self.overlay.recent.add(revision, sub_revisions.zip(&applied.events));
+        } else {
+            self.overlay.recent = RecentEvents::default();
+        }
+        if requested == Events::Skip {
+            applied.events.clear();
         }
         Ok(applied)
     }
@@ -105,6 +118,7 @@ impl<K: Kv> Store<K> {
         spans: &[Span],
         events: Events,
         applied: &mut AppliedParts,
+        sub_revisions: &mut Vec<u32>,
     ) -> Result<Vec<Part>, StoreError> {
         if let Operation::Txn(txn) = operation {
             check_txn(txn, usize::MAX, TXN_NESTING_MAX)?;
@@ -132,6 +146,7 @@ impl<K: Kv> Store<K> {
             for (span, part) in &mut spans {
                 part.results.push(run_step(&mut execution, step, span)?);
             }
+            sub_revisions.resize(execution.event_count(), number);
         }
         let (_, events, created_or_deleted) = execution.finish();
         self.counts.update(&mut self.overlay, &created_or_deleted)?;

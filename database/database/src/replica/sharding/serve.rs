@@ -63,10 +63,10 @@ pub(super) fn lease_keys<K: Kv>(state: &State<K>, lease: LeaseId, span: &Span, b
 }
 
 /// A page of history, for watches.
-pub(super) fn events<K: Kv>(state: &State<K>, request: &EventsRequest, page_bytes: usize) -> Response {
+pub(super) fn events<K: Kv>(state: &mut State<K>, request: &EventsRequest, page_bytes: usize) -> Response {
     let EventsRequest { spans, from, to, prev_kv, bytes_max } = request;
     let bytes_max = (*bytes_max).min(page_bytes as u64) as usize;
-    match state.store.view().event_page(spans.spans(), from, *to, *prev_kv, bytes_max) {
+    match state.store.event_page(spans.spans(), from, *to, *prev_kv, bytes_max) {
         Ok(page) => Response::Events(page),
         Err(error) => refusal(error),
     }

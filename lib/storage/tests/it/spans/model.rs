@@ -253,6 +253,11 @@ impl<K: Kv> World<K> {
         if size == 1 && store.applied_index() > 0 {
             assert_eq!(kept_size(store), recount(&store.view()));
         }
+        // The events that a store keeps in memory are those of its history.
+        let from = EventCursor::at((store.revision() - self.random.below(8) as Revision).max(1));
+        let (spans, until, prev_kv) = (&self.spans[at..], store.revision() - size as Revision / 4, size != 3);
+        let expected = store.view().event_page(spans, &from, until, prev_kv, size * 150);
+        assert_eq!(store.event_page(spans, &from, until, prev_kv, size * 150), expected);
         // A census takes many steps, with all other work between them.
         let starts = || self.spans.iter().map(|span| span.start.clone()).collect();
         if store.counted_starts().is_empty() {

@@ -1,0 +1,94 @@
+//! The newest events of a store in a divided keyspace, for watches at other members.
+//!
+//! Each member with a watch asks for an event a moment after it has happened. From the engine, its
+//! previous version costs a search of the tables and a read of a value file each time. So a store
+//! that is asked for previous versions collects the events of the next operations, and keeps them.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+
+use super::{Event, KeyValue, Revision};
+
+/// The events are collected for this many revisions after a request.
+const WANTED_REVISIONS: Revision = 8_192;
+/// The most bytes of memory that they take.
+const BYTES_MAX: usize = 8 << 20;
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct RecentEvents {
+    /// Each with its sub-revision and its bytes of memory.
+    events: VecDeque<(u32, Event, usize)>,
+    bytes: usize,
+    /// All events from the first of these revisions on are kept, up to the second, exclusive.
+    whole: (Revision, Revision),
+    wanted_until: Revision,
+}
+
+impl RecentEvents {
+    /// Notes a request to a store at this revision.
+    pub fn want(&mut self, revision: Revision) {
+        self.wanted_until = revision + WANTED_REVISIONS;
+    }
+
+    pub fn is_wanted(&self, revision: Revision) -> bool {
+        revision <= self.wanted_until
+    }
+
+    /// Adds all events of a revision, with their sub-revisions.
+    pub fn add<'e>(&mut self, revision: Revision, events: impl Iterator<Item = (u32, &'e Event)>) {
+        if revision != self.whole.1 {
+            *self = Self { whole: (revision, revision), wanted_until: self.wanted_until, ..Self::default() };
+        }
+        self.whole.1 += 1;
+        for (sub, event) in events {
+            let (event, bytes) = copy(event);
+            self.events.push_back((sub, event, bytes));
+            self.bytes += bytes;
+            while let Some((_, oldest, bytes)) = self.events.pop_front_if(|_| self.bytes > BYTES_MAX) {
+                (self.bytes, self.whole.0) = (self.bytes - bytes, oldest.kv.mod_revision + 1);
+            }
+        }
+    }
+
+    /// The events from a revision on and before `end`, if all of them are kept.
+    pub fn between(&self, from: Revision, end: Revision) -> Option<impl Iterator<Item = (u32, &Event)>> {
+        let before = |revision| self.events.partition_point(|(_, event, _)| event.kv.mod_revision < revision);
+        (self.whole.0 <= from && from < end && end <= self.whole.1)
+            .then(|| self.events.range(before(from)..before(end)).map(|(sub, event, _)| (*sub, event)))
+    }
+}
+
+/// A copy in one allocation, and its bytes. The original may keep a whole message in memory.
+fn copy(event: &Event) -> (Event, usize) {
+    let previous = event.prev_kv.as_ref().map_or(&[][..], |previous| &previous.value);
+    let mut all = Bytes::from([&event.kv.key, &event.kv.value, previous].concat());
+    let bytes = size_of::<Event>() + all.len();
+    let (key, value) = (all.split_to(event.kv.key.len()), all.split_to(event.kv.value.len()));
+    let prev_kv =
+        event.prev_kv.as_ref().map(|previous| KeyValue { key: key.clone(), value: all, ..*previous });
+    (Event { kind: event.kind, kv: KeyValue { key, value, ..event.kv }, prev_kv }, bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::mvcc::EventKind;
+
+    #[test]
+    fn only_whole_revisions_without_a_gap_are_given() {
+        let mut recent = RecentEvents::default();
+        // Three events fit.
+        for (revision, events, oldest) in [(2, 2, 2), (3, 1, 2), (4, 1, 3), (5, 4, 6), (6, 0, 6), (8, 1, 8)] {
+            let kv = KeyValue {
+                value: vec![0; BYTES_MAX / 4].into(),
+                mod_revision: revision,
+                ..KeyValue::default()
+            };
+            let event = Event { kind: EventKind::Put, kv, prev_kv: None };
+            recent.add(revision, (0..events).map(|sub| (sub, &event)));
+            let given = (1..=revision).filter(|from| recent.between(*from, revision + 1).is_some());
+            assert!(given.eq(oldest..=revision) && recent.bytes <= BYTES_MAX, "at revision {revision}");
+        }
+    }
+}
