@@ -31,8 +31,11 @@ pub const SEPARATED_SPACES: [Space; 3] = [Space::Log, Space::Current, Space::Pas
 
 /// Keys up to this length get the number of their space without an allocation.
 const SHORT_KEY_BYTES: usize = 127;
-/// The number of keys that a flush looks up to estimate how much data becomes dead.
+/// The most keys that a flush looks up to estimate how much data becomes dead.
 const SAMPLES_MAX: u64 = 1_024;
+/// A flush of few keys looks up only one of this many, but at least [`SAMPLES_MIN`].
+const SAMPLED_FRACTION: u64 = 16;
+const SAMPLES_MIN: u64 = 256;
 /// A store is large if it has the size of so many memtables.
 const LARGE_STORE_MEMTABLES: u64 = 32;
 /// It is below `MEMTABLES_MAX`, so a writer never waits for a flush that is not due.
@@ -155,7 +158,8 @@ impl Tables {
 
     /// Estimates from a sample what the writes of a memtable do to these tables.
     pub fn effect(&self, writes: &[Write]) -> Effect {
-        let every = (writes.len() as u64).div_ceil(SAMPLES_MAX).max(1);
+        let samples = (writes.len() as u64 / SAMPLED_FRACTION).clamp(SAMPLES_MIN, SAMPLES_MAX);
+        let every = (writes.len() as u64).div_ceil(samples).max(1);
         let mut effect = Effect::default();
         for &Write { space, ref key, ref value } in sample(writes, every as usize) {
             let bytes = |value: &Bytes| (key.len() + value.len()) as i64;

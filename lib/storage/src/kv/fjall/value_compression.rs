@@ -17,6 +17,9 @@ const SAVED_FRACTION_MIN: usize = 8;
 const TAIL_BYTES_MIN: usize = 1 << 10;
 /// LZ4 does not look back further.
 const BASE_BYTES_MAX: usize = u16::MAX as usize;
+/// After this many tails in a row without a gain, such as encrypted ones, only one of as many is
+/// tried.
+const FAILURES_MAX: usize = 8;
 
 /// How a tail is stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,6 +40,8 @@ pub struct Compressor {
     base_stored_bytes: usize,
     /// The stored bytes of the tails that use the base.
     spent_bytes: usize,
+    /// The tails since the last one that was compressed.
+    failures: usize,
     output: Vec<u8>,
 }
 
@@ -46,6 +51,11 @@ impl Compressor {
         if tail.len() < TAIL_BYTES_MIN {
             return (Form::Alone, tail);
         }
+        let failures = std::mem::take(&mut self.failures) + 1;
+        if failures > FAILURES_MAX && !failures.is_multiple_of(FAILURES_MAX) {
+            self.failures = failures;
+            return (Form::Alone, tail);
+        }
         self.output.resize(block::get_maximum_output_size(tail.len()).max(self.output.len()), 0);
         if let Some(bytes) = self.compress_with_base(tail) {
             self.spent_bytes += bytes;
@@ -53,7 +63,10 @@ impl Compressor {
         }
         let pays = |bytes: &usize| *bytes < tail.len() - tail.len() / SAVED_FRACTION_MIN;
         match block::compress_into(tail, &mut self.output).ok().filter(pays) {
-            None => (Form::Alone, tail),
+            None => {
+                self.failures = failures;
+                (Form::Alone, tail)
+            }
             Some(bytes) if tail.len() > BASE_BYTES_MAX => (Form::Alone, &self.output[..bytes]),
             Some(bytes) => {
                 tail.clone_into(&mut self.base);
@@ -84,4 +97,23 @@ pub fn decompress(stored: &[u8], base: &[u8], tail: &mut [u8]) -> bool {
         _ => block::decompress_into_with_dict(stored, tail, base),
     };
     bytes.ok() == Some(tail.len())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn compression_pauses_for_noise_and_resumes_after_it() {
+        let noise =
+            Vec::from_iter((0..=255).flat_map(|byte| xxhash_rust::xxh3::xxh3_64(&[byte]).to_le_bytes()));
+        for (noisy, skipped) in [(7, 0), (8, 7), (100, 3)] {
+            let mut compressor = Compressor::default();
+            (0..noisy).for_each(|_| assert_eq!(compressor.compress(&noise), (Form::Alone, &noise[..])));
+            assert_eq!(
+                (0..20).filter(|_| compressor.compress(&[0; 2_000]).1.len() == 2_000).count(),
+                skipped
+            );
+        }
+    }
 }
