@@ -1,6 +1,8 @@
 //! Heads and tails of values. An engine may keep the tail of a long value apart from its key, and
 //! readers that need only the head do not pay for the tail.
 
+use std::ops::Range;
+
 use bytes::Bytes;
 
 use super::{Direction, Entry, KvError, Reader, Space, Span};
@@ -29,11 +31,13 @@ pub type Layout = fn(Space, key: &Bytes, value: &Bytes) -> Option<Split>;
 pub type TailName = [u8; 12];
 
 /// The place where a value may be divided.
+#[cfg_attr(not(feature = "disk"), allow(dead_code))]
 pub struct Split {
     /// The length of the head.
     pub(crate) head_bytes: usize,
-    #[cfg_attr(not(feature = "disk"), allow(dead_code))]
     pub(crate) name: TailName,
+    /// The place in the head of an entry of `Log` that has its key of `Current`.
+    pub(crate) current_key: Range<usize>,
 }
 
 /// A reader that gives heads in place of values.

@@ -389,13 +389,22 @@ impl<B: Input> LoggedChange<B> {
 /// The store's [`Layout`](crate::kv::Layout): the tail of an entry is the user's value, and its name
 /// is the position of the version.
 pub(super) fn split(space: Space, key: &Bytes, entry: &Bytes) -> Option<Split> {
-    let encoded = match space {
-        Space::Log => LoggedChange::decode((&key[..], &entry[..])).ok()?.version?,
-        Space::Current | Space::Past => entry,
+    let (encoded, key_bytes) = match space {
+        Space::Log => {
+            let change = LoggedChange::decode((&key[..], &entry[..])).ok()?;
+            (change.version?, change.key.len())
+        }
+        Space::Current | Space::Past => (&entry[..], 0),
         _ => return None,
     };
     let version = Version::decode_current(encoded).ok()?;
-    Some(Split { head_bytes: entry.len() - version.value.len(), name: version.position.encode() })
+    let key_end = entry.len() - encoded.len();
+    let current_key = key_end.saturating_sub(key_bytes)..key_end;
+    Some(Split {
+        current_key,
+        head_bytes: entry.len() - version.value.len(),
+        name: version.position.encode(),
+    })
 }
 
 /// Lease ids sort as signed numbers.

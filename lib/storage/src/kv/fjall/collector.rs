@@ -18,9 +18,9 @@
 //!
 //! # Cost
 //! A scan reads the tables, which have no large values. It begins when the values that have lost
-//! a pointer amount to a quarter of the store. That is an estimate from samples, which can miss a
-//! few large values among many small ones. So a store that has changed is also scanned every few
-//! minutes.
+//! their last pointer amount to a tenth of the store, or up to a quarter if the tables are large.
+//! That is an estimate from samples, which can miss a few large values among many small ones. So a
+//! store that has changed is also scanned every few minutes.
 
 use std::{
     collections::BTreeSet,
@@ -37,8 +37,8 @@ use super::{
     tables::Tables,
 };
 
-/// A scan is due when this fraction of the store has been released.
-const RELEASED_FRACTION: u64 = 4;
+/// A scan is due when as much has been released as it reads, but within these fractions of the store.
+const RELEASED_FRACTIONS: [u64; 2] = [10, 4];
 /// A store that has changed is scanned after this time, whatever the estimate says.
 const SCAN_EVERY: Duration = Duration::from_secs(5 * 60);
 /// Such scans take at most one part in this many of the flusher's time.
@@ -121,10 +121,11 @@ impl Collector {
     /// Whether a round would be due if `more_bytes` were released.
     pub fn is_due(&self, tables: &Tables, more_bytes: u64) -> bool {
         let released = tables.generation().values().ledger().released_bytes + more_bytes;
+        let [least, most] = RELEASED_FRACTIONS.map(|fraction| tables.bytes() / fraction);
         can_collect(tables)
             && (self.is_overdue
                 || is_unconverted(tables)
-                || released > (tables.bytes() / RELEASED_FRACTION).max(2 * self.layer_bytes)
+                || released > tables.table_bytes().clamp(least, most).max(self.layer_bytes)
                 || self.count_small(tables) >= self.small_files + SMALL_FILES_MAX)
     }
 
@@ -362,15 +363,16 @@ mod tests {
 
     // Guarantee (store): Overwritten values that the history still has begin no search for dead ones.
     #[test]
-    fn a_logged_value_is_released_only_by_its_compaction() {
+    fn a_value_is_released_only_with_its_last_pointer() {
         let (_directory, state, mut store) = create();
-        let released =
-            [put(1), put(2), put(3), put(4), Operation::Compact { revision: 5 }].map(|operation| {
-                apply(&mut store, &operation);
-                store.persist().unwrap();
-                state.tables().generation().values().ledger().released_bytes
-            });
-        assert_eq!(released, [0, 500, 500, 500, 2_000]);
+        store.set_version_cache_bytes(0);
+        let other = Operation::Put(PutRequest { key: "other".into(), ..PutRequest::default() });
+        let released = [put(1), put(2), put(3), other, Operation::Compact { revision: 5 }].map(|operation| {
+            apply(&mut store, &operation);
+            store.persist().unwrap();
+            state.tables().generation().values().ledger().released_bytes
+        });
+        assert_eq!(released, [0, 0, 0, 0, 1_000]);
     }
 
     // Guarantee (store): Dead values that the estimate has missed are freed within minutes.

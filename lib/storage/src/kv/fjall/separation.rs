@@ -138,7 +138,7 @@ impl Separator<'_> {
         for Write { space, key, value } in rest.iter_mut().chain(log) {
             let Some(value) = value.as_mut().filter(|_| SEPARATED_SPACES.contains(space)) else { continue };
             if let Some(layout) = layout
-                && let Some(Split { head_bytes, name }) = long_tail(layout, *space, key, value)
+                && let Some(Split { head_bytes, name, .. }) = long_tail(layout, *space, key, value)
             {
                 let pointer = self.place(layout, *space, name, value.slice(head_bytes..))?;
                 *value = entries.store(|out| pointer.encode(out), &value[..head_bytes]);

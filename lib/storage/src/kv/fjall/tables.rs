@@ -70,7 +70,7 @@ pub struct Tables {
 pub struct Effect {
     /// The size of the new entries without that of the replaced ones.
     pub growth: i64,
-    /// The size of the tails that the replaced entries point to, unless they surely live on.
+    /// The size of the tails that lose their last pointer. Some count twice.
     pub released: u64,
 }
 
@@ -127,6 +127,11 @@ impl Tables {
         self.table_bytes + self.file_bytes
     }
 
+    /// Their size without the value files.
+    pub fn table_bytes(&self) -> u64 {
+        self.table_bytes
+    }
+
     /// Their size without dead data, as far as that is known.
     pub fn live_bytes(&self) -> u64 {
         let tables = self.generation.live_bytes().map_or(self.table_bytes, |live| live.min(self.table_bytes));
@@ -169,18 +174,28 @@ impl Tables {
             let tail = replaced
                 .filter(|_| self.has_pointers(space))
                 .and_then(|entry| Stored::decode(entry).ok())
-                .filter(|stored| space != Space::Current || !self.is_logged(key, stored))
+                .filter(|stored| self.stays_shared(space, key, stored, writes) != Some(true))
                 .and_then(|stored| stored.tail);
             effect.released += every * tail.map_or(0, |pointer| u64::from(pointer.tail.stored_bytes));
         }
         effect
     }
 
-    /// Whether `Log` shares the tail of an entry of `Current`. It then lives until it is compacted.
-    fn is_logged(&self, key: &[u8], stored: &Stored) -> bool {
-        let logged =
-            || Stored::decode(self.peek(Space::Log, &self.tail_name(key, &stored.head)?)?).ok()?.tail;
-        stored.tail.is_some() && logged() == stored.tail
+    /// Whether another entry points to the tail of a replaced one after the sorted `writes`.
+    fn stays_shared(&self, space: Space, key: &Bytes, stored: &Stored, writes: &[Write]) -> Option<bool> {
+        let (tail, split) = (stored.tail?, self.generation.format().layout()?(space, key, &stored.head)?);
+        let points_to_it = |space, key: &[u8]| {
+            let entry = match writes.binary_search_by_key(&(space, key), |it| (it.space, &it.key)) {
+                Ok(at) => writes[at].value.clone(),
+                Err(_) => self.peek(space, key),
+            };
+            entry.and_then(|entry| Stored::decode(entry).ok()?.tail) == Some(tail)
+        };
+        Some(match space {
+            Space::Current => points_to_it(Space::Log, &split.name) || points_to_it(Space::Past, &split.name),
+            Space::Log => points_to_it(Space::Current, &stored.head[split.current_key]),
+            _ => false,
+        })
     }
 
     /// The name of the tail of an entry of `Current`, which may be only its head.

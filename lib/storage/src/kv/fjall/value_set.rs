@@ -49,8 +49,7 @@ pub struct Ledger {
     pub files: Arc<Files>,
     /// Whether the tables have no large value of the format before.
     pub is_converted: bool,
-    /// An estimate of the bytes that have lost a pointer since the last scan. They may still have
-    /// another.
+    /// An estimate of the bytes that have lost their last pointer since the last scan.
     pub released_bytes: u64,
     /// The bytes that had no pointer at the last scan.
     pub dead_bytes: u64,
