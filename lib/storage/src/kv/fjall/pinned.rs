@@ -16,7 +16,7 @@ use std::{
 
 use lsm_tree::{AbstractTree as _, AnyTree, Table};
 
-use super::panics::catch_panic;
+use super::{panics::catch_panic, recovery_check::has_right_checksum};
 
 /// The tables of a generation that readers use.
 #[derive(Default)]
@@ -74,7 +74,7 @@ impl PinnedTable {
     fn pin(&self, tree: &AnyTree) -> Option<Table> {
         let (table, config) = (&self.table, tree.tree_config());
         // A partitioned table has small blocks, and lsm-tree pins their index.
-        if table.regions.index.is_some() {
+        if table.regions.index.is_some() || !has_right_checksum(&table.path, None).ok()? {
             return None;
         }
         let (path, cache, files) =

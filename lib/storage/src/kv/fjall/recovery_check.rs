@@ -321,7 +321,8 @@ impl Tree {
     /// Opens a table as fjall will, but outside its locks and with the file's name in errors.
     fn open_table(&self, listed: &ListedTable) -> Result<Table, KvError> {
         let path = self.table_path(listed.id);
-        if !has_right_checksum(&path, listed, self.directory.ends_with("0")).map_err(unreadable(&path))? {
+        let catalog = self.directory.ends_with("0").then_some(listed.checksum);
+        if !has_right_checksum(&path, catalog).map_err(unreadable(&path))? {
             return Err(damaged(&path, "its checksum does not match"));
         }
         let (checksum, cache) =
@@ -398,15 +399,15 @@ fn check_table_names(tables: &Path) -> Result<Vec<PathBuf>, KvError> {
 
 /// Compares the checksum of a table of the catalog, or that of another's table of contents.
 /// lsm-tree allocates by a count in the latter before it compares, which can abort the process.
-fn has_right_checksum(path: &Path, listed: &ListedTable, is_catalog: bool) -> io::Result<bool> {
+pub fn has_right_checksum(path: &Path, catalog: Option<u128>) -> io::Result<bool> {
     let file = File::open(path)?;
     let length = file.metadata()?.len();
-    let is_whole = is_catalog && length <= SMALL_TABLE_BYTES;
+    let is_whole = catalog.is_some() && length <= SMALL_TABLE_BYTES;
     let end_offset = if is_whole { 0 } else { length.saturating_sub(TABLE_END_BYTES) };
     let mut end = vec![0; (length - end_offset) as usize];
     file.read_exact_at(&mut end, end_offset)?;
     if is_whole {
-        return Ok(xxh3_128(&end) == listed.checksum);
+        return Ok(Some(xxh3_128(&end)) == catalog);
     }
     let Some(trailer) = Trailer::decode(&end) else { return Ok(false) };
     let before_trailer = &end[..end.len() - TRAILER_BYTES];
