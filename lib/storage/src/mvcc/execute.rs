@@ -200,10 +200,7 @@ impl<'a, K: Reader> Execution<'a, K> {
     }
 
     pub fn txn(&mut self, request: &TxnRequest) -> Result<TxnResponse, StoreError> {
-        if let Some(first) = request.compare.first().filter(|first| first.range.is_single()) {
-            // The comparison reports an error itself.
-            let _ = self.overlay.fetch(&first.range.key, self.events.is_some());
-        }
+        fetch_compared(self.overlay, request, self.events.is_some());
         let mut path = VecDeque::new();
         choose_path(&self.overlay.live(), request, &mut path)?;
         check_path_puts(&self.overlay.live(), request, &mut path.iter())?;
@@ -335,6 +332,13 @@ impl<'a, K: Reader> Execution<'a, K> {
         if lease != 0 {
             self.overlay.remove(Space::LeaseKey, attachment_key(lease, key));
         }
+    }
+}
+
+/// Reads the key of a compare-and-put once for both. The comparison reports an error itself.
+pub(super) fn fetch_compared<K: Reader>(overlay: &mut Overlay<K>, request: &TxnRequest, with_value: bool) {
+    if let Some(first) = request.compare.first().filter(|first| first.range.is_single()) {
+        let _ = overlay.fetch(&first.range.key, with_value);
     }
 }
 

@@ -9,7 +9,7 @@ use super::{
     Decision, DeleteRequest, Event, Events, KeyRange, Operation, RangeRequest, RangeResponse, Revision, Step,
     Store, StoreError,
     check::{TXN_NESTING_MAX, check_key, check_txn},
-    execute::{Execution, check_lease, compare_holds},
+    execute::{Execution, check_lease, compare_holds, fetch_compared},
     recent_events::RecentEvents,
     state::Window,
     versions::newest_without_value,
@@ -61,7 +61,12 @@ impl<K: Kv> Store<K> {
         let before = self.begin_operation(index, operation);
         let revision = self.state.revision + 1;
         let mut applied = AppliedParts { parts: Ok(Vec::new()), revision, events: Vec::new(), later: None };
-        let is_kept = self.overlay.recent.is_wanted(revision) && !self.is_damaged();
+        // The previous values of a range or a lease may be many, and of keys that nobody watches.
+        let is_bounded =
+            || operation.all_keys(&mut |_| true) && !matches!(operation, Operation::LeaseRevoke { .. });
+        let is_kept = self.overlay.recent.is_wanted(revision)
+            && !self.is_damaged()
+            && (events == Events::Collect || is_bounded());
         let (requested, events) = (events, if is_kept { Events::Collect } else { events });
         let mut sub_revisions = Vec::new();
         applied.parts = match (operation, spans) {
@@ -122,6 +127,9 @@ impl<K: Kv> Store<K> {
     ) -> Result<Vec<Part>, StoreError> {
         if let Operation::Txn(txn) = operation {
             check_txn(txn, usize::MAX, TXN_NESTING_MAX)?;
+            if decision.is_none() {
+                fetch_compared(&mut self.overlay, txn, events == Events::Collect);
+            }
         }
         let decision = decision.map_or_else(|| self.decide(operation), |given| Ok(given.clone()))?;
         let steps = operation.steps(Some(&decision.path));
