@@ -222,6 +222,8 @@ metrics! {
     repaired_entries: Counter = "synod_repair_restored_entries";
     /// Bytes that other members have sent for repairs.
     repair_bytes: Counter = "synod_repair_received_bytes";
+    /// Keys of changes that were read ahead, because the store's files are not all in memory.
+    read_ahead_keys: Counter = "synod_read_ahead_keys";
     /// Complete passes of the scrubber over the store.
     scrub_passes: Counter = "synod_scrub_passes";
     /// Bytes that the scrubber has read.

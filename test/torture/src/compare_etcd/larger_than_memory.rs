@@ -2,7 +2,7 @@
 //!
 //! The member runs under a memory limit that includes the page cache. Its store is filled with
 //! several times as much and then read at a fixed rate. It must survive, answer quickly, and not
-//! grow.
+//! grow. Then its keys are overwritten as fast as possible.
 
 use std::path::Path;
 
@@ -18,6 +18,8 @@ const MEMORY_BYTES: u64 = 512 << 20;
 /// The keys have 4 GiB of values in all.
 const READS: &str =
     "get --keep-keys --keys 4194304 --value-bytes 1024 --rate 1000 --in-flight 64 --seconds 20";
+const WRITES: &str =
+    "put --keep-keys --no-fill --keys 4194304 --value-bytes 1024 --in-flight 64 --seconds 20";
 /// The target for the 99th percentile of the latency.
 const P99_SECONDS: f64 = 0.005;
 
@@ -38,5 +40,6 @@ pub async fn measure(program: &Program, generator: &Path, table: &mut Table) -> 
         figures.extend(before.replace(resident).map(|before: f64| (Grown, (resident - before).max(0.0))));
         table.add(name, &[(Seconds, P99_SECONDS), (Grown, 10e6)], program.kind, figures);
     }
+    table.add("4 GB in 512 MB: put n1", &[], program.kind, server.bench(WRITES).await?);
     Ok(())
 }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use bytes::{Bytes, BytesMut};
 use synod_database::node::{Command, Event, Job, Node, Timer, Write};
-use synod_database::raft::EntryId;
+use synod_database::raft::{self, EntryId};
 use synod_datadir::{MemberConfig, panic_text};
 use synod_machine::{
     Action, Choices, Context, Credit, Effect, Input, Mono, NodeId, RequestId, Runner, Ticket, Wall,
@@ -15,6 +15,7 @@ use synod_machine::{
 use synod_transport::{Permit, Transport, random, random_fraction};
 
 use super::outbox::{Network, Outbox};
+use super::read_ahead::ReadAhead;
 use super::{apply, detection, disk};
 use crate::engine::inspect::{LogView, Mark, OwnCommits, Words};
 use crate::engine::state::clients::ClientResponse;
@@ -42,6 +43,8 @@ pub struct Core {
     writes: Vec<Bytes>,
     first_write: Option<Ticket>,
     outbox: Outbox,
+    /// Started when it is first needed.
+    read_ahead: Option<ReadAhead>,
     is_only_voter: bool,
     leads: bool,
     /// When the round's first step began, if this member leads.
@@ -78,6 +81,7 @@ impl Core {
             writes: Vec::new(),
             first_write: None,
             outbox: Outbox::default(),
+            read_ahead: None,
             is_only_voter: false,
             leads: false,
             leading_since: None,
@@ -226,6 +230,9 @@ impl Core {
                 self.scratch.clear();
                 write.encode(&mut self.scratch);
                 self.writes.push(self.scratch.split().freeze());
+                if let Write::Raft(raft::Write::Append(entries)) = &write {
+                    self.read_ahead(entries);
+                }
             }
             Action::Forget(before) => {
                 self.shared.disk.enqueue([DiskWork::Forget { before }]);
@@ -242,6 +249,18 @@ impl Core {
                 }
                 self.shared.metrics.note(name, value)
             }
+        }
+    }
+
+    /// Keys that are in memory would only be read twice.
+    fn read_ahead(&mut self, entries: &[raft::Entry]) {
+        if self.shared.store.views.has_slow_reads() {
+            let views = self.shared.store.views.clone();
+            let start = || ReadAhead::start(move |key| views.read_ahead(key));
+            self.shared
+                .metrics
+                .read_ahead_keys
+                .inc_by(self.read_ahead.get_or_insert_with(start).add(entries));
         }
     }
 
@@ -362,7 +381,7 @@ impl QueueWorker for Core {
         }
         while let Some((timer, due)) = self.runner.next_timer().filter(|(_, due)| *due <= now).cloned() {
             self.runner.disarm(&timer);
-            if let Timer::Raft(synod_database::raft::Timer::Heartbeat) = timer {
+            if let Timer::Raft(raft::Timer::Heartbeat) = timer {
                 self.shared.metrics.late_heartbeats.inc_by(self.node.late_heartbeats(now.since(due)));
             }
             self.step(Input::Fire(timer));

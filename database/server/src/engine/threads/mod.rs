@@ -6,5 +6,6 @@ pub mod core;
 mod detection;
 pub mod disk;
 mod outbox;
+mod read_ahead;
 pub mod scrub;
 pub mod space;

@@ -1,6 +1,6 @@
 //! The state that the writer, the readers, the flusher and the compactor share.
 //!
-//! There are two locks. `visible` protects what readers see. It is held for moments only, never
+//! There are two main locks. `visible` protects what readers see. It is held for moments only, never
 //! while a file is read or written. `status` protects the progress of flushes and compactions,
 //! requests for more, and failures. To hold both, lock `status` first.
 
@@ -13,7 +13,12 @@ use std::{
 };
 
 use super::{
-    Batch, KvError, generation::Generation, memtable::Memtable, retired::Retired, snapshot::FjallSnapshot,
+    Batch, KvError, Space,
+    generation::Generation,
+    memtable::Memtable,
+    retired::Retired,
+    slow_reads::SlowReads,
+    snapshot::{FjallSnapshot, Lookup},
     tables::Tables,
 };
 
@@ -50,6 +55,7 @@ pub type ManualJob = Box<dyn FnMut(&EngineState) -> Duration + Send>;
 pub struct EngineState {
     visible: RwLock<Visible>,
     retired: Retired,
+    slow_reads: Mutex<SlowReads>,
     status: Mutex<Status>,
     /// Notified whenever `status` changes.
     changed: Condvar,
@@ -106,6 +112,7 @@ impl EngineState {
         Self {
             visible: RwLock::new(Visible { snapshot, written: 0, frozen: 0 }),
             retired: Retired::default(),
+            slow_reads: Mutex::default(),
             status: Mutex::default(),
             changed: Condvar::new(),
             is_backlogged: AtomicBool::new(false),
@@ -136,6 +143,15 @@ impl EngineState {
 
     pub fn snapshot(&self) -> FjallSnapshot {
         self.visible().snapshot.clone()
+    }
+
+    /// Looks for a key in the memtables. The lock is released before a file is read.
+    pub fn look_up(&self, space: Space, key: &[u8]) -> Lookup<Arc<Tables>> {
+        self.visible().snapshot.look_up(space, key).map_err(Arc::clone)
+    }
+
+    pub fn slow_reads(&self) -> MutexGuard<'_, SlowReads> {
+        self.slow_reads.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Passes the visible state to `read`. The lock is held meanwhile.

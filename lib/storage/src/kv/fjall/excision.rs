@@ -136,7 +136,7 @@ fn link_all(from: &Path, to: &Path, left_out: &[Table]) -> io::Result<()> {
             };
             fs::hard_link(&source, &target).or_else(copy)
         };
-        // The last reader of a table that was merged away removes it.
+        // A table that was merged away may have been removed meanwhile.
         linked.or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })?;
     }
     File::open(to)?.sync_all()

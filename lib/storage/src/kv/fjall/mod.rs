@@ -101,6 +101,7 @@ mod panics;
 mod pinned;
 mod priority;
 mod read_tails;
+mod reads;
 mod recovery_check;
 mod remains;
 mod retired;
@@ -108,6 +109,7 @@ mod retries;
 mod scan_cache;
 mod scrub;
 mod separation;
+mod slow_reads;
 mod small_files;
 mod snapshot;
 mod spare_manifest;
@@ -122,7 +124,7 @@ mod value_set;
 use std::{
     collections::BTreeSet,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
+    sync::{Arc, Mutex, Weak},
 };
 
 use bytes::Bytes;
@@ -145,7 +147,7 @@ use self::{
     generation::Generation,
     jobs::BackgroundThreads,
     limits::{Limits, VALUE_FILES_MAX},
-    snapshot::{FjallSnapshot, Lookup},
+    snapshot::FjallSnapshot,
     tables::Tables,
     value_pointer::Stored,
 };
@@ -155,7 +157,7 @@ use super::{
 };
 
 /// The memtable may grow to this multiple of [`FjallOptions::layer_bytes`] while the one before it
-/// is flushed. Then the writer waits.
+/// is flushed, or further in a large store (`tables.rs`). Then the writer waits.
 const MEMTABLES_MAX: u64 = 6;
 
 /// The options of the engine.
@@ -163,7 +165,8 @@ const MEMTABLES_MAX: u64 = 6;
 pub struct FjallOptions {
     /// The size of the cache of blocks in bytes.
     pub cache_bytes: u64,
-    /// The size in bytes at which the memtable is flushed.
+    /// The size in bytes at which the memtable is flushed. A store of 32 times this size may wait
+    /// for five times as much.
     pub layer_bytes: u64,
 }
 
@@ -332,15 +335,6 @@ impl FjallKv {
     pub fn views(&self) -> FjallViews {
         FjallViews { state: Arc::clone(&self.state) }
     }
-
-    /// The lock is released before a file is read.
-    fn look_up(&self, space: Space, key: &[u8]) -> Lookup<Arc<Tables>> {
-        self.state.with_snapshot(|visible| visible.look_up(space, key).map_err(Arc::clone))
-    }
-
-    fn last_head(&self) -> MutexGuard<'_, Option<(Weak<Tables>, Vec<u8>, Stored)>> {
-        self.last_head.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl Drop for FjallKv {
@@ -411,66 +405,6 @@ impl Kv for FjallKv {
         self.format.set_layout(layout);
         // The collector may have waited for it.
         self.state.notify();
-    }
-}
-
-impl Reader for FjallKv {
-    fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, KvError> {
-        let tables = match self.look_up(space, key) {
-            Err(tables) if space == Space::Current => tables,
-            lookup => return snapshot::get(lookup, space, key),
-        };
-        let last = self.last_head().take();
-        let stored = match last
-            .filter(|(found_in, last, _)| found_in.as_ptr() == Arc::as_ptr(&tables) && last == key)
-        {
-            Some((.., stored)) => Some(stored),
-            None => snapshot::stored(&tables, space, key)?,
-        };
-        let Some(stored) = stored else { return Ok(None) };
-        let (tail, value) = (stored.tail, tables.value(space, key, stored)?);
-        if let Some(pointer) = tail
-            && let Some(name) = tables.tail_name(key, &value)
-        {
-            tables.generation().values().read_tails.add(tables.version(), name, pointer);
-        }
-        Ok(Some(value))
-    }
-
-    fn get_head(&self, space: Space, key: &[u8]) -> Result<Option<Head>, KvError> {
-        match self.look_up(space, key) {
-            Err(tables) if space == Space::Current => {
-                Ok(snapshot::stored(&tables, space, key)?.map(|stored| {
-                    if stored.tail.is_some() {
-                        *self.last_head() = Some((Arc::downgrade(&tables), key.to_vec(), stored.clone()));
-                    }
-                    stored.into_head()
-                }))
-            }
-            lookup => snapshot::get_head(lookup, space, key),
-        }
-    }
-
-    fn scan_heads(
-        &self,
-        space: Space,
-        span: Span,
-        direction: Direction,
-    ) -> impl Iterator<Item = Result<(Bytes, Head), KvError>> {
-        self.state.snapshot().heads(space, span, direction)
-    }
-
-    fn scan(
-        &self,
-        space: Space,
-        span: Span,
-        direction: Direction,
-    ) -> impl Iterator<Item = Result<Entry, KvError>> {
-        self.state.snapshot().entries(space, span, direction)
-    }
-
-    fn scan_uncached(&self, space: Space, span: Span) -> impl Iterator<Item = Result<Entry, KvError>> {
-        self.state.snapshot().entries_uncached(space, span)
     }
 }
 
@@ -638,7 +572,7 @@ mod tests {
         kv.views().defragment().unwrap();
         drop(reader);
         assert_eq!(tables(), 4);
-        kv.step(Job::Flush);
+        kv.step(Job::Compact);
         assert_eq!(tables(), 1);
     }
 

@@ -12,7 +12,7 @@ use rustc_hash::FxHashMap;
 
 use super::{TailName, value_pointer::Pointer};
 
-/// More than the largest memtable has. Each takes 80 bytes.
+/// Each takes 80 bytes. Further tails are searched for, or written again.
 const TAILS_MAX: usize = 1 << 15;
 
 /// The version of the tables of the last scan, and the places.
@@ -41,5 +41,21 @@ impl ReadTails {
 
     fn lock(&self) -> MutexGuard<'_, (u64, Vec<(TailName, Pointer)>)> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{super::value_pointer::Extent, *};
+
+    #[test]
+    fn a_read_that_a_scan_has_overtaken_leaves_no_place() {
+        let tail = Extent { offset: 0, ordinal: 0, stored_bytes: 1, tail_bytes: 1, checksum: 0 };
+        let tails = ReadTails::default();
+        tails.begin_scan(2);
+        (1..=2_u8).for_each(|version| {
+            tails.add(version.into(), [version; 12], Pointer { file: 0, tail, base: None })
+        });
+        assert!(tails.take().into_keys().eq([[2; 12]]));
     }
 }

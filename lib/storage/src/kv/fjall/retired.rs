@@ -21,11 +21,10 @@ impl Retired {
     /// Drops those without a reader. Returns whether others are left.
     pub fn release(&self) -> bool {
         let mut retired = self.lock();
-        let tables = Vec::from_iter(retired.0.extract_if(.., |tables| Arc::strong_count(tables) == 1));
-        let memtables = Vec::from_iter(retired.1.extract_if(.., |memtable| !memtable.is_shared()));
-        let has_others = !retired.0.is_empty() || !retired.1.is_empty();
-        drop((retired, tables, memtables));
-        has_others
+        // The lock is held, so that no other call returns before these files are gone.
+        retired.0.retain(|tables| Arc::strong_count(tables) > 1);
+        retired.1.retain(Memtable::is_shared);
+        !retired.0.is_empty() || !retired.1.is_empty()
     }
 
     fn lock(&self) -> MutexGuard<'_, (Vec<Arc<Tables>>, Vec<Memtable>)> {
