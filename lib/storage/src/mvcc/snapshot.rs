@@ -169,7 +169,7 @@ impl<S: Reader> View<S> {
         let found = match space {
             Space::Log | Space::Past => key.first_chunk().map(|main| Revision::from_be_bytes(*main)),
             Space::Current => {
-                let position = Version::decode_position(&value).map_err(damaged(space))?;
+                let position = Version::decode_position(value).map_err(damaged(space))?;
                 Some(position.main)
             }
             _ => None,
