@@ -1,4 +1,4 @@
-//! Keeps the tables and memtables that are no longer visible, until their last reader is gone.
+//! Keeps replaced tables and memtables until their last reader is gone.
 //!
 //! The last owner of merged tables removes their files, which takes milliseconds for each. That of
 //! a memtable frees up to a million allocations. Clients wait for readers, so none of these may be
