@@ -37,7 +37,7 @@ use super::{
     tables::Tables,
 };
 
-/// A scan is due when as much has been released as it reads, but within these fractions of the store.
+/// A scan is due when as much is released as it reads, within these fractions of the store.
 const RELEASED_FRACTIONS: [u64; 2] = [10, 4];
 /// A store that has changed is scanned after this time, whatever the estimate says.
 const SCAN_EVERY: Duration = Duration::from_secs(5 * 60);

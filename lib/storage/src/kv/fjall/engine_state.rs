@@ -1,6 +1,6 @@
 //! The state that the writer, the readers, the flusher and the compactor share.
 //!
-//! There are two main locks. `visible` protects what readers see. It is held for moments only, never
+//! There are two main locks. `visible` protects what readers see. It is held only briefly, never
 //! while a file is read or written. `status` protects the progress of flushes and compactions,
 //! requests for more, and failures. To hold both, lock `status` first.
 
