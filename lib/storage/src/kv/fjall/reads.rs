@@ -8,8 +8,8 @@ use std::{
 use bytes::Bytes;
 
 use super::{
-    Direction, Entry, FjallKv, FjallViews, Head, KvError, Reader, Space, Span, snapshot, tables::Tables,
-    value_pointer::Stored,
+    Direction, Entry, FjallKv, FjallViews, Head, KvError, Reader, Space, Span,
+    slow_reads::has_waited_for_disk, snapshot, tables::Tables, value_pointer::Stored,
 };
 
 /// A longer tail is neither timed nor read ahead, because it takes long also from memory.
@@ -40,7 +40,9 @@ impl FjallKv {
 
     fn timed<T>(&self, read: impl FnOnce() -> T) -> T {
         let (began, found, ended) = (Instant::now(), read(), Instant::now());
-        self.state.slow_reads().add(began, ended);
+        if has_waited_for_disk(ended - began) {
+            self.state.slow_reads().add(began, ended);
+        }
         found
     }
 }

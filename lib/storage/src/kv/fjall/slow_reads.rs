@@ -1,27 +1,38 @@
-//! Notices that the writer's reads wait for the disk.
+//! Notices that the writer spends much of its time waiting for the disk.
+//!
+//! Reading ahead adds a third to the CPU time of a change whose key is in memory. So it must not
+//! begin for reads that have only waited for a core, nor for the few keys that the caches lack.
 
-use std::time::{Duration, Instant};
+use std::{
+    cell::Cell,
+    time::{Duration, Instant},
+};
 
 /// A read from the system's cache takes a tenth of this, and hardly any disk is faster.
 const SLOW_READ: Duration = Duration::from_micros(75);
-/// A slow read outweighs so many quick ones. Fewer may only have waited for a core.
-const SLOW_WEIGHT: u32 = 16;
-const SLOW_READS_MIN: u32 = 8;
+/// A read counts for at most this long, so that a single stall decides nothing.
+const WAIT_MAX: Duration = Duration::from_millis(4);
+/// The writer may wait for this fraction of its time, and for [`EXCESS_MAX`] beyond that.
+const WAITING_FRACTION: u32 = 8;
+const EXCESS_MAX: Duration = Duration::from_millis(16);
 /// The verdict lasts this long, because reading ahead removes its cause.
 const VERDICT_TIME: Duration = Duration::from_secs(2);
 
+/// A leaky bucket of the writer's waits.
 #[derive(Default)]
 pub struct SlowReads {
-    weight: u32,
+    excess: Duration,
+    last_ended: Option<Instant>,
     until: Option<Instant>,
 }
 
 impl SlowReads {
+    /// Counts a read that [`has_waited_for_disk`].
     pub fn add(&mut self, began: Instant, ended: Instant) {
-        let is_slow = ended - began >= SLOW_READ;
-        self.weight = if is_slow { self.weight + SLOW_WEIGHT } else { self.weight.saturating_sub(1) };
-        if self.weight >= SLOW_READS_MIN * SLOW_WEIGHT {
-            *self = Self { weight: 0, until: Some(ended + VERDICT_TIME) };
+        let passed = ended - self.last_ended.replace(ended).unwrap_or(began);
+        self.excess = (self.excess + WAIT_MAX.min(ended - began)).saturating_sub(passed / WAITING_FRACTION);
+        if self.excess >= EXCESS_MAX {
+            (self.excess, self.until) = (Duration::ZERO, Some(ended + VERDICT_TIME));
         }
     }
 
@@ -31,18 +42,47 @@ impl SlowReads {
     }
 }
 
+/// Whether a read was slow, and this thread has read from a disk since its last slow read. Where
+/// the system does not count that, the time alone decides.
+pub fn has_waited_for_disk(took: Duration) -> bool {
+    thread_local!(static SEEN_BYTES: Cell<u64> = const { Cell::new(0) });
+    took >= SLOW_READ && bytes_from_disk().is_none_or(|bytes| SEEN_BYTES.replace(bytes) != bytes)
+}
+
+fn bytes_from_disk() -> Option<u64> {
+    let counters = std::fs::read_to_string("/proc/thread-self/io").ok()?;
+    counters.lines().find_map(|line| line.strip_prefix("read_bytes: "))?.parse().ok()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    // Guarantee (store): Keys are read ahead only while many reads wait for the disk.
+    // Guarantee (store): Keys are read ahead only while the writer often waits for the disk.
     #[test]
     fn frequent_slow_reads_count_for_a_while() {
-        for (one_in, expected) in [(1, true), (10, true), (20, false)] {
-            let (mut reads, now) = (SlowReads::default(), Instant::now());
-            (0..1_000).for_each(|read| reads.add(now, now + SLOW_READ * u32::from(read % one_in == 0)));
+        // The number of reads, their duration and their period in microseconds.
+        for (count, took, period, expected) in [
+            (1_000, 100, 100, true),
+            (1_000, 100, 500, true),
+            (1_000, 100, 1_000, false),
+            (20, 10_000, 10_000, true),
+            (1, 500_000, 500_000, false),
+        ] {
+            let (mut reads, mut now) = (SlowReads::default(), Instant::now());
+            for _ in 0..count {
+                now += Duration::from_micros(period);
+                reads.add(now - Duration::from_micros(took), now);
+            }
             let verdicts = [VERDICT_TIME / 2, VERDICT_TIME * 2].map(|time| reads.are_recent(|| now + time));
-            assert_eq!(verdicts, [expected, false], "one in {one_in}");
+            assert_eq!(verdicts, [expected, false], "{count} reads of {took} µs, one in {period} µs");
         }
+    }
+
+    #[test]
+    fn reads_that_have_only_waited_for_a_core_do_not_count() {
+        // The first calls may load the program's own code from the disk.
+        let counted = (0..100).filter(|_| has_waited_for_disk(WAIT_MAX)).count();
+        assert!(if bytes_from_disk().is_some() { counted < 10 } else { counted == 100 }, "{counted}");
     }
 }
