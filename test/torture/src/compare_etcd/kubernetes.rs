@@ -3,6 +3,7 @@
 //!
 //! Every server gets the same number of updates, because their cost depends on the store's state.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -27,7 +28,13 @@ pub const SIZES: [(&str, u64); 2] = [("among 10,000", 10_000), ("among 1,000,000
 /// The size of a node's lease.
 const VALUE_BYTES: usize = 450;
 const WATCHES: usize = 6;
-const IN_FLIGHT: u64 = 64;
+/// The name of each row, its concurrent requests, whether it has the whole load, and its targets.
+/// Only with many requests does a member divide its work among threads, as it would at its limit.
+const ROWS: [(&str, u64, bool, Targets); 3] = [
+    ("put", 64, false, &[(Cpu, 0.5), (Written, 0.8)]),
+    ("kubernetes", 64, true, &[(Cpu, 0.35), (Written, 0.8)]),
+    ("kubernetes c1024", 1_024, true, &[]),
+];
 /// A measurement has this many periods. Each one compacts the changes of the period before it.
 const PERIODS: u64 = 3;
 pub const PERIOD_UPDATES: u64 = 50_000;
@@ -36,8 +43,8 @@ const LISTED_KEYS: u64 = 10_000;
 const PERIOD_TIME_MAX: Duration = Duration::from_secs(600);
 
 /// The rows of one size, which are measured together.
-pub fn names(size: &str) -> [String; 2] {
-    ["put", "kubernetes"].map(|load| format!("{size}: {load} n3"))
+pub fn names(size: &str) -> [String; ROWS.len()] {
+    ROWS.map(|(load, ..)| format!("{size}: {load} n3"))
 }
 
 /// Measures plain puts and then the whole load, among so many keys in three members.
@@ -47,21 +54,19 @@ pub async fn measure(
     generator: &Path,
     table: &mut Table,
 ) -> anyhow::Result<()> {
-    const ROWS: [(bool, Targets); 2] =
-        [(false, &[(Cpu, 0.5), (Written, 0.8)]), (true, &[(Cpu, 0.35), (Written, 0.8)])];
     let mut cluster = Cluster::temporary(program, 3)?;
     cluster.flags = LARGE_QUOTA;
     let server = Server::start(cluster, generator)?;
     million::load(&server, &bench_keys(keys), VALUE_BYTES).await?;
-    let mut objects = Objects::list(&server, keys, IN_FLIGHT).await?;
-    for (name, (is_whole, targets)) in names(size).into_iter().zip(ROWS) {
-        if is_whole {
+    let mut is_rewritten = false;
+    for (name, (_, in_flight, is_whole, targets)) in names(size).into_iter().zip(ROWS) {
+        if is_whole && !std::mem::replace(&mut is_rewritten, true) {
             // The puts met mostly first versions, but a node has renewed its lease before.
             million::load(&server, &bench_keys(keys), VALUE_BYTES).await?;
-            objects = Objects::list(&server, keys, IN_FLIGHT).await?;
             // The first compaction has all earlier history to remove.
-            objects.run_period().await?;
+            Objects::list(&server, keys, in_flight).await?.run_period().await?;
         }
+        let objects = Objects::list(&server, keys, in_flight).await?;
         server.wait_until_idle().await?;
         let (cpu, written, threads) =
             (server.cpu_seconds()?, server.written()?, server.cpu_seconds_of_threads()?);
@@ -71,8 +76,15 @@ pub async fn measure(
         }
         let rate = updates / began.elapsed().as_secs_f64();
         server.wait_until_idle().await?;
-        let spent = |(thread, seconds)| seconds - threads.get(&thread).unwrap_or(&0.0);
-        let busiest = server.cpu_seconds_of_threads()?.into_iter().map(spent).fold(0.0, f64::max);
+        let spent = |(thread, seconds)| (seconds - threads.get(&thread).unwrap_or(&0.0), thread);
+        let (mut busiest, mut by_name) = (0.0_f64, BTreeMap::new());
+        for (seconds, thread) in server.cpu_seconds_of_threads()?.into_iter().map(spent) {
+            busiest = busiest.max(seconds);
+            let name = std::fs::read_to_string(thread.join("comm")).unwrap_or_default();
+            *by_name.entry(name.trim().to_owned()).or_insert(0.0) += seconds * 1e6 / updates;
+        }
+        by_name.retain(|_, micros| *micros >= 1.0);
+        eprintln!("  {name}, microseconds in the threads of all members: {by_name:.0?}");
         let figures = [
             (Rate, rate),
             (Cpu, (server.cpu_seconds()? - cpu) * 1e6 / updates),
