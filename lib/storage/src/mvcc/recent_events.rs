@@ -12,7 +12,7 @@ use super::{Event, KeyValue, Revision};
 
 /// The events are collected for this many revisions after a request.
 const WANTED_REVISIONS: Revision = 8_192;
-/// The most bytes of memory that they take.
+/// The most bytes of memory that they take, without the spare room of their queue.
 const BYTES_MAX: usize = 8 << 20;
 
 #[derive(Clone, Debug, Default)]

@@ -38,7 +38,7 @@ impl ReadAhead {
         Self { keys: Some(keys), threads: (0..THREADS).filter_map(start).collect() }
     }
 
-    /// Queues the single keys of some entries, without waiting. Returns how many it has queued.
+    /// Queues the keys of each entry up to its first range, without waiting. Returns their number.
     pub fn add(&self, entries: &[Entry]) -> u64 {
         let (Some(keys), mut queued) = (&self.keys, 0) else { return 0 };
         for envelope in entries.iter().filter_map(Envelope::of) {

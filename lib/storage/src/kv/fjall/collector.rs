@@ -336,7 +336,7 @@ mod tests {
         (directory, Arc::clone(&engine.state), Store::open(engine).unwrap())
     }
 
-    // Guarantee (store): A value that is read while the collector moves it stays readable as history.
+    // Guarantee (store): A value that is read while the collector moves it stays in the history.
     #[test]
     fn no_entry_gets_a_pointer_into_a_file_that_a_scan_finds_empty() {
         let (_directory, state, mut store) = create();
@@ -361,7 +361,7 @@ mod tests {
         assert_eq!(store.view().hash(), Ok(expected));
     }
 
-    // Guarantee (store): Overwritten values that the history still has begin no search for dead ones.
+    // Guarantee (store): Overwritten values in the history begin no search for dead ones.
     #[test]
     fn a_value_is_released_only_with_its_last_pointer() {
         let (_directory, state, mut store) = create();

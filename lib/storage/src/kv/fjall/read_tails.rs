@@ -4,7 +4,8 @@
 //! searches for the tail nor writes it again.
 //!
 //! A liveness scan relies on a dead tail never getting a pointer again. So no place is kept from
-//! tables that are older than those of the last scan.
+//! tables that are older than those of the last scan. All places are dropped when a value is found
+//! damaged, so that the flush checks them, and writes a sound copy from memory if it has to.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

@@ -29,8 +29,9 @@ pub struct SlowReads {
 impl SlowReads {
     /// Counts a read that [`has_waited_for_disk`].
     pub fn add(&mut self, began: Instant, ended: Instant) {
-        let passed = ended - self.last_ended.replace(ended).unwrap_or(began);
-        self.excess = (self.excess + WAIT_MAX.min(ended - began)).saturating_sub(passed / WAITING_FRACTION);
+        let (wait, pause) =
+            (WAIT_MAX.min(ended - began), began - self.last_ended.replace(ended).unwrap_or(began));
+        self.excess = (self.excess + wait).saturating_sub((pause + wait) / WAITING_FRACTION);
         if self.excess >= EXCESS_MAX {
             (self.excess, self.until) = (Duration::ZERO, Some(ended + VERDICT_TIME));
         }
@@ -42,11 +43,15 @@ impl SlowReads {
     }
 }
 
-/// Whether a read was slow, and this thread has read from a disk since its last slow read. Where
-/// the system does not count that, the time alone decides.
+/// Whether a read was slow, and this thread has read from a disk since its last slow read. Without
+/// Linux's counter the time alone decides. A file system that bypasses the counter is never slow.
 pub fn has_waited_for_disk(took: Duration) -> bool {
+    took >= SLOW_READ && bytes_from_disk().is_none_or(has_changed)
+}
+
+fn has_changed(bytes: u64) -> bool {
     thread_local!(static SEEN_BYTES: Cell<u64> = const { Cell::new(0) });
-    took >= SLOW_READ && bytes_from_disk().is_none_or(|bytes| SEEN_BYTES.replace(bytes) != bytes)
+    SEEN_BYTES.replace(bytes) != bytes
 }
 
 fn bytes_from_disk() -> Option<u64> {
@@ -66,7 +71,7 @@ mod tests {
             (1_000, 100, 100, true),
             (1_000, 100, 500, true),
             (1_000, 100, 1_000, false),
-            (20, 10_000, 10_000, true),
+            (20, 50_000, 50_000, true),
             (1, 500_000, 500_000, false),
         ] {
             let (mut reads, mut now) = (SlowReads::default(), Instant::now());
@@ -80,9 +85,15 @@ mod tests {
     }
 
     #[test]
-    fn reads_that_have_only_waited_for_a_core_do_not_count() {
+    fn a_slow_read_counts_only_if_it_has_used_the_disk() {
         // The first calls may load the program's own code from the disk.
         let counted = (0..100).filter(|_| has_waited_for_disk(WAIT_MAX)).count();
         assert!(if bytes_from_disk().is_some() { counted < 10 } else { counted == 100 }, "{counted}");
+        has_changed(u64::MAX);
+        assert_eq!(
+            [SLOW_READ / 2, SLOW_READ].map(has_waited_for_disk),
+            [false, true],
+            "the counter has moved"
+        );
     }
 }

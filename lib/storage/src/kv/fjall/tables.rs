@@ -222,7 +222,10 @@ impl Tables {
 
     /// The same for an entry whose damage is noted, so that it gets repaired.
     pub fn value(&self, space: Space, key: &[u8], stored: Stored) -> Result<Bytes, KvError> {
-        let note = |error| self.generation.found().note_value(space, key, name_value(error, space, key));
+        let note = |error| {
+            self.generation.values().read_tails.take();
+            self.generation.found().note_value(space, key, name_value(error, space, key))
+        };
         self.whole(stored).map_err(note)
     }
 

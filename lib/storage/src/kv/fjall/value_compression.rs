@@ -18,8 +18,8 @@ const TAIL_BYTES_MIN: usize = 1 << 10;
 /// LZ4 does not look back further.
 const BASE_BYTES_MAX: usize = u16::MAX as usize;
 /// After this many tails in a row without a gain, such as encrypted ones, only one of as many is
-/// tried.
-const FAILURES_MAX: usize = 8;
+/// tried. It is a prime, because keys come in patterns.
+const FAILURES_MAX: usize = 7;
 
 /// How a tail is stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use synod_storage::kv::{Batch, FjallKv, FjallOptions, Kv as _, Reader as _, Space, Span};
+use synod_storage::kv::{Batch, Direction, FjallKv, FjallOptions, Kv as _, Reader as _, Space, Span};
 use synod_storage::mvcc::{EventCursor, Events, Operation, Store};
 use tempfile::TempDir;
 
@@ -91,7 +91,7 @@ fn rewrite(store: &mut Store<FjallKv>) {
     store.persist().unwrap();
 }
 
-// Guarantee (store): A compaction does not search for the versions that recent puts have superseded.
+// Guarantee (store): A compaction does not search for versions that recent puts have superseded.
 #[test]
 fn a_sweep_reads_only_the_log() {
     let (_directory, mut store) = rewritten_store(0);
@@ -102,7 +102,30 @@ fn a_sweep_reads_only_the_log() {
     assert_eq!(store.quota_bytes(), recount(&store.view()));
 }
 
-// Guarantee (shards): A watch at another member that keeps up gets its events from memory.
+#[test]
+fn a_superseded_value_is_written_again_if_its_file_is_found_damaged() {
+    let directory = quick_directory();
+    let open =
+        || Store::open(FjallKv::open_without_threads(directory.path(), FjallOptions::default()).unwrap());
+    let (mut store, value) = (open().unwrap(), Random(1).bytes(VALUE_BYTES.into()));
+    store.engine().views().separate_values().unwrap();
+    apply(&mut store, &Operation::Put(put("k", value.clone())));
+    store.persist().unwrap();
+    drop(store);
+
+    let mut store = open().unwrap();
+    let before = store.engine().snapshot();
+    apply(&mut store, &Operation::Put(put("k", "new")));
+    for file in fs::read_dir(directory.path().join("generation-1/values")).unwrap() {
+        fs::write(file.unwrap().path(), [0; 2 * VALUE_BYTES as usize]).unwrap();
+    }
+    assert!(before.get(Space::Current, b"k").is_err());
+    store.persist().unwrap();
+    let past = store.engine().first(Space::Past, Span::ALL, Direction::Forward);
+    assert!(past.unwrap().unwrap().1.ends_with(&value));
+}
+
+// Guarantee (shards): A remote watch that keeps up gets its previous values from memory.
 #[test]
 fn the_events_after_a_request_are_not_read_from_files() {
     let (_directory, mut store) = rewritten_store(0);
