@@ -107,7 +107,7 @@ mod tests {
     fn compression_pauses_for_noise_and_resumes_after_it() {
         let noise =
             Vec::from_iter((0..=255).flat_map(|byte| xxhash_rust::xxh3::xxh3_64(&[byte]).to_le_bytes()));
-        for (noisy, skipped) in [(7, 0), (8, 7), (100, 3)] {
+        for (noisy, skipped) in [(6, 0), (7, 6), (100, 4)] {
             let mut compressor = Compressor::default();
             (0..noisy).for_each(|_| assert_eq!(compressor.compress(&noise), (Form::Alone, &noise[..])));
             assert_eq!(
