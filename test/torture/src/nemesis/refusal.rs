@@ -51,8 +51,10 @@ impl Nemesis {
     }
 
     /// Waits until a member that has lost data serves again.
-    /// Returns `false` if it has ended instead, with a reason why it cannot recover.
+    /// Returns `false` if it has ended instead, with a reason why it cannot recover, or if it
+    /// has no way to find its cluster.
     pub(super) async fn recovers(&mut self, one: usize) -> anyhow::Result<bool> {
+        let knows_a_peer = self.flags_name_a_peer(one);
         let mut patience = Patience::new(STEP_MAX, [&self.cluster.members[one]]);
         loop {
             let member = &mut self.cluster.members[one];
@@ -66,11 +68,24 @@ impl Nemesis {
                 return Ok(true);
             }
             if let Some(waited) = patience.exhausted() {
+                // Like any new founder, it waits for the members in its flags, and refuses others.
+                if !is_ready && !knows_a_peer && member.output().contains("WrongCluster") {
+                    member.kill();
+                    return Ok(false);
+                }
                 let found = if is_ready { "serves without a recovery" } else { "has not recovered" };
                 return Err(member.error(format!("has lost data, and {found} after {waited:.0?}")));
             }
             self.wait(RETRY).await?;
         }
+    }
+
+    /// Whether another member still has an address from this one's `--initial-cluster`.
+    fn flags_name_a_peer(&self, one: usize) -> bool {
+        let members = &self.cluster.members;
+        let Some(origin) = &members[one].origin else { return true };
+        let is_named = |other: usize| origin.initial_cluster.contains(&members[other].place.peer_url());
+        self.cluster.present().into_iter().any(|other| other != one && is_named(other))
     }
 
     /// Waits until a member that must not serve has ended with one of these reasons.
