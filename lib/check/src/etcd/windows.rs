@@ -223,6 +223,9 @@ impl Windows {
             model = model.with_skips_after(self.dense_until);
         }
         self.history.add_to(&mut model.evidence);
+        // No change has happened since the last one. Otherwise the search would fill the revisions
+        // that were skipped after it with the operations in flight, in every order.
+        model.evidence.complete_until = u64::MAX;
         match check_within(&model, &history, self.limits) {
             Verdict::Linearizable => {}
             Verdict::Unknown(_) => self.counts.unexplained += 1,
@@ -407,6 +410,20 @@ mod tests {
         assert_eq!(long.unexplained, 0);
         let bound = 3 * SIZE + 2 * CLIENTS as usize + 25;
         assert!(short.held_max <= bound && long.held_max <= bound, "{short:?}, {long:?}");
+    }
+
+    #[test]
+    fn operations_in_flight_are_not_tried_at_the_last_skipped_revisions() {
+        let mut windows = Windows::new(SIZE, Limits { steps_max: 100, configurations_max: 10 });
+        windows.allow_skips_after(0);
+        for client in 1..=30 {
+            windows.invoke(Client(client), Duration::ZERO, Request::put(client.to_string(), "v"));
+        }
+        let (request, at) = (Request::get("k"), Duration::from_secs(1));
+        let answer = Answer { revision: 9, reply: Store::default().execute(&request).1 };
+        let read = windows.invoke(Client(0), at, request);
+        windows.complete(read, at * 2, answer).unwrap();
+        assert_eq!(windows.finish().unwrap().unexplained, 0);
     }
 
     #[test]

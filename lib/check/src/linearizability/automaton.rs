@@ -54,6 +54,8 @@ pub(super) trait Automaton {
     fn keep_actions(&mut self);
     /// The action is no longer in flight, so its number may be reused unless it is permanent.
     fn release(&mut self, action: u32);
+    /// The number of stored states.
+    fn states(&self) -> usize;
     /// Whether there are so many states that [`collect`](Self::collect) should be called.
     fn is_full(&self) -> bool;
     /// Drops all states except those with the given numbers, and renumbers these.
@@ -298,8 +300,12 @@ impl<S: Specification> Automaton for TransitionTable<S> {
         }
     }
 
+    fn states(&self) -> usize {
+        self.states.values().len()
+    }
+
     fn is_full(&self) -> bool {
-        self.states.values().len() >= self.states_max
+        self.states() >= self.states_max
     }
 
     fn collect(&mut self, used: &mut dyn Iterator<Item = &mut u32>) {

@@ -67,6 +67,9 @@ pub(super) struct Flight<M> {
     pub kinds: Kinds<M>,
     /// By state: the conditional operations that are legal there, among those up to a number.
     legal: Vec<(M, u64)>,
+    /// The states that finding these has stored, and that are not counted as steps yet. Each state
+    /// can add one for every operation in flight, so they must count for the limit on memory.
+    pub new_states: u64,
 }
 
 impl<M: Mask> Flight<M> {
@@ -83,6 +86,7 @@ impl<M: Mask> Flight<M> {
             latest: self.latest,
             kinds: self.kinds.widened(),
             legal: Vec::new(),
+            new_states: 0,
         }
     }
 
@@ -185,7 +189,7 @@ impl<M: Mask> Flight<M> {
         if self.legal.len() <= state as usize {
             self.legal.resize_with(state as usize + 1, Default::default);
         }
-        let (slots, until) = &mut self.legal[state as usize];
+        let ((slots, until), states) = (&mut self.legal[state as usize], automaton.states());
         for &(_, slot) in self.conditional.iter().rev().take_while(|(number, _)| number > until) {
             let action = self.slots[slot].action;
             let is_legal = if self.kinds.open.contains(slot) {
@@ -196,6 +200,7 @@ impl<M: Mask> Flight<M> {
             if is_legal { slots.insert(slot) } else { slots.remove(slot) }
         }
         *until = self.latest;
+        self.new_states += (automaton.states() - states) as u64;
         slots.clone()
     }
 

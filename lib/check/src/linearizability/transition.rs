@@ -159,6 +159,7 @@ impl<M: Mask, F: FnMut(Way, Configuration<M>, &Kinds<M>, &dyn Automaton)> Transi
     fn used(&mut self, from: &Configuration<M>, slot: usize, state: u32) -> M {
         *self.steps += 1;
         let reads = self.flight.legal(self.automaton, state).and(&self.flight.kinds.read_only);
+        *self.steps += std::mem::take(&mut self.flight.new_states);
         let mut used = from.used.or(&reads);
         if !(self.flight.is_relaxed && self.flight.kinds.open.contains(slot)) {
             used.insert(slot);
