@@ -364,3 +364,33 @@ fn random_histories_are_of_both_kinds() {
         assert!((40..=460).contains(&kept), "{name}: {kept} of 500 random histories are linearizable");
     }
 }
+
+/// A list that counts its steps. No response is right in any state.
+struct CountedList(AtomicU64);
+
+impl Specification for CountedList {
+    type Input = u64;
+    type Output = ();
+    type State = Vec<u64>;
+    type Partition = ();
+
+    fn initial(&self) -> Vec<u64> {
+        Vec::new()
+    }
+
+    fn step(&self, list: &Vec<u64>, item: &u64, response: Option<&()>) -> Option<Vec<u64>> {
+        self.0.fetch_add(1, Ordering::Relaxed);
+        response.is_none().then(|| [list, &[*item][..]].concat())
+    }
+}
+
+#[test]
+fn the_states_of_open_operations_count_towards_the_limit_on_steps() {
+    let (list, at) = (CountedList(AtomicU64::new(0)), Duration::from_secs(1));
+    let open = (1..=50).map(|client| Operation::open(Client(client), Duration::ZERO, client));
+    let operations: Vec<_> = open.chain([Operation::returned(Client(0), at, at * 2, 0, ())]).collect();
+    let limits = Limits { steps_max: 20_000, ..Limits::default() };
+    let verdict = check_within(&list, &History::from_operations(operations).unwrap(), limits);
+    let steps = list.0.into_inner();
+    assert!(!verdict.is_linearizable() && steps < 10 * limits.steps_max, "{steps} steps");
+}
