@@ -98,6 +98,7 @@ impl Driver {
 fn has_its_shards(replica: &Replica<MemoryKv>) -> bool {
     let (map, (persisted, held)) = (replica.shard_map(), replica.persisted_keys());
     let mut own = map.iter().filter(|(_, shard)| shard.replicas.contains(&replica.node()));
-    !map.is_divided()
-        || (persisted >= map.truncation.max(map.planned) && own.all(|(span, _)| held.covers(&span)))
+    // An idle member without shards has no reason to persist the last entries.
+    let is_recent = persisted >= map.truncation.max(map.planned);
+    !map.is_divided() || own.all(|(span, _)| is_recent && held.covers(&span))
 }
