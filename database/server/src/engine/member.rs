@@ -40,8 +40,7 @@ use super::watchdog::Watchdog;
 use crate::member_api::{Consistency, RequestError};
 use crate::metrics::Metrics;
 
-/// How long a stopping member waits for its store to be durable. If that takes longer, the next
-/// start applies the log again.
+/// The default of [`MemberOptions::persist_timeout`].
 const PERSIST_TIMEOUT: Duration = Duration::from_secs(1);
 /// Heartbeats of a leader at rest within an election timeout. They are few because each wakes every
 /// member.
@@ -60,6 +59,7 @@ pub struct Member {
     shared: Arc<Shared>,
     transport: Arc<Transport>,
     threads: Threads,
+    persist_timeout: Duration,
 }
 
 /// Dropping this ends the threads. Nothing more is made durable and no peer is notified, as in a
@@ -201,7 +201,8 @@ impl Member {
         let transport =
             Arc::new(start_transport(&config, tls.clone(), &peer_sockets, directory_id, &shared, runtime)?);
         let threads = Threads { shared: Arc::clone(&shared), handles: Vec::new(), monitors: Vec::new() };
-        let mut member = Member { config, shared, transport, threads };
+        let persist_timeout = options.persist_timeout.unwrap_or(PERSIST_TIMEOUT);
+        let mut member = Member { config, shared, transport, threads, persist_timeout };
         let segment_progress = Arc::clone(log.preparation());
         member.start_threads(node, saved, log, replica, reporter)?;
         member.start_watchdog([segment_progress, commit_progress], runtime)?;
@@ -338,7 +339,7 @@ impl Member {
 
     /// Makes the store durable, and ends the member.
     pub async fn stop(self) {
-        let _ = tokio::time::timeout(PERSIST_TIMEOUT, self.handle().command(Command::Persist)).await;
+        let _ = tokio::time::timeout(self.persist_timeout, self.handle().command(Command::Persist)).await;
         let Member { transport, threads, .. } = self;
         let _ = tokio::task::spawn_blocking(move || threads.end_in_order()).await;
         if let Some(transport) = Arc::into_inner(transport) {

@@ -36,6 +36,9 @@ pub struct MemberOptions {
     pub pinned_bytes: Option<u64>,
     /// The further files that the store may keep open. It counts only with `pinned_bytes`.
     pub spare_files: usize,
+    /// How long a stop waits for the store to be durable; `None` for a second. If that takes
+    /// longer, the next start applies the log again.
+    pub persist_timeout: Option<std::time::Duration>,
     /// The keys and rules for logins with Kerberos tickets; `None` for no such logins.
     pub kerberos: Option<Arc<Kerberos>>,
 }

@@ -369,8 +369,9 @@ impl QueueWorker for Core {
         }
         self.run_commands(&mut batch);
         self.batch = batch;
-        self.flush();
+        // A client that has its answer must not get a status from before it.
         self.publish();
+        self.flush();
     }
 
     fn run_timers(&mut self) {
@@ -386,8 +387,8 @@ impl QueueWorker for Core {
             }
             self.step(Input::Fire(timer));
         }
-        self.flush();
         self.publish();
+        self.flush();
     }
 
     fn deadline(&self) -> Option<Instant> {

@@ -63,6 +63,7 @@ fn lose_end(cluster: &Cluster, member: usize, text: &str) {
 /// A single member that was killed. Only its log has the second of its two keys.
 async fn killed_member() -> Cluster {
     let mut cluster = Cluster::start(1).await;
+    wait_for_all_names(&cluster, 0).await;
     cluster.put(0, "stored", "in the store").await;
     cluster.stop(0).await;
     cluster.restart(0).await;

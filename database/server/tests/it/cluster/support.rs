@@ -190,6 +190,8 @@ impl Cluster {
             };
             let mut member_options = MemberOptions::default();
             member_options.votes = self.votes;
+            // Tests look for their data in the store's files, also on a busy machine.
+            member_options.persist_timeout = Some(PATIENCE);
             member_options.learners_max = self.learners_max;
             member_options.retained_entries_max = self.log_entries.map(usize::from);
             match Running::start_with_options(options, member_options, Vec::new(), Metrics::new()).await {
