@@ -14,9 +14,12 @@
 use std::{
     fs::{self, File},
     io,
+    os::unix::fs::FileExt as _,
     path::{Path, PathBuf},
     sync::{Mutex, OnceLock, PoisonError},
 };
+
+use super::tree_format::{TRAILER_BYTES, Trailer};
 
 /// Writeback begins after this many bytes.
 pub const PIECE_BYTES: usize = 512 << 10;
@@ -87,7 +90,7 @@ impl Tables {
         self.newest.retain_mut(|(number, begun)| {
             let table = begin_writing(&folder.join(number.to_string()), *begun);
             // A table that cannot be opened was merged away.
-            let Ok(length) = table else { return false };
+            let Ok(Some(length)) = table else { return false };
             new += length - *begun;
             *begun = length;
             true
@@ -96,15 +99,20 @@ impl Tables {
     }
 }
 
-/// Returns the table's length.
-fn begin_writing(table: &Path, begun: u64) -> io::Result<u64> {
-    let file = File::open(table)?;
+/// Returns the table's length, unless it is complete: then the engine syncs it.
+fn begin_writing(table: &Path, begun: u64) -> io::Result<Option<u64>> {
+    let (file, mut end) = (File::open(table)?, [0; TRAILER_BYTES]);
     let length = file.metadata()?.len().max(begun);
+    file.read_at(&mut end, length.saturating_sub(TRAILER_BYTES as u64))?;
+    if Trailer::decode(&end).is_some() {
+        return Ok(None);
+    }
     begin_writing_range(&file, begun, length - begun)?;
-    Ok(length)
+    Ok(Some(length))
 }
 
-/// Makes Linux begin to write a part of a file. Other systems write it at the next sync.
+/// Makes Linux begin to write a part of a file. Other systems write it at the next sync. The part
+/// must not be on the disk yet, or Linux drops it from its cache.
 #[cfg_attr(not(target_os = "linux"), allow(unused_variables))]
 pub fn begin_writing_range(file: &File, offset: u64, bytes: u64) -> io::Result<()> {
     // In spite of its name, this advice makes the kernel write dirty pages, and does not drop them.
@@ -147,7 +155,7 @@ mod tests {
                 run.finish().unwrap();
             }
             keyspace.major_compact().unwrap();
-            let before = newest();
+            let before = highest_number(&keyspace.path().join("tables")).unwrap();
             let (mut run, mut written) = (keyspace.start_ingestion().unwrap(), 0);
             for key in 0..4_000_u32 {
                 // Random enough that compression does not shrink it.
@@ -158,9 +166,11 @@ mod tests {
                 pieces.add_written(&mut written, VALUE_BYTES);
             }
             let (number, begun) = newest().unwrap();
-            assert!(before.is_none_or(|(before, _)| number > before), "table {number} is of the run before");
+            assert!(number > before, "table {number} is of the run before");
             assert!(begun > 3_000_000, "{begun} of 4,000,000 bytes");
             run.finish().unwrap();
+            pieces.add_written(&mut written, PIECE_BYTES);
+            assert_eq!(newest(), None, "a complete table must stay in the system's cache");
         }
     }
 }
