@@ -8,6 +8,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
@@ -104,6 +105,8 @@ struct Usage {
     answers: f64,
     seconds: Vec<f64>,
     leader: usize,
+    /// For the load of Kubernetes.
+    objects: Option<Arc<Objects>>,
 }
 
 /// The costs in each round, by load and number of members.
@@ -156,8 +159,10 @@ impl Scale {
         // These are so quick that a cluster would get only one or two turns.
         let operations =
             self.operations.saturating_mul(if load == Load::Gets { QUICK_GETS_FACTOR } else { 1 });
-        self.run_load(servers, load, WARM_UP_OPERATIONS * self.keys).await?;
-        for Usage { answers, seconds, leader } in self.run_load(servers, load, operations).await? {
+        if load != Load::KubernetesOnShards {
+            self.run_load(servers, load, WARM_UP_OPERATIONS * self.keys).await?;
+        }
+        for Usage { answers, seconds, leader, .. } in self.run_load(servers, load, operations).await? {
             let each: Vec<f64> = seconds.iter().map(|seconds| seconds * 1e6 / answers).collect();
             eprintln!(
                 "  {}: {answers} operations; m{} leads; microseconds at each member: {each:.2?}",
@@ -180,9 +185,14 @@ impl Scale {
         operations: u32,
     ) -> anyhow::Result<Vec<Usage>> {
         let mut usages = Vec::new();
-        for server in &*servers {
-            let seconds = vec![0.0; server.cluster.members.len()];
-            usages.push(Usage { answers: 0.0, seconds, leader: server.leader().await? });
+        for server in &mut *servers {
+            let (seconds, mut objects) = (vec![0.0; server.cluster.members.len()], None);
+            if load == Load::KubernetesOnShards {
+                let clients = u64::from(self.in_flight) * seconds.len() as u64;
+                objects = Some(Objects::warm_up(server, self.keys.into(), clients).await?);
+                await_rest(server).await?;
+            }
+            usages.push(Usage { answers: 0.0, seconds, leader: server.leader().await?, objects });
         }
         while let Some((server, usage)) = (servers.iter_mut().zip(&mut usages))
             .filter(|(_, usage)| usage.answers < f64::from(operations))
@@ -197,14 +207,8 @@ impl Scale {
     async fn run_slice(&self, server: &mut Server, load: Load, usage: &mut Usage) -> anyhow::Result<()> {
         let members = server.cluster.members.len();
         let in_flight = usize::from(self.in_flight) * members;
-        let objects = match load {
-            Load::KubernetesOnShards => {
-                Some(Objects::list(server, self.keys.into(), in_flight as u64).await?)
-            }
-            _ => None,
-        };
         let before = server.cpu_seconds_of_each()?;
-        usage.answers += match objects {
+        usage.answers += match &usage.objects {
             Some(objects) => objects.run_period().await.map(|()| PERIOD_UPDATES as f64)?,
             None => bench(server, load, self.keys, in_flight).await?,
         };

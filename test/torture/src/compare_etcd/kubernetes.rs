@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
-use synod_api::etcdserverpb::{CompactionRequest, RangeRequest};
+use synod_api::etcdserverpb::CompactionRequest;
 use synod_check::specification::key_value::{Reply, Request};
 use synod_load::convert::{answer, range, signed, unsigned};
 use synod_load::{Call, Keys, Rng, Values};
@@ -39,7 +39,7 @@ const ROWS: [(&str, u64, bool, Targets); 3] = [
 const PERIODS: u64 = 3;
 pub const PERIOD_UPDATES: u64 = 50_000;
 /// The keys of one request while their revisions are listed.
-const LISTED_KEYS: u64 = 10_000;
+const LISTED_KEYS: u64 = 5_000;
 const PERIOD_TIME_MAX: Duration = Duration::from_secs(600);
 
 /// The rows of one size, which are measured together.
@@ -61,10 +61,7 @@ pub async fn measure(
     let mut is_rewritten = false;
     for (name, (_, in_flight, is_whole, targets)) in names(size).into_iter().zip(ROWS) {
         if is_whole && !std::mem::replace(&mut is_rewritten, true) {
-            // The puts met mostly first versions, but a node has renewed its lease before.
-            million::load(&server, &bench_keys(keys), VALUE_BYTES).await?;
-            // The first compaction has all earlier history to remove.
-            Objects::list(&server, keys, in_flight).await?.run_period().await?;
+            Objects::warm_up(&server, keys, in_flight).await?;
         }
         let objects = Objects::list(&server, keys, in_flight).await?;
         server.wait_until_idle().await?;
@@ -109,16 +106,19 @@ pub struct Objects {
 }
 
 impl Objects {
-    /// Reads the revisions of so many keys of `synod bench`. Each of the `clients` will update its
-    /// own share of them.
-    pub async fn list(server: &Server, count: u64, clients: u64) -> anyhow::Result<Arc<Self>> {
+    /// Lists so many keys of `synod bench` at the first three members, as API servers do. So
+    /// neither server begins with files that the system has dropped from its cache. Each of the
+    /// `clients` will update its own share of the keys.
+    async fn list(server: &Server, count: u64, clients: u64) -> anyhow::Result<Arc<Self>> {
         let (keys, mut connections, mut revisions) = (bench_keys(count), Vec::new(), Vec::new());
         for endpoint in server.cluster.endpoints() {
             connections.push(Connection::open(&endpoint).await?);
         }
         for first in (0..count).step_by(LISTED_KEYS as usize) {
-            let request = RangeRequest { keys_only: true, ..range(&keys.span(first, LISTED_KEYS)) };
-            let found = connections[0].kv.range(request).await?.into_inner().kvs;
+            let mut found = Vec::new();
+            for connection in connections.iter_mut().take(3) {
+                found = connection.kv.range(range(&keys.span(first, LISTED_KEYS))).await?.into_inner().kvs;
+            }
             revisions.extend(found.iter().map(|kv| unsigned(kv.mod_revision)));
         }
         ensure!(revisions.len() as u64 == count, "expected {count} keys, found {}", revisions.len());
@@ -126,6 +126,14 @@ impl Objects {
         let (values, revisions) =
             (Values::letters(VALUE_BYTES), revisions.into_iter().map(AtomicU64::new).collect());
         Ok(Arc::new(Self { keys, values, revisions, newest, connections, clients }))
+    }
+
+    /// Rewrites all keys, because a node has renewed its lease before, and runs the first period,
+    /// whose compaction has all earlier history to remove.
+    pub async fn warm_up(server: &Server, count: u64, clients: u64) -> anyhow::Result<Arc<Self>> {
+        million::load(server, &bench_keys(count), VALUE_BYTES).await?;
+        let objects = Self::list(server, count, clients).await?;
+        objects.run_period().await.map(|()| objects)
     }
 
     /// Makes [`PERIOD_UPDATES`] updates while the earlier history is compacted, and waits until all
