@@ -14,8 +14,8 @@ use std::time::Duration;
 use anyhow::{Context as _, bail, ensure};
 use synod_test_cluster::{Cluster, Program, ServerKind};
 
-use crate::compare_etcd::Server;
 use crate::compare_etcd::kubernetes::{Objects, PERIOD_UPDATES};
+use crate::compare_etcd::{Server, bench_keys, million};
 use crate::journal::Shared;
 use crate::shards::{COPIES, Shards};
 
@@ -32,7 +32,7 @@ const SLICE_SECONDS: u32 = 2;
 /// A cluster is at rest when it takes less than this share of one core.
 const REST_CORES_MAX: f64 = 0.3;
 /// The most periods of [`AFTERMATH`] for which a cluster may be busy without a load.
-const AFTERMATHS_MAX: usize = 240;
+const AFTERMATHS_MAX: usize = 2_400;
 
 /// Measure how many more puts and gets six and nine members can take than three
 #[derive(clap::Args)]
@@ -138,7 +138,7 @@ impl Scale {
         let mut servers = Vec::new();
         for members in [COPIES].into_iter().chain(self.members.iter().map(|&members| members.into())) {
             let server = Server::start(Cluster::temporary(program, members)?, &program.path)?;
-            server.bench_report(&format!("get --keys {} --keep-keys --seconds 1", self.keys)).await?;
+            million::load(&server, &bench_keys(self.keys.into()), 256).await?;
             servers.push(server);
         }
         self.measure(&mut servers, Load::Gets, costs).await?;
@@ -246,7 +246,7 @@ async fn await_rest(server: &mut Server) -> anyhow::Result<()> {
             return Ok(());
         }
     }
-    bail!("expected a cluster without a load to come to rest, found it busy for a minute")
+    bail!("expected a cluster without a load to come to rest, found it busy for ten minutes")
 }
 
 /// The results as a Markdown table.

@@ -17,7 +17,7 @@ mod large_objects;
 mod larger_than_memory;
 mod log;
 mod memory;
-mod million;
+pub mod million;
 mod rows;
 mod server;
 mod table;
@@ -31,7 +31,7 @@ use anyhow::Context as _;
 use synod_test_cluster::{Cluster, Program, ServerKind, Signal, command, debian};
 
 use rows::BENCH_ROWS;
-pub use server::Server;
+pub use server::{Server, bench_keys};
 use table::Figure::{CpuShare, Resident, Seconds};
 use table::{Table, Targets};
 
