@@ -60,6 +60,16 @@ impl EtcdVersion {
     pub(crate) fn storage(self) -> Option<String> {
         (self.minor >= 6).then(|| self.cluster())
     }
+
+    /// The JSON at `/version`.
+    pub(crate) fn document(self) -> String {
+        let mut versions = serde_json::json!({ "etcdserver": self.as_str(), "etcdcluster": self.cluster() });
+        if let Some(storage) = self.storage() {
+            versions["storage"] = storage.into();
+        }
+        versions["synod"] = VERSION.into();
+        versions.to_string()
+    }
 }
 
 impl Default for EtcdVersion {

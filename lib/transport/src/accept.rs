@@ -44,6 +44,8 @@ enum HandshakeError {
          as docs/operate/from-etcd.md describes"
     )]
     Etcd,
+    #[error("an HTTP client has asked for a path that this port does not have")]
+    NoDocument,
     #[error("handshake: {0}")]
     Io(#[from] io::Error),
     #[error("handshake: {0}")]
@@ -129,6 +131,15 @@ struct Incoming {
     /// `None` for a Unix domain socket.
     origin: Option<IpAddr>,
     is_plain: bool,
+}
+
+/// What a connection begins with.
+enum Opening {
+    Hello(Hello, Option<Purpose>),
+    /// The question of a joining node.
+    Question,
+    /// The first bytes of an HTTP GET.
+    Get([u8; 8]),
 }
 
 /// What a connection is, once its handshake has ended.
@@ -230,15 +241,23 @@ async fn shake_hands(shared: &Shared, incoming: Incoming) -> Result<Accepted, Ha
             (Box::new(stream), certificate)
         }
     };
-    let opening = read_hello(&mut stream).await?;
+    let opening = read_opening(&mut stream).await?;
     // A removed member has no address here any more. It is refused anyway, and must learn why.
-    let is_removed = opening.is_some_and(|(hello, _)| is_removed(shared, hello.from));
+    let is_removed = matches!(opening, Opening::Hello(hello, _) if is_removed(shared, hello.from));
     if let Some((certificate, origin)) = certificate.zip(incoming.origin).filter(|_| !is_removed) {
         check_host(shared, &certificate, origin).await?;
     }
-    let Some((hello, purpose)) = opening else {
-        introduction::answer(&mut stream, &shared.config.introduction).await?;
-        return Ok(Accepted::Answered);
+    let (hello, purpose) = match opening {
+        Opening::Hello(hello, purpose) => (hello, purpose),
+        Opening::Question => {
+            introduction::answer(&mut stream, &shared.config.introduction).await?;
+            return Ok(Accepted::Answered);
+        }
+        Opening::Get(start) => {
+            let documents = shared.config.introduction.1.as_ref().ok_or(HelloError::Magic)?;
+            let is_found = introduction::answer_http(&mut stream, &start, documents).await?;
+            return is_found.then_some(Accepted::Answered).ok_or(HandshakeError::NoDocument);
+        }
     };
     if let Some(purpose) = purpose {
         return accept_beside(shared, purpose, hello, stream).await;
@@ -337,24 +356,27 @@ async fn answer(
     stream.flush().await
 }
 
-/// Returns `None` if a joining node sends a question instead. Fails as soon as the magic bytes are
-/// wrong: a stranger that speaks another protocol may never send a whole hello.
-async fn read_hello(stream: &mut Stream) -> Result<Option<(Hello, Option<Purpose>)>, HandshakeError> {
+/// Fails as soon as the magic bytes are wrong: a stranger that speaks another protocol may never
+/// send a whole hello.
+async fn read_opening(stream: &mut Stream) -> Result<Opening, HandshakeError> {
     let mut bytes = [0; HELLO_BYTES];
     let (magic, rest) = bytes.split_first_chunk_mut::<8>().expect("a hello is longer than its magic");
     stream.read_exact(magic).await?;
     if *magic == introduction::MAGIC_QUESTION {
-        return Ok(None);
+        return Ok(Opening::Question);
     }
     if REQUESTS_OF_ETCD.contains(magic) {
         return Err(HandshakeError::Etcd);
+    }
+    if magic.starts_with(b"GET /") {
+        return Ok(Opening::Get(*magic));
     }
     let (magic, purpose) = (*magic, Purpose::of(*magic));
     if magic != MAGIC_HELLO && purpose.is_none() {
         return Err(HelloError::Magic.into());
     }
     stream.read_exact(rest).await?;
-    Ok(Some((Hello::decode_as(magic, &bytes)?, purpose)))
+    Ok(Opening::Hello(Hello::decode_as(magic, &bytes)?, purpose))
 }
 
 /// The version to speak, unless the hello alone is a reason for a refusal.

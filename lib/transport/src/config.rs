@@ -151,12 +151,24 @@ impl fmt::Debug for Homes {
 
 /// A member's answer to a joining node.
 #[derive(Clone)]
-pub struct Introduction(pub(crate) Arc<dyn Fn() -> Bytes + Send + Sync>);
+pub struct Introduction(pub(crate) Arc<dyn Fn() -> Bytes + Send + Sync>, pub(crate) Option<Documents>);
+
+pub(crate) type Documents = Arc<dyn Fn(&str) -> Option<String> + Send + Sync>;
 
 impl Introduction {
     /// `text` is called for each question.
     pub fn new(text: impl Fn() -> Bytes + Send + Sync + 'static) -> Introduction {
-        Introduction(Arc::new(text))
+        Introduction(Arc::new(text), None)
+    }
+
+    /// Also answers HTTP GET requests, under the same TLS rules. `json` returns the document at a
+    /// path, if there is one. Without TLS, anyone who reaches the port can read it.
+    #[must_use]
+    pub fn with_documents(
+        self,
+        json: impl Fn(&str) -> Option<String> + Send + Sync + 'static,
+    ) -> Introduction {
+        Introduction(self.0, Some(Arc::new(json)))
     }
 }
 

@@ -10,9 +10,10 @@
 use std::io;
 
 use bytes::Bytes;
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
+use crate::config::Documents;
 use crate::connect::{LinkError, connect_stream};
 use crate::greeting::{read_message, write_message};
 use crate::socket::Stream;
@@ -22,6 +23,8 @@ use crate::{Address, Introduction, Timeouts, TlsFiles, TlsOptions};
 pub(crate) const MAGIC_QUESTION: [u8; 8] = *b"synod-qu";
 /// The longest answer.
 const ANSWER_BYTES_MAX: u32 = 4 << 20;
+/// The longest head of an HTTP request.
+const HEAD_BYTES_MAX: usize = 8 << 10;
 
 /// Why a question was not answered.
 #[derive(Debug, thiserror::Error)]
@@ -31,6 +34,29 @@ pub struct NotIntroduced(String);
 pub(crate) async fn answer(stream: &mut Stream, introduction: &Introduction) -> io::Result<()> {
     write_message(stream, &(introduction.0)()).await?;
     stream.shutdown().await
+}
+
+/// Answers an HTTP GET whose first bytes are `start`. Returns whether its document exists.
+pub(crate) async fn answer_http(
+    stream: &mut Stream,
+    start: &[u8],
+    documents: &Documents,
+) -> io::Result<bool> {
+    let mut head = start.to_vec();
+    // Unread bytes would turn the end of the connection into a reset.
+    while !head.ends_with(b"\n\r\n") && !head.ends_with(b"\n\n") {
+        if head.len() > HEAD_BYTES_MAX || stream.read_buf(&mut head).await? == 0 {
+            return Err(io::Error::other(format!("expected an HTTP head of at most {HEAD_BYTES_MAX} bytes")));
+        }
+    }
+    let document = String::from_utf8_lossy(&head).split([' ', '?']).nth(1).and_then(&**documents);
+    let (status, kind, body) = match &document {
+        Some(json) => ("200 OK", "application/json", &json[..]),
+        None => ("404 Not Found", "text/plain", "This port is for peers. Use the client port.\n"),
+    };
+    let fields = format!("Content-Type: {kind}\r\nContent-Length: {}\r\nConnection: close", body.len());
+    stream.write_all(format!("HTTP/1.1 {status}\r\n{fields}\r\n\r\n{body}").as_bytes()).await?;
+    stream.shutdown().await.map(|()| document.is_some())
 }
 
 /// Requests the [`Introduction`] of the member at an address.

@@ -423,7 +423,9 @@ fn start_transport(
     transport.homes = published_directories(Arc::clone(shared));
     transport.peers = shared.members.peers(config);
     let asked = MemberHandle::for_member(Arc::clone(config), Arc::clone(shared), Weak::new());
-    transport.introduction = Introduction::new(move || asked.introduction().into());
+    let served = asked.clone();
+    transport.introduction = Introduction::new(move || asked.introduction().into())
+        .with_documents(move |path| served.peer_document(path));
     let greeter = Arc::new(Admission::new(Arc::clone(config), Arc::clone(shared)));
     let (shared, known, admission) = (Arc::clone(shared), Arc::clone(config), Arc::clone(&greeter));
     let deliver = move |delivery| {

@@ -18,7 +18,7 @@ use tokio::time::timeout;
 use tonic::Status;
 
 use super::plain::{self, Body, PlainCall, text};
-use crate::api::{Edge, EtcdVersion, VERSION, errors};
+use crate::api::{Edge, errors};
 use crate::member_api::{Alarm, AlarmKind, Consistency, MemberApi};
 use crate::metrics::{CONTENT_TYPE, Metrics};
 
@@ -105,7 +105,7 @@ pub async fn respond<B: MemberApi>(edge: &Edge<B>, call: &PlainCall) -> Response
     }
     match path {
         "/health" => health(edge, uri).await,
-        "/version" => plain::document("application/json", version(edge.backend.etcd_version())),
+        "/version" => plain::document("application/json", edge.backend.etcd_version().document()),
         "/metrics" => metrics(edge, headers).await,
         _ => match path.strip_prefix("/livez") {
             Some(rest) => checks(edge, "livez", Check::LIVE, rest, uri).await,
@@ -231,15 +231,6 @@ fn accepts_gzip(headers: &HeaderMap) -> bool {
 fn gzip(text: &str) -> Vec<u8> {
     let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
     encoder.write_all(text.as_bytes()).and_then(|()| encoder.finish()).expect("a vector takes all")
-}
-
-fn version(etcd: EtcdVersion) -> String {
-    let mut versions = json!({ "etcdserver": etcd.as_str(), "etcdcluster": etcd.cluster() });
-    if let Some(storage) = etcd.storage() {
-        versions["storage"] = storage.into();
-    }
-    versions["synod"] = VERSION.into();
-    versions.to_string()
 }
 
 /// Fails while a part of the member is stalled.

@@ -186,4 +186,20 @@ impl MemberHandle {
         data.voters.clone_from(&self.shared.members.state().configuration.voters);
         self.describe_members().to_text_with(&data)
     }
+
+    /// The JSON that etcd has at a path of its peer port, where Patroni looks for the client URLs.
+    /// The response must lack `X-Etcd-Cluster-ID`, by which a starting member recognizes an etcd.
+    pub(crate) fn peer_document(&self, path: &str) -> Option<String> {
+        let describe = |Member { id, name, peer_urls, client_urls, is_learner }| {
+            serde_json::json!({
+                "id": id, "name": name, "peerURLs": peer_urls, "clientURLs": client_urls, "isLearner": is_learner
+            })
+        };
+        let members = || self.shared.members.state().all(&self.config).into_iter().map(describe);
+        match path {
+            "/members" => Some(serde_json::Value::from_iter(members()).to_string()),
+            "/version" => Some(self.shared.etcd_version.document()),
+            _ => None,
+        }
+    }
 }
