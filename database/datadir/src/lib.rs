@@ -32,6 +32,7 @@ mod open;
 pub mod padding;
 pub mod peer_url;
 mod placeholder;
+mod rehearsal;
 pub mod requests;
 mod restore;
 mod restore_error;
@@ -51,7 +52,8 @@ pub use force_mark::{can_be_forced, forget_forced, mark_forced};
 pub use identity::cluster_id_of;
 pub use log_reading::{ReadLog, read_log};
 pub use open::{DataDir, open, records_of};
-pub use restore::{RestorePlan, check_restorable, hash_file, restore, restore_as, restore_with};
+pub use rehearsal::{Rehearsal, hash_file};
+pub use restore::{RestorePlan, check_restorable, restore, restore_as, restore_with};
 pub use restore_error::RestoreError;
 pub use timed_kv::{Engine, StoreView};
 

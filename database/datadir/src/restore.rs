@@ -13,7 +13,6 @@ use std::path::{Path, PathBuf};
 use synod_database::shard_map::Division;
 use synod_database::{Restored, raft};
 use synod_machine::NodeId;
-use synod_storage::mvcc::{RevisionHash, Store, StoreError};
 
 use crate::config::{MemberConfig, StartError};
 use crate::etcd_files::{EtcdFile, RestoreOptions, warn_of_log};
@@ -108,32 +107,6 @@ pub fn restore_as(
     fs::rename(&fresh, &member).map_err(file_error(&member))?;
     sync_directory(&config.data_dir)?;
     Ok((restored, notes))
-}
-
-/// Hashes the keys in a file up to `revision` (0 for the newest), as a member would that was
-/// restored from it. The store for that is made in the directory for temporary files. Also returns
-/// the file's newest revision.
-///
-/// # Errors
-/// When the file cannot be restored there, or does not have the revision.
-pub fn hash_file(path: &Path, revision: i64) -> Result<(i64, RevisionHash), RestoreError> {
-    let options = RestoreOptions { without_auth: true, ..RestoreOptions::default() };
-    let etcd_file = EtcdFile::open(path, options, &mut Vec::new())?;
-    let parent = std::env::temp_dir();
-    let directory = tempfile::tempdir_in(&parent).map_err(file_error(&parent))?;
-    let engine = new_member::open_engine(directory.path())?;
-    let founding = match etcd_file {
-        Some(file) => {
-            let importing = file.begin_import(engine, &mut Vec::new())?;
-            file.import_keys(importing, 0, &mut |_| ControlFlow::Continue(()))?
-        }
-        None => SnapshotFile::open(path, true)?.restore(engine, directory.path(), None)?,
-    };
-    let hash = || {
-        let (restored, engine) = founding.finish_with_engine(raft::Configuration::of([NodeId(1)]))?;
-        Ok((restored.revision, Store::open(engine)?.view().hash_kv(revision)?))
-    };
-    hash().map_err(|error: StoreError| file_error(path)(std::io::Error::other(error)))
 }
 
 const ALL_KEYS: &str = "the snapshot is of a divided keyspace, and this member gets all of its keys. To \

@@ -58,7 +58,13 @@ pub fn round_trip(
         }
     }
     let expected = old.seen(&lease)?;
-    let hash = old.hash()?;
+    let hash = old.hash(0)?;
+    // At the compacted revision itself, etcd gives no hash, or one from before the compaction.
+    let hashes = REVISIONS.skip(1).map(|revision| old.hash(revision)).collect::<anyhow::Result<Vec<_>>>()?;
+    let mut check = Command::new(&synod.path);
+    check.args(["move", "check", "--endpoints", &old.0.endpoints()[0], "--directory"]).arg(directory);
+    let checked = command::output(&mut check).map(drop).map_err(|error| format!("{error:#}"));
+    let mut failures = report("synod move check, at etcd", checked);
     old.save(&there)?;
     drop(old);
 
@@ -66,16 +72,23 @@ pub fn round_trip(
     if is_divided {
         shards::divide(&synod.path, &middle.0.endpoints().join(","), BOUNDARIES)?;
     }
-    let mut failures =
-        report("synod snapshot restore, of etcd's snapshot", same(&expected, &middle.seen(&lease)?));
+    failures += report("synod snapshot restore, of etcd's snapshot", same(&expected, &middle.seen(&lease)?));
     middle.save(&back)?;
     drop(middle);
+    let own_hash = |revision| {
+        let mut hashkv = Command::new(&synod.path);
+        let output =
+            command::output(hashkv.args(["hashkv", "--etcd", &format!("--rev={revision}")]).arg(&back))?;
+        Ok(output.split(',').next().unwrap_or_default().to_owned())
+    };
+    let own = REVISIONS.skip(1).map(own_hash).collect::<anyhow::Result<Vec<_>>>()?;
+    failures += report("synod hashkv --etcd, at each revision", same(&hashes, &own));
     let status = snapshot(Path::new(etcd_tool), "status", &back, &[]).map_err(|error| format!("{error:#}"));
     failures += report(&format!("{etcd_tool} snapshot status, of Synod's"), status);
     let new = Station::start(etcd, 1, Some((Path::new(etcd_tool), &back)))?;
     failures +=
         report(&format!("{etcd_tool} snapshot restore, of Synod's"), same(&expected, &new.seen(&lease)?));
-    failures += report("etcdctl endpoint hashkv, before and after", same(&[hash], &[new.hash()?]));
+    failures += report("etcdctl endpoint hashkv, before and after", same(&[hash], &[new.hash(0)?]));
     Ok(failures)
 }
 
@@ -125,8 +138,8 @@ impl Station {
         Ok(seen)
     }
 
-    fn hash(&self) -> anyhow::Result<String> {
-        let answer = self.ask("endpoint hashkv")?;
+    fn hash(&self, revision: u32) -> anyhow::Result<String> {
+        let answer = self.ask(&format!("endpoint hashkv --rev={revision}"))?;
         Ok(answer.split(", ").nth(1).context("an answer has a hash")?.trim().to_owned())
     }
 

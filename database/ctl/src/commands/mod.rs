@@ -15,6 +15,7 @@ pub mod lease;
 pub mod lock;
 pub mod make_mirror;
 pub mod member;
+pub mod move_check;
 pub mod move_leader;
 pub mod put;
 pub mod role;
@@ -77,6 +78,14 @@ impl Context {
     /// A printer to standard output in the selected format.
     pub(crate) fn printer(&self) -> Printer<'static> {
         Printer::new(std::io::BufWriter::new(std::io::stdout()), self.global.write_out, self.global.style())
+    }
+
+    /// Refuses `-w` for a command that only prints text.
+    pub fn require_simple_format(&self) -> Result<(), Failure> {
+        match self.global.write_out {
+            Format::Simple => Ok(()),
+            other => Err(Failure::unsupported_format(&format!("{other:?}").to_lowercase())),
+        }
     }
 
     /// A printer for an answer that has no table. It refuses `-w table` before the request is sent.

@@ -34,7 +34,7 @@ pub struct SaveArguments {
 
 /// The format of a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-enum Form {
+pub(super) enum Form {
     Synod,
     Etcd,
 }
@@ -89,7 +89,7 @@ async fn lost_shards(context: &Context) -> Result<Option<MetadataValue<Ascii>>, 
 
 /// Writes a member's snapshot to the file. Its last bytes must be the SHA-256 of the others, as in
 /// etcd's snapshots.
-async fn copy(
+pub(super) async fn copy(
     client: &Client,
     mut file: &File,
     (form, lost): (Form, Option<MetadataValue<Ascii>>),

@@ -22,7 +22,7 @@ use super::{
 };
 
 /// The approximate memory limit for the changes. More are sorted on disk.
-const SORT_BYTES_MAX: usize = 64 << 20;
+pub(super) const SORT_BYTES_MAX: usize = 64 << 20;
 /// The approximate size of a piece.
 const PIECE_BYTES: usize = 256 << 10;
 /// The size of a revision in the sorter's keys.
@@ -96,7 +96,7 @@ fn write_file<S: Reader>(
             for bucket in BUCKETS {
                 buckets.begin(bucket)?;
                 match *bucket {
-                    "key" => write_changes(buckets, &changes)?,
+                    "key" => visit_changes(&changes, |at, value| buckets.put(at.encode().into(), value))?,
                     "lease" => write_leases(buckets, &leases)?,
                     "meta" => write_meta(buckets, view)?,
                     other => users::write(other, buckets, &auth)?,
@@ -116,7 +116,10 @@ fn write_file<S: Reader>(
 
 /// The sorter's keys are positions, and those of deletions have the user's key behind it: all keys
 /// of one deletion may have the same position.
-fn push(sorter: &mut Sorter, KeyChange { kv, sub_revision, deleted }: KeyChange) -> Result<(), ExportError> {
+pub(super) fn push(
+    sorter: &mut Sorter,
+    KeyChange { kv, sub_revision, deleted }: KeyChange,
+) -> Result<(), ExportError> {
     let mut at = Vec::with_capacity(POSITION_BYTES + if deleted { kv.key.len() } else { 0 });
     at.extend_from_slice(&kv.mod_revision.to_be_bytes());
     at.extend_from_slice(&sub_revision.to_be_bytes());
@@ -130,7 +133,11 @@ fn push(sorter: &mut Sorter, KeyChange { kv, sub_revision, deleted }: KeyChange)
     Ok(sorter.push(at.into(), value.encode_to_vec().into())?)
 }
 
-fn write_changes(buckets: &mut Buckets<'_, ExportError>, changes: &Sorted) -> Result<(), ExportError> {
+/// Visits the entries of the bucket `key`.
+pub(super) fn visit_changes(
+    changes: &Sorted,
+    mut visit: impl FnMut(RevisionKey, Bytes) -> Result<(), ExportError>,
+) -> Result<(), ExportError> {
     let mut last = (0, 0);
     changes.visit(|at, value| {
         let Some((main, rest)) = at.split_first_chunk() else { return Ok(()) };
@@ -141,7 +148,7 @@ fn write_changes(buckets: &mut Buckets<'_, ExportError>, changes: &Sorted) -> Re
             sub = last.1 + 1;
         }
         last = (main, sub);
-        buckets.put(RevisionKey { main, sub, deleted: !key.is_empty() }.encode().into(), value)
+        visit(RevisionKey { main, sub, deleted: !key.is_empty() }, value)
     })
 }
 

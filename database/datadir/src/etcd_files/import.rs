@@ -15,6 +15,7 @@ use synod_storage::bbolt::{BboltError, Reader};
 use synod_storage::kv::Kv;
 use synod_storage::mvcc::{KeyChange, KeyValue, StoreError};
 
+use super::limits::{Oversized, is_oversized};
 use super::{
     FINISHED_COMPACTION, INDEX, Lease, RevisionKey, SCHEDULED_COMPACTION, STORAGE_VERSION, TERM, users,
 };
@@ -24,8 +25,6 @@ use crate::snapshot_file::DIGEST_BYTES;
 
 /// A snapshot's length without its hash is a multiple of this, and so is that of a page.
 const BLOCK_BYTES: u64 = 512;
-/// Members send each other an entry as a whole, in messages of at most 16 MiB.
-const ENTRY_BYTES_MAX: usize = 15 << 20;
 /// A higher index of the log is damage.
 const INDEX_MAX: u64 = 1 << 62;
 /// The newest storage version of etcd whose buckets are known to be those that are read here.
@@ -209,9 +208,12 @@ impl EtcdFile {
                 revision = revision.max(raised);
                 continue;
             }
-            let change = decode_change(&key, value).map_err(|found| {
+            let change = decode_change(&key, value.clone()).map_err(|found| {
                 self.broken(&format!("the entry {} of its bucket `key` {found}", key.escape_ascii()))
             })?;
+            if is_oversized(&change.kv.key, value.len()) {
+                self.check_limits()?;
+            }
             if change.deleted && change.kv.key == super::REVISION_MARK {
                 revision = revision.max(change.kv.mod_revision);
                 continue;
@@ -227,6 +229,19 @@ impl EtcdFile {
         }
         let last = (raft::Index(meta.index.max(index_min)), raft::Term(meta.term));
         importing.into_founding(revision, last).map_err(refused)
+    }
+
+    /// Names all changes that are too large, so that one round of cures is enough.
+    fn check_limits(&self) -> Result<(), RestoreError> {
+        let (reader, mut oversized) = (self.reader()?, Oversized::default());
+        for entry in reader.bucket(b"key").map_err(|error| self.damaged(error))? {
+            let (key, value) = entry.map_err(|error| self.damaged(error))?;
+            if let Ok(KeyChange { kv, .. }) = decode_change(&key, value.clone()) {
+                oversized.check(&kv.key, value.len(), kv.mod_revision);
+            }
+        }
+        let refused = |text| file_error(&self.path)(io::Error::new(io::ErrorKind::Unsupported, text));
+        oversized.refusal().map(refused).map_or(Ok(()), Err)
     }
 
     /// etcd writes the version of its buckets since 3.6. It is empty in the middle of an upgrade.
@@ -388,9 +403,6 @@ fn raised_revision(key: &[u8], value: &[u8]) -> Option<i64> {
 fn decode_change(key: &[u8], value: Bytes) -> Result<KeyChange, String> {
     let at = RevisionKey::decode(key).ok_or("is no revision")?;
     let sub_revision = u32::try_from(at.sub).map_err(|_| "has an impossible index within its revision")?;
-    if value.len() > ENTRY_BYTES_MAX {
-        return Err(format!("has {} bytes, and members take at most {ENTRY_BYTES_MAX}", value.len()));
-    }
     let kv = mvccpb::KeyValue::decode(value).map_err(|error| format!("is damaged: {error}"))?;
     if at.deleted {
         let kv = KeyValue { key: kv.key, mod_revision: at.main, ..KeyValue::default() };

@@ -18,7 +18,9 @@
 //! Numbers are big-endian, so that they sort; values are protocol buffers.
 
 mod export;
+mod hash;
 mod import;
+mod limits;
 mod log;
 mod members;
 mod replay;
@@ -33,6 +35,7 @@ mod tests;
 mod users;
 
 pub use export::{ExportError, export, export_changes};
+pub(crate) use hash::etcd_hash;
 pub(crate) use import::EtcdFile;
 pub use import::{ImportProgress, RestoreOptions};
 pub(super) use replay::warn_of_log;

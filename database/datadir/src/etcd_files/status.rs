@@ -6,6 +6,7 @@ use std::path::Path;
 use prost::Message as _;
 use synod_api::mvccpb::KeyValue;
 
+use super::limits::Oversized;
 use super::{EtcdFile, RestoreOptions, RevisionKey, STORAGE_VERSION};
 use crate::restore_error::RestoreError;
 use crate::snapshot_file::{SnapshotFile, SnapshotStatus};
@@ -20,6 +21,8 @@ pub struct SnapshotSummary {
     pub keys: Option<u64>,
     /// The storage version; empty unless etcd 3.6 or a later one has written the file.
     pub version: String,
+    /// Which keys and values are too large for a restore, and what to do about them.
+    pub oversized: Option<String>,
 }
 
 /// Reads a whole snapshot of Synod, or a file of etcd. Its SHA-256 is checked, if it has one.
@@ -48,7 +51,7 @@ impl EtcdFile {
         let reader = self.reader()?;
         let damaged = |error| self.damaged(error);
         let mut status = SnapshotStatus { bytes: reader.pages_bytes(), ..SnapshotStatus::default() };
-        let (mut keys, mut version) = (HashSet::new(), String::new());
+        let (mut keys, mut version, mut oversized) = (HashSet::new(), String::new(), Oversized::default());
         for bucket in reader.names().map_err(damaged)? {
             status.hash = crc32c::crc32c_append(status.hash, &bucket);
             for entry in reader.bucket(&bucket).map_err(damaged)? {
@@ -61,12 +64,13 @@ impl EtcdFile {
                 } else if bucket == "key" {
                     let at = RevisionKey::decode(&key);
                     status.revision = at.map_or(0, |at| at.main);
-                    let change = KeyValue::decode(value).map_err(|error| {
+                    let change = KeyValue::decode(value.clone()).map_err(|error| {
                         self.broken(&format!(
                             "the change at revision {} is damaged: {error}",
                             status.revision
                         ))
                     })?;
+                    oversized.check(&change.key, value.len(), status.revision);
                     if at.is_some_and(|at| at.deleted) {
                         keys.remove(&change.key[..]);
                     } else if !change.key.is_empty() {
@@ -77,6 +81,6 @@ impl EtcdFile {
                 }
             }
         }
-        Ok(SnapshotSummary { status, keys: Some(keys.len() as u64), version })
+        Ok(SnapshotSummary { status, keys: Some(keys.len() as u64), version, oversized: oversized.refusal() })
     }
 }

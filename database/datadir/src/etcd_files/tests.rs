@@ -131,6 +131,24 @@ fn a_compaction_that_was_only_begun_counts() {
 }
 
 #[test]
+fn all_keys_beyond_a_limit_are_named_at_once() {
+    let (huge, long) = ("x".repeat(15 << 20), "k".repeat(32_001));
+    let entries = [
+        put(2, "models/größe", 1, &huge),
+        deletion(3, "models/größe"),
+        put(4, &long[1..], 1, "fits"),
+        put(5, &long, 1, "a"),
+        put(6, &long, 2, "b"),
+    ];
+    let file = snapshot(&entries);
+    let warning = snapshot_summary(on_disk(&file).path()).unwrap().oversized.unwrap();
+    assert!(error(&file, RestoreOptions::default()).ends_with(&warning));
+    let [_, value, key, cure] = warning.lines().collect::<Vec<_>>()[..] else { panic!("{warning}") };
+    assert!(value.contains("\"models/größe\" at revision 2") && cure.contains("compact"), "{warning}");
+    assert!(key.contains("at revision 6: the key has 32001 bytes") && key.len() < 300, "{key}");
+}
+
+#[test]
 fn a_raised_revision_is_that_of_the_store() {
     let entries = [put(2, "a", 1, "a"), ("key", revision(1_000), Vec::new())];
     let (restored, _, kvs) = restore(&snapshot(&entries), RestoreOptions::default()).unwrap();

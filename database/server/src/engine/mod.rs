@@ -66,6 +66,8 @@ pub use synod_datadir::{
     check_restorable, cluster_id_of, defragment_offline, force_new_cluster, force_new_cluster_with,
     forget_forced, mark_forced, restore, restore_as, restore_with,
 };
+#[doc(hidden)]
+pub use synod_datadir::{Rehearsal, free_space::space_of};
 
 pub use auth::{AuthOptions, Jwt, JwtError, JwtFiles, Kerberos, KerberosError};
 pub use handle::{MemberHandle, hash_file};

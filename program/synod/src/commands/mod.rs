@@ -9,6 +9,7 @@ pub mod exit_codes;
 mod file_lock;
 mod hashkv;
 mod man;
+mod moving;
 mod overview;
 mod salvage;
 mod serve;
@@ -120,6 +121,9 @@ pub enum Command {
     Salvage(salvage::Arguments),
     /// Show the hash of the keys in a snapshot
     Hashkv(hashkv::Arguments),
+    /// Prepare a move from a running etcd
+    #[command(subcommand)]
+    Move(moving::Command),
     /// Return a cluster of etcd to its previous version
     #[command(subcommand)]
     Downgrade(downgrade::Command),
@@ -196,7 +200,12 @@ fn run_in(context: Context, command: Command) -> Result<Exit, Failure> {
     }
     if matches!(
         command,
-        Command::Dev(_) | Command::Serve(_) | Command::Snapshot(_) | Command::Hashkv(_) | Command::Salvage(_)
+        Command::Dev(_)
+            | Command::Serve(_)
+            | Command::Snapshot(_)
+            | Command::Hashkv(_)
+            | Command::Salvage(_)
+            | Command::Move(_)
     ) {
         // Their files contain all keys and values. Only the owner may read them, as with etcd.
         umask(Mode::RWXG | Mode::RWXO);
@@ -224,6 +233,7 @@ fn run_in(context: Context, command: Command) -> Result<Exit, Failure> {
         Command::Auth(command) => auth::run(&context, &command),
         Command::Snapshot(command) => snapshot::run(&context, &command),
         Command::Hashkv(arguments) => hashkv::run(&context, &arguments),
+        Command::Move(command) => moving::run(&context, &command),
         Command::Downgrade(command) => downgrade::run(&context, command),
         Command::Member(arguments) => member::run(&context, arguments),
         Command::Shard(arguments) => shard::run(&context, &arguments),

@@ -1,7 +1,7 @@
 //! The text of `synod --help`: the commands by their purpose, on one screen.
 
 const GROUPS: [(&str, &[&str]); 9] = [
-    ("Run a cluster", &["dev", "serve", "gateway", "grpc-proxy"]),
+    ("Run a cluster", &["dev", "serve", "move", "gateway", "grpc-proxy"]),
     ("Use keys", &["get", "put", "del", "txn", "watch", "lease", "lock", "elect"]),
     ("Inspect", &["status", "endpoint", "alarm", "bench", "check"]),
     ("Maintain", &["member", "shard", "move-leader", "compact", "defrag", "downgrade"]),

@@ -5,7 +5,7 @@ mod restore;
 
 use std::path::{Path, PathBuf};
 
-use synod_cli_support::{Exit, Failure};
+use synod_cli_support::{Exit, Failure, note};
 use synod_ctl::Context;
 use synod_ctl::cli::example;
 use synod_ctl::snapshot::{SaveArguments, SnapshotStatus, print_status, save};
@@ -82,12 +82,13 @@ pub fn run(context: &Context, command: &Command) -> Result<Exit, Failure> {
 fn status(context: &Context, arguments: &StatusArguments) -> Result<Exit, Failure> {
     let path = database_file(&arguments.file);
     arguments.lock.wait(&path)?;
-    let SnapshotSummary { status: read, keys, version, .. } =
+    let SnapshotSummary { status: read, keys, version, oversized, .. } =
         snapshot_summary(&path).map_err(|error| Failure::usage(error.to_string()))?;
     let keys = keys.unwrap_or(read.entries);
     let status =
         SnapshotStatus { hash: read.hash, revision: read.revision, keys, bytes: read.bytes, version };
     print_status(context, &status)?;
+    oversized.inspect(|text| note!("This file cannot be restored: {text}"));
     Ok(Exit::Fine)
 }
 

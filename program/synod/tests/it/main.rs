@@ -10,6 +10,7 @@ mod log;
 mod lost_data;
 mod machine;
 mod manual;
+mod moving;
 #[cfg(feature = "lab")]
 mod node;
 mod pages;

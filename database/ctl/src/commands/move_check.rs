@@ -1,0 +1,265 @@
+//! The part of `synod move check` that asks a running etcd. All its requests only read.
+
+use std::fs::File;
+use std::ops::RangeInclusive;
+use std::path::Path;
+
+use serde_json::Value;
+use synod_api::etcdserverpb::{AlarmRequest, AlarmType, HashKvRequest};
+use synod_cli_support::progress::show_while;
+use synod_cli_support::{Exit, Failure};
+use synod_client::{self as client, Client, Endpoint, Options, Repeat, call, errors, words};
+
+use super::{Context, snapshot};
+use crate::format::cluster::FileHash;
+
+/// The minor versions of etcd 3 whose data Synod imports.
+const VERSIONS: RangeInclusive<u32> = 4..=7;
+/// The rehearsal needs this multiple of etcd's size: for the snapshot, for a store of up to twice
+/// that size, and for sorting its changes.
+const ROOM_FACTOR: u64 = 4;
+/// A member needs this many bytes beside its store, for its log and its reserve.
+const ROOM_BYTES: u64 = 256 << 20;
+
+/// The result of one check, from the best to the worst.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Verdict {
+    /// Nothing is in the way.
+    Passed,
+    /// The check could not be made.
+    Unknown,
+    /// The move would fail, or lose something.
+    Obstacle,
+}
+
+/// The results of the checks so far.
+#[derive(Debug, Default)]
+pub struct Report(Vec<(Verdict, &'static str, String)>);
+
+impl Report {
+    /// Adds a result, unless another check has had the same.
+    pub fn add(&mut self, verdict: Verdict, topic: &'static str, text: impl Into<String>) {
+        let text = text.into();
+        if self.0.iter().all(|(.., other)| *other != text) {
+            self.0.push((verdict, topic, text));
+        }
+    }
+
+    /// Prints all results and a summary, and returns the exit code of the worst.
+    pub fn print(&self, context: &Context) -> Result<Exit, Failure> {
+        let mut printer = context.printer();
+        for (verdict, topic, text) in &self.0 {
+            let word = ["ok", "unknown", "OBSTACLE"][*verdict as usize];
+            printer.line(format_args!("{word:9}{topic:9}{}", text.replace('\n', &format!("\n{:18}", ""))))?;
+        }
+        let count = |verdict| self.0.iter().filter(|(found, ..)| *found == verdict).count();
+        let (summary, exit) = match [Verdict::Obstacle, Verdict::Unknown].map(count) {
+            [0, 0] => ("Found no obstacle".to_owned(), Exit::Fine),
+            [0, _] => ("Found no obstacle, but could not check everything".to_owned(), Exit::Partial),
+            [obstacles, _] => (format!("Found {}", words::counted(obstacles, "obstacle")), Exit::Bad),
+        };
+        printer.line(summary)?;
+        Ok(exit)
+    }
+}
+
+/// What a member has sent beside its snapshot.
+pub struct Download {
+    /// Its hash from just before the snapshot, or why there is none.
+    pub hash: Result<FileHash, String>,
+}
+
+/// Checks the cluster, and saves a snapshot to `path`, on a disk with `free_bytes`. Returns `None`
+/// if there is no snapshot, for a reason that is in the report.
+pub async fn examine(
+    context: &Context,
+    (path, free_bytes): (&Path, u64),
+    report: &mut Report,
+) -> Result<Option<Download>, Failure> {
+    let (options, client) = (context.client_options()?, context.client()?);
+    // The hash and the snapshot must come from one member.
+    let (index, _) = client.connect(0).await?;
+    let (name, member) = client.each().nth(index).expect("it has connected to this endpoint");
+    let mut checks = Checks { options: &options, name, member, report };
+    checks.v2_keys().await;
+    let failure = match checks.with_rights(path, free_bytes).await {
+        Err(failure) => failure.message.unwrap_or_default(),
+        download => return download,
+    };
+    if [errors::PERMISSION_DENIED, "user name is empty"].iter().any(|text| failure.contains(text)) {
+        let text = format!("{failure}\nUse --user or --cert with a user who has the role root");
+        report.add(Verdict::Obstacle, "rights", text);
+    } else {
+        report.add(Verdict::Unknown, "etcd", failure);
+    }
+    Ok(None)
+}
+
+struct Checks<'a> {
+    options: &'a Options,
+    /// The endpoint of `member`.
+    name: String,
+    member: Client,
+    report: &'a mut Report,
+}
+
+impl Checks<'_> {
+    async fn with_rights(&mut self, path: &Path, free_bytes: u64) -> Result<Option<Download>, Failure> {
+        let status = self.member.status().await?;
+        self.versions(status.header.unwrap_or_default().member_id).await?;
+        self.alarms().await?;
+        if !self.has_room(status.db_size.unsigned_abs(), free_bytes) {
+            return Ok(None);
+        }
+        let hash = show_while(|| "Waiting for etcd's hash".to_owned(), self.hash()).await;
+        let failed = |error| Failure::usage(format!("{}: {error}", path.display()));
+        let file = File::create_new(path).map_err(failed)?;
+        snapshot::copy(&self.member, &file, (snapshot::Form::Etcd, None), failed).await?;
+        self.report.add(Verdict::Passed, "rights", "this client may take a snapshot");
+        Ok(Some(Download { hash }))
+    }
+
+    async fn versions(&mut self, own_id: u64) -> Result<(), Failure> {
+        for member in self.member.members(false).await?.members {
+            let urls =
+                if member.id == own_id { std::slice::from_ref(&self.name) } else { &member.client_ur_ls };
+            let status = async { Client::with_endpoints(self.options, urls)?.status().await }.await;
+            let (verdict, text) = match status {
+                // Several members may advertise localhost, or one load balancer.
+                Ok(status) if status.header.is_some_and(|header| header.member_id != member.id) => {
+                    (Verdict::Unknown, "advertises the address of another member".to_owned())
+                }
+                Ok(status) => judge_version(&status.version),
+                Err(_) if urls.is_empty() => (Verdict::Unknown, "has not started".to_owned()),
+                Err(failure) => {
+                    (Verdict::Unknown, format!("gives no status: {}", failure.message.unwrap_or_default()))
+                }
+            };
+            self.report.add(verdict, "version", format!("{} {text}", words::name(&member)));
+        }
+        Ok(())
+    }
+
+    async fn alarms(&mut self) -> Result<(), Failure> {
+        let alarms = call!(self.member, Allowed, maintenance.alarm(AlarmRequest::default())).await?.alarms;
+        if alarms.is_empty() {
+            self.report.add(Verdict::Passed, "alarms", "no alarm is raised");
+        }
+        for alarm in alarms {
+            let cure = match alarm.alarm() {
+                AlarmType::Corrupt => "Replace that member",
+                _ => "Compact and defragment, or raise the quota",
+            };
+            let (kind, member) = (alarm.alarm().as_str_name(), alarm.member_id);
+            let text =
+                format!("{kind} is raised for member {member:x}\n{cure}, and run `etcdctl alarm disarm`");
+            self.report.add(Verdict::Obstacle, "alarms", text);
+        }
+        Ok(())
+    }
+
+    fn has_room(&mut self, etcd_bytes: u64, free_bytes: u64) -> bool {
+        let needed = etcd_bytes.saturating_mul(ROOM_FACTOR).saturating_add(ROOM_BYTES);
+        let text =
+            format!("{} are free, and up to {} are needed", words::size(free_bytes), words::size(needed));
+        if free_bytes < needed {
+            let cure = "\nFree space, choose another --directory, or compact and defragment etcd";
+            self.report.add(Verdict::Obstacle, "room", text + cure);
+        } else {
+            self.report.add(Verdict::Passed, "room", text);
+        }
+        free_bytes >= needed
+    }
+
+    async fn v2_keys(&mut self) {
+        let (verdict, text) = judge_v2(self.get("/v2/keys").await);
+        self.report.add(verdict, "v2", text);
+    }
+
+    async fn hash(&self) -> Result<FileHash, String> {
+        if self.get("/version").await.is_ok_and(|(_, versions)| versions["synod"].is_string()) {
+            return Err("this server is Synod, which has a hash of its own".to_owned());
+        }
+        let ask = async |channel| client::maintenance(channel).hash_kv(HashKvRequest { revision: 0 }).await;
+        let found = self.member.call_patiently(Repeat::Allowed, ask).await;
+        let found = found.map_err(|failure| failure.message.unwrap_or_default())?;
+        let revision = found.header.unwrap_or_default().revision;
+        Ok(FileHash { hash: found.hash, revision, compacted: found.compact_revision.max(0) })
+    }
+
+    /// The status of an HTTP response, and its body if that is JSON.
+    async fn get(&self, path: &str) -> Result<(u16, Value), String> {
+        let mut response = Vec::new();
+        let read = async {
+            let endpoints =
+                Endpoint::all(&Options { endpoints: vec![self.name.clone()], ..self.options.clone() })?;
+            let read =
+                self.member.within_command_timeout(client::get(&endpoints[0], path, &mut response)).await?;
+            read.map_err(|error| Failure::unreachable(error.to_string()))
+        };
+        let error = read.await.err().and_then(|failure| failure.message);
+        let response = String::from_utf8_lossy(&response);
+        let parsed = response.split_once("\r\n\r\n").and_then(|(head, body)| {
+            Some((head.split(' ').nth(1)?.parse().ok()?, serde_json::from_str(body).unwrap_or_default()))
+        });
+        parsed.ok_or_else(|| error.unwrap_or_else(|| "this port does not serve HTTP/1".to_owned()))
+    }
+}
+
+fn judge_version(version: &str) -> (Verdict, String) {
+    let minor = version.strip_prefix("3.").and_then(|rest| rest.split('.').next()?.parse().ok());
+    let cure = match minor {
+        Some(minor) if VERSIONS.contains(&minor) => return (Verdict::Passed, format!("runs etcd {version}")),
+        Some(minor) if minor < *VERSIONS.start() => "Upgrade etcd first",
+        _ => "Use a newer Synod",
+    };
+    let (oldest, newest) = VERSIONS.into_inner();
+    (Verdict::Obstacle, format!("runs etcd {version}, and Synod imports 3.{oldest} to 3.{newest}\n{cure}"))
+}
+
+fn judge_v2(response: Result<(u16, Value), String>) -> (Verdict, String) {
+    let nodes = match &response {
+        Ok((404, _)) => return (Verdict::Passed, "the v2 API is off".to_owned()),
+        Ok((200, body)) if body["node"].is_object() => body["node"]["nodes"].as_array(),
+        Ok((status, _)) => {
+            return (Verdict::Unknown, format!("/v2/keys answers with status {status} and no list of keys"));
+        }
+        Err(error) => return (Verdict::Unknown, format!("/v2/keys cannot be read: {error}")),
+    };
+    match nodes.and_then(|nodes| nodes.first()) {
+        None => (Verdict::Passed, "the v2 API lists no keys".to_owned()),
+        Some(node) => {
+            let cure = "Move its clients to v3 (`etcd3:` in Patroni), and delete these keys";
+            (
+                Verdict::Obstacle,
+                format!("Synod lacks the v2 API, which has keys such as {}\n{cure}", node["key"]),
+            )
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::{Verdict::*, *};
+
+    #[test]
+    fn only_known_versions_pass() {
+        let verdicts =
+            ["3.3.27", "3.4.0", "3.7.1", "3.40.0", "4.5.0", ""].map(|version| judge_version(version).0);
+        assert_eq!(verdicts, [Obstacle, Passed, Passed, Obstacle, Obstacle, Obstacle]);
+    }
+
+    #[test]
+    fn a_v2_api_that_cannot_be_read_does_not_pass() {
+        let (empty, used) =
+            (json!({"node": {"dir": true}}), json!({"node": {"nodes": [{"key": "/service"}]}}));
+        let responses =
+            [(404, Value::Null), (200, empty), (200, used), (200, Value::Null), (401, Value::Null)];
+        assert_eq!(
+            responses.map(|response| judge_v2(Ok(response)).0),
+            [Passed, Passed, Obstacle, Unknown, Unknown]
+        );
+    }
+}

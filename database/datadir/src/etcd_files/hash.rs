@@ -1,0 +1,49 @@
+//! The hash that etcd's `HashKV` would give for the content of a store.
+//!
+//! It is the CRC-32C of the word `key` and of that bucket's entries up to a revision. Of those up
+//! to the compacted revision, only the versions count that are still the newest of their keys.
+
+use std::collections::HashMap;
+use std::path::PathBuf;
+
+use prost::Message as _;
+use synod_api::mvccpb::KeyValue;
+use synod_storage::kv::Reader;
+use synod_storage::mvcc::{StoreError, View};
+
+use super::export::{ExportError, SORT_BYTES_MAX, push, visit_changes};
+use super::sorter::Sorter;
+
+/// Hashes up to a revision (0 or less: the newest). Large stores are sorted in `directory`. The
+/// keys that have changed since the compaction stay in memory.
+pub fn etcd_hash<S: Reader>(view: &View<S>, requested: i64, directory: PathBuf) -> Result<u32, ExportError> {
+    let (compacted, current) = (view.compacted(), view.revision());
+    let revision = match requested {
+        ..=0 => current,
+        _ if requested > current => return Err(StoreError::FutureRevision { requested, current }.into()),
+        _ if requested < compacted => return Err(StoreError::Compacted { requested, compacted }.into()),
+        _ => requested,
+    };
+    let (mut sorter, mut last_changes) = (Sorter::new(directory, SORT_BYTES_MAX), HashMap::new());
+    view.changes(|change| {
+        let at = (change.kv.mod_revision, i64::from(change.sub_revision));
+        if at.0 > revision {
+            return Ok(());
+        }
+        if compacted > 0 && at.0 >= compacted {
+            let last = last_changes.entry(Box::<[u8]>::from(&change.kv.key[..])).or_insert(at);
+            *last = at.max(*last);
+        }
+        push(&mut sorter, change)
+    })?;
+    let mut hash = crc32c::crc32c(b"key");
+    visit_changes(&sorter.finish(), |at, value| {
+        let key = KeyValue::decode(value.clone()).map_err(std::io::Error::other)?.key;
+        let is_newest = || last_changes.get(&key[..]).is_none_or(|last| *last <= (at.main, at.sub));
+        if at.main > compacted || (!at.deleted && is_newest()) {
+            hash = crc32c::crc32c_append(crc32c::crc32c_append(hash, &at.encode()), &value);
+        }
+        Ok(())
+    })?;
+    Ok(hash)
+}

@@ -1,0 +1,58 @@
+//! Finds the keys and values in a file of etcd that are beyond Synod's limits.
+
+use std::fmt::Write as _;
+
+use synod_storage::mvcc::KEY_BYTES_MAX;
+
+/// Members send each other an entry as a whole, in messages of at most 16 MiB.
+const ENTRY_BYTES_MAX: usize = 15 << 20;
+/// Further keys are only counted, and longer ones are cut.
+const LISTED_MAX: usize = 100;
+const SHOWN_KEY_BYTES_MAX: usize = 200;
+
+/// Whether a change is beyond a limit. `entry_bytes` is its whole size in the file.
+pub fn is_oversized(key: &[u8], entry_bytes: usize) -> bool {
+    key.len() > KEY_BYTES_MAX || entry_bytes > ENTRY_BYTES_MAX
+}
+
+/// The changes beyond a limit.
+#[derive(Default)]
+pub struct Oversized {
+    /// The hash of each key, and a line about its last such change.
+    listed: Vec<(u32, String)>,
+    unlisted: u64,
+}
+
+impl Oversized {
+    pub fn check(&mut self, key: &[u8], entry_bytes: usize, revision: i64) {
+        if !is_oversized(key, entry_bytes) {
+            return;
+        }
+        let shown = String::from_utf8_lossy(&key[..key.len().min(SHOWN_KEY_BYTES_MAX)]);
+        let cut = if key.len() > SHOWN_KEY_BYTES_MAX { "..." } else { "" };
+        let (part, bytes, limit) = match key.len() > KEY_BYTES_MAX {
+            true => ("the key has", key.len(), KEY_BYTES_MAX),
+            false => ("the key and its value have", entry_bytes, ENTRY_BYTES_MAX),
+        };
+        let hash = crc32c::crc32c(key);
+        self.listed.retain(|(other, _)| *other != hash);
+        if self.listed.len() < LISTED_MAX {
+            let size = format!("{part} {bytes} bytes, and the limit is {limit}");
+            self.listed.push((hash, format!("{shown:?}{cut} at revision {revision}: {size}")));
+        } else {
+            self.unlisted += 1;
+        }
+    }
+
+    /// Why the file cannot be imported, and the cure; `None` if all is within the limits.
+    pub fn refusal(self) -> Option<String> {
+        self.listed.first()?;
+        let mut text = "these keys, or old versions of them, are too large for Synod:".to_owned();
+        self.listed.iter().for_each(|(_, line)| _ = write!(text, "\n  {line}"));
+        if self.unlisted > 0 {
+            let _ = write!(text, "\n  and {} more changes", self.unlisted);
+        }
+        // etcd keeps a deletion at the compacted revision.
+        Some(text + "\nDelete or shorten them in etcd, write any other key, and compact at that revision")
+    }
+}

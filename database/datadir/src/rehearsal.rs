@@ -1,0 +1,91 @@
+//! Imports a snapshot into a temporary store, to hash it or to find what would stop a restore.
+
+use std::io;
+use std::ops::ControlFlow;
+use std::path::Path;
+
+use synod_database::raft;
+use synod_machine::NodeId;
+use synod_storage::kv::{FjallKv, MemoryKv};
+use synod_storage::mvcc::{RevisionHash, Store};
+use tempfile::TempDir;
+
+use crate::etcd_files::{EtcdFile, RestoreOptions, etcd_hash};
+use crate::free_space::bytes_on_disk;
+use crate::new_member;
+use crate::restore_error::{RestoreError, file_error};
+use crate::snapshot_file::SnapshotFile;
+
+/// The keys and leases of a snapshot, in a store that is removed with this value.
+pub struct Rehearsal {
+    store: Store<FjallKv>,
+    directory: TempDir,
+}
+
+impl Rehearsal {
+    /// Imports a file of either format, without etcd's users, below the directory `parent`.
+    ///
+    /// # Errors
+    /// When the file cannot be restored there.
+    pub fn of(path: &Path, parent: &Path) -> Result<Self, RestoreError> {
+        let options = RestoreOptions { without_auth: true, ..RestoreOptions::default() };
+        let etcd_file = EtcdFile::open(path, options, &mut Vec::new())?;
+        let directory = tempfile::tempdir_in(parent).map_err(file_error(parent))?;
+        let engine = new_member::open_engine(directory.path())?;
+        let founding = match etcd_file {
+            Some(file) => {
+                let importing = file.begin_import(engine, &mut Vec::new())?;
+                file.import_keys(importing, 0, &mut |_| ControlFlow::Continue(()))?
+            }
+            None => SnapshotFile::open(path, true)?.restore(engine, directory.path(), None)?,
+        };
+        let finished = founding.finish_with_engine(raft::Configuration::of([NodeId(1)]));
+        let store = finished.and_then(|(_, engine)| Store::open(engine));
+        Ok(Self { store: store.map_err(|error| file_error(path)(io::Error::other(error)))?, directory })
+    }
+
+    /// Imports only the users and leases of a file of etcd, into memory.
+    ///
+    /// # Errors
+    /// When a restore would refuse them.
+    pub fn check_users(path: &Path) -> Result<(), RestoreError> {
+        let options = RestoreOptions { skip_hash_check: true, ..RestoreOptions::default() };
+        let file = EtcdFile::open(path, options, &mut Vec::new())?;
+        file.map_or(Ok(()), |file| file.begin_import(MemoryKv::default(), &mut Vec::new()).map(drop))
+    }
+
+    /// The newest revision.
+    pub fn revision(&self) -> i64 {
+        self.store.view().revision()
+    }
+
+    /// The compacted revision; 0 for none.
+    pub fn compacted(&self) -> i64 {
+        self.store.view().compacted()
+    }
+
+    /// The space that the store takes.
+    pub fn bytes_on_disk(&self) -> u64 {
+        bytes_on_disk(self.directory.path())
+    }
+
+    /// The hash that etcd's `HashKV` gives for these keys up to `revision` (0 for the newest).
+    ///
+    /// # Errors
+    /// When the store does not have the revision, or the disk has no room to sort the changes.
+    pub fn etcd_hash(&self, revision: i64) -> io::Result<u32> {
+        etcd_hash(&self.store.view(), revision, self.directory.path().to_owned()).map_err(io::Error::other)
+    }
+}
+
+/// Hashes the keys in a file up to `revision` (0 for the newest), as a member would that was
+/// restored from it. The store for that is made in the directory for temporary files. Also returns
+/// the file's newest revision.
+///
+/// # Errors
+/// When the file cannot be restored there, or does not have the revision.
+pub fn hash_file(path: &Path, revision: i64) -> Result<(i64, RevisionHash), RestoreError> {
+    let rehearsal = Rehearsal::of(path, &std::env::temp_dir())?;
+    let hash = rehearsal.store.view().hash_kv(revision);
+    Ok((rehearsal.revision(), hash.map_err(|error| file_error(path)(io::Error::other(error)))?))
+}
