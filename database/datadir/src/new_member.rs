@@ -15,7 +15,7 @@ use crate::restore_error::{RestoreError, file_error};
 use crate::{force_mark, identity, placeholder};
 
 /// The entries that one step counts or sweeps.
-const STEP_ENTRIES: usize = 10_000;
+pub(crate) const STEP_ENTRIES: usize = 10_000;
 
 /// Makes `directory` an empty directory.
 pub(crate) fn clear(directory: &Path) -> Result<(), RestoreError> {

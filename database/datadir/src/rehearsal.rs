@@ -7,18 +7,20 @@ use std::path::Path;
 use synod_database::raft;
 use synod_machine::NodeId;
 use synod_storage::kv::{FjallKv, MemoryKv};
-use synod_storage::mvcc::{RevisionHash, Store};
+use synod_storage::mvcc::{KeyChange, RevisionHash, Store, Sweep};
 use tempfile::TempDir;
 
+use crate::config::StartError;
 use crate::etcd_files::{EtcdFile, RestoreOptions, etcd_hash};
 use crate::free_space::bytes_on_disk;
-use crate::new_member;
+use crate::new_member::{self, STEP_ENTRIES};
 use crate::restore_error::{RestoreError, file_error};
 use crate::snapshot_file::SnapshotFile;
 
 /// The keys and leases of a snapshot, in a store that is removed with this value.
 pub struct Rehearsal {
     store: Store<FjallKv>,
+    marks: Vec<KeyChange>,
     directory: TempDir,
 }
 
@@ -32,7 +34,7 @@ impl Rehearsal {
         let etcd_file = EtcdFile::open(path, options, &mut Vec::new())?;
         let directory = tempfile::tempdir_in(parent).map_err(file_error(parent))?;
         let engine = new_member::open_engine(directory.path())?;
-        let founding = match etcd_file {
+        let founding = match &etcd_file {
             Some(file) => {
                 let importing = file.begin_import(engine, &mut Vec::new())?;
                 file.import_keys(importing, 0, &mut |_| ControlFlow::Continue(()))?
@@ -41,7 +43,12 @@ impl Rehearsal {
         };
         let finished = founding.finish_with_engine(raft::Configuration::of([NodeId(1)]));
         let store = finished.and_then(|(_, engine)| Store::open(engine));
-        Ok(Self { store: store.map_err(|error| file_error(path)(io::Error::other(error)))?, directory })
+        let marks = etcd_file.map(|file| file.marks.take()).unwrap_or_default();
+        Ok(Self {
+            marks,
+            store: store.map_err(|error| file_error(path)(io::Error::other(error)))?,
+            directory,
+        })
     }
 
     /// Imports only the users and leases of a file of etcd, into memory.
@@ -64,6 +71,15 @@ impl Rehearsal {
         self.store.view().compacted()
     }
 
+    /// Counts the bytes that the quota limits.
+    ///
+    /// # Errors
+    /// When the store cannot be read.
+    pub fn quota_bytes(&mut self) -> Result<u64, RestoreError> {
+        while self.store.count_step(STEP_ENTRIES).map_err(StartError::Store)? == Sweep::Unfinished {}
+        Ok(self.store.quota_bytes())
+    }
+
     /// The space that the store takes.
     pub fn bytes_on_disk(&self) -> u64 {
         bytes_on_disk(self.directory.path())
@@ -74,7 +90,8 @@ impl Rehearsal {
     /// # Errors
     /// When the store does not have the revision, or the disk has no room to sort the changes.
     pub fn etcd_hash(&self, revision: i64) -> io::Result<u32> {
-        etcd_hash(&self.store.view(), revision, self.directory.path().to_owned()).map_err(io::Error::other)
+        etcd_hash(&self.store.view(), &self.marks, revision, self.directory.path().to_owned())
+            .map_err(io::Error::other)
     }
 }
 

@@ -44,7 +44,7 @@ pub(crate) async fn answer_http(
 ) -> io::Result<bool> {
     let mut head = start.to_vec();
     // Unread bytes would turn the end of the connection into a reset.
-    while !head.ends_with(b"\n\r\n") && !head.ends_with(b"\n\n") {
+    while !head.windows(3).any(|bytes| matches!(bytes, b"\n\r\n" | [_, b'\n', b'\n'])) {
         if head.len() > HEAD_BYTES_MAX || stream.read_buf(&mut head).await? == 0 {
             return Err(io::Error::other(format!("expected an HTTP head of at most {HEAD_BYTES_MAX} bytes")));
         }

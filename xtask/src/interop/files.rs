@@ -61,10 +61,7 @@ pub fn round_trip(
     let hash = old.hash(0)?;
     // At the compacted revision itself, etcd gives no hash, or one from before the compaction.
     let hashes = REVISIONS.skip(1).map(|revision| old.hash(revision)).collect::<anyhow::Result<Vec<_>>>()?;
-    let mut check = Command::new(&synod.path);
-    check.args(["move", "check", "--endpoints", &old.0.endpoints()[0], "--directory"]).arg(directory);
-    let checked = command::output(&mut check).map(drop).map_err(|error| format!("{error:#}"));
-    let mut failures = report("synod move check, at etcd", checked);
+    let mut failures = report("synod move check, at etcd", old.check(synod, directory));
     old.save(&there)?;
     drop(old);
 
@@ -89,6 +86,8 @@ pub fn round_trip(
     failures +=
         report(&format!("{etcd_tool} snapshot restore, of Synod's"), same(&expected, &new.seen(&lease)?));
     failures += report("etcdctl endpoint hashkv, before and after", same(&[hash], &[new.hash(0)?]));
+    new.ask("del --from-key a")?;
+    failures += report("synod move check, at an etcd without keys", new.check(synod, directory));
     Ok(failures)
 }
 
@@ -141,6 +140,12 @@ impl Station {
     fn hash(&self, revision: u32) -> anyhow::Result<String> {
         let answer = self.ask(&format!("endpoint hashkv --rev={revision}"))?;
         Ok(answer.split(", ").nth(1).context("an answer has a hash")?.trim().to_owned())
+    }
+
+    fn check(&self, synod: &Program, directory: &Path) -> Result<(), String> {
+        let mut check = Command::new(&synod.path);
+        check.args(["move", "check", "--endpoints", &self.0.endpoints()[0], "--directory"]).arg(directory);
+        command::output(&mut check).map(drop).map_err(|error| format!("{error:#}"))
     }
 
     fn save(&self, file: &Path) -> anyhow::Result<()> {

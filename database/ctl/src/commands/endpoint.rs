@@ -129,7 +129,7 @@ async fn check_health(endpoint: &Client) -> (Duration, String) {
 
 /// Sends a request to all endpoints concurrently, so that each has the whole timeout. Returns the
 /// answers in the order of the endpoints.
-async fn ask_all<T>(client: &Client, ask: impl AsyncFn(Client) -> T) -> Vec<(String, T)> {
+pub(super) async fn ask_all<T>(client: &Client, ask: impl AsyncFn(Client) -> T) -> Vec<(String, T)> {
     let ask = &ask;
     join_all(client.each().map(|(endpoint, alone)| async move { (endpoint, ask(alone).await) })).await
 }

@@ -8,8 +8,9 @@ use serde_json::Value;
 use synod_api::etcdserverpb::{AlarmRequest, AlarmType, HashKvRequest};
 use synod_cli_support::progress::show_while;
 use synod_cli_support::{Exit, Failure};
-use synod_client::{self as client, Client, Endpoint, Options, Repeat, call, errors, words};
+use synod_client::{self as client, Client, Endpoint, Options, Repeat, call, words};
 
+use super::endpoint::ask_all;
 use super::{Context, snapshot};
 use crate::format::cluster::FileHash;
 
@@ -74,19 +75,17 @@ pub struct Download {
 pub async fn examine(
     context: &Context,
     (path, free_bytes): (&Path, u64),
+    skips_hash: bool,
     report: &mut Report,
 ) -> Result<Option<Download>, Failure> {
     let (options, client) = (context.client_options()?, context.client()?);
-    // The hash and the snapshot must come from one member.
-    let (index, _) = client.connect(0).await?;
-    let (name, member) = client.each().nth(index).expect("it has connected to this endpoint");
-    let mut checks = Checks { options: &options, name, member, report };
-    checks.v2_keys().await;
+    let (name, member) = choose_member(&client).await?;
+    let mut checks = Checks { options: &options, name, member, skips_hash, report };
     let failure = match checks.with_rights(path, free_bytes).await {
         Err(failure) => failure.message.unwrap_or_default(),
         download => return download,
     };
-    if [errors::PERMISSION_DENIED, "user name is empty"].iter().any(|text| failure.contains(text)) {
+    if ["permission denied", "user name is empty"].iter().any(|text| failure.contains(text)) {
         let text = format!("{failure}\nUse --user or --cert with a user who has the role root");
         report.add(Verdict::Obstacle, "rights", text);
     } else {
@@ -95,18 +94,33 @@ pub async fn examine(
     Ok(None)
 }
 
+/// A member applies nothing while it hashes, so a follower is best. A learner refuses most calls.
+async fn choose_member(client: &Client) -> Result<(String, Client), Failure> {
+    let statuses = ask_all(client, async |one| one.status().await).await;
+    let ranks = statuses.iter().zip(0..).filter_map(|((_, status), index)| {
+        let status = status.as_ref().ok()?;
+        Some((status.is_learner, status.leader == status.header?.member_id, index))
+    });
+    let index = match ranks.min() {
+        Some((.., index)) => index,
+        None => client.connect(0).await?.0,
+    };
+    Ok(client.each().nth(index).expect("it is the number of an endpoint"))
+}
+
 struct Checks<'a> {
     options: &'a Options,
     /// The endpoint of `member`.
     name: String,
     member: Client,
+    skips_hash: bool,
     report: &'a mut Report,
 }
 
 impl Checks<'_> {
     async fn with_rights(&mut self, path: &Path, free_bytes: u64) -> Result<Option<Download>, Failure> {
         let status = self.member.status().await?;
-        self.versions(status.header.unwrap_or_default().member_id).await?;
+        self.members(status.header.unwrap_or_default().member_id).await?;
         self.alarms().await?;
         if !self.has_room(status.db_size.unsigned_abs(), free_bytes) {
             return Ok(None);
@@ -119,7 +133,7 @@ impl Checks<'_> {
         Ok(Some(Download { hash }))
     }
 
-    async fn versions(&mut self, own_id: u64) -> Result<(), Failure> {
+    async fn members(&mut self, own_id: u64) -> Result<(), Failure> {
         for member in self.member.members(false).await?.members {
             let urls =
                 if member.id == own_id { std::slice::from_ref(&self.name) } else { &member.client_ur_ls };
@@ -136,6 +150,10 @@ impl Checks<'_> {
                 }
             };
             self.report.add(verdict, "version", format!("{} {text}", words::name(&member)));
+            if verdict != Verdict::Unknown {
+                let (verdict, text) = judge_v2(self.get(&urls[0], "/v2/keys").await);
+                self.report.add(verdict, "v2", format!("{}: {text}", words::name(&member)));
+            }
         }
         Ok(())
     }
@@ -171,13 +189,11 @@ impl Checks<'_> {
         free_bytes >= needed
     }
 
-    async fn v2_keys(&mut self) {
-        let (verdict, text) = judge_v2(self.get("/v2/keys").await);
-        self.report.add(verdict, "v2", text);
-    }
-
     async fn hash(&self) -> Result<FileHash, String> {
-        if self.get("/version").await.is_ok_and(|(_, versions)| versions["synod"].is_string()) {
+        if self.skips_hash {
+            return Err("--skip-hash was given".to_owned());
+        }
+        if self.get(&self.name, "/version").await.is_ok_and(|(_, versions)| versions["synod"].is_string()) {
             return Err("this server is Synod, which has a hash of its own".to_owned());
         }
         let ask = async |channel| client::maintenance(channel).hash_kv(HashKvRequest { revision: 0 }).await;
@@ -188,11 +204,11 @@ impl Checks<'_> {
     }
 
     /// The status of an HTTP response, and its body if that is JSON.
-    async fn get(&self, path: &str) -> Result<(u16, Value), String> {
+    async fn get(&self, endpoint: &str, path: &str) -> Result<(u16, Value), String> {
         let mut response = Vec::new();
         let read = async {
             let endpoints =
-                Endpoint::all(&Options { endpoints: vec![self.name.clone()], ..self.options.clone() })?;
+                Endpoint::all(&Options { endpoints: vec![endpoint.to_owned()], ..self.options.clone() })?;
             let read =
                 self.member.within_command_timeout(client::get(&endpoints[0], path, &mut response)).await?;
             read.map_err(|error| Failure::unreachable(error.to_string()))

@@ -123,7 +123,8 @@ pub(super) fn push(
     let mut at = Vec::with_capacity(POSITION_BYTES + if deleted { kv.key.len() } else { 0 });
     at.extend_from_slice(&kv.mod_revision.to_be_bytes());
     at.extend_from_slice(&sub_revision.to_be_bytes());
-    let value = if deleted {
+    // The mark of a raised revision has no key, and no other field either.
+    let value = if deleted || kv.key.is_empty() {
         at.extend_from_slice(&kv.key);
         mvccpb::KeyValue { key: kv.key, ..Default::default() }
     } else {

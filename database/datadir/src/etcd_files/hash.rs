@@ -2,6 +2,7 @@
 //!
 //! It is the CRC-32C of the word `key` and of that bucket's entries up to a revision. Of those up
 //! to the compacted revision, only the versions count that are still the newest of their keys.
+//! If no key exists at all, etcd counts every version that the compaction has kept.
 
 use std::collections::HashMap;
 use std::path::PathBuf;
@@ -9,14 +10,20 @@ use std::path::PathBuf;
 use prost::Message as _;
 use synod_api::mvccpb::KeyValue;
 use synod_storage::kv::Reader;
-use synod_storage::mvcc::{StoreError, View};
+use synod_storage::mvcc::{KeyChange, StoreError, View};
 
 use super::export::{ExportError, SORT_BYTES_MAX, push, visit_changes};
 use super::sorter::Sorter;
 
 /// Hashes up to a revision (0 or less: the newest). Large stores are sorted in `directory`. The
-/// keys that have changed since the compaction stay in memory.
-pub fn etcd_hash<S: Reader>(view: &View<S>, requested: i64, directory: PathBuf) -> Result<u32, ExportError> {
+/// keys that have changed since the compaction stay in memory. `marks` are the entries of etcd's
+/// file that only raised its revision.
+pub fn etcd_hash<S: Reader>(
+    view: &View<S>,
+    marks: &[KeyChange],
+    requested: i64,
+    directory: PathBuf,
+) -> Result<u32, ExportError> {
     let (compacted, current) = (view.compacted(), view.revision());
     let revision = match requested {
         ..=0 => current,
@@ -25,7 +32,7 @@ pub fn etcd_hash<S: Reader>(view: &View<S>, requested: i64, directory: PathBuf) 
         _ => requested,
     };
     let (mut sorter, mut last_changes) = (Sorter::new(directory, SORT_BYTES_MAX), HashMap::new());
-    view.changes(|change| {
+    let mut add = |change: KeyChange| {
         let at = (change.kv.mod_revision, i64::from(change.sub_revision));
         if at.0 > revision {
             return Ok(());
@@ -35,15 +42,22 @@ pub fn etcd_hash<S: Reader>(view: &View<S>, requested: i64, directory: PathBuf) 
             *last = at.max(*last);
         }
         push(&mut sorter, change)
-    })?;
-    let mut hash = crc32c::crc32c(b"key");
+    };
+    marks.iter().cloned().try_for_each(&mut add)?;
+    view.changes(add)?;
+    let ([mut hash, mut hash_if_empty], mut is_empty) = ([crc32c::crc32c(b"key"); 2], true);
     visit_changes(&sorter.finish(), |at, value| {
         let key = KeyValue::decode(value.clone()).map_err(std::io::Error::other)?.key;
-        let is_newest = || last_changes.get(&key[..]).is_none_or(|last| *last <= (at.main, at.sub));
-        if at.main > compacted || (!at.deleted && is_newest()) {
-            hash = crc32c::crc32c_append(crc32c::crc32c_append(hash, &at.encode()), &value);
+        let is_live = !at.deleted && last_changes.get(&key[..]).is_none_or(|last| *last <= (at.main, at.sub));
+        let append = |hash| crc32c::crc32c_append(crc32c::crc32c_append(hash, &at.encode()), &value);
+        is_empty &= !is_live;
+        if at.main > compacted || is_live {
+            hash = append(hash);
+        }
+        if is_empty && (at.main > compacted || !at.deleted) {
+            hash_if_empty = append(hash_if_empty);
         }
         Ok(())
     })?;
-    Ok(hash)
+    Ok(if is_empty { hash_if_empty } else { hash })
 }

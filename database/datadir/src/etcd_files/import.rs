@@ -1,5 +1,6 @@
 //! Makes a replica from a file of etcd.
 
+use std::cell::RefCell;
 use std::fs::{File, TryLockError};
 use std::io::{self, Read as _};
 use std::ops::ControlFlow;
@@ -66,6 +67,8 @@ pub struct EtcdFile {
     path: PathBuf,
     file: File,
     without_auth: bool,
+    /// The entries that have only raised the revision of the import. etcd hashes them too.
+    pub(crate) marks: RefCell<Vec<KeyChange>>,
 }
 
 impl EtcdFile {
@@ -86,7 +89,12 @@ impl EtcdFile {
                 "a running etcd writes to it: stop that, or take a snapshot with `etcdctl snapshot save`";
             return Err(file_error(path)(io::Error::other(text)));
         }
-        let etcd_file = Self { path: path.to_owned(), file, without_auth: options.without_auth };
+        let etcd_file = Self {
+            path: path.to_owned(),
+            file,
+            without_auth: options.without_auth,
+            marks: RefCell::default(),
+        };
         let pages_bytes = match Reader::open(&etcd_file.file) {
             Err(BboltError::NotBbolt) => return Ok(None),
             reader => reader.map_err(|error| etcd_file.damaged(error))?.pages_bytes(),
@@ -206,6 +214,8 @@ impl EtcdFile {
             bytes += (key.len() + value.len()) as u64;
             if let Some(raised) = raised_revision(&key, &value) {
                 revision = revision.max(raised);
+                let kv = KeyValue { mod_revision: raised, ..KeyValue::default() };
+                self.marks.borrow_mut().push(KeyChange { kv, sub_revision: 0, deleted: false });
                 continue;
             }
             let change = decode_change(&key, value.clone()).map_err(|found| {
@@ -216,6 +226,7 @@ impl EtcdFile {
             }
             if change.deleted && change.kv.key == super::REVISION_MARK {
                 revision = revision.max(change.kv.mod_revision);
+                self.marks.borrow_mut().push(change);
                 continue;
             }
             importing.add(&change).map_err(refused)?;

@@ -53,6 +53,8 @@ impl Oversized {
             let _ = write!(text, "\n  and {} more changes", self.unlisted);
         }
         // etcd keeps a deletion at the compacted revision.
-        Some(text + "\nDelete or shorten them in etcd, write any other key, and compact at that revision")
+        Some(
+            text + "\nDelete or shorten them in etcd, write any other key, and compact at its revision with --physical",
+        )
     }
 }

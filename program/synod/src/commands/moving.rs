@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use synod_cli_support::progress::show_while;
-use synod_cli_support::{Exit, Failure, size};
+use synod_cli_support::{Exit, Failure, note, size};
 use synod_ctl::move_check::{Download, Report, Verdict, examine};
 use synod_ctl::snapshot::FileHash;
 use synod_ctl::{Context, block_on};
@@ -16,7 +16,8 @@ Examples:
   synod move check --endpoints 10.0.0.1:2379
   synod move check --endpoints 10.0.0.1:2379 --user root --directory /var/lib
 
-It changes nothing in etcd, which hashes its keys once and sends one snapshot.
+It changes nothing in etcd. One member hashes its keys and sends a snapshot.
+Give all endpoints, so that this is a follower.
 The exit code is 1 for an obstacle, and 2 if something could not be checked.
 ";
 /// An import that still runs may create a file while its directory is being removed.
@@ -30,10 +31,13 @@ pub enum Command {
         /// Where to rehearse, best on the disk that Synod will use. Nothing stays there
         #[arg(long, value_name = "DIR", default_value = ".")]
         directory: PathBuf,
+        /// Do not ask etcd for its hash, which makes the writes at that member wait
+        #[arg(long)]
+        skip_hash: bool,
     },
 }
 
-pub fn run(context: &Context, Command::Check { directory }: &Command) -> Result<Exit, Failure> {
+pub fn run(context: &Context, Command::Check { directory, skip_hash }: &Command) -> Result<Exit, Failure> {
     context.require_simple_format()?;
     // A prompt for a password must come before signals are caught.
     context.client_options()?;
@@ -48,20 +52,27 @@ pub fn run(context: &Context, Command::Check { directory }: &Command) -> Result<
         let catch = |kind| signal(kind).map_err(|error| Failure::internal(error.to_string()));
         let (mut ended, mut hung_up) = (catch(SignalKind::terminate())?, catch(SignalKind::hangup())?);
         tokio::select! {
-            report = check(context, scratch.path().to_owned(), free_bytes) => return report,
+            report = check(context, scratch.path().to_owned(), free_bytes, *skip_hash) => return report,
             _ = tokio::signal::ctrl_c() => {}
             _ = ended.recv() => {}
             _ = hung_up.recv() => {}
         }
-        (0..REMOVALS_MAX).find(|_| std::fs::remove_dir_all(&scratch).is_ok());
         Err(Failure::refused("interrupted"))
-    })?;
-    report.print(context)
+    });
+    if !(0..REMOVALS_MAX).any(|_| std::fs::remove_dir_all(&scratch).is_ok()) {
+        note!("{} has a copy of etcd's data and cannot be removed. Delete it.", scratch.path().display());
+    }
+    report?.print(context)
 }
 
-async fn check(context: &Context, scratch: PathBuf, free_bytes: u64) -> Result<Report, Failure> {
+async fn check(
+    context: &Context,
+    scratch: PathBuf,
+    free_bytes: u64,
+    skips_hash: bool,
+) -> Result<Report, Failure> {
     let (snapshot, mut report) = (scratch.join("etcd.db"), Report::default());
-    let Some(download) = examine(context, (&snapshot, free_bytes), &mut report).await? else {
+    let Some(download) = examine(context, (&snapshot, free_bytes), skips_hash, &mut report).await? else {
         report.add(Verdict::Unknown, "import", "keys and users cannot be checked without a snapshot");
         return Ok(report);
     };
@@ -86,13 +97,18 @@ fn rehearse(snapshot: &Path, scratch: &Path, download: Download, report: &mut Re
         Err(error) => report.add(Verdict::Obstacle, "users", reason(error)),
     }
     let began = Instant::now();
-    let copy = match Rehearsal::of(snapshot, scratch) {
-        Ok(copy) => copy,
+    let imported = Rehearsal::of(snapshot, scratch).and_then(|mut copy| Ok((copy.quota_bytes()?, copy)));
+    let (counted, copy) = match imported {
+        Ok(imported) => imported,
         Err(error) => return report.add(Verdict::Obstacle, "import", reason(error)),
     };
     let (seconds, bytes) = (began.elapsed().as_secs_f64(), size(copy.bytes_on_disk() as i64));
     let text = format!("the keys up to revision {} took {seconds:.1} s and {bytes}", copy.revision());
-    report.add(Verdict::Passed, "import", text);
+    report.add(
+        Verdict::Passed,
+        "import",
+        format!("{text}\nThey count as {} towards the quota", size(counted as i64)),
+    );
     let compared = download.hash.and_then(|theirs| compare(&copy, &theirs));
     let (verdict, text) = compared.unwrap_or_else(|reason| (Verdict::Unknown, reason));
     report.add(verdict, "hash", text);

@@ -369,7 +369,7 @@ impl QueueWorker for Core {
         }
         self.run_commands(&mut batch);
         self.batch = batch;
-        // A client that has its answer must not get a status from before it.
+        // A client that has its answer must not get a commit index from before it.
         self.publish();
         self.flush();
     }
