@@ -235,7 +235,7 @@ impl Raft {
             (Tally::Won, Role::PreCandidate) => self.become_candidate(cx, false, fx),
             (Tally::Won, _) => self.become_leader(cx, fx),
             // After a lost election, the next attempt begins when the timer fires.
-            (Tally::Lost | Tally::Open, _) => self.notice_split_vote(fx),
+            (Tally::Lost | Tally::Open, _) => self.notice_split_vote(cx, fx),
         }
     }
 

@@ -340,7 +340,7 @@ impl Raft {
     }
 
     /// Shortens the wait of a candidate that has not won, if no further vote is expected.
-    pub(super) fn notice_split_vote(&mut self, fx: &mut Fx) {
+    pub(super) fn notice_split_vote(&mut self, cx: &Context<'_>, fx: &mut Fx) {
         let (Some(adaptive), State::Candidate(votes)) = (self.detection(), &self.state) else { return };
         let configuration = self.log.configuration();
         let is_awaited = |voter: &NodeId| {
@@ -348,8 +348,12 @@ impl Raft {
         };
         let is_refused = votes.values().any(|granted| !granted);
         if is_refused && !configuration.voters.union(&configuration.outgoing).any(is_awaited) {
+            // The estimate may be from a stall that has ended. This election has just taken a
+            // whole round trip, which bounds it.
+            let measured = cx.now.since(self.contact.silent_since).saturating_mul(2);
+            let round = self.round_time().min(measured.saturating_add(self.config.election_least));
             // A rival may still win, with a vote that waits for its sync.
-            let wait = self.round_time().saturating_add(adaptive.timing.sync);
+            let wait = round.saturating_add(adaptive.timing.sync);
             fx.arm(Timer::Election, wait..=wait.saturating_mul(2));
         }
     }

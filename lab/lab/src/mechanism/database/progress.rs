@@ -34,7 +34,8 @@ use super::sizes::Sizes;
 const RESEND_TIME: Duration = Duration::from_secs(6);
 /// The time for several elections, and for a probe to give up on a request that got lost.
 const ELECTION_TIME: Duration = Duration::from_secs(15);
-/// Messages that a fault has delayed arrive within this time after its end.
+/// Most messages that a fault has delayed arrive within this time after its end. The others take
+/// up to 10 s, which [`ELECTION_TIME`] has to cover.
 const AFTERMATH: Duration = Duration::from_secs(1);
 /// The pause between two rounds.
 const PAUSE: Duration = Duration::from_secs(1);
