@@ -99,7 +99,7 @@ async fn choose_member(client: &Client) -> Result<(String, Client), Failure> {
     let statuses = ask_all(client, async |one| one.status().await).await;
     let ranks = statuses.iter().zip(0..).filter_map(|((_, status), index)| {
         let status = status.as_ref().ok()?;
-        Some((status.is_learner, status.leader == status.header?.member_id, index))
+        Some((status.is_learner, status.leader == 0, status.leader == status.header?.member_id, index))
     });
     let index = match ranks.min() {
         Some((.., index)) => index,
