@@ -62,6 +62,8 @@ pub struct Lessor {
     /// Leases with a checkpoint that this leader has proposed since their last renewal, and whether
     /// it has proposed the renewal too.
     proposed: BTreeMap<LeaseId, bool>,
+    /// Leases that were renewed after a checkpoint, until the log has that renewal.
+    unrecorded: BTreeSet<LeaseId>,
 }
 
 /// Times of leases, by lease and in order.
@@ -126,6 +128,7 @@ impl Lessor {
         self.granted.remove(&id);
         self.recorded.remove(&id);
         self.proposed.remove(&id);
+        self.unrecorded.remove(&id);
         self.deadlines.remove(id);
         self.checkpoints.remove(id);
     }
@@ -140,6 +143,7 @@ impl Lessor {
             None => {
                 self.recorded.remove(&id);
                 self.proposed.remove(&id);
+                self.unrecorded.remove(&id);
             }
         }
     }
@@ -174,6 +178,7 @@ impl Lessor {
         self.deadlines = Deadlines::default();
         self.checkpoints = Deadlines::default();
         self.proposed.clear();
+        self.unrecorded.clear();
     }
 
     /// Whether deadlines are kept here.
@@ -195,7 +200,16 @@ impl Lessor {
             return None;
         }
         self.set(id, granted, now);
+        if self.has_checkpoint(id) {
+            self.unrecorded.insert(id);
+        }
         Some(LeaseTime { granted, remaining: granted })
+    }
+
+    /// Whether the lease's time comes from a renewal that the next leader would not know. No
+    /// answer may show that time, also not one to a mere question.
+    pub(crate) fn has_unrecorded_renewal(&self, id: LeaseId) -> bool {
+        self.unrecorded.contains(&id)
     }
 
     /// The remaining time of a lease. `None` if it does not exist or has expired.

@@ -185,7 +185,7 @@ impl Leases {
             return;
         }
         let time = if renew { self.lessor.renew(lease, cx.now) } else { self.lessor.time(lease, cx.now) };
-        let must_record = renew && time.is_some() && self.lessor.has_checkpoint(lease);
+        let must_record = time.is_some() && self.lessor.has_unrecorded_renewal(lease);
         if must_record && self.lessor.propose_renewal(lease) {
             consensus.propose_internal(RaftRequest::Renew(lease), Change::LeaseCheckpoint(vec![(lease, 0)]));
         }
