@@ -351,6 +351,10 @@ impl Leases {
             if let Some(Operation::LeaseGrant { id: granted, .. }) = change.operation() {
                 due.retain(|(id, _)| id != granted);
             }
+            // The renewal of an earlier lease with this id would erase the note of the proposal.
+            if let Change::LeaseCheckpoint(leases) = change {
+                due.retain(|(id, _)| !matches!(leases[..], [(renewed, 0)] if renewed == *id));
+            }
         }
         due.iter().for_each(|(id, _)| self.lessor.propose_checkpoint(*id));
         // Rounded up: a lease may last longer, but never shorter.
