@@ -9,6 +9,7 @@ use crate::auth::{Caller, TicketLogin, UserChange};
 use crate::codec::{Codec, decode};
 use crate::decided::Decided;
 use crate::membership::LEARNERS_MAX;
+use crate::move_state::MoveChange;
 use crate::shard_map::ShardChange;
 use crate::{Attributes, Level, MemberChange, MembershipChange, VoteChange};
 
@@ -94,6 +95,9 @@ pub enum Change {
     },
     /// A login with a Kerberos ticket.
     TicketLogin(Box<TicketLogin>),
+    /// A step of a move from another cluster.
+    #[doc(hidden)]
+    Move(Box<MoveChange>),
 }
 
 impl Change {
@@ -111,6 +115,7 @@ impl Change {
             Change::Shards(..) | Change::Decided(..) | Change::Compared { .. } => Level::SHARDS,
             Change::FurtherLearner { .. } => Level::LEARNERS,
             Change::TicketLogin(_) => Level::TICKETS,
+            Change::Move(_) => Level::MOVE,
         }
     }
 
@@ -121,6 +126,12 @@ impl Change {
             Change::Decided(_, decided) => Some(&decided.operation),
             _ => None,
         }
+    }
+
+    /// The same, or the operation that repeats a change of another cluster.
+    #[doc(hidden)]
+    pub fn own_or_mirrored_operation(&self) -> Option<&Operation> {
+        if let Change::Move(change) = self { change.operation() } else { self.operation() }
     }
 
     /// The change of the members, if it is one.
@@ -184,6 +195,7 @@ impl Change {
             Change::Membership(None, change) => plain(4, change, out),
             Change::LeaseCheckpoint(leases) => plain(5, leases, out),
             Change::TicketLogin(login) => plain(6, login, out),
+            Change::Move(change) => plain(7, change, out),
             Change::Guarded(caller, operation) => {
                 caller.encode(out);
                 operation.encode_into(out);
@@ -213,6 +225,7 @@ impl Change {
             4 => Change::Membership(None, Codec::from_bytes(bytes)?),
             5 => Change::LeaseCheckpoint(Codec::from_bytes(bytes)?),
             6 => Change::TicketLogin(Codec::from_bytes(bytes)?),
+            7 => Change::Move(Codec::from_bytes(bytes)?),
             GUARDED => Change::Guarded(decode(&mut bytes)?, Operation::decode(bytes).ok()?),
             BY_CALLER => {
                 let caller = decode(&mut bytes)?;

@@ -15,7 +15,7 @@ use bytes::{Buf, BufMut, Bytes};
 use synod_machine::{NodeId, RequestId};
 use synod_raft::{self as raft, Index, Term};
 use synod_storage::kv::Span;
-use synod_storage::mvcc::{CopyCursor, KeyRange, Operation, StoreError};
+use synod_storage::mvcc::{CopyCursor, KeyChange, KeyRange, Operation, StoreError};
 
 /// A type with a binary form.
 pub trait Codec: Sized {
@@ -185,6 +185,7 @@ record!(RequestId { 0 });
 record!(Index { 0 });
 record!(Term { 0 });
 record!(KeyRange { key, end });
+record!(KeyChange { kv, sub_revision, deleted });
 record!(Span { start, end });
 record!(raft::EntryId { term, index });
 record!(raft::Configuration { voters, outgoing, learners });

@@ -68,8 +68,10 @@ impl Level {
     pub const PLANNER: Level = Level(11);
     /// The messages with which members repair each other's stores. No store has this level.
     pub const REPAIR: Level = Level(12);
+    /// A cluster that follows another one, or has done so.
+    pub const MOVE: Level = Level(13);
     /// The highest that this program reads.
-    pub const NEWEST: Level = Level::REPAIR;
+    pub const NEWEST: Level = Level::MOVE;
 
     /// The level that a cluster has at least after an entry of this level.
     ///

@@ -83,6 +83,10 @@ pub mod lives;
 pub mod maintenance;
 mod membership;
 mod metadata;
+#[doc(hidden)]
+pub mod move_state;
+#[doc(hidden)]
+pub mod moving;
 pub mod node;
 pub mod peers;
 pub mod query;

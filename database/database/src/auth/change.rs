@@ -187,11 +187,31 @@ impl AuthState {
         self.logins_since = self.version.revision;
     }
 
-    /// The state without users of another database that had reached this revision.
-    pub(crate) fn at(revision: u64) -> AuthState {
+    /// The users that these changes make, for another database that had reached this revision.
+    pub(crate) fn made_by(revision: u64, changes: Vec<UserChange>) -> Result<AuthState, AuthError> {
         let mut state = AuthState::default();
         state.version.revision = revision.clamp(1, IMPORTED_REVISION_MAX);
-        state
+        changes.into_iter().try_for_each(|change| state.change(&Caller::Member, change).map(drop))?;
+        Ok(state)
+    }
+
+    /// Takes the users that another database has at `revision`. Logins stay valid unless their
+    /// password has changed.
+    pub(crate) fn adopt(&mut self, revision: u64, changes: Vec<UserChange>) -> Result<(), AuthError> {
+        let mut new = AuthState::made_by(1, changes)?;
+        let revision = revision.min(IMPORTED_REVISION_MAX).max(self.version.revision + 1);
+        for (name, user) in &mut new.users {
+            let old = self.users.get(name).filter(|old| old.password == user.password);
+            user.password_since = old.map_or(revision, |old| old.password_since);
+        }
+        new.version.revision = self.version.revision;
+        new.logins_since =
+            if self.version.enabled > new.version.enabled { revision } else { self.logins_since };
+        if new != *self {
+            new.version.revision = revision;
+            *self = new;
+        }
+        Ok(())
     }
 
     /// The password may have changed while it was checked.

@@ -119,4 +119,6 @@ pub enum Refusal {
     NotLeader,
     /// This member runs a program that does not know the change. Nothing was done.
     Outdated(NodeId),
+    /// The present phase of a move from another cluster does not allow it. Nothing was done.
+    Moving,
 }

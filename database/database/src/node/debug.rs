@@ -159,6 +159,7 @@ fn proposed(change: &Change) -> impl Display + '_ {
         Change::LeaseCheckpoint(leases) => write!(f, "record the time of {} leases", leases.len()),
         Change::Users(_, change) => write!(f, "{}", user_change(change)),
         Change::TicketLogin(login) => write!(f, "log in {} with a ticket", login.user),
+        Change::Move(change) => write!(f, "{change:?}"),
         Change::Publish(attributes) => write!(f, "publish {}", attributes.member),
         Change::Membership(_, change) | Change::FurtherLearner { change, .. } => {
             write!(f, "{}", membership_change(change))
@@ -270,6 +271,7 @@ impl Debug for Refusal {
             Refusal::TimedOut { .. } => f.write_str("timed out"),
             Refusal::Overloaded => f.write_str("overloaded"),
             Refusal::TooLarge => f.write_str("too large"),
+            Refusal::Moving => f.write_str("not in this phase of the move"),
             Refusal::BadTarget => f.write_str("bad target"),
             Refusal::NotLeader => f.write_str("not the leader"),
             Refusal::Outdated(member) => write!(f, "{member} is outdated"),
@@ -343,6 +345,7 @@ impl Debug for Done {
             Done::Decided { decided, .. } => write!(f, "decided {}", operation(&decided.operation)),
             Done::Damage { is_damaged, .. } => f.write_str(if *is_damaged { "damaged" } else { "repaired" }),
             Done::RepairMessage { to, message } => write!(f, "for {to}: {message:?}"),
+            Done::MovePhase { .. } => f.write_str("new phase of the move"),
             Done::Denied(_) => f.write_str("transaction denied"),
         }
     }

@@ -193,6 +193,11 @@ pub enum Done {
     },
     /// No decision will follow this transaction, because its caller lacks a permission.
     Denied(ChangeName),
+    /// A move from another cluster has a new phase. The times of all leases begin anew.
+    MovePhase {
+        /// Whether this cluster decides when leases end.
+        ends_leases: bool,
+    },
     /// The store is damaged or sound again, or its repair needs a [`Job::Repair`].
     Damage {
         /// Whether it is damaged.

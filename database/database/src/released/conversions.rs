@@ -214,7 +214,7 @@ convert!(Refusal {
     [NotLeader] = [NotLeader];
     [Outdated(member)] = [Outdated(member)];
     // The only released refusal that also says that nothing was done, whoever runs the cluster.
-    down New::TooLarge => Refusal::Overloaded;
+    down New::TooLarge | New::Moving => Refusal::Overloaded;
 });
 
 convert!(Reply {
@@ -278,6 +278,7 @@ carried!(encode_done, decode_done: node::Done {
     7 => Observers { version, observers },
     20 => Awaited(index),
     21 => Denied(name),
+    22 => MovePhase { ends_leases },
     30 => LastBoot(boot),
     31 => Damage { is_damaged, tick_in },
     32 => RepairMessage { to, message },

@@ -28,6 +28,7 @@ pub(super) fn apply<K: Kv>(
     let state = &mut base.state;
     if std::mem::replace(&mut state.boot, boot) != boot {
         state.report_list(out);
+        state.report_phase(out);
         let recorded = state.recorded_leases();
         if !recorded.checkpoints.is_empty() {
             out.done(Done::Applied(recorded));
@@ -78,7 +79,7 @@ pub(super) fn resume<K: Kv>(base: &mut Base<K>, sharding: &mut Sharding, out: &m
 /// Whether an entry is a compaction, while range tombstones have events that are not written.
 fn is_blocked_compaction<K: Kv>(state: &State<K>, entry: &Entry) -> bool {
     let is_compaction = |Envelope { change, .. }| {
-        matches!(change.operation(), Some(Operation::Compact { .. }))
+        matches!(change.own_or_mirrored_operation(), Some(Operation::Compact { .. }))
             || matches!(change, Change::Shards(_, ShardChange::Abandon(_)))
     };
     state.store.has_range_tombstones() && Envelope::of(entry).is_some_and(is_compaction)
@@ -152,6 +153,10 @@ fn apply_command<K: Kv>(
     if state.map.is_divided() && state.map.version == index {
         sharding.copies.review(state);
     }
+    if batch.abandoned.is_some() && batch.has_new_phase {
+        // A new copy of another cluster has replaced the store durably.
+        base.persistence.settle();
+    }
     if (origin, boot) == (state.config.me, state.boot) {
         batch.applied.sequences.push(sequence);
         batch.replies.push((RequestId(sequence), reply));
@@ -199,6 +204,9 @@ fn finish_batch<K: Kv>(
     // The list comes first: a leader acts on the list that it has when the entry is applied.
     if base.state.cluster.list_version() != list_version {
         base.state.report_list(out);
+    }
+    if batch.has_new_phase {
+        base.state.report_phase(out);
     }
     out.done(Done::Applied(Applied { index: base.state.point.index, ..batch.applied }));
     base.note_persisted(out);

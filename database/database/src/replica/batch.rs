@@ -25,6 +25,8 @@ pub(super) struct Batch {
     pub denied: Vec<ChangeName>,
     /// The range that the last entry has given up, and the revision before that entry.
     pub abandoned: Option<(Span, Revision)>,
+    /// Whether the move from another cluster has a new phase.
+    pub has_new_phase: bool,
 }
 
 /// The changes of a run of revisions, for watches.

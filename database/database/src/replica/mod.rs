@@ -33,6 +33,7 @@ mod state;
 mod tally;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use synod_machine::{Mono, NodeId, Output, RequestId, Worker};
@@ -45,6 +46,7 @@ use self::repairs::Repairs;
 use self::sharding::Sharding;
 use self::snapshots::Snapshots;
 use crate::auth::AuthState;
+use crate::move_state::MoveState;
 use crate::node::{Done, Job, Node, Reply, StartState, Write};
 use crate::quota::{Quota, Usage};
 use crate::session::Sessions;
@@ -192,6 +194,12 @@ impl<K: Kv> Replica<K> {
     /// The users and roles.
     pub fn auth(&self) -> &AuthState {
         &self.base.state.auth
+    }
+
+    /// The state of the move from another cluster. Each change makes a new one.
+    #[doc(hidden)]
+    pub fn move_state(&self) -> &Arc<MoveState> {
+        &self.base.state.moving
     }
 
     /// The cluster's own state.

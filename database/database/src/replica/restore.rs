@@ -33,6 +33,7 @@ use crate::metadata::{
     self, META_CLUSTER, META_HELD, META_MEMBERS, META_MEMBERSHIP, META_POINT, META_SESSIONS, META_UNHELD,
     held_keys_of, is_local,
 };
+use crate::move_state::META_MOVE;
 use crate::shard_map::{
     Division, KeySample, META_ABANDONED, META_AUTO, META_COMPARISON, META_SHARDS, SpanSet,
 };
@@ -294,6 +295,7 @@ impl<K: Kv> Founding<K> {
         store.set_meta(META_COMPARISON, None);
         store.set_meta(META_ABANDONED, None);
         store.set_meta(META_AUTO, None);
+        store.set_meta(META_MOVE, None);
         store.set_meta(META_CLUSTER, None);
         store.set_meta(META_SESSIONS, None);
         store.set_meta(META_MEMBERS, None);
@@ -357,11 +359,7 @@ impl<K: Kv> Importing<K> {
     /// # Errors
     /// Returns the error of the first change that does not fit the earlier ones.
     pub fn make_users(&mut self, revision: u64, changes: Vec<UserChange>) -> Result<(), AuthError> {
-        let mut auth = AuthState::at(revision);
-        for change in changes {
-            auth.change(&Caller::Member, change)?;
-        }
-        self.auth = auth;
+        self.auth = AuthState::made_by(revision, changes)?;
         Ok(())
     }
 

@@ -135,6 +135,10 @@ impl<K: Kv> Snapshots<K> {
         chunk: raft::Chunk,
         out: &mut Output<Node>,
     ) -> raft::Done {
+        // The engine must not go back to content that was staged before its present one.
+        if std::mem::take(&mut base.state.was_emptied) {
+            self.incoming = None;
+        }
         if chunk.cursor.is_empty() {
             let installer = expect_engine(base.state.store.begin_install());
             self.incoming = Some((point.clone(), installer));
@@ -237,6 +241,7 @@ fn load<K: Kv>(state: &mut State<K>, point: &SnapshotMeta, is_shared: bool) -> V
 fn report<K: Kv>(state: &State<K>, sequences: Vec<u64>, out: &mut Output<Node>) {
     out.done(Done::Restored { leases: expect_engine(state.leases()), level: state.cluster.own.level });
     state.report_list(out);
+    state.report_phase(out);
     for sequence in &sequences {
         out.reply(RequestId(*sequence), Reply::Refused(Refusal::TimedOut { leader_known: true }));
     }

@@ -14,7 +14,7 @@ use super::{
 use crate::kv::{Direction, Reader, Space, Span};
 
 /// One change of one key, in etcd's terms.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct KeyChange {
     /// The new version; for a deletion only the key and `mod_revision`.
     pub kv: KeyValue,

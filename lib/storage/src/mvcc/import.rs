@@ -205,39 +205,9 @@ impl<T: Staging> Importer<T> {
     /// # Errors
     /// When it does not fit those before, or the engine fails.
     pub fn add(&mut self, change: &KeyChange) -> Result<(), StoreError> {
-        let KeyChange { kv, sub_revision, deleted } = change;
-        let position = Position { main: kv.mod_revision, sub: *sub_revision };
-        let refused = |found: &str| {
-            let (Position { main, sub }, key) = (position, kv.key.escape_ascii());
-            refused(format!("the change of \"{key}\" at revision {main}, sub revision {sub}, {found}"))
-        };
-        check_revision(position.main, 2)?;
-        check_key(&kv.key).map_err(|error| refused(&format!("cannot be taken over: {error}")))?;
-        if self.last.is_some_and(|last| last >= position) {
-            return Err(refused("is not after the one before it"));
-        }
-        let previous = self.overlay.newest(&kv.key, true)?;
-        let previous =
-            previous.map(|value| Version::decode_current(value.clone()).map(|version| (version, value)));
-        let previous = previous.transpose().map_err(damaged(Space::Current))?;
-        let number = previous.as_ref().map_or(0, |(version, _)| version.version);
-        let is_next = if *deleted { number > 0 } else { kv.version == number + 1 };
-        // Compaction may have removed the version before.
-        if !is_next && (position.main > self.state.compacted || !*deleted && kv.version < 1) {
-            return Err(refused("does not follow the key's version before it"));
-        }
-        if let Some((previous, _)) = &previous
-            && previous.lease != 0
-        {
-            self.overlay.remove(Space::LeaseKey, attachment_key(previous.lease, &kv.key));
-        }
-        // The key may be a slice of a large buffer. A copy lets that be freed.
-        let kv = &KeyValue { key: Bytes::copy_from_slice(&kv.key), ..kv.clone() };
-        if position.main < self.state.compacted {
-            self.keep(kv, position, *deleted);
-        } else {
-            self.log(kv, position, *deleted, previous);
-        }
+        let (kv, has_lease) = (&change.kv, self.leases.contains(&change.kv.lease));
+        let position = Position { main: kv.mod_revision, sub: change.sub_revision };
+        ChangeWriter { overlay: &mut self.overlay, state: self.state, has_lease }.add(change, self.last)?;
         self.last = Some(position);
         self.state.revision = self.state.revision.max(position.main);
         self.written(kv.key.len() + kv.value.len())
@@ -264,6 +234,75 @@ impl<T: Staging> Importer<T> {
         Ok(())
     }
 
+    fn written(&mut self, bytes: usize) -> Result<(), StoreError> {
+        self.pending_bytes += bytes + CHANGE_BYTES;
+        if self.pending_bytes < BATCH_BYTES { Ok(()) } else { self.flush_with_progress() }
+    }
+
+    fn flush_with_progress(&mut self) -> Result<(), StoreError> {
+        if let Some(last) = self.last {
+            let mut progress = Vec::new();
+            last.put(&mut progress);
+            self.overlay.put(Space::Meta, PROGRESS_KEY, progress.into());
+        }
+        self.flush()
+    }
+
+    fn flush(&mut self) -> Result<(), StoreError> {
+        self.pending_bytes = 0;
+        let batch = self.overlay.take_batch();
+        Ok(self.overlay.engine.write(batch)?)
+    }
+}
+
+/// Writes one change of another database.
+pub(super) struct ChangeWriter<'a, T> {
+    pub overlay: &'a mut Overlay<T>,
+    pub state: State,
+    /// Whether the key is attached to the lease that it names.
+    pub has_lease: bool,
+}
+
+impl<T: Reader> ChangeWriter<'_, T> {
+    /// Adds a change that follows the one at `last`, and returns the version that it replaces.
+    pub fn add(&mut self, change: &KeyChange, last: Option<Position>) -> Result<Option<Version>, StoreError> {
+        let KeyChange { kv, sub_revision, deleted } = change;
+        let position = Position { main: kv.mod_revision, sub: *sub_revision };
+        let refused = |found: &str| {
+            let (Position { main, sub }, key) = (position, kv.key.escape_ascii());
+            refused(format!("the change of \"{key}\" at revision {main}, sub revision {sub}, {found}"))
+        };
+        check_revision(position.main, 2)?;
+        check_key(&kv.key).map_err(|error| refused(&format!("cannot be taken over: {error}")))?;
+        if last.is_some_and(|last| last >= position) {
+            return Err(refused("is not after the one before it"));
+        }
+        let previous = self.overlay.newest(&kv.key, true)?;
+        let previous =
+            previous.map(|value| Version::decode_current(value.clone()).map(|version| (version, value)));
+        let previous = previous.transpose().map_err(damaged(Space::Current))?;
+        let number = previous.as_ref().map_or(0, |(version, _)| version.version);
+        let is_next = if *deleted { number > 0 } else { kv.version == number + 1 };
+        // Compaction may have removed the version before.
+        if !is_next && (position.main > self.state.compacted || !*deleted && kv.version < 1) {
+            return Err(refused("does not follow the key's version before it"));
+        }
+        if let Some((previous, _)) = &previous
+            && previous.lease != 0
+        {
+            self.overlay.remove(Space::LeaseKey, attachment_key(previous.lease, &kv.key));
+        }
+        let replaced = previous.as_ref().map(|(version, _)| version.clone());
+        // The key may be a slice of a large buffer. A copy lets that be freed.
+        let kv = &KeyValue { key: Bytes::copy_from_slice(&kv.key), ..kv.clone() };
+        if position.main < self.state.compacted {
+            self.keep(kv, position, *deleted);
+        } else {
+            self.log(kv, position, *deleted, previous);
+        }
+        Ok(replaced)
+    }
+
     /// Takes over a change before the compacted revision, of which only the result counts.
     fn keep(&mut self, kv: &KeyValue, position: Position, deleted: bool) {
         if deleted {
@@ -279,7 +318,7 @@ impl<T: Staging> Importer<T> {
         let pointer = match previous {
             _ if !deleted && kv.version == 1 => None,
             Some((previous, value)) if position.main > compacted || previous.position.main == compacted => {
-                Some(supersede(&mut self.overlay, &self.state, &previous, value))
+                Some(supersede(self.overlay, &self.state, &previous, value))
             }
             _ => Some(COMPACTED_VERSION),
         };
@@ -305,29 +344,9 @@ impl<T: Staging> Importer<T> {
     }
 
     fn attach(&mut self, kv: &KeyValue) {
-        if self.leases.contains(&kv.lease) {
+        if self.has_lease {
             self.overlay.put(Space::LeaseKey, attachment_key(kv.lease, &kv.key), Bytes::new());
         }
-    }
-
-    fn written(&mut self, bytes: usize) -> Result<(), StoreError> {
-        self.pending_bytes += bytes + CHANGE_BYTES;
-        if self.pending_bytes < BATCH_BYTES { Ok(()) } else { self.flush_with_progress() }
-    }
-
-    fn flush_with_progress(&mut self) -> Result<(), StoreError> {
-        if let Some(last) = self.last {
-            let mut progress = Vec::new();
-            last.put(&mut progress);
-            self.overlay.put(Space::Meta, PROGRESS_KEY, progress.into());
-        }
-        self.flush()
-    }
-
-    fn flush(&mut self) -> Result<(), StoreError> {
-        self.pending_bytes = 0;
-        let batch = self.overlay.take_batch();
-        Ok(self.overlay.engine.write(batch)?)
     }
 }
 

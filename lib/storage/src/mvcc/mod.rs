@@ -26,6 +26,7 @@ mod hash;
 mod history;
 mod import;
 mod key_counts;
+mod mirror;
 mod operation;
 mod overlay;
 mod parts;

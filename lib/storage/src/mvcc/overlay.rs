@@ -307,6 +307,13 @@ impl<K> Overlay<K> {
         })
     }
 
+    /// The entries of a resident space within a span, with the changes. This meets no damage.
+    pub fn resident_entries(&self, space: Space, span: Span) -> Result<Vec<Entry>, KvError> {
+        let (resident, forward) = (self.resident.clone().unwrap_or_default(), Direction::Forward);
+        let changed = self.changed(space, &span, forward);
+        merged(resident.scan(space, span, forward), changed, forward).collect()
+    }
+
     /// Returns all changes and clears them.
     pub fn take_batch(&mut self) -> Batch {
         (self.undo, self.fetched) = (None, None);

@@ -182,6 +182,25 @@ impl<K: Kv> Store<K> {
         operation: &Operation,
         events: Events,
     ) -> Result<Applied, StoreError> {
+        // The limit on operations is the proposer's configuration. Here only the nesting matters,
+        // which could exhaust the stack.
+        if let Operation::Txn(request) = operation
+            && let Err(error) = check_txn(request, usize::MAX, TXN_NESTING_MAX)
+        {
+            self.skip(index);
+            return Ok(Applied::without_change(Err(error), self.state.revision));
+        }
+        self.apply_unchecked(index, operation, events)
+    }
+
+    /// As [`Store::apply`], but a transaction may change a key twice.
+    #[doc(hidden)]
+    pub fn apply_unchecked(
+        &mut self,
+        index: u64,
+        operation: &Operation,
+        events: Events,
+    ) -> Result<Applied, StoreError> {
         let before = self.begin_operation(index, operation);
         match self.execute(operation, events) {
             Ok(mut applied) => {
@@ -424,12 +443,7 @@ impl<K: Kv> Store<K> {
         let outcome = match operation {
             Operation::Put(request) => Outcome::Put(execution.put(request)?),
             Operation::Delete(request) => Outcome::Delete(execution.delete(request)?),
-            Operation::Txn(request) => {
-                // The limit on operations is the proposer's configuration. Here only the nesting
-                // matters, which could exhaust the stack.
-                check_txn(request, usize::MAX, TXN_NESTING_MAX)?;
-                Outcome::Txn(execution.txn(request)?)
-            }
+            Operation::Txn(request) => Outcome::Txn(execution.txn(request)?),
             Operation::LeaseRevoke { id } => {
                 execution.revoke(*id, |_| true)?;
                 Outcome::LeaseRevoke
@@ -513,7 +527,7 @@ impl<K: Kv> Store<K> {
         self.state.swept = self.state.swept.min(Position { main: compacted, sub: 0 });
     }
 
-    fn grant(&mut self, id: i64, ttl_seconds: i64) -> Result<(), StoreError> {
+    pub(super) fn grant(&mut self, id: i64, ttl_seconds: i64) -> Result<(), StoreError> {
         let key = lease_key(id);
         if id == 0 || self.overlay.get(Space::Lease, &key)?.is_some() {
             return Err(StoreError::LeaseExists(id));

@@ -39,6 +39,8 @@ pub(in crate::node) struct Leases {
     awaiting_entry: BTreeMap<LeaseRequest, Mono>,
     timer: Option<Mono>,
     revocations: Revocations,
+    /// Whether this cluster ends leases in the present phase of its move; `None` without a move.
+    in_move: Option<bool>,
 }
 
 /// Whether further expired leases may be revoked.
@@ -67,6 +69,7 @@ impl Leases {
             awaiting_entry: BTreeMap::new(),
             timer: None,
             revocations: Revocations::AllowedFrom(Mono::ZERO),
+            in_move: None,
         }
     }
 
@@ -254,11 +257,23 @@ impl Leases {
 
     /// Begins to keep the time of the leases, once this leader knows all of them.
     pub fn promote(&mut self, cx: &Context<'_>, consensus: &mut Consensus, fx: &mut Fx<'_, '_>) {
-        if !self.lessor.leads() && consensus.leads_with_state() {
+        if !self.lessor.leads() && self.in_move != Some(false) && consensus.leads_with_state() {
             self.lessor.promote(cx.now);
             self.arm_timer(cx, fx);
             self.ask_leader_again(cx, consensus, fx);
         }
+    }
+
+    /// Drops all deadlines. With `ends_leases`, the next applied entries set them again.
+    pub fn restart(
+        &mut self,
+        cx: &Context<'_>,
+        consensus: &mut Consensus,
+        ends_leases: bool,
+        fx: &mut Fx<'_, '_>,
+    ) {
+        self.in_move = Some(ends_leases);
+        self.step_down(cx, consensus, fx);
     }
 
     /// Leaves the time of the leases to the next leader.
@@ -279,6 +294,13 @@ impl Leases {
 
     /// Revokes the expired leases, and records the time of those whose checkpoint is due.
     pub fn fire(&mut self, cx: &Context<'_>, consensus: &mut Consensus, fx: &mut Fx<'_, '_>) {
+        // A new phase restarts the leases, so nothing about their old times may follow it in the log.
+        let enters = |change| matches!(change, Change::Move(change) if change.enters_phase());
+        if self.in_move.is_some() && consensus.unapplied_changes().any(enters) {
+            let wait = fx.config.resend_after;
+            self.timer = Some(cx.now + wait);
+            return fx.arm(Timer::Lease, wait..=wait);
+        }
         self.timer = None;
         self.revoke_expired(cx, consensus, fx);
         self.checkpoint(cx, consensus, fx);

@@ -230,6 +230,7 @@ impl Group {
                 self.send_proposals(cx, None, fx);
             }
             Done::Denied(name) => self.reservations.release(consensus, name),
+            Done::MovePhase { ends_leases } => self.leases.restart(cx, consensus, ends_leases, fx),
             Done::Damage { is_damaged, tick_in } => {
                 self.detector.set_damaged(is_damaged);
                 tick_in.into_iter().for_each(|time| fx.arm(Timer::Repair, time..=time));

@@ -7,14 +7,14 @@ use bytes::Bytes;
 use synod_machine::NodeId;
 use synod_raft::Index;
 use synod_storage::kv::{Kv, Span};
-use synod_storage::mvcc::{LeaseId, Operation, Outcome, StoreError};
+use synod_storage::mvcc::{self, LeaseId, Operation, Outcome, StoreError};
 
 use super::{Damaged, State, expect_engine, seconds, unless_damaged};
 use crate::auth::{AuthError, Caller, META_STATE, META_VERSION, Replays, TicketLogin, UserChange};
 use crate::change::{Change, Envelope};
 use crate::codec::{Codec, decode_stored};
 use crate::decided::leases_of;
-use crate::node::{Applied, Reply};
+use crate::node::{Applied, Refusal, Reply};
 use crate::replica::batch::Batch;
 use crate::session::INTERNAL;
 use crate::shard_map::{META_ABANDONED, META_AUTO, META_SHARDS, Positions, ShardChange};
@@ -27,7 +27,12 @@ impl<K: Kv> State<K> {
     /// The sessions record an operation only when it has met no damage. A member that waits for a
     /// repair may send them in a snapshot.
     pub fn change(&mut self, index: Index, envelope: Envelope, batch: &mut Batch) -> Result<Reply, Damaged> {
+        if self.is_barred_by_move(&envelope.change) {
+            self.sessions.record(&envelope);
+            return Ok(Reply::Refused(Refusal::Moving));
+        }
         let (caller, operation) = match &envelope.change {
+            Change::Move(change) => return self.change_move(&envelope, change, batch),
             Change::Store(operation) if envelope.origin == INTERNAL => (&Caller::Member, operation),
             Change::Store(operation) => (&Caller::Nobody, operation),
             Change::Guarded(caller, operation) => (caller, operation),
@@ -56,7 +61,9 @@ impl<K: Kv> State<K> {
         let learners_max = change.learners_max();
         let State { store, cluster, map, point, .. } = self;
         match change {
-            Change::Store(_) | Change::Guarded(..) => unreachable!("operations are applied to the keys"),
+            Change::Store(_) | Change::Guarded(..) | Change::Move(_) => {
+                unreachable!("operations are applied to the keys")
+            }
             // Only a divided keyspace has decisions. Here one has no effect.
             Change::Decided(caller, _) => {
                 return self
@@ -135,6 +142,16 @@ impl<K: Kv> State<K> {
             after == before || after == before + 1,
             "expected revision {before} or the next one after entry {index}, found {after}"
         );
+        Ok(self.note_effects(operation, done, batch))
+    }
+
+    /// Counts an applied operation, and keeps its effects for watches and for the node.
+    pub(super) fn note_effects(
+        &mut self,
+        operation: &Operation,
+        done: mvcc::Applied,
+        batch: &mut Batch,
+    ) -> Reply {
         self.tally.count(operation, done.outcome.as_ref().ok(), self.store.last_revoked_keys());
         match (operation, &done.outcome) {
             (Operation::LeaseRevoke { id }, Ok(_)) => batch.applied.leases.push((*id, None)),
@@ -150,11 +167,11 @@ impl<K: Kv> State<K> {
             _ => {}
         }
         self.compacting |= done.later.is_some();
-        batch.add_revision(after, done.events, done.later);
-        Ok(Reply::Applied { revision: done.revision, outcome: done.outcome })
+        batch.add_revision(done.revision, done.events, done.later);
+        Reply::Applied { revision: done.revision, outcome: done.outcome }
     }
 
-    fn checkpoint_leases(&mut self, leases: Vec<(LeaseId, u64)>, applied: &mut Applied) {
+    pub(super) fn checkpoint_leases(&mut self, leases: Vec<(LeaseId, u64)>, applied: &mut Applied) {
         for (id, remaining) in leases {
             let remaining = i64::try_from(remaining).ok().filter(|remaining| *remaining > 0);
             expect_engine(self.store.checkpoint_lease(id, remaining));
@@ -169,10 +186,14 @@ impl<K: Kv> State<K> {
             Err(error) => return Reply::Denied(error),
         }
         if self.auth.version() != before {
-            self.store.set_meta(META_VERSION, Some(self.auth.version().to_bytes()));
-            self.store.set_meta(META_STATE, Some(self.auth.to_bytes()));
+            self.store_users();
         }
         Reply::Completed
+    }
+
+    pub(super) fn store_users(&mut self) {
+        self.store.set_meta(META_VERSION, Some(self.auth.version().to_bytes()));
+        self.store.set_meta(META_STATE, Some(self.auth.to_bytes()));
     }
 
     fn log_in(&mut self, login: TicketLogin, applied: &mut Applied) -> Result<(), AuthError> {

@@ -7,7 +7,9 @@ mod changes;
 mod cluster;
 mod holdings;
 mod lease_spans;
+mod mirror;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use synod_machine::{NodeId, Output};
@@ -25,6 +27,7 @@ use crate::flaws::{DamageFlaw, MaintenanceFlaw, ShardFlaw};
 use crate::lessor::LEASE_SECONDS_MAX;
 use crate::level::{exit_with, too_new};
 use crate::metadata::{self, META_POINT, META_SESSIONS};
+use crate::move_state::{META_MOVE, MoveState};
 use crate::node::{Applied, Done, Node};
 use crate::quota::{Quota, Usage};
 use crate::session::Sessions;
@@ -42,6 +45,9 @@ pub(super) struct State<K: Kv> {
     pub map: ShardMap,
     pub auto: AutoMode,
     pub holdings: Holdings,
+    pub moving: Arc<MoveState>,
+    /// Whether a move has replaced the store since the last chunk of a snapshot.
+    pub was_emptied: bool,
     /// It is not in the store.
     pub lease_spans: LeaseSpans,
     /// Whether the store may have something to sweep.
@@ -71,6 +77,8 @@ impl<K: Kv> State<K> {
             map: ShardMap::default(),
             auto: AutoMode::default(),
             holdings: Holdings::default(),
+            moving: Arc::default(),
+            was_emptied: false,
             lease_spans: LeaseSpans::default(),
             compacting: true,
             owes_abandoned: false,
@@ -114,6 +122,7 @@ impl<K: Kv> State<K> {
         }
         self.map = decode_stored(self.store.meta(META_SHARDS)?, "shards")?.unwrap_or_default();
         self.auto = decode_stored(self.store.meta(META_AUTO)?, "orders for the planner")?.unwrap_or_default();
+        self.moving = Arc::new(MoveState::load(self.store.meta(META_MOVE)?)?);
         self.lease_spans = LeaseSpans::default();
         self.holdings.load(&self.store, self.point.index)
     }
@@ -125,12 +134,16 @@ impl<K: Kv> State<K> {
 
     /// Writes the changes so far to the engine, in one batch with the position and the sessions.
     pub fn flush(&mut self) {
+        self.record_position();
+        expect_engine(self.store.flush());
+    }
+
+    fn record_position(&mut self) {
         if self.store.applied_index() < self.point.index.0 {
             self.store.skip(self.point.index.0);
         }
         self.store.set_meta(META_POINT, Some(metadata::encode_point(&self.point, self.cluster.own.level)));
         self.store.set_meta(META_SESSIONS, Some(self.sessions.encode()));
-        expect_engine(self.store.flush());
     }
 
     /// Gives up the shards that the map has taken from this member.

@@ -1,0 +1,312 @@
+//! The replicated state of a [move](crate::moving) from another cluster, the *source*, and the
+//! entries that change it.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use bytes::Bytes;
+use synod_storage::kv::Reader;
+use synod_storage::mvcc::{KeyChange, LeaseId, Operation, Revision, StoreError, View};
+
+use crate::auth::UserChange;
+use crate::codec::{decode_stored, record, variants};
+
+pub(crate) const META_MOVE: &[u8] = b"move";
+
+/// The time to live of a lease that only a key has named so far.
+pub(crate) const UNKNOWN_TTL: i64 = 0;
+/// The seconds that such a lease gets where it needs some.
+pub(crate) const GUESSED_TTL: i64 = 60;
+
+/// The phase of a move.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub enum Phase {
+    /// No move has begun.
+    #[default]
+    Idle,
+    /// The copy is not complete. The source answers all requests.
+    Copying,
+    /// The source makes the changes, and this cluster repeats them.
+    Following,
+    /// The copy is of no use. The source answers all requests until there is a new one.
+    Stale,
+    /// As `Following`, while the leader fences the source.
+    Switching,
+    /// This cluster makes the changes, and the source repeats them.
+    Leading,
+    /// Neither makes changes, while the source catches up.
+    Returning,
+    /// The source is no longer needed.
+    Finished,
+}
+
+impl Phase {
+    /// Whether requests have to look at the phase.
+    pub fn is_under_way(self) -> bool {
+        !matches!(self, Phase::Idle | Phase::Finished)
+    }
+
+    /// Whether the source decides about keys and leases.
+    pub fn source_leads(self) -> bool {
+        self.passes_reads_on() || matches!(self, Phase::Following | Phase::Switching)
+    }
+
+    /// Whether the keys in this cluster's store must not be shown.
+    pub fn passes_reads_on(self) -> bool {
+        matches!(self, Phase::Copying | Phase::Stale)
+    }
+
+    /// Whether this cluster applies changes of its clients, and ends leases.
+    pub fn takes_changes(self) -> bool {
+        !self.is_under_way() || self == Phase::Leading
+    }
+
+    /// The phase after a switch or a return was abandoned.
+    pub fn at_rest(self) -> Phase {
+        match self {
+            Phase::Switching => Phase::Following,
+            Phase::Returning => Phase::Leading,
+            phase => phase,
+        }
+    }
+}
+
+impl fmt::Display for Phase {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&format!("{self:?}").to_lowercase())
+    }
+}
+
+/// An operator's command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Order {
+    /// `Leading` for a switch, `Following` for a return, or `Finished`.
+    pub to: Phase,
+    /// Whether the source is lost, so that nothing is asked of it.
+    pub is_forced: bool,
+    /// Whether other clients of the source are no obstacle.
+    pub ignores_clients: bool,
+}
+
+/// The source's users and roles.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Users {
+    /// Their revision at the source.
+    pub revision: u64,
+    /// The changes that make them.
+    pub changes: Vec<UserChange>,
+}
+
+/// The state of a move.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct MoveState {
+    /// The phase.
+    pub phase: Phase,
+    /// It rises with each new phase.
+    pub epoch: u32,
+    /// The epoch since which [`Phase::at_rest`] and the copy have been the same.
+    pub stage: u32,
+    /// The number of completed switches and returns.
+    pub handovers: u32,
+    /// The revision at the last of them.
+    pub handed_over_at: Revision,
+    /// A random number that tells this move's fences from those of another.
+    pub id: u32,
+    /// The source's cluster id, which clients see.
+    pub cluster_id: u64,
+    /// The source's term, which clients see.
+    pub term: u64,
+    /// The number of the base's next page; `None` when it has all of them.
+    pub(crate) next_page: Option<u32>,
+    /// The entries with which a restore has raised the source's revision. They count in its hash.
+    pub marks: Vec<KeyChange>,
+    /// The source's revision of the users that this cluster has.
+    pub(crate) users_revision: u64,
+    /// The order that the leader is carrying out.
+    pub order: Option<Order>,
+    /// Why the last order has failed.
+    pub refusal: String,
+    /// The leader's progress and problems, by topic.
+    pub notes: BTreeMap<String, String>,
+    /// The revision at which both hashes were last equal, and the time in seconds since 1970.
+    pub equal: Option<(Revision, u64)>,
+}
+
+/// An entry of the log. It is refused if the move has gone on since `epoch`.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub struct MoveChange {
+    pub(crate) epoch: u32,
+    pub(crate) step: Step,
+}
+
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub(crate) enum Step {
+    /// Empties the store for a new copy.
+    Begin {
+        id: u32,
+        cluster_id: u64,
+        term: u64,
+        compacted: Revision,
+        users: Users,
+    },
+    /// A page of the versions up to the compacted revision. An empty one is the last.
+    Base {
+        page: u32,
+        changes: Vec<KeyChange>,
+    },
+    /// The operation that leads to a revision, or a compaction.
+    Mirror {
+        revision: Revision,
+        operation: Operation,
+    },
+    /// Leases with their seconds to live, or with none if they have ended.
+    Leases(Vec<(LeaseId, Option<i64>)>),
+    Users(Users),
+    Identify {
+        cluster_id: u64,
+        term: u64,
+    },
+    Equal {
+        revision: Revision,
+        at: u64,
+    },
+    /// An empty text removes the note.
+    Note {
+        topic: String,
+        text: String,
+    },
+    Order(Order),
+    Refuse(String),
+    /// A new phase, with the reason if it is `Stale`.
+    Enter(Phase, String),
+}
+
+variants!(Phase {
+    0 => Idle, 1 => Copying, 2 => Following, 3 => Stale, 4 => Switching, 5 => Leading, 6 => Returning, 7 => Finished,
+});
+record!(Order { to, is_forced, ignores_clients });
+record!(Users { revision, changes });
+record!(MoveState {
+    phase,
+    epoch,
+    stage,
+    handovers,
+    handed_over_at,
+    id,
+    cluster_id,
+    term,
+    next_page,
+    marks,
+    users_revision,
+    order,
+    refusal,
+    notes,
+    equal,
+});
+record!(MoveChange { epoch, step });
+variants!(Step {
+    0 => Begin { id, cluster_id, term, compacted, users },
+    1 => Base { page, changes },
+    2 => Mirror { revision, operation },
+    3 => Leases(leases),
+    4 => Users(users),
+    5 => Identify { cluster_id, term },
+    6 => Equal { revision, at },
+    7 => Note { topic, text },
+    8 => Order(order),
+    9 => Refuse(text),
+    10 => Enter(phase, reason),
+});
+
+impl MoveState {
+    pub(crate) fn load(stored: Option<Bytes>) -> Result<MoveState, StoreError> {
+        Ok(decode_stored(stored, "records of the move")?.unwrap_or_default())
+    }
+
+    /// The state in a view.
+    pub fn of<S: Reader>(view: &View<S>) -> Result<MoveState, StoreError> {
+        MoveState::load(view.meta(META_MOVE)?)
+    }
+
+    /// Whether a change fits the epoch and the phase.
+    pub(crate) fn accepts(&self, MoveChange { epoch, step }: &MoveChange) -> bool {
+        use Phase::*;
+        let (phase, is_current) = (self.phase, *epoch == self.epoch);
+        let fits = match step {
+            Step::Begin { .. } => matches!(phase, Idle | Copying | Stale),
+            Step::Base { .. } => phase == Copying,
+            Step::Mirror { operation: Operation::Compact { .. }, .. } if phase == Leading => true,
+            Step::Mirror { .. } => phase.source_leads() && phase != Stale && self.next_page.is_none(),
+            Step::Leases(_) | Step::Users(_) => is_current && phase.source_leads(),
+            Step::Identify { .. } | Step::Equal { .. } | Step::Note { .. } => phase != Finished,
+            Step::Order(order) => {
+                is_current
+                    && matches!((phase, order.to), (Following, Leading) | (Leading, Following | Finished))
+            }
+            Step::Refuse(_) => is_current && phase == phase.at_rest(),
+            Step::Enter(Stale, _) => phase.source_leads(),
+            Step::Enter(next, _) => {
+                let ordered = self.order.map(|order| order.to);
+                is_current
+                    && match (phase, *next) {
+                        (Copying, Following) => self.next_page.is_none(),
+                        (Following, Switching) => ordered == Some(Leading),
+                        (Leading, Returning) => ordered == Some(Following),
+                        (Leading, Finished) => ordered == Some(Finished),
+                        (Switching | Returning, Following | Leading) | (Leading, Leading) => true,
+                        _ => false,
+                    }
+            }
+        };
+        fits && *epoch >= self.stage
+    }
+
+    /// Enters a phase while the store is at `revision`.
+    pub(crate) fn enter(&mut self, phase: Phase, revision: Revision, reason: &str) {
+        let before = std::mem::replace(&mut self.phase, phase);
+        self.epoch += 1;
+        if before.is_under_way() && before.source_leads() != phase.source_leads() {
+            (self.handovers, self.handed_over_at) = (self.handovers + 1, revision);
+        }
+        if before.at_rest() != phase.at_rest() || phase == Phase::Copying {
+            (self.stage, self.order, self.refusal) = (self.epoch, None, reason.to_owned());
+            self.notes.clear();
+        }
+        if phase.passes_reads_on() {
+            self.equal = None;
+            self.notes.extend((!reason.is_empty()).then(|| ("cause".to_owned(), reason.to_owned())));
+        }
+    }
+}
+
+impl MoveChange {
+    pub(crate) fn operation(&self) -> Option<&Operation> {
+        if let Step::Mirror { operation, .. } = &self.step { Some(operation) } else { None }
+    }
+
+    pub(crate) fn enters_phase(&self) -> bool {
+        matches!(self.step, Step::Enter(..))
+    }
+}
+
+/// It shows no values and no passwords.
+impl fmt::Debug for MoveChange {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.step {
+            Step::Begin { compacted, .. } => write!(f, "begin a copy at revision {compacted}"),
+            Step::Base { changes, .. } => write!(f, "copy {} versions", changes.len()),
+            Step::Mirror { revision, operation: Operation::Compact { .. } } => {
+                write!(f, "repeat the compaction at {revision}")
+            }
+            Step::Mirror { revision, .. } => write!(f, "repeat revision {revision}"),
+            Step::Leases(leases) => write!(f, "copy {} leases", leases.len()),
+            Step::Users(_) => f.write_str("copy the users"),
+            Step::Identify { term, .. } => write!(f, "the source has term {term}"),
+            Step::Equal { revision, .. } => write!(f, "equal at revision {revision}"),
+            Step::Note { topic, .. } => write!(f, "note on the {topic}"),
+            Step::Order(order) => write!(f, "order the phase {}", order.to),
+            Step::Refuse(_) => f.write_str("refuse the order"),
+            Step::Enter(phase, _) => write!(f, "enter the phase {phase}"),
+        }
+    }
+}

@@ -1,0 +1,110 @@
+//! Copies a snapshot of the source through the log, and catches up with it.
+//!
+//! A new leader skips the revisions that the copy has, but begins an incomplete base again. A stale
+//! copy is replaced only when the source has compacted beyond it. So the revision of this cluster
+//! never goes down, and a cause that stays does not lead to one copy after another.
+
+use futures_util::future::join3;
+
+use super::feed::bytes_of;
+use super::host::{Changes as _, Host, MoveError, Snapshot, Source, race};
+use super::leader::Leader;
+use crate::move_state::{Phase, Step};
+
+const TOPIC: &str = "copy";
+
+/// Runs until it is dropped.
+pub(super) async fn run(host: &impl Host) {
+    let (unit, leader) = (host.config().unit, || Leader { host, stage: host.progress().state.stage });
+    let copy = async {
+        loop {
+            let (mut leader, began) = (leader(), host.now());
+            let result = leader.copy().await;
+            let rest = host.now().since(began).clamp(unit, unit * 60);
+            leader.report(TOPIC, result).await;
+            host.sleep(rest).await;
+        }
+    };
+    // The requests that are passed on meanwhile need the users, and no fence may stay.
+    let status = async {
+        loop {
+            host.until(|it| it.state.phase != Phase::Idle).await;
+            leader().report("status", leader().follow_status().await).await;
+            host.sleep(unit).await;
+        }
+    };
+    let users = async {
+        loop {
+            host.until(|it| it.state.phase != Phase::Idle).await;
+            let leader = leader();
+            leader.report("users", leader.sparingly("users", leader.follow_users(false)).await).await;
+            host.sleep(unit).await;
+        }
+    };
+    let ((), (), ()) = join3(copy, status, users).await;
+}
+
+impl<H: Host> Leader<'_, H> {
+    async fn copy(&mut self) -> Result<(), MoveError> {
+        let own = self.progress()?;
+        if own.state.phase == Phase::Stale && !self.source().is_compacted(own.revision).await? {
+            let text = format!("a new copy begins when etcd is compacted beyond revision {}", own.revision);
+            return Err(MoveError::Obstacle(text));
+        }
+        let status = self.source().status().await?;
+        self.note(TOPIC, "the leader is downloading a snapshot".to_owned()).await;
+        let mut snapshot = self.source().snapshot().await?;
+        let (own, compacted) = (self.progress()?, snapshot.compacted);
+        if own.state.phase != Phase::Copying || own.state.next_page.is_some() || compacted > own.revision {
+            let (id, users) = (self.host.entropy() as u32, std::mem::take(&mut snapshot.users));
+            let (cluster_id, term) = (status.cluster_id, status.term);
+            self.commit(&[Step::Begin { id, cluster_id, term, compacted, users }]).await?;
+            self.stage += 1;
+        }
+        self.import(snapshot).await?;
+        self.note(TOPIC, "the snapshot is copied, and the later revisions follow".to_owned()).await;
+        let unit = self.host.config().unit;
+        let feed = self.repeat("feed", unit / 10, || self.feed());
+        let end = self.repeat(TOPIC, unit / 10, || self.end_copy_if_close());
+        race(async { drop(self.host.until(|it| it.state.stage != self.stage).await) }, race(feed, end)).await;
+        Ok(())
+    }
+
+    async fn import(&self, mut snapshot: Snapshot<<H::Source as Source>::History>) -> Result<(), MoveError> {
+        let (mut next_page, mut bytes) = (self.progress()?.state.next_page, 0);
+        let mut noted_at = self.host.now();
+        loop {
+            let changes = snapshot.history.next().await?;
+            let (base, later) =
+                changes.split_at(changes.partition_point(|it| it.kv.mod_revision <= snapshot.compacted));
+            if let Some(page) = next_page.filter(|_| !base.is_empty()) {
+                self.commit(&[Step::Base { page, changes: base.to_vec() }]).await?;
+                next_page = Some(page + 1);
+            }
+            if let Some(page) = next_page.take_if(|_| base.is_empty() || !later.is_empty()) {
+                self.commit(&[Step::Base { page, changes: Vec::new() }]).await?;
+            }
+            if changes.is_empty() {
+                return Ok(());
+            }
+            self.mirror(later).await?;
+            bytes += bytes_of(&changes) as u64;
+            if self.host.now().since(noted_at) >= self.host.config().unit * 2 {
+                let [done, all] = [bytes, snapshot.bytes].map(|bytes| bytes / 1_000_000);
+                self.note(TOPIC, format!("{done} MB are copied from a snapshot of {all} MB")).await;
+                noted_at = self.host.now();
+            }
+        }
+    }
+
+    /// Clients wait for the copy from `Following` on, so it must not be far behind then.
+    async fn end_copy_if_close(&self) -> Result<(), MoveError> {
+        self.follow_leases_and_compactions().await?;
+        let began = self.host.now();
+        self.catch_up().await?;
+        if self.host.now().since(began) <= self.host.config().unit {
+            self.enter(self.stage, Phase::Following).await?;
+        }
+        Ok(())
+    }
+}

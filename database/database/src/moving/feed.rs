@@ -1,0 +1,96 @@
+//! Repeats the source's revisions in this cluster, each as one entry.
+
+use futures_util::FutureExt as _;
+use synod_storage::mvcc::{KeyChange, Revision, StoreError};
+
+use super::host::{Changes as _, Host, MoveError, Source as _, race};
+use super::leader::Leader;
+use super::operations::{by_revision, is_large, operation_of, requests_for};
+use crate::move_state::Step;
+
+/// The most entries, and about the most bytes, that are proposed together.
+const BATCH_ENTRIES_MAX: usize = 1_024;
+const BATCH_BYTES_MAX: usize = 4 << 20;
+/// A silent watch gets one more unit of time for so many revisions that it is behind, because etcd
+/// reads all of them before it sends the first.
+const REVISIONS_PER_UNIT: Revision = 10_000;
+
+pub(super) fn bytes_of(changes: &[KeyChange]) -> usize {
+    changes.iter().map(|change| change.kv.key.len() + change.kv.value.len()).sum()
+}
+
+impl<H: Host> Leader<'_, H> {
+    /// Follows one watch until it fails.
+    pub async fn feed(&self) -> Result<(), MoveError> {
+        match self.follow_watch().await {
+            Err(MoveError::Store(StoreError::Compacted { compacted, .. })) => {
+                Err(MoveError::Diverged(format!(
+                    "etcd has compacted at revision {compacted}, and the copy has only reached {}",
+                    self.progress()?.revision
+                )))
+            }
+            result => result,
+        }
+    }
+
+    async fn follow_watch(&self) -> Result<(), MoveError> {
+        // etcd may omit deletions at its compacted revision, so the first one must not be needed.
+        let mut watch = self.source().watch(self.progress()?.revision).await?;
+        self.note("feed", String::new()).await;
+        loop {
+            let mut changes = race(watch.next(), self.stalled_watch().map(Err)).await?;
+            let mut bytes = bytes_of(&changes);
+            while bytes < BATCH_BYTES_MAX
+                && changes.len() < BATCH_ENTRIES_MAX
+                && let Some(more) = watch.next().now_or_never().transpose()?
+            {
+                bytes += bytes_of(&more);
+                changes.extend(more);
+            }
+            self.mirror(&changes).await?;
+        }
+    }
+
+    /// Resolves when a watch that has been silent since this call cannot be trusted.
+    async fn stalled_watch(&self) -> MoveError {
+        let unit = self.host.config().unit;
+        loop {
+            self.host.sleep(unit).await;
+            match self.source_revision().await.map(|found| found - self.host.progress().revision) {
+                Ok(..=0) => {}
+                Ok(behind) => {
+                    self.host.sleep(unit * (2 + (behind / REVISIONS_PER_UNIT).min(600) as u32)).await;
+                    return MoveError::Unavailable(
+                        "etcd has new revisions, and its watch sends none".to_owned(),
+                    );
+                }
+                Err(error) => return error,
+            }
+        }
+    }
+
+    /// Applies the whole revisions that the copy lacks.
+    pub async fn mirror(&self, changes: &[KeyChange]) -> Result<(), MoveError> {
+        let (mut last, mut steps, mut bytes) = (self.progress()?.revision, Vec::new(), 0);
+        for changes in by_revision(changes) {
+            let revision = changes[0].kv.mod_revision;
+            if revision <= last {
+                continue;
+            }
+            if revision > last + 1 {
+                return Err(MoveError::Diverged(format!("etcd has sent revision {revision} after {last}")));
+            }
+            if is_large(changes) || steps.len() >= BATCH_ENTRIES_MAX || bytes >= BATCH_BYTES_MAX {
+                self.commit(&steps).await?;
+                (steps, bytes) = (Vec::new(), 0);
+            }
+            let view = is_large(changes).then(|| self.host.view()).transpose()?;
+            steps.push(Step::Mirror {
+                revision,
+                operation: operation_of(requests_for(changes, view.as_deref())),
+            });
+            (last, bytes) = (revision, bytes + bytes_of(changes));
+        }
+        self.commit(&steps).await
+    }
+}

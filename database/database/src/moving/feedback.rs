@@ -1,0 +1,262 @@
+//! Keeps the source equal while this cluster leads, so that there is a way back.
+//!
+//! Each revision becomes one transaction. Several are on their way at once and may overtake each
+//! other, so each compares a key of the revision before. One that comes too early changes nothing,
+//! and is sent again. The source's leases are renewed until this cluster has ended them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::future::pending;
+use std::pin::pin;
+use std::time::Duration;
+
+use futures_util::future::{join_all, maybe_done, try_join_all};
+use synod_machine::Mono;
+use synod_storage::mvcc::{
+    Compare, CompareResult, CompareTarget, EventKind, HistoryLimits, KeyChange, KeyRange, LeaseId, Operation,
+    Outcome, Revision, StoreError, TxnRequest, View,
+};
+
+use super::host::{Executed, Host, MoveError, Source as _, race, recent_progress};
+use super::leader::Leader;
+use super::operations::{by_revision, is_large, requests_for};
+use super::upkeep::LEASE_REQUESTS_MAX;
+use crate::move_state::{GUESSED_TTL, Step};
+
+/// The most transactions that are on their way.
+const WINDOW_MAX: usize = 128;
+
+/// What is known of the source. Any failure ends it, because a request may still be on its way.
+pub(super) struct Feedback<'l, H> {
+    leader: &'l Leader<'l, H>,
+    pub revision: Revision,
+    /// The last change of that revision, if it has one.
+    last: Option<KeyChange>,
+    compacted: Revision,
+    /// The leases, with their seconds to live.
+    pub leases: BTreeMap<LeaseId, i64>,
+    leases_set_at: Mono,
+    window: usize,
+}
+
+impl<H: Host> Leader<'_, H> {
+    /// Renews leases at the source, and returns the seconds of those that exist.
+    pub async fn renew(&self, ids: Vec<LeaseId>) -> Result<BTreeMap<LeaseId, i64>, MoveError> {
+        let seconds = if ids.is_empty() { Vec::new() } else { self.source().renew(&ids).await? };
+        Ok(ids.into_iter().zip(seconds).filter_map(|(id, ttl)| Some((id, ttl?))).collect())
+    }
+
+    pub async fn renew_all(&self) -> Result<BTreeMap<LeaseId, i64>, MoveError> {
+        self.renew(Vec::from_iter(self.source().leases().await?)).await
+    }
+
+    /// If the source ended a lease by itself, it would use a revision that belongs to another change.
+    pub async fn renew_leases_for_ever(&self) -> Result<(), MoveError> {
+        let (mut due, unit) = (BTreeMap::new(), self.host.config().unit);
+        loop {
+            let (ids, now) = (self.source().leases().await?, self.host.now());
+            due.retain(|id, at| *at > now && ids.contains(id));
+            let ids = ids.into_iter().filter(|id| !due.contains_key(id)).collect();
+            for (id, ttl) in self.renew(ids).await? {
+                due.insert(id, now + Duration::from_secs(ttl.unsigned_abs()) / 8);
+            }
+            self.note("leases", String::new()).await;
+            self.host.sleep(unit / 2).await;
+        }
+    }
+}
+
+impl<'l, H: Host> Feedback<'l, H> {
+    pub async fn begin(leader: &'l Leader<'l, H>) -> Result<Self, MoveError> {
+        let (host, source) = (leader.host, leader.source());
+        host.sleep(host.config().settling_time()).await;
+        let status = source.status().await?;
+        if status.cluster_id != leader.progress()?.state.cluster_id {
+            // An operator may have replaced the source by one from a snapshot of this cluster.
+            let cluster_id = leader.prove_equality().await?.cluster_id;
+            leader.commit(&[Step::Identify { cluster_id, term: status.term }]).await?;
+        }
+        leader.lift_fences().await?;
+        let (leases, revision) = (leader.renew_all().await?, source.revision().await?);
+        // All that was read is now older than the own state, also if this member no longer leads.
+        host.read_index().await?;
+        if revision > leader.progress()?.revision {
+            return Err(MoveError::Diverged(format!("etcd has made revision {revision} by itself")));
+        }
+        let last =
+            history::<H>(&*host.view()?, revision, 1)?.pop().filter(|it| it.kv.mod_revision == revision);
+        Ok(Feedback { leader, revision, last, compacted: 0, leases, leases_set_at: host.now(), window: 1 })
+    }
+
+    /// Feeds the source until `work` has ended, and leaves no request on its way.
+    pub async fn during<T>(&mut self, work: impl Future<Output = T>) -> Result<T, MoveError> {
+        let (host, mut work) = (self.leader.host, pin!(maybe_done(work)));
+        loop {
+            let beside = async {
+                work.as_mut().await;
+                pending().await
+            };
+            race(self.round(host.now().since(self.leases_set_at) >= host.config().unit), beside).await?;
+            self.leader.note("way back", String::new()).await;
+            let fed = self.revision;
+            let news = async { drop(host.until(|it| it.revision > fed).await) };
+            race(work.as_mut(), race(news, host.sleep(host.config().unit / 4))).await;
+            if let Some(result) = work.as_mut().take_output() {
+                return Ok(result);
+            }
+        }
+    }
+
+    /// Gives the source the keys that this member has now, and its leases if `with_leases`.
+    pub async fn round(&mut self, with_leases: bool) -> Result<(), MoveError> {
+        let host = self.leader.host;
+        let mut view = host.view()?;
+        while self.revision < view.revision() {
+            let changes = history::<H>(&view, self.revision + 1, self.window)?;
+            if changes.is_empty() {
+                // The store is still writing the events of a large deletion.
+                host.sleep(host.config().pause()).await;
+                view = host.view()?;
+            } else {
+                self.send(&view, &changes).await?;
+            }
+        }
+        if view.compacted() > self.compacted {
+            self.compacted = view.compacted();
+            self.execute_all(vec![Operation::Compact { revision: self.compacted }]).await?;
+        }
+        if with_leases {
+            self.leases_set_at = host.now();
+            let own: BTreeMap<_, _> = view.leases()?.into_iter().collect();
+            // Both have the same keys now, so these leases have none.
+            let ended = self.leases.extract_if(.., |id, _| !own.contains_key(id));
+            let ended = ended.map(|(id, _)| Operation::LeaseRevoke { id }).collect();
+            self.execute_all(ended).await?;
+            self.grant(own).await?;
+        }
+        Ok(())
+    }
+
+    /// Sends some revisions at once.
+    async fn send(&mut self, view: &View<H::Reader>, changes: &[KeyChange]) -> Result<(), MoveError> {
+        let mut leases = BTreeMap::new();
+        for id in changes.iter().map(|change| change.kv.lease).filter(|id| *id != 0) {
+            let ttl = view.lease_ttl_seconds(id)?.or(self.leases.get(&id).copied());
+            leases.insert(id, ttl.unwrap_or(GUESSED_TTL));
+        }
+        self.grant(leases).await?;
+        let (revisions, mut operations) = (by_revision(changes), Vec::new());
+        let (mut last, mut created) = (self.last.as_ref(), BTreeSet::new());
+        for changes in &revisions {
+            // A key that is missing proves its deletion only if it was there before this window.
+            if last.is_some_and(|last| last.deleted && created.contains(&last.kv.key)) {
+                break;
+            }
+            let success = requests_for(changes, is_large(changes).then_some(view));
+            operations.push(Operation::Txn(TxnRequest {
+                compare: guards(last, &changes[0]),
+                success,
+                failure: Vec::new(),
+            }));
+            created.extend(changes.iter().filter(|it| it.kv.version == 1).map(|it| &it.kv.key));
+            last = changes.last();
+        }
+        self.check_stage().await?;
+        let requests: Vec<_> = operations.iter().map(|it| self.leader.source().execute(it)).collect();
+        let (results, first) = (join_all(requests).await, self.revision + 1);
+        for (changes, result) in revisions.iter().zip(results) {
+            let (Executed { revision, outcome }, expected) = (result?, changes[0].kv.mod_revision);
+            match outcome {
+                Outcome::Txn(txn) if !txn.succeeded && expected > first => {}
+                Outcome::Txn(txn) if txn.succeeded && [revision, self.revision + 1] == [expected; 2] => {
+                    (self.revision, self.last) = (revision, changes.last().cloned());
+                }
+                _ => {
+                    return Err(MoveError::Diverged(format!(
+                        "etcd has changed by itself before revision {expected}"
+                    )));
+                }
+            }
+        }
+        self.window = ((self.revision + 2 - first) as usize * 2).min(WINDOW_MAX);
+        Ok(())
+    }
+
+    /// Grants the leases that the source lacks. One whose id was used for a shorter lease before is
+    /// replaced, unless that would delete keys.
+    async fn grant(&mut self, leases: BTreeMap<LeaseId, i64>) -> Result<(), MoveError> {
+        let mut grants = Vec::new();
+        for (id, ttl_seconds) in leases {
+            if let Some(theirs) = self.leases.get(&id) {
+                if *theirs >= ttl_seconds || matches!(self.leader.source().lease(id).await?, Some((_, true)))
+                {
+                    continue;
+                }
+                self.execute_all(vec![Operation::LeaseRevoke { id }]).await?;
+            }
+            self.leases.insert(id, ttl_seconds);
+            grants.push(Operation::LeaseGrant { id, ttl_seconds });
+        }
+        self.execute_all(grants).await
+    }
+
+    /// Executes operations that need no order and make no revision.
+    async fn execute_all(&self, operations: Vec<Operation>) -> Result<(), MoveError> {
+        for part in operations.chunks(LEASE_REQUESTS_MAX) {
+            self.check_stage().await?;
+            let requests: Vec<_> = part.iter().map(|it| self.execute_unless_done(it)).collect();
+            try_join_all(requests).await?;
+        }
+        Ok(())
+    }
+
+    async fn execute_unless_done(&self, operation: &Operation) -> Result<(), MoveError> {
+        match self.leader.source().execute(operation).await {
+            Err(MoveError::Store(StoreError::Compacted { .. } | StoreError::LeaseNotFound(_))) => Ok(()),
+            result => result.map(drop),
+        }
+    }
+
+    /// A deposed leader must stop writing before its successor has waited for the settling time.
+    async fn check_stage(&self) -> Result<(), MoveError> {
+        self.leader.source().connect().await?;
+        recent_progress(self.leader.host).await?;
+        self.leader.progress().map(drop)
+    }
+}
+
+/// The changes of whole revisions, about `events_max` of them.
+fn history<H: Host>(
+    view: &View<H::Reader>,
+    from: Revision,
+    events_max: usize,
+) -> Result<Vec<KeyChange>, MoveError> {
+    if from < view.compacted() {
+        return Err(MoveError::Diverged(format!(
+            "Synod has compacted revision {from}, which etcd still needs"
+        )));
+    }
+    let page = view.history(
+        &KeyRange::all(),
+        from,
+        false,
+        HistoryLimits { events_max, ..HistoryLimits::default() },
+    )?;
+    let changes = page.events.into_iter();
+    Ok(changes
+        .map(|it| KeyChange { kv: it.kv, sub_revision: 0, deleted: it.kind == EventKind::Delete })
+        .collect())
+}
+
+/// Comparisons that hold after the change `last`, and before the change `next`.
+fn guards(last: Option<&KeyChange>, next: &KeyChange) -> Vec<Compare> {
+    use {CompareResult::*, CompareTarget::*};
+    let compare =
+        |of: &KeyChange, result, target| Compare { range: KeyRange::key(of.kv.key.clone()), result, target };
+    let (result, version) = if next.deleted { (Greater, 0) } else { (Equal, next.kv.version - 1) };
+    let mut guards =
+        vec![compare(next, Less, Mod(next.kv.mod_revision)), compare(next, result, Version(version))];
+    guards.extend(
+        last.map(|last| compare(last, Equal, Mod(if last.deleted { 0 } else { last.kv.mod_revision }))),
+    );
+    guards
+}

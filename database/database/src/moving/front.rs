@@ -1,0 +1,240 @@
+//! Decides which cluster serves a client's request during a move. Every member does this.
+//!
+//! The member's knowledge of the phase may be old, so each answer rests on a read index.
+
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use synod_storage::mvcc::{Operation, Outcome, ResponseOp, Revision, TxnResponse};
+
+use super::host::{
+    Executed, Host, MoveError, MoveFlaw, Progress, Source as _, propose, race, recent_progress, within,
+};
+use crate::move_state::{MoveState, Order, Phase, Step};
+
+/// The units of time after which a request fails, as in etcd with its default settings.
+const REQUEST_UNITS: u32 = 7;
+
+fn limit(host: &impl Host) -> (&'static str, Duration) {
+    ("the request", host.config().unit * REQUEST_UNITS)
+}
+
+/// Waits for a phase in which one of the clusters serves.
+async fn serving(host: &impl Host) -> Progress {
+    host.until(|it| !matches!(it.state.phase, Phase::Idle | Phase::Returning)).await
+}
+
+/// Waits for a moment, or for a new epoch.
+async fn pause(host: &impl Host, epoch: u32) {
+    race(host.until(|it| it.state.epoch != epoch).map(drop), host.sleep(host.config().pause())).await;
+}
+
+/// Waits until the copy has a revision of the source, or no longer needs it.
+async fn reach(host: &impl Host, asked: &MoveState, revision: Revision) -> Progress {
+    let is_moot = |state: &MoveState| state.handovers != asked.handovers || state.phase.passes_reads_on();
+    host.until(|it| it.revision >= revision || is_moot(&it.state)).await
+}
+
+/// Passes a change on if the source leads, after `permit` has allowed it.
+///
+/// With `None` the caller proposes it in this cluster, and calls this again if the reply is
+/// [`Refusal::Moving`](crate::node::Refusal::Moving).
+pub async fn change(
+    host: &impl Host,
+    operation: &Operation,
+    permit: impl Fn() -> Result<(), MoveError>,
+) -> Result<Option<Executed>, MoveError> {
+    let attempts = async {
+        loop {
+            let state = serving(host).await.state;
+            if let Operation::Compact { revision } = operation {
+                spare_feed(host, &state, *revision).await;
+            }
+            if !state.phase.source_leads() {
+                return Ok(None);
+            }
+            match pass_on(host, operation, &permit).await {
+                Err(MoveError::NotSent(_) | MoveError::Fenced | MoveError::Outdated) => {
+                    pause(host, state.epoch).await
+                }
+                result => return result.map(Some),
+            }
+        }
+    };
+    within(host, limit(host), attempts).await
+}
+
+/// Delays a compaction for a while, if it would remove history that the other cluster still needs.
+async fn spare_feed(host: &impl Host, state: &MoveState, revision: Revision) {
+    let fed = async {
+        if state.phase.source_leads() {
+            let newest = host.source().revision().await.unwrap_or_default();
+            return drop(reach(host, state, revision.min(newest)).await);
+        }
+        let revision = revision.min(host.progress().revision);
+        while state.phase == Phase::Leading && host.source().revision().await.unwrap_or_default() < revision {
+            host.sleep(host.config().pause()).await;
+        }
+    };
+    race(fed, host.sleep(host.config().settling_time() + host.config().unit)).await;
+}
+
+/// [`MoveError::Outdated`] means that the change has not taken effect.
+async fn pass_on(
+    host: &impl Host,
+    operation: &Operation,
+    permit: &impl Fn() -> Result<(), MoveError>,
+) -> Result<Executed, MoveError> {
+    host.source().connect().await?;
+    // The fence stays for long enough after a switch to stop this request.
+    let sent = recent_progress(host).await?.state;
+    if !sent.phase.source_leads() {
+        return Err(MoveError::Outdated);
+    }
+    permit()?;
+    let result = match host.source().execute(operation).await {
+        Err(error) if error.is_transient() || error == MoveError::Fenced => return Err(error),
+        result => result,
+    };
+    host.read_index().await?;
+    if let Ok(executed) = &result {
+        repeat_here(host, &sent, operation, executed).await?;
+    }
+    if host.progress().state.handovers == sent.handovers
+        || host.config().flaw == Some(MoveFlaw::TrustsLateAnswers)
+    {
+        return result;
+    }
+    let executed = result.map_err(|_| MoveError::Outdated)?;
+    let view = host.view()?;
+    let state = MoveState::of(&view)?;
+    let is_kept = match (operation, &executed.outcome) {
+        (Operation::LeaseGrant { id, .. }, _) => view.lease_ttl_seconds(*id)?.is_some(),
+        (Operation::LeaseRevoke { id }, _) => view.lease_ttl_seconds(*id)?.is_none(),
+        (Operation::Compact { revision }, _) => view.compacted() >= *revision,
+        (_, Outcome::Delete(delete)) => delete.deleted > 0,
+        (_, Outcome::Txn(txn)) => has_changed_keys(txn),
+        _ => true,
+    };
+    let is_next = state.handovers == sent.handovers + 1;
+    if is_next && is_kept && executed.revision <= state.handed_over_at {
+        Ok(executed)
+    } else if is_next && state.phase != Phase::Returning {
+        // A return that begins from now on finds the stray change, and is refused.
+        Err(MoveError::Outdated)
+    } else {
+        Err(MoveError::Unavailable("the request has outlasted a switch and a return".to_owned()))
+    }
+}
+
+fn has_changed_keys(txn: &TxnResponse) -> bool {
+    txn.responses.iter().any(|response| match response {
+        ResponseOp::Range { .. } => false,
+        ResponseOp::Put { .. } => true,
+        ResponseOp::Delete { response, .. } => response.deleted > 0,
+        ResponseOp::Txn { response, .. } => has_changed_keys(response),
+    })
+}
+
+/// Waits until the copy has a change, so that it survives the loss of the source.
+async fn repeat_here(
+    host: &impl Host,
+    sent: &MoveState,
+    operation: &Operation,
+    executed: &Executed,
+) -> Result<(), MoveError> {
+    loop {
+        let state = reach(host, sent, executed.revision).await.state;
+        let step = match (operation, &executed.outcome) {
+            _ if state.handovers != sent.handovers || state.phase.passes_reads_on() => return Ok(()),
+            (_, &Outcome::LeaseGrant { id, ttl_seconds }) => Step::Leases(vec![(id, Some(ttl_seconds))]),
+            (&Operation::LeaseRevoke { id }, _) => Step::Leases(vec![(id, None)]),
+            (&Operation::Compact { revision }, _) => Step::Mirror { revision, operation: operation.clone() },
+            _ => return Ok(()),
+        };
+        // A switch sets the leases itself.
+        if state.phase == Phase::Following {
+            match propose(host, state.epoch, &[step]).await {
+                Err(MoveError::Outdated) => {}
+                result => return result,
+            }
+        }
+        pause(host, state.epoch).await;
+    }
+}
+
+/// Makes a request that may be repeated, such as a renewal, in the cluster that leads.
+pub async fn ask<T, A, B>(
+    host: &impl Host,
+    at_source: impl Fn(Progress) -> A,
+    here: impl Fn() -> B,
+) -> Result<T, MoveError>
+where
+    A: Future<Output = Result<T, MoveError>>,
+    B: Future<Output = T>,
+{
+    let attempts = async {
+        host.read_index().await?;
+        loop {
+            let own = serving(host).await;
+            let (epoch, source_leads) = (own.state.epoch, own.state.phase.source_leads());
+            let answer = async { if source_leads { at_source(own).await } else { Ok(here().await) } };
+            match race(host.until(|it| it.state.epoch != epoch).map(|_| Err(MoveError::Outdated)), answer)
+                .await
+            {
+                Err(error)
+                    if error.is_transient() || matches!(error, MoveError::Outdated | MoveError::Fenced) =>
+                {
+                    pause(host, epoch).await;
+                }
+                result => return result,
+            }
+        }
+    };
+    within(host, limit(host), attempts).await
+}
+
+/// Prepares a linearizable read. With `None` the caller reads its own store, unless the phase in
+/// that view [passes reads on](Phase::passes_reads_on). Otherwise this has the result of `at_source`.
+pub async fn read<T, A>(host: &impl Host, at_source: impl Fn() -> A) -> Result<Option<T>, MoveError>
+where
+    A: Future<Output = Result<T, MoveError>>,
+{
+    let at_source = &at_source;
+    let follow = |own: Progress| async move {
+        if own.state.phase.passes_reads_on() {
+            return at_source().await.map(Some);
+        }
+        if host.config().flaw != Some(MoveFlaw::ReadsFromCopy) {
+            let revision = host.source().revision().await?;
+            host.until(|it| it.revision >= revision).await;
+        }
+        Ok(None)
+    };
+    ask(host, follow, || async { None }).await
+}
+
+/// Gives the leader an order, and waits until it has succeeded or is refused.
+pub async fn order(host: &impl Host, order: Order) -> Result<(), MoveError> {
+    loop {
+        host.read_index().await?;
+        let state = host.until(|it| it.state.phase == it.state.phase.at_rest()).await.state;
+        let obstacle = match (state.phase, order.to) {
+            (phase, wanted) if phase == wanted => return Ok(()),
+            (Phase::Finished, _) => "the move is finished".to_owned(),
+            (Phase::Stale, _) => format!("the copy is stale: {}", state.refusal),
+            (Phase::Idle | Phase::Copying, _) => "the copy of etcd is not complete".to_owned(),
+            (Phase::Following, Phase::Finished) => "etcd still leads, so switch first".to_owned(),
+            _ => match propose(host, state.epoch, &[Step::Order(order)]).await {
+                Err(MoveError::Outdated) => continue,
+                Err(error) => return Err(error),
+                Ok(()) => match host.until(|it| it.state.order != Some(order)).await.state {
+                    state if state.phase.at_rest() == order.to => return Ok(()),
+                    state if state.order.is_none() && !state.refusal.is_empty() => state.refusal.clone(),
+                    _ => "another order has replaced this one".to_owned(),
+                },
+            },
+        };
+        return Err(MoveError::Obstacle(obstacle));
+    }
+}

@@ -1,0 +1,253 @@
+//! Carries out an operator's orders: the switch, the return, and the end of the move.
+//!
+//! An attempt that fails or takes too long is abandoned, and so is one that another leader has
+//! begun. The order stays in the log until it has succeeded or is refused.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures_util::future::{try_join, try_join4};
+use synod_machine::Mono;
+use synod_storage::mvcc::{LeaseId, Operation};
+
+use super::feedback::Feedback;
+use super::host::{Host, MoveError, MoveFlaw, Source as _, propose, race, within};
+use super::leader::Leader;
+use super::upkeep::fence;
+use crate::move_state::{Order, Phase, Step};
+
+/// The units of time for which clients may have to wait.
+const PAUSE_UNITS: u32 = 2;
+/// The units of time after the first failed attempt in which further ones are made.
+const RETRY_UNITS: u32 = 15;
+/// The units of time in which one cluster has to come close to the other.
+const APPROACH_UNITS: u32 = 30;
+/// Up to so many leases are all read again under the fence, in case that an id was used again.
+const REREAD_LEASES_MAX: usize = 1_000;
+
+impl<H: Host> Leader<'_, H> {
+    pub async fn switch_on_order(&self) -> Result<(), MoveError> {
+        let mut failed_at = None;
+        loop {
+            self.abandon().await?;
+            let order = self.next_order().await;
+            let Err(error) = race(self.switch(order), self.replaced(order)).await else { return Ok(()) };
+            self.abandon().await?;
+            // The task for the status does this too, but clients are waiting.
+            let _ = self.lift_fences().await;
+            if let MoveError::Diverged(_) = error {
+                return Err(error);
+            }
+            self.retry_or_refuse(order, &error, &mut failed_at).await?;
+        }
+    }
+
+    pub async fn feed_back_until_order(&self) -> Result<(), MoveError> {
+        let mut failed_at = None;
+        loop {
+            self.abandon().await?;
+            let finishes =
+                self.host.until(|it| it.state.order.is_some_and(|order| order.to == Phase::Finished));
+            let error = match race(async { Ok(finishes.await) }, async { Err(self.go_back().await) }).await {
+                Ok(_) => self.finish().await.err(),
+                Err(returned) => returned.err(),
+            };
+            let Some(error) = error else { return Ok(()) };
+            self.abandon().await?;
+            self.report("way back", Err(error.clone())).await;
+            if let Some(order) = self.progress()?.state.order {
+                self.retry_or_refuse(order, &error, &mut failed_at).await?;
+            }
+        }
+    }
+
+    async fn next_order(&self) -> Order {
+        self.host.until(|it| it.state.order.is_some()).await.state.order.expect("it has waited for one")
+    }
+
+    async fn replaced(&self, order: Order) -> Result<(), MoveError> {
+        self.host.until(|it| it.state.order != Some(order)).await;
+        Err(MoveError::Outdated)
+    }
+
+    /// Ends a switch or a return that is under way.
+    async fn abandon(&self) -> Result<(), MoveError> {
+        let state = self.progress()?.state;
+        if state.phase != state.phase.at_rest() {
+            self.enter(state.epoch, state.phase.at_rest()).await?;
+        }
+        Ok(())
+    }
+
+    async fn retry_or_refuse(
+        &self,
+        order: Order,
+        error: &MoveError,
+        failed_at: &mut Option<Mono>,
+    ) -> Result<(), MoveError> {
+        let (now, unit, state) = (self.host.now(), self.host.config().unit, self.progress()?.state);
+        let is_final = matches!(error, MoveError::Obstacle(_) | MoveError::Diverged(_));
+        if state.order != Some(order) {
+            *failed_at = None;
+        } else if is_final || now.since(*failed_at.get_or_insert(now)) > unit * RETRY_UNITS {
+            *failed_at = None;
+            propose(self.host, state.epoch, &[Step::Refuse(error.to_string())]).await?;
+        } else {
+            self.host.sleep(unit).await;
+        }
+        Ok(())
+    }
+
+    fn limit(&self, what: &'static str, units: u32) -> (&'static str, Duration) {
+        (what, self.host.config().unit * units)
+    }
+
+    async fn switch(&self, order: Order) -> Result<(), MoveError> {
+        let state = self.progress()?.state;
+        if order.is_forced {
+            self.check_loss().await?;
+            return self
+                .enter(self.enter(state.epoch, Phase::Switching).await?, Phase::Leading)
+                .await
+                .map(drop);
+        }
+        self.host.check_room()?;
+        self.lift_fences().await?;
+        within(self.host, self.limit("catching up with etcd", APPROACH_UNITS), self.catch_up()).await?;
+        try_join(self.check_clients(order), self.compare()).await?;
+        self.follow_leases_and_compactions().await?;
+        // A lease that expired under the fence could not be renewed, and would end the way back.
+        let leases = self.renew_all().await?;
+        let fenced = async {
+            let epoch = self.enter(state.epoch, Phase::Switching).await?;
+            self.take_over(fence(&state, epoch), epoch, leases).await?;
+            self.enter(epoch, Phase::Leading).await.map(drop)
+        };
+        within(self.host, self.limit("the switch", PAUSE_UNITS), fenced).await
+    }
+
+    async fn check_loss(&self) -> Result<(), MoveError> {
+        let obstacle = if self.source().revision().await.is_ok() {
+            "etcd answers, so switch without --force"
+        } else if self.progress()?.state.equal.is_none() {
+            "the copy was never compared with etcd, and may lack acknowledged writes"
+        } else {
+            return Ok(());
+        };
+        Err(MoveError::Obstacle(obstacle.to_owned()))
+    }
+
+    async fn check_clients(&self, order: Order) -> Result<(), MoveError> {
+        let clients = if order.ignores_clients { Vec::new() } else { self.source().other_clients().await? };
+        if clients.is_empty() {
+            return Ok(());
+        }
+        Err(MoveError::Obstacle(format!(
+            "other clients may still use etcd:\n  {}\nMove them to Synod, or give --ignore-clients if they do not matter",
+            clients.join("\n  ")
+        )))
+    }
+
+    /// Fences the source, and takes its last changes. `leases` are those from before.
+    async fn take_over(
+        &self,
+        fence: u64,
+        epoch: u32,
+        mut leases: BTreeMap<LeaseId, i64>,
+    ) -> Result<(), MoveError> {
+        let is_hasty = self.has(MoveFlaw::RevisionBeforeFence);
+        if is_hasty {
+            self.catch_up().await?;
+        }
+        self.source().set_fence(fence, true).await?;
+        let is_fenced = async {
+            match self.source().execute(&Operation::LeaseRevoke { id: 0 }).await {
+                Err(MoveError::Fenced) => Ok(()),
+                Err(error) if error.is_transient() => Err(error),
+                _ => Err(MoveError::Obstacle(
+                    "the alarm CORRUPT does not stop the changes of this source".to_owned(),
+                )),
+            }
+        };
+        let last_leases = async {
+            if !self.has(MoveFlaw::LeasesBeforeFence) {
+                let ids = self.source().leases().await?;
+                leases.retain(|id, _| ids.len() > REREAD_LEASES_MAX && ids.contains(id));
+                let new = ids.into_iter().filter(|id| !leases.contains_key(id)).collect();
+                leases.extend(self.renew(new).await?);
+            }
+            Ok(())
+        };
+        let last_keys = async { if is_hasty { Ok(()) } else { self.catch_up().await } };
+        if let (.., Some(true)) =
+            try_join4(is_fenced, last_leases, last_keys, self.have_users_changed()).await?
+        {
+            return Err(MoveError::Unavailable("etcd's users have changed during the switch".to_owned()));
+        }
+        self.set_leases(epoch, &self.own_leases()?, &leases).await
+    }
+
+    /// Feeds the source, and hands over to it when that is ordered.
+    async fn go_back(&self) -> Result<(), MoveError> {
+        let (host, mut feedback) = (self.host, Feedback::begin(self).await?);
+        feedback.during(self.next_order()).await?;
+        // Each revision after this one is confirmed by its answer, and the hash covers the others.
+        let unconfirmed = feedback.revision;
+        loop {
+            feedback.round(false).await?;
+            if feedback.during(self.prove_equality()).await??.revision >= unconfirmed {
+                break;
+            }
+            feedback.during(host.sleep(host.config().unit)).await?;
+        }
+        let approach = async {
+            // The rounds get shorter as long as the source is the faster one.
+            let mut before = Duration::MAX;
+            loop {
+                let began = host.now();
+                feedback.round(true).await?;
+                let took = host.now().since(began);
+                if std::mem::replace(&mut before, took) <= took && took < host.config().unit {
+                    return Ok(());
+                }
+            }
+        };
+        within(host, self.limit("bringing etcd up to date", APPROACH_UNITS), approach).await?;
+        within(host, self.limit("the return", PAUSE_UNITS), self.hand_over(feedback)).await
+    }
+
+    async fn hand_over(&self, mut feedback: Feedback<'_, H>) -> Result<(), MoveError> {
+        let epoch = self.enter(self.progress()?.state.epoch, Phase::Returning).await?;
+        feedback.round(true).await?;
+        // Clients were promised the full time by their last renewals here.
+        let theirs = if self.has(MoveFlaw::ReturnWithoutRenewals) {
+            feedback.leases
+        } else {
+            self.renew_all().await?
+        };
+        let own = self.own_leases()?;
+        let is_wrong = |id: &&LeaseId| own.get(id).is_none_or(|ttl| theirs.get(id) < Some(ttl));
+        if let Some(id) = own.keys().chain(theirs.keys()).find(is_wrong) {
+            return Err(MoveError::Unavailable(format!("lease {id:x} is not the same in etcd and Synod")));
+        }
+        let found = self.source().revision().await?;
+        if found != feedback.revision {
+            return Err(MoveError::Diverged(format!("etcd has made revision {found} by itself")));
+        }
+        self.enter(epoch, Phase::Following).await.map(drop)
+    }
+
+    async fn finish(&self) -> Result<(), MoveError> {
+        let state = self.progress()?.state;
+        if let Err(error) = self.source().set_fence(fence(&state, state.epoch), true).await
+            && !state.order.is_some_and(|order| order.is_forced)
+        {
+            // In a new epoch, the fence is lifted if it should still arrive.
+            self.enter(state.epoch, Phase::Leading).await?;
+            return Err(MoveError::Obstacle(format!(
+                "etcd cannot be fenced: {error}\nIf it is gone for good, give --force"
+            )));
+        }
+        self.enter(state.epoch, Phase::Finished).await.map(drop)
+    }
+}

@@ -1,0 +1,291 @@
+//! What a move needs from its driver: time, this member, and the source.
+
+#![allow(async_fn_in_trait, reason = "each driver knows whether its own futures are `Send`")]
+
+use std::collections::BTreeSet;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::select;
+use synod_machine::Mono;
+use synod_storage::kv::Reader;
+use synod_storage::mvcc::{KeyChange, LeaseId, Operation, Outcome, Revision, StoreError, View};
+
+use crate::auth::{AuthError, AuthVersion};
+use crate::change::Change;
+use crate::move_state::{MoveChange, MoveState, Step, Users};
+use crate::node::{Refusal, Reply};
+
+/// The settings of a move.
+#[derive(Clone, Copy, Debug)]
+pub struct MoveConfig {
+    /// The election timeout. The other times follow from it.
+    pub unit: Duration,
+    /// The time between two comparisons of hashes; zero for none but the first and those of orders.
+    pub compare_every: Duration,
+    /// A known bug, for tests.
+    pub flaw: Option<MoveFlaw>,
+}
+
+impl MoveConfig {
+    /// The time after which a request to the source is taken to have arrived, or to be lost.
+    pub fn settling_time(&self) -> Duration {
+        self.unit * 3
+    }
+
+    /// The wait before a request is repeated.
+    pub(super) fn pause(&self) -> Duration {
+        self.unit / 20
+    }
+}
+
+/// A known bug.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MoveFlaw {
+    /// A switch reads the source's last revision before the fence.
+    RevisionBeforeFence,
+    /// A linearizable read does not ask the source for its revision.
+    ReadsFromCopy,
+    /// A member acknowledges a change that has reached the source after a switch.
+    TrustsLateAnswers,
+    /// A switch does not ask for the leases under the fence.
+    LeasesBeforeFence,
+    /// A return does not renew the source's leases.
+    ReturnWithoutRenewals,
+}
+
+/// Why a step has failed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum MoveError {
+    /// The request has not reached the source.
+    #[error("{0}")]
+    NotSent(String),
+    /// There was no answer, and a change may still take effect.
+    #[error("{0}")]
+    Unavailable(String),
+    /// The source has refused a change because of its alarm CORRUPT.
+    #[error("etcd has the alarm CORRUPT")]
+    Fenced,
+    /// A refusal of either store.
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    /// Any other refusal of the source, with its gRPC code.
+    #[error("{1}")]
+    Rejected(i32, String),
+    /// The client lacks a permission.
+    #[error(transparent)]
+    Denied(#[from] AuthError),
+    /// An operator has to act.
+    #[error("{0}")]
+    Obstacle(String),
+    /// The two clusters have different histories, or one cannot repeat the other's.
+    #[error("{0}")]
+    Diverged(String),
+    /// The move has gone on meanwhile.
+    #[error("the move has entered another phase")]
+    Outdated,
+}
+
+impl MoveError {
+    /// Whether the same request may succeed soon.
+    pub fn is_transient(&self) -> bool {
+        matches!(self, MoveError::NotSent(_) | MoveError::Unavailable(_))
+    }
+}
+
+/// What this member has applied.
+#[derive(Clone, Debug, Default)]
+pub struct Progress {
+    /// The state of the move.
+    pub state: Arc<MoveState>,
+    /// The newest revision.
+    pub revision: Revision,
+    /// The compacted revision.
+    pub compacted: Revision,
+}
+
+/// A member of this cluster.
+pub trait Host {
+    /// The snapshots of its engine.
+    type Reader: Reader;
+    /// Its client of the source.
+    type Source: Source;
+
+    /// The settings.
+    fn config(&self) -> MoveConfig;
+    /// The source.
+    fn source(&self) -> &Self::Source;
+    /// The monotonic time.
+    fn now(&self) -> Mono;
+    /// The seconds since 1970.
+    fn unix_seconds(&self) -> u64;
+    /// A random number.
+    fn entropy(&self) -> u64;
+    /// Waits for some time.
+    async fn sleep(&self, time: Duration);
+    /// The present progress.
+    fn progress(&self) -> Progress;
+    /// Waits until the progress meets a condition.
+    async fn until(&self, condition: impl Fn(&Progress) -> bool) -> Progress;
+    /// A view that is at least as new as the progress.
+    fn view(&self) -> Result<Arc<View<Self::Reader>>, StoreError>;
+    /// Waits until the progress shows all that was committed before this call.
+    async fn read_index(&self) -> Result<(), MoveError>;
+    /// When the newest successful [`Host::read_index`] began.
+    fn current_at(&self) -> Option<Mono>;
+    /// Proposes changes in this order, and returns their replies when the progress shows them.
+    async fn propose(&self, changes: Vec<Change>) -> Vec<Reply>;
+    /// Whether a view has this hash of the source. Both have the same compacted revision.
+    async fn has_hash(&self, view: Arc<View<Self::Reader>>, hash: SourceHash) -> Result<bool, MoveError>;
+    /// Fails if this cluster could not take changes, as with a full store.
+    fn check_room(&self) -> Result<(), MoveError>;
+}
+
+/// The source, as root sees it. Each call ends in a bounded time while nothing arrives. All but
+/// `status` and `hash` fail at another cluster than [`MoveState::cluster_id`].
+pub trait Source {
+    /// The changes in a snapshot.
+    type History: Changes;
+    /// The changes of a watch.
+    type Watch: Changes;
+
+    /// Waits until requests would leave at once.
+    async fn connect(&self) -> Result<(), MoveError>;
+    /// The state of one member, which may be behind.
+    async fn status(&self) -> Result<SourceStatus, MoveError>;
+    /// The revision of a linearizable read.
+    async fn revision(&self) -> Result<Revision, MoveError>;
+    /// Whether the compacted revision is above this one.
+    async fn is_compacted(&self, revision: Revision) -> Result<bool, MoveError>;
+    /// Sends an operation once.
+    async fn execute(&self, operation: &Operation) -> Result<Executed, MoveError>;
+    /// The leases of a member that has just made a linearizable read.
+    async fn leases(&self) -> Result<BTreeSet<LeaseId>, MoveError>;
+    /// The seconds that a lease was granted, and whether it has keys; `None` if it has ended.
+    async fn lease(&self, id: LeaseId) -> Result<Option<(i64, bool)>, MoveError>;
+    /// Renews leases, and returns the seconds of each; `None` for one that has ended.
+    async fn renew(&self, ids: &[LeaseId]) -> Result<Vec<Option<i64>>, MoveError>;
+    /// The member ids of all alarms.
+    async fn alarms(&self) -> Result<Vec<u64>, MoveError>;
+    /// Raises or disarms the alarm CORRUPT for a member id.
+    async fn set_fence(&self, id: u64, is_raised: bool) -> Result<(), MoveError>;
+    /// The hash of one member at its newest revision.
+    async fn hash(&self) -> Result<SourceHash, MoveError>;
+    /// The version of the users; `None` if there are some, and the source does not tell it.
+    async fn users_version(&self) -> Result<Option<AuthVersion>, MoveError>;
+    /// A snapshot of a member that has just made a linearizable read.
+    async fn snapshot(&self) -> Result<Snapshot<Self::History>, MoveError>;
+    /// Watches all keys from a revision on.
+    async fn watch(&self, from: Revision) -> Result<Self::Watch, MoveError>;
+    /// Describes the clients that do not come through this cluster.
+    async fn other_clients(&self) -> Result<Vec<String>, MoveError>;
+}
+
+/// Changes in the order of their revisions.
+pub trait Changes {
+    /// The next ones, or none at the end of a snapshot. A revision above the compacted one is never
+    /// split. Dropping the future loses nothing.
+    async fn next(&mut self) -> Result<Vec<KeyChange>, MoveError>;
+}
+
+/// A snapshot of the source.
+pub struct Snapshot<H> {
+    /// Its compacted revision; 0 for none.
+    pub compacted: Revision,
+    /// The size of its file.
+    pub bytes: u64,
+    /// Its users.
+    pub users: Users,
+    /// All changes that it has. One of [`MoveState::marks`] has an empty key.
+    pub history: H,
+}
+
+/// The state of a member of the source.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct SourceStatus {
+    /// The id of its cluster.
+    pub cluster_id: u64,
+    /// Its term.
+    pub term: u64,
+    /// Whether an alarm may be raised.
+    pub has_alarms: bool,
+}
+
+/// A hash of the source's history.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct SourceHash {
+    /// The id of the cluster.
+    pub cluster_id: u64,
+    /// The hash.
+    pub hash: u32,
+    /// The last revision in it.
+    pub revision: Revision,
+    /// The compacted revision; 0 for none.
+    pub compacted: Revision,
+}
+
+/// The result of an operation at the source.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Executed {
+    /// The revision after it.
+    pub revision: Revision,
+    /// The answer.
+    pub outcome: Outcome,
+}
+
+/// The result of the future that ends first. The other one is dropped.
+pub(super) async fn race<T>(preferred: impl Future<Output = T>, other: impl Future<Output = T>) -> T {
+    select(pin!(preferred), pin!(other)).await.factor_first().0
+}
+
+/// Drops the work if it takes longer than `limit`.
+pub(super) async fn within<T>(
+    host: &impl Host,
+    (what, limit): (&str, Duration),
+    work: impl Future<Output = Result<T, MoveError>>,
+) -> Result<T, MoveError> {
+    let late = async {
+        host.sleep(limit).await;
+        Err(MoveError::Unavailable(format!("{what} has taken more than {limit:?}")))
+    };
+    race(work, late).await
+}
+
+/// The progress as of at most one unit of time ago.
+pub(super) async fn recent_progress(host: &impl Host) -> Result<Progress, MoveError> {
+    while host.current_at().is_none_or(|at| host.now().since(at) > host.config().unit) {
+        host.read_index().await?;
+    }
+    Ok(host.progress())
+}
+
+/// Proposes steps of an epoch, and fails with the first that has failed.
+pub(super) async fn propose(host: &impl Host, epoch: u32, steps: &[Step]) -> Result<(), MoveError> {
+    let changes =
+        steps.iter().map(|step| Change::Move(MoveChange { epoch, step: step.clone() }.into())).collect();
+    for (step, reply) in steps.iter().zip(host.propose(changes).await) {
+        let expected = if let Step::Mirror { revision, .. } = step { *revision } else { 0 };
+        let found = match reply {
+            Reply::Completed => continue,
+            Reply::Applied { revision, outcome: Ok(_) } if revision >= expected => continue,
+            Reply::Applied { outcome: Ok(_), .. } => "it deletes only keys that the copy lacks".to_owned(),
+            Reply::Applied { outcome: Err(error), .. } => error.to_string(),
+            Reply::Refused(Refusal::TooLarge) => "it has more than 16 MB".to_owned(),
+            Reply::Refused(Refusal::Moving) => return Err(MoveError::Outdated),
+            Reply::Refused(Refusal::Outdated(member)) => {
+                let text = format!("member {:x} has not started, or runs an older version", member.0);
+                return Err(MoveError::Unavailable(text));
+            }
+            Reply::Denied(error) => {
+                return Err(MoveError::Obstacle(format!("etcd's users are refused: {error}")));
+            }
+            reply => {
+                return Err(MoveError::Unavailable(format!("an entry of Synod's log has failed: {reply:?}")));
+            }
+        };
+        let change = MoveChange { epoch, step: step.clone() };
+        return Err(MoveError::Diverged(format!("Synod cannot {change:?}: {found}")));
+    }
+    Ok(())
+}

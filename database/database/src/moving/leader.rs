@@ -1,0 +1,116 @@
+//! The leader in one stage of a move, and the schedule of its tasks.
+
+use std::time::Duration;
+
+use synod_storage::mvcc::Revision;
+
+use super::host::{Host, MoveError, MoveFlaw, Progress, Source as _, propose};
+use crate::move_state::{Phase, Step};
+
+/// After a failure, a task rests for this multiple of the time for which it has burdened the source.
+const REST_FACTOR: u32 = 4;
+
+/// A member that takes itself for the leader. If it is wrong, its proposals still do no harm.
+pub(super) struct Leader<'h, H> {
+    pub host: &'h H,
+    /// See [`MoveState::stage`](crate::move_state::MoveState::stage).
+    pub stage: u32,
+}
+
+impl<'h, H: Host> Leader<'h, H> {
+    pub fn source(&self) -> &'h H::Source {
+        self.host.source()
+    }
+
+    pub fn has(&self, flaw: MoveFlaw) -> bool {
+        self.host.config().flaw == Some(flaw)
+    }
+
+    /// The progress, unless the stage is over.
+    pub fn progress(&self) -> Result<Progress, MoveError> {
+        Some(self.host.progress()).filter(|it| it.state.stage == self.stage).ok_or(MoveError::Outdated)
+    }
+
+    /// Proposes steps that hold for the whole stage, until the log has them.
+    pub async fn commit(&self, steps: &[Step]) -> Result<(), MoveError> {
+        loop {
+            match propose(self.host, self.stage, steps).await {
+                Err(error) if error.is_transient() => self.host.sleep(self.host.config().pause()).await,
+                result => return result,
+            }
+        }
+    }
+
+    /// Enters the phase that follows `epoch`, and returns the new epoch.
+    pub async fn enter(&self, epoch: u32, phase: Phase) -> Result<u32, MoveError> {
+        propose(self.host, epoch, &[Step::Enter(phase, String::new())]).await.map(|()| epoch + 1)
+    }
+
+    pub async fn reach(&self, revision: Revision) {
+        self.host.until(|it| it.revision >= revision).await;
+    }
+
+    /// The source's revision while it leads.
+    pub async fn source_revision(&self) -> Result<Revision, MoveError> {
+        let own = self.progress()?.revision;
+        match self.source().revision().await? {
+            found if found >= own => Ok(found),
+            found => Err(MoveError::Diverged(format!(
+                "etcd is at revision {found}, and the copy at {own}. If etcd was restored, start Synod with empty directories"
+            ))),
+        }
+    }
+
+    /// Waits until the copy has all that the source has now.
+    pub async fn catch_up(&self) -> Result<(), MoveError> {
+        self.reach(self.source_revision().await?).await;
+        Ok(())
+    }
+
+    /// Shows a text to the operator, or removes it if it is empty.
+    pub async fn note(&self, topic: &str, text: String) {
+        if self.host.progress().state.notes.get(topic).map_or("", String::as_str) != text {
+            // The task's next round repeats it.
+            let _ = propose(self.host, self.stage, &[Step::Note { topic: topic.to_owned(), text }]).await;
+        }
+    }
+
+    /// Shows the result of a task, and gives up a copy that has diverged.
+    pub async fn report(&self, topic: &str, result: Result<(), MoveError>) {
+        let phase = self.host.progress().state.phase;
+        match result {
+            Ok(()) => self.note(topic, String::new()).await,
+            Err(MoveError::Outdated) => {}
+            Err(MoveError::Diverged(reason)) if phase.source_leads() && phase != Phase::Stale => {
+                let _ = self.commit(&[Step::Enter(Phase::Stale, reason)]).await;
+            }
+            Err(error) => self.note(topic, error.to_string()).await,
+        }
+    }
+
+    /// Runs work that burdens the source. If it fails, it is not repeated soon.
+    pub async fn sparingly(
+        &self,
+        topic: &str,
+        work: impl Future<Output = Result<(), MoveError>>,
+    ) -> Result<(), MoveError> {
+        let (began, result) = (self.host.now(), work.await);
+        if result.is_err() {
+            let rest = self.host.now().since(began) * REST_FACTOR;
+            self.report(topic, result.clone()).await;
+            self.host.sleep(rest).await;
+        }
+        result
+    }
+
+    /// Runs a task again and again, with a pause in between.
+    pub async fn repeat<F>(&self, topic: &str, pause: Duration, task: impl Fn() -> F)
+    where
+        F: Future<Output = Result<(), MoveError>>,
+    {
+        loop {
+            self.report(topic, task().await).await;
+            self.host.sleep(pause).await;
+        }
+    }
+}

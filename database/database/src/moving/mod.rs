@@ -1,0 +1,90 @@
+//! A move from another cluster with etcd's API, the *source*, while its clients go on. This module
+//! serves the server and the laboratory, and offers no API.
+//!
+//! # How it works
+//! The [phase](crate::move_state::Phase) is in the log, and decides which cluster makes changes.
+//! The leader runs [`lead`]: it copies the source, follows it with one watch, compares hashes,
+//! carries out orders, and feeds the source after a switch. Every member takes its clients'
+//! requests through [`front`].
+//!
+//! Both are `async` functions over a [`Host`], which supplies time, the log and the source. They
+//! use nothing else, so a simulator runs the same decisions as the server.
+//!
+//! # Why only one cluster leads
+//! 1. A replica refuses its clients' changes unless the phase is `Leading`.
+//! 2. A switch commits `Switching`, *fences* the source with an alarm that stops all its changes,
+//!    applies the source's last revision, and commits `Leading`. That entry counts only in the
+//!    epoch in which the switch began.
+//! 3. Each fence names its epoch, and is lifted only when a later epoch is committed. So a late
+//!    request cannot lift the fence of a switch that may still succeed.
+//! 4. A change that a member has passed on may reach the source after a switch. The member asks
+//!    for a read index before it answers, and repeats such a change in this cluster.
+//! 5. A return commits `Returning`, brings the source up to date, and commits `Following`.
+//!
+//! # Assumptions
+//! No other client writes to the source after a switch, and nobody else disarms its alarms during
+//! one. A request that feeds the source arrives within [`MoveConfig::settling_time`], or never:
+//! etcd has no condition on its revision, so a later one could create a deleted key again.
+
+mod copy;
+mod feed;
+mod feedback;
+pub mod front;
+mod handover;
+mod host;
+mod leader;
+mod operations;
+mod upkeep;
+
+use futures_util::future::{join, join3, join5};
+
+use self::host::race;
+pub use self::host::{
+    Changes, Executed, Host, MoveConfig, MoveError, MoveFlaw, Progress, Snapshot, Source, SourceHash,
+    SourceStatus,
+};
+use self::leader::Leader;
+pub use self::upkeep::is_fence;
+use crate::move_state::Phase;
+
+/// Does the leader's work until the move is finished. Drop it when the member no longer leads.
+pub async fn lead(host: &impl Host) {
+    loop {
+        while host.read_index().await.is_err() {
+            host.sleep(host.config().pause()).await;
+        }
+        let state = host.progress().state;
+        let leader = Leader { host, stage: state.stage };
+        let unit = host.config().unit;
+        let compare =
+            leader.repeat("comparison", unit, || leader.sparingly("comparison", leader.compare_if_due()));
+        let status = leader.repeat("status", unit, || leader.follow_status());
+        let work = async {
+            match state.phase.at_rest() {
+                Phase::Following => {
+                    let feed = leader.repeat("feed", unit / 10, || leader.feed());
+                    let leases = leader.repeat("leases", unit * 2, || leader.follow_leases_and_compactions());
+                    let users = leader
+                        .repeat("users", unit, || leader.sparingly("users", leader.follow_users(false)));
+                    let orders = leader.repeat("order", unit / 10, || leader.switch_on_order());
+                    join(feed, join5(status, leases, users, compare, orders)).await;
+                }
+                Phase::Leading => {
+                    let feed = leader.repeat("way back", unit / 10, || leader.feed_back_until_order());
+                    let leases = leader.repeat("leases", unit / 10, || leader.renew_leases_for_ever());
+                    join(feed, join3(status, leases, compare)).await;
+                }
+                _ => copy::run(host).await,
+            }
+        };
+        if state.phase == Phase::Finished {
+            return;
+        }
+        // A copy goes through several stages with one snapshot.
+        let copies = |phase: Phase| phase == Phase::Idle || phase.passes_reads_on();
+        let has_ended = |it: &Progress| {
+            if copies(state.phase) { !copies(it.state.phase) } else { it.state.stage != state.stage }
+        };
+        race(async { drop(host.until(has_ended).await) }, work).await;
+    }
+}

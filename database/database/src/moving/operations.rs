@@ -1,0 +1,72 @@
+//! Turns the changes of one revision into an operation that makes the same changes elsewhere.
+
+use synod_storage::kv::{Reader, successor};
+use synod_storage::mvcc::{
+    DeleteRequest, KeyChange, KeyRange, KeyValue, Operation, PutRequest, RangeRequest, RequestOp,
+    TXN_OPERATIONS_MAX, TxnRequest, View,
+};
+
+/// etcd limits the sum of the widths of nested transactions. Four levels of this width fit.
+const NESTED_WIDTH: usize = TXN_OPERATIONS_MAX / 4;
+
+/// The changes of each revision.
+pub(super) fn by_revision(changes: &[KeyChange]) -> Vec<&[KeyChange]> {
+    changes.chunk_by(|one, next| one.kv.mod_revision == next.kv.mod_revision).collect()
+}
+
+/// Whether [`requests_for`] should get a view.
+pub(super) fn is_large(changes: &[KeyChange]) -> bool {
+    changes.len() > TXN_OPERATIONS_MAX
+}
+
+/// The requests of a transaction. With a view that has the revision before, deletions of
+/// neighbouring keys become one.
+pub(super) fn requests_for<S: Reader>(changes: &[KeyChange], view: Option<&View<S>>) -> Vec<RequestOp> {
+    let mut requests = Vec::new();
+    for run in changes.chunk_by(|one, next| one.deleted && next.deleted && one.kv.key < next.kv.key) {
+        if run[0].deleted {
+            add_deletions(run, changes, view, &mut requests);
+        } else {
+            let KeyValue { key, value, lease, .. } = run[0].kv.clone();
+            requests.push(RequestOp::Put(PutRequest { key, value, lease, ..PutRequest::default() }));
+        }
+    }
+    let width = if requests.len() > TXN_OPERATIONS_MAX { NESTED_WIDTH } else { TXN_OPERATIONS_MAX };
+    while requests.len() > width {
+        let nest =
+            |part: &[RequestOp]| RequestOp::Txn(TxnRequest { success: part.to_vec(), ..Default::default() });
+        requests = requests.chunks(width).map(nest).collect();
+    }
+    requests
+}
+
+/// The cheapest operation with these requests.
+pub(super) fn operation_of(success: Vec<RequestOp>) -> Operation {
+    match &success[..] {
+        [RequestOp::Put(put)] => Operation::Put(put.clone()),
+        [RequestOp::Delete(delete)] => Operation::Delete(delete.clone()),
+        _ => Operation::Txn(TxnRequest { success, ..TxnRequest::default() }),
+    }
+}
+
+/// Adds a run of ascending deletions, which are among `all` changes of their revision.
+fn add_deletions<S: Reader>(
+    run: &[KeyChange],
+    all: &[KeyChange],
+    view: Option<&View<S>>,
+    out: &mut Vec<RequestOp>,
+) {
+    let delete = |range| RequestOp::Delete(DeleteRequest { range, prev_kv: false });
+    let Some(before) = view.filter(|_| run.len() > NESTED_WIDTH) else {
+        return out.extend(run.iter().map(|change| delete(KeyRange::key(change.kv.key.clone()))));
+    };
+    let range = KeyRange { key: run[0].kv.key.clone(), end: successor(&run[run.len() - 1].kv.key) };
+    let (span, revision) = (range.span(), run[0].kv.mod_revision - 1);
+    let count = RangeRequest { range, revision, count_only: true, ..RangeRequest::default() };
+    if before.range(&count).is_ok_and(|found| found.count == run.len() as i64)
+        && all.iter().all(|change| change.deleted || !span.contains(&change.kv.key))
+    {
+        return out.push(delete(count.range));
+    }
+    run.chunks(run.len().div_ceil(2)).for_each(|half| add_deletions(half, all, view, out));
+}

@@ -1,0 +1,192 @@
+//! Asks the source for what its watch does not show, and compares the hashes of both clusters.
+
+use std::collections::BTreeMap;
+
+use futures_util::future::try_join_all;
+use synod_storage::mvcc::{LeaseId, Operation, Revision};
+
+use super::host::{Host, MoveError, Source as _, SourceHash, SourceStatus, propose, race};
+use super::leader::Leader;
+use crate::auth::auth_version_of;
+use crate::move_state::{MoveState, Step, UNKNOWN_TTL};
+
+/// A fence's member id has these 16 bits, 24 of the move's id, and 24 of the epoch.
+const FENCE_PREFIX: u64 = 0x5f0d;
+/// The most requests about single leases that wait at the source.
+pub(super) const LEASE_REQUESTS_MAX: usize = 64;
+/// The most leases in one entry.
+const ENTRY_LEASES_MAX: usize = 50_000;
+
+/// The member id under which the source is fenced in an epoch.
+pub(super) fn fence(state: &MoveState, epoch: u32) -> u64 {
+    FENCE_PREFIX << 48 | u64::from(state.id >> 8) << 24 | u64::from(epoch)
+}
+
+/// Whether the member id of an alarm looks like a fence of any move.
+pub fn is_fence(member_id: u64) -> bool {
+    member_id >> 48 == FENCE_PREFIX
+}
+
+impl<H: Host> Leader<'_, H> {
+    /// Follows the source's term, and lifts fences that have arrived after their switch has ended.
+    pub async fn follow_status(&self) -> Result<(), MoveError> {
+        let SourceStatus { cluster_id, term, has_alarms } = self.source().status().await?;
+        let state = self.progress()?.state;
+        if cluster_id == state.cluster_id && term > state.term {
+            self.commit(&[Step::Identify { cluster_id, term }]).await?;
+        }
+        if has_alarms && state.phase.source_leads() { self.lift_fences().await } else { Ok(()) }
+    }
+
+    /// Lifts the fences of earlier epochs. Fails if there is an alarm that this move has not raised.
+    pub async fn lift_fences(&self) -> Result<(), MoveError> {
+        let (alarms, state) = (self.source().alarms().await?, self.progress()?.state);
+        let (first, present) = (fence(&state, 0), fence(&state, state.epoch));
+        let mut result = Ok(());
+        for id in alarms {
+            if (first..present).contains(&id) {
+                self.source().set_fence(id, false).await?;
+            } else if id != present {
+                let text = format!("etcd has an alarm for member {id:x}; `etcdctl alarm list` shows it");
+                result = Err(MoveError::Obstacle(text));
+            }
+        }
+        result
+    }
+
+    pub async fn follow_leases_and_compactions(&self) -> Result<(), MoveError> {
+        // A switch sets the leases itself, and older knowledge must not overwrite them.
+        let epoch = self.host.until(|it| it.state.phase == it.state.phase.at_rest()).await.state.epoch;
+        // The own ones come first, so that a lease that was just granted does not count as ended.
+        let own = self.own_leases()?;
+        let mut theirs = BTreeMap::new();
+        let mut unknown = Vec::new();
+        for id in self.source().leases().await? {
+            match own.get(&id) {
+                None | Some(&UNKNOWN_TTL) => unknown.push(id),
+                Some(ttl) => drop(theirs.insert(id, *ttl)),
+            }
+        }
+        for ids in unknown.chunks(LEASE_REQUESTS_MAX) {
+            let requests: Vec<_> = ids.iter().map(|id| self.source().lease(*id)).collect();
+            let found = try_join_all(requests).await?;
+            theirs.extend(ids.iter().zip(found).filter_map(|(id, lease)| Some((*id, lease?.0))));
+        }
+        if own != theirs {
+            // The keys of an ended lease go before it.
+            self.catch_up().await?;
+            self.set_leases(epoch, &own, &theirs).await?;
+        }
+        self.follow_compactions().await
+    }
+
+    /// The leases of this cluster, with their seconds to live.
+    pub fn own_leases(&self) -> Result<BTreeMap<LeaseId, i64>, MoveError> {
+        Ok(self.host.view()?.leases()?.into_iter().collect())
+    }
+
+    pub async fn set_leases(
+        &self,
+        epoch: u32,
+        own: &BTreeMap<LeaseId, i64>,
+        theirs: &BTreeMap<LeaseId, i64>,
+    ) -> Result<(), MoveError> {
+        let ids = theirs.keys().chain(own.keys().filter(|id| !theirs.contains_key(id)));
+        let changed: Vec<_> =
+            ids.filter(|id| own.get(id) != theirs.get(id)).map(|id| (*id, theirs.get(id).copied())).collect();
+        let steps: Vec<_> =
+            changed.chunks(ENTRY_LEASES_MAX).map(|part| Step::Leases(part.to_vec())).collect();
+        propose(self.host, epoch, &steps).await
+    }
+
+    /// Finds the compacted revision by bisection. A watch would tell it, but may read all history.
+    async fn follow_compactions(&self) -> Result<(), MoveError> {
+        let own = self.progress()?;
+        let (mut gone, mut kept) = (own.compacted.max(1), own.revision);
+        if gone == kept || !self.source().is_compacted(gone).await? {
+            return Ok(());
+        }
+        while kept - gone > 1 {
+            let middle = gone.midpoint(kept);
+            *if self.source().is_compacted(middle).await? { &mut gone } else { &mut kept } = middle;
+        }
+        self.compact(kept).await
+    }
+
+    async fn compact(&self, revision: Revision) -> Result<(), MoveError> {
+        self.commit(&[Step::Mirror { revision, operation: Operation::Compact { revision } }]).await
+    }
+
+    /// Whether the source's users are other than this cluster's; `None` if it does not tell.
+    pub async fn have_users_changed(&self) -> Result<Option<bool>, MoveError> {
+        let found = self.source().users_version().await?;
+        let (revision, own) = (self.progress()?.state.users_revision, auth_version_of(&*self.host.view()?)?);
+        Ok(found.map(|found| found.revision > revision.max(1) || found.enabled != own.enabled))
+    }
+
+    /// Copies the users if they have changed. Only a snapshot has the hashes of their passwords.
+    pub async fn follow_users(&self, if_unknown: bool) -> Result<(), MoveError> {
+        let epoch = self.progress()?.state.epoch;
+        if self.have_users_changed().await?.unwrap_or(if_unknown) {
+            let users = self.source().snapshot().await?.users;
+            propose(self.host, epoch, &[Step::Users(users)]).await?;
+        }
+        Ok(())
+    }
+
+    pub async fn compare_if_due(&self) -> Result<(), MoveError> {
+        let (state, every) = (self.progress()?.state, self.host.config().compare_every);
+        let is_old = |at: u64| !every.is_zero() && self.host.unix_seconds().abs_diff(at) >= every.as_secs();
+        if state.order.is_some() || state.equal.is_some_and(|(_, at)| !is_old(at)) {
+            return Ok(());
+        }
+        let result = self.compare().await;
+        if let Err(MoveError::Diverged(_)) = result {
+            // That stays so until an operator replaces the source.
+            self.report("comparison", result.clone()).await;
+            let is_mended = async { drop(self.host.until(|it| it.state.equal != state.equal).await) };
+            race(is_mended, self.host.sleep(every)).await;
+        }
+        result
+    }
+
+    /// Compares the hashes, records that they are equal, and returns that of the source.
+    pub async fn prove_equality(&self) -> Result<SourceHash, MoveError> {
+        let (hash, state) = (self.source().hash().await?, self.progress()?.state);
+        let (SourceHash { revision, compacted, .. }, is_known) = (hash, hash.cluster_id == state.cluster_id);
+        if state.phase.source_leads() {
+            if !is_known {
+                return Err(MoveError::Obstacle("--follow names members of different clusters".to_owned()));
+            }
+            self.reach(revision).await;
+        }
+        let own = self.progress()?;
+        if revision > own.revision {
+            return Err(MoveError::Diverged(format!("etcd has made revision {revision} by itself")));
+        }
+        if is_known && compacted > own.compacted {
+            self.compact(compacted).await?;
+        }
+        let view = self.host.view()?;
+        if view.compacted() != compacted {
+            let text =
+                format!("etcd is compacted at revision {compacted}, and Synod at {}", view.compacted());
+            return Err(MoveError::Unavailable(text));
+        }
+        if !self.host.has_hash(view, hash).await? {
+            return Err(MoveError::Diverged(format!(
+                "the hashes of etcd and Synod differ at revision {revision}"
+            )));
+        }
+        self.commit(&[Step::Equal { revision, at: self.host.unix_seconds() }]).await.map(|()| hash)
+    }
+
+    pub async fn compare(&self) -> Result<(), MoveError> {
+        if self.progress()?.state.phase.source_leads() {
+            self.follow_users(true).await?;
+            // After this, the copy also has all that was acknowledged while requests were passed on.
+            self.catch_up().await?;
+        }
+        self.prove_equality().await.map(drop)
+    }
+}

@@ -1,0 +1,181 @@
+//! What the entries of a [move](crate::moving) do to the state.
+//!
+//! Pages and revisions have numbers. One that was applied already does nothing, so the leader may
+//! repeat any proposal whose result it does not know.
+
+use std::sync::Arc;
+
+use synod_machine::Output;
+use synod_storage::kv::{Kv, Span};
+use synod_storage::mvcc::{KeyChange, LeaseId, Operation, Revision};
+
+use super::{Damaged, State, expect_engine, seconds, unless_damaged};
+use crate::MemberChange;
+use crate::auth::UserChange;
+use crate::change::{Change, Envelope};
+use crate::codec::Codec;
+use crate::decided::leases_of;
+use crate::move_state::{GUESSED_TTL, META_MOVE, MoveChange, MoveState, Phase, Step, UNKNOWN_TTL};
+use crate::node::{Done, Node, Refusal, Reply};
+use crate::replica::batch::Batch;
+
+const OUTDATED: Reply = Reply::Refused(Refusal::Moving);
+/// The reply to a page or a revision whose predecessor was lost on its way to the log.
+const TOO_EARLY: Reply = Reply::Refused(Refusal::Overloaded);
+/// The store takes no higher revision.
+const REVISION_MAX: Revision = 1 << 62;
+
+impl<K: Kv> State<K> {
+    /// Whether the phase of the move forbids an ordinary change.
+    pub(super) fn is_barred_by_move(&self, change: &Change) -> bool {
+        let phase = self.moving.phase;
+        phase.is_under_way()
+            && match change {
+                Change::Store(_) | Change::Guarded(..) | Change::LeaseCheckpoint(_) => !phase.takes_changes(),
+                Change::Users(_, change) => !matches!(change, UserChange::Login { .. }),
+                // Shards skip revisions.
+                Change::Shards(..) => true,
+                // The base grows without new revisions, so sound replicas would seem to differ.
+                Change::Cluster(_, MemberChange::Compare) => self.moving.next_page.is_some(),
+                _ => false,
+            }
+    }
+
+    /// Tells the node whether it ends leases, if there has been a move.
+    pub fn report_phase(&self, out: &mut Output<Node>) {
+        if self.moving.phase != Phase::Idle {
+            out.done(Done::MovePhase { ends_leases: self.moving.phase.takes_changes() });
+        }
+    }
+
+    pub(super) fn change_move(
+        &mut self,
+        envelope: &Envelope,
+        change: &MoveChange,
+        batch: &mut Batch,
+    ) -> Result<Reply, Damaged> {
+        let reply = match &change.step {
+            _ if !self.moving.accepts(change) => OUTDATED,
+            Step::Begin { compacted, .. } if !self.may_start_over(*compacted) => OUTDATED,
+            Step::Base { page, changes } => self.add_base(*page, changes)?,
+            Step::Mirror { revision, operation } => self.mirror(*revision, operation, batch)?,
+            step => self.change_records(step.clone(), batch),
+        };
+        self.sessions.record(envelope);
+        if let (Step::Begin { compacted, .. }, Reply::Completed) = (&change.step, &reply) {
+            let ended = expect_engine(self.store.present_leases()).into_iter();
+            batch.applied.leases.extend(ended.map(|(id, ..)| (id, None)));
+            (batch.abandoned, self.was_emptied) = (Some((Span::ALL, self.store.revision())), true);
+            self.record_position();
+            expect_engine(self.store.start_over(*compacted));
+        }
+        Ok(reply)
+    }
+
+    /// A copy replaces nothing of this cluster's own, and no revision gets other content.
+    fn may_start_over(&self, compacted: Revision) -> bool {
+        let (revision, is_idle) = (self.store.revision(), self.moving.phase == Phase::Idle);
+        let least =
+            if is_idle || self.moving.next_page.is_some() { self.store.compacted() } else { revision + 1 };
+        let is_unused = revision == 1 && self.auth.users().next().is_none() && !self.map.is_divided();
+        (least..REVISION_MAX).contains(&compacted) && (is_unused || !is_idle)
+    }
+
+    fn add_base(&mut self, page: u32, changes: &[KeyChange]) -> Result<Reply, Damaged> {
+        match self.moving.next_page {
+            Some(next) if page > next => return Ok(TOO_EARLY),
+            Some(next) if page == next => {}
+            _ => return Ok(Reply::Completed),
+        }
+        let (marks, versions): (Vec<_>, Vec<_>) =
+            changes.iter().cloned().partition(|it| it.kv.key.is_empty());
+        match self.store.add_base(&versions) {
+            Err(error) if !error.is_fatal() => {
+                return Ok(Reply::Applied { revision: self.store.revision(), outcome: Err(error) });
+            }
+            added => unless_damaged(added)?,
+        }
+        let mut moving = MoveState::clone(&self.moving);
+        moving.next_page = (!changes.is_empty()).then_some(page + 1);
+        moving.marks.extend(marks);
+        self.store_move(moving);
+        Ok(Reply::Completed)
+    }
+
+    fn mirror(
+        &mut self,
+        revision: Revision,
+        operation: &Operation,
+        batch: &mut Batch,
+    ) -> Result<Reply, Damaged> {
+        let (done, reachable) = match operation {
+            Operation::Compact { .. } => (self.store.compacted(), self.store.revision()),
+            _ => (self.store.revision(), self.store.revision() + 1),
+        };
+        if revision <= done || revision > reachable {
+            return Ok(if revision <= done { Reply::Completed } else { TOO_EARLY });
+        }
+        for id in leases_of(operation) {
+            if !expect_engine(self.store.has_lease(id)) {
+                self.set_lease(id, Some(UNKNOWN_TTL), batch);
+            }
+        }
+        let done = unless_damaged(self.store.apply_unchecked(self.point.index.0, operation, batch.events()))?;
+        Ok(self.note_effects(operation, done, batch))
+    }
+
+    fn change_records(&mut self, step: Step, batch: &mut Batch) -> Reply {
+        let (mut moving, revision) = (MoveState::clone(&self.moving), self.store.revision());
+        if let Step::Begin { users, .. } | Step::Users(users) = &step {
+            if let Err(error) = self.auth.adopt(users.revision, users.changes.clone()) {
+                return Reply::Denied(error);
+            }
+            moving.users_revision = users.revision;
+            self.store_users();
+        }
+        match step {
+            Step::Begin { id, cluster_id, term, .. } => {
+                if moving.phase == Phase::Idle {
+                    (moving.id, moving.cluster_id, moving.term) = (id, cluster_id, term);
+                }
+                (moving.next_page, moving.marks) = (Some(0), Vec::new());
+                moving.enter(Phase::Copying, revision, "");
+            }
+            Step::Base { .. } | Step::Mirror { .. } | Step::Users(_) => {}
+            Step::Leases(leases) => leases.into_iter().for_each(|(id, ttl)| self.set_lease(id, ttl, batch)),
+            // Patroni fails if the term of a cluster goes down.
+            Step::Identify { cluster_id, term } => {
+                (moving.cluster_id, moving.term) = (cluster_id, term.max(moving.term))
+            }
+            Step::Equal { revision, at } => moving.equal = Some((revision, at)),
+            Step::Note { topic, text } if text.is_empty() => drop(moving.notes.remove(&topic)),
+            Step::Note { topic, text } => drop(moving.notes.insert(topic, text)),
+            Step::Order(order) => moving.order = Some(order),
+            Step::Refuse(text) => (moving.order, moving.refusal) = (None, text),
+            Step::Enter(phase, reason) => moving.enter(phase, revision, &reason),
+        }
+        if moving.handovers != self.moving.handovers {
+            // The source renews leases without a record here.
+            for (id, ttl, has_checkpoint) in expect_engine(self.store.present_leases()) {
+                if ttl == UNKNOWN_TTL {
+                    self.set_lease(id, Some(GUESSED_TTL), batch);
+                } else if has_checkpoint {
+                    self.checkpoint_leases(vec![(id, 0)], &mut batch.applied);
+                }
+            }
+        }
+        batch.has_new_phase |= moving.epoch != self.moving.epoch;
+        self.store_move(moving);
+        Reply::Completed
+    }
+
+    fn set_lease(&mut self, id: LeaseId, ttl_seconds: Option<i64>, batch: &mut Batch) {
+        expect_engine(self.store.set_lease(id, ttl_seconds));
+        batch.applied.leases.push((id, ttl_seconds.map(seconds)));
+    }
+
+    fn store_move(&mut self, moving: MoveState) {
+        self.store.set_meta(META_MOVE, Some(moving.to_bytes()));
+        self.moving = Arc::new(moving);
+    }
+}

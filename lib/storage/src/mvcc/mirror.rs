@@ -1,0 +1,73 @@
+//! Makes a running store the copy of another database.
+//!
+//! The copy begins with an empty store at the other's compacted revision. It then gets the *base*:
+//! the versions up to that revision. Each later revision is an ordinary operation. Leases are set
+//! apart from their keys, because a watch does not show them.
+
+use super::{
+    KeyChange, LeaseId, Revision, Store, StoreError,
+    accounting::{LEASE_BYTES, deletion_bytes, version_bytes},
+    import::ChangeWriter,
+    record::{Lease, damaged, lease_key, meta_key, split_lease_key},
+};
+use crate::kv::{Kv, Space, Span};
+
+#[doc(hidden)]
+impl<K: Kv> Store<K> {
+    /// Durably drops all keys and leases, and continues at the revision `compacted`. The owner's
+    /// entries and the applied index stay, also if they were not flushed.
+    pub fn start_over(&mut self, compacted: Revision) -> Result<(), StoreError> {
+        let mut importer = self.begin_import(compacted)?;
+        for (key, value) in self.overlay.resident_entries(Space::Meta, Span::prefix(meta_key(b"")))? {
+            importer.set_meta(&key[1..], value);
+        }
+        self.install(importer.finish(compacted, self.state.applied_index)?).map(drop)
+    }
+
+    /// Adds the next changes of the base. After an error it has added none of them.
+    pub fn add_base(&mut self, changes: &[KeyChange]) -> Result<(), StoreError> {
+        let (state, mut created_or_deleted) = (self.state, Vec::new());
+        self.overlay.begin(true);
+        let added = changes.iter().try_for_each(|change @ KeyChange { kv, deleted, .. }| {
+            if kv.mod_revision > state.compacted {
+                return Err(StoreError::FutureRevision {
+                    requested: kv.mod_revision,
+                    current: state.compacted,
+                });
+            }
+            let mut writer = ChangeWriter { overlay: &mut self.overlay, state, has_lease: kv.lease != 0 };
+            let replaced = writer.add(change, None)?;
+            if replaced.is_some() == *deleted {
+                created_or_deleted.push((kv.key.clone(), !deleted));
+            }
+            if let Some(dropped) = replaced.filter(|it| it.position.main < state.compacted) {
+                self.overlay.account(&kv.key, -version_bytes(&kv.key, &dropped));
+            }
+            if !deleted || kv.mod_revision == state.compacted {
+                self.overlay.account(&kv.key, deletion_bytes(&kv.key) + kv.value.len() as i64);
+            }
+            Ok(())
+        });
+        added.inspect_err(|_| self.overlay.rollback())?;
+        self.counts.update(&mut self.overlay, &created_or_deleted)
+    }
+
+    /// Sets or removes a lease, and leaves its keys as they are.
+    pub fn set_lease(&mut self, id: LeaseId, ttl_seconds: Option<i64>) -> Result<(), StoreError> {
+        if self.has_lease(id)? {
+            self.overlay.remove(Space::Lease, lease_key(id));
+            self.overlay.sum_bytes -= LEASE_BYTES;
+        }
+        ttl_seconds.filter(|_| id != 0).map_or(Ok(()), |ttl_seconds| self.grant(id, ttl_seconds))
+    }
+
+    /// Each lease with its seconds to live and whether it has a checkpoint, also before a flush.
+    pub fn present_leases(&self) -> Result<Vec<(LeaseId, i64, bool)>, StoreError> {
+        let decode = |(key, value)| {
+            let (id, _) = split_lease_key(key).map_err(damaged(Space::Lease))?;
+            let lease = Lease::decode(value).map_err(damaged(Space::Lease))?;
+            Ok((id, lease.ttl_seconds, lease.remaining_seconds.is_some()))
+        };
+        self.overlay.resident_entries(Space::Lease, Span::ALL)?.into_iter().map(decode).collect()
+    }
+}
