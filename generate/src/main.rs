@@ -24,6 +24,7 @@ const SOURCES: &[&str] = &[
     "election.proto",
     "inspect.proto",
     "shards.proto",
+    "moving.proto",
 ];
 /// The methods that came after the release of their service. Programs implement its trait without
 /// them, so they have a default body and no type of their own.
@@ -85,6 +86,7 @@ impl ServiceGenerator for Table {
             "Health" => ("health", "Health"),
             "Inspect" => ("inspect", "Inspect"),
             "Shards" => ("shards", "Shards"),
+            "Moving" => ("moving", "Moving"),
             _ => (package.as_str(), ""),
         };
         let (mut stem, mut name) = (name.to_lowercase(), name.clone());

@@ -18,6 +18,10 @@ pub mod summary;
 pub use released::{Method, later};
 pub use rpcs::{Encoded, Kind, RpcMethod};
 
+/// The newest minor version of etcd 3 whose API and files are known.
+#[doc(hidden)]
+pub const ETCD_MINOR_MAX: u32 = 7;
+
 /// The encoded `FileDescriptorSet` of all packages, for reflection.
 pub const DESCRIPTORS: &[u8] = include_bytes!("generated/descriptors.bin");
 
@@ -48,4 +52,6 @@ packages! {
     inspect = "generated/synod.rs";
     /// Synod's own service Shards with its messages.
     shards = "generated/synod.shards.rs";
+    /// Synod's own service Moving with its messages.
+    moving = "generated/synod.moving.rs";
 }

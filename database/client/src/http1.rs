@@ -1,9 +1,11 @@
 //! Requests without gRPC.
 
 use std::io;
+use std::time::Duration;
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
+use super::Options;
 use super::endpoint::Endpoint;
 
 /// The largest response that is read.
@@ -20,4 +22,39 @@ pub async fn get(endpoint: &Endpoint, path: &str, response: &mut Vec<u8>) -> io:
         Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(()),
         result => result.map(drop),
     }
+}
+
+/// The response to a GET.
+pub struct Document {
+    /// The status, such as 200.
+    pub status: u16,
+    /// The status line and the fields.
+    pub head: String,
+    /// As much of the body as has arrived in time.
+    pub body: String,
+}
+
+/// Gets a path from the endpoint `name`.
+pub async fn fetch(
+    options: &Options,
+    name: &str,
+    path: &str,
+    patience: Duration,
+) -> Result<Document, String> {
+    let endpoints = Endpoint::all(&Options { endpoints: vec![name.to_owned()], ..options.clone() });
+    let (endpoints, mut response) = (endpoints.map_err(|it| it.message.unwrap_or_default())?, Vec::new());
+    // etcd often keeps the connection for seconds after its response, so only the bytes count.
+    let problem = match tokio::time::timeout(patience, get(&endpoints[0], path, &mut response)).await {
+        Ok(Ok(())) => "this port does not serve HTTP/1".to_owned(),
+        Ok(Err(error)) => error.to_string(),
+        Err(_) => "there was no answer in time".to_owned(),
+    };
+    let parse = |(head, body): (&str, &str)| {
+        Some(Document {
+            status: head.split(' ').nth(1)?.parse().ok()?,
+            head: head.to_owned(),
+            body: body.to_owned(),
+        })
+    };
+    String::from_utf8_lossy(&response).split_once("\r\n\r\n").and_then(parse).ok_or(problem)
 }

@@ -61,7 +61,7 @@ use happy_eyeballs::HappyEyeballs;
 pub use connection::{ClientConnection, Dialer};
 pub use discovery::Discovery;
 pub use endpoint::Endpoint;
-pub use http1::get;
+pub use http1::{Document, fetch, get};
 pub use login::{Channel, User, is_cured_by_login, with_token};
 pub use metrics::resident_bytes;
 pub use precise_sleep::PreciseSleep;

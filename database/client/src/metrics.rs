@@ -15,11 +15,7 @@ pub async fn resident_bytes(options: &Options) -> Result<f64, Failure> {
         Failure::unreachable(format!("{}: its metrics cannot be read: {problem}", endpoint.name()))
     };
     let patience = options.command_timeout.unwrap_or(super::COMMAND_TIMEOUT);
-    let mut response = Vec::new();
-    let read = tokio::time::timeout(patience, super::get(endpoint, "/metrics", &mut response)).await;
-    let read = read.map_err(|_| failed("there was no answer in time".to_owned()))?;
-    read.map_err(|error| failed(error.to_string()))?;
-    let text = String::from_utf8_lossy(&response);
+    let text = super::fetch(options, endpoint.name(), "/metrics", patience).await.map_err(failed)?.body;
     value(&text, RESIDENT_BYTES).ok_or_else(|| failed(format!("{RESIDENT_BYTES} is not among them")))
 }
 

@@ -11,6 +11,6 @@ mod key_range;
 
 pub use commands::{
     Context, alarm, auth, bench, block_on, check, compact, defrag, del, downgrade, elect, endpoint, get,
-    lease, lock, make_mirror, member, move_check, move_leader, put, role, shard, snapshot, status, txn, user,
-    watch,
+    lease, lock, make_mirror, member, move_check, move_leader, moving, put, role, shard, snapshot, status,
+    txn, user, watch,
 };

@@ -49,6 +49,7 @@ use tokio::sync::mpsc;
 
 use crate::metrics::Metrics;
 use crate::proto::inspect::RecordRequest;
+use crate::proto::moving::OrderRequest;
 use crate::proto::shards::{ListRequest, ListResponse};
 use crate::version::EtcdVersion;
 
@@ -65,6 +66,8 @@ pub use synod_database::{Consistency, ListedMember, MembershipAction, Membership
 pub const KEYS_AT_ONCE_MAX: i64 = 1_000;
 /// Watch creations of one stream that may be in progress.
 pub const WATCH_CREATIONS_MAX: usize = 128;
+/// The API version that a member states as a client of etcd, which counts calls by it.
+pub(crate) const MOVE_CLIENT: &str = "synod-move";
 
 /// A snapshot, a recording or a large response, piece by piece. An error ends it.
 pub type Pieces = mpsc::Receiver<Result<Bytes, RequestError>>;
@@ -78,6 +81,28 @@ pub trait MemberApi: Send + Sync + 'static {
     /// The member's present state. It is part of every response, so this must be cheap and must not
     /// block.
     fn position(&self) -> Position;
+
+    /// The cluster id and the term for the headers of responses, during a move from etcd.
+    #[doc(hidden)]
+    fn shown_cluster(&self) -> Option<(u64, u64)> {
+        None
+    }
+
+    /// Whether [`MemberApi::range_view`] works. It does not while etcd answers all reads.
+    #[doc(hidden)]
+    fn has_range_views(&self) -> bool {
+        true
+    }
+
+    /// Carries out an order if there is one, and describes the move from etcd in JSON.
+    #[doc(hidden)]
+    fn manage_move(
+        &self,
+        order: Option<OrderRequest>,
+        with_clients: bool,
+    ) -> impl Future<Output = Result<String, RequestError>> + Send {
+        async { Err(RequestError::Unsupported("a move")) }
+    }
 
     /// Whether the member has had a leader since its start, and has caught up with it. Until then
     /// the lack of a leader says nothing about the cluster.
@@ -714,6 +739,11 @@ pub enum RequestError {
     /// part that is left out.
     #[error("the snapshot lacks {0}")]
     LeftOut(String),
+    #[error("users, roles and shards cannot be changed here until the move from etcd is finished")]
+    Moving,
+    /// A refusal with this gRPC code and text.
+    #[error("{1}")]
+    Status(i32, String),
 }
 
 impl From<MembershipRefusal> for RequestError {

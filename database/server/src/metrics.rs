@@ -212,6 +212,14 @@ metrics! {
     engine_live_bytes: Gauge = "synod_store_disk_live_bytes";
     /// The format of the store's files: 3 or 4.
     store_format: Gauge = "synod_store_format";
+    /// The phase of a move from etcd, such as 2 for following, 3 for stale and 5 for leading.
+    move_phase: Gauge = "synod_move_phase";
+    /// The revisions that one cluster of a move is behind the other; -1 if etcd does not answer.
+    move_lag: Gauge = "synod_move_lag_revisions";
+    /// When the hashes of etcd and Synod were last equal, in seconds since 1970.
+    move_equal_at: Gauge = "synod_move_equal_timestamp_seconds";
+    /// The notes that `synod move status` shows. After the copy, each is a problem.
+    move_notes: Gauge = "synod_move_notes";
     /// Whether values of the format before are still being moved.
     store_converting: Gauge = "synod_store_converting";
     /// Whether the store fails to free the space of dead values, or to convert its values.

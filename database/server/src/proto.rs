@@ -1,5 +1,5 @@
 //! The API's messages and stubs, from the crate `synod-api`.
 
 pub use synod_api::{
-    authpb, etcdserverpb, health, inspect, mvccpb, observers, shards, summary, v3electionpb, v3lockpb,
+    authpb, etcdserverpb, health, inspect, moving, mvccpb, observers, shards, summary, v3electionpb, v3lockpb,
 };

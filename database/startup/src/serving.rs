@@ -3,6 +3,7 @@
 mod etcd_peers;
 mod expiry;
 mod file_limit;
+mod follow;
 mod force;
 pub mod local;
 pub mod notify;
@@ -181,6 +182,7 @@ async fn try_start(
     let (pinned_bytes, version_bytes) = memory::divide(config.cache_bytes, threads.here);
     (member.pinned_bytes, member.version_cache_bytes) = (Some(pinned_bytes), Some(version_bytes));
     member.spare_files = share.spare_files;
+    member.follow = follow::options(&config.follow)?;
     member.kerberos = kerberos(config)?;
     member.etcd_version = config.etcd_version;
     member.retained_entries_max = Some(config.retained_entries);

@@ -139,4 +139,11 @@ rpcs! {
         /// all history is compacted.
         ShardsAbandon = "Abandon", Unary abandon(AbandonRequest) -> AbandonResponse [] { Err(tonic::Status::unimplemented("")) }
     }
+    /// Shows and steers the move. With authentication, its methods need root.
+    service "synod.moving.Moving" in moving: Moving, moving_client::MovingClient, moving_server::MovingServer {
+        /// The state of the move, as this member knows it.
+        MovingState = "State", Unary state(StateRequest) -> StateResponse [];
+        /// Gives an order, and waits until it has succeeded or is refused. It goes on if the call ends.
+        MovingOrder = "Order", Unary order(OrderRequest) -> StateResponse [];
+    }
 }

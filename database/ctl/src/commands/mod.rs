@@ -17,6 +17,7 @@ pub mod make_mirror;
 pub mod member;
 pub mod move_check;
 pub mod move_leader;
+pub mod moving;
 pub mod put;
 pub mod role;
 mod session;

@@ -8,14 +8,14 @@ use serde_json::Value;
 use synod_api::etcdserverpb::{AlarmRequest, AlarmType, HashKvRequest};
 use synod_cli_support::progress::show_while;
 use synod_cli_support::{Exit, Failure};
-use synod_client::{self as client, Client, Endpoint, Options, Repeat, call, words};
+use synod_client::{self as client, Client, Options, Repeat, call, words};
 
 use super::endpoint::ask_all;
 use super::{Context, snapshot};
 use crate::format::cluster::FileHash;
 
 /// The minor versions of etcd 3 whose data Synod imports.
-const VERSIONS: RangeInclusive<u32> = 4..=7;
+const VERSIONS: RangeInclusive<u32> = 4..=synod_api::ETCD_MINOR_MAX;
 /// The rehearsal needs this multiple of etcd's size: for the snapshot, for a store of up to twice
 /// that size, and for sorting its changes.
 const ROOM_FACTOR: u64 = 4;
@@ -205,20 +205,9 @@ impl Checks<'_> {
 
     /// The status of an HTTP response, and its body if that is JSON.
     async fn get(&self, endpoint: &str, path: &str) -> Result<(u16, Value), String> {
-        let mut response = Vec::new();
-        let read = async {
-            let endpoints =
-                Endpoint::all(&Options { endpoints: vec![endpoint.to_owned()], ..self.options.clone() })?;
-            let read =
-                self.member.within_command_timeout(client::get(&endpoints[0], path, &mut response)).await?;
-            read.map_err(|error| Failure::unreachable(error.to_string()))
-        };
-        let error = read.await.err().and_then(|failure| failure.message);
-        let response = String::from_utf8_lossy(&response);
-        let parsed = response.split_once("\r\n\r\n").and_then(|(head, body)| {
-            Some((head.split(' ').nth(1)?.parse().ok()?, serde_json::from_str(body).unwrap_or_default()))
-        });
-        parsed.ok_or_else(|| error.unwrap_or_else(|| "this port does not serve HTTP/1".to_owned()))
+        let patience = self.options.command_timeout.unwrap_or(client::COMMAND_TIMEOUT);
+        let document = client::fetch(self.options, endpoint, path, patience).await?;
+        Ok((document.status, serde_json::from_str(&document.body).unwrap_or_default()))
     }
 }
 

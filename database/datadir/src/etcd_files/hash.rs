@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use prost::Message as _;
 use synod_api::mvccpb::KeyValue;
 use synod_storage::kv::Reader;
-use synod_storage::mvcc::{KeyChange, StoreError, View};
+use synod_storage::mvcc::{KeyChange, View};
 
 use super::export::{ExportError, SORT_BYTES_MAX, push, visit_changes};
 use super::sorter::Sorter;
@@ -18,19 +18,16 @@ use super::sorter::Sorter;
 /// Hashes up to a revision (0 or less: the newest). Large stores are sorted in `directory`. The
 /// keys that have changed since the compaction stay in memory. `marks` are the entries of etcd's
 /// file that only raised its revision.
+///
+/// # Errors
+/// When the view does not have the revision, or a disk fails.
 pub fn etcd_hash<S: Reader>(
     view: &View<S>,
     marks: &[KeyChange],
     requested: i64,
     directory: PathBuf,
 ) -> Result<u32, ExportError> {
-    let (compacted, current) = (view.compacted(), view.revision());
-    let revision = match requested {
-        ..=0 => current,
-        _ if requested > current => return Err(StoreError::FutureRevision { requested, current }.into()),
-        _ if requested < compacted => return Err(StoreError::Compacted { requested, compacted }.into()),
-        _ => requested,
-    };
+    let (compacted, revision) = (view.compacted(), view.resolve(requested)?);
     let (mut sorter, mut last_changes) = (Sorter::new(directory, SORT_BYTES_MAX), HashMap::new());
     let mut add = |change: KeyChange| {
         let at = (change.kv.mod_revision, i64::from(change.sub_revision));

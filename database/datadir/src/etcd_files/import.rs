@@ -29,7 +29,7 @@ const BLOCK_BYTES: u64 = 512;
 /// A higher index of the log is damage.
 const INDEX_MAX: u64 = 1 << 62;
 /// The newest storage version of etcd whose buckets are known to be those that are read here.
-const STORAGE_VERSION_MAX: (u32, u32) = (3, 7);
+const STORAGE_VERSION_MAX: (u32, u32) = (3, synod_api::ETCD_MINOR_MAX);
 /// Progress is reported after this many bytes of keys and values.
 const REPORT_BYTES: u64 = 256 << 10;
 
@@ -89,6 +89,16 @@ impl EtcdFile {
                 "a running etcd writes to it: stop that, or take a snapshot with `etcdctl snapshot save`";
             return Err(file_error(path)(io::Error::other(text)));
         }
+        Self::of(file, path, options, notes)
+    }
+
+    /// The same for a file that is open.
+    pub(super) fn of(
+        file: File,
+        path: &Path,
+        options: RestoreOptions,
+        notes: &mut Vec<String>,
+    ) -> Result<Option<Self>, RestoreError> {
         let etcd_file = Self {
             path: path.to_owned(),
             file,
@@ -212,19 +222,8 @@ impl EtcdFile {
                 continue;
             }
             bytes += (key.len() + value.len()) as u64;
-            if let Some(raised) = raised_revision(&key, &value) {
-                revision = revision.max(raised);
-                let kv = KeyValue { mod_revision: raised, ..KeyValue::default() };
-                self.marks.borrow_mut().push(KeyChange { kv, sub_revision: 0, deleted: false });
-                continue;
-            }
-            let change = decode_change(&key, value.clone()).map_err(|found| {
-                self.broken(&format!("the entry {} of its bucket `key` {found}", key.escape_ascii()))
-            })?;
-            if is_oversized(&change.kv.key, value.len()) {
-                self.check_limits()?;
-            }
-            if change.deleted && change.kv.key == super::REVISION_MARK {
+            let change = self.change_of(&key, value)?;
+            if change.kv.key == if change.deleted { super::REVISION_MARK } else { b"" } {
                 revision = revision.max(change.kv.mod_revision);
                 self.marks.borrow_mut().push(change);
                 continue;
@@ -240,6 +239,27 @@ impl EtcdFile {
         }
         let last = (raft::Index(meta.index.max(index_min)), raft::Term(meta.term));
         importing.into_founding(revision, last).map_err(refused)
+    }
+
+    /// Decodes an entry of the bucket `key`. One that only raises the revision has an empty key.
+    pub(super) fn change_of(&self, key: &[u8], value: Bytes) -> Result<KeyChange, RestoreError> {
+        if let Some(mod_revision) = raised_revision(key, &value) {
+            return Ok(KeyChange {
+                kv: KeyValue { mod_revision, ..KeyValue::default() },
+                ..KeyChange::default()
+            });
+        }
+        let change = decode_change(key, value.clone()).map_err(|found| {
+            self.broken(&format!("the entry {} of its bucket `key` {found}", key.escape_ascii()))
+        })?;
+        if is_oversized(&change.kv.key, value.len()) {
+            self.check_limits()?;
+        }
+        Ok(change)
+    }
+
+    pub(super) fn compacted(&self) -> Result<i64, RestoreError> {
+        self.read_meta().map(|meta| meta.compacted)
     }
 
     /// Names all changes that are too large, so that one round of cures is enough.
@@ -304,7 +324,7 @@ impl EtcdFile {
     }
 
     /// The changes that make the file's users and roles.
-    fn read_users(&self, notes: &mut Vec<String>) -> Result<Vec<UserChange>, RestoreError> {
+    pub(super) fn read_users(&self, notes: &mut Vec<String>) -> Result<Vec<UserChange>, RestoreError> {
         let mut changes = Vec::new();
         let decoders = [
             ("authRoles", users::decode_role as fn(Bytes) -> Result<Vec<UserChange>, prost::DecodeError>),
@@ -418,6 +438,9 @@ fn decode_change(key: &[u8], value: Bytes) -> Result<KeyChange, String> {
     if at.deleted {
         let kv = KeyValue { key: kv.key, mod_revision: at.main, ..KeyValue::default() };
         return Ok(KeyChange { kv, sub_revision, deleted: true });
+    }
+    if kv.key.is_empty() {
+        return Err("has no key".to_owned());
     }
     if kv.mod_revision != at.main {
         return Err(format!("says that it is of revision {}", kv.mod_revision));

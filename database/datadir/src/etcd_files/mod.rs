@@ -17,6 +17,7 @@
 //!
 //! Numbers are big-endian, so that they sort; values are protocol buffers.
 
+mod download;
 mod export;
 mod hash;
 mod import;
@@ -34,8 +35,9 @@ mod take_over_tests;
 mod tests;
 mod users;
 
+pub use download::Download;
 pub use export::{ExportError, export, export_changes};
-pub(crate) use hash::etcd_hash;
+pub use hash::etcd_hash;
 pub(crate) use import::EtcdFile;
 pub use import::{ImportProgress, RestoreOptions};
 pub(super) use replay::warn_of_log;

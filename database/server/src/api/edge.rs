@@ -81,12 +81,9 @@ impl<B: MemberApi> Edge<B> {
     /// The header of a response at `revision`.
     pub fn header(&self, revision: i64) -> Option<ResponseHeader> {
         let identity = self.backend.identity();
-        Some(ResponseHeader {
-            cluster_id: identity.cluster_id,
-            member_id: identity.member_id,
-            revision,
-            raft_term: self.backend.position().term,
-        })
+        let own = || (identity.cluster_id, self.backend.position().term);
+        let (cluster_id, raft_term) = self.backend.shown_cluster().unwrap_or_else(own);
+        Some(ResponseHeader { cluster_id, member_id: identity.member_id, revision, raft_term })
     }
 
     /// The header of a response that is not about a revision. It has the newest.

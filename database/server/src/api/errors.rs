@@ -179,7 +179,10 @@ impl From<RequestError> for Status {
                 return Status::unknown(TOO_FEW_STARTED_MEMBERS.text);
             }
             RequestError::Membership(refusal) => membership_error(refusal),
-            RequestError::Outdated(_) => return Status::failed_precondition(format!("synod: {error}")),
+            RequestError::Status(code, text) => return Status::new(code.into(), text),
+            RequestError::Outdated(_) | RequestError::Moving => {
+                return Status::failed_precondition(format!("synod: {error}"));
+            }
             RequestError::Store(error) => return store_status(error),
             RequestError::Auth(error) => return auth_error_status(error),
             RequestError::Shards(error) => return shard_status(error),

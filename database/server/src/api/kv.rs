@@ -36,7 +36,7 @@ impl<B: MemberApi> KvService<B> {
     pub async fn range_in_pieces(&self, request: pb::RangeRequest) -> Result<RangeMessage, Status> {
         let consistency = convert::consistency(request.serializable);
         let range = convert::range_request(request.clone());
-        if !range.is_pageable() {
+        if !range.is_pageable() || !self.0.backend.has_range_views() {
             return Ok(RangeMessage::Whole(self.range(request).await?.to_bytes()));
         }
         self.check_range(&request)?;
@@ -66,7 +66,7 @@ impl<B: MemberApi> KvService<B> {
         // If the receiver is gone, so is the client.
         Ok(async move {
             let send_all = async {
-                if !range.is_pageable() {
+                if !range.is_pageable() || !self.0.backend.has_range_views() {
                     let (header, response) = self.0.read(self.0.backend.range(range, consistency).await?);
                     range_pieces::stream_whole(RangeAnswer { header, response }, &messages).await;
                     return Ok(());

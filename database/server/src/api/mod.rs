@@ -19,6 +19,7 @@ mod lease;
 pub mod limits;
 mod lock;
 mod maintenance;
+mod moving;
 mod queue;
 pub mod range_pieces;
 mod shards;
@@ -36,6 +37,7 @@ pub use lease::LeaseService;
 pub use limits::Limits;
 pub use lock::LockService;
 pub use maintenance::MaintenanceService;
+pub(crate) use moving::MovingService;
 pub use queue::ClientGone;
 pub use shards::ShardsService;
 

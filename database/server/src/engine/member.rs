@@ -28,9 +28,10 @@ use super::state::Shared;
 use super::state::freshness::{self, Freshness};
 use super::state::inputs::CoreInput;
 use super::state::members::Members;
+use super::state::moving::Moving;
 use super::state::shards::Shards;
 use super::tasks::admission::{self, Admission};
-use super::tasks::{leader_log, maintenance, members, recovery, store_format};
+use super::tasks::{leader_log, maintenance, members, moving, recovery, store_format};
 use super::threads::apply::{Applier, Reporter};
 use super::threads::core::Core;
 use super::threads::disk::Disk;
@@ -181,8 +182,16 @@ impl Member {
         let records = records_of(&log);
         let lives = LivesFile::begin(config.data_dir.join("member"), opened.lives, opened.former_records)?;
         let (shards, freshness) = (Shards::new(zone), Freshness::new(opened.may_be_behind || is_recovering));
-        let shared =
-            Arc::new(Shared::new(views, metrics, members, shards, lives, freshness, options.etcd_version));
+        let moving = Moving::new(options.follow, &config);
+        let shared = Arc::new(Shared::new(
+            views,
+            metrics,
+            members,
+            (shards, moving),
+            lives,
+            freshness,
+            options.etcd_version,
+        ));
         if let Some(kerberos) = options.kerberos {
             shared.auth.kerberos.get_or_init(|| kerberos);
         }
@@ -196,6 +205,7 @@ impl Member {
         shared.alarms.publish(&replica);
         shared.auth.publish(replica.auth(), replica.point().index);
         shared.members.publish(&replica);
+        shared.moving.publish(&replica);
         let known = shared.members.state().attributes.get(&NodeId(config.member_id)).map(|known| known.home);
         shared.members.set_new(known != Some(directory_id));
         let transport =
@@ -296,6 +306,7 @@ impl Member {
         self.spawn_task("publishing the member", publish(self.handle(), directory_id), runtime);
         self.spawn_task("doing maintenance", maintenance::run(self.handle(), convert_after), runtime);
         self.spawn_task("following the members", members::run(self.handle()), runtime);
+        self.spawn_task("moving from etcd", moving::run(self.handle()), runtime);
         self.spawn_task("hashing shards", answer_questions(self.handle()), runtime);
         self.spawn_task("noting progress", admission::note_progress(self.handle()), runtime);
         self.spawn_task("following recoveries", recovery::run(self.handle()), runtime);

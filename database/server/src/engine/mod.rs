@@ -46,6 +46,7 @@ mod inspect;
 mod join;
 mod member;
 mod options;
+mod source;
 mod state;
 mod tasks;
 mod threads;
@@ -76,6 +77,8 @@ pub use join::replace_damaged;
 pub use join::{JoinError, check_founder, join, rejoin, serving_member, survivors};
 pub use member::Member;
 pub use options::{MemberOptions, StoreFormat};
+#[doc(hidden)]
+pub use source::{Dial, FollowOptions};
 pub use tasks::compactor::{AutoCompaction, auto_compact};
 pub use tasks::maintenance::COMPARE_EVERY;
 

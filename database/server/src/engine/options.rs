@@ -6,6 +6,7 @@ use synod_database::VoteConfig;
 use synod_transport::{ListenOptions, TlsOptions};
 
 use super::auth::Kerberos;
+use super::source::FollowOptions;
 use crate::version::EtcdVersion;
 
 /// Settings of a member beyond [`MemberConfig`](super::MemberConfig). Begin with the default.
@@ -41,6 +42,9 @@ pub struct MemberOptions {
     pub persist_timeout: Option<std::time::Duration>,
     /// The keys and rules for logins with Kerberos tickets; `None` for no such logins.
     pub kerberos: Option<Arc<Kerberos>>,
+    /// The etcd that the cluster follows, if it has members.
+    #[doc(hidden)]
+    pub follow: FollowOptions,
 }
 
 /// When a store gets format 4, which keeps large values apart from their keys. Versions before

@@ -22,7 +22,7 @@ use crate::api::range_pieces::RangeMessage;
 use crate::api::{
     ClientGone, Edge, ElectionService, KvService, LEADERS_MAX, LeaseService, errors, requires_leader,
 };
-use crate::member_api::{Credentials, KEYS_AT_ONCE_MAX, MemberApi, Pieces};
+use crate::member_api::{Credentials, KEYS_AT_ONCE_MAX, MOVE_CLIENT, MemberApi, Pieces};
 use crate::proto::etcdserverpb as pb;
 
 /// Calls that wait in line for a lock or for leadership, or observe an election. Each takes a task
@@ -91,6 +91,11 @@ impl<B: MemberApi> Dispatch<B> {
         let version = request.field("client-api-version");
         if version.is_some_and(|version| std::str::from_utf8(version).is_err()) {
             return Err(errors::INVALID_CLIENT_API_VERSION.status());
+        }
+        if version == Some(MOVE_CLIENT.as_bytes()) && self.edge.backend.shown_cluster().is_some() {
+            return Err(Status::failed_precondition(
+                "synod: this is a member of Synod that follows etcd itself",
+            ));
         }
         self.edge.metrics.rpc.count_client(version, method.kind() != Kind::Unary);
         if requires_leader(request) && position.leader.is_none() {

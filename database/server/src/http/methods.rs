@@ -17,7 +17,7 @@ use tonic::Status;
 
 use crate::api::{
     AuthService, ClientGone, ClusterService, Edge, ElectionService, HealthService, InspectService, KvService,
-    LeaseService, LockService, MaintenanceService, ShardsService,
+    LeaseService, LockService, MaintenanceService, MovingService, ShardsService,
 };
 use crate::member_api::{Caller, Credentials, MemberApi, Need, RequestError};
 
@@ -181,6 +181,9 @@ table! {
     ShardsSample: Root, [], unary!(ShardsService.sample);
     ShardsAuto: Root, [], unary!(ShardsService.auto);
     ShardsAbandon: Root, [], unary!(ShardsService.abandon);
+
+    MovingState: Root, [], unary!(MovingService.state);
+    MovingOrder: Root, [], unary!(MovingService.order);
 
     HealthCheck: Anybody, [], Handler::Unary(check_health);
     HealthWatch: Anybody, [], Handler::HealthWatch;

@@ -207,6 +207,7 @@ macro_rules! errors {
                     RequestError::Shards(error) => BackendError::Auth(AuthError::Shards(error)),
                     RequestError::NotJoined => BackendError::NoLeader,
                     error @ RequestError::LeftOut(_) => BackendError::Internal(error.to_string()),
+                    RequestError::Moving | RequestError::Status(..) => BackendError::Refused(error.to_string()),
                     $(RequestError::$variant $(($value))? => BackendError::$variant $(($value))?,)*
                 }
             }

@@ -148,6 +148,7 @@ pub fn groups() -> impl Iterator<Item = (&'static str, &'static [Flag])> {
         ("Cluster", CLUSTER),
         ("Limits and history", LIMITS),
         ("Security", SECURITY),
+        ("Following etcd", FOLLOWING),
         ("Logs and metrics", MONITORING),
         ("Pages for a browser", PAGES),
     ]
@@ -282,6 +283,24 @@ const CLUSTER: &[Flag] = &[
         "experimental-snapshot-catchup-entries",
         "5000",
         "The number of log entries that are kept after a snapshot for slow followers, up to 16 MiB.",
+    ),
+];
+
+const FOLLOWING: &[Flag] = &[
+    value(
+        "follow",
+        "",
+        "The client URLs of all members of a running etcd. A new cluster copies and follows it, until `synod move switch`.",
+    ),
+    value("follow-trusted-ca-file", "", "The CA certificates for verifying etcd (PEM)."),
+    value("follow-cert-file", "", "The client certificate for etcd (PEM)."),
+    value("follow-key-file", "", "Its private key (PEM)."),
+    value("follow-user", "", "A user of etcd with the role root."),
+    value("follow-password-file", "", "A file whose first line is that user's password."),
+    value(
+        "follow-compare-interval",
+        "1h",
+        "The time between two comparisons of hashes. Each reads the whole store of one etcd.",
     ),
 ];
 

@@ -25,6 +25,7 @@ mod discovery;
 mod environment;
 pub mod file;
 pub mod flags;
+pub(crate) mod follow;
 pub mod help;
 pub(crate) mod listeners;
 mod members;

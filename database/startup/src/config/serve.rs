@@ -113,6 +113,8 @@ pub struct ServeConfig {
     pub(crate) etcd_version: EtcdVersion,
     /// When the store gets its newest format.
     pub(crate) store_format: StoreFormat,
+    /// The etcd that the cluster follows.
+    pub(crate) follow: super::follow::FollowConfig,
     /// The rate of the scrubber; 0 for none.
     pub(crate) scrub_bytes_per_second: u64,
     /// The memory for the store's caches; `None` for a share of the machine's.
@@ -184,6 +186,7 @@ impl ServeConfig {
             learners_max: read.number("max-learners", "a number of learners, such as 3")?,
             etcd_version: read.etcd_version()?,
             store_format: read.store_format()?,
+            follow: read.follow()?,
             cache_bytes: read.cache_bytes()?,
             scrub_bytes_per_second: read
                 .number("scrub-bytes-per-second", "a number of bytes, such as 16777216")?,

@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use synod_client::{self as client, Endpoint, Options};
+use synod_client::{self as client, Document, Options};
 use synod_server::engine::{MemberConfig, PeerMember};
 
 use crate::config::ServeConfig;
@@ -72,22 +72,15 @@ async fn ask<'m>(options: &Options, cluster_id: u64, id: u64, url: &'m str) -> O
 
 /// The id and the members of an etcd's cluster.
 async fn members(options: &Options, url: &str) -> Option<(u64, Vec<serde_json::Value>)> {
-    let response = get(options, url, "/members").await?;
-    let (head, body) = response.split_once("\r\n\r\n")?;
+    let Document { head, body, .. } = get(options, url, "/members").await?;
     let mut headers = head.lines().filter_map(|line| line.split_once(": "));
     let (_, cluster) = headers.find(|(name, _)| name.eq_ignore_ascii_case("x-etcd-cluster-id"))?;
-    Some((u64::from_str_radix(cluster, 16).ok()?, serde_json::from_str(body).ok()?))
+    Some((u64::from_str_radix(cluster, 16).ok()?, serde_json::from_str(&body).ok()?))
 }
 
 /// The whole response, if its status is 200.
-async fn get(options: &Options, url: &str, path: &str) -> Option<String> {
-    let endpoint =
-        Endpoint::all(&Options { endpoints: vec![url.to_owned()], ..options.clone() }).ok()?.pop()?;
-    let mut response = Vec::new();
-    // etcd often keeps the connection for seconds after its response, so only the bytes count.
-    let _ = tokio::time::timeout(PATIENCE, client::get(&endpoint, path, &mut response)).await;
-    let response = String::from_utf8(response).ok()?;
-    (response.split(' ').nth(1) == Some("200")).then_some(response)
+async fn get(options: &Options, url: &str, path: &str) -> Option<Document> {
+    client::fetch(options, url, path, PATIENCE).await.ok().filter(|document| document.status == 200)
 }
 
 #[cfg(test)]

@@ -60,6 +60,12 @@ impl<S: Reader> View<S> {
         self.state.compacted
     }
 
+    /// The revision that a read of `requested` sees. 0 or less stands for the newest.
+    #[doc(hidden)]
+    pub fn resolve(&self, requested: Revision) -> Result<Revision, StoreError> {
+        self.window().resolve(requested)
+    }
+
     /// Reads a range.
     pub fn range(&self, request: &RangeRequest) -> Result<RangeResponse, StoreError> {
         range(&self.live(), self.window(), request).map_err(|error| as_damage(error, &self.snapshot.gaps))

@@ -7,7 +7,7 @@ use synod_cli_support::progress::show_while;
 use synod_cli_support::{Exit, Failure, note, size};
 use synod_ctl::move_check::{Download, Report, Verdict, examine};
 use synod_ctl::snapshot::FileHash;
-use synod_ctl::{Context, block_on};
+use synod_ctl::{Context, block_on, moving};
 use synod_server::engine::{Rehearsal, RestoreError, space_of};
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -35,9 +35,15 @@ pub enum Command {
         #[arg(long)]
         skip_hash: bool,
     },
+    #[command(flatten)]
+    Follow(moving::Command),
 }
 
-pub fn run(context: &Context, Command::Check { directory, skip_hash }: &Command) -> Result<Exit, Failure> {
+pub fn run(context: &Context, command: &Command) -> Result<Exit, Failure> {
+    let (directory, skip_hash) = match command {
+        Command::Check { directory, skip_hash } => (directory, skip_hash),
+        Command::Follow(command) => return block_on(moving::run(context, command)),
+    };
     context.require_simple_format()?;
     // A prompt for a password must come before signals are caught.
     context.client_options()?;

@@ -55,6 +55,7 @@ impl MemberHandle {
                 "alarms": alarms.collect::<Value>(),
             },
             "shards": self.count_shards(),
+            "move": self.describe_move(),
             "keyspace": self.describe_keyspace(),
             "leases": log.map(|log| log.leases),
             "watches": {

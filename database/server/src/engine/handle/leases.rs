@@ -8,16 +8,14 @@ use std::sync::PoisonError;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use synod_database::LeaseTime;
 use synod_database::node::{Command, Reply};
 use synod_datadir::StoreView;
 use synod_storage::kv::Span;
 use synod_storage::mvcc::{LeaseId, StoreError};
-use tokio::sync::oneshot;
 
-use super::{MemberHandle, read_view};
-use crate::engine::state::clients::{ClientResponse, Waiter};
-use crate::engine::state::inputs::{ClientCommand, CoreInput};
-use crate::member_api::{Consistency, RequestError};
+use super::{MemberHandle, read_view, unexpected_reply};
+use crate::member_api::{Consistency, LeaseTimeToLive, RequestError};
 
 /// The most leases that are ordered by their deadlines. The core answers this many in one step.
 const BY_DEADLINE_MAX: usize = 1_000;
@@ -25,6 +23,38 @@ const BY_DEADLINE_MAX: usize = 1_000;
 const OWN_KEYS_ELECTIONS: u32 = 10;
 
 impl MemberHandle {
+    pub(super) async fn renew_here(&self, id: LeaseId) -> Result<Option<i64>, RequestError> {
+        let time = self.lease(Command::LeaseRenew(id)).await?;
+        Ok(time.map(|time| time.granted.as_secs() as i64))
+    }
+
+    pub(super) async fn time_to_live_here(
+        &self,
+        id: LeaseId,
+        keys: bool,
+    ) -> Result<Option<LeaseTimeToLive>, RequestError> {
+        let Some(time) = self.lease(Command::LeaseTime(id)).await? else { return Ok(None) };
+        let keys = if keys {
+            self.shared.alarms.check_read()?;
+            match self.lease_keys(id).await {
+                Ok(keys) => keys,
+                Err(RequestError::Store(StoreError::LeaseNotFound(_))) => return Ok(None),
+                Err(error) => return Err(error),
+            }
+        } else {
+            Vec::new()
+        };
+        let (remaining, granted) = (time.remaining.as_secs() as i64, time.granted.as_secs() as i64);
+        Ok(Some(LeaseTimeToLive { remaining_seconds: remaining, granted_seconds: granted, keys }))
+    }
+
+    async fn lease(&self, command: Command) -> Result<Option<LeaseTime>, RequestError> {
+        match self.command(command).await? {
+            Reply::Lease(time) => Ok(time),
+            _ => Err(unexpected_reply()),
+        }
+    }
+
     /// The keys of a lease, if the caller may read all of them.
     pub(crate) async fn lease_keys(&self, id: LeaseId) -> Result<Vec<Bytes>, RequestError> {
         self.wait_for(Consistency::Linearizable).await?;
@@ -62,7 +92,7 @@ impl MemberHandle {
     }
 
     /// Fails unless the caller may read all keys of these leases.
-    async fn permit_listing(&self, ids: &[LeaseId]) -> Result<(), RequestError> {
+    pub(super) async fn permit_listing(&self, ids: &[LeaseId]) -> Result<(), RequestError> {
         for id in ids {
             let keys = none_if_ended(self.attached_keys(*id).await)?;
             self.permit_now(|rights| rights.read_keys(&keys))?;
@@ -102,22 +132,10 @@ impl MemberHandle {
     /// Requests all times in one batch, so that they refer to one moment. A lease that has ended
     /// meanwhile has none.
     async fn remaining_times(&self, ids: &[LeaseId]) -> Vec<Option<Duration>> {
-        let ask = |id: &LeaseId| {
-            let (waiter, response) = oneshot::channel();
-            let command =
-                ClientCommand { command: Command::LeaseTime(*id), waiter: Some(Waiter::Once(waiter)) };
-            (CoreInput::Client(command), response)
-        };
-        let (inputs, responses): (Vec<_>, Vec<_>) = ids.iter().map(ask).unzip();
-        self.shared.core.enqueue(inputs);
-        let mut times = Vec::with_capacity(ids.len());
-        for response in responses {
-            times.push(match response.await {
-                Ok((_, ClientResponse::Reply(Reply::Lease(time)))) => time.map(|time| time.remaining),
-                _ => None,
-            });
-        }
-        times
+        let replies = self.ask_all(ids.iter().copied().map(Command::LeaseTime).collect()).await;
+        let remaining =
+            |reply| if let Some(Reply::Lease(Some(time))) = reply { Some(time.remaining) } else { None };
+        replies.into_iter().map(remaining).collect()
     }
 }
 

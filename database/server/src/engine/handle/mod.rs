@@ -13,6 +13,8 @@ mod joining;
 mod leadership;
 mod leases;
 mod members;
+mod move_host;
+mod moving;
 mod pages;
 mod reads;
 mod recovery;
@@ -27,12 +29,13 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use futures_util::FutureExt as _;
 use synod_database::auth::{AuthError, AuthState, Caller, Rights, UserChange};
 use synod_database::change::Change;
 use synod_database::maintenance;
 use synod_database::node::{Command, Refusal, Reply};
 use synod_database::shard_map::{Abandonment, AutoMode, Plan, ShardChange};
-use synod_database::{LeaseTime, MemberChange, MembershipAction, Query};
+use synod_database::{MemberChange, MembershipAction, Query};
 use synod_datadir::{MemberConfig, StoreView};
 use synod_machine::{NodeId, RequestId};
 use synod_storage::kv::Span;
@@ -45,6 +48,7 @@ use tokio::sync::oneshot;
 
 use self::calls::{Call, MeasuredRange};
 use self::gather::GatheredRange;
+pub(crate) use self::move_host::MoveHost;
 pub(crate) use self::reads::read_view;
 pub use self::snapshots::hash_file;
 pub use self::sums::answer_questions;
@@ -62,6 +66,7 @@ use crate::member_api::{
 };
 use crate::metrics::{Metrics, signed};
 use crate::proto::inspect::RecordRequest;
+use crate::proto::moving::OrderRequest;
 use crate::proto::shards::{ListRequest, ListResponse};
 use crate::version::EtcdVersion;
 
@@ -151,6 +156,25 @@ impl MemberHandle {
         response.await.ok()
     }
 
+    /// Gives the core commands in one batch. A reply is missing if the member stops first.
+    async fn ask_all(&self, commands: Vec<Command>) -> Vec<Option<Reply>> {
+        let (mut inputs, mut responses, mut replies) = (Vec::new(), Vec::new(), Vec::new());
+        for command in commands {
+            let (waiter, response) = oneshot::channel();
+            inputs.push(CoreInput::Client(ClientCommand { command, waiter: Some(Waiter::Once(waiter)) }));
+            responses.push(response);
+        }
+        self.shared.submit(inputs);
+        for response in responses {
+            replies.push(if let Ok((_, ClientResponse::Reply(reply))) = response.await {
+                Some(reply)
+            } else {
+                None
+            });
+        }
+        replies
+    }
+
     /// Follows a request, unless the member itself has made it.
     fn follow<S: Deref<Target = Shared>>(&self, shared: S, begin: impl FnOnce(S) -> Call<S>) -> Call<S> {
         if self.caller == Caller::Member { Call::ignored(shared) } else { begin(shared) }
@@ -214,6 +238,7 @@ impl MemberHandle {
         let view = self.wait_for(consistency).await.and_then(|()| {
             call.has_view();
             let held = self.shared.held_view()?;
+            self.check_copy(&held.view)?;
             self.permit(&held.view, check).map(|()| held)
         });
         view.inspect_err(|error| call.end_read(Err(error)))
@@ -239,53 +264,7 @@ impl MemberHandle {
         }
     }
 
-    async fn lease(&self, command: Command) -> Result<Option<LeaseTime>, RequestError> {
-        match self.command(command).await? {
-            Reply::Lease(time) => Ok(time),
-            _ => Err(unexpected_reply()),
-        }
-    }
-}
-
-impl MemberApi for MemberHandle {
-    fn identity(&self) -> Identity {
-        Identity { cluster_id: self.config.cluster_id, member_id: self.config.member_id }
-    }
-
-    fn position(&self) -> Position {
-        let raft = self.shared.raft_status();
-        Position {
-            revision: self.shared.store.revision(),
-            term: raft.term,
-            leader: raft.leader.map(|leader| leader.0),
-            is_learner: raft.lacks_vote && self.shared.members.is_learner(),
-        }
-    }
-
-    fn has_joined(&self) -> bool {
-        self.shared.freshness.was_confirmed()
-    }
-
-    async fn wait_to_join(&self) {
-        self.wait_unless_recovering().await;
-    }
-
-    async fn check_revision(&self) -> Result<(), RequestError> {
-        self.vouch_for_revision().await
-    }
-
-    fn hold(&self) {
-        self.shared.batcher.hold();
-    }
-
-    fn release(&self) {
-        let inputs = self.shared.batcher.release();
-        if !inputs.is_empty() {
-            self.shared.submit_batched(inputs);
-        }
-    }
-
-    async fn propose(&self, operation: Operation) -> Result<Applied, RequestError> {
+    async fn propose_here(&self, operation: Operation) -> Result<Applied, RequestError> {
         let fits = maintenance::fits(&operation, self.shared.store.size_bytes(), self.config.quota_bytes);
         if !fits || self.shared.store.space.is_full() || self.shared.alarms.is_any_raised() {
             // Boxed, so that the rare case does not enlarge the future of every put.
@@ -311,6 +290,69 @@ impl MemberApi for MemberHandle {
         call.end_change(&result);
         result
     }
+}
+
+impl MemberApi for MemberHandle {
+    fn identity(&self) -> Identity {
+        Identity { cluster_id: self.config.cluster_id, member_id: self.config.member_id }
+    }
+
+    fn position(&self) -> Position {
+        let raft = self.shared.raft_status();
+        Position {
+            revision: self.shared.store.revision(),
+            term: raft.term,
+            leader: raft.leader.map(|leader| leader.0),
+            is_learner: raft.lacks_vote && self.shared.members.is_learner(),
+        }
+    }
+
+    fn shown_cluster(&self) -> Option<(u64, u64)> {
+        let state = self.shared.moving.is_active().then(|| self.shared.moving.state.borrow())?;
+        Some((if state.epoch > 0 { state.cluster_id } else { self.config.cluster_id }, state.term))
+    }
+
+    fn has_range_views(&self) -> bool {
+        !self.shared.moving.lacks_copy()
+    }
+
+    async fn manage_move(
+        &self,
+        order: Option<OrderRequest>,
+        with_clients: bool,
+    ) -> Result<String, RequestError> {
+        self.steer_move(order, with_clients).await
+    }
+
+    fn has_joined(&self) -> bool {
+        self.shared.freshness.was_confirmed()
+    }
+
+    async fn wait_to_join(&self) {
+        self.wait_unless_recovering().await;
+    }
+
+    async fn check_revision(&self) -> Result<(), RequestError> {
+        self.vouch_for_revision().await
+    }
+
+    fn hold(&self) {
+        self.shared.batcher.hold();
+    }
+
+    fn release(&self) {
+        let inputs = self.shared.batcher.release();
+        if !inputs.is_empty() {
+            self.shared.submit_batched(inputs);
+        }
+    }
+
+    fn propose(&self, operation: Operation) -> impl Future<Output = Result<Applied, RequestError>> + Send {
+        match self.shared.moving.is_active() {
+            true => self.propose_in_move(operation).left_future(),
+            false => self.propose_here(operation).right_future(),
+        }
+    }
 
     async fn range(
         &self,
@@ -326,6 +368,10 @@ impl MemberApi for MemberHandle {
         consistency: Consistency,
     ) -> Result<Box<dyn RangeView>, RequestError> {
         self.shared.alarms.check_read()?;
+        let asks_source = self.shared.moving.is_active() && consistency == Consistency::Linearizable;
+        if asks_source && !self.wait_for_source().await? {
+            return Err(RequestError::LeaderChanged);
+        }
         let mut call =
             self.follow(Arc::clone(&self.shared), |shared| Call::range(shared, range, consistency));
         let held = self.view_for(&mut call, consistency, |rights| rights.read(range)).await?;
@@ -354,7 +400,8 @@ impl MemberApi for MemberHandle {
         if self.shared.alarms.facts().refuses_watches() {
             self.shared.clients.end_watches();
         }
-        stream
+        // In this order, a stream that is opened while the copy becomes stale ends with the others.
+        if self.shared.moving.lacks_copy() { self.watch_at_source() } else { stream }
     }
 
     async fn lease_keep_alive(&self, id: LeaseId) -> Result<Option<i64>, RequestError> {
@@ -362,8 +409,7 @@ impl MemberApi for MemberHandle {
             // Boxed, so that it does not enlarge the future of every renewal.
             Box::pin(self.permit_renewal(id)).await?;
         }
-        let time = self.lease(Command::LeaseRenew(id)).await?;
-        Ok(time.map(|time| time.granted.as_secs() as i64))
+        if self.shared.moving.is_active() { self.renew_in_move(id).await } else { self.renew_here(id).await }
     }
 
     async fn lease_time_to_live(
@@ -371,24 +417,15 @@ impl MemberApi for MemberHandle {
         id: LeaseId,
         keys: bool,
     ) -> Result<Option<LeaseTimeToLive>, RequestError> {
-        let Some(time) = self.lease(Command::LeaseTime(id)).await? else { return Ok(None) };
-        let keys = if keys {
-            self.shared.alarms.check_read()?;
-            match self.lease_keys(id).await {
-                Ok(keys) => keys,
-                Err(RequestError::Store(StoreError::LeaseNotFound(_))) => return Ok(None),
-                Err(error) => return Err(error),
-            }
-        } else {
-            Vec::new()
-        };
-        let (remaining, granted) = (time.remaining.as_secs() as i64, time.granted.as_secs() as i64);
-        Ok(Some(LeaseTimeToLive { remaining_seconds: remaining, granted_seconds: granted, keys }))
+        match self.shared.moving.is_active() {
+            true => self.time_to_live_in_move(id, keys).await,
+            false => self.time_to_live_here(id, keys).await,
+        }
     }
 
     async fn leases(&self) -> Result<Vec<LeaseId>, RequestError> {
         self.shared.alarms.check_read()?;
-        self.list_leases().await
+        if self.shared.moving.is_active() { self.leases_in_move().await } else { self.list_leases().await }
     }
 
     async fn members(&self, consistency: Consistency) -> Result<Vec<Member>, RequestError> {
@@ -615,6 +652,9 @@ impl MemberApi for MemberHandle {
     async fn probe(&self, consistency: Consistency) -> Result<(), RequestError> {
         self.shared.metrics.ranges.inc();
         self.wait_for(consistency).await?;
+        if self.shared.moving.is_active() && consistency == Consistency::Linearizable {
+            self.wait_for_source().await?;
+        }
         // The health of a member does not depend on the shards of others.
         let held = self.shared.held_view()?;
         if let Some(range) = held.ranges().into_iter().next() {
@@ -691,6 +731,7 @@ pub(crate) fn refused(refusal: Refusal) -> RequestError {
         Refusal::BadTarget => RequestError::BadLeaderTransferee,
         Refusal::NotLeader => RequestError::NotLeader,
         Refusal::Outdated(member) => RequestError::Outdated(format!("{:x}", member.0)),
+        Refusal::Moving => RequestError::Moving,
         Refusal::TooLarge => RequestError::RequestTooLarge,
         _ => unexpected_reply(),
     }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures_util::FutureExt as _;
 use synod_database::{Tally, query};
 use synod_datadir::StoreView;
 use synod_storage::mvcc::{RangeRequest, RangeResponse, StoreError, TxnRequest, TxnResponse};
@@ -16,9 +17,18 @@ impl MemberHandle {
     pub(super) async fn read_range(
         &self,
         request: RangeRequest,
-        consistency: Consistency,
+        mut consistency: Consistency,
     ) -> Result<Read<RangeResponse>, RequestError> {
         self.shared.alarms.check_read()?;
+        if self.shared.moving.is_active() {
+            let at_source = || self.source().range(&request).boxed();
+            if let Some(read) =
+                self.read_in_move(consistency, |it| it.read(&request.range), at_source).await?
+            {
+                return Ok(read);
+            }
+            consistency = Consistency::Serializable;
+        }
         let mut call = self.follow(&*self.shared, |shared| Call::range(shared, &request.range, consistency));
         let (visits_all, mut wait) = (!request.is_pageable(), RepairWait::default());
         self.shared.metrics.ranges.inc();
@@ -44,9 +54,18 @@ impl MemberHandle {
     pub(super) async fn read_transaction(
         &self,
         request: TxnRequest,
-        consistency: Consistency,
+        mut consistency: Consistency,
     ) -> Result<Read<TxnResponse>, RequestError> {
         self.shared.alarms.check_read()?;
+        if self.shared.moving.is_active() {
+            let at_source = || self.source().txn(&request).boxed();
+            if let Some(read) =
+                self.read_in_move(consistency, |it| it.txn(&request, &|_| Vec::new()), at_source).await?
+            {
+                return Ok(read);
+            }
+            consistency = Consistency::Serializable;
+        }
         let mut call = self.follow(&*self.shared, |shared| Call::read_txn(shared, &request, consistency));
         let (request, mut wait) = (Arc::new(request), RepairWait::default());
         let read = loop {

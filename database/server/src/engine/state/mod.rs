@@ -11,6 +11,7 @@ mod hashes;
 pub mod inputs;
 mod links;
 pub mod members;
+pub mod moving;
 pub mod questions;
 pub mod recovery;
 pub mod shards;
@@ -43,6 +44,7 @@ use self::hashes::AnsweredHashes;
 use self::inputs::{CoreInput, DiskWork};
 pub use self::links::Measurements;
 use self::members::Members;
+use self::moving::Moving;
 use self::recovery::Recovery;
 use self::shards::{HeldView, Shards};
 use self::store::PublishedStore;
@@ -78,6 +80,7 @@ pub struct Shared {
     pub auth: Auth,
     pub members: Members,
     pub shards: Shards,
+    pub moving: Moving,
     pub lives: LivesFile,
     pub recovery: Recovery,
     pub freshness: Freshness,
@@ -144,7 +147,7 @@ impl Shared {
         views: FjallViews,
         metrics: Arc<Metrics>,
         members: Members,
-        shards: Shards,
+        (shards, moving): (Shards, Moving),
         lives: LivesFile,
         freshness: Freshness,
         etcd_version: EtcdVersion,
@@ -165,6 +168,7 @@ impl Shared {
             auth: Auth::default(),
             members,
             shards,
+            moving,
             lives,
             recovery: Recovery::default(),
             freshness,

@@ -5,6 +5,7 @@ pub mod compactor;
 pub mod leader_log;
 pub mod maintenance;
 pub mod members;
+pub mod moving;
 pub mod recovery;
 pub mod store_format;
 pub mod votes;

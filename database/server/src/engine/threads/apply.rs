@@ -92,7 +92,7 @@ fn is_quick_routing(job: &Job, has_large_reads: bool) -> bool {
 fn is_quick_entry(entry: &raft::Entry) -> bool {
     let Some(command) = command_of(entry) else { return true };
     let envelope = Envelope::decode(command.clone());
-    match envelope.as_ref().and_then(|envelope| envelope.change.operation()) {
+    match envelope.as_ref().and_then(|envelope| envelope.change.own_or_mirrored_operation()) {
         Some(Operation::Put(_) | Operation::LeaseGrant { .. }) => true,
         Some(Operation::Delete(delete)) => delete.range.is_single(),
         Some(Operation::Txn(txn)) => txn.all_keys(&mut |_| true),
@@ -183,6 +183,9 @@ impl Applier {
                 shared.clients.end_watches();
             }
             shared.members.publish(replica);
+            if shared.moving.publish(replica) {
+                shared.clients.end_watches();
+            }
         }
         if repairs {
             publish_damage(replica, shared, &self.data_dir);

@@ -1,0 +1,71 @@
+//! A snapshot of a running etcd, for a cluster that follows it. Its file has no name, so nothing
+//! is left of it after a crash.
+
+use std::io::{self, Seek as _, Write as _};
+use std::ops::ControlFlow;
+use std::path::Path;
+
+use bytes::Bytes;
+use synod_database::move_state::Users;
+use synod_storage::mvcc::KeyChange;
+
+use super::import::{EtcdFile, RestoreOptions};
+use crate::restore_error::{RestoreError, file_error};
+
+/// A page ends after this many bytes or changes, unless that splits a revision after the compacted.
+const PAGE_BYTES_MAX: usize = 512 << 10;
+const PAGE_CHANGES_MAX: usize = 2_048;
+
+/// The snapshot.
+pub struct Download {
+    file: EtcdFile,
+    /// Its compacted revision; 0 for none.
+    pub compacted: i64,
+    /// Its users and roles.
+    pub users: Users,
+}
+
+impl Download {
+    /// Stores the pieces of a snapshot on the disk of `directory`, and checks them.
+    ///
+    /// # Errors
+    /// When the disk fails, or the pieces are not a whole snapshot.
+    pub fn of(mut pieces: impl Iterator<Item = Bytes>, directory: &Path) -> Result<Download, RestoreError> {
+        let mut file = tempfile::tempfile_in(directory).map_err(file_error(directory))?;
+        pieces
+            .try_for_each(|piece| file.write_all(&piece))
+            .and_then(|()| file.rewind())
+            .map_err(file_error(directory))?;
+        let name = Path::new("etcd's snapshot");
+        let file = EtcdFile::of(file, name, RestoreOptions::default(), &mut Vec::new())?;
+        let file = file.ok_or_else(|| file_error(name)(io::Error::other("it has an unknown format")))?;
+        file.check_storage_version()?;
+        let users = Users { revision: file.users_revision()?, changes: file.read_users(&mut Vec::new())? };
+        Ok(Download { compacted: file.compacted()?, users, file })
+    }
+
+    /// Passes on all changes in their order, and then an empty page.
+    ///
+    /// # Errors
+    /// When the snapshot is damaged, or has keys or values that are too large.
+    pub fn read(&self, mut take: impl FnMut(Vec<KeyChange>) -> ControlFlow<()>) -> Result<(), RestoreError> {
+        let (reader, damaged) = (self.file.reader()?, |error| self.file.damaged(error));
+        let (mut page, mut bytes, mut last) = (Vec::new(), 0, 0);
+        for entry in reader.bucket(b"key").map_err(damaged)? {
+            let (key, value) = entry.map_err(damaged)?;
+            let (size, change) = (value.len(), self.file.change_of(&key, value)?);
+            let may_split =
+                std::mem::replace(&mut last, change.kv.mod_revision) < last || last <= self.compacted;
+            if may_split && (bytes >= PAGE_BYTES_MAX || page.len() >= PAGE_CHANGES_MAX) {
+                bytes = 0;
+                if take(std::mem::take(&mut page)).is_break() {
+                    return Ok(());
+                }
+            }
+            bytes += size;
+            page.push(change);
+        }
+        let _ = [page, Vec::new()].into_iter().try_for_each(take);
+        Ok(())
+    }
+}

@@ -1,0 +1,203 @@
+//! Serves clients and operators during a [move](synod_database::moving).
+//!
+//! The futures are boxed, so that they do not enlarge those of a cluster that is not moving.
+
+use std::cell::Cell;
+
+use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
+use serde_json::{Value, json};
+use synod_database::auth::{AuthError, Rights};
+use synod_database::move_state::{MoveState, Order, Phase};
+use synod_database::moving::{Executed, Host as _, MoveError, Source as _, front};
+use synod_datadir::StoreView;
+use synod_storage::mvcc::{LeaseId, Operation, check_operation};
+use tonic::Code;
+
+use super::{MemberHandle, MoveHost};
+use crate::engine::inspect::hex;
+use crate::engine::source::{self, Etcd};
+use crate::member_api::{Applied, Consistency, LeaseTimeToLive, RequestError, WatchStream};
+use crate::proto::moving::OrderRequest;
+
+type Answer<'a, T> = BoxFuture<'a, Result<T, RequestError>>;
+
+impl MemberHandle {
+    pub(super) fn source(&self) -> &Etcd {
+        &self.shared.moving.source
+    }
+
+    pub(super) fn propose_in_move(&self, operation: Operation) -> Answer<'_, Applied> {
+        Box::pin(async move {
+            // etcd would take a key that this cluster cannot repeat.
+            check_operation(&operation, usize::MAX)?;
+            loop {
+                match front::change(&MoveHost(self), &operation, || self.permit_change(&operation)).await? {
+                    Some(Executed { revision, outcome }) => return Ok(Applied { revision, outcome }),
+                    None => match self.propose_here(operation.clone()).await {
+                        Err(RequestError::Moving) => {}
+                        result => return result,
+                    },
+                }
+            }
+        })
+    }
+
+    /// The source gets the change from root, so this is its only check.
+    fn permit_change(&self, operation: &Operation) -> Result<(), MoveError> {
+        if !self.is_restricted() {
+            return Ok(());
+        }
+        let (view, failure) = (self.shared.view()?, Cell::new(None));
+        let lease_keys =
+            |id| view.lease_keys(id).map_err(|error| failure.set(Some(error))).unwrap_or_default();
+        self.shared.auth.state().rights(&self.caller)?.check(operation, &lease_keys)?;
+        failure.take().map_or(Ok(()), |error| Err(error.into()))
+    }
+
+    /// Waits until the own store is as fresh as `consistency` demands, or reads the source instead.
+    pub(super) fn read_in_move<'a, T: Send + 'a>(
+        &'a self,
+        consistency: Consistency,
+        check: impl Fn(Rights<'_>) -> Result<(), AuthError> + Send + Sync + 'a,
+        at_source: impl Fn() -> BoxFuture<'a, Result<T, MoveError>> + Send + Sync + 'a,
+    ) -> Answer<'a, Option<T>> {
+        Box::pin(async move {
+            if consistency == Consistency::Serializable && !self.shared.moving.lacks_copy() {
+                return Ok(None);
+            }
+            let found = front::read(&MoveHost(self), at_source).await?;
+            self.permit_now(check).map(|()| found)
+        })
+    }
+
+    /// Prepares a linearizable read during a move. Returns whether the own store can answer it.
+    pub(super) fn wait_for_source(&self) -> Answer<'_, bool> {
+        Box::pin(async { Ok(front::read(&MoveHost(self), || self.source().revision()).await?.is_none()) })
+    }
+
+    /// Fails if a view has only a part of the source's keys, or old ones.
+    pub(super) fn check_copy(&self, view: &StoreView) -> Result<(), RequestError> {
+        let moving = &self.shared.moving;
+        if moving.is_active() && (moving.lacks_copy() || MoveState::of(view)?.phase.passes_reads_on()) {
+            return Err(MoveError::NotSent("the copy of etcd is not complete".to_owned()).into());
+        }
+        Ok(())
+    }
+
+    pub(super) fn watch_at_source(&self) -> WatchStream {
+        let (handle, mut state) = (self.clone(), self.shared.moving.state.subscribe());
+        let (stream, relay) = source::pass_on(async move { handle.source().stream_transport().await });
+        // Before the first copy the users are not known, so no watch can be permitted.
+        if state.borrow().phase.passes_reads_on() {
+            tokio::spawn(async move {
+                tokio::select! {
+                    _ = relay => {}
+                    () = state.wait_for(|state| !state.phase.passes_reads_on()).map(drop) => {}
+                }
+            });
+        }
+        stream
+    }
+
+    pub(super) fn renew_in_move(&self, id: LeaseId) -> Answer<'_, Option<i64>> {
+        let at_source = move |_| async move { Ok(Ok(self.source().renew(&[id]).await?[0])) };
+        Box::pin(async move { front::ask(&MoveHost(self), at_source, || self.renew_here(id)).await? })
+    }
+
+    pub(super) fn time_to_live_in_move(
+        &self,
+        id: LeaseId,
+        keys: bool,
+    ) -> Answer<'_, Option<LeaseTimeToLive>> {
+        let at_source = move |_| async move {
+            let lease = self.source().time_to_live(id, keys).await?;
+            let keys = lease.as_ref().map_or(&[][..], |lease| &lease.keys);
+            Ok(self.permit_now(|rights| rights.read_keys(keys)).map(|()| lease))
+        };
+        Box::pin(
+            async move { front::ask(&MoveHost(self), at_source, || self.time_to_live_here(id, keys)).await? },
+        )
+    }
+
+    pub(super) fn leases_in_move(&self) -> Answer<'_, Vec<LeaseId>> {
+        let at_source = move |_| async move {
+            let ids = Vec::from_iter(self.source().leases().await?);
+            Ok(if self.is_restricted() { self.permit_listing(&ids).await.map(|()| ids) } else { Ok(ids) })
+        };
+        Box::pin(async move { front::ask(&MoveHost(self), at_source, || self.list_leases()).await? })
+    }
+
+    /// Carries out an order if there is one, and describes the move.
+    pub(super) fn steer_move(&self, order: Option<OrderRequest>, with_clients: bool) -> Answer<'_, String> {
+        Box::pin(async move {
+            let obstacle = |text: &str| MoveError::Obstacle(text.to_owned());
+            self.describe_move()
+                .ok_or_else(|| obstacle("this cluster follows no etcd; start a new one with --follow"))?;
+            if let Some(OrderRequest { phase, force: is_forced, ignore_clients: ignores_clients }) = order {
+                let to = [Phase::Leading, Phase::Following, Phase::Finished]
+                    .into_iter()
+                    .find(|it| it.to_string() == phase);
+                let to = to.ok_or_else(|| obstacle("expected the phase leading, following or finished"))?;
+                front::order(&MoveHost(self), Order { to, is_forced, ignores_clients }).await?;
+            }
+            let with_clients = with_clients && self.shared.moving.is_active();
+            let clients = if with_clients { self.source().other_clients().await.ok() } else { None };
+            let read_index =
+                tokio::time::timeout(self.config.election, self.wait_for(Consistency::Linearizable));
+            let (confirmed, _) =
+                tokio::join!(read_index, tokio::time::timeout(self.config.election, self.measure_lag()));
+            let mut document = self.describe_move().unwrap_or_default();
+            document["other_clients"] = json!(clients);
+            document["is_current"] = json!(confirmed == Ok(Ok(())));
+            Ok(document.to_string())
+        })
+    }
+
+    /// Asks the source for its revision, and publishes how far one cluster is behind the other.
+    pub(crate) async fn measure_lag(&self) {
+        let (shared, before) = (&self.shared, self.shared.store.revision());
+        if shared.moving.is_active() {
+            let lag = self.source().revision().await.map(|theirs| match shared.moving.phase().at_rest() {
+                Phase::Leading => (before - theirs).max(0),
+                _ => (theirs - shared.store.revision()).max(0),
+            });
+            shared.metrics.move_lag.set(*lag.as_ref().unwrap_or(&-1));
+            drop(shared.moving.lag.send_replace(lag.map_err(|error| error.to_string())));
+        }
+    }
+
+    /// `None` if there has never been a move.
+    pub(super) fn describe_move(&self) -> Option<Value> {
+        let (moving, host) = (&self.shared.moving, MoveHost(self));
+        let (state, lag) = (host.progress().state, moving.is_active().then(|| moving.lag.borrow().clone()));
+        (moving.is_active() || state.phase != Phase::Idle).then(|| {
+            json!({
+                "phase": state.phase.to_string(),
+                "source_cluster_id": hex(state.cluster_id),
+                "source_error": lag.clone().and_then(Result::err),
+                "revision": self.shared.store.revision(),
+                "behind": lag.and_then(Result::ok),
+                "equal_revision": state.equal.map(|(revision, _)| revision),
+                "equal_seconds_ago": state.equal.map(|(_, at)| host.unix_seconds().saturating_sub(at)),
+                "order": state.order.map(|order| order.to.to_string()),
+                "notes": state.notes,
+            })
+        })
+    }
+}
+
+impl From<MoveError> for RequestError {
+    fn from(error: MoveError) -> RequestError {
+        let own = |code: Code| RequestError::Status(code.into(), format!("synod: {error}"));
+        match error {
+            MoveError::Store(error) => error.into(),
+            MoveError::Denied(error) => error.into(),
+            MoveError::Rejected(code, text) => RequestError::Status(code, text),
+            MoveError::Obstacle(_) | MoveError::Diverged(_) => own(Code::FailedPrecondition),
+            MoveError::NotSent(_) => own(Code::Unavailable),
+            // Clients know this text, and that the outcome is open.
+            _ => RequestError::Timeout,
+        }
+    }
+}

@@ -1,0 +1,121 @@
+//! Finds the clients that use the source directly, in its metrics.
+//!
+//! etcd counts calls by the API version that their clients state, and this cluster states a version
+//! of its own. Open streams are only counted by method, so the feed's watch is subtracted. A client
+//! that is silent for two seconds and has no stream is not found.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::connection::Dial;
+use crate::member_api::MOVE_CLIENT;
+
+/// The streams for renewals are short, so most samples have none of this cluster's.
+const SAMPLES: u32 = 5;
+const SAMPLE_PAUSE: Duration = Duration::from_millis(500);
+const STREAMS: [&str; 2] = ["Watch", "LeaseKeepAlive"];
+
+#[derive(Debug, Default, PartialEq)]
+struct Sample {
+    /// The calls of other clients since the member's start, by API version.
+    calls: BTreeMap<String, i64>,
+    /// How many of them were streams.
+    begun_streams: i64,
+    /// All open streams, for each of the [`STREAMS`].
+    open: [i64; 2],
+}
+
+impl Sample {
+    fn parse(metrics: &str) -> Option<Sample> {
+        let mut sample = Sample::default();
+        for (series, value) in metrics.lines().filter_map(|line| line.rsplit_once(' ')) {
+            let (Some((name, labels)), Ok(value)) = (series.split_once('{'), value.parse::<f64>()) else {
+                continue;
+            };
+            let label =
+                |name: &str| labels.split(',').find_map(|it| it.strip_prefix(name)?.split('"').nth(1));
+            let stream = STREAMS.iter().position(|method| label("grpc_method=") == Some(method));
+            match (name, label("client_api_version="), stream) {
+                ("etcd_server_client_requests_total", Some(version), _) if version != MOVE_CLIENT => {
+                    *sample.calls.entry(version.to_owned()).or_default() += value as i64;
+                    sample.begun_streams += if label("type=") == Some("stream") { value as i64 } else { 0 };
+                }
+                ("grpc_server_started_total", _, Some(stream)) => sample.open[stream] += value as i64,
+                ("grpc_server_handled_total", _, Some(stream)) => sample.open[stream] -= value as i64,
+                _ => {}
+            }
+        }
+        metrics.contains("grpc_server_started_total").then_some(sample)
+    }
+}
+
+/// What one member has shown of other clients.
+#[derive(Debug, Default, PartialEq)]
+pub struct Traffic {
+    pub lines: Vec<String>,
+    /// Its open watch streams, if other clients have ever had a stream.
+    pub doubtful_watches: i64,
+    pub all_watches: i64,
+}
+
+/// A member that accepts no connections has no clients.
+pub async fn observe(member: &dyn Dial) -> Traffic {
+    let mut samples = Vec::new();
+    for number in 0..SAMPLES {
+        tokio::time::sleep(SAMPLE_PAUSE * number.min(1)).await;
+        match member
+            .metrics()
+            .await
+            .and_then(|text| Sample::parse(&text).ok_or("they count no calls".to_owned()))
+        {
+            Ok(sample) => samples.push(sample),
+            Err(_) if member.connect().await.is_err() => return Traffic::default(),
+            Err(error) => {
+                let lines = vec![format!("{}: its metrics cannot be read: {error}", member.name())];
+                return Traffic { lines, ..Traffic::default() };
+            }
+        }
+    }
+    judge(member.name(), &samples)
+}
+
+fn judge(name: &str, samples: &[Sample]) -> Traffic {
+    let (first, last, mut lines) = (&samples[0], &samples[samples.len() - 1], Vec::new());
+    for (version, calls) in &last.calls {
+        let (new, time) = (calls - first.calls.get(version).unwrap_or(&0), SAMPLE_PAUSE * (SAMPLES - 1));
+        lines.extend(
+            (new > 0).then(|| {
+                format!("{name}: calls of clients with the API version {version}: {new} in {time:?}")
+            }),
+        );
+    }
+    let [all_watches, renewals] =
+        [0, 1].map(|kind| samples.iter().map(|it| it.open[kind]).min().unwrap_or(0));
+    let renewals = renewals.min(last.begun_streams);
+    lines.extend((renewals > 0).then(|| format!("{name}: open streams that renew leases: {renewals}")));
+    Traffic { lines, doubtful_watches: if last.begun_streams > 0 { all_watches } else { 0 }, all_watches }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_calls_and_streams_of_others_count() {
+        let sample = |own: u32, others: u32| {
+            let text = format!(
+                "etcd_server_client_requests_total{{client_api_version=\"{MOVE_CLIENT}\",type=\"stream\"}} {own}\n\
+                 etcd_server_client_requests_total{{client_api_version=\"3.5\",type=\"stream\"}} {others}\n\
+                 grpc_server_started_total{{grpc_method=\"LeaseKeepAlive\",grpc_type=\"bidi_stream\"}} 1.000003e+06\n\
+                 grpc_server_handled_total{{grpc_code=\"OK\",grpc_method=\"LeaseKeepAlive\"}} 1e+06\n"
+            );
+            Sample::parse(&text).unwrap()
+        };
+        assert_eq!(judge("a", &[sample(1, 0), sample(9, 0)]), Traffic::default());
+        assert_eq!(
+            judge("a", &[sample(1, 5), sample(1, 7)]).lines,
+            ["a: calls of clients with the API version 3.5: 2 in 2s", "a: open streams that renew leases: 3"]
+        );
+        assert_eq!(Sample::parse("404 page not found"), None);
+    }
+}

@@ -1,0 +1,266 @@
+//! The connections to the source's members, and the meaning of their errors.
+
+use std::error::Error;
+use std::fmt;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
+use synod_api::etcdserverpb as pb;
+use synod_api::etcdserverpb::auth_client::AuthClient;
+use synod_api::etcdserverpb::full_maintenance_client::FullMaintenanceClient;
+use synod_database::moving::MoveError;
+use tokio::time::{Instant, timeout, timeout_at};
+use tonic::metadata::{Ascii, MetadataValue};
+use tonic::service::Interceptor;
+use tonic::service::interceptor::InterceptedService;
+use tonic::transport::Channel;
+use tonic::{Code, Request, Status};
+
+use crate::api::errors;
+use crate::member_api::MOVE_CLIENT;
+
+/// The election timeouts after which a member that does not answer is given up.
+const PATIENCE_UNITS: u32 = 3;
+
+/// Opens connections to one member of the source.
+#[doc(hidden)]
+pub trait Dial: fmt::Debug + Send + Sync {
+    /// Its URL.
+    fn name(&self) -> &str;
+    /// A connection for gRPC, which is not replaced when it breaks.
+    fn connect(&self) -> BoxFuture<'_, Result<Channel, String>>;
+    /// The text of `/metrics`.
+    fn metrics(&self) -> BoxFuture<'_, Result<String, String>>;
+}
+
+/// How to reach the source.
+#[doc(hidden)]
+#[derive(Clone, Default)]
+pub struct FollowOptions {
+    /// Its members.
+    pub members: Vec<Arc<dyn Dial>>,
+    /// The name and the password of a user with the role root.
+    pub login: Option<(String, String)>,
+    /// The time between two comparisons of hashes.
+    pub compare_every: Duration,
+}
+
+impl fmt::Debug for FollowOptions {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("FollowOptions").field("members", &self.members).finish_non_exhaustive()
+    }
+}
+
+/// The fields of every call, with the token if there is one.
+#[derive(Clone)]
+pub struct Fields(Option<MetadataValue<Ascii>>);
+
+impl Interceptor for Fields {
+    fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
+        let fields = request.metadata_mut();
+        fields.insert("client-api-version", MetadataValue::from_static(MOVE_CLIENT));
+        fields.insert("hasleader", MetadataValue::from_static("true"));
+        self.0.iter().for_each(|token| drop(fields.insert("token", token.clone())));
+        Ok(request)
+    }
+}
+
+pub type Transport = InterceptedService<Channel, Fields>;
+
+/// A connection to a member that had a leader.
+pub struct Connection {
+    pub member: Arc<dyn Dial>,
+    pub status: pb::FullStatusResponse,
+    channel: Channel,
+    fields: Fields,
+}
+
+impl Connection {
+    async fn open(member: Arc<dyn Dial>, login: Option<(String, String)>) -> Result<Connection, MoveError> {
+        let channel = member.connect().await.map_err(MoveError::NotSent)?;
+        let mut connection = Connection { member, status: Default::default(), channel, fields: Fields(None) };
+        if let Some((name, password)) = login {
+            match AuthClient::new(connection.transport())
+                .authenticate(pb::AuthenticateRequest { name, password })
+                .await
+            {
+                Err(status) if status.message() == errors::AUTH_NOT_ENABLED.text => {}
+                response => connection.fields.0 = response.map_err(error_of)?.into_inner().token.parse().ok(),
+            }
+        }
+        let status = FullMaintenanceClient::new(connection.transport()).status(pb::StatusRequest {}).await;
+        connection.status = status.map_err(error_of)?.into_inner();
+        if connection.status.is_learner {
+            Err(MoveError::NotSent("it is a learner".to_owned()))
+        } else {
+            Ok(connection)
+        }
+    }
+
+    pub fn transport(&self) -> Transport {
+        InterceptedService::new(self.channel.clone(), self.fields.clone())
+    }
+
+    /// Another connection to the member. A stream that is read slowly would block a shared one.
+    pub async fn separate(&self) -> Result<Transport, MoveError> {
+        Ok(InterceptedService::new(
+            self.member.connect().await.map_err(MoveError::NotSent)?,
+            self.fields.clone(),
+        ))
+    }
+
+    fn header(&self) -> pb::ResponseHeader {
+        self.status.header.unwrap_or_default()
+    }
+}
+
+/// The connection that most calls share, and the means to open others.
+pub struct Connections {
+    pub options: FollowOptions,
+    pub patience: Duration,
+    /// The id that the source must have; 0 before the first copy.
+    pub cluster_id: AtomicU64,
+    shared: Mutex<Option<Arc<Connection>>>,
+    /// The end and the error of the last failed attempt. It is locked during an attempt.
+    opening: tokio::sync::Mutex<Option<(Instant, MoveError)>>,
+}
+
+impl Connections {
+    pub fn new(options: FollowOptions, unit: Duration) -> Connections {
+        let (cluster_id, shared, opening) = Default::default();
+        Connections { options, patience: unit * PATIENCE_UNITS, cluster_id, shared, opening }
+    }
+
+    /// Opens a connection, if possible to the leader or if possible to a follower.
+    pub async fn open(&self, to_leader: bool) -> Result<Arc<Connection>, MoveError> {
+        let mut attempts = FuturesUnordered::new();
+        for member in self.options.members.iter().cloned() {
+            let (name, attempt) =
+                (member.name().to_owned(), Connection::open(member, self.options.login.clone()));
+            attempts.push(async move { attempt.await.map_err(|error| format!("{name}: {error}")) });
+        }
+        if attempts.is_empty() {
+            return Err(MoveError::Obstacle(
+                "the cluster is moving from etcd, and this member lacks --follow".to_owned(),
+            ));
+        }
+        let (mut deadline, mut best, mut failures) = (Instant::now() + self.patience, None, Vec::new());
+        while let Ok(Some(attempt)) = timeout_at(deadline, attempts.next()).await {
+            match attempt {
+                Err(failure) => failures.push(failure),
+                Ok(found) if self.check(&found).is_err() => best = best.or(Some(found)),
+                Ok(found) if (found.status.leader == found.header().member_id) == to_leader => {
+                    return Ok(found.into());
+                }
+                Ok(found) => {
+                    (best, deadline) = (Some(found), deadline.min(Instant::now() + self.patience / 10))
+                }
+            }
+        }
+        failures.sort();
+        failures.extend((!attempts.is_empty()).then(|| format!("no answer within {:?}", self.patience)));
+        best.map(Arc::new)
+            .ok_or_else(|| MoveError::NotSent(format!("no member of etcd serves: {}", failures.join("; "))))
+    }
+
+    /// Fails if a connection leads to another cluster than the source.
+    pub fn check(&self, connection: &Connection) -> Result<(), MoveError> {
+        let (expected, found) = (self.cluster_id.load(Ordering::Relaxed), connection.header().cluster_id);
+        if expected == 0 || expected == found {
+            return Ok(());
+        }
+        let name = connection.member.name();
+        Err(MoveError::NotSent(format!(
+            "expected the cluster {expected:x} at {name}, found {found:x}; check --follow"
+        )))
+    }
+
+    /// The shared connection, whatever its cluster.
+    pub async fn any(&self) -> Result<Arc<Connection>, MoveError> {
+        if let Some(connection) = self.current() {
+            return Ok(connection);
+        }
+        let mut failure = self.opening.lock().await;
+        match (self.current(), &*failure) {
+            (Some(connection), _) => return Ok(connection),
+            (None, Some((at, error))) if at.elapsed() < self.patience / 30 => return Err(error.clone()),
+            _ => {}
+        }
+        let opened = self.open(true).await;
+        (*self.lock(), *failure) =
+            (opened.clone().ok(), opened.clone().err().map(|error| (Instant::now(), error)));
+        opened
+    }
+
+    /// The shared connection to the source.
+    pub async fn shared(&self) -> Result<Arc<Connection>, MoveError> {
+        let connection = self.any().await?;
+        self.check(&connection).inspect_err(|_| self.forget(&connection)).map(|()| connection)
+    }
+
+    /// Waits for an answer. If the member seems to be lost, the next call opens a new connection.
+    pub async fn answer<T>(
+        &self,
+        connection: &Arc<Connection>,
+        limit: Duration,
+        answer: impl Future<Output = Result<T, Status>>,
+    ) -> Result<T, MoveError> {
+        let late = |_| {
+            MoveError::Unavailable(format!("{} has not answered within {limit:?}", connection.member.name()))
+        };
+        let result = timeout(limit, answer).await.map_err(late).and_then(|answer| answer.map_err(error_of));
+        if result.as_ref().is_err_and(MoveError::is_transient) {
+            self.forget(connection);
+        }
+        result
+    }
+
+    fn current(&self) -> Option<Arc<Connection>> {
+        self.lock().clone()
+    }
+
+    fn forget(&self, connection: &Arc<Connection>) {
+        self.lock().take_if(|shared| Arc::ptr_eq(shared, connection));
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Option<Arc<Connection>>> {
+        self.shared.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+pub fn error_of(status: Status) -> MoveError {
+    let causes: Vec<_> = std::iter::successors(status.source(), |error| (*error).source()).collect();
+    let text = causes.last().map_or_else(|| status.message().to_owned(), ToString::to_string);
+    let is_any = |known: &[errors::ApiError]| known.iter().any(|error| error.text == text);
+    if is_any(&[errors::USER_EMPTY, errors::PERMISSION_DENIED, errors::AUTH_FAILED]) {
+        MoveError::NotSent(format!(
+            "{text}; --follow-user or --follow-cert-file must name a user with the role root"
+        ))
+    } else if is_any(&[errors::NO_LEADER, errors::INVALID_AUTH_TOKEN, errors::AUTH_OLD_REVISION])
+        || causes.iter().any(|cause| is_before_sending(*cause))
+    {
+        MoveError::NotSent(text)
+    } else if is_any(&[errors::CORRUPT]) {
+        MoveError::Fenced
+    } else if !causes.is_empty()
+        || matches!(
+            status.code(),
+            Code::Unavailable | Code::Cancelled | Code::DeadlineExceeded | Code::Unknown | Code::Internal
+        )
+    {
+        MoveError::Unavailable(text)
+    } else {
+        MoveError::Rejected(status.code().into(), text)
+    }
+}
+
+/// Whether an error proves that the server has not seen the request (RFC 9113, section 8.7).
+fn is_before_sending(cause: &(dyn Error + 'static)) -> bool {
+    let is_unread = |error: &h2::Error| {
+        error.is_remote() && (error.is_go_away() || error.reason() == Some(h2::Reason::REFUSED_STREAM))
+    };
+    cause.is::<tonic::ConnectError>() || cause.downcast_ref().is_some_and(is_unread)
+}

@@ -1,0 +1,311 @@
+//! The client of the cluster that this one follows during a [move](synod_database::moving). It
+//! decides nothing but which member to ask.
+
+mod clients;
+mod connection;
+mod convert;
+mod snapshot;
+mod watches;
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use synod_api::etcdserverpb as pb;
+use synod_api::etcdserverpb::alarm_request::AlarmAction;
+use synod_api::etcdserverpb::auth_client::AuthClient;
+use synod_api::etcdserverpb::cluster_client::ClusterClient;
+use synod_api::etcdserverpb::full_maintenance_client::FullMaintenanceClient as MaintenanceClient;
+use synod_api::etcdserverpb::kv_client::KvClient;
+use synod_api::etcdserverpb::lease_client::LeaseClient;
+use synod_database::auth::AuthVersion;
+use synod_database::move_state::MoveState;
+use synod_database::moving::{Executed, MoveError, Snapshot, Source, SourceHash, SourceStatus};
+use synod_storage::mvcc::{
+    LeaseId, Operation, Outcome, RangeRequest, RangeResponse, Revision, StoreError, TxnRequest, TxnResponse,
+};
+use tonic::Code;
+
+use self::connection::{Connection, Connections, Transport};
+pub use self::connection::{Dial, FollowOptions};
+pub use self::watches::pass_on;
+use crate::api::errors;
+use crate::member_api::{LeaseTimeToLive, Read};
+
+/// The multiples of the usual patience for a client's request, and for a hash of the whole store.
+const LONG: u32 = 3;
+const VERY_LONG: u32 = 200;
+
+/// Makes a call on a connection, by default the shared one, with a multiple of the usual patience.
+macro_rules! call {
+    ($etcd:expr, $Client:ident.$method:ident($request:expr)) => {
+        call!($etcd, &$etcd.connections.shared().await?, 1, $Client.$method($request))
+    };
+    ($etcd:expr, $connection:expr, $times:expr, $Client:ident.$method:ident($request:expr)) => {{
+        let connection: &Arc<Connection> = $connection;
+        let mut client = $Client::new(connection.transport()).max_decoding_message_size(usize::MAX);
+        let limit = $etcd.connections.patience * $times;
+        $etcd
+            .connections
+            .answer(connection, limit, Box::pin(client.$method($request)))
+            .await
+            .map(|it| it.into_inner())
+    }};
+}
+
+/// The source.
+pub struct Etcd {
+    connections: Connections,
+    /// Where snapshots are kept.
+    directory: PathBuf,
+    /// The watches of this cluster's leader.
+    own_watches: AtomicI64,
+}
+
+impl Etcd {
+    pub fn new(options: FollowOptions, unit: Duration, directory: PathBuf) -> Etcd {
+        Etcd { connections: Connections::new(options, unit), directory, own_watches: AtomicI64::new(0) }
+    }
+
+    pub fn options(&self) -> &FollowOptions {
+        &self.connections.options
+    }
+
+    pub fn follow(&self, state: &MoveState) {
+        self.connections.cluster_id.store(state.cluster_id, Ordering::Relaxed);
+        self.own_watches.store(state.phase.source_leads().into(), Ordering::Relaxed);
+    }
+
+    /// A connection for one stream, with a token that has just been accepted.
+    pub async fn stream_transport(&self) -> Result<Transport, MoveError> {
+        self.current_member().await?.separate().await
+    }
+
+    pub async fn range(&self, request: &RangeRequest) -> Result<Read<RangeResponse>, MoveError> {
+        let found = call!(
+            self,
+            &self.connections.shared().await?,
+            LONG,
+            KvClient.range(convert::range_request(request))
+        )?;
+        Ok(Read { revision: convert::revision(found.header), response: convert::range_response(found) })
+    }
+
+    pub async fn txn(&self, request: &TxnRequest) -> Result<Read<TxnResponse>, MoveError> {
+        // etcd takes a transaction that only compares for serializable.
+        let found =
+            call!(self, &self.current_member().await?, LONG, KvClient.txn(convert::txn_request(request)))?;
+        Ok(Read { revision: convert::revision(found.header), response: convert::txn_response(found) })
+    }
+
+    pub async fn time_to_live(&self, id: LeaseId, keys: bool) -> Result<Option<LeaseTimeToLive>, MoveError> {
+        let found = call!(self, LeaseClient.lease_time_to_live(pb::LeaseTimeToLiveRequest { id, keys }))?;
+        let lease = LeaseTimeToLive {
+            remaining_seconds: found.ttl,
+            granted_seconds: found.granted_ttl,
+            keys: found.keys,
+        };
+        Ok((found.granted_ttl > 0).then_some(lease))
+    }
+
+    /// The shared connection, after its member has made a linearizable read.
+    async fn current_member(&self) -> Result<Arc<Connection>, MoveError> {
+        let connection = self.connections.shared().await?;
+        self.revision_at(&connection).await.map(|_| connection)
+    }
+
+    async fn revision_at(&self, connection: &Arc<Connection>) -> Result<Revision, MoveError> {
+        Ok(convert::revision(call!(self, connection, 1, KvClient.range(probe(0)))?.header))
+    }
+
+    async fn send(&self, operation: &Operation) -> Result<Executed, MoveError> {
+        let to = &self.connections.shared().await?;
+        let (header, outcome) = match *operation {
+            Operation::Put(ref request) => {
+                let response = call!(self, to, LONG, KvClient.put(convert::put_request(request)))?;
+                (response.header, Outcome::Put(convert::put_response(response)))
+            }
+            Operation::Delete(ref request) => {
+                let response =
+                    call!(self, to, LONG, KvClient.delete_range(convert::delete_request(request)))?;
+                (response.header, Outcome::Delete(convert::delete_response(response)))
+            }
+            Operation::Txn(ref request) => {
+                let response = call!(self, to, LONG, KvClient.txn(convert::txn_request(request)))?;
+                (response.header, Outcome::Txn(convert::txn_response(response)))
+            }
+            Operation::Compact { revision } => {
+                let request = pb::CompactionRequest { revision, physical: false };
+                (call!(self, to, LONG, KvClient.compact(request))?.header, Outcome::Compact)
+            }
+            Operation::LeaseGrant { id, ttl_seconds: ttl } => {
+                let response =
+                    call!(self, to, LONG, LeaseClient.lease_grant(pb::LeaseGrantRequest { ttl, id }))?;
+                (response.header, Outcome::LeaseGrant { id: response.id, ttl_seconds: response.ttl })
+            }
+            Operation::LeaseRevoke { id } => (
+                call!(self, to, LONG, LeaseClient.lease_revoke(pb::LeaseRevokeRequest { id }))?.header,
+                Outcome::LeaseRevoke,
+            ),
+        };
+        Ok(Executed { revision: convert::revision(header), outcome })
+    }
+}
+
+impl Source for Etcd {
+    type History = snapshot::History;
+    type Watch = watches::Feed;
+
+    async fn connect(&self) -> Result<(), MoveError> {
+        self.connections.shared().await.map(drop)
+    }
+
+    async fn status(&self) -> Result<SourceStatus, MoveError> {
+        let status =
+            call!(self, &self.connections.any().await?, 1, MaintenanceClient.status(pb::StatusRequest {}))?;
+        let cluster_id = status.header.unwrap_or_default().cluster_id;
+        Ok(SourceStatus { cluster_id, term: status.raft_term, has_alarms: !status.errors.is_empty() })
+    }
+
+    async fn revision(&self) -> Result<Revision, MoveError> {
+        match self.revision_at(&self.connections.shared().await?).await {
+            // The connection or its token may have ended while it was not used.
+            Err(MoveError::NotSent(_)) => self.revision_at(&self.connections.shared().await?).await,
+            result => result,
+        }
+    }
+
+    async fn is_compacted(&self, revision: Revision) -> Result<bool, MoveError> {
+        match call!(self, KvClient.range(probe(revision))) {
+            Err(MoveError::Rejected(code, text)) if code == Code::OutOfRange as i32 => {
+                Ok(text == errors::COMPACTED.text)
+            }
+            result => result.map(|_| false),
+        }
+    }
+
+    async fn execute(&self, operation: &Operation) -> Result<Executed, MoveError> {
+        self.send(operation).await.map_err(|error| {
+            let compacted = StoreError::Compacted { requested: 1, compacted: 1 };
+            // These are the refusals that callers act on. Clients see only their texts.
+            let mut known = [compacted, StoreError::LeaseNotFound(0), StoreError::LeaseExists(0)].into_iter();
+            let text = error.to_string();
+            known
+                .find(|it| errors::store_status(it.clone()).message() == text)
+                .map_or(error, MoveError::Store)
+        })
+    }
+
+    async fn leases(&self) -> Result<BTreeSet<LeaseId>, MoveError> {
+        let found = call!(
+            self,
+            &self.current_member().await?,
+            1,
+            LeaseClient.lease_leases(pb::LeaseLeasesRequest {})
+        )?;
+        Ok(found.leases.into_iter().map(|lease| lease.id).collect())
+    }
+
+    async fn lease(&self, id: LeaseId) -> Result<Option<(i64, bool)>, MoveError> {
+        Ok(self.time_to_live(id, true).await?.map(|lease| (lease.granted_seconds, !lease.keys.is_empty())))
+    }
+
+    async fn renew(&self, ids: &[LeaseId]) -> Result<Vec<Option<i64>>, MoveError> {
+        let requests: Vec<_> = ids.iter().map(|id| pb::LeaseKeepAliveRequest { id: *id }).collect();
+        let (connections, connection) = (&self.connections, &self.connections.shared().await?);
+        let mut stream =
+            call!(self, connection, 1, LeaseClient.lease_keep_alive(futures_util::stream::iter(requests)))?;
+        let mut seconds = Vec::with_capacity(ids.len());
+        while let Some(response) =
+            connections.answer(connection, connections.patience, stream.message()).await?
+        {
+            seconds.push((response.ttl > 0).then_some(response.ttl));
+        }
+        let ended = || MoveError::Unavailable("etcd has not answered all renewals".to_owned());
+        (seconds.len() == ids.len()).then_some(seconds).ok_or_else(ended)
+    }
+
+    async fn alarms(&self) -> Result<Vec<u64>, MoveError> {
+        let alarms = call!(self, MaintenanceClient.alarm(pb::AlarmRequest::default()))?.alarms;
+        Ok(alarms.into_iter().map(|alarm| alarm.member_id).collect())
+    }
+
+    async fn set_fence(&self, member_id: u64, is_raised: bool) -> Result<(), MoveError> {
+        let action = if is_raised { AlarmAction::Activate } else { AlarmAction::Deactivate };
+        let request =
+            pb::AlarmRequest { action: action.into(), member_id, alarm: pb::AlarmType::Corrupt.into() };
+        call!(self, MaintenanceClient.alarm(request)).map(drop)
+    }
+
+    async fn hash(&self) -> Result<SourceHash, MoveError> {
+        // A member's writes wait while it hashes, and those of a follower delay no client of ours.
+        let follower = &self.connections.open(false).await?;
+        self.revision_at(follower).await?;
+        let found =
+            call!(self, follower, VERY_LONG, MaintenanceClient.hash_kv(pb::HashKvRequest { revision: 0 }))?;
+        let pb::ResponseHeader { cluster_id, revision, .. } = found.header.unwrap_or_default();
+        let revision = if found.hash_revision > 0 { found.hash_revision } else { revision };
+        Ok(SourceHash { cluster_id, hash: found.hash, revision, compacted: found.compact_revision.max(0) })
+    }
+
+    async fn users_version(&self) -> Result<Option<AuthVersion>, MoveError> {
+        match call!(self, AuthClient.auth_status(pb::AuthStatusRequest {})) {
+            // etcd 3.4
+            Err(MoveError::Rejected(code, _)) if code == Code::Unimplemented as i32 => {
+                let users = call!(self, AuthClient.user_list(pb::AuthUserListRequest {}))?.users;
+                Ok(users.is_empty().then(AuthVersion::default))
+            }
+            found => {
+                found.map(|found| Some(AuthVersion { enabled: found.enabled, revision: found.auth_revision }))
+            }
+        }
+    }
+
+    async fn snapshot(&self) -> Result<Snapshot<Self::History>, MoveError> {
+        let follower = self.connections.open(false).await?;
+        self.connections.check(&follower)?;
+        self.revision_at(&follower).await?;
+        snapshot::download(&self.connections, follower, self.directory.clone()).await
+    }
+
+    async fn watch(&self, from: Revision) -> Result<Self::Watch, MoveError> {
+        let connection = self.current_member().await?;
+        let feed = watches::Feed::open(connection.separate().await?, from);
+        self.connections.answer(&connection, self.connections.patience, feed).await
+    }
+
+    async fn other_clients(&self) -> Result<Vec<String>, MoveError> {
+        let (named, mut lines) = (&self.options().members, Vec::new());
+        let all = call!(self, ClusterClient.member_list(pb::MemberListRequest::default()))?.members.len();
+        lines.extend(
+            (all > named.len())
+                .then(|| format!("--follow names only {} of etcd's {all} members", named.len())),
+        );
+        let observations: Vec<_> = named.iter().map(|member| clients::observe(&**member)).collect();
+        let (found, own) = (join_all(observations).await, self.own_watches.load(Ordering::Relaxed));
+        let watches: i64 = found.iter().map(|traffic| traffic.all_watches).sum();
+        for (member, traffic) in named.iter().zip(found) {
+            lines.extend(traffic.lines);
+            if watches > own && traffic.doubtful_watches > 0 {
+                let (name, remark) =
+                    (member.name(), if own > 0 { ", of which one may be Synod's" } else { "" });
+                lines.push(format!("{name}: open watch streams: {}{remark}", traffic.doubtful_watches));
+            }
+        }
+        Ok(lines)
+    }
+}
+
+/// The cheapest read: a linearizable one, or one at an old revision.
+fn probe(revision: Revision) -> pb::RangeRequest {
+    pb::RangeRequest {
+        key: "\0".into(),
+        count_only: true,
+        revision,
+        serializable: revision > 0,
+        ..Default::default()
+    }
+}

@@ -1,0 +1,85 @@
+//! Downloads a snapshot of the source, and reads it on a thread of its own.
+
+use std::io;
+use std::ops::ControlFlow;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use synod_api::etcdserverpb::SnapshotRequest;
+use synod_api::etcdserverpb::full_maintenance_client::FullMaintenanceClient;
+use synod_database::moving::{Changes, MoveError, Snapshot};
+use synod_datadir::RestoreError;
+use synod_datadir::etcd_files::Download;
+use synod_datadir::free_space::space_of;
+use synod_storage::mvcc::KeyChange;
+use tokio::sync::{mpsc, oneshot};
+
+use super::connection::{Connection, Connections};
+use crate::engine::background;
+
+/// The pieces that wait for the disk. etcd's have 32 KiB.
+const PIECES_MAX: usize = 16;
+/// The disk must have this much room beside the snapshot, for the member's own writes.
+const SPARE_BYTES: u64 = 256 << 20;
+
+/// The pages of a snapshot.
+pub struct History(mpsc::Receiver<Result<Vec<KeyChange>, RestoreError>>);
+
+impl Changes for History {
+    async fn next(&mut self) -> Result<Vec<KeyChange>, MoveError> {
+        self.0.recv().await.ok_or_else(thread_failed)?.map_err(error_of)
+    }
+}
+
+pub async fn download(
+    connections: &Connections,
+    connection: Arc<Connection>,
+    directory: PathBuf,
+) -> Result<Snapshot<History>, MoveError> {
+    let needed = connection.status.db_size.unsigned_abs() + SPARE_BYTES;
+    if space_of(&directory).is_ok_and(|space| space.free_bytes < needed) {
+        let (path, needed) = (directory.display(), needed / 1_000_000);
+        return Err(MoveError::Obstacle(format!(
+            "the leader needs {needed} MB in {path} for etcd's snapshot"
+        )));
+    }
+    let (mut client, patience) =
+        (FullMaintenanceClient::new(connection.transport()), connections.patience * 20);
+    let mut stream =
+        connections.answer(&connection, patience, client.snapshot(SnapshotRequest {})).await?.into_inner();
+    let ((pieces, mut received), (pages, history)) = (mpsc::channel(PIECES_MAX), mpsc::channel(1));
+    let (opened, head) = oneshot::channel();
+    let read = move || match Download::of(std::iter::from_fn(|| received.blocking_recv()), &directory) {
+        Err(error) => drop(opened.send(Err(error))),
+        Ok(download) => {
+            let _ = opened.send(Ok((download.compacted, download.users.clone())));
+            let send =
+                |page| pages.blocking_send(Ok(page)).map_or(ControlFlow::Break(()), ControlFlow::Continue);
+            let _ = download.read(send).map_err(|error| pages.blocking_send(Err(error)).is_ok());
+        }
+    };
+    background::spawn("synod-copy", read).map_err(|_| thread_failed())?;
+    let mut bytes = 0;
+    while let Some(piece) = connections.answer(&connection, patience, stream.message()).await? {
+        bytes += piece.blob.len() as u64;
+        if pieces.send(piece.blob).await.is_err() {
+            break;
+        }
+    }
+    drop(pieces);
+    let (compacted, users) = head.await.map_err(|_| thread_failed())?.map_err(error_of)?;
+    Ok(Snapshot { compacted, bytes, users, history: History(history) })
+}
+
+fn thread_failed() -> MoveError {
+    MoveError::Unavailable("the thread that reads etcd's snapshot has failed".to_owned())
+}
+
+fn error_of(error: RestoreError) -> MoveError {
+    match error {
+        RestoreError::File { source, .. } if source.kind() == io::ErrorKind::Unsupported => {
+            MoveError::Diverged(source.to_string())
+        }
+        error => MoveError::Unavailable(error.to_string()),
+    }
+}

@@ -1,0 +1,163 @@
+//! Watches at the source: the one of the feed, and those of clients while there is no copy.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures_util::stream::{self, StreamExt as _};
+use synod_api::etcdserverpb as pb;
+use synod_api::etcdserverpb::watch_client::WatchClient;
+use synod_api::etcdserverpb::watch_create_request::FilterType;
+use synod_api::etcdserverpb::watch_request::RequestUnion;
+use synod_database::moving::{Changes, MoveError};
+use synod_storage::mvcc::{EventKind, KeyChange, Revision, StoreError};
+use tokio::sync::{Semaphore, mpsc};
+use tonic::{Status, Streaming};
+
+use super::connection::{Transport, error_of};
+use super::convert;
+use crate::member_api::{WatchControl, WatchControls, WatchEnd, WatchOutput, WatchStream};
+
+/// The source's responses with events that wait for a client. Each may have 1,000 revisions.
+const UNTAKEN_MAX: usize = 2;
+/// A client that has more requests waiting for the source loses its stream.
+const CONTROLS_MAX: usize = 4_096;
+
+/// The watch of all keys.
+pub struct Feed {
+    responses: Streaming<pb::WatchResponse>,
+    /// The beginning of a revision whose end is in the next fragment.
+    incomplete: Vec<KeyChange>,
+}
+
+impl Feed {
+    pub async fn open(transport: Transport, start_revision: Revision) -> Result<Feed, Status> {
+        let (key, range_end) = (Bytes::from_static(b"\0"), Bytes::from_static(b"\0"));
+        let create =
+            pb::WatchCreateRequest { key, range_end, start_revision, fragment: true, ..Default::default() };
+        let requests = stream::iter([request(RequestUnion::CreateRequest(create))]).chain(stream::pending());
+        Ok(Feed { responses: client(transport).watch(requests).await?.into_inner(), incomplete: Vec::new() })
+    }
+}
+
+impl Changes for Feed {
+    async fn next(&mut self) -> Result<Vec<KeyChange>, MoveError> {
+        loop {
+            let ended = |reason: &str| MoveError::Unavailable(format!("etcd has ended the watch: {reason}"));
+            let response =
+                self.responses.message().await.map_err(error_of)?.ok_or_else(|| ended("it stops"))?;
+            if response.compact_revision > 0 {
+                return Err(
+                    StoreError::Compacted { requested: 0, compacted: response.compact_revision }.into()
+                );
+            } else if response.canceled {
+                return Err(ended(&response.cancel_reason));
+            }
+            let (changes, events) = (&mut self.incomplete, response.events.into_iter().map(convert::event));
+            changes.extend(events.map(|it| KeyChange {
+                kv: it.kv,
+                sub_revision: 0,
+                deleted: it.kind == EventKind::Delete,
+            }));
+            let open =
+                changes.last().filter(|_| response.fragment).map_or(Revision::MAX, |it| it.kv.mod_revision);
+            let complete = changes.partition_point(|it| it.kv.mod_revision < open);
+            if complete > 0 {
+                return Ok(changes.drain(..complete).collect());
+            }
+        }
+    }
+}
+
+struct Controls {
+    requests: mpsc::Sender<pb::WatchRequest>,
+    room: Arc<Semaphore>,
+}
+
+/// At the source each id is one higher, because 0 would let it choose.
+impl WatchControls for Controls {
+    fn ask(&mut self, control: WatchControl) -> bool {
+        let union = match control {
+            WatchControl::Create(create) => {
+                let filters = [(create.no_put, FilterType::Noput), (create.no_delete, FilterType::Nodelete)];
+                RequestUnion::CreateRequest(pb::WatchCreateRequest {
+                    key: create.range.key,
+                    range_end: create.range.end,
+                    start_revision: create.start_revision,
+                    filters: filters
+                        .into_iter()
+                        .filter_map(|(is_set, it)| is_set.then_some(it.into()))
+                        .collect(),
+                    prev_kv: create.prev_kv,
+                    watch_id: create.id + 1,
+                    ..Default::default()
+                })
+            }
+            WatchControl::Cancel(id) => {
+                RequestUnion::CancelRequest(pb::WatchCancelRequest { watch_id: id + 1 })
+            }
+            WatchControl::Progress(None) => RequestUnion::ProgressRequest(pb::WatchProgressRequest {}),
+            // The API cannot ask for the progress of one watch.
+            WatchControl::Progress(Some(_)) => return true,
+        };
+        self.requests.try_send(request(union)).is_ok()
+    }
+
+    fn taken(&mut self) {
+        self.room.add_permits(1);
+    }
+}
+
+/// A client's stream at the source. It ends with the future, and then the client resumes it.
+pub fn pass_on(
+    transport: impl Future<Output = Result<Transport, MoveError>>,
+) -> (WatchStream, impl Future<Output = Option<()>>) {
+    let ((requests, mut received), (sender, outputs)) =
+        (mpsc::channel(CONTROLS_MAX), mpsc::unbounded_channel());
+    let room = Arc::new(Semaphore::new(UNTAKEN_MAX));
+    let controls = Box::new(Controls { requests, room: Arc::clone(&room) });
+    let task = async move {
+        let relay = async {
+            let requests = stream::poll_fn(move |cx| received.poll_recv(cx));
+            let mut responses = client(transport.await.ok()?).watch(requests).await.ok()?.into_inner();
+            loop {
+                let output = output_of(responses.message().await.ok()??)?;
+                if let WatchOutput::Events { .. } = output {
+                    room.acquire().await.ok()?.forget();
+                }
+                sender.send(output).ok()?;
+            }
+        };
+        tokio::select! {
+            ended = relay => ended,
+            () = sender.closed() => None,
+        }
+    };
+    (WatchStream { controls, outputs }, task)
+}
+
+/// `None` if the source has refused a watch. The member has checked it, so its own login has ended.
+fn output_of(response: pb::WatchResponse) -> Option<WatchOutput> {
+    let (id, revision) = (response.watch_id - 1, convert::revision(response.header));
+    Some(match (response.created, response.canceled, response.compact_revision) {
+        (true, true, _) => return None,
+        (true, false, _) => WatchOutput::Created { id, revision },
+        (_, true, 0) => WatchOutput::Canceled { id, revision, reason: WatchEnd::Asked },
+        (_, true, compacted) => {
+            WatchOutput::Canceled { id, revision, reason: WatchEnd::Compacted(compacted) }
+        }
+        _ if response.events.is_empty() => WatchOutput::Progress { id: (id >= 0).then_some(id), revision },
+        _ => WatchOutput::Events {
+            id,
+            revision,
+            events: response.events.into_iter().map(convert::event).collect(),
+        },
+    })
+}
+
+fn request(union: RequestUnion) -> pb::WatchRequest {
+    pb::WatchRequest { request_union: Some(union) }
+}
+
+fn client(transport: Transport) -> WatchClient<Transport> {
+    WatchClient::new(transport).max_decoding_message_size(usize::MAX)
+}

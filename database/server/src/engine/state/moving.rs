@@ -1,0 +1,80 @@
+//! The state of a move from another cluster, as this member has applied it. Without a move, a
+//! request checks one flag.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::time::Instant;
+
+use synod_database::move_state::{MoveState, Phase};
+use synod_database::moving::Progress;
+use synod_database::replica::Replica;
+use synod_datadir::MemberConfig;
+use synod_machine::Mono;
+use synod_storage::kv::Kv;
+use tokio::sync::watch;
+
+use crate::engine::source::{Etcd, FollowOptions};
+
+pub struct Moving {
+    is_active: AtomicBool,
+    epoch: AtomicU32,
+    /// Its revisions are only kept up to date during a move.
+    pub progress: watch::Sender<Progress>,
+    /// The same state, for those who need not wake with each revision.
+    pub state: watch::Sender<Arc<MoveState>>,
+    pub source: Etcd,
+    pub began: Instant,
+    /// See [`Host::current_at`](synod_database::moving::Host::current_at).
+    pub current_at: watch::Sender<Option<Mono>>,
+    /// The revisions that one cluster was last behind the other, or why that is not known.
+    pub lag: watch::Sender<Result<i64, String>>,
+}
+
+impl Moving {
+    pub fn new(options: FollowOptions, config: &MemberConfig) -> Moving {
+        Moving {
+            is_active: AtomicBool::new(!options.members.is_empty()),
+            epoch: AtomicU32::new(0),
+            progress: watch::Sender::default(),
+            state: watch::Sender::default(),
+            source: Etcd::new(options, config.election, config.data_dir.clone()),
+            began: Instant::now(),
+            current_at: watch::Sender::default(),
+            lag: watch::Sender::new(Err("etcd was not asked yet".to_owned())),
+        }
+    }
+
+    /// Whether a move is under way, or this member was started to begin one.
+    pub fn is_active(&self) -> bool {
+        self.is_active.load(Ordering::Acquire)
+    }
+
+    pub fn phase(&self) -> Phase {
+        self.state.borrow().phase
+    }
+
+    /// Whether this member's keys are not those that its clients expect.
+    pub fn lacks_copy(&self) -> bool {
+        self.is_active() && matches!(self.phase(), Phase::Idle | Phase::Copying | Phase::Stale)
+    }
+
+    /// Publishes the replica's state. Returns whether its watches must end.
+    pub fn publish<K: Kv>(&self, replica: &Replica<K>) -> bool {
+        let state = replica.move_state();
+        if !self.is_active() && self.epoch.load(Ordering::Relaxed) == state.epoch {
+            return false;
+        }
+        let is_new = !Arc::ptr_eq(&self.state.borrow(), state);
+        if is_new {
+            self.epoch.store(state.epoch, Ordering::Relaxed);
+            self.source.follow(state);
+            self.state.send_replace(Arc::clone(state));
+        }
+        let (revision, compacted) = (replica.revision(), replica.compacted());
+        self.progress.send_replace(Progress { state: Arc::clone(state), revision, compacted });
+        if state.phase != Phase::Idle {
+            self.is_active.store(state.phase.is_under_way(), Ordering::Release);
+        }
+        is_new && state.phase.passes_reads_on()
+    }
+}

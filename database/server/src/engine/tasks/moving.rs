@@ -1,0 +1,87 @@
+//! Runs the leader's part of a [move](synod_database::moving), and reports its progress.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use synod_database::move_state::{MoveState, Phase};
+use synod_database::moving;
+
+use crate::engine::handle::{MemberHandle, MoveHost};
+use crate::metrics::signed;
+
+const MEASURE_EVERY: Duration = Duration::from_secs(2);
+
+/// The member's task. It sleeps in a cluster that is not moving.
+pub async fn run(handle: MemberHandle) {
+    let moving = &handle.shared.moving;
+    if !moving.is_active() {
+        drop(moving.state.subscribe().wait_for(|state| state.phase != Phase::Idle).await);
+    }
+    let measure = async {
+        if moving.source.options().members.is_empty() {
+            // As the leader it would stop all others. But the rest of the log may finish the move.
+            handle.ready().await;
+            if moving.is_active() && handle.shared.freshness.was_confirmed() {
+                handle
+                    .shared
+                    .fail("the cluster is moving from etcd: start this member with --follow".to_owned());
+            }
+        }
+        loop {
+            handle.measure_lag().await;
+            tokio::time::sleep(MEASURE_EVERY).await;
+        }
+    };
+    tokio::select! {
+        biased;
+        () = report(&handle) => {}
+        () = Box::pin(lead(&handle)) => {}
+        () = measure => {}
+    }
+    handle.shared.metrics.move_lag.set(0);
+}
+
+async fn lead(handle: &MemberHandle) {
+    let (host, me) = (MoveHost(handle), Some(handle.config.member_id));
+    let mut leaders = handle.shared.leader.subscribe();
+    loop {
+        drop(leaders.wait_for(|leader| *leader == me).await);
+        tokio::select! {
+            biased;
+            // Another member may have led in between.
+            _ = leaders.changed() => {}
+            () = moving::lead(&host) => std::future::pending().await,
+        }
+    }
+}
+
+/// Logs each change until the move is finished. Stops a member whose flags do not fit its cluster.
+async fn report(handle: &MemberHandle) {
+    let (shared, mut before) = (&handle.shared, Arc::<MoveState>::default());
+    let (mut progress, mut states) = (shared.moving.progress.subscribe(), shared.moving.state.subscribe());
+    loop {
+        let (state, revision) = (Arc::clone(&states.borrow_and_update()), shared.store.revision());
+        if state.phase != before.phase {
+            tracing::info!(phase = %state.phase, revision, "the move from etcd has a new phase");
+        }
+        for (topic, text) in state.notes.iter().filter(|(topic, text)| before.notes.get(*topic) != Some(text))
+        {
+            tracing::info!(topic, "the move from etcd: {text}");
+        }
+        shared.metrics.move_phase.set(state.phase as i64);
+        shared.metrics.move_notes.set(state.notes.len() as i64);
+        shared.metrics.move_equal_at.set(state.equal.map_or(0, |(_, at)| signed(at)));
+        if state.phase == Phase::Finished {
+            return;
+        }
+        before = state;
+        let has_own_keys = progress.wait_for(|it| it.state.phase == Phase::Idle && it.revision > 1);
+        tokio::select! {
+            _ = states.changed() => {}
+            _ = has_own_keys, if before.phase == Phase::Idle => {
+                let advice = "remove that flag, or start all members with empty directories";
+                return shared.fail(format!("--follow needs a new cluster, and this one has keys of its own: {advice}"));
+            }
+        }
+    }
+}

@@ -1,0 +1,46 @@
+//! The settings of a cluster that follows a running etcd: `--follow` and the flags that begin so.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use synod_cli_support::go_syntax::duration;
+
+use super::reader::Reader;
+use super::settings::ConfigError;
+use super::urls::Url;
+
+/// Each hash reads etcd's whole store.
+const COMPARE_INTERVAL_MIN: Duration = Duration::from_secs(1);
+
+/// How to reach etcd.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct FollowConfig {
+    /// The client URLs of its members; none if the cluster follows nothing.
+    pub urls: Vec<Url>,
+    pub authorities: Option<PathBuf>,
+    /// A certificate and its key.
+    pub certificate: Option<(PathBuf, PathBuf)>,
+    /// A user and the file with the password.
+    pub login: Option<(String, PathBuf)>,
+    pub compare_every: Duration,
+}
+
+impl Reader<'_> {
+    pub(crate) fn follow(&self) -> Result<FollowConfig, ConfigError> {
+        let pair = |one: &'static str, other: &'static str| match (self.settings.given(one), self.path(other))
+        {
+            (Some(given), None) => Err(given.expected(format_args!("--{other} too"))),
+            (None, Some(_)) => Err(self.setting(other).expected(format_args!("--{one} too"))),
+            (given, path) => Ok(given.map(|it| it.value).zip(path)),
+        };
+        let interval = self.setting("follow-compare-interval");
+        let compare_every = duration::parse(&interval.value).ok().filter(|it| *it >= COMPARE_INTERVAL_MIN);
+        Ok(FollowConfig {
+            urls: self.advertise_urls("follow")?,
+            authorities: self.path("follow-trusted-ca-file"),
+            certificate: pair("follow-cert-file", "follow-key-file")?.map(|(file, key)| (file.into(), key)),
+            login: pair("follow-user", "follow-password-file")?,
+            compare_every: compare_every.ok_or_else(|| interval.expected("at least a second, such as 1h"))?,
+        })
+    }
+}
