@@ -33,7 +33,8 @@ impl View<'_> {
             "user": self.visitor.name,
             "root": self.visitor.is_root,
             "members": report.members.iter().map(|member| self.row(member)).collect::<Value>(),
-            "keyspace": self.keyspace(),
+            "keyspace": self.common("keyspace"),
+            "move": self.common("move"),
             "events": self.history.events(self.now),
             "samples": self.visitor.is_root.then(|| self.history.samples(self.now)),
             "slow": (self.visitor.is_root && !self.round.details.is_empty()).then(|| self.slow_requests()),
@@ -57,11 +58,11 @@ impl View<'_> {
         }))
     }
 
-    /// The shards as the leader sees them, or else as any member does.
-    fn keyspace(&self) -> Option<&Value> {
+    /// A part of the cluster's state as the leader sees it, or else as any member does.
+    fn common(&self, part: &str) -> Option<&Value> {
         let (details, leader) = (&self.round.details, self.round.report.leader());
         let seen = leader.and_then(|id| details.get(&id)).or_else(|| details.values().next());
-        seen.filter(|_| self.visitor.is_root).map(|details| &details["keyspace"])
+        seen.filter(|_| self.visitor.is_root).map(|details| &details[part])
     }
 
     fn details(&self, member: &MemberStatus) -> &Value {

@@ -9,7 +9,7 @@ import { drawChart, rateOf } from "./chart.js";
 import { showExperiment, startExperiment } from "./experiment.js";
 import { keyspaceCaption, keyspaceStrip } from "./keyspace.js";
 import { headline, update, watch } from "./live.js";
-import { ONLY_ROOT, nothing, sign, silentFor, slowRequests } from "./parts.js";
+import { ONLY_ROOT, ago, capital, nothing, sign, silentFor, slowRequests } from "./parts.js";
 import { LINK_FIGURES, eventList, linkTable, memberTable } from "./tables.js";
 
 /** @typedef {import("./parts.js").Cluster} Cluster */
@@ -31,6 +31,7 @@ function show(cluster) {
   update($("#record"), h("i", { class: "dot" }), cluster.recording ? "Watch the recording" : `Record ${RECORDING_SECONDS} s`);
   if (isDevelopment) showExperiment(cluster);
   update($("#members"), memberTable(members, root));
+  showMove(cluster.move);
   $("#divided").hidden = !cluster.keyspace;
   if (cluster.keyspace) {
     update($("#keyspace-caption"), keyspaceCaption(cluster.keyspace));
@@ -46,6 +47,19 @@ function show(cluster) {
   update($("#slow"), cluster.slow ? slowRequests(cluster.slow) : nothing(root ? "No member reports its requests." : ONLY_ROOT));
   update($("#events"), eventList(cluster.events));
   showChart();
+}
+
+/** @param {Cluster["move"]} move */
+function showMove(move) {
+  $("#moving").hidden = !move || move.phase === "finished";
+  if (!move) return;
+  const [leader, follower] = ["leading", "returning"].includes(move.phase) ? ["Synod", "etcd"] : ["etcd", "Synod"];
+  const lag = move.behind === null ? `The lag is not known: ${move.source_error}.` : `${follower} is ${count(move.behind, "revision")} behind.`;
+  const hashes = move.equal_seconds_ago === null ? "The hashes are not known to be equal."
+    : `The hashes were equal at revision ${move.equal_revision}, ${ago(move.equal_seconds_ago * 1000)}.`;
+  const notes = Object.entries(move.notes).map(([topic, text]) => h("p", {}, h("b", {}, `${capital(topic)}: `), text));
+  update($("#move-phase"), `${move.phase}; ${leader} leads`);
+  update($("#move"), h("p", {}, `${lag} ${hashes}`), ...notes);
 }
 
 function showChart() {

@@ -208,11 +208,11 @@ impl Connections {
         limit: Duration,
         answer: impl Future<Output = Result<T, Status>>,
     ) -> Result<T, MoveError> {
-        let late = |_| {
-            MoveError::Unavailable(format!("{} has not answered within {limit:?}", connection.member.name()))
-        };
-        let result = timeout(limit, answer).await.map_err(late).and_then(|answer| answer.map_err(error_of));
-        if result.as_ref().is_err_and(MoveError::is_transient) {
+        let late = |_| MoveError::Unavailable(format!("no answer within {limit:?}"));
+        let mut result =
+            timeout(limit, answer).await.map_err(late).and_then(|answer| answer.map_err(error_of));
+        if let Err(MoveError::NotSent(text) | MoveError::Unavailable(text)) = &mut result {
+            *text = format!("{}: {text}", connection.member.name());
             self.forget(connection);
         }
         result

@@ -27,6 +27,8 @@ pub struct Feed {
     responses: Streaming<pb::WatchResponse>,
     /// The beginning of a revision whose end is in the next fragment.
     incomplete: Vec<KeyChange>,
+    /// The connection stays open for as long as the stream of requests does.
+    _requests: mpsc::Sender<pb::WatchRequest>,
 }
 
 impl Feed {
@@ -34,8 +36,11 @@ impl Feed {
         let (key, range_end) = (Bytes::from_static(b"\0"), Bytes::from_static(b"\0"));
         let create =
             pb::WatchCreateRequest { key, range_end, start_revision, fragment: true, ..Default::default() };
-        let requests = stream::iter([request(RequestUnion::CreateRequest(create))]).chain(stream::pending());
-        Ok(Feed { responses: client(transport).watch(requests).await?.into_inner(), incomplete: Vec::new() })
+        let (_requests, mut later) = mpsc::channel(1);
+        let first = stream::iter([request(RequestUnion::CreateRequest(create))]);
+        let responses =
+            client(transport).watch(first.chain(stream::poll_fn(move |cx| later.poll_recv(cx)))).await?;
+        Ok(Feed { responses: responses.into_inner(), incomplete: Vec::new(), _requests })
     }
 }
 
