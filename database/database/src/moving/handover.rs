@@ -173,8 +173,14 @@ impl<H: Host> Leader<'_, H> {
             if !self.has(MoveFlaw::LeasesBeforeFence) {
                 let ids = self.source().leases().await?;
                 leases.retain(|id, _| ids.len() > REREAD_LEASES_MAX && ids.contains(id));
-                let new = ids.into_iter().filter(|id| !leases.contains_key(id)).collect();
+                let new = ids.iter().copied().filter(|id| !leases.contains_key(id)).collect();
                 leases.extend(self.renew(new).await?);
+                // Its keys are still there, and the source deletes them when the fence is lifted.
+                if let Some(id) = ids.iter().find(|id| !leases.contains_key(id)) {
+                    return Err(MoveError::Unavailable(format!(
+                        "lease {id:x} has expired during the switch"
+                    )));
+                }
             }
             Ok(())
         };
