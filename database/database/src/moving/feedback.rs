@@ -19,8 +19,8 @@ use synod_storage::mvcc::{
 use super::host::{Executed, Host, MoveError, Source as _, race, recent_progress};
 use super::leader::Leader;
 use super::operations::{by_revision, is_large, requests_for};
-use super::upkeep::LEASE_REQUESTS_MAX;
-use crate::move_state::{GUESSED_TTL, Step};
+use super::upkeep::{LEASE_REQUESTS_MAX, fence};
+use crate::move_state::{GUESSED_TTL, Phase, Step};
 
 /// The most transactions that are on their way.
 const WINDOW_MAX: usize = 128;
@@ -74,6 +74,11 @@ impl<'l, H: Host> Feedback<'l, H> {
             // An operator may have replaced the source by one from a snapshot of this cluster.
             let cluster_id = leader.prove_equality().await?.cluster_id;
             leader.commit(&[Step::Identify { cluster_id, term: status.term }]).await?;
+        }
+        let state = leader.progress()?.state;
+        if source.alarms().await?.contains(&fence(&state, state.epoch)) {
+            // An order to finish has left it. In a new epoch that order can no longer succeed.
+            leader.enter(state.epoch, Phase::Leading).await?;
         }
         leader.lift_fences().await?;
         let (leases, revision) = (leader.renew_all().await?, source.revision().await?);
