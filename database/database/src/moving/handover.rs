@@ -198,11 +198,15 @@ impl<H: Host> Leader<'_, H> {
         let (host, mut feedback) = (self.host, Feedback::begin(self).await?);
         feedback.during(self.next_order()).await?;
         // Each revision after this one is confirmed by its answer, and the hash covers the others.
-        let unconfirmed = feedback.revision;
+        let (unconfirmed, ordered_at) = (feedback.revision, host.now());
         loop {
             feedback.round(false).await?;
-            if feedback.during(self.prove_equality()).await??.revision >= unconfirmed {
-                break;
+            let may_repeat = host.now().since(ordered_at) < host.config().unit * RETRY_UNITS;
+            match feedback.during(self.prove_equality()).await? {
+                Ok(hash) if hash.revision >= unconfirmed => break,
+                Err(error) if !error.is_transient() || !may_repeat => return Err(error),
+                // The feed must go on, or the next compaction could overtake it.
+                _ => {}
             }
             feedback.during(host.sleep(host.config().unit)).await?;
         }
