@@ -68,7 +68,7 @@ impl<H: Host> Leader<'_, H> {
 impl<'l, H: Host> Feedback<'l, H> {
     pub async fn begin(leader: &'l Leader<'l, H>) -> Result<Self, MoveError> {
         let (host, source) = (leader.host, leader.source());
-        host.sleep(host.config().settling_time()).await;
+        host.sleep(host.config().quiet_time()).await;
         let status = source.status().await?;
         if status.cluster_id != leader.progress()?.state.cluster_id {
             // An operator may have replaced the source by one from a snapshot of this cluster.
@@ -221,7 +221,7 @@ impl<'l, H: Host> Feedback<'l, H> {
         }
     }
 
-    /// A deposed leader must stop writing before its successor has waited for the settling time.
+    /// A deposed leader must stop writing within one unit, on which its successor relies.
     async fn check_stage(&self) -> Result<(), MoveError> {
         self.leader.source().connect().await?;
         recent_progress(self.leader.host).await?;

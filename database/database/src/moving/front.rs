@@ -76,7 +76,7 @@ async fn spare_feed(host: &impl Host, state: &MoveState, revision: Revision) {
             host.sleep(host.config().pause()).await;
         }
     };
-    race(fed, host.sleep(host.config().settling_time() + host.config().unit)).await;
+    race(fed, host.sleep(host.config().quiet_time() + host.config().unit)).await;
 }
 
 /// [`MoveError::Outdated`] means that the change has not taken effect.

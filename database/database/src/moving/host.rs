@@ -34,6 +34,12 @@ impl MoveConfig {
         self.unit * 3
     }
 
+    /// The wait before the source is fed. A member may act on an old state for one unit, and its
+    /// last request must settle after that.
+    pub(super) fn quiet_time(&self) -> Duration {
+        self.unit + self.settling_time()
+    }
+
     /// The wait before a request is repeated.
     pub(super) fn pause(&self) -> Duration {
         self.unit / 20
