@@ -206,7 +206,7 @@ impl AuthState {
         }
         new.version.revision = self.version.revision;
         new.logins_since =
-            if self.version.enabled > new.version.enabled { revision } else { self.logins_since };
+            if self.version.enabled && !new.version.enabled { revision } else { self.logins_since };
         if new != *self {
             new.version.revision = revision;
             *self = new;
