@@ -4,7 +4,7 @@ mod names;
 
 use crate::entry::{About, Card, Entry, Experiment, Family, Figure};
 use crate::mechanism::{
-    clocks, commit, consensus, database, failure, gossip, kerberos, mutex, replication, routing, rpc,
+    clocks, commit, consensus, database, failure, gossip, kerberos, moving, mutex, replication, routing, rpc,
     snapshot, time_sync,
 };
 use crate::suggest;
@@ -51,6 +51,7 @@ pub static ENTRIES: &[&dyn Entry] = &[
     &kerberos::exchanges::Exchanges,
     &gossip::RumorMechanism,
     &database::DatabaseMechanism,
+    &moving::MoveMechanism,
 ];
 
 /// The entry of that name, of one of its [`aliases`], or of a figure's number. Case, separators and

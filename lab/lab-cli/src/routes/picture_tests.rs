@@ -49,7 +49,9 @@ async fn every_run_has_a_picture_whose_entries_exist_and_is_told_in_words() {
         faults.extend(texts.find(|text| is_rust(text)).map(|text| format!("{recipe} shows {text}")));
         // The database has far more kinds of steps than its sentences, which are those of Raft.
         let is_told = |event: &&Value| {
-            recipe.starts_with("m=") && recipe != "m=database" && event["weight"] != "routine"
+            recipe.starts_with("m=")
+                && !["m=database", "m=move"].contains(&recipe.as_str())
+                && event["weight"] != "routine"
         };
         let plain = ["receives “", "gets the command “", "The timer", "enters the state"];
         let untold = events.iter().filter(is_told).filter_map(|event| event["text"].as_str());

@@ -7,6 +7,7 @@ pub mod database;
 pub mod failure;
 pub mod gossip;
 pub mod kerberos;
+pub(crate) mod moving;
 pub mod mutex;
 mod released;
 pub mod replication;

@@ -27,6 +27,7 @@ const GROUPS: &[(&str, &str)] = &[
     ("client.", "clients"),
     ("store.", "store"),
     ("shards.", "shards"),
+    ("move.", "move"),
     ("watch.", "watches"),
     ("lease.", "leases"),
     ("note.lease ", "leases"),

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use synod_lab::catalogue::{ENTRIES, TOPICS, entry, experiment, experiments, figures, figures_of};
-use synod_lab::entry::{Domain, Entry, Origin, Trial};
+use synod_lab::entry::{Domain, Entry, Family, Origin, Trial};
 use synod_lab::hunt::{Campaign, Verdict};
 use synod_lab::replay::ReplayOptions;
 use synod_lab::report::COLUMNS_MAX;
@@ -14,9 +14,9 @@ use synod_sim::{Hunt, Shown};
 /// The runs of each entry's hunt. Longer campaigns are run by hand.
 const RUNS: u64 = 30;
 
-/// All entries except the database, which has its own tests.
+/// All entries except those of the database, which have their own tests.
 fn mechanisms() -> impl Iterator<Item = &'static dyn Entry> {
-    ENTRIES.iter().copied().filter(|entry| entry.name() != "database")
+    ENTRIES.iter().copied().filter(|entry| entry.about().family != Family::Database)
 }
 
 #[test]

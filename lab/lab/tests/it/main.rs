@@ -8,6 +8,7 @@ mod exports;
 mod figures;
 mod histories;
 mod long_runs;
+mod moving;
 mod names;
 mod planted;
 mod released;

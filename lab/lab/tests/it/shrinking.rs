@@ -5,7 +5,7 @@ use std::sync::Mutex;
 use std::{iter, thread};
 
 use synod_lab::catalogue::ENTRIES;
-use synod_lab::entry::{Entry, Weakness};
+use synod_lab::entry::{Entry, Family, Weakness};
 use synod_lab::replay::ReplayOptions;
 use synod_lab::scenario::Scenario;
 use synod_lab::shrink::{Shrunk, shrink};
@@ -44,7 +44,7 @@ const RECORDS_TRIED_MAX: u64 = 120_000;
 #[ignore = "slow"]
 fn every_weakness_is_found_and_shrinks_to_a_run_that_is_explained() {
     // The database has its own tests.
-    let mechanisms = ENTRIES.iter().copied().filter(|entry| entry.name() != "database");
+    let mechanisms = ENTRIES.iter().copied().filter(|entry| entry.about().family != Family::Database);
     let of = |entry: &'static dyn Entry| entry.about().weaknesses.iter().map(move |it| (entry, it));
     // Each thread takes the next weakness.
     let queue = Mutex::new(mechanisms.flat_map(of));

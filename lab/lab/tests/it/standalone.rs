@@ -1,11 +1,12 @@
 //! Every mechanism can leave the simulator.
 
+use synod_lab::entry::Family;
 use synod_lab::{catalogue, standalone};
 use synod_machine::NodeId;
 use synod_sim::live::Launch;
 
 fn mechanisms() -> impl Iterator<Item = &'static dyn synod_lab::entry::Entry> {
-    catalogue::ENTRIES.iter().copied().filter(|entry| entry.name() != "database")
+    catalogue::ENTRIES.iter().copied().filter(|entry| entry.about().family != Family::Database)
 }
 
 // Guarantee (runtime): Every mechanism has an encoding, which its hunts check.

@@ -141,6 +141,7 @@ pub use disk::WalFormat;
 pub use released::{Database, DatabaseEntry, Scene, Setting};
 pub use run_config::{Load, Mix, RunConfig};
 pub use subject::DatabaseSubject;
+pub(super) use subject::{MESSAGE_KINDS, crash_engine, message_kind};
 
 /// The default bound on clock drift, in parts per million.
 pub const DRIFT_PPM_BOUND: u32 = 500;

@@ -53,7 +53,7 @@ use crate::client_history::ClientHistory;
 const BEFORE_THE_END: Duration = Duration::from_secs(2);
 
 /// The kinds of Raft's messages, and those of the database itself.
-const MESSAGE_KINDS: [&str; raft::Message::KINDS.len() + 9] = {
+pub const MESSAGE_KINDS: [&str; raft::Message::KINDS.len() + 9] = {
     let mut kinds = [""; raft::Message::KINDS.len() + 9];
     let (of_raft, own) = kinds.split_at_mut(raft::Message::KINDS.len());
     of_raft.copy_from_slice(raft::Message::KINDS);
@@ -437,16 +437,7 @@ impl Subject for DatabaseSubject {
         self.maintainers.crashed(node);
         self.watchers.node_gone(node);
         self.pool.node_gone(node);
-        let mut engine = worker.replica.into_engine();
-        let pending = engine.batches_pending() as u64;
-        // After a kill, the operating system may keep everything that the process wrote.
-        let keep = match crash {
-            Crash::Kill if draw.below(2) == 0 => pending,
-            _ if draw.below(3) == 0 => 0,
-            _ => draw.between(0, pending),
-        };
-        engine.crash(keep as usize);
-        engine
+        crash_engine(worker.replica.into_engine(), crash, draw)
     }
 
     fn encode(&self, write: &Write, out: &mut Vec<u8>) {
@@ -602,21 +593,39 @@ impl Subject for DatabaseSubject {
     }
 
     fn message_kind(&self, message: &Message) -> &'static str {
-        match message {
-            Message::Raft(message) => message.name(),
-            Message::Shards(_) if Node::is_routine_message(message) => "shard-report",
-            Message::Shards(_) => "shard-call",
-            Message::Forward(_) | Message::Expedite => "forward",
-            Message::Lease { .. } => "lease?",
-            Message::LeaseAnswer { .. } | Message::LeaseRefused { .. } => "lease",
-            Message::Member(MemberMessage::Recovery(_)) => "recovery",
-            Message::Member(MemberMessage::Probe(_)) => "probe",
-            Message::Repair(_) => "repair",
-            _ => "level",
-        }
+        message_kind(message)
     }
 
     fn role(&self, machine: &Node) -> char {
         machine.raft().role_letter()
+    }
+}
+
+/// What a crash leaves of an engine.
+pub fn crash_engine(mut engine: MemoryKv, crash: Crash, draw: &mut Stream) -> MemoryKv {
+    let pending = engine.batches_pending() as u64;
+    // After a kill, the operating system may keep everything that the process wrote.
+    let keep = match crash {
+        Crash::Kill if draw.below(2) == 0 => pending,
+        _ if draw.below(3) == 0 => 0,
+        _ => draw.between(0, pending),
+    };
+    engine.crash(keep as usize);
+    engine
+}
+
+/// One of [`MESSAGE_KINDS`].
+pub fn message_kind(message: &Message) -> &'static str {
+    match message {
+        Message::Raft(message) => message.name(),
+        Message::Shards(_) if Node::is_routine_message(message) => "shard-report",
+        Message::Shards(_) => "shard-call",
+        Message::Forward(_) | Message::Expedite => "forward",
+        Message::Lease { .. } => "lease?",
+        Message::LeaseAnswer { .. } | Message::LeaseRefused { .. } => "lease",
+        Message::Member(MemberMessage::Recovery(_)) => "recovery",
+        Message::Member(MemberMessage::Probe(_)) => "probe",
+        Message::Repair(_) => "repair",
+        _ => "level",
     }
 }

@@ -1,0 +1,153 @@
+//! A move from a running etcd: Synod copies it, follows it, takes over, and hands back, while the
+//! clients go on.
+//!
+//! The nodes, their replicas and the decisions of the move are the code of the server. In etcd's
+//! place is a model with three members. Its alarm CORRUPT stops all changes and the expiry of
+//! leases, but no reads, renewals or watches. It has a history before the copy, and a client of its
+//! own whenever it leads. Synod's clients put, compare, delete, compact, read and hold leases. An
+//! operator switches, returns and finishes, and forces a switch when etcd is lost.
+//!
+//! # Faults
+//! Some faults of a plan bring one of etcd with them: an election, a member that crashes or lags, a
+//! cut between the clusters, or late and lost requests. After the first fault, further ones are
+//! aimed at the leader when it begins a step of the move. One run in six has no fault.
+//!
+//! Under faults the way back may be lost: a late request or an expiry changes etcd, or Synod
+//! compacts what etcd still needs. A return must then be refused.
+//!
+//! # What is left out
+//! The model has one agreed state in Synod's own store, so it has neither etcd's consensus nor its
+//! hash. Diagrams do not show it. Runs have no users, no watches of clients, no quotas, no lost
+//! disks, no changes of members, and no etcd that is restored or replaced. The tasks of the move
+//! have exact clocks, and a request that feeds etcd arrives within the settling time or never.
+
+mod clients;
+mod connection;
+mod etcd;
+mod history;
+mod judge;
+mod member;
+mod operator;
+mod plans;
+mod shared;
+mod subject;
+mod tasks;
+
+use synod_database::moving::MoveFlaw;
+use synod_sim::{Plan, Swarm};
+
+use self::judge::{
+    CURRENT_ANSWERS, EQUAL_COPY, EQUAL_REPLICAS, LEASES, LIVENESS, NO_INTERRUPTION, ONE_HISTORY, ONE_LEADER,
+};
+use self::subject::MoveSubject;
+use crate::entry::{
+    About, Card, Family, Mechanism, Settings, Weakness, explained, parameters, properties, secs,
+};
+
+const OF_MOVE: &str = "Synod's move from etcd";
+const OF_API: &str = "etcd 3.5: API reference and guarantees";
+
+static ABOUT: About = About {
+    name: "move",
+    family: Family::Database,
+    chapter: "end",
+    question: "Can Synod take over from a running etcd, and hand back, without a loss?",
+    source: include_str!("mod.rs"),
+    survives: &[
+        "crashes, pauses and partitions of both clusters, in every phase",
+        "late and lost requests between the clusters",
+        "compactions that overtake the copy, and leases that end during a switch",
+        "the loss of etcd, once the copy has been compared with it",
+    ],
+    parameters: parameters![
+        /// Nodes of Synod's cluster; a hunt draws 1, 3 or 5 if it is not set.
+        integer("nodes", 3, 1..=5),
+    ],
+    properties: properties![
+        /// Synod begins to lead only at the last revision of a fenced etcd, and never feeds an etcd
+        /// that leads.
+        new(ONE_LEADER, OF_MOVE),
+        /// All answers fit one sequence of revisions, which has each acknowledged write once.
+        new(ONE_HISTORY, OF_API),
+        /// A request finds every revision that a client has seen before it began.
+        new(CURRENT_ANSWERS, OF_API),
+        /// No lease ends before its promised time, and a switch keeps each lease with its keys.
+        new(LEASES, OF_API),
+        /// The cluster that follows repeats each revision exactly, and no sound copy is given up.
+        new(EQUAL_COPY, OF_MOVE),
+        /// Replicas are equal at the same index, and their quotas count what they hold.
+        new(EQUAL_REPLICAS, OF_MOVE),
+        /// Without faults, no request and no order fails.
+        new(NO_INTERRUPTION, OF_MOVE),
+        /// After the faults all members serve, an etcd that leads has no fence, and one more switch
+        /// or return succeeds unless the way back is lost.
+        new(LIVENESS, OF_MOVE),
+    ],
+    papers: &[OF_API],
+    weaknesses: explained![
+        /// A switch reads etcd's last revision before the fence.
+        Weakness::planted("revision-before-fence", &[ONE_LEADER]),
+        /// A linearizable read does not ask etcd for its revision.
+        Weakness::planted("reads-from-copy", &[CURRENT_ANSWERS]),
+        /// A member acknowledges a change that has reached etcd after a switch.
+        Weakness::planted("trusts-late-answers", &[ONE_HISTORY]),
+        /// A switch does not ask for the leases under the fence.
+        Weakness::planted("leases-before-fence", &[LEASES]),
+        /// A return does not renew etcd's leases.
+        Weakness::planted("return-without-renewals", &[LEASES]),
+    ],
+    must_exercise: &[
+        "move.copies begun",
+        "move.copies overtaken",
+        "move.switches",
+        "move.switches abandoned",
+        "move.switches forced",
+        "move.returns",
+        "move.finished",
+        "move.calm runs",
+        "client.changes passed on",
+        "lease.renewals judged",
+        "note.lease expired",
+        "note.raft.snapshot_installed",
+    ],
+    ..About::EMPTY
+};
+
+/// The catalogue entry.
+pub struct MoveMechanism;
+
+impl Mechanism for MoveMechanism {
+    type Subject = MoveSubject;
+
+    const ABOUT: &'static About = &ABOUT;
+    const CARD: &'static Card = &Card {
+        title: "A move between clusters",
+        aliases: "migration",
+        thumbnail: "time 3 0=0-5 0>1@1+1.5 1>2@3+1.5 1=6-12 1>2@7+1.5 1>0@9+1.5",
+        ..Card::EMPTY
+    };
+
+    fn space(&self, settings: &Settings) -> Swarm {
+        plans::space(settings.sizes(plans::SIZES))
+    }
+
+    fn shape(&self, plan: &mut Plan, _: &Settings) {
+        plans::shape(plan);
+    }
+
+    fn stage(&self, plan: &mut Plan, _: &Settings) {
+        plan.safety = secs(3);
+    }
+
+    fn subject(&self, plan: &Plan, settings: &Settings) -> MoveSubject {
+        let flaw = settings.weakness().and_then(|weakness| match weakness.name {
+            "revision-before-fence" => Some(MoveFlaw::RevisionBeforeFence),
+            "reads-from-copy" => Some(MoveFlaw::ReadsFromCopy),
+            "trusts-late-answers" => Some(MoveFlaw::TrustsLateAnswers),
+            "leases-before-fence" => Some(MoveFlaw::LeasesBeforeFence),
+            "return-without-renewals" => Some(MoveFlaw::ReturnWithoutRenewals),
+            _ => None,
+        });
+        MoveSubject::new(plan, flaw)
+    }
+}
