@@ -19,8 +19,8 @@ use synod_storage::mvcc::{
 use super::host::{Executed, Host, MoveError, Source as _, race, recent_progress};
 use super::leader::Leader;
 use super::operations::{by_revision, is_large, requests_for};
-use super::upkeep::LEASE_REQUESTS_MAX;
-use crate::move_state::{GUESSED_TTL, Step};
+use super::upkeep::{LEASE_REQUESTS_MAX, fence};
+use crate::move_state::{GUESSED_TTL, Phase, Step};
 
 /// The most transactions that are on their way.
 const WINDOW_MAX: usize = 128;
@@ -68,12 +68,17 @@ impl<H: Host> Leader<'_, H> {
 impl<'l, H: Host> Feedback<'l, H> {
     pub async fn begin(leader: &'l Leader<'l, H>) -> Result<Self, MoveError> {
         let (host, source) = (leader.host, leader.source());
-        host.sleep(host.config().settling_time()).await;
+        host.sleep(host.config().quiet_time()).await;
         let status = source.status().await?;
         if status.cluster_id != leader.progress()?.state.cluster_id {
             // An operator may have replaced the source by one from a snapshot of this cluster.
             let cluster_id = leader.prove_equality().await?.cluster_id;
             leader.commit(&[Step::Identify { cluster_id, term: status.term }]).await?;
+        }
+        let state = leader.progress()?.state;
+        if source.alarms().await?.contains(&fence(&state, state.epoch)) {
+            // An order to finish has left it. In a new epoch that order can no longer succeed.
+            leader.enter(state.epoch, Phase::Leading).await?;
         }
         leader.lift_fences().await?;
         let (leases, revision) = (leader.renew_all().await?, source.revision().await?);
@@ -216,7 +221,7 @@ impl<'l, H: Host> Feedback<'l, H> {
         }
     }
 
-    /// A deposed leader must stop writing before its successor has waited for the settling time.
+    /// A deposed leader must stop writing within one unit, on which its successor relies.
     async fn check_stage(&self) -> Result<(), MoveError> {
         self.leader.source().connect().await?;
         recent_progress(self.leader.host).await?;

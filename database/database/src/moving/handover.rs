@@ -173,8 +173,14 @@ impl<H: Host> Leader<'_, H> {
             if !self.has(MoveFlaw::LeasesBeforeFence) {
                 let ids = self.source().leases().await?;
                 leases.retain(|id, _| ids.len() > REREAD_LEASES_MAX && ids.contains(id));
-                let new = ids.into_iter().filter(|id| !leases.contains_key(id)).collect();
+                let new = ids.iter().copied().filter(|id| !leases.contains_key(id)).collect();
                 leases.extend(self.renew(new).await?);
+                // Its keys are still there, and the source deletes them when the fence is lifted.
+                if let Some(id) = ids.iter().find(|id| !leases.contains_key(id)) {
+                    return Err(MoveError::Unavailable(format!(
+                        "lease {id:x} has expired during the switch"
+                    )));
+                }
             }
             Ok(())
         };
@@ -192,11 +198,15 @@ impl<H: Host> Leader<'_, H> {
         let (host, mut feedback) = (self.host, Feedback::begin(self).await?);
         feedback.during(self.next_order()).await?;
         // Each revision after this one is confirmed by its answer, and the hash covers the others.
-        let unconfirmed = feedback.revision;
+        let (unconfirmed, ordered_at) = (feedback.revision, host.now());
         loop {
             feedback.round(false).await?;
-            if feedback.during(self.prove_equality()).await??.revision >= unconfirmed {
-                break;
+            let may_repeat = host.now().since(ordered_at) < host.config().unit * RETRY_UNITS;
+            match feedback.during(self.prove_equality()).await? {
+                Ok(hash) if hash.revision >= unconfirmed => break,
+                Err(error) if !error.is_transient() || !may_repeat => return Err(error),
+                // The feed must go on, or the next compaction could overtake it.
+                _ => {}
             }
             feedback.during(host.sleep(host.config().unit)).await?;
         }
