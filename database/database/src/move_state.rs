@@ -170,6 +170,8 @@ pub(crate) enum Step {
         revision: Revision,
         at: u64,
     },
+    /// The source has changed by itself while this cluster leads.
+    Unequal,
     /// An empty text removes the note.
     Note {
         topic: String,
@@ -216,6 +218,7 @@ variants!(Step {
     8 => Order(order),
     9 => Refuse(text),
     10 => Enter(phase, reason),
+    11 => Unequal,
 });
 
 impl MoveState {
@@ -238,7 +241,9 @@ impl MoveState {
             Step::Mirror { operation: Operation::Compact { .. }, .. } if phase == Leading => true,
             Step::Mirror { .. } => phase.source_leads() && phase != Stale && self.next_page.is_none(),
             Step::Leases(_) | Step::Users(_) => is_current && phase.source_leads(),
-            Step::Identify { .. } | Step::Equal { .. } | Step::Note { .. } => phase != Finished,
+            Step::Identify { .. } | Step::Equal { .. } | Step::Unequal | Step::Note { .. } => {
+                phase != Finished
+            }
             Step::Order(order) => {
                 is_current
                     && matches!((phase, order.to), (Following, Leading) | (Leading, Following | Finished))
@@ -303,6 +308,7 @@ impl fmt::Debug for MoveChange {
             Step::Users(_) => f.write_str("copy the users"),
             Step::Identify { term, .. } => write!(f, "the source has term {term}"),
             Step::Equal { revision, .. } => write!(f, "equal at revision {revision}"),
+            Step::Unequal => f.write_str("the source has diverged"),
             Step::Note { topic, .. } => write!(f, "note on the {topic}"),
             Step::Order(order) => write!(f, "order the phase {}", order.to),
             Step::Refuse(_) => f.write_str("refuse the order"),

@@ -111,6 +111,9 @@ pub fn salvage_offline(data_dir: &Path, output: &Path) -> Result<SalvageReport, 
     if !has_whole_log {
         left_out.push(format!("any changes after revision {}", replica.view().revision()));
     }
+    if replica.move_state().phase.passes_reads_on() {
+        return refused(data_dir, "its copy of etcd is incomplete or stale: take a snapshot of etcd");
+    }
     if !has_applied_all {
         left_out.push("some of the last changes in the log, which need damaged data".to_owned());
     }

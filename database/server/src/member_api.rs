@@ -66,7 +66,7 @@ pub use synod_database::{Consistency, ListedMember, MembershipAction, Membership
 pub const KEYS_AT_ONCE_MAX: i64 = 1_000;
 /// Watch creations of one stream that may be in progress.
 pub const WATCH_CREATIONS_MAX: usize = 128;
-/// The API version that a member states as a client of etcd, which counts calls by it.
+/// A member that calls etcd states this and its cluster id as its API version.
 pub(crate) const MOVE_CLIENT: &str = "synod-move";
 
 /// A snapshot, a recording or a large response, piece by piece. An error ends it.

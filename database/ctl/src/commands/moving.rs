@@ -24,7 +24,7 @@ const UNKNOWN_SERVICE: &str = "unknown service";
 pub enum Command {
     /// Show the phase, the lag, the last comparison and etcd's other clients
     #[command(
-        before_help = "Example:\n  synod move status\n\nThe exit code is 1 unless both clusters are in step.\n"
+        before_help = "Example:\n  synod move status\n\nThe exit code is 1 until the copy has been compared, and if there is a problem.\n"
     )]
     Status {
         /// Do not look for other clients of etcd, which takes two seconds

@@ -9,6 +9,8 @@ use futures_util::future::join3;
 use super::feed::bytes_of;
 use super::host::{Changes as _, Host, MoveError, Snapshot, Source, race};
 use super::leader::Leader;
+use crate::auth::auth_of;
+use crate::held_keys_of;
 use crate::move_state::{Phase, Step};
 
 const TOPIC: &str = "copy";
@@ -51,6 +53,10 @@ impl<H: Host> Leader<'_, H> {
             let text = format!("a new copy begins when etcd is compacted beyond revision {}", own.revision);
             return Err(MoveError::Obstacle(text));
         }
+        if own.state.phase == Phase::Idle && self.has_own_data()? {
+            let text = "this cluster has keys, users or shards of its own; start it with empty directories";
+            return Err(MoveError::Obstacle(text.to_owned()));
+        }
         let status = self.source().status().await?;
         self.note(TOPIC, "the leader is downloading a snapshot".to_owned()).await;
         let mut snapshot = self.source().snapshot().await?;
@@ -68,6 +74,11 @@ impl<H: Host> Leader<'_, H> {
         let end = self.repeat(TOPIC, unit / 10, || self.end_copy_if_close());
         race(async { drop(self.host.until(|it| it.state.stage != self.stage).await) }, race(feed, end)).await;
         Ok(())
+    }
+
+    fn has_own_data(&self) -> Result<bool, MoveError> {
+        let view = self.host.view()?;
+        Ok(view.revision() > 1 || auth_of(&view)?.users().next().is_some() || held_keys_of(&view)?.is_some())
     }
 
     async fn import(&self, mut snapshot: Snapshot<<H::Source as Source>::History>) -> Result<(), MoveError> {

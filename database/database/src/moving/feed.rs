@@ -71,6 +71,10 @@ impl<H: Host> Leader<'_, H> {
 
     /// Applies the whole revisions that the copy lacks.
     pub async fn mirror(&self, changes: &[KeyChange]) -> Result<(), MoveError> {
+        // The source may be on the same disk.
+        if self.host.is_disk_full() {
+            return Err(MoveError::Diverged("the disk of Synod's leader is full".to_owned()));
+        }
         let (mut last, mut steps, mut bytes) = (self.progress()?.revision, Vec::new(), 0);
         for changes in by_revision(changes) {
             let revision = changes[0].kv.mod_revision;

@@ -72,11 +72,12 @@ async fn spare_feed(host: &impl Host, state: &MoveState, revision: Revision) {
             return drop(reach(host, state, revision.min(newest)).await);
         }
         let revision = revision.min(host.progress().revision);
-        while state.phase == Phase::Leading && host.source().revision().await.unwrap_or_default() < revision {
+        let is_fed = state.phase == Phase::Leading && state.equal.is_some();
+        while is_fed && host.source().revision().await.unwrap_or_default() < revision {
             host.sleep(host.config().pause()).await;
         }
     };
-    race(fed, host.sleep(host.config().quiet_time() + host.config().unit)).await;
+    race(fed, host.sleep(host.config().quiet_time() + host.config().unit / 2)).await;
 }
 
 /// [`MoveError::Outdated`] means that the change has not taken effect.

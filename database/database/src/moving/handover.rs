@@ -48,7 +48,8 @@ impl<H: Host> Leader<'_, H> {
             self.abandon().await?;
             let finishes =
                 self.host.until(|it| it.state.order.is_some_and(|order| order.to == Phase::Finished));
-            let error = match race(async { Ok(finishes.await) }, async { Err(self.go_back().await) }).await {
+            let returns = async { Err(race(self.go_back(), self.refuse_while_losing_ground()).await) };
+            let error = match race(async { Ok(finishes.await) }, returns).await {
                 Ok(_) => self.finish().await.err(),
                 Err(returned) => returned.err(),
             };
@@ -57,6 +58,29 @@ impl<H: Host> Leader<'_, H> {
             self.report("way back", Err(error.clone())).await;
             if let Some(order) = self.progress()?.state.order {
                 self.retry_or_refuse(order, &error, &mut failed_at).await?;
+            }
+        }
+    }
+
+    /// Refuses a return while the source is slower than this cluster's clients.
+    async fn refuse_while_losing_ground(&self) -> Result<(), MoveError> {
+        loop {
+            let (order, before) = (self.next_order().await, self.progress()?.revision);
+            let start = self.source().revision().await;
+            self.host.sleep(self.host.config().unit * RETRY_UNITS).await;
+            let (Ok(start), Ok(end), own) = (start, self.source().revision().await, self.progress()?) else {
+                continue;
+            };
+            let (made, fed) = (own.revision - before, end - start);
+            if fed > 0
+                && made > fed + fed / 4
+                && own.state.order == Some(order)
+                && own.state.phase == Phase::Leading
+            {
+                let text = format!(
+                    "etcd has taken {fed} revisions while Synod has made {made}; try again under less load"
+                );
+                propose(self.host, own.state.epoch, &[Step::Refuse(text)]).await?;
             }
         }
     }

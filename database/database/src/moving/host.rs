@@ -144,6 +144,10 @@ pub trait Host {
     async fn propose(&self, changes: Vec<Change>) -> Vec<Reply>;
     /// Whether a view has this hash of the source. Both have the same compacted revision.
     async fn has_hash(&self, view: Arc<View<Self::Reader>>, hash: SourceHash) -> Result<bool, MoveError>;
+    /// Whether this member's disk has hardly any free space.
+    fn is_disk_full(&self) -> bool {
+        false
+    }
     /// Fails if this cluster could not take changes, as with a full store.
     fn check_room(&self) -> Result<(), MoveError>;
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use synod_storage::mvcc::Revision;
 
 use super::host::{Host, MoveError, MoveFlaw, Progress, Source as _, propose};
-use crate::move_state::{Phase, Step};
+use crate::move_state::{MoveState, Phase, Step};
 
 /// After a failure, a task rests for this multiple of the time for which it has burdened the source.
 const REST_FACTOR: u32 = 4;
@@ -13,7 +13,7 @@ const REST_FACTOR: u32 = 4;
 /// A member that takes itself for the leader. If it is wrong, its proposals still do no harm.
 pub(super) struct Leader<'h, H> {
     pub host: &'h H,
-    /// See [`MoveState::stage`](crate::move_state::MoveState::stage).
+    /// See [`MoveState::stage`].
     pub stage: u32,
 }
 
@@ -77,7 +77,11 @@ impl<'h, H: Host> Leader<'h, H> {
 
     /// Shows the result of a task, and gives up a copy that has diverged.
     pub async fn report(&self, topic: &str, result: Result<(), MoveError>) {
-        let phase = self.host.progress().state.phase;
+        let MoveState { phase, equal, .. } = *self.host.progress().state;
+        if matches!(result, Err(MoveError::Diverged(_))) && !phase.source_leads() && equal.is_some() {
+            // The feed may seem to work again, but only a hash can show that all is well.
+            let _ = self.commit(&[Step::Unequal]).await;
+        }
         match result {
             Ok(()) => self.note(topic, String::new()).await,
             Err(MoveError::Outdated) => {}
@@ -95,7 +99,7 @@ impl<'h, H: Host> Leader<'h, H> {
         work: impl Future<Output = Result<(), MoveError>>,
     ) -> Result<(), MoveError> {
         let (began, result) = (self.host.now(), work.await);
-        if result.is_err() {
+        if !matches!(result, Ok(()) | Err(MoveError::Outdated)) {
             let rest = self.host.now().since(began) * REST_FACTOR;
             self.report(topic, result.clone()).await;
             self.host.sleep(rest).await;

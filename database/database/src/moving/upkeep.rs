@@ -14,6 +14,8 @@ use crate::move_state::{MoveState, Step, UNKNOWN_TTL};
 const FENCE_PREFIX: u64 = 0x5f0d;
 /// The most requests about single leases that wait at the source.
 pub(super) const LEASE_REQUESTS_MAX: usize = 64;
+/// A source that has diverged is hashed again after this multiple of the time that a hash takes.
+const DIVERGED_REST_FACTOR: u32 = 10;
 /// The most leases in one entry.
 const ENTRY_LEASES_MAX: usize = 50_000;
 
@@ -140,12 +142,14 @@ impl<H: Host> Leader<'_, H> {
         if state.order.is_some() || state.equal.is_some_and(|(_, at)| !is_old(at)) {
             return Ok(());
         }
-        let result = self.compare().await;
+        let (began, result) = (self.host.now(), self.compare().await);
         if let Err(MoveError::Diverged(_)) = result {
             // That stays so until an operator replaces the source.
             self.report("comparison", result.clone()).await;
-            let is_mended = async { drop(self.host.until(|it| it.state.equal != state.equal).await) };
-            race(is_mended, self.host.sleep(every)).await;
+            let is_mended = async { drop(self.host.until(|it| it.state.equal.is_some()).await) };
+            let rest = (self.host.config().unit + self.host.now().since(began)) * DIVERGED_REST_FACTOR;
+            race(is_mended, self.host.sleep(rest)).await;
+            return Err(MoveError::Outdated);
         }
         result
     }

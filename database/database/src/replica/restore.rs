@@ -33,7 +33,7 @@ use crate::metadata::{
     self, META_CLUSTER, META_HELD, META_MEMBERS, META_MEMBERSHIP, META_POINT, META_SESSIONS, META_UNHELD,
     held_keys_of, is_local,
 };
-use crate::move_state::META_MOVE;
+use crate::move_state::{GUESSED_TTL, META_MOVE, UNKNOWN_TTL};
 use crate::shard_map::{
     Division, KeySample, META_ABANDONED, META_AUTO, META_COMPARISON, META_SHARDS, SpanSet,
 };
@@ -295,7 +295,12 @@ impl<K: Kv> Founding<K> {
         store.set_meta(META_COMPARISON, None);
         store.set_meta(META_ABANDONED, None);
         store.set_meta(META_AUTO, None);
-        store.set_meta(META_MOVE, None);
+        if store.meta(META_MOVE)?.is_some() {
+            for (id, ..) in store.present_leases()?.into_iter().filter(|(_, ttl, _)| *ttl == UNKNOWN_TTL) {
+                store.set_lease(id, Some(GUESSED_TTL))?;
+            }
+            store.set_meta(META_MOVE, None);
+        }
         store.set_meta(META_CLUSTER, None);
         store.set_meta(META_SESSIONS, None);
         store.set_meta(META_MEMBERS, None);

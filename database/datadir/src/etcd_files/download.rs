@@ -16,6 +16,13 @@ use crate::restore_error::{RestoreError, file_error};
 const PAGE_BYTES_MAX: usize = 512 << 10;
 const PAGE_CHANGES_MAX: usize = 2_048;
 
+/// What errors call the file.
+const NAME: &str = "etcd's snapshot";
+
+fn refused(reason: &str) -> RestoreError {
+    file_error(Path::new(NAME))(io::Error::other(reason))
+}
+
 /// The snapshot.
 pub struct Download {
     file: EtcdFile,
@@ -36,9 +43,8 @@ impl Download {
             .try_for_each(|piece| file.write_all(&piece))
             .and_then(|()| file.rewind())
             .map_err(file_error(directory))?;
-        let name = Path::new("etcd's snapshot");
-        let file = EtcdFile::of(file, name, RestoreOptions::default(), &mut Vec::new())?;
-        let file = file.ok_or_else(|| file_error(name)(io::Error::other("it has an unknown format")))?;
+        let file = EtcdFile::of(file, Path::new(NAME), RestoreOptions::default(), &mut Vec::new())?;
+        let file = file.ok_or_else(|| refused("it has an unknown format"))?;
         file.check_storage_version()?;
         let users = Users { revision: file.users_revision()?, changes: file.read_users(&mut Vec::new())? };
         Ok(Download { compacted: file.compacted()?, users, file })
@@ -53,7 +59,11 @@ impl Download {
         let (mut page, mut bytes, mut last) = (Vec::new(), 0, 0);
         for entry in reader.bucket(b"key").map_err(damaged)? {
             let (key, value) = entry.map_err(damaged)?;
-            let (size, change) = (value.len(), self.file.change_of(&key, value)?);
+            let (size, change) = match (value.len(), self.file.change_of(&key, value)) {
+                // It may be removing a value that is too large, so the next snapshot can succeed.
+                (_, Err(_)) if self.file.is_compacting()? => return Err(refused("etcd is still compacting")),
+                (size, change) => (size, change?),
+            };
             let may_split =
                 std::mem::replace(&mut last, change.kv.mod_revision) < last || last <= self.compacted;
             if may_split && (bytes >= PAGE_BYTES_MAX || page.len() >= PAGE_CHANGES_MAX) {

@@ -258,6 +258,11 @@ impl EtcdFile {
         Ok(change)
     }
 
+    /// Whether it may have versions that a compaction is about to remove.
+    pub(super) fn is_compacting(&self) -> Result<bool, RestoreError> {
+        Ok(self.value("meta", FINISHED_COMPACTION)? < self.value("meta", SCHEDULED_COMPACTION)?)
+    }
+
     pub(super) fn compacted(&self) -> Result<i64, RestoreError> {
         self.read_meta().map(|meta| meta.compacted)
     }

@@ -194,11 +194,15 @@ async fn leave<B: MemberApi>(edge: &Edge<B>, operation: &Operation) {
     }
 }
 
+const REWATCH_PAUSE: std::time::Duration = std::time::Duration::from_millis(100);
+
 /// The events of some keys.
 pub struct Changes {
     stream: WatchStream,
     /// The events that were received and not taken yet.
     events: VecDeque<Event>,
+    /// During a move from etcd, a stream also ends when the other cluster has to serve it.
+    is_moving: bool,
 }
 
 impl Changes {
@@ -215,10 +219,10 @@ impl Changes {
             // Once the member has stopped, the outputs end, too.
             stream.controls.ask(WatchControl::Create(create));
         }
-        Changes { stream, events: VecDeque::new() }
+        Changes { stream, events: VecDeque::new(), is_moving: edge.backend.shown_cluster().is_some() }
     }
 
-    /// The next event; `None` if the history that it was in has been compacted.
+    /// The next event; `None` if the keys must be read again, as after a compaction.
     ///
     /// # Errors
     /// When the member stops.
@@ -228,6 +232,10 @@ impl Changes {
                 return Ok(Some(event));
             }
             match self.stream.outputs.recv().await {
+                None if self.is_moving => {
+                    tokio::time::sleep(REWATCH_PAUSE).await;
+                    return Ok(None);
+                }
                 None => return Err(errors::STOPPED.status()),
                 Some(WatchOutput::Events { events, .. }) => {
                     self.stream.controls.taken_events(events.len());

@@ -92,7 +92,9 @@ impl<B: MemberApi> Dispatch<B> {
         if version.is_some_and(|version| std::str::from_utf8(version).is_err()) {
             return Err(errors::INVALID_CLIENT_API_VERSION.status());
         }
-        if version == Some(MOVE_CLIENT.as_bytes()) && self.edge.backend.shown_cluster().is_some() {
+        if version.is_some_and(|it| it.starts_with(MOVE_CLIENT.as_bytes()))
+            && self.edge.backend.shown_cluster().is_some()
+        {
             return Err(Status::failed_precondition(
                 "synod: this is a member of Synod that follows etcd itself",
             ));

@@ -148,6 +148,7 @@ impl<K: Kv> State<K> {
                 (moving.cluster_id, moving.term) = (cluster_id, term.max(moving.term))
             }
             Step::Equal { revision, at } => moving.equal = Some((revision, at)),
+            Step::Unequal => moving.equal = None,
             Step::Note { topic, text } if text.is_empty() => drop(moving.notes.remove(&topic)),
             Step::Note { topic, text } => drop(moving.notes.insert(topic, text)),
             Step::Order(order) => moving.order = Some(order),

@@ -102,6 +102,9 @@ impl MemberHandle {
 
     /// The keys of a lease in all shards, whoever asks.
     async fn attached_keys(&self, id: LeaseId) -> Result<Vec<Bytes>, RequestError> {
+        if self.shared.moving.is_active() {
+            return self.lease_keys_in_move(id).await;
+        }
         let held = self.shared.held_view()?;
         if !held.holds_span(&Span::ALL) {
             return self.gather_lease_keys(id).await;
@@ -110,7 +113,7 @@ impl MemberHandle {
     }
 
     /// The keys of a lease in this member's store.
-    async fn own_attached_keys(&self, id: LeaseId) -> Result<Vec<Bytes>, RequestError> {
+    pub(super) async fn own_attached_keys(&self, id: LeaseId) -> Result<Vec<Bytes>, RequestError> {
         Ok(read_view(self.shared.view()?, true, move |view| view.lease_keys(id)).await?.response)
     }
 

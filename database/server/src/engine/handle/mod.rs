@@ -299,8 +299,9 @@ impl MemberApi for MemberHandle {
 
     fn position(&self) -> Position {
         let raft = self.shared.raft_status();
+        let at_source = if self.shared.moving.lacks_copy() { self.source().seen_revision() } else { 0 };
         Position {
-            revision: self.shared.store.revision(),
+            revision: self.shared.store.revision().max(at_source),
             term: raft.term,
             leader: raft.leader.map(|leader| leader.0),
             is_learner: raft.lacks_vote && self.shared.members.is_learner(),
@@ -434,6 +435,7 @@ impl MemberApi for MemberHandle {
     }
 
     async fn change_members(&self, action: MembershipAction) -> Result<Vec<Member>, RequestError> {
+        self.check_users_are_known()?;
         self.change_list(action).await
     }
 
@@ -630,6 +632,7 @@ impl MemberApi for MemberHandle {
     }
 
     async fn change_users(&self, change: UserChange) -> Result<(), RequestError> {
+        self.check_users_are_known()?;
         self.propose_users(Change::Users(self.caller.clone(), change)).await
     }
 
@@ -693,6 +696,7 @@ impl MemberApi for MemberHandle {
     }
 
     async fn plan_shards(&self, plan: Plan) -> Result<(), RequestError> {
+        self.check_users_are_known()?;
         self.propose_shards(ShardChange::Plan(plan)).await
     }
 }

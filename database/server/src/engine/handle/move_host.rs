@@ -97,11 +97,15 @@ impl Host for MoveHost<'_> {
         compared.ok_or_else(|| failed("its thread has failed".to_owned()))?
     }
 
+    fn is_disk_full(&self) -> bool {
+        self.0.shared.store.space.is_full()
+    }
+
     fn check_room(&self) -> Result<(), MoveError> {
         let (shared, quota) = (&self.0.shared, self.0.config.quota_bytes);
         let obstacle = if shared.alarms.is_any_raised() {
             "Synod has an alarm; `synod status` shows it"
-        } else if shared.store.space.is_full() || (1..=shared.store.size_bytes()).contains(&quota) {
+        } else if self.is_disk_full() || (1..=shared.store.size_bytes()).contains(&quota) {
             "Synod's store is full; free space, or raise --quota-backend-bytes"
         } else {
             return Ok(());

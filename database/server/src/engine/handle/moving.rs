@@ -2,8 +2,10 @@
 //!
 //! The futures are boxed, so that they do not enlarge those of a cluster that is not moving.
 
-use std::cell::Cell;
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 
+use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use serde_json::{Value, json};
@@ -31,8 +33,20 @@ impl MemberHandle {
         Box::pin(async move {
             // etcd would take a key that this cluster cannot repeat.
             check_operation(&operation, usize::MAX)?;
+            if self.is_restricted() {
+                // A permission may just have been granted or revoked.
+                self.wait_for(Consistency::Linearizable).await?;
+            }
+            let mut attached = BTreeMap::new();
+            for id in self.permit_change(&operation, &attached)? {
+                attached.insert(id, self.lease_keys_in_move(id).await?);
+            }
+            let permit = || match self.permit_change(&operation, &attached)?[..] {
+                [] => Ok(()),
+                _ => Err(AuthError::OldRevision.into()),
+            };
             loop {
-                match front::change(&MoveHost(self), &operation, || self.permit_change(&operation)).await? {
+                match front::change(&MoveHost(self), &operation, permit).await? {
                     Some(Executed { revision, outcome }) => return Ok(Applied { revision, outcome }),
                     None => match self.propose_here(operation.clone()).await {
                         Err(RequestError::Moving) => {}
@@ -43,16 +57,36 @@ impl MemberHandle {
         })
     }
 
-    /// The source gets the change from root, so this is its only check.
-    fn permit_change(&self, operation: &Operation) -> Result<(), MoveError> {
-        if !self.is_restricted() {
-            return Ok(());
-        }
-        let (view, failure) = (self.shared.view()?, Cell::new(None));
-        let lease_keys =
-            |id| view.lease_keys(id).map_err(|error| failure.set(Some(error))).unwrap_or_default();
+    /// The source gets the change from root, so this is its only check. Returns the leases whose
+    /// keys matter and are not in `attached`.
+    fn permit_change(
+        &self,
+        operation: &Operation,
+        attached: &BTreeMap<LeaseId, Vec<Bytes>>,
+    ) -> Result<Vec<LeaseId>, AuthError> {
+        let missing = RefCell::new(Vec::new());
+        let lease_keys = |id| {
+            missing.borrow_mut().extend((!attached.contains_key(&id)).then_some(id));
+            attached.get(&id).cloned().unwrap_or_default()
+        };
         self.shared.auth.state().rights(&self.caller)?.check(operation, &lease_keys)?;
-        failure.take().map_or(Ok(()), |error| Err(error.into()))
+        Ok(missing.take())
+    }
+
+    /// The keys of a lease in the cluster that leads, because the copy may lack some.
+    pub(super) fn lease_keys_in_move(&self, id: LeaseId) -> Answer<'_, Vec<Bytes>> {
+        let at_source = move |_| async move {
+            Ok(Ok(self.source().time_to_live(id, true).await?.unwrap_or_default().keys))
+        };
+        Box::pin(async move { front::ask(&MoveHost(self), at_source, || self.own_attached_keys(id)).await? })
+    }
+
+    /// Before the first copy the users are not known, so every client would have the rights of root.
+    pub(super) fn check_users_are_known(&self) -> Result<(), RequestError> {
+        if self.shared.moving.is_active() && self.shared.moving.phase() == Phase::Idle {
+            return Err(MoveError::NotSent("the copy of etcd has not begun".to_owned()).into());
+        }
+        Ok(())
     }
 
     /// Waits until the own store is as fresh as `consistency` demands, or reads the source instead.
@@ -65,6 +99,10 @@ impl MemberHandle {
         Box::pin(async move {
             if consistency == Consistency::Serializable && !self.shared.moving.lacks_copy() {
                 return Ok(None);
+            }
+            // The first check spares the source, and the second one has the newest users.
+            if self.shared.moving.lacks_copy() {
+                self.permit_now(&check)?;
             }
             let found = front::read(&MoveHost(self), at_source).await?;
             self.permit_now(check).map(|()| found)
@@ -87,7 +125,7 @@ impl MemberHandle {
 
     pub(super) fn watch_at_source(&self) -> WatchStream {
         let (handle, mut state) = (self.clone(), self.shared.moving.state.subscribe());
-        let (stream, relay) = source::pass_on(async move { handle.source().stream_transport().await });
+        let (stream, relay) = source::pass_on(async move { handle.source().current_member().await });
         // Before the first copy the users are not known, so no watch can be permitted.
         if state.borrow().phase.passes_reads_on() {
             tokio::spawn(async move {
@@ -142,13 +180,16 @@ impl MemberHandle {
                 front::order(&MoveHost(self), Order { to, is_forced, ignores_clients }).await?;
             }
             let with_clients = with_clients && self.shared.moving.is_active();
-            let clients = if with_clients { self.source().other_clients().await.ok() } else { None };
+            let clients = if with_clients { Some(self.source().other_clients().await) } else { None };
             let read_index =
                 tokio::time::timeout(self.config.election, self.wait_for(Consistency::Linearizable));
             let (confirmed, _) =
                 tokio::join!(read_index, tokio::time::timeout(self.config.election, self.measure_lag()));
             let mut document = self.describe_move().unwrap_or_default();
-            document["other_clients"] = json!(clients);
+            document["other_clients"] = json!(clients.clone().and_then(Result::ok));
+            if let Some(Err(error)) = clients {
+                document["notes"]["clients"] = json!(error.to_string());
+            }
             document["is_current"] = json!(confirmed == Ok(Ok(())));
             Ok(document.to_string())
         })

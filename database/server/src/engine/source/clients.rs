@@ -7,8 +7,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use synod_database::moving::MoveError;
+
 use super::connection::Dial;
-use crate::member_api::MOVE_CLIENT;
 
 /// The streams for renewals are short, so most samples have none of this cluster's.
 const SAMPLES: u32 = 5;
@@ -26,7 +27,7 @@ struct Sample {
 }
 
 impl Sample {
-    fn parse(metrics: &str) -> Option<Sample> {
+    fn parse(metrics: &str, own_version: &str) -> Option<Sample> {
         let mut sample = Sample::default();
         for (series, value) in metrics.lines().filter_map(|line| line.rsplit_once(' ')) {
             let (Some((name, labels)), Ok(value)) = (series.split_once('{'), value.parse::<f64>()) else {
@@ -36,7 +37,7 @@ impl Sample {
                 |name: &str| labels.split(',').find_map(|it| it.strip_prefix(name)?.split('"').nth(1));
             let stream = STREAMS.iter().position(|method| label("grpc_method=") == Some(method));
             match (name, label("client_api_version="), stream) {
-                ("etcd_server_client_requests_total", Some(version), _) if version != MOVE_CLIENT => {
+                ("etcd_server_client_requests_total", Some(version), _) if version != own_version => {
                     *sample.calls.entry(version.to_owned()).or_default() += value as i64;
                     sample.begun_streams += if label("type=") == Some("stream") { value as i64 } else { 0 };
                 }
@@ -58,25 +59,19 @@ pub struct Traffic {
     pub all_watches: i64,
 }
 
-/// A member that accepts no connections has no clients.
-pub async fn observe(member: &dyn Dial) -> Traffic {
-    let mut samples = Vec::new();
+/// A member that this one cannot reach may still have clients.
+pub async fn observe(member: &dyn Dial, own_version: &str) -> Result<Traffic, MoveError> {
+    let (name, mut samples) = (member.name(), Vec::new());
+    let failed = |error: &str| {
+        let cure = "Start that member of etcd, or switch with --ignore-clients";
+        MoveError::Unavailable(format!("{name}: its metrics cannot be read: {error}\n{cure}"))
+    };
     for number in 0..SAMPLES {
         tokio::time::sleep(SAMPLE_PAUSE * number.min(1)).await;
-        match member
-            .metrics()
-            .await
-            .and_then(|text| Sample::parse(&text).ok_or("they count no calls".to_owned()))
-        {
-            Ok(sample) => samples.push(sample),
-            Err(_) if member.connect().await.is_err() => return Traffic::default(),
-            Err(error) => {
-                let lines = vec![format!("{}: its metrics cannot be read: {error}", member.name())];
-                return Traffic { lines, ..Traffic::default() };
-            }
-        }
+        let text = member.metrics().await.map_err(|error| failed(&error))?;
+        samples.push(Sample::parse(&text, own_version).ok_or_else(|| failed("they count no calls"))?);
     }
-    judge(member.name(), &samples)
+    Ok(judge(name, &samples))
 }
 
 fn judge(name: &str, samples: &[Sample]) -> Traffic {
@@ -104,18 +99,18 @@ mod tests {
     fn only_the_calls_and_streams_of_others_count() {
         let sample = |own: u32, others: u32| {
             let text = format!(
-                "etcd_server_client_requests_total{{client_api_version=\"{MOVE_CLIENT}\",type=\"stream\"}} {own}\n\
+                "etcd_server_client_requests_total{{client_api_version=\"own\",type=\"stream\"}} {own}\n\
                  etcd_server_client_requests_total{{client_api_version=\"3.5\",type=\"stream\"}} {others}\n\
                  grpc_server_started_total{{grpc_method=\"LeaseKeepAlive\",grpc_type=\"bidi_stream\"}} 1.000003e+06\n\
                  grpc_server_handled_total{{grpc_code=\"OK\",grpc_method=\"LeaseKeepAlive\"}} 1e+06\n"
             );
-            Sample::parse(&text).unwrap()
+            Sample::parse(&text, "own").unwrap()
         };
         assert_eq!(judge("a", &[sample(1, 0), sample(9, 0)]), Traffic::default());
         assert_eq!(
             judge("a", &[sample(1, 5), sample(1, 7)]).lines,
             ["a: calls of clients with the API version 3.5: 2 in 2s", "a: open streams that renew leases: 3"]
         );
-        assert_eq!(Sample::parse("404 page not found"), None);
+        assert_eq!(Sample::parse("404 page not found", "own"), None);
     }
 }

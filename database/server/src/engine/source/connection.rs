@@ -12,6 +12,7 @@ use synod_api::etcdserverpb as pb;
 use synod_api::etcdserverpb::auth_client::AuthClient;
 use synod_api::etcdserverpb::full_maintenance_client::FullMaintenanceClient;
 use synod_database::moving::MoveError;
+use synod_datadir::MemberConfig;
 use tokio::time::{Instant, timeout, timeout_at};
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::service::Interceptor;
@@ -54,16 +55,19 @@ impl fmt::Debug for FollowOptions {
     }
 }
 
-/// The fields of every call, with the token if there is one.
+/// The fields of every call.
 #[derive(Clone)]
-pub struct Fields(Option<MetadataValue<Ascii>>);
+pub struct Fields {
+    version: MetadataValue<Ascii>,
+    token: Option<MetadataValue<Ascii>>,
+}
 
 impl Interceptor for Fields {
     fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
         let fields = request.metadata_mut();
-        fields.insert("client-api-version", MetadataValue::from_static(MOVE_CLIENT));
+        fields.insert("client-api-version", self.version.clone());
         fields.insert("hasleader", MetadataValue::from_static("true"));
-        self.0.iter().for_each(|token| drop(fields.insert("token", token.clone())));
+        self.token.iter().for_each(|token| drop(fields.insert("token", token.clone())));
         Ok(request)
     }
 }
@@ -79,16 +83,19 @@ pub struct Connection {
 }
 
 impl Connection {
-    async fn open(member: Arc<dyn Dial>, login: Option<(String, String)>) -> Result<Connection, MoveError> {
+    async fn open(member: Arc<dyn Dial>, all: &Connections) -> Result<Connection, MoveError> {
         let channel = member.connect().await.map_err(MoveError::NotSent)?;
-        let mut connection = Connection { member, status: Default::default(), channel, fields: Fields(None) };
-        if let Some((name, password)) = login {
+        let fields = Fields { version: all.version.parse().expect("it is ASCII"), token: None };
+        let mut connection = Connection { member, status: Default::default(), channel, fields };
+        if let Some((name, password)) = all.options.login.clone() {
             match AuthClient::new(connection.transport())
                 .authenticate(pb::AuthenticateRequest { name, password })
                 .await
             {
                 Err(status) if status.message() == errors::AUTH_NOT_ENABLED.text => {}
-                response => connection.fields.0 = response.map_err(error_of)?.into_inner().token.parse().ok(),
+                response => {
+                    connection.fields.token = response.map_err(error_of)?.into_inner().token.parse().ok()
+                }
             }
         }
         let status = FullMaintenanceClient::new(connection.transport()).status(pb::StatusRequest {}).await;
@@ -112,6 +119,12 @@ impl Connection {
         ))
     }
 
+    /// Whether its answer to a request for progress comes after the events that it vouches for.
+    pub fn orders_progress(&self) -> bool {
+        let numbers: Vec<u32> = self.status.version.split('.').map_while(|it| it.parse().ok()).collect();
+        !matches!(numbers[..], [3, 4, ..31] | [3, 5, ..13])
+    }
+
     fn header(&self) -> pb::ResponseHeader {
         self.status.header.unwrap_or_default()
     }
@@ -121,6 +134,8 @@ impl Connection {
 pub struct Connections {
     pub options: FollowOptions,
     pub patience: Duration,
+    /// The API version that this cluster states, by which the source counts calls.
+    pub version: String,
     /// The id that the source must have; 0 before the first copy.
     pub cluster_id: AtomicU64,
     shared: Mutex<Option<Arc<Connection>>>,
@@ -129,17 +144,24 @@ pub struct Connections {
 }
 
 impl Connections {
-    pub fn new(options: FollowOptions, unit: Duration) -> Connections {
+    pub fn new(options: FollowOptions, config: &MemberConfig) -> Connections {
+        let version = format!("{MOVE_CLIENT}-{:x}", config.cluster_id);
         let (cluster_id, shared, opening) = Default::default();
-        Connections { options, patience: unit * PATIENCE_UNITS, cluster_id, shared, opening }
+        Connections {
+            options,
+            patience: config.election * PATIENCE_UNITS,
+            version,
+            cluster_id,
+            shared,
+            opening,
+        }
     }
 
     /// Opens a connection, if possible to the leader or if possible to a follower.
     pub async fn open(&self, to_leader: bool) -> Result<Arc<Connection>, MoveError> {
         let mut attempts = FuturesUnordered::new();
         for member in self.options.members.iter().cloned() {
-            let (name, attempt) =
-                (member.name().to_owned(), Connection::open(member, self.options.login.clone()));
+            let (name, attempt) = (member.name().to_owned(), Connection::open(member, self));
             attempts.push(async move { attempt.await.map_err(|error| format!("{name}: {error}")) });
         }
         if attempts.is_empty() {
@@ -184,9 +206,13 @@ impl Connections {
             return Ok(connection);
         }
         let mut failure = self.opening.lock().await;
+        // Each login costs every member of the source a hash of the password.
+        let pause = |error: &MoveError| {
+            self.patience / if error.to_string().contains(errors::AUTH_FAILED.text) { 1 } else { 30 }
+        };
         match (self.current(), &*failure) {
             (Some(connection), _) => return Ok(connection),
-            (None, Some((at, error))) if at.elapsed() < self.patience / 30 => return Err(error.clone()),
+            (None, Some((at, error))) if at.elapsed() < pause(error) => return Err(error.clone()),
             _ => {}
         }
         let opened = self.open(true).await;
@@ -222,7 +248,7 @@ impl Connections {
         self.lock().clone()
     }
 
-    fn forget(&self, connection: &Arc<Connection>) {
+    pub fn forget(&self, connection: &Arc<Connection>) {
         self.lock().take_if(|shared| Arc::ptr_eq(shared, connection));
     }
 

@@ -10,10 +10,9 @@ mod watches;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
-use std::time::Duration;
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
-use futures_util::future::join_all;
+use futures_util::future::try_join_all;
 use synod_api::etcdserverpb as pb;
 use synod_api::etcdserverpb::alarm_request::AlarmAction;
 use synod_api::etcdserverpb::auth_client::AuthClient;
@@ -24,12 +23,13 @@ use synod_api::etcdserverpb::lease_client::LeaseClient;
 use synod_database::auth::AuthVersion;
 use synod_database::move_state::MoveState;
 use synod_database::moving::{Executed, MoveError, Snapshot, Source, SourceHash, SourceStatus};
+use synod_datadir::MemberConfig;
 use synod_storage::mvcc::{
     LeaseId, Operation, Outcome, RangeRequest, RangeResponse, Revision, StoreError, TxnRequest, TxnResponse,
 };
 use tonic::Code;
 
-use self::connection::{Connection, Connections, Transport};
+use self::connection::{Connection, Connections};
 pub use self::connection::{Dial, FollowOptions};
 pub use self::watches::pass_on;
 use crate::api::errors;
@@ -63,25 +63,42 @@ pub struct Etcd {
     directory: PathBuf,
     /// The watches of this cluster's leader.
     own_watches: AtomicI64,
+    /// Whether the copy has authentication enabled.
+    is_guarded: AtomicBool,
+    /// The highest revision in its answers.
+    seen: AtomicI64,
 }
 
 impl Etcd {
-    pub fn new(options: FollowOptions, unit: Duration, directory: PathBuf) -> Etcd {
-        Etcd { connections: Connections::new(options, unit), directory, own_watches: AtomicI64::new(0) }
+    pub fn new(options: FollowOptions, config: &MemberConfig) -> Etcd {
+        let (own_watches, is_guarded, seen) = Default::default();
+        Etcd {
+            connections: Connections::new(options, config),
+            directory: config.data_dir.clone(),
+            own_watches,
+            is_guarded,
+            seen,
+        }
     }
 
     pub fn options(&self) -> &FollowOptions {
         &self.connections.options
     }
 
-    pub fn follow(&self, state: &MoveState) {
+    pub fn follow(&self, state: &MoveState, is_guarded: bool) {
+        self.is_guarded.store(is_guarded, Ordering::Relaxed);
         self.connections.cluster_id.store(state.cluster_id, Ordering::Relaxed);
         self.own_watches.store(state.phase.source_leads().into(), Ordering::Relaxed);
     }
 
-    /// A connection for one stream, with a token that has just been accepted.
-    pub async fn stream_transport(&self) -> Result<Transport, MoveError> {
-        self.current_member().await?.separate().await
+    pub fn seen_revision(&self) -> Revision {
+        self.seen.load(Ordering::Relaxed)
+    }
+
+    fn see(&self, header: Option<pb::ResponseHeader>) -> Revision {
+        let revision = convert::revision(header);
+        self.seen.fetch_max(revision, Ordering::Relaxed);
+        revision
     }
 
     pub async fn range(&self, request: &RangeRequest) -> Result<Read<RangeResponse>, MoveError> {
@@ -91,14 +108,14 @@ impl Etcd {
             LONG,
             KvClient.range(convert::range_request(request))
         )?;
-        Ok(Read { revision: convert::revision(found.header), response: convert::range_response(found) })
+        Ok(Read { revision: self.see(found.header), response: convert::range_response(found) })
     }
 
     pub async fn txn(&self, request: &TxnRequest) -> Result<Read<TxnResponse>, MoveError> {
         // etcd takes a transaction that only compares for serializable.
         let found =
             call!(self, &self.current_member().await?, LONG, KvClient.txn(convert::txn_request(request)))?;
-        Ok(Read { revision: convert::revision(found.header), response: convert::txn_response(found) })
+        Ok(Read { revision: self.see(found.header), response: convert::txn_response(found) })
     }
 
     pub async fn time_to_live(&self, id: LeaseId, keys: bool) -> Result<Option<LeaseTimeToLive>, MoveError> {
@@ -112,13 +129,18 @@ impl Etcd {
     }
 
     /// The shared connection, after its member has made a linearizable read.
-    async fn current_member(&self) -> Result<Arc<Connection>, MoveError> {
+    pub async fn current_member(&self) -> Result<Arc<Connection>, MoveError> {
         let connection = self.connections.shared().await?;
         self.revision_at(&connection).await.map(|_| connection)
     }
 
     async fn revision_at(&self, connection: &Arc<Connection>) -> Result<Revision, MoveError> {
-        Ok(convert::revision(call!(self, connection, 1, KvClient.range(probe(0)))?.header))
+        let header = call!(self, connection, 1, KvClient.range(probe(0)))?.header;
+        if header.is_some_and(|header| header.raft_term > connection.status.raft_term) {
+            // The next connection goes to the new leader.
+            self.connections.forget(connection);
+        }
+        Ok(self.see(header))
     }
 
     async fn send(&self, operation: &Operation) -> Result<Executed, MoveError> {
@@ -151,7 +173,7 @@ impl Etcd {
                 Outcome::LeaseRevoke,
             ),
         };
-        Ok(Executed { revision: convert::revision(header), outcome })
+        Ok(Executed { revision: self.see(header), outcome })
     }
 }
 
@@ -256,6 +278,13 @@ impl Source for Etcd {
             // etcd 3.4
             Err(MoveError::Rejected(code, _)) if code == Code::Unimplemented as i32 => {
                 let users = call!(self, AuthClient.user_list(pb::AuthUserListRequest {}))?.users;
+                if !users.is_empty() && !self.is_guarded.load(Ordering::Relaxed) {
+                    // Only a login shows that authentication was enabled.
+                    let login = call!(self, AuthClient.authenticate(pb::AuthenticateRequest::default()));
+                    let enabled =
+                        login.is_err_and(|error| error.to_string().contains(errors::AUTH_FAILED.text));
+                    return Ok(enabled.then_some(AuthVersion { enabled, revision: 0 }));
+                }
                 Ok(users.is_empty().then(AuthVersion::default))
             }
             found => {
@@ -284,8 +313,9 @@ impl Source for Etcd {
             (all > named.len())
                 .then(|| format!("--follow names only {} of etcd's {all} members", named.len())),
         );
-        let observations: Vec<_> = named.iter().map(|member| clients::observe(&**member)).collect();
-        let (found, own) = (join_all(observations).await, self.own_watches.load(Ordering::Relaxed));
+        let observations: Vec<_> =
+            named.iter().map(|member| clients::observe(&**member, &self.connections.version)).collect();
+        let (found, own) = (try_join_all(observations).await?, self.own_watches.load(Ordering::Relaxed));
         let watches: i64 = found.iter().map(|traffic| traffic.all_watches).sum();
         for (member, traffic) in named.iter().zip(found) {
             lines.extend(traffic.lines);

@@ -13,7 +13,7 @@ use synod_storage::mvcc::{EventKind, KeyChange, Revision, StoreError};
 use tokio::sync::{Semaphore, mpsc};
 use tonic::{Status, Streaming};
 
-use super::connection::{Transport, error_of};
+use super::connection::{Connection, Transport, error_of};
 use super::convert;
 use crate::member_api::{WatchControl, WatchControls, WatchEnd, WatchOutput, WatchStream};
 
@@ -114,7 +114,7 @@ impl WatchControls for Controls {
 
 /// A client's stream at the source. It ends with the future, and then the client resumes it.
 pub fn pass_on(
-    transport: impl Future<Output = Result<Transport, MoveError>>,
+    connection: impl Future<Output = Result<Arc<Connection>, MoveError>>,
 ) -> (WatchStream, impl Future<Output = Option<()>>) {
     let ((requests, mut received), (sender, outputs)) =
         (mpsc::channel(CONTROLS_MAX), mpsc::unbounded_channel());
@@ -123,11 +123,15 @@ pub fn pass_on(
     let task = async move {
         let relay = async {
             let requests = stream::poll_fn(move |cx| received.poll_recv(cx));
-            let mut responses = client(transport.await.ok()?).watch(requests).await.ok()?.into_inner();
+            let connection = connection.await.ok()?;
+            let mut responses =
+                client(connection.separate().await.ok()?).watch(requests).await.ok()?.into_inner();
             loop {
                 let output = output_of(responses.message().await.ok()??)?;
-                if let WatchOutput::Events { .. } = output {
-                    room.acquire().await.ok()?.forget();
+                match output {
+                    WatchOutput::Events { .. } => room.acquire().await.ok()?.forget(),
+                    WatchOutput::Progress { .. } if !connection.orders_progress() => continue,
+                    _ => {}
                 }
                 sender.send(output).ok()?;
             }

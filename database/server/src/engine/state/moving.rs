@@ -37,7 +37,7 @@ impl Moving {
             epoch: AtomicU32::new(0),
             progress: watch::Sender::default(),
             state: watch::Sender::default(),
-            source: Etcd::new(options, config.election, config.data_dir.clone()),
+            source: Etcd::new(options, config),
             began: Instant::now(),
             current_at: watch::Sender::default(),
             lag: watch::Sender::new(Err("etcd was not asked yet".to_owned())),
@@ -67,7 +67,7 @@ impl Moving {
         let is_new = !Arc::ptr_eq(&self.state.borrow(), state);
         if is_new {
             self.epoch.store(state.epoch, Ordering::Relaxed);
-            self.source.follow(state);
+            self.source.follow(state, replica.auth().version().enabled);
             self.state.send_replace(Arc::clone(state));
         }
         let (revision, compacted) = (replica.revision(), replica.compacted());

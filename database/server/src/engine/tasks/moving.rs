@@ -20,8 +20,8 @@ pub async fn run(handle: MemberHandle) {
     let measure = async {
         if moving.source.options().members.is_empty() {
             // As the leader it would stop all others. But the rest of the log may finish the move.
-            handle.ready().await;
-            if moving.is_active() && handle.shared.freshness.was_confirmed() {
+            handle.shared.freshness.first_confirmation().await;
+            if moving.is_active() {
                 handle
                     .shared
                     .fail("the cluster is moving from etcd: start this member with --follow".to_owned());
