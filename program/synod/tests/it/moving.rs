@@ -1,6 +1,57 @@
-//! The preparation of a move. `cargo xtask interop` runs it against a real etcd.
+//! A move with another Synod in etcd's place. `cargo xtask interop` and `cargo xtask move` use a
+//! real etcd.
 
-use crate::machine::{Machine, wait_until};
+use crate::machine::{Machine, PEER, PLAIN, serve, wait_until};
+
+#[test]
+fn a_shadow_has_the_history_and_the_users_of_its_source_and_can_replace_it() {
+    let machine = Machine::new();
+    let source = machine.serve("", "--bcrypt-cost 4");
+    machine.ok("synod put a 1; synod put a 2; synod put gone 1; synod del gone; synod compaction 5
+        synod lease grant 600 | cut -d' ' -f2 > lease; synod put secret 1 --lease $(cat lease)
+        synod role add r; synod role grant-permission r readwrite a; synod user add ann:a
+        synod user grant-role ann r; synod user add root:r; synod auth enable; printf 'r\\r\\n' > password");
+    let peer = "http://127.0.0.1:$PEER2";
+    let flags = format!(
+        "--initial-advertise-peer-urls {peer} --follow {PLAIN} --follow-user root --follow-password-file password"
+    );
+    let _shadow = machine.start(&serve("b", "http://127.0.0.1:$CLIENT2", peer, &flags));
+    let by = |user: &str, command: &str| {
+        format!("ETCDCTL_ENDPOINTS=127.0.0.1:$CLIENT2 synod --command-timeout 60s --user {user} {command}")
+    };
+    wait_until(|| machine.run(&by("root:r", "move status --skip-clients")).0 == 0);
+
+    machine.ok(&by("ann:a", "put a 3"));
+    for denied in ["put secret 2", "get secret", "lease revoke $(cat lease)", "move switch"] {
+        machine.fails(&by("ann:a", denied), 1, "permission denied");
+    }
+    machine.fails(&by("root:r", "user add bob:b"), 1, "until the move from etcd is finished");
+    machine.fails(&by("root:r", "move switch --force"), 1, "etcd answers");
+    assert_eq!(machine.ok("synod --user ann:a put a 4 --prev-kv"), "OK\na\n3\n");
+    assert_eq!(machine.ok(&by("ann:a", "get a")), "a\n4\n");
+    assert_eq!(machine.ok(&by("ann:a", "get a --rev 5")), "a\n2\n");
+    machine.fails(&by("ann:a", "get a --rev 4"), 1, "compacted");
+
+    drop(source);
+    for command in
+        ["move switch --force", "lease revoke $(cat lease)", "move finish --force", "user add bob:b"]
+    {
+        machine.ok(&by("root:r", command));
+    }
+    assert_eq!(machine.ok(&by("root:r", "get --prefix ''")), "a\n4\n");
+}
+
+#[test]
+fn a_cluster_with_keys_of_its_own_follows_nothing() {
+    let machine = Machine::new();
+    let member = machine.serve("", "");
+    machine.ok("synod put a 1");
+    machine.fails("synod move status", 1, "this cluster follows no etcd");
+    drop(member);
+    let mut member = machine.start(&serve("a", PLAIN, PEER, "--follow http://127.0.0.1:$CLIENT2"));
+    member.wait_for_words("--follow needs a new cluster");
+    assert_eq!(member.wait(), Some(70));
+}
 
 #[test]
 fn a_check_names_missing_rights_and_passes_only_what_it_has_seen() {

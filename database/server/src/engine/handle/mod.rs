@@ -310,7 +310,9 @@ impl MemberApi for MemberHandle {
 
     fn shown_cluster(&self) -> Option<(u64, u64)> {
         let state = self.shared.moving.is_active().then(|| self.shared.moving.state.borrow())?;
-        Some((if state.epoch > 0 { state.cluster_id } else { self.config.cluster_id }, state.term))
+        // A client may know the term of a new leader of etcd before the log does.
+        let term = state.term.max(self.source().seen_term());
+        Some((if state.epoch > 0 { state.cluster_id } else { self.config.cluster_id }, term))
     }
 
     fn has_range_views(&self) -> bool {

@@ -10,7 +10,7 @@ mod watches;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 
 use futures_util::future::try_join_all;
 use synod_api::etcdserverpb as pb;
@@ -65,8 +65,8 @@ pub struct Etcd {
     own_watches: AtomicI64,
     /// Whether the copy has authentication enabled.
     is_guarded: AtomicBool,
-    /// The highest revision in its answers.
-    seen: AtomicI64,
+    /// The highest revision and term in its answers.
+    seen: (AtomicI64, AtomicU64),
 }
 
 impl Etcd {
@@ -92,12 +92,19 @@ impl Etcd {
     }
 
     pub fn seen_revision(&self) -> Revision {
-        self.seen.load(Ordering::Relaxed)
+        self.seen.0.load(Ordering::Relaxed)
+    }
+
+    pub fn seen_term(&self) -> u64 {
+        self.seen.1.load(Ordering::Relaxed)
     }
 
     fn see(&self, header: Option<pb::ResponseHeader>) -> Revision {
-        let revision = convert::revision(header);
-        self.seen.fetch_max(revision, Ordering::Relaxed);
+        let pb::ResponseHeader { cluster_id, revision, raft_term, .. } = header.unwrap_or_default();
+        if cluster_id == self.connections.cluster_id.load(Ordering::Relaxed) {
+            self.seen.0.fetch_max(revision, Ordering::Relaxed);
+            self.seen.1.fetch_max(raft_term, Ordering::Relaxed);
+        }
         revision
     }
 
