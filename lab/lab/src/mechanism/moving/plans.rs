@@ -28,6 +28,8 @@ pub fn shape(plan: &mut Plan) {
     let mut draw = Stream::named(plan.workload, "share of faults");
     let quarters = *draw.pick(&[0, 1, 1, 1, 2, 4]);
     plan.faults.faults.retain(|_| draw.below(4) < quarters);
+    // A single node has no links.
+    plan.faults.faults.retain(|fault| plan.nodes > 1 || fault.what.node().is_some());
     if quarters == 0 {
         let calm = Plan::calm(plan.seed, plan.nodes);
         (plan.network, plan.disk, plan.work, plan.leave_dead) = (calm.network, calm.disk, calm.work, 0);

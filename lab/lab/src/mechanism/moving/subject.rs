@@ -300,6 +300,10 @@ impl Subject for MoveSubject {
 
     fn progressed(&mut self, view: &ClusterView<'_, Self>, survivors: &[NodeId]) -> bool {
         let judge = self.shared.judge.borrow();
+        if judge.state().phase == Phase::Idle {
+            // A move begins only when all members have said that they can read its entries.
+            return survivors.len() < view.nodes().count();
+        }
         let is_current = |it: &Self::Worker| it.point().index.0 == judge.view.applied_index();
         self.operator.obstacle.borrow().is_none()
             && !(judge.etcd_leads() && self.shared.etcd.borrow().is_fenced())
