@@ -70,6 +70,18 @@ impl<H: Host> Leader<'_, H> {
         Err(MoveError::Outdated)
     }
 
+    /// Drops the work if an earlier attempt, which was given up, enters its phase after all.
+    async fn while_at_rest<T>(
+        &self,
+        work: impl Future<Output = Result<T, MoveError>>,
+    ) -> Result<T, MoveError> {
+        let entered = async {
+            self.host.until(|it| it.state.phase != it.state.phase.at_rest()).await;
+            Err(MoveError::Outdated)
+        };
+        race(entered, work).await
+    }
+
     /// Ends a switch or a return that is under way.
     async fn abandon(&self) -> Result<(), MoveError> {
         let state = self.progress()?.state;
@@ -111,19 +123,24 @@ impl<H: Host> Leader<'_, H> {
                 .await
                 .map(drop);
         }
-        self.host.check_room()?;
-        self.lift_fences().await?;
-        within(self.host, self.limit("catching up with etcd", APPROACH_UNITS), self.catch_up()).await?;
-        try_join(self.check_clients(order), self.compare()).await?;
-        self.follow_leases_and_compactions().await?;
-        // A lease that expired under the fence could not be renewed, and would end the way back.
-        let leases = self.renew_all().await?;
+        let leases = self.while_at_rest(self.prepare_switch(order)).await?;
         let fenced = async {
             let epoch = self.enter(state.epoch, Phase::Switching).await?;
             self.take_over(fence(&state, epoch), epoch, leases).await?;
             self.enter(epoch, Phase::Leading).await.map(drop)
         };
         within(self.host, self.limit("the switch", PAUSE_UNITS), fenced).await
+    }
+
+    /// Does all that needs no fence, and returns the source's leases.
+    async fn prepare_switch(&self, order: Order) -> Result<BTreeMap<LeaseId, i64>, MoveError> {
+        self.host.check_room()?;
+        self.lift_fences().await?;
+        within(self.host, self.limit("catching up with etcd", APPROACH_UNITS), self.catch_up()).await?;
+        try_join(self.check_clients(order), self.compare()).await?;
+        self.follow_leases_and_compactions().await?;
+        // A lease that expired under the fence could not be renewed, and would end the way back.
+        self.renew_all().await
     }
 
     async fn check_loss(&self) -> Result<(), MoveError> {
@@ -195,6 +212,12 @@ impl<H: Host> Leader<'_, H> {
 
     /// Feeds the source, and hands over to it when that is ordered.
     async fn go_back(&self) -> Result<(), MoveError> {
+        let feedback = self.while_at_rest(self.prepare_return()).await?;
+        within(self.host, self.limit("the return", PAUSE_UNITS), self.hand_over(feedback)).await
+    }
+
+    /// Feeds the source until there is an order, and the source is equal and close.
+    async fn prepare_return(&self) -> Result<Feedback<'_, H>, MoveError> {
         let (host, mut feedback) = (self.host, Feedback::begin(self).await?);
         feedback.during(self.next_order()).await?;
         // Each revision after this one is confirmed by its answer, and the hash covers the others.
@@ -223,7 +246,7 @@ impl<H: Host> Leader<'_, H> {
             }
         };
         within(host, self.limit("bringing etcd up to date", APPROACH_UNITS), approach).await?;
-        within(host, self.limit("the return", PAUSE_UNITS), self.hand_over(feedback)).await
+        Ok(feedback)
     }
 
     async fn hand_over(&self, mut feedback: Feedback<'_, H>) -> Result<(), MoveError> {
