@@ -37,3 +37,10 @@ fn every_planted_bug_is_found_in_a_run_that_is_correct_without_it() {
         println!("{:<28} found in run {seed}", weakness.name);
     }
 }
+
+#[test]
+fn a_switch_whose_first_entry_comes_too_late_is_abandoned() {
+    let entry = entry("move").expect("the catalogue has it");
+    let run = entry.run(entry.plan(3_447, &entry.settings()), &entry.settings()).expect("it can be run");
+    assert_eq!(run.found, None);
+}
