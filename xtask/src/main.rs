@@ -48,6 +48,8 @@ enum Command {
     Interop(interop::Interop),
     Live(live::Live),
     Mermaid(mermaid::Mermaid),
+    /// Move from a running etcd to Synod and back, under load and with failures
+    Move(Forwarded),
     NewCluster(new_cluster::NewCluster),
     Picture(browser::Picture),
     Released(released::Released),
@@ -90,7 +92,9 @@ fn main() -> anyhow::Result<()> {
         Command::Services(command) => command.run(),
         // A client that is not optimized would limit the rate, and take the cores from the servers.
         Command::CompareEtcd(_) | Command::Scale(_) => forward("--release"),
-        Command::CompareFaults(_) | Command::Torture(_) | Command::Upgrade(_) => forward("--profile dev"),
+        Command::CompareFaults(_) | Command::Move(_) | Command::Torture(_) | Command::Upgrade(_) => {
+            forward("--profile dev")
+        }
     }
 }
 

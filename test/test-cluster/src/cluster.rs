@@ -83,6 +83,8 @@ pub struct Member {
     pub name: String,
     /// Its addresses.
     pub place: Place,
+    /// The scheme of its client URL.
+    pub scheme: &'static str,
     /// Its data directory.
     pub data: PathBuf,
     /// The file to which every start appends its output.
@@ -134,6 +136,7 @@ impl Cluster {
         let member = |(number, place)| Member {
             name: format!("m{number}"),
             place,
+            scheme: "http",
             data: directory.join(format!("m{number}")),
             log: directory.join(format!("m{number}.log")),
             stderr: None,
@@ -282,7 +285,7 @@ impl Cluster {
 impl Member {
     /// Its client URL.
     pub fn endpoint(&self) -> String {
-        format!("http://{}", self.place.client)
+        format!("{}://{}", self.scheme, self.place.client)
     }
 
     /// The flags that describe it, as etcd, `synod serve` and `snapshot restore` take them.

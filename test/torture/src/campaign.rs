@@ -3,7 +3,7 @@
 
 mod epochs;
 mod replicas;
-mod resources;
+pub mod resources;
 
 use std::time::{Duration, Instant};
 
@@ -300,7 +300,7 @@ impl Campaign {
         }
         if self.plan.kinds.contains(&FaultKind::Users) {
             let machines = self.nemesis.cluster.endpoints();
-            clients.spawn(Guest::new(self.shared.clone(), machines, rng(160)).run(stop.clone()));
+            clients.spawn(Guest::new(self.shared.clone(), machines, rng(160)).run(1, stop.clone()));
             for (number, member) in (170..).zip(&self.nemesis.cluster.members) {
                 let address = member.place.client;
                 clients.spawn(stranger::run(self.shared.clone(), address, rng(number), stop.clone()));
@@ -360,7 +360,7 @@ impl Campaign {
 
 /// Waits until the watchers have seen their last event. The judge reports events that are still
 /// missing after the timeout.
-async fn wait_for_watchers(watchers: &[Watcher], until: u64, changes: &[synod_check::etcd::Change]) {
+pub async fn wait_for_watchers(watchers: &[Watcher], until: u64, changes: &[synod_check::etcd::Change]) {
     let end = Instant::now() + CATCH_UP_MAX;
     for watcher in watchers {
         let span = watcher.seen().run.span;

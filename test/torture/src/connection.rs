@@ -1,7 +1,10 @@
 //! Connections to members.
 
+use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
+use hyper_util::rt::TokioIo;
 use synod_api::etcdserverpb::auth_client::AuthClient;
 use synod_api::etcdserverpb::cluster_client::ClusterClient;
 use synod_api::etcdserverpb::full_maintenance_client::FullMaintenanceClient;
@@ -14,7 +17,10 @@ use synod_api::summary::{FullSummaryClient, FullSummaryResponse, SummaryRequest}
 use synod_check::specification::key_value::{Pair, Span};
 use synod_load::convert::{ends, pairs, range, signed, unsigned};
 use synod_test_cluster::Cluster;
+use tokio::net::TcpStream;
 use tokio::sync::mpsc;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::rustls::ClientConfig;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::service::Interceptor;
@@ -36,6 +42,31 @@ const STATUS_TIMEOUT: Duration = Duration::from_millis(300);
 pub struct Login {
     pub name: &'static str,
     pub password: &'static str,
+}
+
+/// How clients reach the members.
+#[derive(Clone, Debug, Default)]
+pub struct Access {
+    /// It is added to the time for connecting, for logging in, and for an answer.
+    pub grace: Duration,
+    pub tls: Option<Arc<ClientConfig>>,
+}
+
+impl Access {
+    async fn dial(&self, url: &str) -> anyhow::Result<Channel> {
+        let endpoint = Endpoint::from_shared(url.to_owned())?.connect_timeout(CONNECT_TIMEOUT + self.grace);
+        let Some(tls) = self.tls.clone() else { return Ok(endpoint.connect().await?) };
+        let address: SocketAddr = url.trim_start_matches("https://").parse()?;
+        let connect = move |_| {
+            let connector = TlsConnector::from(Arc::clone(&tls));
+            async move {
+                let stream = TcpStream::connect(address).await?;
+                stream.set_nodelay(true)?;
+                connector.connect(address.ip().into(), stream).await.map(TokioIo::new)
+            }
+        };
+        Ok(endpoint.connect_with_connector(tower::service_fn(connect)).await?)
+    }
 }
 
 /// The token of a login, which is sent with each request.
@@ -82,11 +113,17 @@ impl Connection {
 
     /// Connects to a member and logs in.
     pub async fn open_as(endpoint: &str, login: Option<Login>) -> anyhow::Result<Self> {
-        let endpoint = Endpoint::from_shared(endpoint.to_owned())?.connect_timeout(CONNECT_TIMEOUT);
+        Self::open_with(endpoint, login, &Access::default()).await
+    }
+
+    /// The same with certificates, or with more time.
+    pub async fn open_with(endpoint: &str, login: Option<Login>, access: &Access) -> anyhow::Result<Self> {
         // A paused process accepts connections and never answers.
-        let channel = tokio::time::timeout(CONNECT_TIMEOUT, endpoint.connect()).await??;
+        let channel = tokio::time::timeout(CONNECT_TIMEOUT + access.grace, access.dial(endpoint)).await??;
         let token = match login {
-            Some(login) => tokio::time::timeout(LOGIN_TIMEOUT, log_in(&channel, login)).await??,
+            Some(login) => {
+                tokio::time::timeout(LOGIN_TIMEOUT + access.grace, log_in(&channel, login)).await??
+            }
             None => Token::default(),
         };
         let service = InterceptedService::new(channel, token.clone());

@@ -5,6 +5,7 @@
 //! from the beginning of the run.
 
 use std::collections::BTreeMap;
+use std::fmt::{Debug, Display};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -14,13 +15,14 @@ use synod_check::specification::key_value::{Answer, LeaseId, Request};
 use synod_load::Rng;
 use synod_test_cluster::{POLL, READY_WAIT_MAX};
 
-use crate::connection::{Connection, Login};
+use crate::connection::{ANSWER_TIMEOUT, Access, Connection, Login};
 
 /// The state that all clients share, and the user of this client.
 #[derive(Clone, Debug)]
 pub struct Shared {
     endpoints: Arc<Mutex<Arc<[String]>>>,
     login: Option<Login>,
+    pub access: Access,
     journal: Arc<Mutex<Journal>>,
 }
 
@@ -28,7 +30,12 @@ impl Shared {
     /// Creates an empty journal.
     pub fn new(endpoints: Vec<String>) -> Self {
         let endpoints = Arc::new(Mutex::new(endpoints.into()));
-        Self { endpoints, login: None, journal: Arc::new(Mutex::new(Journal::new())) }
+        Self {
+            endpoints,
+            login: None,
+            access: Access::default(),
+            journal: Arc::new(Mutex::new(Journal::new())),
+        }
     }
 
     /// The same journal for a client of one member.
@@ -64,7 +71,7 @@ impl Shared {
 
     /// Connects to a member as this client's user.
     pub async fn connect(&self, endpoint: &str) -> anyhow::Result<Connection> {
-        Connection::open_as(endpoint, self.login).await
+        Connection::open_with(endpoint, self.login, &self.access).await
     }
 
     /// The same for a member that must serve. On a busy machine one attempt can time out.
@@ -76,6 +83,11 @@ impl Shared {
                 connected => return connected,
             }
         }
+    }
+
+    /// How long this client waits for an answer.
+    pub fn answer_timeout(&self) -> Duration {
+        ANSWER_TIMEOUT + self.access.grace
     }
 
     /// Counts an event for the report.
@@ -116,6 +128,8 @@ pub struct Journal {
     pub base_revision: u64,
     /// The highest revision in any answer.
     pub latest_revision: u64,
+    /// Whether a failed request is a violation at present.
+    pub forbids_failures: bool,
     /// When the last write succeeded, and the longest pause before it.
     standstill: (Instant, Duration),
     first_term: Option<u64>,
@@ -133,6 +147,7 @@ impl Journal {
             compaction_requested: 0,
             base_revision: 1,
             latest_revision: 1,
+            forbids_failures: false,
             standstill: (Instant::now(), Duration::ZERO),
             first_term: None,
         }
@@ -211,6 +226,16 @@ impl Journal {
     /// Records a violation.
     pub fn finding(&mut self, message: String) {
         self.window.findings.push(message);
+    }
+
+    /// Records a failure as a violation, if none is allowed at present.
+    pub fn failure(&mut self, what: impl Display, how: impl Debug) {
+        if self.forbids_failures {
+            self.finding(format!(
+                "Expected no failure at {:.1?}, but {what} ended with {how:?}.",
+                self.now()
+            ));
+        }
     }
 
     /// Removes and returns the violations that were recorded.

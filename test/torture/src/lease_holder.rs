@@ -6,7 +6,6 @@ use synod_api::etcdserverpb as wire;
 use synod_check::specification::key_value::{LeaseId, Request};
 use synod_load::Rng;
 
-use crate::connection::ANSWER_TIMEOUT;
 use crate::journal::Shared;
 use crate::stop_flag::StopFlag;
 use crate::workload::Worker;
@@ -30,12 +29,18 @@ pub struct LeaseHolder {
     /// It grants and renews leases, often at another member than the writer's.
     renewer: Worker,
     rng: Rng,
+    seconds_min: u64,
 }
 
 impl LeaseHolder {
     pub fn new(shared: Shared, mut rng: Rng) -> Self {
         let [writer, renewer] = [1, 2].map(|name| Worker::new(&shared, Rng::new(rng.below(u64::MAX), name)));
-        Self { shared, writer, renewer, rng }
+        Self { shared, writer, renewer, rng, seconds_min: TIME_TO_LIVE_MIN_SECONDS }
+    }
+
+    /// Asks for leases of at least so many seconds.
+    pub fn with_seconds(self, seconds_min: u64) -> Self {
+        Self { seconds_min, ..self }
     }
 
     /// Acquires leases until `stop` is set.
@@ -53,7 +58,7 @@ impl LeaseHolder {
         // If no member can be reached, no lease begins.
         self.renewer.connection().await?;
         self.shared.journal().lease_begins(lease);
-        let seconds = TIME_TO_LIVE_MIN_SECONDS + self.rng.below(2);
+        let seconds = self.seconds_min + self.rng.below(2);
         self.ask(lease, Some(seconds)).await?;
         self.shared.count("leases granted");
         for number in 0..=self.rng.below(3) {
@@ -92,7 +97,9 @@ impl LeaseHolder {
             let requests = tokio_stream::wrappers::ReceiverStream::new(receiver);
             Some(client.lease_keep_alive(requests).await.ok()?.into_inner().message().await.ok()??.ttl)
         };
-        let Ok(Some(seconds)) = tokio::time::timeout(ANSWER_TIMEOUT, asking).await else {
+        let answer = tokio::time::timeout(self.shared.answer_timeout(), asking).await;
+        let Ok(Some(seconds)) = answer else {
+            self.shared.journal().failure("a grant or a renewal", answer);
             self.renewer.disconnect();
             return None;
         };

@@ -2,7 +2,7 @@
 //! program, so that it does not need a gRPC client itself.
 //!
 //! `run.rs` explains the torture, which `upgrade.rs` reuses. `compare_etcd`, `compare_faults`
-//! and `scale.rs` measure.
+//! and `scale.rs` measure. `moving` tries the move from a running etcd.
 
 mod background;
 mod campaign;
@@ -16,6 +16,7 @@ mod fault;
 mod journal;
 mod judge;
 mod lease_holder;
+mod moving;
 mod nemesis;
 mod network;
 mod patience;
@@ -47,6 +48,7 @@ use clap::Parser;
 enum Command {
     CompareEtcd(compare_etcd::CompareEtcd),
     CompareFaults(compare_faults::CompareFaults),
+    Move(moving::Move),
     Scale(scale::Scale),
     Torture(run::Torture),
     Upgrade(upgrade::Upgrade),
@@ -58,6 +60,7 @@ async fn main() -> anyhow::Result<()> {
     match Command::parse() {
         Command::CompareEtcd(command) => command.run().await,
         Command::CompareFaults(command) => command.run(),
+        Command::Move(command) => command.run().await,
         Command::Scale(command) => command.run().await,
         Command::Torture(command) => command.run().await,
         Command::Upgrade(command) => command.run().await,

@@ -15,7 +15,7 @@ use synod_load::Rng;
 use synod_load::convert::{ends, range};
 use synod_test_cluster::{POLL, READY_WAIT_MAX};
 
-use crate::connection::{ANSWER_TIMEOUT, Connection, Login};
+use crate::connection::{ANSWER_TIMEOUT, Login};
 use crate::fault::FaultKind;
 use crate::journal::Shared;
 use crate::stop_flag::StopFlag;
@@ -83,8 +83,9 @@ impl Guest {
         Self { shared: shared.as_user(Some(GUEST)), machines, rng }
     }
 
-    /// Sends permitted and forbidden requests until `stop` is set.
-    pub async fn run(mut self, stop: StopFlag) {
+    /// Sends permitted and forbidden requests until `stop` is set. The pauses between them are
+    /// multiplied by `slowdown`.
+    pub async fn run(mut self, slowdown: u32, stop: StopFlag) {
         let mut writer = Worker::new(&self.shared, self.rng.clone());
         while !stop.is_set() {
             if let Outcome::Answered(_) = writer.put(&format!("{PREFIX}0")).await {
@@ -92,7 +93,7 @@ impl Guest {
             }
             for _ in 0..5 {
                 self.ask_forbidden().await;
-                tokio::time::sleep(self.rng.milliseconds(5, 50)).await;
+                tokio::time::sleep(self.rng.milliseconds(5, 50) * slowdown).await;
             }
         }
     }
@@ -103,7 +104,7 @@ impl Guest {
         let (who, connecting) = if self.rng.percent(50) {
             ("a guest", self.shared.connect(&endpoint).await)
         } else {
-            ("a client without a login", Connection::open(&endpoint).await)
+            ("a client without a login", self.shared.as_user(None).connect(&endpoint).await)
         };
         let Ok(connection) = connecting else { return };
         let key = if self.rng.percent(50) { OLD_KEY.to_owned() } else { workload::keys().key(0) };

@@ -11,7 +11,7 @@ use synod_check::specification::key_value::{Blob, Pair, Span};
 use synod_load::Rng;
 use synod_load::convert::{pair, unsigned};
 
-use crate::connection::{ANSWER_TIMEOUT, Connection};
+use crate::connection::Connection;
 use crate::journal::Shared;
 use crate::lease_holder::lease_of;
 use wire::watch_request::RequestUnion;
@@ -73,12 +73,16 @@ impl Watcher {
     async fn follow(&self, mut connection: Connection) -> Option<()> {
         let span = self.lock().run.span.clone();
         let opening = connection.watch(&span, self.position() + 1);
-        let (requests, mut answers) = tokio::time::timeout(ANSWER_TIMEOUT, opening).await.ok()?.ok()?;
+        let (requests, mut answers) =
+            tokio::time::timeout(self.shared.answer_timeout(), opening).await.ok()?.ok()?;
         self.shared.count("watch streams");
         let mut asked = false;
         loop {
             match tokio::time::timeout(SILENCE_MAX, answers.message()).await {
                 Ok(message) => {
+                    if !matches!(message, Ok(Some(wire::WatchResponse { canceled: false, .. }))) {
+                        self.shared.journal().failure("a watch", &message);
+                    }
                     self.take(message.ok()??)?;
                     asked = false;
                 }

@@ -9,7 +9,7 @@ use synod_load::{Call, Generator, Keys, Rng};
 use tokio::time::{sleep, timeout};
 use tonic::Code;
 
-use crate::connection::{ANSWER_TIMEOUT, Connection};
+use crate::connection::Connection;
 use crate::journal::Shared;
 use crate::stop_flag::StopFlag;
 
@@ -120,7 +120,9 @@ impl Worker {
     /// The current connection, or a new one to any member. `None` if that member does not answer.
     pub async fn connection(&mut self) -> Option<Connection> {
         if self.connection.is_none() {
-            self.connection = self.shared.connect_to_any(&mut self.generator.rng).await.ok();
+            let connected = self.shared.connect_to_any(&mut self.generator.rng).await;
+            self.connection =
+                connected.map_err(|error| self.shared.journal().failure("connecting", error)).ok();
         }
         if self.connection.is_none() {
             self.shared.count("attempts that reached no member");
@@ -145,8 +147,12 @@ impl Worker {
             return Outcome::Silent;
         };
         let id = self.shared.journal().invoke(self.client, request.clone());
-        let response = timeout(ANSWER_TIMEOUT, Call::of(&request).send(connection.service)).await;
+        let response =
+            timeout(self.shared.answer_timeout(), Call::of(&request).send(connection.service)).await;
         let mut journal = self.shared.journal();
+        if !matches!(response, Ok(Ok(_))) {
+            journal.failure(&request, &response);
+        }
         let (outcome, malformed) =
             match response.map(|sent| sent.map(|bytes| convert::answer(&request, bytes))) {
                 Ok(Ok(Ok((answer, term)))) => {
@@ -190,7 +196,7 @@ impl Worker {
         let (revision, serializable) = (signed(at.unwrap_or(0)), at.is_none() || rng.percent(50));
         let request = wire::RangeRequest { revision, serializable, ..range(&span) };
         let Some(mut connection) = self.connection().await else { return };
-        let response = timeout(ANSWER_TIMEOUT, connection.kv.range(request)).await;
+        let response = timeout(self.shared.answer_timeout(), connection.kv.range(request)).await;
         let (at_revision, answer) = match (response.map(|sent| sent.map(tonic::Response::into_inner)), at) {
             (Ok(Ok(wire::RangeResponse { header: Some(header), kvs, .. })), _) => {
                 self.shared.journal().saw_term(header.raft_term);

@@ -153,6 +153,12 @@ pub const STEPS: &[Step] = &[
     step(Processes, "dist", 10, "the package installs, and starts the manual's first cluster")
         .runs("xtask dist --program <synod>")
         .after_changes(&["deploy/", "new-cluster.md", "xtask/src/dist/"]),
+    step(Last, "move", 8, "the manual's move from a running etcd fails no request")
+        .runs("torture move --short --program <synod>")
+        .after_changes(&["/moving", "/move_", "engine/source/", "/follow.rs", "live-move.md"]),
+    step(Last, "move-faults", 45, "a move survives killed leaders, and each cure of the manual works")
+        .runs("torture move --program <synod>")
+        .after_changes(&["test/torture/src/moving/"]),
     step(Last, "browser", 8, "the web pages work in a browser")
         .runs("xtask browser --program <synod>")
         .after_changes(&[

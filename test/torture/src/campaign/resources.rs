@@ -46,7 +46,8 @@ pub fn resident(process: u32) -> Option<u64> {
     memory(process, "VmRSS:")
 }
 
-fn memory(process: u32, field: &str) -> Option<u64> {
+/// A field of `/proc/ID/status`, in bytes.
+pub fn memory(process: u32, field: &str) -> Option<u64> {
     let status = std::fs::read_to_string(format!("/proc/{process}/status")).ok()?;
     let kib = status.lines().find_map(|line| line.strip_prefix(field))?.split_whitespace().next()?;
     Some(kib.parse::<u64>().ok()? << 10)

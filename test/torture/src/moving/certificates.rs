@@ -1,0 +1,35 @@
+//! Certificates for mutual TLS, which `openssl` makes.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use synod_test_cluster::command::{output, words};
+use tokio_rustls::rustls::pki_types::pem::PemObject as _;
+use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use tokio_rustls::rustls::{ClientConfig, RootCertStore};
+
+/// Writes a `.crt` and a `.key` for `ca`, `server`, `root` and `nobody`, which is no user's name.
+/// Returns the configuration of a client with the last one.
+pub fn make(directory: &Path) -> anyhow::Result<Arc<ClientConfig>> {
+    const NEW: &str = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2";
+    const SIGNED: &str = "-CA ca.crt -CAkey ca.key -addext basicConstraints=CA:FALSE \
+        -addext subjectAltName=IP:127.0.0.1 -addext extendedKeyUsage=serverAuth,clientAuth";
+    for (name, flags) in [("ca", ""), ("server", SIGNED), ("root", SIGNED), ("nobody", SIGNED)] {
+        let line = format!("{NEW} -subj /CN={name} -keyout {name}.key -out {name}.crt {flags}");
+        output(words(&line).current_dir(directory))?;
+    }
+    let mut roots = RootCertStore::empty();
+    roots.add(CertificateDer::from_pem_file(directory.join("ca.crt"))?)?;
+    let mut config = ClientConfig::builder().with_root_certificates(roots).with_client_auth_cert(
+        vec![CertificateDer::from_pem_file(directory.join("nobody.crt"))?],
+        PrivateKeyDer::from_pem_file(directory.join("nobody.key"))?,
+    )?;
+    config.alpn_protocols = vec![b"h2".to_vec()];
+    Ok(Arc::new(config))
+}
+
+/// Flags with these names for the authority, and for the certificate and the key of `owner`.
+pub fn flags(directory: &Path, [authority, certificate, key]: [&str; 3], owner: &str) -> [String; 3] {
+    [(authority, "ca", "crt"), (certificate, owner, "crt"), (key, owner, "key")]
+        .map(|(flag, name, ending)| format!("--{flag}={}/{name}.{ending}", directory.display()))
+}
