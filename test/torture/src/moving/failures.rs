@@ -13,7 +13,7 @@ use super::pair::{Pair, Setting, is_fenced, phase, phases};
 use super::waiting::{output, refused, start, stop, until};
 
 /// A delay between the clusters that leaves time to act within a step.
-const DELAY: Option<Duration> = Some(Duration::from_millis(50));
+const DELAY: Option<Duration> = Some(Duration::from_millis(10));
 
 pub async fn synod_lost(setting: &Setting) -> anyhow::Result<()> {
     let (mut pair, mut clients) = following(setting, 1, None).await?;
@@ -32,7 +32,8 @@ pub async fn compacted(setting: &Setting) -> anyhow::Result<()> {
     start(&mut pair.synod).await?;
     clients.progress().await?;
     pair.in_step("following").await?;
-    println!("  phases: {}", phases(&pair.synod.members[0].log).join(", "));
+    let phases = phases(&pair.synod.members[0].log).join(", ");
+    ensure!(phases.ends_with("stale, copying, following"), "expected a new copy, found the phases {phases}");
     // The lock is still renewed at etcd.
     pair.order("switch --ignore-clients").await?;
     clients.judge(&pair.all()).await.map(drop)
@@ -94,8 +95,7 @@ pub async fn majority_lost(setting: &Setting) -> anyhow::Result<()> {
     let (mut pair, mut clients) = following(setting, 3, DELAY).await?;
     lose_majority_under_fence(&mut pair).await?;
     start(&mut pair.synod).await?;
-    // The command was interrupted, so only the log has the order. Until it is carried out, the
-    // status names it, and this tool is no client of etcd.
+    // The command was interrupted, so only the log has the order.
     pair.in_step("leading").await?;
     clients.progress().await?;
     pair.order("back").await?;

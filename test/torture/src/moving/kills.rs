@@ -1,5 +1,5 @@
-//! Kills the leader of either cluster at each step of a switch and of a return. Both clusters demand
-//! certificates, and a guest keeps asking Synod for keys that its role in etcd does not allow.
+//! Kills the leader of either cluster at each step of a switch and of a return. Both clusters
+//! demand certificates, and a guest keeps asking Synod for keys that its role in etcd forbids.
 //!
 //! The order must succeed while the victim is down. A kill can come late on a busy machine, so the
 //! output has the last phase that Synod's leader had logged.
@@ -19,7 +19,7 @@ use crate::connection::Connection;
 use crate::users::{self, ROOT};
 
 /// The delay between the clusters, which makes each step long enough to be hit.
-const DELAY: Duration = Duration::from_millis(30);
+const DELAY: Duration = Duration::from_millis(10);
 
 /// A moment in a switch or a return.
 #[derive(Clone, Copy, Debug)]

@@ -63,6 +63,9 @@ pub async fn run(setting: &Setting) -> anyhow::Result<()> {
         pair.in_step(phase).await?;
         clients.progress().await?;
     }
+    clients.judge(&pair.all()).await?;
+    clients.resume();
+    clients.progress().await?;
     print!("  {}", machines.run(0, finish).await?);
     ensure!(is_fenced(&pair.at_etcd().await?).await?, "etcd has no fence after the move");
     pair.etcd.members.iter_mut().for_each(Member::kill);

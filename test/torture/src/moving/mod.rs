@@ -29,8 +29,8 @@ pub struct Move {
     /// Synod's program; built from this tree if it is not named
     #[arg(long, value_name = "PROGRAM")]
     program: Option<PathBuf>,
-    /// Programs of etcd, with their tools beside them. The trial kills uses each, and all others the
-    /// last [default: the one in PATH, and without --short also Debian's 3.5]
+    /// Programs of etcd, with their tools beside them. The trial kills uses each, and all others
+    /// the last [default: the one in PATH, and without --short also Debian's 3.5]
     #[arg(long, value_name = "PROGRAM", value_delimiter = ',')]
     etcd: Vec<PathBuf>,
     /// Run only these trials
