@@ -24,7 +24,7 @@ use crate::workload::{self, Outcome, Worker};
 pub const ROOT: Login = Login { name: "root", password: "r" };
 /// Its role allows all keys.
 pub const APPLICATION: Login = Login { name: "application", password: "a" };
-const GUEST: Login = Login { name: "guest", password: "g" };
+pub const GUEST: Login = Login { name: "guest", password: "g" };
 /// Prefix of the guest's keys.
 const PREFIX: &str = "guest/";
 /// A key that is written before authentication is enabled.

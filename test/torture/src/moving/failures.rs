@@ -3,17 +3,21 @@
 use std::time::Duration;
 
 use anyhow::{bail, ensure};
+use synod_api::etcdserverpb::LeaseGrantRequest;
 use synod_check::specification::key_value::Request;
 use synod_test_cluster::Member;
 use tokio::process::Command;
 
 use super::clients::{Clients, perform};
-use super::kills::Step;
+use super::kills::{Step, secured};
 use super::pair::{Pair, Setting, is_fenced, phase, phases};
 use super::waiting::{output, refused, start, stop, until};
+use crate::users::GUEST;
 
 /// A delay between the clusters that leaves time to act within a step.
 const DELAY: Option<Duration> = Some(Duration::from_millis(10));
+/// etcd takes such a key, and Synod does not.
+const LARGE_KEY_BYTES: usize = 40_000;
 
 pub async fn synod_lost(setting: &Setting) -> anyhow::Result<()> {
     let (mut pair, mut clients) = following(setting, 1, None).await?;
@@ -63,12 +67,41 @@ pub async fn hashes(setting: &Setting) -> anyhow::Result<()> {
 
 pub async fn too_large(setting: &Setting) -> anyhow::Result<()> {
     let (pair, mut clients) = following(setting, 1, None).await?;
-    let (direct, key) = (pair.shared.only(pair.etcd.members[0].endpoint()), "k".repeat(40_000));
+    let (direct, key) = (pair.shared.only(pair.etcd.members[0].endpoint()), "k".repeat(LARGE_KEY_BYTES));
     let words = format!("revision {}", perform(&direct, Request::put(&key, "large")).await?);
     status_says(&pair, &words).await?;
     refused(pair.order("switch").await, &words)?;
     perform(&direct, Request::delete(&key)).await?;
     copy_again(&pair, &mut clients).await
+}
+
+/// The rights to a lease depend on its keys, and a stale copy does not know the new ones.
+pub async fn stale_users(setting: &Setting) -> anyhow::Result<()> {
+    let mut pair = secured(setting, 1).await?;
+    pair.follow(None).await?;
+    let mut clients = Clients::start(&pair.shared, setting.seed).await?;
+    let direct = pair.shared.only(pair.etcd.members[0].endpoint());
+    perform(&direct, Request::put("k".repeat(LARGE_KEY_BYTES), "large")).await?;
+    status_says(&pair, "stale:").await?;
+    let put = |key: &str, lease| Request::Put {
+        key: key.as_bytes().into(),
+        value: key.as_bytes().into(),
+        lease,
+        return_previous: false,
+    };
+    let (own, foreign, guest) = (1, 2, pair.shared.as_user(Some(GUEST)));
+    for id in [own, foreign] {
+        pair.at_etcd().await?.lease.lease_grant(LeaseGrantRequest { id, ttl: 600 }).await?;
+    }
+    perform(&pair.shared, put("foreign", foreign)).await?;
+    for request in [Request::Revoke { lease: foreign }, put("guest/intruder", foreign)] {
+        let answer = perform(&guest, request.clone()).await;
+        let is_denied = answer.as_ref().is_err_and(|error| error.to_string().contains("permission denied"));
+        ensure!(is_denied, "expected that the guest may not {request}, found {answer:?}");
+    }
+    perform(&guest, put("guest/own", own)).await?;
+    perform(&guest, Request::Revoke { lease: own }).await?;
+    clients.judge(&pair.all()).await.map(drop)
 }
 
 pub async fn slow(setting: &Setting) -> anyhow::Result<()> {

@@ -43,13 +43,15 @@ const ROUNDS: [(Step, Step); 4] = [
 ];
 
 pub async fn run(setting: &Setting) -> anyhow::Result<()> {
-    let mut pair = secured(setting).await?;
+    let mut pair = secured(setting, 3).await?;
     pair.follow(Some(DELAY)).await?;
     let mut clients = Clients::start(&pair.shared, setting.seed).await?;
     for victim in [ServerKind::Synod, ServerKind::Etcd] {
+        // Synod cannot look for other clients at a member of etcd that is down.
+        let switch = if victim == ServerKind::Etcd { "switch --ignore-clients" } else { "switch" };
         let mut hit = BTreeSet::new();
         for (there, back) in ROUNDS {
-            for (order, step, goal) in [("switch", there, "leading"), ("back", back, "following")] {
+            for (order, step, goal) in [(switch, there, "leading"), ("back", back, "following")] {
                 clients.progress().await?;
                 hit.insert(kill(&mut pair, victim, order, step, goal).await?);
                 start(&mut pair.etcd).await?;
@@ -123,8 +125,8 @@ async fn kill(
 
 /// Starts etcd with certificates and users, and gives Synod the flags for that. By the seed, Synod
 /// is root at etcd by its certificate or by a password.
-async fn secured(setting: &Setting) -> anyhow::Result<Pair> {
-    let (mut pair, directory) = (Pair::new(setting, 3, 3)?, &setting.directory);
+pub async fn secured(setting: &Setting, members: usize) -> anyhow::Result<Pair> {
+    let (mut pair, directory) = (Pair::new(setting, members, members)?, &setting.directory);
     pair.shared.access.tls = Some(certificates::make(directory)?);
     pair.credentials = flags(directory, ["cacert", "cert", "key"], "root").into();
     for cluster in [&mut pair.etcd, &mut pair.synod] {

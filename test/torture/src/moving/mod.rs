@@ -62,6 +62,8 @@ enum Trial {
     Hashes,
     /// etcd takes a key that is too large for Synod
     TooLarge,
+    /// The permissions of a user hold while the copy is stale
+    StaleUsers,
     /// A switch and a return take too long
     Slow,
     /// Synod loses its majority during a switch
@@ -139,6 +141,7 @@ impl Trial {
             Trial::Compacted => failures::compacted(setting).await,
             Trial::Hashes => failures::hashes(setting).await,
             Trial::TooLarge => failures::too_large(setting).await,
+            Trial::StaleUsers => failures::stale_users(setting).await,
             Trial::Slow => failures::slow(setting).await,
             Trial::MajorityLost => failures::majority_lost(setting).await,
             Trial::EtcdLost => failures::etcd_lost(setting).await,
