@@ -143,6 +143,8 @@ pub struct Maintenance {
     has_caught_up: bool,
     /// Whether it has caught up since its start.
     has_ever_caught_up: bool,
+    /// Whether a step has followed that. The first one may bring an alarm from before the start.
+    has_seen_old_alarms: bool,
     had_no_space: bool,
     /// The store when it was found to be full. `None` if that was before the start, after which the
     /// quota may be a larger one.
@@ -180,6 +182,7 @@ impl Maintenance {
             comparisons: Comparisons::new(now, facts, usage),
             has_caught_up: false,
             has_ever_caught_up: false,
+            has_seen_old_alarms: false,
             had_no_space: facts.has_alarm(facts.me, AlarmKind::NoSpace),
             full: None,
             owes_alarm: false,
@@ -283,10 +286,11 @@ impl Maintenance {
         match (std::mem::replace(&mut self.had_no_space, has_no_space), has_no_space) {
             // Room may have been made while this member's own alarm was on its way. So the present
             // usage counts only for an alarm that an operator has raised.
-            (false, true) if self.has_ever_caught_up => self.full = self.full.or(Some(usage)),
+            (false, true) if self.has_seen_old_alarms => self.full = self.full.or(Some(usage)),
             (true, false) if !self.is_raising() => self.full = None,
             _ => {}
         }
+        self.has_seen_old_alarms = self.has_ever_caught_up;
         if let Some(full) = self.full.as_mut().filter(|full| full.is_counting) {
             (full.bytes, full.is_counting) = (usage.bytes, usage.is_counting);
         }

@@ -121,6 +121,13 @@ fn an_alarm_that_arrives_after_the_room_is_lowered() {
 }
 
 #[test]
+fn an_alarm_from_before_the_start_is_lowered_also_if_it_comes_with_the_catch_up() {
+    let mut member = Member::new(3, MaintenanceConfig::default());
+    member.apply(Change::Cluster(None, MemberChange::Raise(NO_SPACE)));
+    member.expect(0, LOWER);
+}
+
+#[test]
 fn a_store_that_counts_anew_keeps_its_alarm() {
     for disk in [DiskSpace::default(), DiskSpace::new(0, 1 << 30)] {
         let mut member = Member { disk, ..Member::new(3, MaintenanceConfig::default()) };
@@ -136,6 +143,7 @@ fn a_store_that_counts_anew_keeps_its_alarm() {
 #[test]
 fn an_alarm_that_was_raised_during_a_count_ends_when_the_counted_store_shrinks() {
     let mut member = Member::new(3, MaintenanceConfig::default());
+    assert_eq!(member.step_after(0), []);
     member.commit(RAISE);
     assert_eq!([member.step_with(10, true), member.step_with(5_000, false)], [[], []]);
     assert_eq!(member.step_with(4_000, false), [Action::Request(LOWER.0, LOWER.1)]);
@@ -146,6 +154,7 @@ fn the_alarm_of_a_large_request_or_an_operator_stays_until_a_compaction() {
     for is_by_hand in [false, true] {
         let mut member = Member::new(3, MaintenanceConfig::default());
         member.apply(Change::Store(put_of(QUOTA_BYTES / 2)));
+        assert_eq!(member.step_after(0), []);
         if !is_by_hand {
             assert_eq!(member.judge(&put_of(QUOTA_BYTES / 2)), Verdict::Full);
             member.maintenance.refused(member.replica.usage());
