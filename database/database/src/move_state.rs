@@ -240,6 +240,8 @@ impl MoveState {
             Step::Base { .. } => phase == Copying,
             Step::Mirror { operation: Operation::Compact { .. }, .. } if phase == Leading => true,
             Step::Mirror { .. } => phase.source_leads() && phase != Stale && self.next_page.is_none(),
+            // Of two snapshots, the older one may be read last.
+            Step::Users(users) if users.revision < self.users_revision && phase != Stale => false,
             Step::Leases(_) | Step::Users(_) => is_current && phase.source_leads(),
             Step::Identify { .. } | Step::Equal { .. } | Step::Unequal | Step::Note { .. } => {
                 phase != Finished

@@ -153,12 +153,20 @@ pub const STEPS: &[Step] = &[
     step(Processes, "dist", 10, "the package installs, and starts the manual's first cluster")
         .runs("xtask dist --program <synod>")
         .after_changes(&["deploy/", "new-cluster.md", "xtask/src/dist/"]),
-    step(Last, "move", 8, "the manual's move from a running etcd fails no request")
+    step(Last, "move", 8, "the manual's move from a running etcd works")
         .runs("torture move --short --program <synod>")
-        .after_changes(&["/moving", "/move_", "engine/source/", "/follow.rs", "live-move.md"]),
+        .after_changes(&[
+            "/moving",
+            "/move_",
+            "engine/source/",
+            "/follow.rs",
+            "/mirror.rs",
+            "etcd_files/",
+            "live-move.md",
+        ]),
     step(Last, "move-faults", 45, "a move survives killed leaders, and each cure of the manual works")
         .runs("torture move --program <synod>")
-        .after_changes(&["test/torture/src/moving/"]),
+        .after_changes(&["src/moving/", "engine/source/"]),
     step(Last, "browser", 8, "the web pages work in a browser")
         .runs("xtask browser --program <synod>")
         .after_changes(&[

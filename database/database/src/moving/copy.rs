@@ -2,13 +2,13 @@
 //!
 //! A new leader skips the revisions that the copy has, but begins an incomplete base again. A stale
 //! copy is replaced only when the source has compacted beyond it. So the revision of this cluster
-//! never goes down, and a cause that stays does not lead to one copy after another.
+//! never goes down, and a cause that stays costs at most one copy for each compaction.
 
 use futures_util::future::join3;
 
 use super::feed::bytes_of;
 use super::host::{Changes as _, Host, MoveError, Snapshot, Source, race};
-use super::leader::Leader;
+use super::leader::{LONG_REST_FACTOR, Leader};
 use crate::auth::auth_of;
 use crate::held_keys_of;
 use crate::move_state::{Phase, Step};
@@ -22,7 +22,11 @@ pub(super) async fn run(host: &impl Host) {
         loop {
             let (mut leader, began) = (leader(), host.now());
             let result = leader.copy().await;
-            let rest = host.now().since(began).clamp(unit, unit * 60);
+            // In other phases, a lasting failure makes the copy stale.
+            let is_lasting =
+                result.as_ref().is_err_and(|error| !error.is_transient() && *error != MoveError::Outdated);
+            let factor = if is_lasting && leader.stage == 0 { LONG_REST_FACTOR } else { 1 };
+            let rest = (host.now().since(began).min(unit * 60) * factor).max(unit);
             leader.report(TOPIC, result).await;
             host.sleep(rest).await;
         }

@@ -72,7 +72,7 @@ impl<'l, H: Host> Feedback<'l, H> {
         let status = source.status().await?;
         if status.cluster_id != leader.progress()?.state.cluster_id {
             // An operator may have replaced the source by one from a snapshot of this cluster.
-            let cluster_id = leader.prove_equality().await?.cluster_id;
+            let cluster_id = leader.sparingly("way back", leader.prove_equality()).await?.cluster_id;
             leader.commit(&[Step::Identify { cluster_id, term: status.term }]).await?;
         }
         let state = leader.progress()?.state;

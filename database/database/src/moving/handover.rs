@@ -72,8 +72,10 @@ impl<H: Host> Leader<'_, H> {
                 continue;
             };
             let (made, fed) = (own.revision - before, end - start);
+            // A mere pause of the source ends with more than it lacked before.
             if fed > 0
-                && made > fed + fed / 4
+                && made > fed
+                && end < before
                 && own.state.order == Some(order)
                 && own.state.phase == Phase::Leading
             {
@@ -243,34 +245,43 @@ impl<H: Host> Leader<'_, H> {
     /// Feeds the source until there is an order, and the source is equal and close.
     async fn prepare_return(&self) -> Result<Feedback<'_, H>, MoveError> {
         let (host, mut feedback) = (self.host, Feedback::begin(self).await?);
-        feedback.during(self.next_order()).await?;
+        loop {
+            feedback.during(self.next_order()).await?;
+            self.prove_feedback(&mut feedback).await?;
+            // The rounds get shorter as long as the source is the faster one.
+            let (mut before, since) = (Duration::MAX, host.now());
+            while let state = self.progress()?.state
+                && state.order.is_some()
+            {
+                let began = host.now();
+                feedback.round(true).await?;
+                let took = host.now().since(began);
+                if std::mem::replace(&mut before, took) <= took && took < host.config().unit {
+                    return Ok(feedback);
+                }
+                if began.since(since) > host.config().unit * APPROACH_UNITS {
+                    let text = "etcd does not catch up with Synod; try again under less load".to_owned();
+                    propose(host, state.epoch, &[Step::Refuse(text)]).await?;
+                }
+            }
+        }
+    }
+
+    async fn prove_feedback(&self, feedback: &mut Feedback<'_, H>) -> Result<(), MoveError> {
+        let host = self.host;
         // Each revision after this one is confirmed by its answer, and the hash covers the others.
         let (unconfirmed, ordered_at) = (feedback.revision, host.now());
         loop {
             feedback.round(false).await?;
             let may_repeat = host.now().since(ordered_at) < host.config().unit * RETRY_UNITS;
             match feedback.during(self.prove_equality()).await? {
-                Ok(hash) if hash.revision >= unconfirmed => break,
+                Ok(hash) if hash.revision >= unconfirmed => return Ok(()),
                 Err(error) if !error.is_transient() || !may_repeat => return Err(error),
                 // The feed must go on, or the next compaction could overtake it.
                 _ => {}
             }
             feedback.during(host.sleep(host.config().unit)).await?;
         }
-        let approach = async {
-            // The rounds get shorter as long as the source is the faster one.
-            let mut before = Duration::MAX;
-            loop {
-                let began = host.now();
-                feedback.round(true).await?;
-                let took = host.now().since(began);
-                if std::mem::replace(&mut before, took) <= took && took < host.config().unit {
-                    return Ok(());
-                }
-            }
-        };
-        within(host, self.limit("bringing etcd up to date", APPROACH_UNITS), approach).await?;
-        Ok(feedback)
     }
 
     async fn hand_over(&self, mut feedback: Feedback<'_, H>) -> Result<(), MoveError> {

@@ -9,6 +9,8 @@ use crate::move_state::{MoveState, Phase, Step};
 
 /// After a failure, a task rests for this multiple of the time for which it has burdened the source.
 const REST_FACTOR: u32 = 4;
+/// The same after a failure that only an operator can end.
+pub(super) const LONG_REST_FACTOR: u32 = 50;
 
 /// A member that takes itself for the leader. If it is wrong, its proposals still do no harm.
 pub(super) struct Leader<'h, H> {
@@ -93,15 +95,15 @@ impl<'h, H: Host> Leader<'h, H> {
     }
 
     /// Runs work that burdens the source. If it fails, it is not repeated soon.
-    pub async fn sparingly(
+    pub async fn sparingly<T: Clone>(
         &self,
         topic: &str,
-        work: impl Future<Output = Result<(), MoveError>>,
-    ) -> Result<(), MoveError> {
+        work: impl Future<Output = Result<T, MoveError>>,
+    ) -> Result<T, MoveError> {
         let (began, result) = (self.host.now(), work.await);
-        if !matches!(result, Ok(()) | Err(MoveError::Outdated)) {
+        if !matches!(result, Ok(_) | Err(MoveError::Outdated)) {
             let rest = self.host.now().since(began) * REST_FACTOR;
-            self.report(topic, result.clone()).await;
+            self.report(topic, result.clone().map(drop)).await;
             self.host.sleep(rest).await;
         }
         result

@@ -6,7 +6,7 @@ use futures_util::future::try_join_all;
 use synod_storage::mvcc::{LeaseId, Operation, Revision};
 
 use super::host::{Host, MoveError, Source as _, SourceHash, SourceStatus, propose, race};
-use super::leader::Leader;
+use super::leader::{LONG_REST_FACTOR, Leader};
 use crate::auth::auth_version_of;
 use crate::move_state::{MoveState, Step, UNKNOWN_TTL};
 
@@ -14,8 +14,6 @@ use crate::move_state::{MoveState, Step, UNKNOWN_TTL};
 const FENCE_PREFIX: u64 = 0x5f0d;
 /// The most requests about single leases that wait at the source.
 pub(super) const LEASE_REQUESTS_MAX: usize = 64;
-/// A source that has diverged is hashed again after this multiple of the time that a hash takes.
-const DIVERGED_REST_FACTOR: u32 = 10;
 /// The most leases in one entry.
 const ENTRY_LEASES_MAX: usize = 50_000;
 
@@ -147,7 +145,7 @@ impl<H: Host> Leader<'_, H> {
             // That stays so until an operator replaces the source.
             self.report("comparison", result.clone()).await;
             let is_mended = async { drop(self.host.until(|it| it.state.equal.is_some()).await) };
-            let rest = (self.host.config().unit + self.host.now().since(began)) * DIVERGED_REST_FACTOR;
+            let rest = self.host.config().unit * 5 + self.host.now().since(began) * LONG_REST_FACTOR;
             race(is_mended, self.host.sleep(rest)).await;
             return Err(MoveError::Outdated);
         }
@@ -190,6 +188,9 @@ impl<H: Host> Leader<'_, H> {
             self.follow_users(true).await?;
             // After this, the copy also has all that was acknowledged while requests were passed on.
             self.catch_up().await?;
+        } else if self.source().revision().await? < self.progress()?.compacted {
+            // No hash can match, so the source is spared the work.
+            return Err(MoveError::Unavailable("etcd is behind Synod's compacted revision".to_owned()));
         }
         self.prove_equality().await.map(drop)
     }

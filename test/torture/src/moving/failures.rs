@@ -158,7 +158,9 @@ pub async fn stray_write(setting: &Setting) -> anyhow::Result<()> {
     let (mut pair, mut clients) = leading(setting).await?;
     output(&mut pair.command("put stray write", &pair.etcd.endpoints())).await?;
     status_says(&pair, "way back").await?;
-    refused(pair.order("back").await, "revision")?;
+    let refusal = pair.order("back").await.err().map(|error| format!("{error:#}")).unwrap_or_default();
+    let names_cause = ["by itself", "differ at revision"].iter().any(|cause| refusal.contains(cause));
+    ensure!(names_cause, "expected a refusal because of the stray write, found {refusal:?}");
     clients.progress().await?;
     restore_etcd(&mut pair, setting).await?;
     pair.in_step("leading").await?;

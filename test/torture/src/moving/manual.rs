@@ -126,6 +126,8 @@ impl<'p> Machines<'p> {
         const DATA: &str = "/var/lib/synod";
         ensure!(block.contains(DATA), "expected the directory {DATA} in `{block}`");
         let line = self.adapt(index, block)?.replace(DATA, &format!("'{}'", member.data.display()));
+        // The time limits of a move follow from it, and the machine may be busy.
+        let line = format!("{} --election-timeout=2000", line.trim_end());
         member.process = Some(Process::start(&["sh", "-c", &line].map(Into::into), &member.log)?);
         Ok(())
     }

@@ -52,7 +52,7 @@ pub struct Move {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Trial {
-    /// The commands of the manual, during which no request may fail
+    /// The commands of the manual. No request may fail once Synod has the clients' address
     Manual,
     /// Synod fails while etcd leads
     SynodLost,

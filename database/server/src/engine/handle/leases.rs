@@ -76,7 +76,9 @@ impl MemberHandle {
             self.attached_keys(id).await
         };
         let is_degraded = own_until().is_some_and(|until| Instant::now() < until);
-        let keys = if is_degraded {
+        let keys = if self.shared.moving.lacks_copy() {
+            all_keys.await
+        } else if is_degraded {
             self.own_attached_keys(id).await
         } else {
             match tokio::time::timeout(self.config.election, all_keys).await {

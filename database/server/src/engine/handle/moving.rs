@@ -3,7 +3,7 @@
 //! The futures are boxed, so that they do not enlarge those of a cluster that is not moving.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use futures_util::FutureExt as _;
@@ -41,9 +41,9 @@ impl MemberHandle {
             for id in self.permit_change(&operation, &attached)? {
                 attached.insert(id, self.lease_keys_in_move(id).await?);
             }
-            let permit = || match self.permit_change(&operation, &attached)?[..] {
-                [] => Ok(()),
-                _ => Err(AuthError::OldRevision.into()),
+            let permit = || match self.permit_change(&operation, &attached)?.is_empty() {
+                true => Ok(()),
+                false => Err(AuthError::OldRevision.into()),
             };
             loop {
                 match front::change(&MoveHost(self), &operation, permit).await? {
@@ -63,8 +63,8 @@ impl MemberHandle {
         &self,
         operation: &Operation,
         attached: &BTreeMap<LeaseId, Vec<Bytes>>,
-    ) -> Result<Vec<LeaseId>, AuthError> {
-        let missing = RefCell::new(Vec::new());
+    ) -> Result<BTreeSet<LeaseId>, AuthError> {
+        let missing = RefCell::new(BTreeSet::new());
         let lease_keys = |id| {
             missing.borrow_mut().extend((!attached.contains_key(&id)).then_some(id));
             attached.get(&id).cloned().unwrap_or_default()

@@ -127,6 +127,7 @@ impl Etcd {
 
     pub async fn time_to_live(&self, id: LeaseId, keys: bool) -> Result<Option<LeaseTimeToLive>, MoveError> {
         let found = call!(self, LeaseClient.lease_time_to_live(pb::LeaseTimeToLiveRequest { id, keys }))?;
+        self.see(found.header);
         let lease = LeaseTimeToLive {
             remaining_seconds: found.ttl,
             granted_seconds: found.granted_ttl,
@@ -251,6 +252,7 @@ impl Source for Etcd {
         while let Some(response) =
             connections.answer(connection, connections.patience, stream.message()).await?
         {
+            self.see(response.header);
             seconds.push((response.ttl > 0).then_some(response.ttl));
         }
         let ended = || MoveError::Unavailable("etcd has not answered all renewals".to_owned());
