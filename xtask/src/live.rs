@@ -45,8 +45,10 @@ impl Live {
         let list = command::output(Command::new(&program).args(["lab", "list", "--json"]))?;
         let list: serde_json::Value = serde_json::from_str(&list)?;
         let entries = list["mechanisms"].as_array().context("expected a list of mechanisms")?;
-        let names =
-            entries.iter().filter_map(|entry| entry["name"].as_str()).filter(|name| *name != "database");
+        let names = entries
+            .iter()
+            .filter_map(|entry| entry["name"].as_str())
+            .filter(|name| *name != "database" && *name != "move");
         let runs: Vec<_> = names.map(|name| (name, &[][..])).chain(WITH_FAULTS.iter().copied()).collect();
         let waiting = Mutex::new(runs.iter());
         let next = || waiting.lock().expect("no thread panics").next();

@@ -142,7 +142,7 @@ fn describe(state: &Value) -> (Vec<(&str, String)>, bool) {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let phase = text(&state["phase"]);
     let (meaning, follower) = match phase.as_str() {
-        "idle" => ("the copy has not begun, and clients are not served", "Synod"),
+        "idle" => ("no client is served until the copy begins, which needs etcd and all members", "Synod"),
         "copying" | "stale" => ("etcd leads, and Synod passes all requests on", "Synod"),
         "following" | "switching" => ("etcd leads", "Synod"),
         "finished" => {

@@ -62,7 +62,9 @@ impl<H: Host> Leader<'_, H> {
             return Err(MoveError::Obstacle(text.to_owned()));
         }
         let status = self.source().status().await?;
-        self.note(TOPIC, "the leader is downloading a snapshot".to_owned()).await;
+        // This waits until all members can read the entries of a move.
+        let text = "the leader is downloading a snapshot".to_owned();
+        self.commit(&[Step::Note { topic: TOPIC.to_owned(), text }]).await?;
         let mut snapshot = self.source().snapshot().await?;
         let (own, compacted) = (self.progress()?, snapshot.compacted);
         if own.state.phase != Phase::Copying || own.state.next_page.is_some() || compacted > own.revision {

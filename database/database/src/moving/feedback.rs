@@ -9,7 +9,7 @@ use std::future::pending;
 use std::pin::pin;
 use std::time::Duration;
 
-use futures_util::future::{join_all, maybe_done, try_join_all};
+use futures_util::future::{maybe_done, try_join_all};
 use synod_machine::Mono;
 use synod_storage::mvcc::{
     Compare, CompareResult, CompareTarget, EventKind, HistoryLimits, KeyChange, KeyRange, LeaseId, Operation,
@@ -166,8 +166,7 @@ impl<'l, H: Host> Feedback<'l, H> {
             last = changes.last();
         }
         self.check_stage().await?;
-        let requests: Vec<_> = operations.iter().map(|it| self.leader.source().execute(it)).collect();
-        let (results, first) = (join_all(requests).await, self.revision + 1);
+        let (results, first) = (self.leader.source().execute_in_order(&operations).await, self.revision + 1);
         for (changes, result) in revisions.iter().zip(results) {
             let (Executed { revision, outcome }, expected) = (result?, changes[0].kv.mod_revision);
             match outcome {

@@ -3,11 +3,10 @@
 #![allow(async_fn_in_trait, reason = "each driver knows whether its own futures are `Send`")]
 
 use std::collections::BTreeSet;
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::select;
+use futures_util::future::{join_all, select};
 use synod_machine::Mono;
 use synod_storage::kv::Reader;
 use synod_storage::mvcc::{KeyChange, LeaseId, Operation, Outcome, Revision, StoreError, View};
@@ -170,6 +169,12 @@ pub trait Source {
     async fn is_compacted(&self, revision: Revision) -> Result<bool, MoveError>;
     /// Sends an operation once.
     async fn execute(&self, operation: &Operation) -> Result<Executed, MoveError>;
+    /// Sends transactions so that they are likely to arrive in this order. It may leave out the
+    /// last ones, and then returns fewer results.
+    async fn execute_in_order(&self, operations: &[Operation]) -> Vec<Result<Executed, MoveError>> {
+        let requests: Vec<_> = operations.iter().map(|operation| self.execute(operation)).collect();
+        join_all(requests).await
+    }
     /// The leases of a member that has just made a linearizable read.
     async fn leases(&self) -> Result<BTreeSet<LeaseId>, MoveError>;
     /// The seconds that a lease was granted, and whether it has keys; `None` if it has ended.
@@ -245,8 +250,14 @@ pub struct Executed {
 }
 
 /// The result of the future that ends first. The other one is dropped.
-pub(super) async fn race<T>(preferred: impl Future<Output = T>, other: impl Future<Output = T>) -> T {
-    select(pin!(preferred), pin!(other)).await.factor_first().0
+///
+/// Both are boxed, because the size of nested futures would double with each level.
+pub(super) fn race<T>(
+    preferred: impl Future<Output = T>,
+    other: impl Future<Output = T>,
+) -> impl Future<Output = T> {
+    let both = select(Box::pin(preferred), Box::pin(other));
+    async { both.await.factor_first().0 }
 }
 
 /// Drops the work if it takes longer than `limit`.

@@ -115,7 +115,8 @@ impl<'h, H: Host> Leader<'h, H> {
         F: Future<Output = Result<(), MoveError>>,
     {
         loop {
-            self.report(topic, task().await).await;
+            // Together the tasks would be too large for the stack of a debug build.
+            self.report(topic, Box::pin(task()).await).await;
             self.host.sleep(pause).await;
         }
     }

@@ -74,7 +74,7 @@ pub async fn lead(host: &impl Host) {
                     let leases = leader.repeat("leases", unit / 10, || leader.renew_leases_for_ever());
                     join(feed, join3(status, leases, compare)).await;
                 }
-                _ => copy::run(host).await,
+                _ => Box::pin(copy::run(host)).await,
             }
         };
         if state.phase == Phase::Finished {

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 
 use futures_util::future::try_join_all;
+use futures_util::stream::{FuturesOrdered, StreamExt as _};
 use synod_api::etcdserverpb as pb;
 use synod_api::etcdserverpb::alarm_request::AlarmAction;
 use synod_api::etcdserverpb::auth_client::AuthClient;
@@ -227,6 +228,35 @@ impl Source for Etcd {
                 .find(|it| errors::store_status(it.clone()).message() == text)
                 .map_or(error, MoveError::Store)
         })
+    }
+
+    /// etcd reorders the calls that it reads together. A read between two of them keeps them apart,
+    /// and needs no sync.
+    async fn execute_in_order(&self, operations: &[Operation]) -> Vec<Result<Executed, MoveError>> {
+        let (mut sent, mut results) = (FuturesOrdered::new(), Vec::new());
+        let deadline = tokio::time::Instant::now() + self.connections.patience / 30;
+        'sending: for (number, operation) in (1..).zip(operations) {
+            sent.push_back(self.execute(operation));
+            let mut gap = std::pin::pin!(async {
+                call!(self, KvClient.range(pb::RangeRequest { serializable: true, ..probe(0) }))
+            });
+            if number == operations.len() {
+                break;
+            }
+            loop {
+                tokio::select! {
+                    biased;
+                    Some(result) = sent.next() => results.push(result),
+                    read = &mut gap => if read.is_ok() && deadline.elapsed().is_zero() { break } else { break 'sending },
+                }
+                if !matches!(results.last(), Some(Ok(Executed { outcome: Outcome::Txn(txn), .. })) if txn.succeeded)
+                {
+                    break 'sending;
+                }
+            }
+        }
+        results.extend(sent.collect::<Vec<_>>().await);
+        results
     }
 
     async fn leases(&self) -> Result<BTreeSet<LeaseId>, MoveError> {
