@@ -21,11 +21,13 @@ pub(super) async fn run(host: &impl Host) {
     let copy = async {
         loop {
             let (mut leader, began) = (leader(), host.now());
+            // The time of the first attempt includes the wait for the other members.
+            let is_repeated = host.progress().state.notes.contains_key(TOPIC);
             let result = leader.copy().await;
             // In other phases, a lasting failure makes the copy stale.
             let is_lasting =
                 result.as_ref().is_err_and(|error| !error.is_transient() && *error != MoveError::Outdated);
-            let factor = if is_lasting && leader.stage == 0 { LONG_REST_FACTOR } else { 1 };
+            let factor = if is_lasting && is_repeated && leader.stage == 0 { LONG_REST_FACTOR } else { 1 };
             let rest = (host.now().since(began).min(unit * 60) * factor).max(unit);
             leader.report(TOPIC, result).await;
             host.sleep(rest).await;

@@ -54,7 +54,7 @@ export function gallery(families, signal) {
   return h("div", {},
     h("div", { class: "intro" },
       h("div", {}, h("h1", {}, "Laboratory"),
-        h("p", { class: "lead" }, `${cards.length - 1} mechanisms and a whole database, as real code on a simulated network.`,
+        h("p", { class: "lead" }, `${cards.filter((card) => card.family !== "database").length} mechanisms and a whole database, as real code on a simulated network.`,
           " Watch one, predict it, break it.")),
       h("div", { class: "tools" }, search, h("a", { class: "button", href: "/lab/learn" }, "The course"),
         h("button", { class: "button", onclick: () => surprise(cards) }, "Show me a bug"), fileButton(problem, signal))),

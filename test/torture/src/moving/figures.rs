@@ -49,7 +49,7 @@ pub async fn run(setting: &Setting, is_short: bool, copy_mb: u64) -> anyhow::Res
     // A failure of one of these must not cost the other figures.
     let lag = bench.lag().await;
     drop(bench);
-    std::fs::remove_dir_all(&setting.directory)?;
+    std::fs::rename(&setting.directory, setting.directory.with_file_name("lag"))?;
     let pauses = new(3).await?.pauses(rounds).await;
     std::fs::rename(&setting.directory, setting.directory.with_file_name("pauses"))?;
     let copy = new(1).await?.first_copy(copy_mb).await;
@@ -161,7 +161,7 @@ impl Bench {
                 began.elapsed() < COPY_WAIT_MAX && state["phase"] != "stale",
                 "the copy does not end: {state}"
             );
-            notes.extend(state["notes"]["copy"].as_str().map(str::to_owned));
+            notes.extend(state["notes"]["copy"].as_str().filter(|it| it.contains("MB")).map(str::to_owned));
             copied = copied.or((state["phase"] == "following").then(|| began.elapsed()));
             if let Some(copied) = copied.filter(|_| state["equal_revision"].is_u64()) {
                 break copied;
@@ -184,6 +184,7 @@ impl Bench {
         let words = format!("{PUTS} --json --seconds {} {flags}", self.seconds);
         let report: serde_json::Value =
             serde_json::from_str(&output(&mut self.pair.command(&words, endpoints)).await?)?;
+        ensure!(report["errors"] == 0, "expected no failed request, found {report}");
         report[field].as_f64().with_context(|| format!("synod bench gave no {field}"))
     }
 

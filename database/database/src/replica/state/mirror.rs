@@ -156,6 +156,8 @@ impl<K: Kv> State<K> {
             Step::Enter(phase, reason) => moving.enter(phase, revision, &reason),
         }
         if moving.handovers != self.moving.handovers {
+            // The source may be restored from a snapshot of this cluster, which has this revision.
+            moving.users_revision = moving.users_revision.min(self.auth.version().revision);
             // The source renews leases without a record here.
             for (id, ttl, has_checkpoint) in expect_engine(self.store.present_leases()) {
                 if ttl == UNKNOWN_TTL {

@@ -227,6 +227,13 @@ impl Connections {
         self.check(&connection).inspect_err(|_| self.forget(&connection)).map(|()| connection)
     }
 
+    /// The same without waiting. A change must leave at once, while its permission is fresh.
+    pub fn established(&self) -> Result<Arc<Connection>, MoveError> {
+        let connection =
+            self.current().ok_or_else(|| MoveError::NotSent("the connection to etcd is lost".to_owned()))?;
+        self.check(&connection).map(|()| connection)
+    }
+
     /// Waits for an answer. If the member seems to be lost, the next call opens a new connection.
     pub async fn answer<T>(
         &self,

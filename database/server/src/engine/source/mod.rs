@@ -152,8 +152,7 @@ impl Etcd {
         Ok(self.see(header))
     }
 
-    async fn send(&self, operation: &Operation) -> Result<Executed, MoveError> {
-        let to = &self.connections.shared().await?;
+    async fn send(&self, to: &Arc<Connection>, operation: &Operation) -> Result<Executed, MoveError> {
         let (header, outcome) = match *operation {
             Operation::Put(ref request) => {
                 let response = call!(self, to, LONG, KvClient.put(convert::put_request(request)))?;
@@ -219,7 +218,7 @@ impl Source for Etcd {
     }
 
     async fn execute(&self, operation: &Operation) -> Result<Executed, MoveError> {
-        self.send(operation).await.map_err(|error| {
+        self.send(&self.connections.established()?, operation).await.map_err(|error| {
             let compacted = StoreError::Compacted { requested: 1, compacted: 1 };
             // These are the refusals that callers act on. Clients see only their texts.
             let mut known = [compacted, StoreError::LeaseNotFound(0), StoreError::LeaseExists(0)].into_iter();
@@ -233,12 +232,16 @@ impl Source for Etcd {
     /// etcd reorders the calls that it reads together. A read between two of them keeps them apart,
     /// and needs no sync.
     async fn execute_in_order(&self, operations: &[Operation]) -> Vec<Result<Executed, MoveError>> {
+        let to = match self.connections.established() {
+            Ok(connection) => connection,
+            Err(error) => return vec![Err(error)],
+        };
         let (mut sent, mut results) = (FuturesOrdered::new(), Vec::new());
         let deadline = tokio::time::Instant::now() + self.connections.patience / 30;
         'sending: for (number, operation) in (1..).zip(operations) {
-            sent.push_back(self.execute(operation));
+            sent.push_back(self.send(&to, operation));
             let mut gap = std::pin::pin!(async {
-                call!(self, KvClient.range(pb::RangeRequest { serializable: true, ..probe(0) }))
+                call!(self, &to, 1, KvClient.range(pb::RangeRequest { serializable: true, ..probe(0) }))
             });
             if number == operations.len() {
                 break;

@@ -9,7 +9,7 @@ use crate::entry::{About, Card, Family, Figure, Parameter};
 
 pub(super) const CARD: Card = Card {
     title: "The Synod database",
-    aliases: "data-flow data-flow-summary put etcd key-value-store",
+    aliases: "data-flow data-flow-summary end put etcd key-value-store",
     thumbnail: "time 4 0>1@0+1.5 1=0-12 1>2@2.6+1.5 1>3@2.6+2 2<1@4.8+1.5 3#5.6 1<0@7.2+1.5 0:10.5:ok",
     ..Card::EMPTY
 };
