@@ -78,6 +78,12 @@ const EFFECTS: &[Effect] = &[
     ("reported-etcd-version=3.6.14", |c| c.etcd_version.as_str() == "3.6.14"),
     ("cache-bytes=100000000", |c| c.cache_bytes == Some(100_000_000)),
     ("scrub-bytes-per-second=0", |c| c.scrub_bytes_per_second == 0),
+    ("follow=http://a:1,http://b:1 follow-compare-interval=5m", |c| {
+        c.follow.urls.len() == 2 && c.follow.compare_every.as_secs() == 300
+    }),
+    ("follow-trusted-ca-file=a", |c| c.follow.authorities == Some("a".into())),
+    ("follow-cert-file=c follow-key-file=k", |c| c.follow.certificate == Some(("c".into(), "k".into()))),
+    ("follow-user=u follow-password-file=p", |c| c.follow.login == Some(("u".into(), "p".into()))),
     ("store-format=3", |c| c.store_format == synod_server::engine::StoreFormat::Kept),
     ("kerberos-keytab=k", |c| c.auth.keytab == Some("k".into())),
     ("kerberos-users=a=b,*=*", |c| c.auth.principals == ["a=b", "*=*"]),

@@ -45,8 +45,10 @@ pub async fn download(
     }
     let (mut client, patience) =
         (FullMaintenanceClient::new(connection.transport()), connections.patience * 20);
-    let mut stream =
-        connections.answer(&connection, patience, client.snapshot(SnapshotRequest {})).await?.into_inner();
+    let mut request = tonic::Request::new(SnapshotRequest {});
+    // Another Synod would send its own format.
+    request.metadata_mut().insert("snapshot-format", tonic::metadata::MetadataValue::from_static("etcd"));
+    let mut stream = connections.answer(&connection, patience, client.snapshot(request)).await?.into_inner();
     let ((pieces, mut received), (pages, history)) = (mpsc::channel(PIECES_MAX), mpsc::channel(1));
     let (opened, head) = oneshot::channel();
     let read = move || match Download::of(std::iter::from_fn(|| received.blocking_recv()), &directory) {

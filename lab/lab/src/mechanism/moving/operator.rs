@@ -46,9 +46,10 @@ impl Operator {
             Phase::Leading => Phase::Following,
             _ => return self.compact_if_stale(),
         };
+        let patience = shared.up_to(shared.config.unit * 20);
         if !self.is_calm {
             // An operator who loses patience may give another order.
-            unless(shared.rest(shared.config.unit * 20), self.order(to)).await;
+            unless(shared.schedule.sleep(patience), self.order(to)).await;
         } else if let Err(error) = self.order(to).await
             && !shared.phase().passes_reads_on()
         {

@@ -56,7 +56,7 @@ impl MoveSubject {
     pub(super) fn new(plan: &Plan, flaw: Option<MoveFlaw>) -> MoveSubject {
         let mut draw = Stream::named(plan.workload, "move");
         let delays = [&plan.network.delay, &plan.disk.sync, &plan.work];
-        let is_calm = plan.faults.faults.is_empty()
+        let has_no_faults = plan.faults.faults.is_empty()
             && plan.commands_lost.is_empty()
             && (plan.leave_dead, plan.network.loss) == (0, Odds::NEVER)
             && delays.iter().all(|delay| delay.most() < UNIT / 20);
@@ -66,8 +66,7 @@ impl MoveSubject {
             election_most: UNIT * 2,
             retry: UNIT / 4,
             read_retry: UNIT / 2,
-            // A member that gets its change in a snapshot cannot tell the result.
-            retained_entries_max: if is_calm { 1_000 } else { retained_entries_max },
+            retained_entries_max,
             ..raft::Config::default()
         });
         (group.request_time, group.resend_after) = (UNIT * 7, UNIT / 2);
@@ -81,7 +80,7 @@ impl MoveSubject {
         replica.chunk_bytes = 8_000;
         let shared = Rc::new(Shared {
             config: MoveConfig { unit: UNIT, compare_every: ms(*draw.pick(&[0, 3_000])), flaw },
-            latency: ms(*draw.pick(&[1, 5, if is_calm { 2 } else { 20 }])),
+            latency: ms(*draw.pick(&[1, 5, 20])),
             schedule: Default::default(),
             draw: draw.into(),
             etcd: Etcd::new().into(),
@@ -92,6 +91,8 @@ impl MoveSubject {
             violation: None.into(),
             tally: Default::default(),
         });
+        // A member that gets its change in a snapshot cannot tell the result.
+        let is_calm = has_no_faults && retained_entries_max == 1_000 && shared.latency < ms(20);
         let obstacle = Some("an order has no answer".to_owned()).into();
         let operator = Rc::new(Operator { shared: shared.clone(), is_calm, obstacle });
         let (tasks, awaited, hashes) = Default::default();
