@@ -49,7 +49,7 @@ impl<H: Host> Leader<'_, H> {
         self.renew(Vec::from_iter(self.source().leases().await?)).await
     }
 
-    /// If the source ended a lease by itself, it would use a revision that belongs to another change.
+    /// If the source ended a lease by itself, it would use the revision of another change.
     pub async fn renew_leases_for_ever(&self) -> Result<(), MoveError> {
         let (mut due, unit) = (BTreeMap::new(), self.host.config().unit);
         loop {

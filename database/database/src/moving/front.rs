@@ -196,7 +196,7 @@ where
 }
 
 /// Prepares a linearizable read. With `None` the caller reads its own store, unless the phase in
-/// that view [passes reads on](Phase::passes_reads_on). Otherwise this has the result of `at_source`.
+/// that view [passes reads on](Phase::passes_reads_on). Otherwise `at_source` has answered.
 pub async fn read<T, A>(host: &impl Host, at_source: impl Fn() -> A) -> Result<Option<T>, MoveError>
 where
     A: Future<Output = Result<T, MoveError>>,

@@ -7,7 +7,7 @@ use synod_storage::mvcc::Revision;
 use super::host::{Host, MoveError, MoveFlaw, Progress, Source as _, propose};
 use crate::move_state::{MoveState, Phase, Step};
 
-/// After a failure, a task rests for this multiple of the time for which it has burdened the source.
+/// After a failure, a task rests for this multiple of the time that it has taken.
 const REST_FACTOR: u32 = 4;
 /// The same after a failure that only an operator can end.
 pub(super) const LONG_REST_FACTOR: u32 = 50;

@@ -38,7 +38,7 @@ impl<H: Host> Leader<'_, H> {
         if has_alarms && state.phase.source_leads() { self.lift_fences().await } else { Ok(()) }
     }
 
-    /// Lifts the fences of earlier epochs. Fails if there is an alarm that this move has not raised.
+    /// Lifts the fences of earlier epochs. Fails at an alarm that this move has not raised.
     pub async fn lift_fences(&self) -> Result<(), MoveError> {
         let (alarms, state) = (self.source().alarms().await?, self.progress()?.state);
         let (first, present) = (fence(&state, 0), fence(&state, state.epoch));
@@ -186,7 +186,7 @@ impl<H: Host> Leader<'_, H> {
     pub async fn compare(&self) -> Result<(), MoveError> {
         if self.progress()?.state.phase.source_leads() {
             self.follow_users(true).await?;
-            // After this, the copy also has all that was acknowledged while requests were passed on.
+            // The copy then has all that was acknowledged while requests were passed on.
             self.catch_up().await?;
         } else if self.source().revision().await? < self.progress()?.compacted {
             // No hash can match, so the source is spared the work.

@@ -81,7 +81,7 @@ impl MemberHandle {
         Box::pin(async move { front::ask(&MoveHost(self), at_source, || self.own_attached_keys(id)).await? })
     }
 
-    /// Before the first copy the users are not known, so every client would have the rights of root.
+    /// Before the first copy the users are not known, so every client would count as root.
     pub(super) fn check_users_are_known(&self) -> Result<(), RequestError> {
         if self.shared.moving.is_active() && self.shared.moving.phase() == Phase::Idle {
             return Err(MoveError::NotSent("the copy of etcd has not begun".to_owned()).into());

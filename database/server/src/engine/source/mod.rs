@@ -39,6 +39,8 @@ use crate::member_api::{LeaseTimeToLive, Read};
 /// The multiples of the usual patience for a client's request, and for a hash of the whole store.
 const LONG: u32 = 3;
 const VERY_LONG: u32 = 200;
+/// On a slow link, this time between two transactions keeps their order well enough.
+const GAP_MAX: std::time::Duration = std::time::Duration::from_millis(2);
 
 /// Makes a call on a connection, by default the shared one, with a multiple of the usual patience.
 macro_rules! call {
@@ -238,19 +240,21 @@ impl Source for Etcd {
         };
         let (mut sent, mut results) = (FuturesOrdered::new(), Vec::new());
         let deadline = tokio::time::Instant::now() + self.connections.patience / 30;
+        let read = || async {
+            call!(self, &to, 1, KvClient.range(pb::RangeRequest { serializable: true, ..probe(0) }))
+        };
+        let mut gap = std::pin::pin!(read());
         'sending: for (number, operation) in (1..).zip(operations) {
             sent.push_back(self.send(&to, operation));
-            let mut gap = std::pin::pin!(async {
-                call!(self, &to, 1, KvClient.range(pb::RangeRequest { serializable: true, ..probe(0) }))
-            });
-            if number == operations.len() {
+            if number == operations.len() || !deadline.elapsed().is_zero() {
                 break;
             }
             loop {
                 tokio::select! {
                     biased;
                     Some(result) = sent.next() => results.push(result),
-                    read = &mut gap => if read.is_ok() && deadline.elapsed().is_zero() { break } else { break 'sending },
+                    _ = &mut gap => break gap.set(read()),
+                    () = tokio::time::sleep(GAP_MAX) => break,
                 }
                 if !matches!(results.last(), Some(Ok(Executed { outcome: Outcome::Txn(txn), .. })) if txn.succeeded)
                 {
