@@ -22,6 +22,7 @@ pub struct Facts {
     pub(super) list: Option<MemberList>,
     pub(super) configuration: Configuration,
     pub(super) map: ShardMap,
+    pub(super) admits_old_changes: bool,
     members_changed: u64,
 }
 
@@ -35,6 +36,7 @@ impl Facts {
             list: replica.member_list().cloned(),
             configuration: replica.point().configuration.clone(),
             map: replica.shard_map().clone(),
+            admits_old_changes: replica.admits_old_changes(),
             members_changed: replica.members_changed(),
         }
     }
@@ -42,6 +44,7 @@ impl Facts {
     /// Whether the replica still has these facts. This is quick.
     pub fn are_current<K: Kv>(&self, replica: &Replica<K>) -> bool {
         self.members_changed == replica.members_changed()
+            && self.admits_old_changes == replica.admits_old_changes()
             && self.map.version == replica.shard_map().version
             && self.cluster == *replica.cluster()
     }

@@ -143,7 +143,7 @@ pub struct Maintenance {
     has_caught_up: bool,
     /// Whether it has caught up since its start.
     has_ever_caught_up: bool,
-    /// Whether a step has followed that. The first one may bring an alarm from before the start.
+    /// Whether a step has seen every alarm that the member asked for before its start.
     has_seen_old_alarms: bool,
     had_no_space: bool,
     /// The store when it was found to be full. `None` if that was before the start, after which the
@@ -290,7 +290,7 @@ impl Maintenance {
             (true, false) if !self.is_raising() => self.full = None,
             _ => {}
         }
-        self.has_seen_old_alarms = self.has_ever_caught_up;
+        self.has_seen_old_alarms = self.has_ever_caught_up && !facts.admits_old_changes;
         if let Some(full) = self.full.as_mut().filter(|full| full.is_counting) {
             (full.bytes, full.is_counting) = (usage.bytes, usage.is_counting);
         }

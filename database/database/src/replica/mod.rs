@@ -223,6 +223,13 @@ impl<K: Kv> Replica<K> {
         self.base.state.cluster.members_changed
     }
 
+    /// Whether a change that this member proposed before its start can still take effect. The
+    /// first change of the present start ends that.
+    pub(crate) fn admits_old_changes(&self) -> bool {
+        let state = &self.base.state;
+        state.boot > 1 && state.sessions.boot(state.config.me) < state.boot
+    }
+
     /// The size of the engine's data in bytes.
     pub fn size_bytes(&self) -> u64 {
         self.base.state.store.size_bytes()

@@ -5,6 +5,7 @@ use std::time::Duration;
 use synod_database::maintenance::{
     Action, DiskSpace, Facts, Maintenance, MaintenanceConfig, Purpose, Usage, Verdict,
 };
+use synod_database::raft::Payload;
 use synod_machine::{Mono, NodeId, Output};
 use synod_storage::kv::MemoryKv;
 use synod_storage::mvcc::{
@@ -125,6 +126,27 @@ fn an_alarm_from_before_the_start_is_lowered_also_if_it_comes_with_the_catch_up(
     let mut member = Member::new(3, MaintenanceConfig::default());
     member.apply(Change::Cluster(None, MemberChange::Raise(NO_SPACE)));
     member.expect(0, LOWER);
+}
+
+#[test]
+fn an_alarm_from_before_the_start_is_lowered_also_if_it_is_committed_after_the_catch_up() {
+    let mut member = Member::new(3, MaintenanceConfig::default());
+    let commit = |member: &mut Member, boot, change| {
+        let index = member.replica.point().index.0 + 1;
+        let envelope = Envelope::new((ME, boot, index), 0, Change::Cluster(None, change));
+        let entries = vec![entry_with(index, Payload::Command(envelope.encode()))];
+        work(&mut member.replica, Job::Apply { boot: 2, entries });
+    };
+    commit(&mut member, 1, MemberChange::Lower(NO_SPACE));
+    assert_eq!([member.step_after(0), member.step_after(1)], [[], []]);
+    commit(&mut member, 1, MemberChange::Raise(NO_SPACE));
+    member.expect(0, LOWER);
+    commit(&mut member, 2, MemberChange::Lower(NO_SPACE));
+    member.maintenance.answered(member.now, Purpose::Lower, true);
+    assert_eq!(member.step_after(1), []);
+    // Now an alarm can only be an operator's.
+    commit(&mut member, 2, MemberChange::Raise(NO_SPACE));
+    assert_eq!([member.step_after(1), member.step_after(1)], [[], []]);
 }
 
 #[test]
