@@ -37,22 +37,23 @@ struct Bench {
 
 pub async fn run(setting: &Setting, is_short: bool, copy_mb: u64) -> anyhow::Result<()> {
     let (rate, seconds, rounds) = if is_short { (50, 2, 1) } else { (1_000, 20, 10) };
-    let new = async |etcds| {
-        let mut pair = Pair::new(setting, etcds, 3)?;
+    let new = async |folder: &str, etcds| {
+        let setting = Setting { directory: setting.directory.join(folder), ..setting.clone() };
+        let mut pair = Pair::new(&setting, etcds, 3)?;
         [pair.etcd.flags, pair.synod.flags] = ["--quota-backend-bytes=17179869184"; 2];
         start(&mut pair.etcd).await.map(|()| Bench { pair, rate, seconds })
     };
+    // The logs of a failure are kept, but the first copy needs the room of all others.
+    let clear = |folder: &str| anyhow::Ok(std::fs::remove_dir_all(setting.directory.join(folder))?);
     println!("| what | measured |\n|---|---|");
-    let mut bench = new(3).await?;
-    bench.cost_of_shadow().await?;
+    let pauses = new("pauses", 3).await?.pauses(rounds).await.and_then(|()| clear("pauses"));
+    let mut bench = new("shadow", 3).await?;
+    bench.cost_of_shadow(new("shadow/control", 3).await?).await?;
     bench.latency().await?;
-    // A failure of one of these must not cost the other figures.
     let lag = bench.lag().await;
     drop(bench);
-    std::fs::rename(&setting.directory, setting.directory.with_file_name("lag"))?;
-    let pauses = new(3).await?.pauses(rounds).await;
-    std::fs::rename(&setting.directory, setting.directory.with_file_name("pauses"))?;
-    let copy = new(1).await?.first_copy(copy_mb).await;
+    let lag = lag.and_then(|()| clear("shadow"));
+    let copy = new("copy", 1).await?.first_copy(copy_mb).await;
     let errors: Vec<_> =
         [lag, pauses, copy].into_iter().filter_map(|it| Some(format!("{:#}", it.err()?))).collect();
     ensure!(errors.is_empty(), "{}", errors.join("\n"));
@@ -60,22 +61,25 @@ pub async fn run(setting: &Setting, is_short: bool, copy_mb: u64) -> anyhow::Res
 }
 
 impl Bench {
-    async fn cost_of_shadow(&mut self) -> anyhow::Result<()> {
-        let alone = self.cpu_us_per_put().await?;
+    /// A busy machine makes larger batches, and so cheaper puts. Therefore an etcd without a shadow
+    /// gets the same load at the same time.
+    async fn cost_of_shadow(&mut self, control: Bench) -> anyhow::Result<()> {
         self.pair.follow(None).await?;
-        let followed = self.cpu_us_per_put().await?;
-        let (rate, more) = (self.rate, (followed / alone - 1.0) * 100.0);
-        println!(
-            "| etcd's CPU time for a put, at {rate}/s | {alone:.0} us alone, {followed:.0} us with a shadow: {more:+.0} % |"
-        );
+        for rate in [self.rate / 10, self.rate / 2] {
+            let (alone, followed) =
+                tokio::try_join!(control.cpu_us_per_put(rate), self.cpu_us_per_put(rate))?;
+            let more = (followed / alone - 1.0) * 100.0;
+            println!(
+                "| etcd's CPU time for a put, at {rate}/s | {alone:.0} us alone, {followed:.0} us with a shadow: {more:+.0} % |"
+            );
+        }
         Ok(())
     }
 
-    async fn cpu_us_per_put(&self) -> anyhow::Result<f64> {
+    async fn cpu_us_per_put(&self, rate: u32) -> anyhow::Result<f64> {
         let used = || processes(&self.pair.etcd).map(cpu_time).sum::<Result<Duration, _>>();
         let before = used()?;
-        let answers =
-            self.puts(&format!("--rate {}", self.rate), &self.pair.etcd.endpoints(), "answers").await?;
+        let answers = self.puts(&format!("--rate {rate}"), &self.pair.etcd.endpoints(), "answers").await?;
         Ok((used()? - before).as_secs_f64() * 1e6 / answers)
     }
 

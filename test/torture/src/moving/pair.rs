@@ -24,6 +24,7 @@ use crate::journal::Shared;
 const GRACE: Duration = Duration::from_secs(20);
 
 /// What a trial is given.
+#[derive(Clone)]
 pub struct Setting {
     pub synod: Program,
     pub etcd: Program,
