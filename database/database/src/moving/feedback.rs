@@ -1,25 +1,24 @@
 //! Keeps the source equal while this cluster leads, so that there is a way back.
 //!
-//! Each revision becomes one transaction. Several are on their way at once and may overtake each
-//! other, so each compares a key of the revision before. One that comes too early changes nothing,
-//! and is sent again. The source's leases are renewed until this cluster has ended them.
+//! It gets the revisions in [windows](super::window). Its leases are renewed until this cluster has
+//! ended them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::future::pending;
 use std::pin::pin;
 use std::time::Duration;
 
 use futures_util::future::{maybe_done, try_join_all};
 use synod_machine::Mono;
+use synod_storage::kv::Reader;
 use synod_storage::mvcc::{
-    Compare, CompareResult, CompareTarget, EventKind, HistoryLimits, KeyChange, KeyRange, LeaseId, Operation,
-    Outcome, Revision, StoreError, TxnRequest, View,
+    EventKind, HistoryLimits, KeyChange, KeyRange, LeaseId, Operation, Revision, StoreError, View,
 };
 
-use super::host::{Executed, Host, MoveError, Source as _, race, recent_progress};
+use super::host::{Host, MoveError, Source as _, race, recent_progress};
 use super::leader::Leader;
-use super::operations::{by_revision, is_large, requests_for};
 use super::upkeep::{LEASE_REQUESTS_MAX, fence};
+use super::window::Window;
 use crate::move_state::{GUESSED_TTL, Phase, Step};
 
 /// The most transactions that are on their way.
@@ -87,8 +86,7 @@ impl<'l, H: Host> Feedback<'l, H> {
         if revision > leader.progress()?.revision {
             return Err(MoveError::Diverged(format!("etcd has made revision {revision} by itself")));
         }
-        let last =
-            history::<H>(&*host.view()?, revision, 1)?.pop().filter(|it| it.kv.mod_revision == revision);
+        let last = history(&*host.view()?, revision, 1)?.pop().filter(|it| it.kv.mod_revision == revision);
         Ok(Feedback { leader, revision, last, compacted: 0, leases, leases_set_at: host.now(), window: 1 })
     }
 
@@ -116,7 +114,7 @@ impl<'l, H: Host> Feedback<'l, H> {
         let host = self.leader.host;
         let mut view = host.view()?;
         while self.revision < view.revision() {
-            let changes = history::<H>(&view, self.revision + 1, self.window)?;
+            let changes = history(&view, self.revision + 1, self.window)?;
             if changes.is_empty() {
                 // The store is still writing the events of a large deletion.
                 host.sleep(host.config().pause()).await;
@@ -149,39 +147,11 @@ impl<'l, H: Host> Feedback<'l, H> {
             leases.insert(id, ttl.unwrap_or(GUESSED_TTL));
         }
         self.grant(leases).await?;
-        let (revisions, mut operations) = (by_revision(changes), Vec::new());
-        let (mut last, mut created) = (self.last.as_ref(), BTreeSet::new());
-        for changes in &revisions {
-            // A key that is missing proves its deletion only if it was there before this window.
-            if last.is_some_and(|last| last.deleted && created.contains(&last.kv.key)) {
-                break;
-            }
-            let success = requests_for(changes, is_large(changes).then_some(view));
-            operations.push(Operation::Txn(TxnRequest {
-                compare: guards(last, &changes[0]),
-                success,
-                failure: Vec::new(),
-            }));
-            created.extend(changes.iter().filter(|it| it.kv.version == 1).map(|it| &it.kv.key));
-            last = changes.last();
-        }
+        let window = Window::new(view, self.last.as_ref(), changes);
         self.check_stage().await?;
-        let (results, first) = (self.leader.source().execute_in_order(&operations).await, self.revision + 1);
-        for (changes, result) in revisions.iter().zip(results) {
-            let (Executed { revision, outcome }, expected) = (result?, changes[0].kv.mod_revision);
-            match outcome {
-                Outcome::Txn(txn) if !txn.succeeded && expected > first => {}
-                Outcome::Txn(txn) if txn.succeeded && [revision, self.revision + 1] == [expected; 2] => {
-                    (self.revision, self.last) = (revision, changes.last().cloned());
-                }
-                _ => {
-                    return Err(MoveError::Diverged(format!(
-                        "etcd has changed by itself before revision {expected}"
-                    )));
-                }
-            }
-        }
-        self.window = ((self.revision + 2 - first) as usize * 2).min(WINDOW_MAX);
+        let last = window.confirmed(self.leader.source().execute_in_order(&window.operations).await)?.clone();
+        self.window = ((last.kv.mod_revision - self.revision + 1) as usize * 2).min(WINDOW_MAX);
+        (self.revision, self.last) = (last.kv.mod_revision, Some(last));
         Ok(())
     }
 
@@ -229,8 +199,8 @@ impl<'l, H: Host> Feedback<'l, H> {
 }
 
 /// The changes of whole revisions, about `events_max` of them.
-fn history<H: Host>(
-    view: &View<H::Reader>,
+pub(super) fn history<S: Reader>(
+    view: &View<S>,
     from: Revision,
     events_max: usize,
 ) -> Result<Vec<KeyChange>, MoveError> {
@@ -249,18 +219,4 @@ fn history<H: Host>(
     Ok(changes
         .map(|it| KeyChange { kv: it.kv, sub_revision: 0, deleted: it.kind == EventKind::Delete })
         .collect())
-}
-
-/// Comparisons that hold after the change `last`, and before the change `next`.
-fn guards(last: Option<&KeyChange>, next: &KeyChange) -> Vec<Compare> {
-    use {CompareResult::*, CompareTarget::*};
-    let compare =
-        |of: &KeyChange, result, target| Compare { range: KeyRange::key(of.kv.key.clone()), result, target };
-    let (result, version) = if next.deleted { (Greater, 0) } else { (Equal, next.kv.version - 1) };
-    let mut guards =
-        vec![compare(next, Less, Mod(next.kv.mod_revision)), compare(next, result, Version(version))];
-    guards.extend(
-        last.map(|last| compare(last, Equal, Mod(if last.deleted { 0 } else { last.kv.mod_revision }))),
-    );
-    guards
 }

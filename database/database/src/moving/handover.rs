@@ -49,7 +49,13 @@ impl<H: Host> Leader<'_, H> {
             let finishes =
                 self.host.until(|it| it.state.order.is_some_and(|order| order.to == Phase::Finished));
             let returns = async { Err(race(self.go_back(), self.refuse_while_losing_ground()).await) };
-            let error = match race(async { Ok(finishes.await) }, returns).await {
+            let forgets = async {
+                // The failures of an order that was refused do not count against the next one.
+                self.host.until(|it| it.state.order.is_none()).await;
+                failed_at = None;
+                std::future::pending().await
+            };
+            let error = match race(async { Ok(finishes.await) }, race(forgets, returns)).await {
                 Ok(_) => self.finish().await.err(),
                 Err(returned) => returned.err(),
             };

@@ -169,8 +169,8 @@ pub trait Source {
     async fn is_compacted(&self, revision: Revision) -> Result<bool, MoveError>;
     /// Sends an operation once.
     async fn execute(&self, operation: &Operation) -> Result<Executed, MoveError>;
-    /// Sends transactions so that they are likely to arrive in this order. It may leave out the
-    /// last ones, and then returns fewer results.
+    /// Sends transactions so that they are likely to arrive in this order, which does not matter
+    /// among equal ones. It may leave out the last ones, and then returns fewer results.
     async fn execute_in_order(&self, operations: &[Operation]) -> Vec<Result<Executed, MoveError>> {
         let requests: Vec<_> = operations.iter().map(|operation| self.execute(operation)).collect();
         join_all(requests).await

@@ -35,6 +35,7 @@ mod host;
 mod leader;
 mod operations;
 mod upkeep;
+mod window;
 
 use futures_util::future::{join, join3, join5};
 

@@ -238,7 +238,10 @@ impl From<MoveError> for RequestError {
             MoveError::Obstacle(_) | MoveError::Diverged(_) => own(Code::FailedPrecondition),
             MoveError::NotSent(_) => own(Code::Unavailable),
             // Clients know this text, and that the outcome is open.
-            _ => RequestError::Timeout,
+            _ => {
+                tracing::debug!(%error, "a request has failed during the move");
+                RequestError::Timeout
+            }
         }
     }
 }

@@ -25,6 +25,8 @@ use crate::member_api::MOVE_CLIENT;
 
 /// The election timeouts after which a member that does not answer is given up.
 const PATIENCE_UNITS: u32 = 3;
+/// A leader of etcd that hands over, as before a restart, refuses changes with this text.
+const PROPOSAL_DROPPED: &str = "raft proposal dropped";
 
 /// Opens connections to one member of the source.
 #[doc(hidden)]
@@ -273,6 +275,7 @@ pub fn error_of(status: Status) -> MoveError {
             "{text}; --follow-user or --follow-cert-file must name a user with the role root"
         ))
     } else if is_any(&[errors::NO_LEADER, errors::INVALID_AUTH_TOKEN, errors::AUTH_OLD_REVISION])
+        || text == PROPOSAL_DROPPED
         || causes.iter().any(|cause| is_before_sending(*cause))
     {
         MoveError::NotSent(text)

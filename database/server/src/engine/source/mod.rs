@@ -246,8 +246,10 @@ impl Source for Etcd {
         let mut gap = std::pin::pin!(read());
         'sending: for (number, operation) in (1..).zip(operations) {
             sent.push_back(self.send(&to, operation));
-            if number == operations.len() || !deadline.elapsed().is_zero() {
-                break;
+            match operations.get(number) {
+                Some(next) if next == operation => continue,
+                Some(_) if deadline.elapsed().is_zero() => {}
+                _ => break,
             }
             loop {
                 tokio::select! {
@@ -256,8 +258,7 @@ impl Source for Etcd {
                     _ = &mut gap => break gap.set(read()),
                     () = tokio::time::sleep(GAP_MAX) => break,
                 }
-                if !matches!(results.last(), Some(Ok(Executed { outcome: Outcome::Txn(txn), .. })) if txn.succeeded)
-                {
+                if !matches!(results.last(), Some(Ok(executed)) if executed.branch().is_some()) {
                     break 'sending;
                 }
             }

@@ -1,0 +1,167 @@
+//! The transactions that repeat some revisions at the source, all on their way at once.
+//!
+//! The source reorders requests that arrive together, and a transaction makes only one revision.
+//! So the changes of a revision are guarded by comparisons that hold only right before it. Small
+//! revisions form a *group*: one transaction has a branch for each, and is sent once for each. Every
+//! copy makes the revision that is due. A copy that overtakes the group before changes nothing.
+
+use std::collections::BTreeSet;
+
+use synod_storage::kv::Reader;
+use synod_storage::mvcc::{
+    Compare, CompareResult, CompareTarget, KeyChange, KeyRange, Operation, Outcome, RequestOp, ResponseOp,
+    TxnRequest, TxnResponse, View,
+};
+
+use super::host::{Executed, MoveError};
+use super::operations::{by_revision, is_large, requests_for};
+
+/// The limits of a group. etcd keeps up to 100,000 entries of its log in memory.
+const GROUP_CHANGES_MAX: usize = 8;
+const GROUP_BYTES_MAX: usize = 6_000;
+
+pub(super) struct Window<'c> {
+    /// One for each revision.
+    pub operations: Vec<Operation>,
+    revisions: Vec<&'c [KeyChange]>,
+    /// For each operation, the index at which its group begins.
+    groups: Vec<usize>,
+}
+
+impl<'c> Window<'c> {
+    /// Takes at least the first revision of `changes`, which follow the change `last`.
+    pub fn new<S: Reader>(view: &View<S>, mut last: Option<&'c KeyChange>, changes: &'c [KeyChange]) -> Self {
+        let (mut revisions, mut created) = (by_revision(changes), BTreeSet::new());
+        // No comparison tells a key that has come and gone from one that has not come yet.
+        let end = revisions.iter().position(|changes| {
+            created.extend(changes.iter().filter(|it| it.kv.version == 1).map(|it| &it.kv.key));
+            changes.iter().any(|it| it.deleted && created.contains(&it.kv.key))
+        });
+        revisions.truncate(end.map_or(usize::MAX, |end| end + 1));
+        let (mut operations, mut groups) = (Vec::new(), Vec::new());
+        while let rest @ [_, ..] = &revisions[groups.len()..] {
+            let mut branches = Vec::new();
+            for changes in &rest[..group_length(rest)] {
+                let compare = guards(std::mem::replace(&mut last, changes.last()), &changes[0]);
+                let success = requests_for(changes, is_large(changes).then_some(view));
+                branches.push(TxnRequest { compare, success, failure: Vec::new() });
+            }
+            groups.resize(groups.len() + branches.len(), groups.len());
+            let nest = |later, branch| TxnRequest { failure: vec![RequestOp::Txn(later)], ..branch };
+            let txn = branches.into_iter().rev().reduce(nest).expect("a group has a revision");
+            operations.resize(groups.len(), Operation::Txn(txn));
+        }
+        Window { operations, revisions, groups }
+    }
+
+    /// The last change that the source has, after these results of the first operations.
+    pub fn confirmed(&self, results: Vec<Result<Executed, MoveError>>) -> Result<&'c KeyChange, MoveError> {
+        let results = results.into_iter().collect::<Result<Vec<_>, _>>()?;
+        let made = results.iter().zip(&self.groups);
+        let mut made: Vec<_> =
+            made.filter_map(|(it, group)| Some((group + it.branch()?, it.revision))).collect();
+        made.sort_unstable();
+        let expected = self.revisions.iter().map(|changes| changes[0].kv.mod_revision).enumerate();
+        let count = expected.zip(&made).take_while(|(expected, found)| expected == *found).count();
+        match self.revisions[..count].last().and_then(|changes| changes.last()) {
+            Some(last) if count == made.len() => Ok(last),
+            _ => Err(MoveError::Diverged(format!(
+                "etcd has changed by itself before revision {}",
+                self.revisions[0][0].kv.mod_revision + count as i64
+            ))),
+        }
+    }
+}
+
+impl Executed {
+    /// The branch that a transaction of a group has taken; `None` if it has changed nothing.
+    pub fn branch(&self) -> Option<usize> {
+        fn otherwise(txn: &TxnResponse) -> Option<&TxnResponse> {
+            if let [ResponseOp::Txn { response, .. }] = &txn.responses[..] { Some(response) } else { None }
+        }
+        let Outcome::Txn(txn) = &self.outcome else { return None };
+        std::iter::successors(Some(txn), |txn| otherwise(txn)).position(|txn| txn.succeeded)
+    }
+}
+
+/// The number of revisions in the next group.
+fn group_length(revisions: &[&[KeyChange]]) -> usize {
+    let (mut count, mut bytes) = (0, 0);
+    let fitting = revisions.iter().take_while(|changes| {
+        count += changes.len();
+        // A key is in its request, and in up to three comparisons.
+        bytes += changes.iter().map(|it| it.kv.key.len() * 4 + it.kv.value.len()).sum::<usize>();
+        count <= GROUP_CHANGES_MAX && bytes <= GROUP_BYTES_MAX
+    });
+    fitting.count().max(1)
+}
+
+/// Comparisons that hold after the change `last`, and before the change `next`.
+fn guards(last: Option<&KeyChange>, next: &KeyChange) -> Vec<Compare> {
+    use {CompareResult::*, CompareTarget::*};
+    let compare =
+        |of: &KeyChange, result, target| Compare { range: KeyRange::key(of.kv.key.clone()), result, target };
+    let (result, version) = if next.deleted { (Greater, 0) } else { (Equal, next.kv.version - 1) };
+    let mut guards =
+        vec![compare(next, Less, Mod(next.kv.mod_revision)), compare(next, result, Version(version))];
+    guards.extend(
+        last.map(|last| compare(last, Equal, Mod(if last.deleted { 0 } else { last.kv.mod_revision }))),
+    );
+    guards
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+    use synod_storage::kv::MemoryKv;
+    use synod_storage::mvcc::{DeleteRequest, Events, PutRequest, Store};
+
+    use super::super::feedback::history;
+    use super::*;
+
+    fn execute(store: &mut Store<MemoryKv>, operation: &Operation) -> Result<Executed, MoveError> {
+        let applied = store.apply(store.applied_index() + 1, operation, Events::Skip)?;
+        store.flush()?;
+        Ok(Executed { revision: applied.revision, outcome: applied.outcome? })
+    }
+
+    fn request((key, bytes): (u8, Option<usize>)) -> RequestOp {
+        let key = bytes::Bytes::from(vec![key]);
+        match bytes {
+            Some(bytes) => {
+                RequestOp::Put(PutRequest { key, value: vec![0; bytes].into(), ..Default::default() })
+            }
+            None => RequestOp::Delete(DeleteRequest { range: KeyRange::key(key), prev_kv: false }),
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn the_source_gets_the_same_history_in_any_order_of_arrival(
+            txns in prop::collection::vec(
+                prop::collection::btree_map(b'a'..b'g', prop::option::weighted(0.6, 0..1_500usize), 1..3), 1..40),
+            order in Just(Vec::from_iter(0..40usize)).prop_shuffle(),
+            sent in 1..40usize,
+        ) {
+            let [mut own, mut source] = [(); 2].map(|()| Store::open(MemoryKv::new()).expect("it is in memory"));
+            for txn in txns {
+                let success = txn.into_iter().map(request).collect();
+                execute(&mut own, &Operation::Txn(TxnRequest { success, ..Default::default() }))?;
+            }
+            let (view, mut last) = (own.view(), None);
+            while source.revision() < own.revision() {
+                let changes = history(&view, source.revision() + 1, 100)?;
+                let window = Window::new(&view, last.as_ref(), &changes);
+                let mut results = vec![Err(MoveError::Outdated); sent.min(window.operations.len())];
+                for &at in order.iter().filter(|at| **at < sent.min(window.operations.len())) {
+                    results[at] = execute(&mut source, &window.operations[at]);
+                    prop_assert!(window.groups[at] > 0 || results[at].clone()?.branch().is_some());
+                }
+                let confirmed = window.confirmed(results)?.clone();
+                prop_assert_eq!(confirmed.kv.mod_revision, source.revision());
+                last = Some(confirmed);
+            }
+            prop_assert_eq!(history(&source.view(), 1, 100)?, history(&view, 1, 100)?);
+        }
+    }
+}
