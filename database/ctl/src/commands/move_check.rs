@@ -229,7 +229,10 @@ fn judge_v2(response: Result<(u16, Value), String>) -> (Verdict, String) {
         Ok((status, _)) => {
             return (Verdict::Unknown, format!("/v2/keys answers with status {status} and no list of keys"));
         }
-        Err(error) => return (Verdict::Unknown, format!("/v2/keys cannot be read: {error}")),
+        Err(error) => {
+            let cure = "A switch reads /metrics at this URL too. Run etcd without --listen-client-http-urls";
+            return (Verdict::Unknown, format!("/v2/keys cannot be read: {error}\n{cure}"));
+        }
     };
     match nodes.and_then(|nodes| nodes.first()) {
         None => (Verdict::Passed, "the v2 API lists no keys".to_owned()),

@@ -21,7 +21,7 @@ use super::upkeep::{LEASE_REQUESTS_MAX, fence};
 use super::window::Window;
 use crate::move_state::{GUESSED_TTL, Phase, Step};
 
-/// The most transactions that are on their way.
+/// The most changes that are on their way, apart from the rest of the last revision.
 const WINDOW_MAX: usize = 128;
 
 /// What is known of the source. Any failure ends it, because a request may still be on its way.
@@ -150,7 +150,8 @@ impl<'l, H: Host> Feedback<'l, H> {
         let window = Window::new(view, self.last.as_ref(), changes);
         self.check_stage().await?;
         let last = window.confirmed(self.leader.source().execute_in_order(&window.operations).await)?.clone();
-        self.window = ((last.kv.mod_revision - self.revision + 1) as usize * 2).min(WINDOW_MAX);
+        let confirmed = changes.partition_point(|it| it.kv.mod_revision <= last.kv.mod_revision);
+        self.window = ((confirmed + 1) * 2).min(WINDOW_MAX);
         (self.revision, self.last) = (last.kv.mod_revision, Some(last));
         Ok(())
     }

@@ -24,6 +24,8 @@ struct Sample {
     begun_streams: i64,
     /// All open streams, for each of the [`STREAMS`].
     open: [i64; 2],
+    /// etcd 3.6.0 to 3.6.5 count the open streams of only one of their client URLs.
+    misses_streams: bool,
 }
 
 impl Sample {
@@ -43,6 +45,10 @@ impl Sample {
                 }
                 ("grpc_server_started_total", _, Some(stream)) => sample.open[stream] += value as i64,
                 ("grpc_server_handled_total", _, Some(stream)) => sample.open[stream] -= value as i64,
+                ("etcd_server_version", ..) => {
+                    let patch = label("server_version=").and_then(|it| it.strip_prefix("3.6.")?.parse().ok());
+                    sample.misses_streams = matches!(patch, Some(0..=5u32));
+                }
                 _ => {}
             }
         }
@@ -63,7 +69,8 @@ pub struct Traffic {
 pub async fn observe(member: &dyn Dial, own_version: &str) -> Result<Traffic, MoveError> {
     let (name, mut samples) = (member.name(), Vec::new());
     let failed = |error: &str| {
-        let cure = "Start that member of etcd, or switch with --ignore-clients";
+        let cure =
+            "Run that member of etcd, without --listen-client-http-urls, or switch with --ignore-clients";
         MoveError::Unavailable(format!("{name}: its metrics cannot be read: {error}\n{cure}"))
     };
     for number in 0..SAMPLES {
@@ -88,6 +95,11 @@ fn judge(name: &str, samples: &[Sample]) -> Traffic {
         [0, 1].map(|kind| samples.iter().map(|it| it.open[kind]).min().unwrap_or(0));
     let renewals = renewals.min(last.begun_streams);
     lines.extend((renewals > 0).then(|| format!("{name}: open streams that renew leases: {renewals}")));
+    if last.misses_streams && last.begun_streams > 0 {
+        lines.push(format!(
+            "{name}: this version does not show whether the streams of clients have ended; restart it"
+        ));
+    }
     Traffic { lines, doubtful_watches: if last.begun_streams > 0 { all_watches } else { 0 }, all_watches }
 }
 
@@ -112,5 +124,17 @@ mod tests {
             ["a: calls of clients with the API version 3.5: 2 in 2s", "a: open streams that renew leases: 3"]
         );
         assert_eq!(Sample::parse("404 page not found", "own"), None);
+    }
+
+    #[test]
+    fn an_etcd_that_misses_open_streams_must_have_had_none() {
+        for (version, streams, lines) in [("3.6.5", 1, 1), ("3.6.5", 0, 0), ("3.6.10", 1, 0)] {
+            let text = format!(
+                "etcd_server_client_requests_total{{client_api_version=\"3.6\",type=\"stream\"}} {streams}\n\
+                 etcd_server_version{{server_version=\"{version}\"}} 1\n\
+                 grpc_server_started_total{{grpc_method=\"Watch\"}} 0\n"
+            );
+            assert_eq!(judge("a", &[Sample::parse(&text, "own").unwrap()]).lines.len(), lines, "{text}");
+        }
     }
 }

@@ -275,6 +275,7 @@ pub fn error_of(status: Status) -> MoveError {
             "{text}; --follow-user or --follow-cert-file must name a user with the role root"
         ))
     } else if is_any(&[errors::NO_LEADER, errors::INVALID_AUTH_TOKEN, errors::AUTH_OLD_REVISION])
+        || is_any(&[errors::NOT_CAPABLE, errors::LEARNER])
         || text == PROPOSAL_DROPPED
         || causes.iter().any(|cause| is_before_sending(*cause))
     {

@@ -248,8 +248,8 @@ impl Source for Etcd {
             sent.push_back(self.send(&to, operation));
             match operations.get(number) {
                 Some(next) if next == operation => continue,
-                Some(_) if deadline.elapsed().is_zero() => {}
-                _ => break,
+                Some(_) => {}
+                None => break,
             }
             loop {
                 tokio::select! {
@@ -261,6 +261,9 @@ impl Source for Etcd {
                 if !matches!(results.last(), Some(Ok(executed)) if executed.branch().is_some()) {
                     break 'sending;
                 }
+            }
+            if !deadline.elapsed().is_zero() {
+                break;
             }
         }
         results.extend(sent.collect::<Vec<_>>().await);
