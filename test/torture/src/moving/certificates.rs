@@ -9,12 +9,13 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
 /// Writes a `.crt` and a `.key` for `ca`, `server`, `root` and `nobody`, which is no user's name.
-/// Returns the configuration of a client with the last one.
-pub fn make(directory: &Path) -> anyhow::Result<Arc<ClientConfig>> {
+/// They hold for 127.0.0.1 and `hosts`. Returns the configuration of a client with the last one.
+pub fn make(directory: &Path, hosts: &[String]) -> anyhow::Result<Arc<ClientConfig>> {
     const NEW: &str = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2";
     const SIGNED: &str = "-CA ca.crt -CAkey ca.key -addext basicConstraints=CA:FALSE \
-        -addext subjectAltName=IP:127.0.0.1 -addext extendedKeyUsage=serverAuth,clientAuth";
-    for (name, flags) in [("ca", ""), ("server", SIGNED), ("root", SIGNED), ("nobody", SIGNED)] {
+        -addext extendedKeyUsage=serverAuth,clientAuth -addext subjectAltName=IP:127.0.0.1";
+    let signed = &*hosts.iter().fold(SIGNED.to_owned(), |flags, host| format!("{flags},IP:{host}"));
+    for (name, flags) in [("ca", ""), ("server", signed), ("root", signed), ("nobody", signed)] {
         let line = format!("{NEW} -subj /CN={name} -keyout {name}.key -out {name}.crt {flags}");
         output(words(&line).current_dir(directory))?;
     }

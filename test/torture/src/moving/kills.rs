@@ -127,7 +127,7 @@ async fn kill(
 /// is root at etcd by its certificate or by a password.
 pub async fn secured(setting: &Setting, members: usize) -> anyhow::Result<Pair> {
     let (mut pair, directory) = (Pair::new(setting, members, members)?, &setting.directory);
-    pair.shared.access.tls = Some(certificates::make(directory)?);
+    pair.shared.access.tls = Some(certificates::make(directory, &[])?);
     pair.credentials = flags(directory, ["cacert", "cert", "key"], "root").into();
     for cluster in [&mut pair.etcd, &mut pair.synod] {
         cluster.flags = "--client-cert-auth --bcrypt-cost=4";

@@ -14,12 +14,12 @@ use super::clients::Clients;
 use super::pair::{Pair, Setting, is_fenced};
 use super::waiting::{output, refused, start, stop, until};
 
-const PAGE: &str = "docs/operate/live-move.md";
-const MACHINES: usize = 3;
+pub const PAGE: &str = "docs/operate/live-move.md";
+pub const MACHINES: usize = 3;
 
 pub async fn run(setting: &Setting) -> anyhow::Result<()> {
     let page = std::fs::read_to_string(repository::root().join(PAGE))?;
-    let [check, serve, status, switch, back, finish] = blocks(&page)?;
+    let [check, serve, status, switch, back, finish] = blocks(&page, "The steps")?;
     let mut pair = Pair::new(setting, MACHINES, MACHINES)?;
     // An election on a busy machine would fail requests, also without a move.
     pair.etcd.flags = "--election-timeout=3000";
@@ -72,13 +72,13 @@ pub async fn run(setting: &Setting) -> anyhow::Result<()> {
     clients.judge(&pair.all()).await.map(drop)
 }
 
-/// The commands of the section with the steps.
-fn blocks(page: &str) -> anyhow::Result<[&str; 6]> {
-    let section =
-        page.split("\n#").find(|it| it.starts_with("# The steps")).context("the page has no steps")?;
+/// The blocks of commands under a heading.
+pub fn blocks<'p, const N: usize>(page: &'p str, heading: &str) -> anyhow::Result<[&'p str; N]> {
+    let section = page.split("\n#").find(|it| it.trim_start_matches(['#', ' ']).starts_with(heading));
+    let section = section.with_context(|| format!("{PAGE} has no heading {heading:?}"))?;
     let blocks: Vec<_> =
         section.split("```").filter_map(|it| Some(it.strip_prefix("sh\n")?.trim())).collect();
-    blocks.try_into().map_err(|found| anyhow!("expected six commands in {PAGE}, found {found:?}"))
+    blocks.try_into().map_err(|found| anyhow!("expected {N} blocks of commands in {PAGE}, found {found:?}"))
 }
 
 /// The machines of the example.

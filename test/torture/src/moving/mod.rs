@@ -9,6 +9,7 @@ mod clients;
 mod failures;
 mod figures;
 mod kills;
+mod kubeadm;
 mod manual;
 mod pair;
 mod waiting;
@@ -54,6 +55,8 @@ pub struct Move {
 enum Trial {
     /// The commands of the manual. No request may fail once Synod has the clients' address
     Manual,
+    /// Its commands for kubeadm, with a stand-in for the kubelet
+    Kubeadm,
     /// Synod fails while etcd leads
     SynodLost,
     /// etcd compacts revisions that Synod lacks
@@ -137,6 +140,7 @@ impl Trial {
     async fn run(self, setting: &Setting) -> anyhow::Result<()> {
         match self {
             Trial::Manual => manual::run(setting).await,
+            Trial::Kubeadm => kubeadm::run(setting).await,
             Trial::SynodLost => failures::synod_lost(setting).await,
             Trial::Compacted => failures::compacted(setting).await,
             Trial::Hashes => failures::hashes(setting).await,

@@ -21,7 +21,7 @@ use crate::connection::Connection;
 use crate::journal::Shared;
 
 /// Clients wait this much longer than in the torture, so that a busy machine fails no request.
-const GRACE: Duration = Duration::from_secs(20);
+pub const GRACE: Duration = Duration::from_secs(20);
 
 /// What a trial is given.
 #[derive(Clone)]
