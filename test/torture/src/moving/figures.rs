@@ -23,6 +23,7 @@ use crate::connection::Connection;
 /// The resolution of pauses and lags.
 const PROBE_PAUSE: Duration = Duration::from_millis(5);
 const LAG_SAMPLE_PAUSE: Duration = Duration::from_millis(100);
+const WARM_UP: Duration = Duration::from_secs(1);
 const COPY_VALUE_BYTES: u64 = 10_000;
 const COPY_WAIT_MAX: Duration = Duration::from_secs(3_600);
 const PUTS: &str = "bench put --no-fill --keys 1000";
@@ -121,25 +122,30 @@ impl Bench {
     /// A pause is the slowest put of a probe while the command runs, with all its checks.
     async fn pauses(mut self, rounds: usize) -> anyhow::Result<()> {
         self.pair.follow(None).await?;
-        let (pair, _load) = (&self.pair, self.steady_load(&self.pair.synod)?);
+        let pair = &self.pair;
         let synod = pair.leader(&pair.synod).await?.1;
-        let (first, began, mut probes) = (revision(&synod).await?, Instant::now(), 0);
         let sample = async || {
             let began = Instant::now();
             timeout(WAIT_MAX, Call::put("probe".to_owned(), "".into()).send(synod.service.clone())).await??;
             Ok(began.elapsed())
         };
-        let mut rows = [("switch", "leading", Vec::new()), ("back", "following", Vec::new())];
+        // A return needs an etcd that catches up, although all members share this machine.
+        let mut rows = [("switch", "leading", self.rate), ("back", "following", self.rate / 2)]
+            .map(|row| (row, Vec::new(), 0.0));
         for _ in 0..rounds {
-            for (order, phase, pauses) in &mut rows {
+            for ((order, phase, wanted), pauses, rate) in &mut rows {
+                let load = self.steady_load(&pair.synod, *wanted)?;
+                sleep(WARM_UP).await;
+                let (first, began) = (revision(&synod).await?, Instant::now());
                 let (_, latencies) = sampled(pair.order(order), PROBE_PAUSE, sample).await?;
-                probes += latencies.len() as i64;
+                let writes = revision(&synod).await? - first - latencies.len() as i64;
+                *rate += writes as f64 / began.elapsed().as_secs_f64() / rounds as f64;
                 pauses.extend(latencies.into_iter().max());
+                drop(load);
                 pair.in_step(phase).await?;
             }
         }
-        let rate = (revision(&synod).await? - first - probes) as f64 / began.elapsed().as_secs_f64();
-        for (order, _, pauses) in rows {
+        for ((order, ..), pauses, rate) in rows {
             println!("| pause at `{order}`, with {rate:.0} writes/s | {} |", summary(pauses));
         }
         Ok(())
@@ -152,7 +158,7 @@ impl Bench {
         let mut fill = self.pair.command(&fill, &self.pair.etcd.endpoints());
         let filled = fill.arg("--command-timeout=60s").output().await;
         checked(fill.as_std(), filled)?;
-        let (_load, etcd) = (self.steady_load(&self.pair.etcd)?, self.pair.at_etcd().await?);
+        let (_load, etcd) = (self.steady_load(&self.pair.etcd, self.rate)?, self.pair.at_etcd().await?);
         let (first, began) = (revision(&etcd).await?, Instant::now());
         self.pair.link(None).await?;
         (0..3).try_for_each(|index| self.pair.synod.start(index))?;
@@ -193,8 +199,8 @@ impl Bench {
     }
 
     /// Writes to a cluster until the result is dropped.
-    fn steady_load(&self, cluster: &Cluster) -> anyhow::Result<Child> {
-        let words = format!("{PUTS} --rate {} --seconds {}", self.rate, COPY_WAIT_MAX.as_secs());
+    fn steady_load(&self, cluster: &Cluster, rate: u32) -> anyhow::Result<Child> {
+        let words = format!("{PUTS} --rate {rate} --seconds {}", COPY_WAIT_MAX.as_secs());
         Ok(self
             .pair
             .command(&words, &cluster.endpoints())

@@ -232,7 +232,7 @@ impl Source for Etcd {
     }
 
     /// etcd reorders the calls that it reads together. A read between two of them keeps them apart,
-    /// and needs no sync.
+    /// and needs no sync. It would overtake a group, so that waits for its first answer.
     async fn execute_in_order(&self, operations: &[Operation]) -> Vec<Result<Executed, MoveError>> {
         let to = match self.connections.established() {
             Ok(connection) => connection,
@@ -244,19 +244,22 @@ impl Source for Etcd {
             call!(self, &to, 1, KvClient.range(pb::RangeRequest { serializable: true, ..probe(0) }))
         };
         let mut gap = std::pin::pin!(read());
-        'sending: for (number, operation) in (1..).zip(operations) {
-            sent.push_back(self.send(&to, operation));
-            match operations.get(number) {
-                Some(next) if next == operation => continue,
-                Some(_) => {}
-                None => break,
+        'sending: for group in operations.chunk_by(PartialEq::eq) {
+            let before = results.len() + sent.len();
+            group.iter().for_each(|operation| sent.push_back(self.send(&to, operation)));
+            if before + group.len() == operations.len() {
+                break;
             }
-            loop {
+            let until = tokio::time::Instant::now() + GAP_MAX * group.len() as u32;
+            while results.len() <= before {
                 tokio::select! {
                     biased;
                     Some(result) = sent.next() => results.push(result),
-                    _ = &mut gap => break gap.set(read()),
-                    () = tokio::time::sleep(GAP_MAX) => break,
+                    _ = &mut gap, if group.len() == 1 => {
+                        gap.set(read());
+                        break;
+                    }
+                    () = tokio::time::sleep_until(until) => break,
                 }
                 if !matches!(results.last(), Some(Ok(executed)) if executed.branch().is_some()) {
                     break 'sending;
