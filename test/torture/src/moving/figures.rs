@@ -134,13 +134,14 @@ impl Bench {
             .map(|row| (row, Vec::new(), 0.0));
         for _ in 0..rounds {
             for ((order, phase, wanted), pauses, rate) in &mut rows {
-                let load = self.steady_load(&pair.synod, *wanted)?;
+                let mut load = self.steady_load(&pair.synod, *wanted)?;
                 sleep(WARM_UP).await;
                 let (first, began) = (revision(&synod).await?, Instant::now());
                 let (_, latencies) = sampled(pair.order(order), PROBE_PAUSE, sample).await?;
                 let writes = revision(&synod).await? - first - latencies.len() as i64;
                 *rate += writes as f64 / began.elapsed().as_secs_f64() / rounds as f64;
                 pauses.extend(latencies.into_iter().max());
+                ensure!(load.try_wait()?.is_none(), "the load has ended during `{order}`");
                 drop(load);
                 pair.in_step(phase).await?;
             }

@@ -47,6 +47,9 @@ spec:
     - --snapshot-count=10000
     - --election-timeout=3000
     image: etcd:3
+  volumes:
+  - hostPath:
+      path: /var/lib/etcd
 ";
 
 pub async fn run(setting: &Setting) -> anyhow::Result<()> {
@@ -79,7 +82,7 @@ async fn steps(nodes: &[Node<'_>], shared: &Shared) -> anyhow::Result<()> {
     let run = async |node: &Node<'_>, block: &str| {
         let (folder, shell) = (node.setting.directory.display(), shell.replace("10.0.0.1", "HOST"));
         let script = format!("PATH='{folder}':$PATH\n{}", node.adapt(&format!("{shell}\n{block}")));
-        output(Command::new("sh").arg("-ec").arg(script)).await
+        output(Command::new("sh").arg("-c").arg(script)).await
     };
     let health = "synod endpoint health --cluster --endpoints=https://$IP:2379";
     until("a healthy etcd", async || run(&nodes[0], health).await).await?;
@@ -102,28 +105,26 @@ async fn steps(nodes: &[Node<'_>], shared: &Shared) -> anyhow::Result<()> {
     shared.journal().forbids_failures = false;
     for node in nodes {
         run(node, rename).await?;
-        until("the end of etcd, and a healthy Synod", async || {
-            ensure!(shared.connect(&node.adapt("https://HOST:12379")).await.is_err(), "etcd runs");
-            run(node, health).await
-        })
-        .await?;
+        ensure!(shared.connect(&node.adapt("https://HOST:12379")).await.is_err(), "etcd still runs");
+        ensure!(run(node, rename).await.is_err(), "expected that the last step cannot be repeated");
     }
     clients.progress().await?;
     clients.judge(&shared.endpoints()).await.map(drop)
 }
 
-/// Keeps one process running for each manifest, and replaces it when the manifest changes.
+/// Runs one process for each manifest, and replaces it when the manifest changes.
 async fn kubelets(nodes: &[Node<'_>]) -> anyhow::Result<()> {
     let mut pods = BTreeMap::<PathBuf, (String, Process)>::new();
     loop {
-        pods.retain(|path, (text, process)| {
-            process.exit_status().is_none() && fs::read_to_string(path).is_ok_and(|now| now == *text)
-        });
+        pods.retain(|path, (text, _)| fs::read_to_string(path).is_ok_and(|now| now == *text));
+        for (path, (_, process)) in &mut pods {
+            ensure!(process.exit_status().is_none(), "the pod of {} has ended", path.display());
+        }
         for (node, name) in nodes.iter().flat_map(|node| [(node, "etcd.yaml"), (node, "synod.yaml")]) {
             let path = PathBuf::from(node.adapt(MANIFESTS)).join(name);
             let text = fs::read_to_string(&path).unwrap_or_default();
             let program = match text.split_once("image: ").filter(|_| !pods.contains_key(&path)) {
-                Some((_, "etcd:3\n")) => node.setting.etcd.path.clone(),
+                Some((_, image)) if image.starts_with("etcd:") => node.setting.etcd.path.clone(),
                 Some(_) => node.setting.directory.join("etcd"),
                 None => continue,
             };
