@@ -230,7 +230,8 @@ fn judge_v2(response: Result<(u16, Value), String>) -> (Verdict, String) {
             return (Verdict::Unknown, format!("/v2/keys answers with status {status} and no list of keys"));
         }
         Err(error) => {
-            let cure = "A switch reads /metrics at this URL too. Run etcd without --listen-client-http-urls";
+            let cure =
+                "A switch reads /metrics at this URL too. If etcd has --listen-client-http-urls, remove that";
             return (Verdict::Unknown, format!("/v2/keys cannot be read: {error}\n{cure}"));
         }
     };

@@ -188,6 +188,7 @@ impl<H: Host> Leader<'_, H> {
             self.follow_users(true).await?;
             // The copy then has all that was acknowledged while requests were passed on.
             self.catch_up().await?;
+            self.follow_leases_and_compactions().await?;
         } else if self.source().revision().await? < self.progress()?.compacted {
             // No hash can match, so the source is spared the work.
             return Err(MoveError::Unavailable("etcd is behind Synod's compacted revision".to_owned()));

@@ -40,7 +40,16 @@ fn every_planted_bug_is_found_in_a_run_that_is_correct_without_it() {
 
 #[test]
 fn a_switch_whose_first_entry_comes_too_late_is_abandoned() {
+    assert_holds(3_447);
+}
+
+#[test]
+fn a_forced_switch_keeps_a_lease_from_the_end_of_the_copy() {
+    assert_holds(1_798_896_810_106);
+}
+
+fn assert_holds(seed: u64) {
     let entry = entry("move").expect("the catalogue has it");
-    let run = entry.run(entry.plan(3_447, &entry.settings()), &entry.settings()).expect("it can be run");
+    let run = entry.run(entry.plan(seed, &entry.settings()), &entry.settings()).expect("it can be run");
     assert_eq!(run.found, None);
 }

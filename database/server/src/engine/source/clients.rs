@@ -63,6 +63,7 @@ pub struct Traffic {
     /// Its open watch streams, if other clients have ever had a stream.
     pub doubtful_watches: i64,
     pub all_watches: i64,
+    pub misses_streams: bool,
 }
 
 /// A member that this one cannot reach may still have clients.
@@ -97,10 +98,15 @@ fn judge(name: &str, samples: &[Sample]) -> Traffic {
     lines.extend((renewals > 0).then(|| format!("{name}: open streams that renew leases: {renewals}")));
     if last.misses_streams && last.begun_streams > 0 {
         lines.push(format!(
-            "{name}: this version does not show whether the streams of clients have ended; restart it"
+            "{name}: this version miscounts open streams; restart it once its clients have moved"
         ));
     }
-    Traffic { lines, doubtful_watches: if last.begun_streams > 0 { all_watches } else { 0 }, all_watches }
+    Traffic {
+        lines,
+        doubtful_watches: if last.begun_streams > 0 { all_watches } else { 0 },
+        all_watches,
+        misses_streams: last.misses_streams,
+    }
 }
 
 #[cfg(test)]

@@ -369,6 +369,8 @@ impl Source for Etcd {
         let observations: Vec<_> =
             named.iter().map(|member| clients::observe(&**member, &self.connections.version)).collect();
         let (found, own) = (try_join_all(observations).await?, self.own_watches.load(Ordering::Relaxed));
+        // The feed's watch may be one that is not counted.
+        let own = if found.iter().any(|traffic| traffic.misses_streams) { 0 } else { own };
         let watches: i64 = found.iter().map(|traffic| traffic.all_watches).sum();
         for (member, traffic) in named.iter().zip(found) {
             lines.extend(traffic.lines);
