@@ -24,10 +24,13 @@ impl<H: Host> Leader<'_, H> {
     pub async fn feed(&self) -> Result<(), MoveError> {
         match self.follow_watch().await {
             Err(MoveError::Store(StoreError::Compacted { compacted, .. })) => {
-                Err(MoveError::Diverged(format!(
-                    "etcd has compacted at revision {compacted}, and the copy has only reached {}",
-                    self.progress()?.revision
-                )))
+                // The entries of an earlier leader may have arrived since the watch began.
+                match self.progress()?.revision {
+                    own if own >= compacted => Ok(()),
+                    own => Err(MoveError::Diverged(format!(
+                        "etcd has compacted at revision {compacted}, and the copy has only reached {own}"
+                    ))),
+                }
             }
             result => result,
         }
