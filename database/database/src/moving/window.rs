@@ -2,8 +2,8 @@
 //!
 //! The source reorders requests that arrive together, and a transaction makes only one revision.
 //! So the changes of a revision are guarded by comparisons that hold only right before it. Small
-//! revisions form a *group*: one transaction has a branch for each, and is sent once for each. Every
-//! copy makes the revision that is due. A copy that overtakes the group before changes nothing.
+//! revisions form a *group*: one transaction has a branch for each, and is sent once for each.
+//! Every copy makes the revision that is due. One that overtakes the group before changes nothing.
 
 use std::collections::BTreeSet;
 
