@@ -47,7 +47,7 @@ pub struct Config {
     /// Reads that may wait at one node.
     pub reads_max: usize,
     /// Bytes of entries in one append, whether a message or a write. A single larger entry goes
-    /// alone.
+    /// alone. The transport's queue must be able to hold each entry, and each chunk of a snapshot.
     pub append_bytes_max: usize,
     /// Unanswered appends to one follower. Further entries wait and are sent together.
     pub inflight_messages_max: usize,

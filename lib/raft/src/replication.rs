@@ -182,9 +182,13 @@ impl Raft {
                 self.send_snapshot(cx, peer, fx);
                 return;
             };
-            let entries = self.log.slice(next, self.config.append_bytes_max);
+            // The transport may never have room for a full append. While others are in flight,
+            // waiting for it is cheaper than sending small ones. Half leaves room for the framing.
+            let credit = cx.credit.bytes(peer);
+            let room = if progress.is_idle() { credit / 2 } else { usize::MAX };
+            let entries = self.log.slice(next, self.config.append_bytes_max.min(room));
             let bytes: usize = entries.iter().map(Entry::bytes).sum();
-            if cx.credit.bytes(peer) < bytes {
+            if credit < bytes {
                 // The next heartbeat or acknowledgement tries again.
                 fx.note("raft.no_credit", 1);
                 return;
