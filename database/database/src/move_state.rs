@@ -181,6 +181,11 @@ pub(crate) enum Step {
     Refuse(String),
     /// A new phase, with the reason if it is `Stale`.
     Enter(Phase, String),
+    /// The copy becomes stale unless it has reached the source's compacted revision. Only the log
+    /// can tell, because the entries of an earlier leader may still arrive.
+    Overtaken {
+        compacted: Revision,
+    },
 }
 
 variants!(Phase {
@@ -219,6 +224,7 @@ variants!(Step {
     9 => Refuse(text),
     10 => Enter(phase, reason),
     11 => Unequal,
+    12 => Overtaken { compacted },
 });
 
 impl MoveState {
@@ -242,6 +248,7 @@ impl MoveState {
             Step::Mirror { .. } => phase.source_leads() && phase != Stale && self.next_page.is_none(),
             // Of two snapshots, the older one may be read last.
             Step::Users(users) if users.revision < self.users_revision && phase != Stale => false,
+            Step::Leases(_) if phase == Returning => is_current,
             Step::Leases(_) | Step::Users(_) => is_current && phase.source_leads(),
             Step::Identify { .. } | Step::Equal { .. } | Step::Unequal | Step::Note { .. } => {
                 phase != Finished
@@ -251,7 +258,7 @@ impl MoveState {
                     && matches!((phase, order.to), (Following, Leading) | (Leading, Following | Finished))
             }
             Step::Refuse(_) => is_current && phase == phase.at_rest(),
-            Step::Enter(Stale, _) => phase.source_leads(),
+            Step::Enter(Stale, _) | Step::Overtaken { .. } => phase.source_leads(),
             Step::Enter(next, _) => {
                 let ordered = self.order.map(|order| order.to);
                 is_current
@@ -292,7 +299,7 @@ impl MoveChange {
     }
 
     pub(crate) fn enters_phase(&self) -> bool {
-        matches!(self.step, Step::Enter(..))
+        matches!(self.step, Step::Enter(..) | Step::Overtaken { .. })
     }
 }
 
@@ -315,6 +322,7 @@ impl fmt::Debug for MoveChange {
             Step::Order(order) => write!(f, "order the phase {}", order.to),
             Step::Refuse(_) => f.write_str("refuse the order"),
             Step::Enter(phase, _) => write!(f, "enter the phase {phase}"),
+            Step::Overtaken { compacted } => write!(f, "give up a copy before revision {compacted}"),
         }
     }
 }

@@ -24,13 +24,7 @@ impl<H: Host> Leader<'_, H> {
     pub async fn feed(&self) -> Result<(), MoveError> {
         match self.follow_watch().await {
             Err(MoveError::Store(StoreError::Compacted { compacted, .. })) => {
-                // The entries of an earlier leader may have arrived since the watch began.
-                match self.progress()?.revision {
-                    own if own >= compacted => Ok(()),
-                    own => Err(MoveError::Diverged(format!(
-                        "etcd has compacted at revision {compacted}, and the copy has only reached {own}"
-                    ))),
-                }
+                self.commit(&[Step::Overtaken { compacted }]).await
             }
             result => result,
         }

@@ -308,6 +308,8 @@ impl<H: Host> Leader<'_, H> {
         if found != feedback.revision {
             return Err(MoveError::Diverged(format!("etcd has made revision {found} by itself")));
         }
+        // The source's renewals will promise its own times, which may be longer.
+        self.set_leases(epoch, &own, &theirs).await?;
         self.enter(epoch, Phase::Following).await.map(drop)
     }
 

@@ -57,6 +57,7 @@ impl<K: Kv> State<K> {
         let reply = match &change.step {
             _ if !self.moving.accepts(change) => OUTDATED,
             Step::Begin { compacted, .. } if !self.may_start_over(*compacted) => OUTDATED,
+            Step::Overtaken { compacted } if self.store.revision() >= *compacted => OUTDATED,
             Step::Base { page, changes } => self.add_base(*page, changes)?,
             Step::Mirror { revision, operation } => self.mirror(*revision, operation, batch)?,
             step => self.change_records(step.clone(), batch),
@@ -154,6 +155,12 @@ impl<K: Kv> State<K> {
             Step::Order(order) => moving.order = Some(order),
             Step::Refuse(text) => (moving.order, moving.refusal) = (None, text),
             Step::Enter(phase, reason) => moving.enter(phase, revision, &reason),
+            Step::Overtaken { compacted } => {
+                let reason = format!(
+                    "etcd has compacted at revision {compacted}, and the copy has only reached {revision}"
+                );
+                moving.enter(Phase::Stale, revision, &reason);
+            }
         }
         if moving.handovers != self.moving.handovers {
             // The source may be restored from a snapshot of this cluster, which has this revision.

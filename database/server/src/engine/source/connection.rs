@@ -301,3 +301,17 @@ fn is_before_sending(cause: &(dyn Error + 'static)) -> bool {
     };
     cause.is::<tonic::ConnectError>() || cause.downcast_ref().is_some_and(is_unread)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_change_that_etcd_has_not_proposed_may_be_repeated() {
+        let dropped = error_of(Status::unknown("raft proposal dropped"));
+        assert!(matches!(dropped, MoveError::NotSent(_)), "{dropped:?}");
+        for text in ["etcdserver: request timed out", "etcdserver: leader changed"] {
+            assert_eq!(error_of(Status::unavailable(text)), MoveError::Unavailable(text.to_owned()));
+        }
+    }
+}

@@ -370,11 +370,11 @@ impl Source for Etcd {
             named.iter().map(|member| clients::observe(&**member, &self.connections.version)).collect();
         let (found, own) = (try_join_all(observations).await?, self.own_watches.load(Ordering::Relaxed));
         // The feed's watch may be one that is not counted.
-        let own = if found.iter().any(|traffic| traffic.misses_streams) { 0 } else { own };
+        let counted = if found.iter().any(|traffic| traffic.misses_streams) { 0 } else { own };
         let watches: i64 = found.iter().map(|traffic| traffic.all_watches).sum();
         for (member, traffic) in named.iter().zip(found) {
             lines.extend(traffic.lines);
-            if watches > own && traffic.doubtful_watches > 0 {
+            if watches > counted && traffic.doubtful_watches > 0 {
                 let (name, remark) =
                     (member.name(), if own > 0 { ", of which one may be Synod's" } else { "" });
                 lines.push(format!("{name}: open watch streams: {}{remark}", traffic.doubtful_watches));

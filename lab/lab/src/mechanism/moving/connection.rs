@@ -150,7 +150,7 @@ impl Source for Connection {
         let execute = move |etcd: &mut Etcd, _, now| {
             let (before, result) = (etcd.revision(), etcd.execute(&operation, now));
             if is_for_leader && etcd.revision() > before {
-                shared.report(shared.judge.borrow().fed(etcd));
+                shared.report(shared.judge.borrow_mut().fed(etcd));
             }
             result
         };

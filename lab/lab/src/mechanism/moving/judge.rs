@@ -58,6 +58,8 @@ pub struct Judge {
     shown: Revision,
     /// The newest one that a direct client of etcd has seen. A forced switch may lose it.
     pub shown_by_etcd: Revision,
+    /// The revisions that Synod's leader has made in etcd.
+    fed: BTreeSet<Revision>,
     /// Until when each lease must last.
     pub promises: BTreeMap<LeaseId, Duration>,
 }
@@ -71,6 +73,7 @@ impl Judge {
             history: Vec::new(),
             values: BTreeMap::new(),
             claimed: BTreeSet::new(),
+            fed: BTreeSet::new(),
             shown: 0,
             shown_by_etcd: 0,
             promises: BTreeMap::new(),
@@ -119,6 +122,10 @@ impl Judge {
             (Phase::Returning, Phase::Following) => {
                 let is_equal = etcd.revision() >= revision && self.agrees_with(etcd, revision);
                 require!(is_equal, ONE_HISTORY, "etcd leads again without Synod's history up to {revision}");
+                for (id, own) in self.view.leases().expect(IN_MEMORY) {
+                    let theirs = etcd.agreed.view.lease_ttl_seconds(id).expect(IN_MEMORY).unwrap_or(own);
+                    require!(own >= theirs, LEASES, "lease {id:x} has {theirs} s, and {own} s in the copy");
+                }
             }
             (Phase::Copying, Phase::Following) => {
                 require!(self.has_keys(&self.view), EQUAL_COPY, "the copy has wrong keys at {revision}");
@@ -141,12 +148,17 @@ impl Judge {
     }
 
     /// Judges a revision that Synod's leader has just made in etcd.
-    pub fn fed(&self, etcd: &Etcd) -> Verdict {
+    pub fn fed(&mut self, etcd: &Etcd) -> Verdict {
         let revision = etcd.revision();
         require!(!self.etcd_leads(), ONE_LEADER, "Synod makes revision {revision} in etcd, which leads");
         let is_equal =
             self.version(revision).is_ok_and(|it| it.changes == etcd.versions[revision as usize].changes);
-        let is_excused = || !self.agrees_with(etcd, revision - 1);
+        self.fed.insert(revision);
+        // A change of etcd's own may equal the one that was due, and leave a transaction over.
+        let is_excused = || {
+            (self.state().handed_over_at + 1..revision).any(|it| !self.fed.contains(&it))
+                || !self.agrees_with(etcd, revision - 1)
+        };
         require!(is_equal || is_excused(), EQUAL_COPY, "etcd was equal until it was fed revision {revision}");
         Ok(())
     }
