@@ -166,7 +166,7 @@ pub const STEPS: &[Step] = &[
         ]),
     step(Last, "move-faults", 45, "a move survives killed leaders, and each cure of the manual works")
         .runs("torture move --program <synod>")
-        .after_changes(&["src/moving/", "engine/source/"]),
+        .after_changes(&["src/moving/", "engine/source/", "/move_state.rs", "/mirror.rs", "live-move.md"]),
     step(Last, "browser", 8, "the web pages work in a browser")
         .runs("xtask browser --program <synod>")
         .after_changes(&[

@@ -32,6 +32,21 @@ fn a_shadow_has_the_history_and_the_users_of_its_source_and_can_replace_it() {
     assert_eq!(machine.ok(&by("ann:a", "get a --rev 5")), "a\n2\n");
     machine.fails(&by("ann:a", "get a --rev 4"), 1, "compacted");
 
+    machine.ok("synod --user root:r role add later");
+    wait_until(|| machine.run(&by("root:r", "role get later")).0 == 0);
+    let header = "get a -w fields | grep -E 'ClusterID|RaftTerm'";
+    assert_eq!(machine.ok(&by("ann:a", header)), machine.ok(&format!("synod --user ann:a {header}")));
+    wait_until(|| {
+        let status = machine.run(&by("root:r", "move status --skip-clients")).1;
+        status.contains("Synod is 0 revisions behind") && status.contains("equal at revision")
+    });
+    wait_until(|| {
+        let metrics = machine.http("CLIENT2", "GET /metrics", "");
+        let has = |line: &str| metrics.contains(&format!("\nsynod_move_{line}"));
+        ["phase 2\n", "lag_revisions 0\n", "notes 0\n", "equal_timestamp_seconds "].into_iter().all(has)
+            && !has("equal_timestamp_seconds 0\n")
+    });
+
     drop(source);
     for command in
         ["move switch --force", "lease revoke $(cat lease)", "move finish --force", "user add bob:b"]

@@ -47,6 +47,8 @@ spec:
     - --snapshot-count=10000
     - --election-timeout=3000
     image: etcd:3
+    startupProbe:
+      failureThreshold: 24
   volumes:
   - hostPath:
       path: /var/lib/etcd
@@ -92,6 +94,8 @@ async fn steps(nodes: &[Node<'_>], shared: &Shared) -> anyhow::Result<()> {
             run(node, block).await?;
         }
     }
+    run(&nodes[0], "grep 'failureThreshold: 2400$' synod.yaml").await?;
+    ensure!(run(&nodes[0], rename).await.is_err(), "expected that the last step needs a finished move");
     let all: Vec<_> = nodes.iter().map(|node| node.adapt("https://HOST:12379")).collect();
     let all = [&shared.endpoints()[..], &all].concat();
     // The restarts have failed requests. With the window, the last of those ends.
@@ -105,6 +109,7 @@ async fn steps(nodes: &[Node<'_>], shared: &Shared) -> anyhow::Result<()> {
     shared.journal().forbids_failures = false;
     for node in nodes {
         run(node, rename).await?;
+        run(node, "grep 'failureThreshold: 24$' etcd.yaml").await?;
         ensure!(shared.connect(&node.adapt("https://HOST:12379")).await.is_err(), "etcd still runs");
         ensure!(run(node, rename).await.is_err(), "expected that the last step cannot be repeated");
     }

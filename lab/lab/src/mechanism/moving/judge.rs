@@ -32,6 +32,9 @@ pub const EQUAL_REPLICAS: &str = "equal replicas";
 pub const NO_INTERRUPTION: &str = "no interruption";
 pub const LIVENESS: &str = "liveness";
 
+/// The most revisions that share a transaction on the way back.
+const GROUP_MAX: usize = 8;
+
 pub type Verdict = Result<(), Violation>;
 
 /// Returns a violation of a property unless a condition holds.
@@ -156,7 +159,10 @@ impl Judge {
         self.fed.insert(revision);
         // A change of etcd's own may equal the one that was due, and leave a transaction over.
         let is_excused = || {
-            (self.state().handed_over_at + 1..revision).any(|it| !self.fed.contains(&it))
+            (self.state().handed_over_at + 1..revision)
+                .rev()
+                .take(GROUP_MAX)
+                .any(|it| !self.fed.contains(&it))
                 || !self.agrees_with(etcd, revision - 1)
         };
         require!(is_equal || is_excused(), EQUAL_COPY, "etcd was equal until it was fed revision {revision}");

@@ -103,6 +103,7 @@ static ABOUT: About = About {
         "move.switches abandoned",
         "move.switches forced",
         "move.returns",
+        "move.ways back lost",
         "move.finished",
         "move.calm runs",
         "client.changes passed on",
