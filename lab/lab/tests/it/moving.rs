@@ -63,6 +63,11 @@ fn followers_catch_up_over_links_that_take_no_full_append() {
     assert_holds(1_798_904_373_181);
 }
 
+#[test]
+fn a_lease_with_an_adopted_time_loses_its_checkpoint() {
+    assert_holds(1_798_906_065_321);
+}
+
 fn assert_holds(seed: u64) {
     let entry = entry("move").expect("the catalogue has it");
     let run = entry.run(entry.plan(seed, &entry.settings()), &entry.settings()).expect("it can be run");

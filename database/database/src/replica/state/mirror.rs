@@ -182,6 +182,8 @@ impl<K: Kv> State<K> {
     fn set_lease(&mut self, id: LeaseId, ttl_seconds: Option<i64>, batch: &mut Batch) {
         expect_engine(self.store.set_lease(id, ttl_seconds));
         batch.applied.leases.push((id, ttl_seconds.map(seconds)));
+        // The store has dropped the checkpoint, so the lessor must drop it too.
+        batch.applied.checkpoints.insert(id, None);
     }
 
     fn store_move(&mut self, moving: MoveState) {
