@@ -24,6 +24,8 @@ use crate::connection::Connection;
 const PROBE_PAUSE: Duration = Duration::from_millis(5);
 const LAG_SAMPLE_PAUSE: Duration = Duration::from_millis(100);
 const WARM_UP: Duration = Duration::from_secs(1);
+/// Two loads are compared in turns of this length, because the machine's speed drifts.
+const TURN_SECONDS: u32 = 2;
 const COPY_VALUE_BYTES: u64 = 10_000;
 const COPY_WAIT_MAX: Duration = Duration::from_secs(3_600);
 const PUTS: &str = "bench put --no-fill --keys 1000";
@@ -67,8 +69,8 @@ impl Bench {
     async fn cost_of_shadow(&mut self, control: Bench) -> anyhow::Result<()> {
         self.pair.follow(None).await?;
         for rate in [self.rate / 10, self.rate / 2] {
-            let (alone, followed) =
-                tokio::try_join!(control.cpu_us_per_put(rate), self.cpu_us_per_put(rate))?;
+            let turn = async || tokio::try_join!(control.cpu_us_per_put(rate), self.cpu_us_per_put(rate));
+            let (alone, followed) = self.median_turn(turn).await?;
             let more = (followed / alone - 1.0) * 100.0;
             println!(
                 "| etcd's CPU time for a put, at {rate}/s | {alone:.0} us alone, {followed:.0} us with a shadow: {more:+.0} % |"
@@ -77,10 +79,25 @@ impl Bench {
         Ok(())
     }
 
+    /// The two figures of the turn that has the median ratio.
+    async fn median_turn(
+        &self,
+        turn: impl AsyncFn() -> anyhow::Result<(f64, f64)>,
+    ) -> anyhow::Result<(f64, f64)> {
+        let mut turns = Vec::new();
+        for _ in 0..=self.seconds / TURN_SECONDS {
+            turns.push(turn().await?);
+        }
+        turns.sort_by(|a, b| (a.1 / a.0).total_cmp(&(b.1 / b.0)));
+        Ok(turns[turns.len() / 2])
+    }
+
     async fn cpu_us_per_put(&self, rate: u32) -> anyhow::Result<f64> {
         let used = || processes(&self.pair.etcd).map(cpu_time).sum::<Result<Duration, _>>();
         let before = used()?;
-        let answers = self.puts(&format!("--rate {rate}"), &self.pair.etcd.endpoints(), "answers").await?;
+        let answers = self
+            .puts(TURN_SECONDS, &format!("--rate {rate}"), &self.pair.etcd.endpoints(), "answers")
+            .await?;
         Ok((used()? - before).as_secs_f64() * 1e6 / answers)
     }
 
@@ -88,9 +105,12 @@ impl Bench {
         for (offset, role) in ["leader", "follower"].into_iter().enumerate() {
             let median_ms = async |cluster: &Cluster| {
                 let member = &cluster.members[(self.pair.leader(cluster).await?.0 + offset) % 3];
-                anyhow::Ok(self.puts("--in-flight 1", &[member.endpoint()], "p50_us").await? / 1e3)
+                anyhow::Ok(
+                    self.puts(TURN_SECONDS, "--in-flight 1", &[member.endpoint()], "p50_us").await? / 1e3,
+                )
             };
-            let (direct, through) = (median_ms(&self.pair.etcd).await?, median_ms(&self.pair.synod).await?);
+            let turn = async || Ok((median_ms(&self.pair.etcd).await?, median_ms(&self.pair.synod).await?));
+            let (direct, through) = self.median_turn(turn).await?;
             let factor = through / direct;
             println!(
                 "| median put at a {role} | {direct:.2} ms at etcd, {through:.2} ms through Synod: {factor:.2} times |"
@@ -113,7 +133,7 @@ impl Bench {
             }
             Ok(began.elapsed())
         };
-        let load = self.puts("--in-flight 512", &endpoints, "per_second");
+        let load = self.puts(self.seconds, "--in-flight 512", &endpoints, "per_second");
         let (rate, lags) = sampled(load, LAG_SAMPLE_PAUSE, sample).await?;
         println!("| lag at etcd's highest rate, {rate:.0} writes/s | {} |", summary(lags));
         Ok(())
@@ -191,8 +211,14 @@ impl Bench {
     }
 
     /// Runs `synod bench put`, and returns one field of its report.
-    async fn puts(&self, flags: &str, endpoints: &[String], field: &str) -> anyhow::Result<f64> {
-        let words = format!("{PUTS} --json --seconds {} {flags}", self.seconds);
+    async fn puts(
+        &self,
+        seconds: u32,
+        flags: &str,
+        endpoints: &[String],
+        field: &str,
+    ) -> anyhow::Result<f64> {
+        let words = format!("{PUTS} --json --seconds {seconds} {flags}");
         let report: serde_json::Value =
             serde_json::from_str(&output(&mut self.pair.command(&words, endpoints)).await?)?;
         ensure!(report["errors"] == 0, "expected no failed request, found {report}");
