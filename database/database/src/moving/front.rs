@@ -1,6 +1,7 @@
 //! Decides which cluster serves a client's request during a move. Every member does this.
 //!
-//! The member's knowledge of the phase may be old, so each answer rests on a read index.
+//! The member's knowledge of the phase may be old, so each answer rests on a read index, or on the
+//! entry that repeats its revision.
 
 use std::time::Duration;
 
@@ -97,6 +98,15 @@ async fn pass_on(
         Err(error) if error.is_transient() || error == MoveError::Fenced => return Err(error),
         result => result,
     };
+    if let Ok(executed) = &result
+        && has_made_revision(&executed.outcome)
+    {
+        // Before the next handover, the copy can have this revision only from the source.
+        let state = reach(host, &sent, executed.revision).await.state;
+        if state.handovers == sent.handovers && !state.phase.passes_reads_on() {
+            return result;
+        }
+    }
     host.read_index().await?;
     if let Ok(executed) = &result {
         repeat_here(host, &sent, operation, executed).await?;
@@ -113,9 +123,7 @@ async fn pass_on(
         (Operation::LeaseGrant { id, .. }, _) => view.lease_ttl_seconds(*id)?.is_some(),
         (Operation::LeaseRevoke { id }, _) => view.lease_ttl_seconds(*id)?.is_none(),
         (Operation::Compact { revision }, _) => view.compacted() >= *revision,
-        (_, Outcome::Delete(delete)) => delete.deleted > 0,
-        (_, Outcome::Txn(txn)) => has_changed_keys(txn),
-        _ => true,
+        (_, outcome) => has_made_revision(outcome),
     };
     let is_next = state.handovers == sent.handovers + 1;
     if is_next && is_kept && executed.revision <= state.handed_over_at {
@@ -125,6 +133,15 @@ async fn pass_on(
         Err(MoveError::Outdated)
     } else {
         Err(MoveError::Unavailable("the request has outlasted a switch and a return".to_owned()))
+    }
+}
+
+fn has_made_revision(outcome: &Outcome) -> bool {
+    match outcome {
+        Outcome::Put(_) => true,
+        Outcome::Delete(delete) => delete.deleted > 0,
+        Outcome::Txn(txn) => has_changed_keys(txn),
+        _ => false,
     }
 }
 
