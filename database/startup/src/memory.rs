@@ -1,8 +1,8 @@
 //! The budget for a member's caches, and its division.
 //!
 //! The caches of blocks and scans have fixed sizes, because the system caches the same files. An
-//! eighth is for the filters and indexes of tables, and the rest for the newest versions of
-//! rewritten keys.
+//! eighth is for the filters and indexes of tables, which share it with the blocks of the lowest
+//! levels. The rest is for the newest versions of rewritten keys.
 
 use std::fs;
 use std::path::Path;

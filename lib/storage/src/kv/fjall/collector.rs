@@ -248,13 +248,14 @@ impl Collector {
             entries += 1;
             let moves = match stored.tail {
                 Some(pointer) => self.victims.contains(&pointer.file),
-                None => layout.is_some_and(|layout| long_tail(layout, space, key, &stored.head).is_some()),
+                None => layout.is_some_and(|layout| {
+                    long_tail(layout, space, &key.to_vec().into(), &stored.head).is_some()
+                }),
             };
             if moves {
                 match tables.value(space, key, stored) {
                     // The value stays, and with it its file, until it is repaired or dead.
                     Err(KvError::Damaged { .. }) => {}
-                    // The key is a slice of a block of a table. A copy lets that be freed.
                     value => moved.insert(space, key.to_vec().into(), value?),
                 }
             }

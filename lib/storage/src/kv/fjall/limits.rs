@@ -6,12 +6,14 @@ pub const VALUE_FILES_MAX: usize = 4_096;
 /// What an engine may use to make reads in a large store cheap.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// The bytes of the tables' filters and indexes that stay in memory.
+    /// The bytes of the tables' filters and indexes that stay in memory, as `pinned.rs` counts them.
     pub pinned_bytes: u64,
     /// The value files that stay open, from 1 to [`VALUE_FILES_MAX`].
     pub value_files: usize,
+    /// The pinned tables that stay open, beside those that lsm-tree keeps open.
+    pub table_files: usize,
 }
 
 impl Limits {
-    pub const DEFAULT: Self = Self { pinned_bytes: 4 << 20, value_files: 64 };
+    pub const DEFAULT: Self = Self { pinned_bytes: 4 << 20, value_files: 64, table_files: 0 };
 }

@@ -1,14 +1,12 @@
 //! Finds out how much of each value file is in use, and chooses the files to empty.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::{collections::BTreeSet, sync::Arc};
 
 use bytes::Bytes;
+use rustc_hash::FxHashMap;
 
 use super::{
-    Direction, KvError, Space, Span, successor,
+    KvError, Space, successor,
     tables::{SEPARATED_SPACES, Tables},
     value_pointer::{Extent, Stored},
 };
@@ -32,17 +30,14 @@ impl Cursor {
     /// reached the end.
     pub fn advance(
         &mut self,
-        tables: &Arc<Tables>,
-        mut visit: impl FnMut(Space, &Bytes, Stored) -> Result<bool, KvError>,
+        tables: &Tables,
+        mut visit: impl FnMut(Space, &[u8], Stored) -> Result<bool, KvError>,
     ) -> Result<bool, KvError> {
         while let Some(&space) = SEPARATED_SPACES.get(self.spaces) {
-            for entry in tables.scan(space, Span { start: self.next.clone(), end: None }, Direction::Forward)
-            {
-                let (key, entry) = entry?;
-                if !visit(space, &key, Stored::decode(entry)?)? {
-                    self.next = successor(&key);
-                    return Ok(false);
-                }
+            let visit = |key: &[u8], entry| visit(space, key, Stored::decode(entry)?);
+            if let Some(last) = tables.walk(space, &self.next, visit)? {
+                self.next = successor(&last);
+                return Ok(false);
             }
             *self = Self { spaces: self.spaces + 1, next: Bytes::new() };
         }
@@ -57,7 +52,7 @@ impl Cursor {
 pub struct LivenessScan {
     tables: Arc<Tables>,
     cursor: Cursor,
-    marks: BTreeMap<u64, Marks>,
+    marks: FxHashMap<u64, Marks>,
 }
 
 /// The tails of a file that have a pointer, or are the base of one that has.
@@ -82,7 +77,7 @@ pub struct Usage {
 impl LivenessScan {
     pub fn of(tables: Arc<Tables>) -> Self {
         tables.generation().values().read_tails.begin_scan(tables.version());
-        Self { tables, cursor: Cursor::default(), marks: BTreeMap::new() }
+        Self { tables, cursor: Cursor::default(), marks: FxHashMap::default() }
     }
 
     /// Reads up to `entries_max` entries. After the last one, returns the usage of every file.

@@ -120,6 +120,7 @@ mod value_compression;
 mod value_file;
 mod value_pointer;
 mod value_set;
+mod walk;
 
 use std::{
     collections::BTreeSet,
@@ -297,12 +298,17 @@ impl FjallViews {
         self.state.collector_trouble()
     }
 
-    /// Sets how many bytes of the tables' filters and indexes stay in memory, and how many value
-    /// files stay open beyond the usual 64. Only the first call counts.
+    /// Sets how many bytes of the tables' filters and indexes stay in memory, and how many files
+    /// stay open beyond the usual 128. Only the first call counts.
     #[doc(hidden)]
     pub fn set_limits(&self, pinned_bytes: u64, further_files: usize) {
-        let value_files = Limits::DEFAULT.value_files.saturating_add(further_files).min(VALUE_FILES_MAX);
-        self.state.tables().generation().format().set_limits(Limits { pinned_bytes, value_files });
+        let table_files = further_files / 2;
+        let value_files = (Limits::DEFAULT.value_files + further_files / 2).min(VALUE_FILES_MAX);
+        self.state.tables().generation().format().set_limits(Limits {
+            pinned_bytes,
+            value_files,
+            table_files,
+        });
     }
 
     /// Announces that the engine will be closed. Then a wait for a flush or compaction ends at its

@@ -1,7 +1,7 @@
 //! Retries of a read while the process has too many open files. Many new connections can cause
 //! that, and it passes: it must not end a member.
 
-use std::{io, thread, time::Duration};
+use std::{fs::File, io, path::Path, thread, time::Duration};
 
 /// The most retries of a read. The pauses between them double.
 const RETRIES_MAX: u32 = 10;
@@ -22,5 +22,16 @@ impl Retries {
         thread::sleep(FIRST_PAUSE * 2_u32.pow(self.0));
         self.0 += 1;
         true
+    }
+}
+
+/// Opens a file for reading, with retries.
+pub fn open_file(path: &Path) -> io::Result<File> {
+    let mut retries = Retries::default();
+    loop {
+        match File::open(path) {
+            Err(error) if retries.should_retry(&error) => {}
+            opened => return opened,
+        }
     }
 }

@@ -179,7 +179,7 @@ impl Pass<'_> {
 
     /// Visits the entries that may have pointers. It ends early at a damaged table, which the next
     /// pass no longer meets.
-    fn walk(&mut self, mut visit: impl FnMut(&Tables, Space, &Bytes, Stored)) -> Result<(), KvError> {
+    fn walk(&mut self, mut visit: impl FnMut(&Tables, Space, &[u8], Stored)) -> Result<(), KvError> {
         let mut cursor = Cursor::default();
         while !self.is_ended {
             let (tables, mut entries) = (self.state.tables(), 0);

@@ -18,6 +18,9 @@
 //! `Current` that it deletes or, from 1 KiB on, replaces. It compares the bytes or their checksum,
 //! so a wrong name only costs space.
 //!
+//! The tails of `Past` that are written again die with the next compaction. All but the first few
+//! get a file of their own, which can then be removed without moving the others.
+//!
 //! Nothing counts the pointers to a tail. The collector finds the files that hold mostly dead tails
 //! (`collector.rs`).
 //!
@@ -28,7 +31,7 @@
 //!
 //! # Cost
 //! Reading a large value that is not in a memtable takes a system call, or two. Its bytes are
-//! cached by the operating system, not by the engine. A flush with large values has two more syncs.
+//! cached by the operating system, not by the engine. Each value file costs a flush two syncs.
 
 use std::collections::BTreeSet;
 
@@ -37,6 +40,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::{
     Direction, KvError, Layout, Space, Span, Split, TailName, Write,
+    liveness::is_small,
     memtable::Memtable,
     tables::{SEPARATED_SPACES, Tables},
     value_file::{Writer, is_plain_copy},
@@ -66,20 +70,21 @@ pub fn flush(
         return generation.flush(writes, growth, is_last, None);
     }
     let values = generation.values();
-    let number = values.next_number()?;
     let mut separator = Separator {
         tables,
         memtable,
         victims,
-        writer: Writer::new(&values.folder, number),
+        writers: vec![Writer::new(&values.folder, values.next_number()?)],
+        past_bytes: 0,
         written: FxHashMap::default(),
         logged: FxHashSet::default(),
         read: values.read_tails.take(),
         replaced: [None, None],
     };
     separator.separate(generation.format().layout(), &mut writes)?;
-    let written = separator.writer.finish()?;
-    written.inspect(|bytes| values.ledger().add(number, *bytes));
+    separator.writers.iter_mut().try_for_each(Writer::sync)?;
+    let written = Vec::from_iter(separator.writers.into_iter().filter_map(Writer::keep));
+    written.iter().for_each(|&(number, bytes)| values.ledger().add(number, bytes));
     let effect = tables.effect(&writes);
     let ledger = is_last.then(|| values.ledger().encode(effect.released));
     let before = generation.newest();
@@ -88,14 +93,14 @@ pub fn flush(
         values.ledger().mark_durable(effect.released);
         return result;
     }
-    values.ledger().note_failure(number, before);
+    written.iter().for_each(|&(number, _)| values.ledger().note_failure(number, before));
     if generation.is_settled_at(before) {
         // Each attempt on a full disk would leave another file.
         values.ledger().discard_failed(before);
         let _ = values.remove_obsolete(usize::MAX);
     } else {
-        // A crash may still bring the table back. The file is left to a later attempt, or a scan.
-        values.ledger().released_bytes += written.unwrap_or(0);
+        // A crash may still bring the table back. The files are left to a later attempt, or a scan.
+        values.ledger().released_bytes += written.iter().map(|(_, bytes)| bytes).sum::<u64>();
     }
     result
 }
@@ -112,7 +117,10 @@ struct Separator<'a> {
     tables: &'a Tables,
     memtable: &'a Memtable,
     victims: &'a BTreeSet<u64>,
-    writer: Writer<'a>,
+    /// The second one, if there is one, takes the further tails of `Past`.
+    writers: Vec<Writer<'a>>,
+    /// The bytes of those that were written again.
+    past_bytes: u64,
     /// The tails that have a place by now.
     written: FxHashMap<TailName, (Bytes, Pointer)>,
     read: FxHashMap<TailName, Pointer>,
@@ -179,9 +187,20 @@ impl Separator<'_> {
         };
         let pointer = match candidate.filter(is_usable) {
             Some(pointer) => pointer,
-            None => self.writer.append(&tail)?,
+            None => self.append(space, &tail)?,
         };
         self.written.insert(name, (tail, pointer));
+        Ok(pointer)
+    }
+
+    fn append(&mut self, space: Space, tail: &[u8]) -> Result<Pointer, KvError> {
+        let generation = self.tables.generation();
+        let is_apart = space == Space::Past && !is_small(self.past_bytes, generation.table_bytes());
+        if is_apart && self.writers.len() == 1 {
+            self.writers.push(Writer::new(&generation.values().folder, generation.values().next_number()?));
+        }
+        let pointer = self.writers[usize::from(is_apart)].append(tail)?;
+        self.past_bytes += if space == Space::Past { pointer.tail.stored_bytes.into() } else { 0 };
         Ok(pointer)
     }
 

@@ -5,7 +5,7 @@
 //! while it syncs. Reads would wait for that, and so would most writes, because they read first.
 //! Also, they always read the newest tables, while a snapshot needs those of its own time. So the
 //! tables are taken once and read directly. These parts of lsm-tree are not documented: its version
-//! is pinned, and only this file reads the content with them.
+//! is pinned, and only this file and `walk.rs` read the content with them.
 
 use std::{ops::Bound, sync::Arc};
 
@@ -24,6 +24,7 @@ use super::{
     successor,
     value_pointer::Stored,
     value_set::{Files, bytes_of},
+    walk::Walk,
 };
 
 /// The spaces whose entries may have their tails in value files.
@@ -272,14 +273,34 @@ impl Tables {
             }
         };
         let (hash, tree) = (standard_bloom::Builder::get_hash(key), self.generation.tree());
-        let pinned_bytes = self.generation.format().limits().pinned_bytes;
+        let limits = self.generation.format().limits();
         // The first table that has the key has its newest value.
         for run in &self.runs {
             let at = run.partition_point(|it| it.table.metadata.key_range.max().as_ref() < key);
             if let Some(table) = run.get(at).filter(|it| it.table.metadata.key_range.min().as_ref() <= key)
-                && let Some(found) = table.for_lookup(tree, pinned_bytes).get(key, SeqNo::MAX, hash)?
+                && let Some(found) = table.for_lookup(tree, limits).get(key, SeqNo::MAX, hash)?
             {
                 return Ok((!found.is_tombstone()).then(|| found.value.into()));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Visits the entries of a space from `start` on, until `visit` returns false. Returns the key
+    /// at which it has done so.
+    pub fn walk(
+        &self,
+        space: Space,
+        start: &[u8],
+        mut visit: impl FnMut(&[u8], Bytes) -> Result<bool, KvError>,
+    ) -> Result<Option<Vec<u8>>, KvError> {
+        let failed =
+            |near: &[u8], error| self.generation.read_error(space, near.get(1..).unwrap_or(start), error);
+        let (start, end) = (prefixed(space, start), [space as u8 + 1]);
+        let mut walk = Walk::new(&self.runs, &start[..]..&end).map_err(|error| failed(&start, error))?;
+        while let Some(entry) = walk.advance().map_err(|error| failed(&walk.key, error))? {
+            if !visit(&walk.key[1..], entry)? {
+                return Ok(Some(walk.key.split_off(1)));
             }
         }
         Ok(None)

@@ -19,7 +19,7 @@ use super::{
     errors::{damage, failed, is_bad_sector},
     format::Format,
     limits::{Limits, VALUE_FILES_MAX},
-    retries::Retries,
+    retries::open_file,
     value_compression::{Compressor, Form, decompress},
     value_pointer::{Extent, Pointer},
 };
@@ -118,13 +118,7 @@ impl Folder {
         if let Some((_, file)) = self.slot(number, limits).as_ref().filter(|(open, _)| *open == number) {
             return Ok(Arc::clone(file));
         }
-        let mut retries = Retries::default();
-        let file = loop {
-            match File::open(self.file_path(number)) {
-                Err(error) if retries.should_retry(&error) => {}
-                opened => break Arc::new(opened?),
-            }
-        };
+        let file = Arc::new(open_file(&self.file_path(number))?);
         *self.slot(number, limits) = Some((number, Arc::clone(&file)));
         Ok(file)
     }
@@ -144,7 +138,7 @@ pub fn is_plain_copy(extent: &Extent, tail: &[u8]) -> bool {
         && extent.checksum == xxh3_64(tail) as u32
 }
 
-/// Writes a value file. Unless it is finished, the file is removed again.
+/// Writes a value file. Unless it is kept, the file is removed again.
 pub struct Writer<'f> {
     folder: &'f Folder,
     number: u64,
@@ -196,17 +190,19 @@ impl<'f> Writer<'f> {
         Ok(Pointer { file: self.number, tail: extent, base })
     }
 
-    /// Makes the file and its name durable, and returns its length. Without a tail there is no
-    /// file.
-    pub fn finish(mut self) -> Result<Option<u64>, KvError> {
+    /// Makes the file and its name durable.
+    pub fn sync(&mut self) -> Result<(), KvError> {
         if !self.piece.is_empty() {
             self.write_piece()?;
         }
-        let Some(file) = &self.file else { return Ok(None) };
+        let Some(file) = &self.file else { return Ok(()) };
         file.sync_all().map_err(failed("syncing", &self.folder.file_path(self.number)))?;
-        sync_directory(&self.folder.path)?;
-        self.file = None;
-        Ok(Some(self.written))
+        sync_directory(&self.folder.path)
+    }
+
+    /// The number and the length of the synced file. Without a tail there is no file.
+    pub fn keep(mut self) -> Option<(u64, u64)> {
+        self.file.take().map(|_| (self.number, self.written))
     }
 
     fn write_piece(&mut self) -> Result<(), KvError> {

@@ -94,6 +94,24 @@ fn a_short_version_is_written_again_only_when_it_moves_from_the_cache_to_the_pas
     }
 }
 
+#[test]
+fn many_copies_for_the_past_get_a_file_that_goes_with_their_compaction() {
+    let (directory, mut random) = (quick_directory(), Random(9));
+    let mut store = open_separated(directory.path());
+    (0..2).for_each(|_| overwrite(&mut store, || random.bytes(LEASE_BYTES)));
+    let [_, newest, past] = &value_files(directory.path())[..] else { panic!("expected three files") };
+    assert!(past.metadata().unwrap().len() > KEYS / 2 * LEASE_BYTES);
+    // This much dead data begins a round of the collector.
+    for bytes in [200_000, 1, 1] {
+        apply(&mut store, &Operation::Put(common::put("other", random.bytes(bytes))));
+        store.persist().unwrap();
+    }
+    compact(&mut store);
+    store.persist().unwrap();
+    (0..STEPS_MAX).for_each(|_| store.engine().step(Job::Flush));
+    assert_eq!([newest.exists(), past.exists()], [true, false]);
+}
+
 // Guarantee (store): A scrub finds a flipped bit in each of many values, and its work grows only in
 // proportion to their number.
 #[test]

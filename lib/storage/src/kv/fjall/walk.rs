@@ -1,0 +1,232 @@
+//! Reads the entries of all tables in order, for the collector and the scrubber.
+//!
+//! They visit millions of entries and keep hardly any. lsm-tree's scan allocates each key, moves it
+//! through a heap, and displaces the blocks that clients need from the cache. A walk merges the
+//! entries in their blocks, and keeps no file open.
+
+use std::{fs::File, io, ops::Range, os::unix::fs::FileExt as _, sync::Arc};
+
+use bytes::{Buf as _, Bytes};
+use lsm_tree::{
+    CompressionType, Result, Table,
+    table::{
+        Block, BlockHandle, DataBlock, IndexBlock,
+        block::{BlockType, decoder::ParsedItem as _},
+        data_block::DataBlockParsedItem,
+    },
+};
+
+use super::{pinned::PinnedTable, retries::open_file};
+
+/// A read takes the blocks that begin within this many bytes.
+const PIECE_BYTES: u64 = 64 << 10;
+
+/// A forward scan of a span. It must not be used after an error.
+pub struct Walk<'t> {
+    runs: Vec<Run<'t>>,
+    /// The runs that have entries left, by their keys, and then from the newest to the oldest.
+    order: Vec<usize>,
+    /// The last key that was returned, or found deleted.
+    pub key: Vec<u8>,
+}
+
+/// A position in tables that are sorted and do not overlap.
+#[derive(Default)]
+struct Run<'t> {
+    start: &'t [u8],
+    end: &'t [u8],
+    later: &'t [Arc<PinnedTable>],
+    table: Option<&'t Table>,
+    /// The table's blocks that are not read yet, and those that are read but not decoded.
+    unread: Vec<BlockHandle>,
+    piece: Bytes,
+    block: Bytes,
+    items: std::vec::IntoIter<DataBlockParsedItem>,
+    key: Vec<u8>,
+    /// The place in the block; `None` for a tombstone.
+    value: Option<Range<usize>>,
+}
+
+impl<'t> Walk<'t> {
+    /// `runs` go from the newest to the oldest. The keys have their spaces in front.
+    pub fn new(runs: &'t [Vec<Arc<PinnedTable>>], Range { start, end }: Range<&'t [u8]>) -> Result<Self> {
+        let mut walk = Self { runs: Vec::new(), order: Vec::new(), key: Vec::new() };
+        for tables in runs {
+            let first = tables.partition_point(|it| it.table.metadata.key_range.max().as_ref() < start);
+            let mut run = Run { start, end, later: &tables[first..], ..Run::default() };
+            while run.advance()? {
+                if *run.key >= *start {
+                    walk.order.push(walk.runs.len());
+                    break;
+                }
+            }
+            walk.runs.push(run);
+        }
+        walk.order.sort_by_key(|run| &walk.runs[*run].key);
+        Ok(walk)
+    }
+
+    /// Goes to the next key that is not deleted, and returns its newest entry.
+    pub fn advance(&mut self) -> Result<Option<Bytes>> {
+        while let Some(&first) = self.order.first() {
+            let run = &mut self.runs[first];
+            if run.key != self.key {
+                self.key.clone_from(&run.key);
+                if let Some(place) = run.value.clone() {
+                    return Ok(Some(run.block.slice(place)));
+                }
+            }
+            if !run.advance()? {
+                self.order.remove(0);
+                continue;
+            }
+            // One run has most entries, so it usually stays in front.
+            let rank = |run: usize| (&self.runs[run].key, run);
+            let passed = self.order[1..].iter().take_while(|other| rank(**other) < rank(first)).count();
+            self.order[..=passed].rotate_left(1);
+        }
+        Ok(None)
+    }
+}
+
+impl Run<'_> {
+    /// Goes to the next entry. Returns whether the span has one.
+    fn advance(&mut self) -> Result<bool> {
+        loop {
+            if let Some(item) = self.items.next() {
+                self.key.clear();
+                for part in item.prefix.iter().chain([&item.key]) {
+                    self.key.extend_from_slice(&self.block[part.0..part.1]);
+                }
+                self.value = item.value.filter(|_| !item.value_type.is_tombstone()).map(|it| it.0..it.1);
+                return Ok(*self.key < *self.end);
+            }
+            if !self.piece.is_empty() {
+                let block = Block::from_reader(&mut (&mut self.piece).reader(), CompressionType::None)?;
+                let block = DataBlock::new(of_type(block, BlockType::Data)?);
+                self.items = Vec::from_iter(block.iter()).into_iter();
+                self.block = block.inner.data.into();
+            } else if let (Some(table), Some(first)) = (self.table, self.unread.first()) {
+                let offset = *first.offset();
+                let count = self.unread.partition_point(|block| *block.offset() < offset + PIECE_BYTES);
+                let mut piece = vec![0; self.unread.drain(..count).map(|block| block.size() as usize).sum()];
+                open_file(&table.path)?.read_exact_at(&mut piece, offset)?;
+                self.piece = piece.into();
+            } else if let Some(next) = self.later.split_off_first()
+                && next.table.metadata.key_range.min().as_ref() < self.end
+            {
+                (self.table, self.unread) = (Some(&next.table), data_blocks(&next.table, self.start)?);
+            } else {
+                return Ok(false);
+            }
+        }
+    }
+}
+
+/// The blocks that have keys from `start` on. The table must have such a key.
+fn data_blocks(table: &Table, start: &[u8]) -> Result<Vec<BlockHandle>> {
+    let (file, mut blocks) = (open_file(&table.path)?, vec![table.regions.tli]);
+    // A partitioned index has two levels.
+    for _ in 0..=usize::from(table.regions.index.is_some()) {
+        blocks = children(table, &file, &blocks, start)?;
+    }
+    Ok(blocks)
+}
+
+fn children(table: &Table, file: &File, indexes: &[BlockHandle], start: &[u8]) -> Result<Vec<BlockHandle>> {
+    let (mut blocks, mut is_complete) = (Vec::new(), false);
+    for handle in indexes {
+        let index = Block::from_file(file, *handle, CompressionType::None)?;
+        let index = IndexBlock::new(of_type(index, BlockType::Index)?);
+        for item in index.iter().skip_while(|item| item.compare_key(start, index.as_slice()).is_lt()) {
+            blocks.push(BlockHandle::new(item.offset, item.size));
+            is_complete = item.compare_key(table.metadata.key_range.max(), index.as_slice()).is_eq();
+        }
+    }
+    // The collector would take the values of missing entries for dead.
+    if is_complete {
+        Ok(blocks)
+    } else {
+        Err(io::Error::other("the index lacks the table's last key").into())
+    }
+}
+
+fn of_type(block: Block, expected: BlockType) -> Result<Block> {
+    match block.header.block_type {
+        found if found == expected => Ok(block),
+        found => {
+            Err(io::Error::other(format!("expected a block of type {expected:?}, found {found:?}")).into())
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use lsm_tree::{Cache, InternalValue, ValueType, table::Writer};
+    use proptest::{
+        collection::{btree_map, vec},
+        prelude::*,
+    };
+
+    use super::{super::pinned::PinnedTables, *};
+
+    #[test]
+    fn a_table_with_other_keys_under_the_same_name_is_an_error() {
+        let directory = tempfile::tempdir().unwrap();
+        let [(path, checksum), (other, _)] = ["b", "a"].map(|key| {
+            let mut writer = Writer::new(directory.path().join(key), 1, 0).unwrap();
+            writer.write(InternalValue::from_components(key, "v", 0, ValueType::Value)).unwrap();
+            (directory.path().join(key), writer.finish().unwrap().unwrap().1)
+        });
+        let table =
+            Table::recover(path, checksum, 0, 0, Cache::with_capacity_bytes(0).into(), None, false, false)
+                .unwrap();
+        assert!(data_blocks(&table, b"").is_ok());
+        std::fs::rename(other, &*table.path).unwrap();
+        assert!(data_blocks(&table, b"").is_err_and(|error| error.to_string().contains("last key")));
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(24))]
+
+        // Guarantee (store): The search for dead values sees exactly the newest entry of each key.
+        /// A key has up to two versions in a run, with these lengths. The first is the newer one.
+        #[test]
+        fn it_gives_the_newest_entries_of_a_span(
+            runs in vec(btree_map(0..300_u16, vec(prop::option::of(0..40_usize), 1..3), 1..200), 1..4),
+            spans in vec([0..310_u16, 0..310], 20),
+        ) {
+            let (directory, mut model, mut id) = (tempfile::tempdir()?, BTreeMap::new(), 0);
+            let mut write = |entries: &[(&u16, &Vec<Option<usize>>)]| {
+                id += 1;
+                let path = directory.path().join(id.to_string());
+                let mut writer = Writer::new(path.clone(), id, 0)?;
+                if id % 2 == 0 {
+                    writer = writer.use_partitioned_index().use_meta_partition_size(200);
+                }
+                for (key, lengths) in entries {
+                    for (length, seqno) in lengths.iter().zip([1, 0]) {
+                        let value = length.map(|length| Bytes::from(vec![id as u8; length * 100]));
+                        let kind = if value.is_some() { ValueType::Value } else { ValueType::Tombstone };
+                        model.entry(key.to_be_bytes()).or_insert(value.clone());
+                        writer.write(InternalValue::from_components(key.to_be_bytes(), value.unwrap_or_default(), seqno, kind))?;
+                    }
+                }
+                let (_, checksum) = writer.finish()?.expect("it has an entry");
+                Table::recover(path, checksum, 0, 0, Cache::with_capacity_bytes(0).into(), None, false, false)
+            };
+            let runs = runs.iter().map(|run| Vec::from_iter(run).chunks(80).map(&mut write).collect());
+            let runs: Vec<Vec<Table>> = runs.collect::<Result<_>>()?;
+            let runs = PinnedTables::default().of(runs.iter().map(Vec::as_slice));
+            for [start, end] in spans.into_iter().map(|span| span.map(u16::to_be_bytes)) {
+                let mut walk = Walk::new(&runs, &start[..]..&end)?;
+                for (key, value) in model.iter().filter(|(key, value)| (start..end).contains(key) && value.is_some()) {
+                    prop_assert_eq!((&walk.advance()?, &walk.key[..]), (value, &key[..]));
+                }
+                prop_assert_eq!(walk.advance()?, None);
+            }
+        }
+    }
+}
