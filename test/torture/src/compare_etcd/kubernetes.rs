@@ -30,10 +30,11 @@ const VALUE_BYTES: usize = 450;
 const WATCHES: usize = 6;
 /// The name of each row, its concurrent requests, whether it has the whole load, and its targets.
 /// Only with many requests does a member divide its work among threads, as it would at its limit.
-const ROWS: [(&str, u64, bool, Targets); 3] = [
+const ROWS: [(&str, u64, bool, Targets); 4] = [
     ("put", 64, false, &[(Cpu, 0.5), (Written, 0.8)]),
     ("kubernetes", 64, true, &[(Cpu, 0.35), (Written, 0.8)]),
     ("kubernetes c1024", 1_024, true, &[]),
+    ("put of rewritten keys", 64, false, &[]),
 ];
 /// A measurement has this many periods. Each one compacts the changes of the period before it.
 const PERIODS: u64 = 3;
@@ -47,7 +48,7 @@ pub fn names(size: &str) -> [String; ROWS.len()] {
     ROWS.map(|(load, ..)| format!("{size}: {load} n3"))
 }
 
-/// Measures plain puts and then the whole load, among so many keys in three members.
+/// Measures plain puts and the whole load, among so many keys in three members.
 pub async fn measure(
     (size, keys): (&str, u64),
     program: &Program,

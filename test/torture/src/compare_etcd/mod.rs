@@ -67,7 +67,7 @@ pub struct CompareEtcd {
     #[arg(long, value_name = "LOAD", value_delimiter = ',', num_args = 0.., default_missing_values = check_perf::LOADS, value_parser = check_perf::LOADS)]
     check_perf: Vec<String>,
     /// Measure only Synod, at its usual size and with ten times the keys, watchers, leases, value
-    /// size and connections; takes five minutes
+    /// size and connections; takes ten minutes
     #[arg(long, conflicts_with_all = ["larger", "check_perf", "whole", "only"])]
     ten_times: bool,
     /// Measure only Synod, while 8 GB of objects are rewritten for so many minutes in a member with

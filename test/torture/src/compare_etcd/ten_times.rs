@@ -67,18 +67,32 @@ async fn bench(server: &mut Server, arguments: &str) -> anyhow::Result<Figures> 
     Ok(figures)
 }
 
-/// Keys are written, the member is restarted, and keys are read.
+/// Keys are written, the member is restarted, and keys are read and overwritten.
 async fn keys(mut server: Server, count: u64) -> anyhow::Result<Lines> {
     let before = server.cpu_seconds()?;
     let seconds = million::load(&server, &bench_keys(count), million::VALUE_BYTES).await?;
+    server.wait_until_idle().await?;
     let cpu = (server.cpu_seconds()? - before) * 1e6 / count as f64;
     let mut written = Figures::from([(Seconds, seconds), (Rate, count as f64 / seconds), (Cpu, cpu)]);
     written.extend([(Resident, server.resident()?), (Disk, server.disk()?)]);
-    Ok(vec![
+    let mut lines = vec![
         ("a million keys, 100 in a transaction", written),
         ("a restart with them", [(Seconds, server.restart(Signal::TERM).await?)].into()),
-        ("gets among them", bench(&mut server, &format!("get --in-flight 64 --keys {count}")).await?),
-    ])
+    ];
+    let flags = format!("--in-flight 64 --keys {count} --no-fill");
+    for (name, load) in [("gets among them", "get --seconds 10"), ("puts among them", "put --seconds 30")] {
+        // The system may have dropped the files of a long load from its cache.
+        let data = &server.cluster.members[0].data;
+        crate::damage::files_below(data)?.iter().for_each(|file| drop(std::fs::read(data.join(file))));
+        server.bench(&format!("get --seconds 3 {flags}")).await?;
+        let (before, report) =
+            (server.cpu_seconds()?, server.bench_report(&format!("{load} {flags}")).await?);
+        server.wait_until_idle().await?;
+        let mut figures = Figure::of_bench(&report, server.cpu_seconds()? - before)?;
+        figures.insert(Resident, server.resident()?);
+        lines.push((name, figures));
+    }
+    Ok(lines)
 }
 
 /// Puts while each watcher has a range of its own, so that each put makes one event.
