@@ -17,8 +17,9 @@
 //!    epoch in which the switch began.
 //! 3. Each fence names its epoch, and is lifted only when a later epoch is committed. So a late
 //!    request cannot lift the fence of a switch that may still succeed.
-//! 4. A change that a member has passed on may reach the source after a switch. The member asks
-//!    for a read index before it answers, and repeats such a change in this cluster.
+//! 4. A change that a member has passed on may reach the source after a switch. The member
+//!    answers at once only if the copy has got its revision before any switch. Otherwise it asks
+//!    for a read index, and repeats a late change in this cluster.
 //! 5. A return commits `Returning`, brings the source up to date, and commits `Following`.
 //!
 //! # Assumptions

@@ -6,6 +6,10 @@ use crate::machine::{Machine, PEER, PLAIN, serve, wait_until};
 #[test]
 fn a_shadow_has_the_history_and_the_users_of_its_source_and_can_replace_it() {
     let machine = Machine::new();
+    // Each start raises the source's term, which must differ from the shadow's own.
+    for _ in 0..2 {
+        machine.serve("", "").stop();
+    }
     let source = machine.serve("", "--bcrypt-cost 4");
     machine.ok("synod put a 1; synod put a 2; synod put gone 1; synod del gone; synod compaction 5
         synod lease grant 600 | cut -d' ' -f2 > lease; synod put secret 1 --lease $(cat lease)
