@@ -58,6 +58,18 @@ pub struct Cluster {
     pub learners_max: Option<u32>,
 }
 
+/// `TempDir` gives up in silence if a member still writes, and leaves hundreds of megabytes.
+impl Drop for Cluster {
+    fn drop(&mut self) {
+        self.running.clear();
+        let removed = std::fs::remove_dir_all(&self.directory);
+        assert!(
+            removed.is_ok() || std::thread::panicking(),
+            "expected to remove the members' files, found {removed:?}"
+        );
+    }
+}
+
 impl Cluster {
     pub async fn start(members: usize) -> Cluster {
         let mut cluster = Cluster::down(members);
