@@ -112,6 +112,29 @@ fn many_copies_for_the_past_get_a_file_that_goes_with_their_compaction() {
     assert_eq!([newest.exists(), past.exists()], [true, false]);
 }
 
+#[test]
+fn a_failed_flush_leaves_neither_of_its_value_files() {
+    if !is_own_process() {
+        return;
+    }
+    let (directory, mut random) = (quick_directory(), Random(9));
+    let mut store = open_separated(directory.path());
+    overwrite(&mut store, || random.bytes(LEASE_BYTES));
+    for key in 0..3 * KEYS {
+        let value = random.bytes(if key == 0 { LEASE_BYTES } else { 300 });
+        apply(&mut store, &Operation::Put(common::put(format!("k{key:02}"), value)));
+    }
+    store.flush().unwrap();
+    store.begin_persist().unwrap();
+    // The first file fails, then the second, then the table, and then nothing.
+    let files = [1_000, 10_000, 20_000, 1 << 30].map(|bytes| {
+        let _limited = Limit::FileBytes(bytes).set();
+        store.engine().step(Job::Flush);
+        value_files(directory.path()).len()
+    });
+    assert_eq!(files, [1, 1, 1, 3]);
+}
+
 // Guarantee (store): A scrub finds a flipped bit in each of many values, and its work grows only in
 // proportion to their number.
 #[test]
