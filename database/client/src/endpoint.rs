@@ -13,6 +13,7 @@ use synod_transport::explain_tls;
 use tokio::time::Instant;
 use tonic::transport::{Channel, Uri};
 
+use super::coalescing::Coalescing;
 use super::stream::{self, Stream};
 use super::{Options, http2_check, innermost, tls};
 
@@ -147,7 +148,7 @@ impl Endpoint {
             _ => explain_tls(&error),
         })?;
         let (stream, checked) = http2_check::watch(stream);
-        let mut stream = Some(TokioIo::new(stream));
+        let mut stream = Some(TokioIo::new(Coalescing::new(stream)));
         // A broken connection is not replaced: the caller decides whether to connect again.
         let connector = tower::service_fn(move |_: Uri| {
             std::future::ready(stream.take().ok_or_else(|| io::Error::other("the connection is lost")))
