@@ -26,6 +26,8 @@ const LAG_SAMPLE_PAUSE: Duration = Duration::from_millis(100);
 const WARM_UP: Duration = Duration::from_secs(1);
 /// Two loads are compared in turns of this length, because the machine's speed drifts.
 const TURN_SECONDS: u32 = 2;
+/// The ratio of two latencies varies by a tenth, so its median needs more turns, of a second each.
+const LATENCY_TURNS_FACTOR: u32 = 2;
 const COPY_VALUE_BYTES: u64 = 10_000;
 const COPY_WAIT_MAX: Duration = Duration::from_secs(3_600);
 const PUTS: &str = "bench put --no-fill --keys 1000";
@@ -70,7 +72,7 @@ impl Bench {
         self.pair.follow(None).await?;
         for rate in [self.rate / 10, self.rate / 2] {
             let turn = async || tokio::try_join!(control.cpu_us_per_put(rate), self.cpu_us_per_put(rate));
-            let (alone, followed) = self.median_turn(turn).await?;
+            let (alone, followed) = Self::median_turn(self.seconds / TURN_SECONDS + 1, turn).await?;
             let more = (followed / alone - 1.0) * 100.0;
             println!(
                 "| etcd's CPU time for a put, at {rate}/s | {alone:.0} us alone, {followed:.0} us with a shadow: {more:+.0} % |"
@@ -81,11 +83,11 @@ impl Bench {
 
     /// The two figures of the turn that has the median ratio.
     async fn median_turn(
-        &self,
+        count: u32,
         turn: impl AsyncFn() -> anyhow::Result<(f64, f64)>,
     ) -> anyhow::Result<(f64, f64)> {
         let mut turns = Vec::new();
-        for _ in 0..=self.seconds / TURN_SECONDS {
+        for _ in 0..count {
             turns.push(turn().await?);
         }
         turns.sort_by(|a, b| (a.1 / a.0).total_cmp(&(b.1 / b.0)));
@@ -105,12 +107,10 @@ impl Bench {
         for (offset, role) in ["leader", "follower"].into_iter().enumerate() {
             let median_ms = async |cluster: &Cluster| {
                 let member = &cluster.members[(self.pair.leader(cluster).await?.0 + offset) % 3];
-                anyhow::Ok(
-                    self.puts(TURN_SECONDS, "--in-flight 1", &[member.endpoint()], "p50_us").await? / 1e3,
-                )
+                anyhow::Ok(self.puts(1, "--in-flight 1", &[member.endpoint()], "p50_us").await? / 1e3)
             };
             let turn = async || Ok((median_ms(&self.pair.etcd).await?, median_ms(&self.pair.synod).await?));
-            let (direct, through) = self.median_turn(turn).await?;
+            let (direct, through) = Self::median_turn(self.seconds * LATENCY_TURNS_FACTOR + 1, turn).await?;
             let factor = through / direct;
             println!(
                 "| median put at a {role} | {direct:.2} ms at etcd, {through:.2} ms through Synod: {factor:.2} times |"
