@@ -150,7 +150,7 @@ impl Bench {
             Ok(began.elapsed())
         };
         // A return needs an etcd that catches up, although all members share this machine.
-        let mut rows = [("switch", "leading", self.rate), ("back", "following", self.rate / 2)]
+        let mut rows = [("switch", "leading", self.rate), ("back", "following", self.rate / 4)]
             .map(|row| (row, Vec::new(), 0.0));
         for _ in 0..rounds {
             for ((order, phase, wanted), pauses, rate) in &mut rows {
