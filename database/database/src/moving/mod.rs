@@ -35,6 +35,8 @@ mod handover;
 mod host;
 mod leader;
 mod operations;
+#[cfg(test)]
+mod tests;
 mod upkeep;
 mod window;
 

@@ -191,38 +191,3 @@ impl<K: Kv> State<K> {
         self.moving = Arc::new(moving);
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use synod_machine::{Mono, NodeId, Worker as _};
-    use synod_raft::{Configuration, Entry, Index, Payload, Term};
-    use synod_storage::kv::MemoryKv;
-    use synod_storage::mvcc::PutRequest;
-
-    use super::*;
-    use crate::node::Job;
-    use crate::replica::{Replica, ReplicaConfig};
-
-    /// An earlier leader's revision arrives before the new leader's verdict.
-    #[test]
-    fn a_compaction_overtakes_only_a_copy_that_lacks_its_revision() {
-        let config = ReplicaConfig::new(NodeId(1), Configuration::of([NodeId(1)]));
-        let mut replica = Replica::open(config, MemoryKv::new()).unwrap();
-        let operation = Operation::Put(PutRequest { key: "k".into(), ..PutRequest::default() });
-        let begin = Step::Begin { id: 1, cluster_id: 1, term: 1, compacted: 0, users: Default::default() };
-        for (index, (step, expected)) in (1..).zip([
-            (begin, Phase::Copying),
-            (Step::Base { page: 0, changes: Vec::new() }, Phase::Copying),
-            (Step::Enter(Phase::Following, String::new()), Phase::Following),
-            (Step::Mirror { revision: 2, operation }, Phase::Following),
-            (Step::Overtaken { compacted: 2 }, Phase::Following),
-            (Step::Overtaken { compacted: 3 }, Phase::Stale),
-        ]) {
-            let change = Change::Move(MoveChange { epoch: replica.move_state().epoch, step }.into());
-            let payload = Payload::Command(Envelope::new((NodeId(1), 1, index), 0, change).encode());
-            let entries = vec![Entry { term: Term(1), index: Index(index), payload }];
-            replica.work(Mono::ZERO, Job::Apply { boot: 1, entries }, &mut Output::default());
-            assert_eq!(replica.move_state().phase, expected, "after entry {index}");
-        }
-    }
-}

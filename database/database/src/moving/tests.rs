@@ -1,0 +1,247 @@
+//! Rare orders of events, with one replica and a source that has only leases. Hunts reach them
+//! once in thousands of runs, and a seed loses them with any change of the timing.
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+use std::future::{pending, poll_fn};
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use synod_machine::{Mono, NodeId, Output, Worker as _};
+use synod_raft::{Configuration, Entry, Payload, Term};
+use synod_storage::kv::{MemoryKv, MemorySnapshot};
+use synod_storage::mvcc::{KeyChange, LeaseId, Operation, PutRequest, Revision, StoreError, View};
+
+use super::*;
+use crate::auth::AuthVersion;
+use crate::change::{Change, Envelope};
+use crate::move_state::{MoveChange, Order, Step};
+use crate::node::{Done, Job, Node, Reply};
+use crate::replica::{Replica, ReplicaConfig};
+
+const ME: NodeId = NodeId(1);
+const UNIT: Duration = Duration::from_secs(1);
+/// The source's only lease, and its seconds.
+const LEASE: (LeaseId, i64) = (7, 60);
+
+type Answer<T> = Result<T, MoveError>;
+
+struct Member {
+    replica: RefCell<Replica<MemoryKv>>,
+    now: Cell<Mono>,
+}
+
+impl Member {
+    fn following() -> Member {
+        let replica = Replica::open(ReplicaConfig::new(ME, Configuration::of([ME])), MemoryKv::new());
+        let member = Member { replica: replica.unwrap().into(), now: Mono::ZERO.into() };
+        member.step(Step::Begin { id: 1, cluster_id: 1, term: 1, compacted: 0, users: Default::default() });
+        member.step(Step::Base { page: 0, changes: Vec::new() });
+        member.enter(Phase::Following);
+        member
+    }
+
+    fn apply(&self, change: Change) -> Output<Node> {
+        let (mut replica, mut out) = (self.replica.borrow_mut(), Output::default());
+        let index = replica.point().index.next();
+        let payload = Payload::Command(Envelope::new((ME, 1, index.0), 0, change).encode());
+        let entries = vec![Entry { term: Term(1), index, payload }];
+        replica.work(self.now(), Job::Apply { boot: 1, entries }, &mut out);
+        out
+    }
+
+    fn step(&self, step: Step) -> Output<Node> {
+        self.apply(Change::Move(MoveChange { epoch: self.progress().state.epoch, step }.into()))
+    }
+
+    fn enter(&self, phase: Phase) {
+        self.step(Step::Enter(phase, String::new()));
+        assert_eq!(self.phase(), phase);
+    }
+
+    fn order(&self, to: Phase) {
+        self.step(Step::Order(Order { to, is_forced: false, ignores_clients: false }));
+    }
+
+    fn phase(&self) -> Phase {
+        self.progress().state.phase
+    }
+
+    fn leader(&self) -> Leader<'_, Member> {
+        Leader { host: self, stage: self.progress().state.stage }
+    }
+
+    /// Polls a future for up to ten units of time.
+    fn run<T>(&self, mut work: Pin<&mut impl Future<Output = T>>) -> Option<T> {
+        (0..100).find_map(|_| {
+            self.now.set(self.now() + UNIT / 10);
+            work.as_mut().now_or_never()
+        })
+    }
+}
+
+impl Host for Member {
+    type Reader = MemorySnapshot;
+    type Source = Etcd;
+
+    fn config(&self) -> MoveConfig {
+        MoveConfig { unit: UNIT, compare_every: Duration::ZERO, flaw: None }
+    }
+    fn source(&self) -> &Etcd {
+        &Etcd
+    }
+    fn now(&self) -> Mono {
+        self.now.get()
+    }
+    fn unix_seconds(&self) -> u64 {
+        0
+    }
+    fn entropy(&self) -> u64 {
+        0
+    }
+    async fn sleep(&self, time: Duration) {
+        let end = self.now() + time;
+        self.until(|_| self.now() >= end).await;
+    }
+    fn progress(&self) -> Progress {
+        let replica = self.replica.borrow();
+        Progress { state: Arc::clone(replica.move_state()), revision: replica.revision(), compacted: 0 }
+    }
+    async fn until(&self, condition: impl Fn(&Progress) -> bool) -> Progress {
+        poll_fn(|_| Some(self.progress()).filter(&condition).map_or(Poll::Pending, Poll::Ready)).await
+    }
+    fn view(&self) -> Result<Arc<View<MemorySnapshot>>, StoreError> {
+        Ok(self.replica.borrow().view().into())
+    }
+    async fn read_index(&self) -> Answer<()> {
+        Ok(())
+    }
+    fn current_at(&self) -> Option<Mono> {
+        Some(self.now())
+    }
+    async fn propose(&self, changes: Vec<Change>) -> Vec<Reply> {
+        changes.into_iter().map(|change| self.apply(change).replies.remove(0).1).collect()
+    }
+    async fn has_hash(&self, _: Arc<View<MemorySnapshot>>, _: SourceHash) -> Answer<bool> {
+        Ok(true)
+    }
+    fn check_room(&self) -> Answer<()> {
+        Ok(())
+    }
+}
+
+/// It takes no changes, and never says whether it has other clients.
+struct Etcd;
+
+impl Source for Etcd {
+    type History = Etcd;
+    type Watch = Etcd;
+
+    async fn connect(&self) -> Answer<()> {
+        Ok(())
+    }
+    async fn status(&self) -> Answer<SourceStatus> {
+        Ok(SourceStatus { cluster_id: 1, term: 1, has_alarms: false })
+    }
+    async fn revision(&self) -> Answer<Revision> {
+        Ok(1)
+    }
+    async fn is_compacted(&self, _: Revision) -> Answer<bool> {
+        Ok(false)
+    }
+    async fn execute(&self, _: &Operation) -> Answer<Executed> {
+        pending().await
+    }
+    async fn leases(&self) -> Answer<BTreeSet<LeaseId>> {
+        Ok([LEASE.0].into())
+    }
+    async fn lease(&self, _: LeaseId) -> Answer<Option<(i64, bool)>> {
+        Ok(Some((LEASE.1, false)))
+    }
+    async fn renew(&self, _: &[LeaseId]) -> Answer<Vec<Option<i64>>> {
+        Ok(vec![Some(LEASE.1)])
+    }
+    async fn alarms(&self) -> Answer<Vec<u64>> {
+        Ok(Vec::new())
+    }
+    async fn set_fence(&self, _: u64, _: bool) -> Answer<()> {
+        pending().await
+    }
+    async fn hash(&self) -> Answer<SourceHash> {
+        Ok(SourceHash { cluster_id: 1, hash: 0, revision: 1, compacted: 0 })
+    }
+    async fn users_version(&self) -> Answer<Option<AuthVersion>> {
+        Ok(Some(AuthVersion::default()))
+    }
+    async fn snapshot(&self) -> Answer<Snapshot<Etcd>> {
+        pending().await
+    }
+    async fn watch(&self, _: Revision) -> Answer<Etcd> {
+        Ok(Etcd)
+    }
+    async fn other_clients(&self) -> Answer<Vec<String>> {
+        pending().await
+    }
+}
+
+impl Changes for Etcd {
+    async fn next(&mut self) -> Answer<Vec<KeyChange>> {
+        pending().await
+    }
+}
+
+#[test]
+fn a_switch_whose_first_entry_comes_too_late_is_abandoned() {
+    let member = Member::following();
+    let leader = member.leader();
+    let mut orders = pin!(leader.switch_on_order());
+    member.order(Phase::Leading);
+    assert_eq!(member.run(orders.as_mut()), None);
+    member.enter(Phase::Switching);
+    assert_eq!((member.run(orders), member.phase()), (None, Phase::Following));
+}
+
+/// A comparison allows a forced switch, which asks the source for nothing.
+#[test]
+fn a_copy_that_is_found_equal_has_the_leases() {
+    let member = Member::following();
+    assert_eq!(member.run(pin!(member.leader().compare())), Some(Ok(())));
+    assert_eq!(member.leader().own_leases(), Ok([LEASE].into()));
+}
+
+#[test]
+fn a_return_adopts_the_longer_time_of_a_lease() {
+    let member = Member::following();
+    member.step(Step::Leases(vec![(LEASE.0, Some(LEASE.1 / 2))]));
+    member.order(Phase::Leading);
+    member.enter(Phase::Switching);
+    member.enter(Phase::Leading);
+    member.order(Phase::Following);
+    assert_eq!(member.run(pin!(member.leader().feed_back_until_order())), Some(Ok(())));
+    assert_eq!((member.phase(), member.leader().own_leases()), (Phase::Following, Ok([LEASE].into())));
+}
+
+#[test]
+fn a_lease_with_an_adopted_time_loses_its_checkpoint() {
+    let done = Member::following().step(Step::Leases(vec![(LEASE.0, Some(LEASE.1))])).done;
+    let expected = BTreeMap::from([(LEASE.0, None)]);
+    assert!(
+        done.iter().any(|done| matches!(done, Done::Applied(it) if it.checkpoints == expected)),
+        "{done:?}"
+    );
+}
+
+/// An earlier leader's revision arrives before the new leader's verdict.
+#[test]
+fn a_compaction_overtakes_only_a_copy_that_lacks_its_revision() {
+    let member = Member::following();
+    let operation = Operation::Put(PutRequest { key: "k".into(), ..PutRequest::default() });
+    member.step(Step::Mirror { revision: 2, operation });
+    for (compacted, expected) in [(2, Phase::Following), (3, Phase::Stale)] {
+        member.step(Step::Overtaken { compacted });
+        assert_eq!(member.phase(), expected);
+    }
+}
