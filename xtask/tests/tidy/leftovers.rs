@@ -53,7 +53,9 @@ pub fn sleeping_tests(source: &Source) -> Vec<Finding> {
         return Vec::new();
     }
     let waiting = waiting_functions(source);
-    let is_call = |at: &usize| source.code[at + "sleep".len()..].starts_with('(');
+    let is_call = |at: &usize| {
+        source.code[at + "sleep".len()..].starts_with('(') && !source.code[..*at].ends_with("fn ")
+    };
     let calls = source.words(SLEEPS[2]).filter(is_call).filter(|at| source.is_test(*at));
     calls
         .filter(|at| !waiting.iter().any(|region| region.contains(at)))
@@ -120,9 +122,11 @@ fn sleeping_tests_are_found() {
     let sleeping = "fn a() { std::thread::sleep(PAUSE); }";
     assert_eq!(sleeping_tests(&Source::new("lib/a/tests/a.rs", sleeping)).len(), 1);
     assert_eq!(sleeping_tests(&Source::new("lib/a/src/a.rs", sleeping)), []);
-    for allowed in
-        ["fn wait_for() { sleep(PAUSE) }", "#[tokio::test(start_paused = true)] fn a() { sleep(PAUSE) }"]
-    {
+    for allowed in [
+        "fn wait_for() { sleep(PAUSE) }",
+        "fn sleep(&self) {}",
+        "#[tokio::test(start_paused = true)] fn a() { sleep(PAUSE) }",
+    ] {
         assert_eq!(sleeping_tests(&Source::new("lib/a/tests/a.rs", allowed)), []);
     }
 }
