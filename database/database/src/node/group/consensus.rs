@@ -191,8 +191,14 @@ impl Consensus {
 
     /// The changes in the log that are not applied yet.
     pub fn unapplied_changes(&self) -> impl Iterator<Item = Change> {
-        let entries = self.raft.log().range(self.applied, self.raft.last_index());
-        entries.filter_map(Envelope::of).map(|envelope| envelope.change)
+        self.unapplied_changes_after(Index(0)).map(|(_, change)| change)
+    }
+
+    /// Those of them that follow an entry, with their indexes.
+    pub fn unapplied_changes_after(&self, index: Index) -> impl Iterator<Item = (Index, Change)> {
+        let last = self.raft.last_index();
+        let entries = self.raft.log().range(self.applied.max(index.min(last)), last);
+        entries.filter_map(|entry| Some((entry.index, Envelope::of(entry)?.change)))
     }
 
     /// Whether the disk or the replica is so far behind that this node takes no more entries.

@@ -12,6 +12,7 @@ use synod_storage::mvcc::{LeaseId, Operation};
 
 use super::consensus::{Consensus, RaftRequest, internal};
 use super::pending_reads::{LeaseRequest, PendingRead};
+use super::reused_leases::ReusedLeases;
 use crate::change::Change;
 use crate::lessor::Lessor;
 use crate::node::effects::Fx;
@@ -39,6 +40,7 @@ pub(in crate::node) struct Leases {
     awaiting_entry: BTreeMap<LeaseRequest, Mono>,
     timer: Option<Mono>,
     revocations: Revocations,
+    reused: ReusedLeases,
     /// Whether this cluster ends leases in the present phase of its move; `None` without a move.
     in_move: Option<bool>,
 }
@@ -69,6 +71,7 @@ impl Leases {
             awaiting_entry: BTreeMap::new(),
             timer: None,
             revocations: Revocations::AllowedFrom(Mono::ZERO),
+            reused: ReusedLeases::default(),
             in_move: None,
         }
     }
@@ -281,6 +284,7 @@ impl Leases {
         if !fx.config.flaws.lessor_outlives_leadership {
             self.lessor.demote();
         }
+        self.reused = ReusedLeases::default();
         self.answer_awaiting(cx, consensus, fx);
     }
 
@@ -342,7 +346,11 @@ impl Leases {
             return;
         }
         let room = REVOCATIONS_MAX.saturating_sub(self.lessor.revoking());
-        for lease in self.lessor.expired(cx.now, room.min(fx.config.lease_ends_max)) {
+        let mut expired = self.lessor.expired(cx.now, room.min(fx.config.lease_ends_max));
+        // They expire later if the logged revocation is refused.
+        let reused = self.reused.extract(&mut expired, consensus);
+        self.lessor.retry_revoke(&reused, cx.now + fx.config.resend_after);
+        for lease in expired {
             let change = Change::Store(Operation::LeaseRevoke { id: lease });
             fx.note("lease expired", 1);
             match consensus.leader {

@@ -26,6 +26,7 @@ mod proposals;
 mod raft_loop;
 mod recovery;
 mod reservations;
+mod reused_leases;
 mod shards;
 mod votes;
 

@@ -248,6 +248,31 @@ fn an_expired_lease_is_ended_by_one_entry_and_never_early() {
     assert_eq!(driver.notes["lease expired"], 1);
 }
 
+// Guarantee (node): The expiry of a lease never ends a later lease with the same id.
+#[test]
+fn a_lease_that_the_log_has_replaced_does_not_expire() {
+    let mut driver = Driver::leading();
+    let propose = |operation| Command::Propose(Change::Store(operation));
+    for id in [7, 8] {
+        driver.ask(propose(Operation::LeaseGrant { id, ttl_seconds: 10 }));
+    }
+    let expiry = driver.now + Duration::from_secs(10);
+    driver.pass(Duration::from_millis(9_999));
+    driver.command(propose(Operation::LeaseRevoke { id: 7 }));
+    // The second grant fails, and must not keep its lease alive.
+    for id in [7, 8] {
+        driver.command(propose(Operation::LeaseGrant { id, ttl_seconds: 20 }));
+    }
+    while driver.next_timer().is_some_and(|(at, ..)| at <= expiry) {
+        driver.fire_next();
+    }
+    driver.run();
+    for (seconds, expected) in [(0, vec![(7, 20)]), (19, vec![(7, 20)]), (1, Vec::new())] {
+        driver.pass(Duration::from_secs(seconds));
+        assert_eq!(driver.replica().view().leases(), Ok(expected));
+    }
+}
+
 // Guarantee (node): When many leases expire together, at most 256 revocations are proposed and not
 // yet applied.
 #[test]
