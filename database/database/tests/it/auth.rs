@@ -42,7 +42,7 @@ fn change(change: UserChange) -> Change {
 }
 
 /// `ann` may write the keys from `a` up to `b`, and authentication is enabled.
-fn users() -> Vec<Change> {
+pub fn users() -> Vec<Change> {
     let add = |name: &str| UserChange::AddUser { name: name.to_owned(), password: Some("hash".into()) };
     let grant =
         |user: &str, role: &str| UserChange::GrantRole { user: user.to_owned(), role: role.to_owned() };

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use synod_storage::mvcc::{Operation, Outcome};
 
 use self::driver::Driver;
+use crate::auth::users;
 use crate::common::*;
 
 /// The value in an answer to a read.
@@ -271,6 +272,29 @@ fn a_lease_that_the_log_has_replaced_does_not_expire() {
         driver.pass(Duration::from_secs(seconds));
         assert_eq!(driver.replica().view().leases(), Ok(expected));
     }
+}
+
+#[test]
+fn a_lease_still_expires_if_its_logged_revocation_is_refused() {
+    let mut driver = Driver::leading();
+    let grant = Operation::LeaseGrant { id: 7, ttl_seconds: 10 };
+    driver.ask(Command::Propose(Change::Store(grant.clone())));
+    let expiry = driver.now + Duration::from_secs(10);
+    for change in users() {
+        driver.ask(Command::Propose(change));
+    }
+    driver.pass(Duration::from_millis(9_999));
+    // Both are refused, because they have no user.
+    for operation in [Operation::LeaseRevoke { id: 7 }, grant] {
+        driver.command(Command::Propose(Change::Store(operation)));
+    }
+    while driver.next_timer().is_some_and(|(at, ..)| at <= expiry) {
+        driver.fire_next();
+    }
+    driver.run();
+    assert_eq!(driver.replica().view().leases(), Ok(vec![(7, 10)]));
+    driver.pass(Duration::from_secs(2));
+    assert_eq!(driver.replica().view().leases(), Ok(Vec::new()));
 }
 
 // Guarantee (node): When many leases expire together, at most 256 revocations are proposed and not
