@@ -40,6 +40,23 @@ impl KeySet {
             (Some(before_end), Some(end)) => before_end >= end,
         })
     }
+
+    /// The first key of another set that is not in this one. `seek` returns the first key of that
+    /// set from a key on. It is called at most once more than this set has ranges.
+    pub fn first_outside<E>(
+        &self,
+        mut seek: impl FnMut(&[u8]) -> Result<Option<Bytes>, E>,
+    ) -> Result<Option<Bytes>, E> {
+        let mut from: &[u8] = &[];
+        while let Some(key) = seek(from)? {
+            match self.0.range::<Bytes, _>(..=&key).next_back() {
+                Some((_, None)) => break,
+                Some((_, Some(end))) if key < end => from = end,
+                _ => return Ok(Some(key)),
+            }
+        }
+        Ok(None)
+    }
 }
 
 /// The first key and the end. A range without keys stands for its first key, as in etcd: a caller

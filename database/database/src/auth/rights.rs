@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use synod_storage::mvcc::{KeyRange, LeaseId, Operation, PutRequest, RequestOp, TxnRequest};
 
-use super::{Allowed, AuthError};
+use super::{Access, Allowed, AuthError};
 
 /// The rights of a user.
 #[derive(Clone, Copy, Debug)]
@@ -62,6 +62,29 @@ impl<'s> Rights<'s> {
     /// Fails unless all of these keys may be written.
     pub fn write_keys(&self, keys: &[Bytes]) -> Result<(), AuthError> {
         keys.iter().try_for_each(|key| self.write(&KeyRange::key(key.clone())))
+    }
+
+    /// A key of a set that may not be accessed, which is all that a check needs of that set.
+    /// `seek` returns the first key of the set from a key on. The number of its calls depends on the
+    /// user's permissions, and not on the size of the set.
+    ///
+    /// # Errors
+    /// Those of `seek`.
+    #[doc(hidden)]
+    pub fn first_denied<E>(
+        &self,
+        access: Access,
+        mut seek: impl FnMut(&[u8]) -> Result<Option<Bytes>, E>,
+    ) -> Result<Option<Bytes>, E> {
+        match (self.0, access) {
+            (Extent::All, _) => Ok(None),
+            (Extent::None, _) => seek(&[]),
+            (Extent::Some(allowed), Access::Read) => allowed.read.first_outside(seek),
+            (Extent::Some(allowed), Access::Write) => allowed.write.first_outside(seek),
+            (Extent::Some(allowed), Access::ReadWrite) => {
+                Ok(allowed.read.first_outside(&mut seek)?.or(allowed.write.first_outside(seek)?))
+            }
+        }
     }
 
     /// Checks a change. Every user may grant leases. Ending a lease, or attaching a key to it,

@@ -267,6 +267,28 @@ proptest! {
         prop_assert_eq!(set.contains(&of_numbers(asked)), cells(asked).is_subset(&model), "{:?}", set);
     }
 
+    // Guarantee (users): The check of a lease reads at most one key for each range of the user's
+    // permissions, and one more.
+    #[test]
+    fn a_key_outside_a_set_is_found_with_few_seeks(
+        added in prop::collection::vec(numbers(), 0..8),
+        others in prop::collection::vec(numbers(), 0..200),
+    ) {
+        let mut set = KeySet::default();
+        added.iter().for_each(|range| set.insert(&of_numbers(*range)));
+        let is_outside = |key: &Bytes| !set.contains(&KeyRange::key(key.clone()));
+        // Most keys are inside, so that the search gets far.
+        let mut keys: BTreeSet<Bytes> = others.iter().map(|range| of_numbers(*range).key).collect();
+        keys.retain(|key| !is_outside(key) || *key == of_numbers(others[0]).key);
+        let mut seeks = 0;
+        let found = set.first_outside(|from| {
+            seeks += 1;
+            Ok::<_, ()>(keys.iter().find(|key| key[..] >= *from).cloned())
+        });
+        prop_assert_eq!(found, Ok(keys.into_iter().find(is_outside)));
+        prop_assert!(seeks <= added.len() + 1, "{seeks} seeks for {set:?}");
+    }
+
     #[test]
     fn arbitrary_bytes_do_no_harm(bytes: Vec<u8>) {
         if let Some(state) = AuthState::from_bytes(bytes.clone().into()) {

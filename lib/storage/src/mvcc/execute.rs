@@ -387,6 +387,21 @@ pub(super) fn attached_keys<R: Reader>(reader: &R, id: LeaseId) -> Result<Vec<By
     Ok(keys)
 }
 
+/// The first key from `from` on that is attached to a lease.
+pub(super) fn first_attached_key<R: Reader>(
+    reader: &R,
+    id: LeaseId,
+    from: &[u8],
+) -> Result<Option<Bytes>, StoreError> {
+    // The engine limits its keys, and further bytes do not change the order among users' keys.
+    let from = &from[..from.len().min(super::KEY_BYTES_MAX + 1)];
+    let span = Span { start: attachment_key(id, from), ..Span::prefix(lease_key(id)) };
+    let Some((attachment, _)) = reader.first(Space::LeaseKey, span, Direction::Forward)? else {
+        return Ok(None);
+    };
+    Ok(Some(split_lease_key(attachment).map_err(damaged(Space::LeaseKey))?.1))
+}
+
 /// The previous version in an event is the one before its *revision*. If an operation changed a key
 /// twice, the second event has the same one as the first. A put that creates its key has none.
 fn use_first_previous(events: &mut [Event]) {

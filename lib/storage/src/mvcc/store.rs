@@ -292,6 +292,12 @@ impl<K: Kv> Store<K> {
         attached_keys(&self.overlay.live(), id)
     }
 
+    /// The first key from `from` on that is attached to a lease, with what was not flushed yet.
+    #[doc(hidden)]
+    pub fn first_lease_key(&self, id: LeaseId, from: &[u8]) -> Result<Option<Bytes>, StoreError> {
+        super::execute::first_attached_key(&self.overlay.live(), id, from)
+    }
+
     /// The number of keys that [`Store::apply`] has deleted for the last lease that it revoked.
     #[doc(hidden)]
     pub fn last_revoked_keys(&self) -> u64 {

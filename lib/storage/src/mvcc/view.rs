@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::{
     LeaseId, RangeRequest, RangeResponse, Revision, StoreError, TxnRequest, TxnResponse,
-    execute::{attached_keys, read_only_txn},
+    execute::{attached_keys, first_attached_key, read_only_txn},
     gaps::{Gaps, Guarded},
     range::range,
     range_tombstones::{LiveReader, RangeTombstones},
@@ -87,6 +87,12 @@ impl<S: Reader> View<S> {
     /// The keys attached to a lease, in order.
     pub fn lease_keys(&self, id: LeaseId) -> Result<Vec<Bytes>, StoreError> {
         attached_keys(&self.live(), id)
+    }
+
+    /// The first key from `from` on that is attached to a lease.
+    #[doc(hidden)]
+    pub fn first_lease_key(&self, id: LeaseId, from: &[u8]) -> Result<Option<Bytes>, StoreError> {
+        first_attached_key(&self.live(), id, from)
     }
 
     /// All leases by ascending id, with the seconds that each was granted.

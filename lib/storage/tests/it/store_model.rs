@@ -287,6 +287,10 @@ fn check_reads(store: &Store<MemoryKv>, model: &Model, ranges: &[KeyRange]) {
     }
     for id in 1..4 {
         assert_eq!(view.lease_keys(id).unwrap(), model.lease_keys(id));
+        let next = |from: &[u8]| view.first_lease_key(id, from).unwrap();
+        let sought = std::iter::successors(next(b""), |key| next(&[key, &[0; 1][..]].concat()));
+        assert_eq!(sought.collect::<Vec<_>>(), model.lease_keys(id));
+        assert_eq!(next(&[0xff; 70_000]), None);
         assert_eq!(view.lease_ttl_seconds(id).unwrap(), model.leases.get(&id).copied());
     }
     assert_eq!(view.leases().unwrap(), model.leases.clone().into_iter().collect::<Vec<_>>());

@@ -10,7 +10,7 @@ use synod_storage::kv::{Kv, Span};
 use synod_storage::mvcc::{self, LeaseId, Operation, Outcome, StoreError};
 
 use super::{Damaged, State, expect_engine, seconds, unless_damaged};
-use crate::auth::{AuthError, Caller, META_STATE, META_VERSION, Replays, TicketLogin, UserChange};
+use crate::auth::{Access, AuthError, Caller, META_STATE, META_VERSION, Replays, Rights, TicketLogin, UserChange};
 use crate::change::{Change, Envelope};
 use crate::codec::{Codec, decode_stored};
 use crate::decided::leases_of;
@@ -102,11 +102,16 @@ impl<K: Kv> State<K> {
         if !self.auth.version().enabled {
             return Ok(());
         }
-        let caller = match caller {
-            Caller::User { name, .. } if self.config.flaws.outdated_logins_count => &Caller::certified(name),
-            caller => caller,
-        };
-        self.auth.rights(caller)?.check(operation, lease_keys)
+        self.rights(caller)?.check(operation, lease_keys)
+    }
+
+    fn rights(&self, caller: &Caller) -> Result<Rights<'_>, AuthError> {
+        match caller {
+            Caller::User { name, .. } if self.config.flaws.outdated_logins_count => {
+                self.auth.rights(&Caller::certified(name))
+            }
+            caller => self.auth.rights(caller),
+        }
     }
 
     /// Whether an operation needs the permission to write the keys of its leases.
@@ -122,9 +127,11 @@ impl<K: Kv> State<K> {
         operation: &Operation,
         batch: &mut Batch,
     ) -> Result<Reply, Damaged> {
-        let (keys_of, has_met_damage) = (|id| unless_damaged(self.store.lease_keys(id)), Cell::new(false));
+        let has_met_damage = Cell::new(false);
         let permitted = self.permits(caller, operation, &|id| {
-            keys_of(id).inspect_err(|_| has_met_damage.set(true)).unwrap_or_default()
+            let seek = |from: &[u8]| unless_damaged(self.store.first_lease_key(id, from));
+            let denied = self.rights(caller).map_or(Ok(None), |it| it.first_denied(Access::Write, seek));
+            Vec::from_iter(denied.inspect_err(|_| has_met_damage.set(true)).unwrap_or_default())
         });
         if has_met_damage.get() {
             return Err(Damaged);

@@ -4,11 +4,12 @@
 //! Other members, where etcd has no order at all, list the leases by their time to live. So does
 //! the leader if there are very many.
 
-use std::sync::PoisonError;
+use std::sync::{Arc, PoisonError};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use synod_database::LeaseTime;
+use synod_database::auth::{Access, AuthError};
 use synod_database::node::{Command, Reply};
 use synod_datadir::StoreView;
 use synod_storage::kv::Span;
@@ -73,33 +74,55 @@ impl MemberHandle {
         let own_until = || self.shared.own_lease_keys_until.lock().unwrap_or_else(PoisonError::into_inner);
         let all_keys = async {
             self.wait_for(Consistency::Linearizable).await?;
-            self.attached_keys(id).await
+            self.permit_lease(id, Access::Write).await
         };
-        let is_degraded = own_until().is_some_and(|until| Instant::now() < until);
-        let keys = if self.shared.moving.lacks_copy() {
-            all_keys.await
-        } else if is_degraded {
-            self.own_attached_keys(id).await
-        } else {
-            match tokio::time::timeout(self.config.election, all_keys).await {
-                Ok(Err(RequestError::Shards(_))) | Err(_) => {
-                    *own_until() = Some(Instant::now() + self.config.election * OWN_KEYS_ELECTIONS);
-                    self.own_attached_keys(id).await
-                }
-                Ok(keys) => keys,
+        let own_keys = async { self.permit_own_keys(self.shared.view()?, id, Access::Write).await };
+        if self.shared.moving.lacks_copy() {
+            return all_keys.await;
+        }
+        if own_until().is_some_and(|until| Instant::now() < until) {
+            return own_keys.await;
+        }
+        match tokio::time::timeout(self.config.election, all_keys).await {
+            Ok(Err(RequestError::Shards(_))) | Err(_) => {
+                *own_until() = Some(Instant::now() + self.config.election * OWN_KEYS_ELECTIONS);
+                own_keys.await
             }
-        };
-        let keys = none_if_ended(keys)?;
-        self.permit_now(|rights| rights.write_keys(&keys))
+            Ok(permitted) => permitted,
+        }
     }
 
     /// Fails unless the caller may read all keys of these leases.
     pub(super) async fn permit_listing(&self, ids: &[LeaseId]) -> Result<(), RequestError> {
         for id in ids {
-            let keys = none_if_ended(self.attached_keys(*id).await)?;
-            self.permit_now(|rights| rights.read_keys(&keys))?;
+            self.permit_lease(*id, Access::Read).await?;
         }
         Ok(())
+    }
+
+    /// Fails unless the caller has this access to the keys of a lease in all shards.
+    async fn permit_lease(&self, id: LeaseId, access: Access) -> Result<(), RequestError> {
+        let whole = Some(self.shared.held_view()?).filter(|held| held.holds_span(&Span::ALL));
+        if let Some(held) = whole.filter(|_| !self.shared.moving.is_active()) {
+            return self.permit_own_keys(held.view, id, access).await;
+        }
+        let keys = none_if_ended(self.attached_keys(id).await)?;
+        self.permit_now(|it| if access == Access::Read { it.read_keys(&keys) } else { it.write_keys(&keys) })
+    }
+
+    /// The same for the keys in a view. It reads only one key for each range of the permissions.
+    async fn permit_own_keys(
+        &self,
+        view: Arc<StoreView>,
+        id: LeaseId,
+        access: Access,
+    ) -> Result<(), RequestError> {
+        let (users, caller) = (self.shared.auth.state_of(&view)?, self.caller.clone());
+        let denied = read_view(view, true, move |view| {
+            let seek = |from: &[u8]| view.first_lease_key(id, from);
+            Ok(users.rights(&caller).map(|rights| rights.first_denied(access, seek)))
+        });
+        denied.await?.response??.map_or(Ok(()), |_| Err(AuthError::Denied.into()))
     }
 
     /// The keys of a lease in all shards, whoever asks.
