@@ -25,6 +25,7 @@ const SOURCES: &[&str] = &[
     "inspect.proto",
     "shards.proto",
     "moving.proto",
+    "load.proto",
 ];
 /// The methods that came after the release of their service. Programs implement its trait without
 /// them, so they have a default body and no type of their own.
@@ -87,6 +88,7 @@ impl ServiceGenerator for Table {
             "Inspect" => ("inspect", "Inspect"),
             "Shards" => ("shards", "Shards"),
             "Moving" => ("moving", "Moving"),
+            "Load" => ("load", "Load"),
             _ => (package.as_str(), ""),
         };
         let (mut stem, mut name) = (name.to_lowercase(), name.clone());

@@ -153,6 +153,18 @@ test("an object of Kubernetes is a tree, and so is the difference between two re
   await review(page, "kubernetes");
 });
 
+test("the Load page names the prefix and the client of a deletion, and keys stay text", async (t) => {
+  const { origin, client } = await serve(["n1"]);
+  for (const line of ["put /app/<b>/a 1", "put /app/<b>/b 1", "put /web/a 1", "del --prefix /app/<b>/"]) await client(...line.split(" "));
+  const page = await open(t, `${origin}/load`);
+  await page.getByText(/of that is history/).waitFor();
+  await review(page, "load");
+  await page.getByRole("link", { name: "/app/<b>/", exact: true }).click();
+  await heading(page, "The load on /app/<b>/");
+  const cells = await page.locator("#clients td").allTextContents();
+  assert.deepEqual([cells[0], cells[4]], ["127.0.0.1", "2"]);
+});
+
 test("a cluster with users shows its status to everybody while it has no leader", async (t) => {
   const { origin, client, members } = await serve(["n1", "n2", "n3"], []);
   for (const command of ["user add root:secret", "user grant-role root root", "auth enable"]) await client(...command.split(" "));

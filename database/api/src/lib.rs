@@ -54,4 +54,6 @@ packages! {
     shards = "generated/synod.shards.rs";
     /// Synod's own service Moving with its messages.
     moving = "generated/synod.moving.rs";
+    /// Synod's own service Load with its messages.
+    load = "generated/synod.load.rs";
 }

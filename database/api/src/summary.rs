@@ -44,6 +44,9 @@ pub struct FullSummaryResponse {
     /// Its view of the replicas, if the keyspace is divided.
     #[prost(message, optional, tag = "1004")]
     pub outlook: Option<Outlook>,
+    /// Its troubles that do not affect its vote, each as the rest of a sentence about the member.
+    #[prost(string, repeated, tag = "1005")]
+    pub warnings: Vec<String>,
 }
 
 /// A member's view of the replicas of a divided keyspace, and of the planner.

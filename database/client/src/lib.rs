@@ -18,6 +18,7 @@ mod discovery;
 pub mod dns;
 mod endpoint;
 pub mod errors;
+pub mod escape;
 mod happy_eyeballs;
 pub mod health;
 mod http1;
@@ -35,6 +36,7 @@ pub mod table;
 #[cfg(test)]
 mod tests;
 mod tls;
+pub mod top;
 pub mod words;
 
 use std::cell::Cell;
@@ -50,6 +52,7 @@ use synod_api::etcdserverpb::full_maintenance_client::FullMaintenanceClient;
 use synod_api::etcdserverpb::kv_client::KvClient;
 use synod_api::etcdserverpb::lease_client::LeaseClient;
 use synod_api::etcdserverpb::watch_client::WatchClient;
+use synod_api::load::load_client::LoadClient;
 use synod_api::observers::ObserversClient;
 use synod_api::shards::shards_client::ShardsClient;
 use synod_cli_support::Failure;
@@ -442,6 +445,11 @@ pub fn auth(channel: Channel) -> AuthClient<Channel> {
 /// The stub for the status, alarms, hashes, snapshots and defragmentation.
 pub fn maintenance(channel: Channel) -> FullMaintenanceClient<Channel> {
     FullMaintenanceClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX)
+}
+
+/// The stub for the causes of the load, which only Synod has.
+pub fn load(channel: Channel) -> LoadClient<Channel> {
+    LoadClient::new(channel)
 }
 
 /// The stub for the shard map, which only Synod has.

@@ -22,6 +22,7 @@ pub struct Summary {
     pub(crate) release: Option<Release>,
     /// `None` while the keyspace is whole, and for earlier versions.
     pub(crate) outlook: Option<Outlook>,
+    pub(crate) warnings: Vec<String>,
 }
 
 impl Summary {
@@ -29,10 +30,16 @@ impl Summary {
     pub async fn ask(channel: Channel) -> Result<Response<Summary>, Status> {
         let response = FullSummaryClient::new(channel.clone()).summary(SummaryRequest::WANTED).await?;
         if let FullSummaryResponse {
-            status: Some(status), list: Some(list), links, release, outlook, ..
+            status: Some(status),
+            list: Some(list),
+            links,
+            release,
+            outlook,
+            warnings,
+            ..
         } = response.into_inner()
         {
-            return Ok(Response::new(Summary { status, list: Ok(list), links, release, outlook }));
+            return Ok(Response::new(Summary { status, list: Ok(list), links, release, outlook, warnings }));
         }
         // etcd and earlier versions have no summary.
         let (mut maintenance, mut observers) = (maintenance(channel.clone()), observers(channel));
@@ -45,6 +52,7 @@ impl Summary {
             links: Vec::new(),
             release: None,
             outlook: None,
+            warnings: Vec::new(),
         }))
     }
 

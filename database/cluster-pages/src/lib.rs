@@ -8,6 +8,7 @@ mod connections;
 mod errors;
 mod keys;
 mod listen;
+mod load;
 mod login;
 mod members;
 mod recording;

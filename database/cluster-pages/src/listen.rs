@@ -22,6 +22,7 @@ use x509_parser::extensions::GeneralName;
 use super::cluster::Cluster;
 use super::connections::Connections;
 use super::keys::Keys;
+use super::load::Load;
 use super::login::Login;
 use super::members::Members;
 
@@ -108,6 +109,8 @@ fn site(members: Members, may_write: bool, crasher: Option<Crasher>) -> Site {
     let site = site
         .routes(&["login"], Arc::new(Login(Arc::clone(&members))))
         .routes(&["cluster", "members", "recordings"], Arc::new(cluster))
+        .routes(&["load"], Arc::new(Load(Arc::clone(&members))))
+        .flag("load")
         .routes(&["keys", "key"], Arc::new(Keys { members, may_write }));
     if may_write { site.flag("write") } else { site }
 }

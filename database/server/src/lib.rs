@@ -16,6 +16,7 @@
 //!
 //! [`MemberApi`]: member_api::MemberApi
 
+mod accounting;
 pub mod api;
 pub mod engine;
 mod figures;
@@ -26,8 +27,11 @@ pub mod metrics;
 pub mod proto;
 mod released;
 pub mod serve;
+mod text;
 mod ticks;
 pub mod tls;
 mod version;
 
+#[doc(hidden)]
+pub use accounting::AuditLog;
 pub use released::backend;

@@ -35,6 +35,7 @@
 
 use std::fmt;
 use std::future::Future;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -47,8 +48,10 @@ use synod_storage::mvcc::{
 };
 use tokio::sync::mpsc;
 
+use crate::accounting::Account;
 use crate::metrics::Metrics;
 use crate::proto::inspect::RecordRequest;
+use crate::proto::load::SizesResponse;
 use crate::proto::moving::OrderRequest;
 use crate::proto::shards::{ListRequest, ListResponse};
 use crate::version::EtcdVersion;
@@ -102,6 +105,27 @@ pub trait MemberApi: Send + Sync + 'static {
         with_clients: bool,
     ) -> impl Future<Output = Result<String, RequestError>> + Send {
         async { Err(RequestError::Unsupported("a move")) }
+    }
+
+    /// The same member for the client at an address, with the name in its certificate.
+    #[doc(hidden)]
+    fn for_client(&self, address: IpAddr, name: Option<&str>) -> Option<Self>
+    where
+        Self: Sized,
+    {
+        None
+    }
+
+    /// Where the calls of that client are recorded.
+    #[doc(hidden)]
+    fn account(&self) -> Option<&Arc<Account>> {
+        None
+    }
+
+    /// The sizes of the keys with a prefix in this member's store.
+    #[doc(hidden)]
+    fn sizes(&self, prefix: Bytes) -> impl Future<Output = Result<SizesResponse, RequestError>> + Send {
+        async { Err(RequestError::Unsupported("a count of sizes")) }
     }
 
     /// Whether the member has had a leader since its start, and has caught up with it. Until then

@@ -1,5 +1,6 @@
 //! Runs members in this process until it receives a signal to stop.
 
+mod audit;
 mod etcd_peers;
 mod expiry;
 mod file_limit;
@@ -184,6 +185,8 @@ async fn try_start(
     member.spare_files = share.spare_files;
     member.follow = follow::options(&config.follow)?;
     member.kerberos = kerberos(config)?;
+    (member.slow_request, member.slow_apply) = (Some(config.slow_request), Some(config.slow_apply));
+    member.audit_log = audit::open(config, &metrics)?;
     member.etcd_version = config.etcd_version;
     member.retained_entries_max = Some(config.retained_entries);
     let mut listeners = sockets::for_clients(config)?;

@@ -120,6 +120,7 @@ impl Site {
             ["lab", "run"] => (None, "run"),
             ["cluster"] => (Some(Section::Cluster), "cluster"),
             ["cluster", _] => (Some(Section::Cluster), "member"),
+            ["load"] if self.flags.contains(&"load") => (None, "load"),
             ["login"] => (Some(Section::Cluster), "login"),
             ["keys"] => (Some(Section::Keys), "keys"),
             ["lab"] | ["lab", "learn" | "measure"] => (Some(Section::Laboratory), "laboratory"),

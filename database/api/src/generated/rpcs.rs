@@ -146,4 +146,11 @@ rpcs! {
         /// Gives an order, and waits until it has succeeded or is refused. It goes on if the call ends.
         MovingOrder = "Order", Unary order(OrderRequest) -> StateResponse [];
     }
+    /// Shows what causes the load of one member. With authentication, its methods need root.
+    service "synod.load.Load" in load: Load, load_client::LoadClient, load_server::LoadServer {
+        /// The requests of this member's clients in the last minutes.
+        LoadTraffic = "Traffic", Unary traffic(TrafficRequest) -> TrafficResponse [];
+        /// The sizes of the keys in this member's store. A count may take long, so its result is reused.
+        LoadSizes = "Sizes", Unary sizes(SizesRequest) -> SizesResponse [];
+    }
 }

@@ -68,6 +68,8 @@ pub struct Report {
     /// By id, for the members that report one.
     releases: BTreeMap<u64, Release>,
     outlooks: Outlooks,
+    /// Sentences about troubles that cost no vote, each with a space before it.
+    warnings: String,
 }
 
 /// The cluster's health, from the best to the worst.
@@ -76,7 +78,7 @@ pub enum Verdict {
     /// Every member answers, one leads, and there is no alarm.
     Healthy,
     /// The cluster serves, but a member or a copy is missing, or a member is stalled, recovering,
-    /// behind, cut off, unknown to the leader or reached by a detour.
+    /// behind, cut off, unknown to the leader or reached by a detour, or has a warning.
     Degraded,
     /// The cluster or one of its shards cannot serve, it is split, or a member has an alarm.
     Unhealthy,
@@ -104,6 +106,7 @@ impl Report {
             links: Links::default(),
             releases: BTreeMap::new(),
             outlooks: Outlooks::default(),
+            warnings: String::new(),
         }
     }
 
@@ -117,6 +120,7 @@ impl Report {
             if let Ok(summary) = &answer {
                 report.views.add(summary);
                 report.links.add(summary);
+                report.warnings.extend(summary.warnings.iter().map(|it| format!(" {} {it}.", name(&member))));
                 report.outlooks.0.extend(summary.outlook.clone().map(|outlook| (member.id, outlook)));
                 report.releases.extend(summary.release.clone().map(|release| (member.id, release)));
             }
@@ -140,6 +144,7 @@ impl Report {
             Verdict::Unhealthy
         } else if self.views.complaint().is_some()
             || self.links.has_detour()
+            || !self.warnings.is_empty()
             || self.outlooks.show_trouble(self.leader())
             || self.members.iter().any(|member| !self.is_working(member))
         {
@@ -246,8 +251,10 @@ impl Report {
         let members: String =
             self.views.complaint().into_iter().chain(shards).chain(ailments).chain(cut_off).collect();
         let name = |id| self.name_of(id);
-        let members =
-            members + &self.links.complaints(&name) + &self.outlooks.complaints(self.leader(), &name);
+        let members = members
+            + &self.warnings
+            + &self.links.complaints(&name)
+            + &self.outlooks.complaints(self.leader(), &name);
         match self.alarms() {
             alarms if alarms.is_empty() => members,
             alarms => format!("{members} Alarm: {}.", alarms.join("; ")),
@@ -620,7 +627,14 @@ mod tests {
             let list = Ok(synod_server::proto::observers::ListResponse { members, ..Default::default() });
             (
                 member(id, silent()).member,
-                Ok(Summary { status, list, links: Vec::new(), release: None, outlook: None }),
+                Ok(Summary {
+                    status,
+                    list,
+                    links: Vec::new(),
+                    release: None,
+                    outlook: None,
+                    warnings: Vec::new(),
+                }),
             )
         };
         Report::of_summaries(views.into_iter().zip(1..).map(answer), Vec::new())
@@ -688,7 +702,7 @@ n3      no answer  http://10.0.0.3:2379  -     -        -       -      -        
             let (status, list) = (status(id, 1).expect("a status"), Err(tonic::Status::unavailable("")));
             (
                 member(id, silent()).member,
-                Ok(Summary { status, list, links: Vec::new(), release, outlook: None }),
+                Ok(Summary { status, list, links: Vec::new(), release, outlook: None, warnings: Vec::new() }),
             )
         };
         let report =

@@ -7,9 +7,9 @@ use synod_api::etcdserverpb::request_op::Request as Operation;
 use synod_api::etcdserverpb::response_op::Response as Outcome;
 use synod_api::etcdserverpb::{Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest};
 use synod_client as client;
+use synod_client::escape::unescape;
 use synod_web::Error;
 
-use super::escape::unescape;
 use super::{Store, read_key};
 use crate::errors::of_status;
 

@@ -3,11 +3,11 @@
 use bytes::Bytes;
 use serde_json::{Value, json};
 use synod_api::etcdserverpb::RangeRequest;
+use synod_client::escape::{escape, unescape};
 use synod_client::prefix_end;
 use synod_web::{Error, Request};
 
 use super::Store;
-use super::escape::{escape, unescape};
 use crate::errors::of_status;
 
 /// The most groups in one answer, and the most pages of keys that are read in search of them.

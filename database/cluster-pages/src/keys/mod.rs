@@ -5,14 +5,13 @@
 //! travel as [`escape`] writes them.
 
 mod change;
-mod escape;
 mod groups;
 mod read;
 
 use std::sync::Arc;
 
-use synod_client::Channel;
 use synod_client::words::name;
+use synod_client::{Channel, escape};
 use synod_server::member_api::MemberApi as _;
 use synod_web::{Answer, Error, Reply, Request, Routes};
 

@@ -9,12 +9,12 @@ use synod_api::etcdserverpb::{
     AuthRoleGetRequest, AuthUserGetRequest, LeaseTimeToLiveRequest, RangeRequest, RangeResponse,
 };
 use synod_api::mvccpb::KeyValue;
+use synod_client::escape::{as_text, escape, unescape};
 use synod_client::{self as client, OPEN, prefix_end};
 use synod_server::api::errors::COMPACTED;
 use synod_web::{Error, File, Request};
 use tonic::Status;
 
-use super::escape::{as_text, escape, unescape};
 use super::{Store, read_key};
 use crate::errors::{of_status, reason};
 

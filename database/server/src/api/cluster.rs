@@ -60,6 +60,9 @@ impl<B: MemberApi> ClusterService<B> {
         summary.list = Some(list);
         summary.links = self.0.backend.links();
         summary.outlook = self.0.backend.outlook();
+        summary
+            .warnings
+            .extend(self.0.backend.account().and_then(|it| it.audit_trouble()).map(str::to_owned));
         let release = summary.release.get_or_insert_default();
         super::VERSION.clone_into(&mut release.version);
         release.format_level = Level::NEWEST.0.into();

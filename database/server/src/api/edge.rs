@@ -51,7 +51,12 @@ impl Signals {
 impl<B: MemberApi> Edge<B> {
     /// The same state, with a backend that acts for a caller.
     pub fn for_caller(self: Arc<Self>, caller: Caller) -> Arc<Self> {
-        let Some(backend) = self.backend.for_caller(caller) else { return self };
+        let backend = self.backend.for_caller(caller);
+        self.with_backend(backend)
+    }
+
+    pub(crate) fn with_backend(self: Arc<Self>, backend: Option<B>) -> Arc<Self> {
+        let Some(backend) = backend else { return self };
         Arc::new(Edge {
             backend: Arc::new(backend),
             limits: self.limits.clone(),

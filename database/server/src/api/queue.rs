@@ -252,11 +252,15 @@ impl Changes {
 }
 
 /// etcd answers Unknown to all errors of these services. Here temporary errors keep their code,
-/// so that clients try again.
+/// so that clients try again. The original error stays as the source, which is not sent.
 pub fn final_errors_are_unknown(status: Status) -> Status {
     match status.code() {
         Code::Unavailable | Code::ResourceExhausted | Code::Cancelled => status,
-        _ => Status::unknown(status.message()),
+        _ => {
+            let mut unknown = Status::unknown(status.message());
+            unknown.set_source(std::sync::Arc::new(status));
+            unknown
+        }
     }
 }
 

@@ -22,11 +22,13 @@ use std::sync::Arc;
 use bytes::Bytes;
 use prost::Message;
 use prost::encoding::encoded_len_varint;
+use synod_api::RpcMethod;
 use synod_storage::mvcc::{Event, KeyRange, Revision};
 use tonic::Status;
 
 use super::edge::Edge;
 use super::{convert, encode, errors};
+use crate::accounting::{KEY_BYTES_MAX, prefix_of};
 use crate::member_api::{
     MemberApi, WATCH_CREATIONS_MAX, WatchControl, WatchControls, WatchCreate, WatchEnd, WatchId, WatchOutput,
 };
@@ -78,6 +80,8 @@ pub enum Answer {
 struct Watch {
     /// The client's id.
     id: WatchId,
+    /// The prefix of its keys, for which its events are counted.
+    prefix: Box<[u8]>,
     prev_kv: bool,
     fragment: bool,
     progress_notify: bool,
@@ -195,10 +199,12 @@ impl<B: MemberApi> Session<B> {
                 let watch = self.next_watch;
                 self.next_watch += 1;
                 self.ids.insert(id, watch);
+                let prefix = prefix_of(&request.key, &request.range_end);
                 self.watches.insert(
                     watch,
                     Watch {
                         id,
+                        prefix: prefix[..prefix.len().min(KEY_BYTES_MAX)].into(),
                         prev_kv: request.prev_kv,
                         fragment: request.fragment,
                         progress_notify: request.progress_notify,
@@ -232,7 +238,12 @@ impl<B: MemberApi> Session<B> {
         let backend = &self.edge.backend;
         let is_valid = self.token.as_ref().map_or(Ok(()), |token| backend.check_token(token));
         let permitted = is_valid.and_then(|()| backend.check_watch(&watch_range(key.clone(), end.clone())));
-        permitted.map_err(|error| go_error(&error.into()))?;
+        if let Err(status) = permitted.map_err(Status::from) {
+            if let Some(account) = backend.account() {
+                account.log_refusal(RpcMethod::Watch, Some(key), status.message());
+            }
+            return Err(go_error(&status).into());
+        }
         // An end of one zero byte stands for all keys from `key` on.
         if !end.is_empty() && end.as_ref() != b"\0" && end <= key {
             return Err(errors::watch::EMPTY_RANGE.into());
@@ -321,8 +332,11 @@ impl<B: MemberApi> Session<B> {
         let Some(watch) = self.watches.get_mut(&watch) else { return };
         watch.is_idle = false;
         let (id, prev_kv, fragment) = (watch.id, watch.prev_kv, watch.fragment);
-        let answer = self.answer(id, revision);
         let shared = encoded.of(events, prev_kv);
+        if let Some(account) = self.edge.backend.account() {
+            account.count_events(&watch.prefix, events.len(), shared.len());
+        }
+        let answer = self.answer(id, revision);
         if fragment && answer.encoded_len() + shared.len() > self.edge.limits.watch_response_bytes_max {
             let events = events.iter().map(|event| convert::event(event, prev_kv)).collect();
             let mut parts = VecDeque::new();

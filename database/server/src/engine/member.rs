@@ -38,6 +38,7 @@ use super::threads::disk::Disk;
 use super::threads::scrub::{self, SCRUB_BYTES_PER_SECOND};
 use super::threads::space;
 use super::watchdog::Watchdog;
+use crate::accounting::Accounts;
 use crate::member_api::{Consistency, RequestError};
 use crate::metrics::Metrics;
 
@@ -185,7 +186,7 @@ impl Member {
         let moving = Moving::new(options.follow, &config);
         let shared = Arc::new(Shared::new(
             views,
-            metrics,
+            (metrics, Accounts::new(options.slow_request, options.slow_apply, options.audit_log)),
             members,
             (shards, moving),
             lives,

@@ -7,6 +7,7 @@ use synod_transport::{ListenOptions, TlsOptions};
 
 use super::auth::Kerberos;
 use super::source::FollowOptions;
+use crate::accounting::AuditLog;
 use crate::version::EtcdVersion;
 
 /// Settings of a member beyond [`MemberConfig`](super::MemberConfig). Begin with the default.
@@ -42,6 +43,13 @@ pub struct MemberOptions {
     pub persist_timeout: Option<std::time::Duration>,
     /// The keys and rules for logins with Kerberos tickets; `None` for no such logins.
     pub kerberos: Option<Arc<Kerberos>>,
+    /// A slower request is logged; `None` for 300 ms.
+    pub slow_request: Option<std::time::Duration>,
+    /// A batch of entries that takes longer to apply is logged; `None` for 100 ms.
+    pub slow_apply: Option<std::time::Duration>,
+    /// Where the changes of this member's clients are logged.
+    #[doc(hidden)]
+    pub audit_log: Option<Arc<dyn AuditLog>>,
     /// The etcd that the cluster follows, if it has members.
     #[doc(hidden)]
     pub follow: FollowOptions,

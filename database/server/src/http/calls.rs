@@ -19,7 +19,7 @@ use prost::Message;
 use synod_api::{Kind, RpcMethod};
 use synod_grpc::{Connection, Encoding, Event, Request, StreamId};
 use tokio::sync::oneshot;
-use tonic::Status;
+use tonic::{Code, Status};
 
 use self::deadlines::DeadlineTimer;
 pub use self::pending::Completed;
@@ -367,7 +367,9 @@ impl<B: MemberApi> Calls<B> {
         // As in etcd, a single request is read before it is refused. An earlier response has to
         // reset the stream, and some clients then lose the response.
         let refusal = match self.dispatch.admit(method, request) {
-            Err(status) if method.kind() == Kind::BidiStream => return end(http, stream, rpc, &status),
+            Err(status) if method.kind() == Kind::BidiStream => {
+                return self.reject(http, stream, rpc, &status);
+            }
             admitted => admitted.err(),
         };
         // This is all that authentication costs while it is disabled.
@@ -430,12 +432,15 @@ impl<B: MemberApi> Calls<B> {
                 let known_bytes = request.bytes;
                 let pushed = request.push(data, limits.message_bytes_max());
                 self.partial_bytes += request.bytes - known_bytes;
-                if let Err(status) = pushed {
-                    self.end(http, stream, &status);
-                } else if ended {
-                    self.respond(http, stream);
-                } else if self.partial_bytes > limits.partial_request_bytes_max {
-                    self.end(http, stream, &errors::TOO_MANY_REQUESTS.status());
+                let is_over = !ended && self.partial_bytes > limits.partial_request_bytes_max;
+                match pushed.err().or_else(|| is_over.then(|| errors::TOO_MANY_REQUESTS.status())) {
+                    Some(status) => {
+                        if let Some(call) = self.remove(stream) {
+                            self.reject(http, stream, call.rpc, &status);
+                        }
+                    }
+                    None if ended => self.respond(http, stream),
+                    None => {}
                 }
             }
             Some(CallState::Identifying(StreamingCall::Watch { inbound, .. })) => inbound.push(data, ended),
@@ -465,6 +470,12 @@ impl<B: MemberApi> Calls<B> {
         if let Some(call) = self.remove(stream) {
             end(http, stream, call.rpc, status);
         }
+    }
+
+    /// Ends a call that no service has got.
+    fn reject(&self, http: &mut Connection, stream: StreamId, rpc: ActiveRpc, status: &Status) {
+        self.dispatch.reject(rpc.method, status);
+        end(http, stream, rpc, status);
     }
 
     fn end_all(&mut self, http: &mut Connection, status: &Status, ends: impl Fn(&Call<B>) -> bool) {
@@ -505,7 +516,10 @@ fn send_message(http: &mut Connection, stream: StreamId, message: &impl Message)
 }
 
 /// Ends a call that was counted.
-fn end(http: &mut Connection, stream: StreamId, rpc: ActiveRpc, status: &Status) {
+fn end(http: &mut Connection, stream: StreamId, mut rpc: ActiveRpc, status: &Status) {
+    if let Some(entry) = rpc.entry.take() {
+        entry.end_sized(if status.code() == Code::Ok { Ok(0) } else { Err(status) });
+    }
     let code = if rpc.has_codes_of_3_6 { errors::code_since_3_6(status) } else { status.code() };
     http.finish(stream, i32::from(code) as u32, status.message());
     rpc.end(code);

@@ -66,7 +66,8 @@ impl<B: MemberApi> ClientConnection<B> {
             opened.map_err(|_| "the TLS handshake took too long")?.map_err(|error| explain(&error))?;
         let Some((stream, credentials)) = opened else { return Ok(()) };
         let sniffed = timeout(limits.head_timeout, sniff(stream)).await.map_err(|_| "no request came")?;
-        let gateway = Gateway { dispatch: Arc::clone(&dispatch), door: self.door.clone() };
+        let own = Arc::new(dispatch.for_client(self.client, credentials.common_name.as_deref()));
+        let gateway = Gateway { dispatch: own, door: self.door.clone() };
         match sniffed.map_err(|error| error.to_string())? {
             Some((Protocol::Http2, stream)) if self.turns_away() => {
                 let _ = timeout(limits.head_timeout, turn_away(stream, &health.shedding_reason())).await;

@@ -6,6 +6,7 @@ use std::time::Instant;
 use synod_api::{Kind, RpcMethod};
 use tonic::Code;
 
+use crate::accounting::Entry;
 use crate::metrics::{Metrics, Rpc, RpcCounters};
 
 /// The counters of every method, in the order of [`RpcMethod::ALL`].
@@ -35,6 +36,7 @@ impl MethodCounters {
             began,
             deadline: None,
             has_codes_of_3_6: false,
+            entry: None,
             code: Code::Cancelled,
         }
     }
@@ -51,6 +53,8 @@ pub struct ActiveRpc {
     pub deadline: Option<tokio::time::Instant>,
     /// Whether the client knows the error codes of etcd 3.6, and not those of 3.5.
     pub has_codes_of_3_6: bool,
+    /// The record of a call whose response is a stream. Other calls keep theirs in their futures.
+    pub entry: Option<Box<Entry>>,
     code: Code,
 }
 

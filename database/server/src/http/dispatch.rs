@@ -3,6 +3,7 @@
 //! The checks that all methods share come before the request message is read: whether the client
 //! requires a leader, and whether a learner serves the method.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -12,11 +13,11 @@ use synod_api::{Kind, RpcMethod};
 use synod_database::auth::Caller;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::task::{AbortHandle, JoinHandle};
-use tonic::Status;
+use tonic::{Code, Status};
 
 use super::counters::MethodCounters;
 use super::methods::{self, ResponseFuture, decode, encode};
-use super::refusals::Refusals;
+use crate::accounting::{Entry, Refusals};
 use crate::api::encode::RangeAnswer;
 use crate::api::range_pieces::RangeMessage;
 use crate::api::{
@@ -40,7 +41,7 @@ pub type CallerFuture = BoxFuture<'static, Result<Caller, Status>>;
 /// A unary call that its service has.
 pub enum Dispatched {
     /// A read of this member's own state, which needed no waiting.
-    Ready(RangeAnswer),
+    Ready(RangeAnswer, Option<Entry>),
     Pending(ResponseFuture),
     LargeRange(BoxFuture<'static, Result<RangeMessage, Status>>, AbortOnDrop),
     /// It may wait for as long as its client does. Dropping the sender ends the wait.
@@ -56,11 +57,11 @@ impl Drop for AbortOnDrop {
     }
 }
 
-/// The state that all connections share.
+/// The state that all connections share. Each has a copy, whose backend knows the client.
 pub struct Dispatch<B: MemberApi> {
     pub edge: Arc<Edge<B>>,
     pub counters: Arc<MethodCounters>,
-    pub refusals: Refusals,
+    pub refusals: Arc<Refusals>,
     /// A permit for each of the [`LINE_CALLS_MAX`].
     line_permits: Arc<Semaphore>,
     /// A permit for each of the [`WAITING_BYTES_MAX`].
@@ -71,11 +72,34 @@ impl<B: MemberApi> Dispatch<B> {
     pub fn new(edge: Arc<Edge<B>>) -> Self {
         Dispatch {
             counters: Arc::new(MethodCounters::new(&edge.metrics)),
-            refusals: Refusals::default(),
+            refusals: Arc::default(),
             line_permits: Arc::new(Semaphore::new(LINE_CALLS_MAX)),
             byte_permits: Arc::new(Semaphore::new(WAITING_BYTES_MAX)),
             edge,
         }
+    }
+
+    /// The same for the client at an address, with the name in its certificate.
+    pub fn for_client(&self, address: IpAddr, name: Option<&str>) -> Self {
+        Dispatch {
+            edge: Arc::clone(&self.edge).with_backend(self.edge.backend.for_client(address, name)),
+            counters: Arc::clone(&self.counters),
+            refusals: Arc::clone(&self.refusals),
+            line_permits: Arc::clone(&self.line_permits),
+            byte_permits: Arc::clone(&self.byte_permits),
+        }
+    }
+
+    /// Records a call that has failed before its service got it.
+    pub fn reject(&self, method: RpcMethod, status: &Status) {
+        if let Some(account) = self.edge.backend.account() {
+            account.reject(method, status);
+        }
+    }
+
+    /// Begins the record of a call whose response is a stream.
+    pub fn begin_stream(&self, method: RpcMethod, request: &Bytes, caller: Option<Caller>) -> Option<Entry> {
+        begin(&self.edge_of(caller), method, request).map(Entry::untimed)
     }
 
     /// Makes the checks that need no request message, in etcd's order.
@@ -109,7 +133,20 @@ impl<B: MemberApi> Dispatch<B> {
     /// Finds the user of a call, and fails if that user may not call the method.
     pub fn identify(&self, method: RpcMethod, credentials: Credentials) -> CallerFuture {
         let backend = Arc::clone(&self.edge.backend);
-        Box::pin(async move { Ok(methods::identify(&*backend, method, credentials).await?) })
+        Box::pin(async move {
+            let status = match methods::identify(&*backend, method, credentials.clone()).await {
+                Ok(caller) => return Ok(caller),
+                Err(error) => Status::from(error),
+            };
+            // The user may be known, and only lack the role root.
+            let is_denied = status.code() == Code::PermissionDenied;
+            let caller = if is_denied { backend.identify_now(credentials).await.ok() } else { None };
+            let named = caller.and_then(|caller| backend.for_caller(caller));
+            if let Some(account) = named.as_ref().unwrap_or(&backend).account() {
+                account.reject(method, &status);
+            }
+            Err(status)
+        })
     }
 
     /// The services' state for a caller. There is a caller only while authentication is enabled.
@@ -128,27 +165,27 @@ impl<B: MemberApi> Dispatch<B> {
 
     pub fn unary(
         &self,
+        method: RpcMethod,
         handler: fn(Arc<Edge<B>>, Bytes) -> ResponseFuture,
         message: Bytes,
         caller: Option<CallerFuture>,
     ) -> Result<Dispatched, Status> {
         let permit = self.byte_permit(&message)?;
-        if caller.is_none() && permit.is_none() {
-            return Ok(Dispatched::Pending(handler(Arc::clone(&self.edge), message)));
-        }
         let edge = self.edge_for(caller);
         Ok(Dispatched::Pending(Box::pin(async move {
             let _permit = permit;
-            handler(edge.await?, message).await
+            let edge = edge.await?;
+            recorded(begin_change(&edge, method, &message)?, handler(edge, message)).await
         })))
     }
 
     /// Calls a method that [earlier versions](methods::is_for_status) call without a user.
     pub fn for_status(&self, method: RpcMethod, message: Bytes, credentials: Credentials) -> Dispatched {
-        let (edge, caller) = (Arc::clone(&self.edge), self.identify(method, credentials));
+        let edge = Arc::clone(&self.edge);
         Dispatched::Pending(Box::pin(async move {
-            let is_user = caller.await.is_ok();
-            methods::answer_for_status(edge, method, message, is_user).await
+            let is_user = methods::identify(&*edge.backend, method, credentials).await.is_ok();
+            let entry = begin(&edge, method, &message);
+            recorded(entry, methods::answer_for_status(edge, method, message, is_user)).await
         }))
     }
 
@@ -156,6 +193,7 @@ impl<B: MemberApi> Dispatch<B> {
     /// task cleans up before it ends.
     pub fn in_line(
         &self,
+        method: RpcMethod,
         handler: fn(Arc<Edge<B>>, Bytes, ClientGone) -> ResponseFuture,
         message: Bytes,
         caller: Option<CallerFuture>,
@@ -164,19 +202,30 @@ impl<B: MemberApi> Dispatch<B> {
         let (client, client_gone) = oneshot::channel();
         let task = tokio::spawn(async move {
             let _permit = permit;
-            handler(edge.await?, message, client_gone).await
+            let edge = edge.await?;
+            let entry = begin_change(&edge, method, &message)?.map(Entry::untimed);
+            recorded(entry, handler(edge, message, client_gone)).await
         });
         Ok(Dispatched::InLine(join(task), client))
     }
 
     pub fn range(&self, message: Bytes, caller: Option<CallerFuture>) -> Result<Dispatched, Status> {
         let permit = self.byte_permit(&message)?;
-        let request: pb::RangeRequest = decode(message)?;
+        let request: pb::RangeRequest = decode(message.clone())?;
         if is_large(&request) {
             let edge = self.edge_for(caller);
             let task = tokio::spawn(async move {
                 let _permit = permit;
-                KvService(edge.await?).range_in_pieces(request).await
+                let edge = edge.await?;
+                let entry = begin(&edge, RpcMethod::Range, &message);
+                let response = KvService(edge).range_in_pieces(request).await;
+                if let Some(entry) = entry {
+                    entry.end_sized(response.as_ref().map(|response| match response {
+                        RangeMessage::Whole(whole) => whole.len(),
+                        RangeMessage::InPieces { bytes, .. } => *bytes as usize,
+                    }));
+                }
+                response
             });
             let abort = AbortOnDrop(task.abort_handle());
             return Ok(Dispatched::LargeRange(join(task), abort));
@@ -187,12 +236,14 @@ impl<B: MemberApi> Dispatch<B> {
             && caller.is_none()
             && let Some(response) = KvService(Arc::clone(&self.edge)).range(request.clone()).now_or_never()
         {
-            return Ok(Dispatched::Ready(response?));
+            return Ok(Dispatched::Ready(response?, begin(&self.edge, RpcMethod::Range, &message)));
         }
         let edge = self.edge_for(caller);
         Ok(Dispatched::Pending(Box::pin(async move {
             let _permit = permit;
-            Ok(KvService(edge.await?).range(request).await?.to_bytes())
+            let service = KvService(edge.await?);
+            let entry = begin(&service.0, RpcMethod::Range, &message);
+            recorded(entry, service.range(request).map(|response| Ok(response?.to_bytes()))).await
         })))
     }
 
@@ -229,7 +280,11 @@ impl<B: MemberApi> Dispatch<B> {
     pub fn renew(&self, message: Bytes, credentials: &Credentials) -> ResponseFuture {
         let identify = || self.identify(RpcMethod::LeaseKeepAlive, credentials.clone());
         let edge = self.edge_for(self.edge.backend.is_guarded().then(identify));
-        Box::pin(async move { encode(LeaseService(edge.await?).renew(decode(message)?).await) })
+        Box::pin(async move {
+            let service = LeaseService(edge.await?);
+            let entry = begin(&service.0, RpcMethod::LeaseKeepAlive, &message);
+            recorded(entry, async { encode(service.renew(decode(message)?).await) }).await
+        })
     }
 
     pub fn byte_permit(&self, message: &Bytes) -> Result<Option<OwnedSemaphorePermit>, Status> {
@@ -244,6 +299,32 @@ impl<B: MemberApi> Dispatch<B> {
     fn line_permit(&self) -> Result<OwnedSemaphorePermit, Status> {
         Arc::clone(&self.line_permits).try_acquire_owned().map_err(|_| errors::TOO_MANY_REQUESTS.status())
     }
+}
+
+/// Begins the record of a call, if the backend keeps any.
+fn begin<B: MemberApi>(edge: &Edge<B>, method: RpcMethod, request: &Bytes) -> Option<Entry> {
+    edge.backend.account().map(|account| Arc::clone(account).begin(method, request))
+}
+
+/// The same for a call that may be a change. It fails if that could not be logged.
+fn begin_change<B: MemberApi>(
+    edge: &Edge<B>,
+    method: RpcMethod,
+    request: &Bytes,
+) -> Result<Option<Entry>, Status> {
+    edge.backend.account().map_or(Ok(()), |account| account.check_audit(method, request))?;
+    Ok(begin(edge, method, request))
+}
+
+async fn recorded(
+    entry: Option<Entry>,
+    response: impl Future<Output = Result<Bytes, Status>>,
+) -> Result<Bytes, Status> {
+    let response = response.await;
+    if let Some(entry) = entry {
+        entry.end(response.as_ref());
+    }
+    response
 }
 
 fn join<T: Send + 'static>(task: JoinHandle<Result<T, Status>>) -> BoxFuture<'static, Result<T, Status>> {

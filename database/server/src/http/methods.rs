@@ -17,7 +17,7 @@ use tonic::Status;
 
 use crate::api::{
     AuthService, ClientGone, ClusterService, Edge, ElectionService, HealthService, InspectService, KvService,
-    LeaseService, LockService, MaintenanceService, MovingService, ShardsService,
+    LeaseService, LoadService, LockService, MaintenanceService, MovingService, ShardsService,
 };
 use crate::member_api::{Caller, Credentials, MemberApi, Need, RequestError};
 
@@ -185,6 +185,10 @@ table! {
     MovingState: Root, [], unary!(MovingService.state);
     MovingOrder: Root, [], unary!(MovingService.order);
 
+    // Both show the keys of other users.
+    LoadTraffic: Root, [], unary!(LoadService.traffic);
+    LoadSizes: Root, [], unary!(LoadService.sizes);
+
     HealthCheck: Anybody, [], Handler::Unary(check_health);
     HealthWatch: Anybody, [], Handler::HealthWatch;
 }
@@ -250,6 +254,7 @@ pub fn is_diagnostic(method: RpcMethod) -> bool {
             | RpcMethod::HealthWatch
             | RpcMethod::InspectMember
             | RpcMethod::InspectRecord
+            | RpcMethod::LoadTraffic
     )
 }
 
@@ -264,6 +269,8 @@ pub fn is_served_by_learners(method: RpcMethod) -> bool {
             | RpcMethod::HealthWatch
             | RpcMethod::InspectMember
             | RpcMethod::InspectRecord
+            | RpcMethod::LoadTraffic
+            | RpcMethod::LoadSizes
             | RpcMethod::ShardsList
             | RpcMethod::ShardsReplicas
             | RpcMethod::ShardsCut

@@ -28,7 +28,6 @@ mod listener;
 mod methods;
 mod plain;
 mod probes;
-mod refusals;
 mod routes;
 mod sniff;
 #[cfg(test)]

@@ -138,6 +138,11 @@ async fn check_health<B: MemberApi>(edge: &Edge<B>, uri: &Uri, serializable: boo
     if let Some(alarm) = edge.backend.alarms().iter().find(|alarm| counts(alarm.kind)) {
         return Err(format!("ALARM {}", alarm.kind));
     }
+    // The serializable form is a liveness probe, and a restart would lose the waiting lines.
+    if let Some(refusal) = edge.backend.account().filter(|_| !serializable).and_then(|it| it.audit_refusal())
+    {
+        return Err(refusal);
+    }
     if let Some(damage) = edge.metrics.health.damage().filter(|_| counts(AlarmKind::Corrupt)) {
         return Err(format!("DAMAGED {damage}"));
     }

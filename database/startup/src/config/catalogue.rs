@@ -433,6 +433,21 @@ const MONITORING: &[Flag] = &[
     ),
     value("log-format", "console", "Use console for readable lines, or json for one JSON object per line."),
     value("logger", "", "With zap, the default log format is json, as it is under the program name etcd."),
+    value(
+        "experimental-warning-unary-request-duration",
+        "300ms",
+        "Log a request that takes longer than this.",
+    ),
+    value(
+        "experimental-warning-apply-duration",
+        "100ms",
+        "Log a batch of changes that takes longer than this to apply.",
+    ),
+    value("audit-log", "", "A file that gets one line of JSON for each change by a client of this member."),
+    switch(
+        "audit-log-required",
+        "Refuse changes while the audit log cannot be written, instead of dropping its lines.",
+    ),
     value("metrics", "basic", "Use basic, or extensive to add latency histograms for all requests."),
     value("listen-metrics-urls", "", "Additional URLs that serve only /metrics and the probes."),
 ];

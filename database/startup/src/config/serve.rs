@@ -139,6 +139,11 @@ pub struct ServeConfig {
     pub cipher_suites: CipherSuites,
     /// From `--log-level`, `--log-outputs` and the flags that go with them.
     pub log: Log,
+    /// A request, and a batch of changes, is logged if it takes longer than this.
+    pub(crate) slow_request: Duration,
+    pub(crate) slow_apply: Duration,
+    /// The file of the audit log, and whether changes are refused while it cannot be written.
+    pub(crate) audit_log: Option<(PathBuf, bool)>,
     /// Whether the metrics include histograms of all requests.
     pub(crate) has_extensive_metrics: bool,
     /// The pages for a browser, if they are served.
@@ -208,6 +213,9 @@ impl ServeConfig {
             accepts_local_names: false,
             enable_grpc_gateway: read.switch("enable-grpc-gateway")?,
             log: read.log()?,
+            slow_request: read.duration_or_default("experimental-warning-unary-request-duration")?,
+            slow_apply: read.duration_or_default("experimental-warning-apply-duration")?,
+            audit_log: read.audit_log()?,
             has_extensive_metrics: read.has_extensive_metrics(),
             name,
             zone: read.zone()?,
@@ -513,7 +521,8 @@ impl Reader<'_> {
         }
         let mut rotation = None;
         if self.switch("enable-log-rotation")? {
-            if !outputs.iter().any(|output| matches!(output, LogOutput::File(_))) {
+            let has_file = outputs.iter().any(|output| matches!(output, LogOutput::File(_)));
+            if !has_file && self.path("audit-log").is_none() {
                 return Err(self.setting("log-outputs").expected("a file, because log rotation is enabled"));
             }
             let setting = self.setting("log-rotation-config-json");
@@ -521,6 +530,15 @@ impl Reader<'_> {
             rotation = Some(parsed.map_err(|expected| setting.expected(expected))?);
         }
         Ok(Log { level: self.log_level()?, is_json, outputs, rotation })
+    }
+
+    fn audit_log(&self) -> Result<Option<(PathBuf, bool)>, ConfigError> {
+        match (self.path("audit-log"), self.switch("audit-log-required")?) {
+            (None, true) => {
+                Err(self.setting("audit-log").expected("a file, because the audit log is required"))
+            }
+            (path, is_required) => Ok(path.map(|path| (path, is_required))),
+        }
     }
 
     fn auth(&mut self) -> Result<AuthConfig, ConfigError> {

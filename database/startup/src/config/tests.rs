@@ -77,6 +77,10 @@ const EFFECTS: &[Effect] = &[
     ("experimental-max-learners=3", |c| c.learners_max == 3),
     ("reported-etcd-version=3.6.14", |c| c.etcd_version.as_str() == "3.6.14"),
     ("cache-bytes=100000000", |c| c.cache_bytes == Some(100_000_000)),
+    ("experimental-warning-unary-request-duration=2s", |c| c.slow_request.as_secs() == 2),
+    ("experimental-warning-apply-duration=3s", |c| c.slow_apply.as_secs() == 3),
+    ("audit-log=a", |c| c.audit_log == Some(("a".into(), false))),
+    ("audit-log-required=true audit-log=a", |c| c.audit_log == Some(("a".into(), true))),
     ("scrub-bytes-per-second=0", |c| c.scrub_bytes_per_second == 0),
     ("follow=http://a:1,http://b:1 follow-compare-interval=5m", |c| {
         c.follow.urls.len() == 2 && c.follow.compare_every.as_secs() == 300

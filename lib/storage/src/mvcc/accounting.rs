@@ -197,3 +197,25 @@ fn entry_bytes(
     visit(&key, bytes);
     Ok(bytes)
 }
+
+/// Visits the newest versions, and then the history. An older version is found through the change
+/// that has superseded it.
+pub(super) fn visit_by_age(
+    reader: &impl Reader,
+    visit: &mut dyn FnMut(&[u8], i64, bool),
+) -> Result<(), StoreError> {
+    for entry in reader.scan_heads(Space::Current, Span::ALL, Direction::Forward) {
+        let (key, head) = entry?;
+        visit(&key, encoded_bytes(&key, Space::Current, head.bytes)? + head.omitted_bytes as i64, false);
+    }
+    for entry in reader.scan_heads(Space::Log, Span::ALL, Direction::Forward) {
+        let change = LoggedChange::decode_head(entry?).map_err(damaged(Space::Log))?;
+        let older =
+            change.previous.map_or(Ok(0), |pointer| superseded_bytes(reader, &change.key, pointer))?;
+        let bytes = older + if change.deleted { deletion_bytes(&change.key) } else { 0 };
+        if bytes > 0 {
+            visit(&change.key, bytes, true);
+        }
+    }
+    Ok(())
+}

@@ -10,7 +10,7 @@ use bytes::Bytes;
 
 use super::{
     Store, StoreError, View,
-    accounting::{Cursor, Recount, count},
+    accounting::{Cursor, Recount, count, visit_by_age},
     census::{Census, SpanSums},
     key_counts,
 };
@@ -65,6 +65,16 @@ impl<S: Reader> View<S> {
             })?;
         }
         Ok(census.finish())
+    }
+
+    /// Calls `visit` with each key, the bytes that a quota counts for a version or a deletion of
+    /// it, and whether these are history. It reads all keys and changes, without large values.
+    ///
+    /// # Errors
+    /// When the store cannot be read.
+    #[doc(hidden)]
+    pub fn visit_sizes(&self, visit: &mut dyn FnMut(&[u8], i64, bool)) -> Result<(), StoreError> {
+        visit_by_age(&self.live(), visit)
     }
 }
 

@@ -120,5 +120,12 @@ proptest! {
         while store.count_step(1_000).unwrap() == Sweep::Unfinished {}
         sweep(&mut store, 1_000);
         prop_assert_eq!(store.quota_bytes(), recount(&store.view()));
+
+        let (view, mut by_age) = (store.view(), [0; 2]);
+        view.visit_sizes(&mut |_, bytes, is_history| by_age[usize::from(is_history)] += bytes as u64).unwrap();
+        let all = view.range(&RangeRequest { range: KeyRange::all(), ..RangeRequest::default() }).unwrap();
+        let present: usize = all.kvs.iter().map(|kv| kv.key.len() + kv.value.len() + 32).sum();
+        let without_leases = store.quota_bytes() - 24 * view.leases().unwrap().len() as u64;
+        prop_assert_eq!(by_age, [present as u64, without_leases - present as u64]);
     }
 }

@@ -1,4 +1,4 @@
-// The chart of the last minute: answered requests per second, with the events behind them.
+// The chart of the last minutes: answered requests per second, with the events behind them.
 
 import { fill, svg } from "../lib/dom.js";
 import { number } from "../lib/words.js";
@@ -17,24 +17,26 @@ export function rateOf({ from_ms, to_ms, requests }) {
 
 /**
  * @param {Element} chart @param {Sample[]} samples @param {import("./parts.js").Happening[]} events
+ * @param {number} [minutes]
  */
-export function drawChart(chart, samples, events) {
+export function drawChart(chart, samples, events, minutes = 1) {
+  const span = minutes * SPAN_MS;
   const { width, height } = chart.getBoundingClientRect();
   const peak = Math.max(0, ...samples.map(rateOf));
   const step = roundStep(Math.max(1, peak / 2));
-  const x = (/** @type {number} */ ago) => width - ((width - LEFT) * Math.min(ago, SPAN_MS)) / SPAN_MS;
+  const x = (/** @type {number} */ ago) => width - ((width - LEFT) * Math.min(ago, span)) / span;
   const y = (/** @type {number} */ rate) => height - BOTTOM - ((height - BOTTOM - TOP) * rate) / (2 * step);
-  const ticks = width < 600 ? [60, 30, 0] : [60, 45, 30, 15, 0];
+  const ticks = width < 600 || minutes > 1 ? [60, 30, 0] : [60, 45, 30, 15, 0];
   const unmeasured = x(samples[0]?.from_ms ?? 0) - LEFT;
-  chart.setAttribute("aria-label", `In the last minute, at most ${number(Math.round(peak))} requests were answered in a second.`);
+  chart.setAttribute("aria-label", `In the last ${minutes > 1 ? `${minutes} minutes` : "minute"}, at most ${number(Math.round(peak))} requests were answered in a second.`);
   fill(chart,
     [0, step, 2 * step].map((rate) => [
       svg("path", { class: "rule", d: `M${LEFT} ${y(rate)}H${width}` }),
       svg("text", { x: LEFT - 8, y: y(rate) + 4, "text-anchor": "end" }, rate >= 10_000 ? `${rate / 1000}k` : number(rate))]),
     ticks.map((seconds) => svg("text", {
-      x: x(seconds * 1000), y: height - 3, "text-anchor": seconds === 60 ? "start" : seconds ? "middle" : "end",
-    }, seconds ? `${seconds} s ago` : "now")),
-    unmeasured > 290 && svg("text", { x: LEFT + unmeasured / 2, y: y(step / 2) + 4, "text-anchor": "middle" },
+      x: x(seconds * minutes * 1000), y: height - 3, "text-anchor": seconds === 60 ? "start" : seconds ? "middle" : "end",
+    }, !seconds ? "now" : minutes > 1 ? `${(seconds * minutes) / 60} min ago` : `${seconds} s ago`)),
+    minutes === 1 && unmeasured > 290 && svg("text", { x: LEFT + unmeasured / 2, y: y(step / 2) + 4, "text-anchor": "middle" },
       "Requests are counted while a page is open."),
     stretches(samples).map((stretch) => {
       const points = stretch.map((sample) => `${x((sample.from_ms + sample.to_ms) / 2)} ${y(rateOf(sample))}`);

@@ -14,8 +14,9 @@ const PATIENCE_MS = 4000;
 /**
  * Shows each answer of a route. Returns a function that asks again at once.
  * @param {string} path @param {(answer: any) => void} show
+ * @param {() => import("../lib/api.js").Query} [query]
  */
-export function watch(path, show) {
+export function watch(path, show, query = () => ({})) {
   let [timer, turn] = [0, 0];
   /** @type {Date | null} */
   let shownAt = null;
@@ -25,12 +26,12 @@ export function watch(path, show) {
     if (document.hidden && shownAt) return outdate("Paused", "The members are not asked while this page is hidden.", shownAt);
     let wait = PERIOD_MS;
     try {
-      const answer = await get(path, {}, AbortSignal.timeout(PATIENCE_MS));
+      const answer = await get(path, query(), AbortSignal.timeout(PATIENCE_MS));
       if (mine !== turn) return;
       delete document.body.dataset.stale;
       shownAt = new Date();
       show(answer);
-      wait = Math.max(50, PERIOD_MS - answer.age_ms);
+      wait = Math.max(50, PERIOD_MS - (answer.age_ms ?? 0));
     } catch (error) {
       if (mine !== turn) return;
       const isLost = !(error instanceof ApiError) || error.status === 0;

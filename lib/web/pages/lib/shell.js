@@ -7,7 +7,7 @@ import { toggleTheme } from "./theme.js";
 /** @typedef {{ sections: string[], flags: string[], version: string }} Site */
 
 /** @type {Record<string, string>} */
-const TITLES = { cluster: "Cluster", keys: "Keys", lab: "Laboratory", check: "Check" };
+const TITLES = { cluster: "Cluster", keys: "Keys", load: "Load", lab: "Laboratory", check: "Check" };
 const NOTICE_MS = 5000;
 
 const notice = h("div", { class: "toast", role: "status" });
@@ -15,7 +15,7 @@ let noticeTimer = 0;
 
 /**
  * Fills `<header class="top">`, and returns the sections and flags of this server.
- * @param {"cluster" | "keys" | "lab" | "check" | null} current
+ * @param {"cluster" | "keys" | "load" | "lab" | "check" | null} current
  * @param {...Node} tools further buttons at the right end
  * @returns {Promise<Site>}
  */
@@ -34,7 +34,8 @@ export async function shell(current, ...tools) {
   addEventListener("unhandledrejection", ({ reason }) => isCancelled(reason) || toast(explain(reason)));
   /** @type {Site} */
   const site = await get("site");
-  fill(menu, site.sections.map((name) => h("a", { href: `/${name}`, "aria-current": name === current && "page" }, TITLES[name])));
+  const pages = site.sections.flatMap((name) => (name === "keys" && site.flags.includes("load") ? [name, "load"] : name));
+  fill(menu, pages.map((name) => h("a", { href: `/${name}`, "aria-current": name === current && "page" }, TITLES[name])));
   return site;
 }
 

@@ -3,6 +3,7 @@
 //! A process that serves never writes to an output itself. Each output has a queue with a
 //! thread, and notes and panics take the same way. Client commands write directly.
 
+mod audit;
 mod output;
 mod queue;
 mod rotating_file;
@@ -14,7 +15,7 @@ use std::io::{self, Write};
 use std::panic::PanicHookInfo;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, LazyLock, OnceLock, mpsc};
+use std::sync::{Arc, LazyLock, OnceLock};
 use std::time::{Duration, Instant};
 
 use prometheus_client::metrics::counter::Counter;
@@ -24,19 +25,17 @@ use tracing::field::{Field, Visit};
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::fmt::format::Writer;
-use tracing_subscriber::fmt::time::{FormatTime as _, SystemTime as TimeFormat};
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::util::SubscriberInitExt as _;
 
 use crate::{Failure, note};
-use output::{LogFile, Unlocked};
+pub use audit::AuditFile;
+use output::{Unlocked, time_now};
 use queue::Queue;
 pub use rotation::Rotation;
 
-/// How long the start waits for a file of the log to open.
-const OPEN_TIME_MAX: Duration = Duration::from_secs(5);
 /// How long a process that ends waits for outputs that are slow, but not blocked.
 const FLUSH_TIME_MAX: Duration = Duration::from_secs(5);
 /// The same for a thread that panics, which may have heartbeats to send.
@@ -92,6 +91,7 @@ pub fn use_queues() -> Result<(), Failure> {
 
 /// Waits for a bounded time until the lines so far are written.
 pub fn flush() {
+    audit::flush(Instant::now() + FLUSH_TIME_MAX);
     flush_within(FLUSH_TIME_MAX);
 }
 
@@ -197,21 +197,10 @@ fn stdout() -> Result<&'static Queue, Failure> {
     }
 }
 
-/// Fails if the path is wrong. A file that hangs gets its lines when it has opened.
 fn open_file(path: &Path, rotation: Option<Rotation>) -> Result<Queue, Failure> {
-    let (mut file, (sender, checked)) = (LogFile::new(path.to_owned(), rotation), mpsc::channel());
-    let queue = start_queue(move || {
-        file.check(&sender);
-        file
-    })?;
-    match checked.recv_timeout(OPEN_TIME_MAX) {
-        Ok(Ok(())) => {}
-        Ok(Err(error)) => return Err(Failure::usage(format!("--log-outputs {}: {error}", path.display()))),
-        Err(_) => {
-            note!("Note: --log-outputs {}: the file does not open; starting without it", path.display())
-        }
-    }
-    Ok(queue)
+    output::open_file("--log-outputs", path, rotation, |open| {
+        Queue::start(open, DROPPED.clone(), dropped_notice)
+    })
 }
 
 fn start_queue<W: Write>(open: impl FnOnce() -> W + Send + 'static) -> Result<Queue, Failure> {
@@ -237,12 +226,6 @@ fn report_panic(panic: &PanicHookInfo<'_>) {
     note!("Error: thread '{}' {panic}{backtrace}", std::thread::current().name().unwrap_or("<unnamed>"));
     // A second panic while this one unwinds aborts the process.
     flush_within(PANIC_FLUSH_TIME_MAX);
-}
-
-fn time_now() -> String {
-    let mut time = String::new();
-    TimeFormat.format_time(&mut Writer::new(&mut time)).expect("a string takes all that is written");
-    time
 }
 
 /// Without a queue, the line goes directly to standard error. An error is ignored, because there is

@@ -3,11 +3,20 @@
 use std::fs::OpenOptions;
 use std::io::{self, ErrorKind, Write};
 use std::os::fd::AsFd;
-use std::path::PathBuf;
-use std::sync::mpsc::Sender;
+use std::path::{Path, PathBuf};
+use std::sync::mpsc::{self, Sender};
+use std::time::Duration;
 
+use tracing_subscriber::fmt::format::Writer;
+use tracing_subscriber::fmt::time::{FormatTime as _, SystemTime as TimeFormat};
+
+use super::queue::Queue;
 use super::rotating_file::RotatingFile;
 use super::rotation::Rotation;
+use crate::{Failure, note};
+
+/// How long the start waits for a file to open.
+const OPEN_TIME_MAX: Duration = Duration::from_secs(5);
 
 /// Standard output or standard error, without the lock of the standard library. Whoever else takes
 /// that lock would wait for a write that blocks.
@@ -23,7 +32,7 @@ impl<S: AsFd> Write for Unlocked<S> {
     }
 }
 
-/// A file of `--log-outputs`. It is opened when it is written to, until that succeeds.
+/// A file of `--log-outputs` or `--audit-log`. It is opened when it is written to, until that succeeds.
 pub struct LogFile {
     path: PathBuf,
     rotation: Option<Rotation>,
@@ -63,4 +72,33 @@ impl Write for LogFile {
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
     }
+}
+
+/// Starts the queue of a file. It fails if the path is wrong. A file that hangs gets its lines when
+/// it has opened.
+pub fn open_file(
+    flag: &str,
+    path: &Path,
+    rotation: Option<Rotation>,
+    start: impl FnOnce(Box<dyn FnOnce() -> LogFile + Send>) -> io::Result<Queue>,
+) -> Result<Queue, Failure> {
+    let (mut file, (sender, checked)) = (LogFile::new(path.to_owned(), rotation), mpsc::channel());
+    let queue = start(Box::new(move || {
+        file.check(&sender);
+        file
+    }));
+    let queue =
+        queue.map_err(|error| Failure::internal(format!("cannot start a thread for {flag}: {error}")))?;
+    match checked.recv_timeout(OPEN_TIME_MAX) {
+        Ok(Ok(())) => {}
+        Ok(Err(error)) => return Err(Failure::usage(format!("{flag} {}: {error}", path.display()))),
+        Err(_) => note!("Note: {flag} {}: the file does not open; starting without it", path.display()),
+    }
+    Ok(queue)
+}
+
+pub fn time_now() -> String {
+    let mut time = String::new();
+    TimeFormat.format_time(&mut Writer::new(&mut time)).expect("a string takes all that is written");
+    time
 }

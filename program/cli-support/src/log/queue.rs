@@ -31,6 +31,7 @@ struct Shared {
     has_lines: Condvar,
     has_written: Condvar,
     dropped: Counter,
+    bytes_max: usize,
 }
 
 #[derive(Default)]
@@ -53,8 +54,18 @@ impl Queue {
         dropped: Counter,
         notice: fn(u64) -> String,
     ) -> io::Result<Queue> {
+        Queue::with_room(QUEUE_BYTES_MAX, open, dropped, notice)
+    }
+
+    /// The same with room for another number of bytes.
+    pub fn with_room<W: Write>(
+        bytes_max: usize,
+        open: impl FnOnce() -> W + Send + 'static,
+        dropped: Counter,
+        notice: fn(u64) -> String,
+    ) -> io::Result<Queue> {
         let (has_lines, has_written) = (Condvar::new(), Condvar::new());
-        let shared = Arc::new(Shared { state: Mutex::default(), has_lines, has_written, dropped });
+        let shared = Arc::new(Shared { state: Mutex::default(), has_lines, has_written, dropped, bytes_max });
         let queue = Queue(Arc::clone(&shared));
         shared.lock().writing = Some((0, Instant::now()));
         thread::Builder::new().name("synod-log".to_owned()).spawn(move || {
@@ -69,7 +80,7 @@ impl Queue {
     pub fn push(&self, line: &[u8]) {
         let line: Box<[u8]> = line.into();
         let mut state = self.0.lock();
-        while state.bytes + line.len() > QUEUE_BYTES_MAX && state.pop().is_some() {
+        while state.bytes + line.len() > self.0.bytes_max && state.pop().is_some() {
             state.missing += 1;
             self.0.dropped.inc();
         }
@@ -77,6 +88,18 @@ impl Queue {
         state.appended += 1;
         state.lines.push_back(line);
         self.0.has_lines.notify_one();
+    }
+
+    /// Whether the output is blocked, or more than these bytes wait for it.
+    pub fn is_behind(&self, bytes: usize) -> bool {
+        let state = self.0.lock();
+        state.bytes > bytes || state.writing.is_some_and(|(_, since)| since.elapsed() >= BLOCKED_AFTER)
+    }
+
+    /// The lines from the one that is being written on.
+    pub fn unwritten_lines(&self) -> u64 {
+        let state = self.0.lock();
+        state.appended - state.writing.map_or(state.first(), |(number, _)| number)
     }
 
     /// Waits until the lines so far are written or dropped, but not for a blocked output, and not

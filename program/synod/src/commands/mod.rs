@@ -24,7 +24,7 @@ use synod_ctl::cli::go_flags::HELP;
 use synod_ctl::cli::{ETCD_VERSION, GlobalOptions, Program, TEMPLATE};
 use synod_ctl::{
     Context, alarm, auth, bench, compact, del, downgrade, elect, endpoint, get, lease, lock, make_mirror,
-    member, move_leader, put, role, shard, status, txn, user, watch,
+    member, move_leader, put, role, shard, status, top, txn, user, watch,
 };
 #[cfg(feature = "lab")]
 use synod_lab_cli as lab;
@@ -82,6 +82,8 @@ pub enum Command {
     Serve(serve::Arguments),
     /// Show the health of the cluster and of each member
     Status(status::Arguments),
+    /// Show the prefixes and the clients that cause the load
+    Top(top::Arguments),
     /// Read keys
     Get(get::Arguments),
     /// Write a key
@@ -214,6 +216,7 @@ fn run_in(context: Context, command: Command) -> Result<Exit, Failure> {
         Command::Dev(arguments) => dev::run(arguments),
         Command::Serve(arguments) => serve::run(arguments),
         Command::Status(arguments) => status::run(&context, &arguments),
+        Command::Top(arguments) => top::run(&context, &arguments),
         Command::Get(arguments) => get::run(&context, &arguments),
         Command::Put(arguments) => put::run(&context, &arguments),
         Command::Del(arguments) => del::run(&context, &arguments),

@@ -8,7 +8,7 @@ use rustix::fs::{Mode, OFlags};
 use crate::machine::{Machine, NOTIFY, PEER, PLAIN, serve, wait_until};
 
 /// Creates a named pipe that is full, and returns its only other end.
-fn full_pipe(machine: &Machine, name: &str) -> File {
+pub fn full_pipe(machine: &Machine, name: &str) -> File {
     machine.ok(&format!("mkfifo {name}"));
     let flags = OFlags::RDWR | OFlags::NONBLOCK | OFlags::CLOEXEC;
     let mut pipe = File::from(rustix::fs::open(machine.path(name), flags, Mode::empty()).expect("a pipe"));

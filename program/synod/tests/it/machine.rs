@@ -228,7 +228,7 @@ pub fn wait_until(mut condition: impl FnMut() -> bool) {
 }
 
 /// Polls until `attempt` succeeds, or fails with its last problem.
-fn wait_for<T>(mut attempt: impl FnMut() -> Result<T, String>) -> T {
+pub fn wait_for<T>(mut attempt: impl FnMut() -> Result<T, String>) -> T {
     let began = Instant::now();
     loop {
         match attempt() {

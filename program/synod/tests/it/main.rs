@@ -1,5 +1,6 @@
 //! Tests that run the program as a process.
 
+mod accounting;
 #[cfg(feature = "available")]
 mod available;
 mod check;

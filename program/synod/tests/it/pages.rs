@@ -162,6 +162,7 @@ fn each_visitor_has_only_the_permissions_of_their_user() {
         ("GET members/a", [401, 200, 200]),
         ("GET keys?prefix=/app/", [401, 200, 200]),
         ("GET keys", [401, 403, 200]),
+        ("GET load", [401, 403, 200]),
         ("GET key?key=/secret", [401, 403, 200]),
         ("GET key/value?key=/secret", [401, 403, 200]),
         ("PUT key", [401, 200, 409]),

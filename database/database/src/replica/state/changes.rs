@@ -10,7 +10,9 @@ use synod_storage::kv::{Kv, Span};
 use synod_storage::mvcc::{self, LeaseId, Operation, Outcome, StoreError};
 
 use super::{Damaged, State, expect_engine, seconds, unless_damaged};
-use crate::auth::{Access, AuthError, Caller, META_STATE, META_VERSION, Replays, Rights, TicketLogin, UserChange};
+use crate::auth::{
+    Access, AuthError, Caller, META_STATE, META_VERSION, Replays, Rights, TicketLogin, UserChange,
+};
 use crate::change::{Change, Envelope};
 use crate::codec::{Codec, decode_stored};
 use crate::decided::leases_of;

@@ -164,7 +164,6 @@ impl MemberHandle {
         let hash = user.password.clone();
         let is_right = self.shared.auth.passwords.check(password, hash).await?;
         if !is_right {
-            tracing::info!(user = name, "a wrong password was given");
             return Err(AuthError::WrongPassword.into());
         }
         let checked = state.version().revision;
@@ -179,10 +178,7 @@ impl MemberHandle {
 
     /// Checks a Kerberos ticket, and returns a token.
     pub(crate) async fn log_in_with_ticket(&self, offer: &str) -> Result<Negotiated, RequestError> {
-        let refused = |reason: &str| {
-            tracing::info!("refused a Kerberos login: {reason}");
-            RequestError::Refused(format!("{TICKET_REFUSED}: {reason}"))
-        };
+        let refused = |reason: &str| RequestError::Refused(format!("{TICKET_REFUSED}: {reason}"));
         self.wait_for(Consistency::Linearizable).await?;
         let version = self.shared.auth.state().version();
         if !version.enabled {

@@ -1,5 +1,5 @@
-//! Follows a client's request to its end, for the metrics, the list of slow requests and a
-//! recording.
+//! Follows a client's request to its end, for the metrics, the log and the list of slow requests,
+//! and a recording.
 //!
 //! A request that is neither slow nor recorded costs two or three readings of the clock, a
 //! reference to its key and a few atomic additions. A serializable read of one key costs not even
@@ -20,10 +20,12 @@ use synod_storage::mvcc::{
 use futures_util::future::BoxFuture;
 
 use super::repair_wait::RepairWait;
-use crate::engine::inspect::{SlowRequest, Stage, Words, counted, shorten};
+use crate::accounting::Account;
+use crate::engine::inspect::{SlowRequest, Stage, Words, counted};
 use crate::engine::state::Shared;
 use crate::member_api::{Applied, Consistency, RangeView, RequestError};
 use crate::metrics::RequestType;
+use crate::text::shorten;
 
 /// The characters of a key that the list of slow requests shows.
 const KEY_CHARACTERS_MAX: usize = 128;
@@ -40,6 +42,7 @@ pub struct Call<S: Deref<Target = Shared>> {
     progress: Progress,
     /// Its id in the recording.
     recorded: Option<u64>,
+    account: Option<Arc<Account>>,
 }
 
 #[derive(Clone, Copy)]
@@ -56,7 +59,14 @@ impl<S: Deref<Target = Shared>> Call<S> {
     /// A request of the member itself, which is not followed.
     pub fn ignored(shared: S) -> Self {
         let progress = Progress::Change(None);
-        Call { shared, request: RequestType::Range, key: Bytes::new(), began: None, progress, recorded: None }
+        let (request, key) = (RequestType::Range, Bytes::new());
+        Call { shared, request, key, began: None, progress, recorded: None, account: None }
+    }
+
+    /// Names the client, for the log.
+    pub fn of(mut self, account: Option<Arc<Account>>) -> Self {
+        self.account = account;
+        self
     }
 
     pub fn change(shared: S, operation: &Operation) -> Self {
@@ -69,7 +79,8 @@ impl<S: Deref<Target = Shared>> Call<S> {
             Operation::LeaseRevoke { .. } => (RequestType::LeaseRevoke, Bytes::new()),
         };
         let recorded = shared.recorder.request(kind(request), &|words| words.operation(operation));
-        Call { shared, request, key, began: Some(Instant::now()), progress: Progress::Change(None), recorded }
+        let (began, progress) = (Some(Instant::now()), Progress::Change(None));
+        Call { shared, request, key, began, progress, recorded, account: None }
     }
 
     pub fn range(shared: S, range: &KeyRange, consistency: Consistency) -> Self {
@@ -159,13 +170,24 @@ impl<S: Deref<Target = Shared>> Call<S> {
         if let (RequestType::Range, Progress::Reading { since }) = (self.request, self.progress) {
             durations.observe_range(outcome == ANSWERED, ended - since);
         }
+        if let Some(account) = &self.account
+            && let Some(skipped) = account.admit_slow(ended - began, ended)
+        {
+            self.as_slow(began, ended, outcome, keys).log(account.client(), &text(), skipped);
+        }
         if self.shared.inspection.slow.admits(ended - began, ended) {
-            self.keep_as_slow(began, ended, outcome, keys);
+            self.shared.inspection.slow.add(self.as_slow(began, ended, outcome, keys));
         }
     }
 
     #[cold]
-    fn keep_as_slow(&self, began: Instant, ended: Instant, outcome: &'static str, keys: Option<u64>) {
+    fn as_slow(
+        &self,
+        began: Instant,
+        ended: Instant,
+        outcome: &'static str,
+        keys: Option<u64>,
+    ) -> SlowRequest {
         let inspection = &self.shared.inspection;
         let stages = match self.progress {
             Progress::Change(id) => inspection.timeline.of_change(began, ended, id.map(|id| id.0)),
@@ -177,7 +199,7 @@ impl<S: Deref<Target = Shared>> Call<S> {
             }
         };
         let (kind, key) = (kind(self.request), shorten(&self.key, KEY_CHARACTERS_MAX));
-        inspection.slow.add(SlowRequest { kind, key, ended, took: ended - began, outcome, keys, stages });
+        SlowRequest { kind, key, ended, took: ended - began, outcome, keys, stages }
     }
 }
 

@@ -20,10 +20,12 @@ mod reads;
 mod recovery;
 mod repair_wait;
 mod shards;
+mod sizes;
 mod snapshots;
 mod sums;
 mod watches;
 
+use std::net::IpAddr;
 use std::ops::Deref;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
@@ -40,8 +42,7 @@ use synod_datadir::{MemberConfig, StoreView};
 use synod_machine::{NodeId, RequestId};
 use synod_storage::kv::Span;
 use synod_storage::mvcc::{
-    KeyRange, LeaseId, Operation, RangeRequest, RangeResponse, RequestOp, Revision, StoreError, TxnRequest,
-    TxnResponse,
+    KeyRange, LeaseId, Operation, RangeRequest, RangeResponse, Revision, StoreError, TxnRequest, TxnResponse,
 };
 use synod_transport::Transport;
 use tokio::sync::oneshot;
@@ -59,13 +60,14 @@ use super::state::Shared;
 use super::state::clients::{ClientResponse, Waiter};
 use super::state::inputs::{ClientCommand, CoreInput};
 use super::state::shards::HeldView;
+use crate::accounting::Account;
 use crate::member_api::{
-    Alarm, AlarmKind, Applied, Consistency, Credentials, HashKv, Identity, KEYS_AT_ONCE_MAX, LeaseTimeToLive,
-    Member, MemberApi, Need, Pieces, Position, RangeView, Read, RequestError, SnapshotFormat, Status,
-    WatchStream,
+    Alarm, AlarmKind, Applied, Consistency, Credentials, HashKv, Identity, LeaseTimeToLive, Member,
+    MemberApi, Need, Pieces, Position, RangeView, Read, RequestError, SnapshotFormat, Status, WatchStream,
 };
 use crate::metrics::{Metrics, signed};
 use crate::proto::inspect::RecordRequest;
+use crate::proto::load::SizesResponse;
 use crate::proto::moving::OrderRequest;
 use crate::proto::shards::{ListRequest, ListResponse};
 use crate::version::EtcdVersion;
@@ -80,6 +82,8 @@ const SWEEP_TIME_MAX: Duration = Duration::from_secs(60);
 pub struct MemberHandle {
     /// The caller that this handle acts for.
     pub(crate) caller: Caller,
+    /// The account of its client, if it serves a connection.
+    account: Option<Arc<Account>>,
     pub(crate) auth: Arc<AuthOptions>,
     pub(crate) config: Arc<MemberConfig>,
     pub(crate) shared: Arc<Shared>,
@@ -111,7 +115,14 @@ impl MemberHandle {
         shared: Arc<Shared>,
         transport: Weak<Transport>,
     ) -> MemberHandle {
-        MemberHandle { caller: Caller::Member, auth: Arc::default(), config, shared, transport }
+        MemberHandle {
+            caller: Caller::Member,
+            account: None,
+            auth: Arc::default(),
+            config,
+            shared,
+            transport,
+        }
     }
 
     /// The handle for anonymous clients.
@@ -177,7 +188,11 @@ impl MemberHandle {
 
     /// Follows a request, unless the member itself has made it.
     fn follow<S: Deref<Target = Shared>>(&self, shared: S, begin: impl FnOnce(S) -> Call<S>) -> Call<S> {
-        if self.caller == Caller::Member { Call::ignored(shared) } else { begin(shared) }
+        if self.caller == Caller::Member {
+            Call::ignored(shared)
+        } else {
+            begin(shared).of(self.account.clone())
+        }
     }
 
     /// Resolves when the member answers linearizable reads, or has stopped.
@@ -613,7 +628,25 @@ impl MemberApi for MemberHandle {
     }
 
     fn for_caller(&self, caller: Caller) -> Option<Self> {
-        Some(MemberHandle { caller, ..self.clone() })
+        let account = match (&self.account, &caller) {
+            (Some(account), Caller::User { name, .. }) => Some(Arc::new(account.of_user(name))),
+            (account, _) => account.clone(),
+        };
+        Some(MemberHandle { caller, account, ..self.clone() })
+    }
+
+    fn for_client(&self, address: IpAddr, name: Option<&str>) -> Option<Self> {
+        let account = self.shared.accounts.open(address);
+        let account = name.map(|name| account.of_user(name)).unwrap_or(account);
+        Some(MemberHandle { account: Some(Arc::new(account)), ..self.clone() })
+    }
+
+    fn account(&self) -> Option<&Arc<Account>> {
+        self.account.as_ref()
+    }
+
+    async fn sizes(&self, prefix: Bytes) -> Result<SizesResponse, RequestError> {
+        self.report_sizes(&prefix).await
     }
 
     fn caller(&self) -> Caller {
@@ -713,22 +746,6 @@ fn fold(hash: u64) -> u32 {
     (hash ^ (hash >> 32)) as u32
 }
 
-/// Whether it may visit many keys, however few it returns.
-fn is_slow_range(request: &RangeRequest) -> bool {
-    // Sorting and filtering visit every key in the range, and a count at an old revision may.
-    let visits_all = !request.is_pageable() || request.revision > 0;
-    let is_short = request.count_only || (1..=KEYS_AT_ONCE_MAX).contains(&request.limit);
-    !request.range.is_single() && (visits_all || !is_short)
-}
-
-fn is_slow_txn(txn: &TxnRequest) -> bool {
-    txn.success.iter().chain(&txn.failure).any(|op| match op {
-        RequestOp::Range(range) => is_slow_range(range),
-        RequestOp::Txn(txn) => is_slow_txn(txn),
-        RequestOp::Put(_) | RequestOp::Delete(_) => false,
-    })
-}
-
 pub(crate) fn refused(refusal: Refusal) -> RequestError {
     match refusal {
         Refusal::TimedOut { leader_known: true } => RequestError::Timeout,
@@ -746,49 +763,4 @@ pub(crate) fn refused(refusal: Refusal) -> RequestError {
 /// The error for a bug. The client gets it, and the member does not panic.
 pub(crate) fn unexpected_reply() -> RequestError {
     RequestError::Internal("the member's reply is of another kind than its command".to_owned())
-}
-
-#[cfg(test)]
-mod tests {
-    use synod_storage::mvcc::{KeyRange, SortOrder, SortTarget};
-
-    use super::*;
-
-    fn range(change: impl FnOnce(&mut RangeRequest)) -> RangeRequest {
-        let range = KeyRange { key: "a".into(), end: "z".into() };
-        let mut request = RangeRequest { range, limit: 10, ..RangeRequest::default() };
-        change(&mut request);
-        request
-    }
-
-    #[test]
-    fn slow_reads_are_distinguished_from_quick_ones() {
-        let quick = [
-            range(|_| {}),
-            range(|range| (range.limit, range.count_only) = (0, true)),
-            range(|range| (range.limit, range.range.end) = (0, Bytes::new())),
-            range(|range| (range.revision, range.range.end) = (7, Bytes::new())),
-        ];
-        let slow = [
-            range(|range| range.limit = 0),
-            range(|range| range.limit = KEYS_AT_ONCE_MAX + 1),
-            range(|range| range.revision = 7),
-            range(|range| range.min_mod_revision = 7),
-            range(|range| (range.sort_order, range.sort_target) = (SortOrder::Ascend, SortTarget::Value)),
-            range(|range| (range.sort_order, range.sort_target) = (SortOrder::Descend, SortTarget::Key)),
-        ];
-        let nested = |range: &RangeRequest| {
-            let inner =
-                TxnRequest { failure: vec![RequestOp::Range(range.clone())], ..TxnRequest::default() };
-            TxnRequest { success: vec![RequestOp::Txn(inner)], ..TxnRequest::default() }
-        };
-        for request in &quick {
-            assert!(!is_slow_range(request), "{request:?}");
-            assert!(!is_slow_txn(&nested(request)), "{request:?}");
-        }
-        for request in &slow {
-            assert!(is_slow_range(request), "{request:?}");
-            assert!(is_slow_txn(&nested(request)), "{request:?}");
-        }
-    }
 }

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use futures_util::FutureExt as _;
 use synod_database::{Tally, query};
 use synod_datadir::StoreView;
-use synod_storage::mvcc::{RangeRequest, RangeResponse, StoreError, TxnRequest, TxnResponse};
+use synod_storage::mvcc::{RangeRequest, RangeResponse, RequestOp, StoreError, TxnRequest, TxnResponse};
 
+use super::MemberHandle;
 use super::calls::Call;
 use super::repair_wait::RepairWait;
-use super::{MemberHandle, is_slow_range, is_slow_txn};
 use crate::engine::state::shards::HeldView;
-use crate::member_api::{Consistency, Read, RequestError};
+use crate::member_api::{Consistency, KEYS_AT_ONCE_MAX, Read, RequestError};
 
 impl MemberHandle {
     pub(super) async fn read_range(
@@ -106,4 +106,66 @@ pub(crate) async fn read_view<T: Send + 'static>(
         read(&view)
     };
     Ok(Read { revision, response: response? })
+}
+
+/// Whether it may visit many keys, however few it returns.
+fn is_slow_range(request: &RangeRequest) -> bool {
+    // Sorting and filtering visit every key in the range, and a count at an old revision may.
+    let visits_all = !request.is_pageable() || request.revision > 0;
+    let is_short = request.count_only || (1..=KEYS_AT_ONCE_MAX).contains(&request.limit);
+    !request.range.is_single() && (visits_all || !is_short)
+}
+
+fn is_slow_txn(txn: &TxnRequest) -> bool {
+    txn.success.iter().chain(&txn.failure).any(|op| match op {
+        RequestOp::Range(range) => is_slow_range(range),
+        RequestOp::Txn(txn) => is_slow_txn(txn),
+        RequestOp::Put(_) | RequestOp::Delete(_) => false,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use synod_storage::mvcc::{KeyRange, SortOrder, SortTarget};
+
+    use super::*;
+
+    fn range(change: impl FnOnce(&mut RangeRequest)) -> RangeRequest {
+        let range = KeyRange { key: "a".into(), end: "z".into() };
+        let mut request = RangeRequest { range, limit: 10, ..RangeRequest::default() };
+        change(&mut request);
+        request
+    }
+
+    #[test]
+    fn slow_reads_are_distinguished_from_quick_ones() {
+        let quick = [
+            range(|_| {}),
+            range(|range| (range.limit, range.count_only) = (0, true)),
+            range(|range| (range.limit, range.range.end) = (0, Bytes::new())),
+            range(|range| (range.revision, range.range.end) = (7, Bytes::new())),
+        ];
+        let slow = [
+            range(|range| range.limit = 0),
+            range(|range| range.limit = KEYS_AT_ONCE_MAX + 1),
+            range(|range| range.revision = 7),
+            range(|range| range.min_mod_revision = 7),
+            range(|range| (range.sort_order, range.sort_target) = (SortOrder::Ascend, SortTarget::Value)),
+            range(|range| (range.sort_order, range.sort_target) = (SortOrder::Descend, SortTarget::Key)),
+        ];
+        let nested = |range: &RangeRequest| {
+            let inner =
+                TxnRequest { failure: vec![RequestOp::Range(range.clone())], ..TxnRequest::default() };
+            TxnRequest { success: vec![RequestOp::Txn(inner)], ..TxnRequest::default() }
+        };
+        for request in &quick {
+            assert!(!is_slow_range(request), "{request:?}");
+            assert!(!is_slow_txn(&nested(request)), "{request:?}");
+        }
+        for request in &slow {
+            assert!(is_slow_range(request), "{request:?}");
+            assert!(is_slow_txn(&nested(request)), "{request:?}");
+        }
+    }
 }

@@ -14,12 +14,12 @@ use synod_storage::kv::Span;
 use synod_storage::mvcc::{HistoryLimits, KeyRange, RangeRequest, Revision, StoreError};
 
 use super::{MemberHandle, read_view};
-use crate::engine::inspect::shorten;
 use crate::engine::state::clients::ClientResponse;
 use crate::engine::state::shards::{HeldView, LACKS_ROOM, ShardsState};
 use crate::member_api::{Consistency, RequestError};
 use crate::proto::shards as pb;
 use crate::proto::summary::Outlook;
+use crate::text::shorten;
 
 /// A list waits this long for the replica to count the shards. Then it counts them itself.
 const COUNTED_WITHIN: Duration = Duration::from_secs(2);

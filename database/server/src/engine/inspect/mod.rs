@@ -4,6 +4,7 @@
 mod last_minute;
 mod log_view;
 pub mod recorder;
+mod sizes;
 mod slow_requests;
 mod syncs;
 mod timeline;
@@ -16,17 +17,18 @@ use synod_database::raft::Role;
 use tokio::sync::watch;
 
 pub use self::log_view::LogView;
+pub use self::sizes::Sizes;
 pub use self::slow_requests::SlowRequest;
 use self::slow_requests::SlowRequests;
 use self::syncs::Syncs;
 use self::timeline::Timeline;
 pub use self::timeline::{Mark, OwnCommits, Stage};
-pub use self::words::{Words, counted, shorten};
+pub use self::words::{Words, counted};
 
 /// How long a description waits for the core and for the store.
 const PATIENCE: Duration = Duration::from_millis(100);
 
-/// The measurements that only `Inspect/Member` reads.
+/// The measurements that only the services Inspect and Load read.
 pub struct Inspection {
     pub began: Instant,
     pub timeline: Timeline,
@@ -35,6 +37,7 @@ pub struct Inspection {
     pub slow: SlowRequests,
     /// The number of keys, with the revision that it was counted at.
     pub keys: Question<Option<(i64, i64)>>,
+    pub sizes: Question<Sizes>,
 }
 
 impl Default for Inspection {
@@ -47,6 +50,7 @@ impl Default for Inspection {
             log: Question::default(),
             slow: SlowRequests::new(began),
             keys: Question::default(),
+            sizes: Question::default(),
         }
     }
 }

@@ -1,6 +1,7 @@
 //! The slowest requests of the last minute.
 
 use std::cmp::Reverse;
+use std::net::IpAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -70,6 +71,17 @@ impl SlowRequests {
 }
 
 impl SlowRequest {
+    /// `skipped` is the number of slow requests before it that have no line.
+    pub fn log(&self, (user, address): (Option<&str>, IpAddr), result: &str, skipped: u64) {
+        let stages = self.stages.iter().map(|(stage, time)| format!("{} {time:.1?}", words(*stage).0));
+        let (stages, result) = (Vec::from_iter(stages).join(", "), Some(result).filter(|it| !it.is_empty()));
+        let (request, key, took) = (self.kind, self.key.as_str(), format!("{:.1?}", self.took));
+        let result = result.unwrap_or(self.outcome);
+        // Programs search the log for etcd's phrase.
+        let message = "a request was slow (request stats)";
+        tracing::warn!(request, key, took, stages, result, user, %address, skipped, "{message}");
+    }
+
     fn to_json(&self, now: Instant) -> Value {
         let longest =
             self.stages.iter().max_by_key(|(_, time)| *time).map_or(Stage::Unknown, |(stage, _)| *stage);

@@ -17,6 +17,7 @@ use synod_transport::FrameId;
 use super::log_view::term_runs;
 use super::role_name;
 use crate::proto::inspect::{Frame, Item, State};
+use crate::text::shorten;
 
 const KEY_CHARACTERS_MAX: usize = 48;
 const VALUE_CHARACTERS_MAX: usize = 24;
@@ -251,22 +252,6 @@ fn keys(range: &KeyRange) -> String {
         }
         (_, end) => format!("{key}..{}", shorten(end, KEY_CHARACTERS_MAX)),
     }
-}
-
-/// The beginning of a byte string as text. Bytes that cannot be printed are escaped.
-pub fn shorten(bytes: &[u8], characters_max: usize) -> String {
-    let mut text = String::new();
-    // A character has at most four bytes.
-    for chunk in bytes[..bytes.len().min(4 * (characters_max + 1))].utf8_chunks() {
-        for character in chunk.valid().chars() {
-            if character.is_control() { text.extend(character.escape_debug()) } else { text.push(character) }
-        }
-        text += &chunk.invalid().escape_ascii().to_string();
-    }
-    if let Some((end, _)) = text.char_indices().nth(characters_max) {
-        text.replace_range(end.., "…");
-    }
-    text
 }
 
 /// Such as `1 key` or `41,200 keys`.

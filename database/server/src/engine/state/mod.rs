@@ -51,6 +51,7 @@ use self::store::PublishedStore;
 use super::auth::Auth;
 use super::inspect::Inspection;
 use super::inspect::recorder::Recorder;
+use crate::accounting::Accounts;
 use crate::metrics::Metrics;
 use crate::version::EtcdVersion;
 
@@ -86,6 +87,7 @@ pub struct Shared {
     pub freshness: Freshness,
     pub watch_backlogs: Backlogs,
     pub hashes: AnsweredHashes,
+    pub accounts: Arc<Accounts>,
     pub inspection: Inspection,
     pub recorder: Arc<Recorder>,
     /// Until when renewals of leases are checked against this member's own keys only.
@@ -145,7 +147,7 @@ pub struct RaftStatus {
 impl Shared {
     pub fn new(
         views: FjallViews,
-        metrics: Arc<Metrics>,
+        (metrics, accounts): (Arc<Metrics>, Accounts),
         members: Members,
         (shards, moving): (Shards, Moving),
         lives: LivesFile,
@@ -174,6 +176,7 @@ impl Shared {
             freshness,
             watch_backlogs: Backlogs::default(),
             hashes: AnsweredHashes::default(),
+            accounts: Arc::new(accounts),
             inspection: Inspection::default(),
             recorder: Arc::default(),
             raft_status: RwLock::default(),

@@ -113,7 +113,7 @@ impl Applier {
             replica,
             reporter,
             published: raft::Index(0),
-            meter: Meter::new(Arc::clone(&shared.metrics)),
+            meter: Meter::new(Arc::clone(&shared.metrics), shared.accounts.slow_apply),
             shared,
             out: Output::default(),
             began: Instant::now(),

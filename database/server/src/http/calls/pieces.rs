@@ -35,7 +35,11 @@ impl<B: MemberApi> Calls<B> {
         piece: Option<Result<Bytes, RequestError>>,
         pieces: Pieces,
     ) {
-        match (self.open.get_mut(&stream).map(|call| &mut call.state), piece) {
+        let mut call = self.open.get_mut(&stream);
+        if let (Some(entry), Some(Ok(piece))) = (call.as_mut().and_then(|it| it.rpc.entry.as_mut()), &piece) {
+            entry.bytes_out += piece.len();
+        }
+        match (call.map(|call| &mut call.state), piece) {
             (Some(CallState::SendingRange { bytes_left }), Some(Ok(piece))) if piece.len() <= *bytes_left => {
                 *bytes_left -= piece.len();
                 let is_last = *bytes_left == 0;

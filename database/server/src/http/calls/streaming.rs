@@ -112,10 +112,18 @@ impl<B: MemberApi> Calls<B> {
         &mut self,
         http: &mut Connection,
         stream: StreamId,
-        rpc: ActiveRpc,
+        mut rpc: ActiveRpc,
         call: StreamingCall,
         caller: Option<Result<Caller, Status>>,
     ) {
+        let request = match &call {
+            StreamingCall::Range(request) => Some(request),
+            StreamingCall::Snapshot(..) => Some(&Bytes::new()),
+            _ => None,
+        };
+        if let (Some(request), Ok(caller)) = (request, caller.clone().transpose()) {
+            rpc.entry = self.dispatch.begin_stream(rpc.method, request, caller).map(Box::new);
+        }
         let started = match call {
             StreamingCall::Watch { inbound, requires_leader, token } => {
                 return match self.watch_session(requires_leader, caller) {

@@ -82,7 +82,7 @@ impl<B: MemberApi> Calls<B> {
         let lost_shards = request.lost_shards.take();
         let message = match request.finish() {
             Ok(message) => message,
-            Err(status) => return end(http, stream, rpc, &status),
+            Err(status) => return self.reject(http, stream, rpc, &status),
         };
         let credentials = credentials.filter(|_| !methods::is_summary(rpc.method, &message));
         let dispatch = &self.dispatch;
@@ -94,9 +94,9 @@ impl<B: MemberApi> Calls<B> {
                 {
                     Ok(dispatch.for_status(rpc.method, message, found))
                 }
-                credentials => dispatch.unary(handler, message, caller(credentials)),
+                credentials => dispatch.unary(rpc.method, handler, message, caller(credentials)),
             },
-            Handler::InLine(handler) => dispatch.in_line(handler, message, caller(credentials)),
+            Handler::InLine(handler) => dispatch.in_line(rpc.method, handler, message, caller(credentials)),
             Handler::Range => dispatch.range(message, caller(credentials)),
             Handler::RangeStream => {
                 let call = StreamingCall::Range(message);
@@ -125,9 +125,13 @@ impl<B: MemberApi> Calls<B> {
             }
         };
         match dispatched {
-            Err(status) => end(http, stream, rpc, &status),
-            Ok(Dispatched::Ready(response)) => {
-                self.count_sent(http.answer(stream, |out| response.encode(out)));
+            Err(status) => self.reject(http, stream, rpc, &status),
+            Ok(Dispatched::Ready(response, entry)) => {
+                let bytes = http.answer(stream, |out| response.encode(out));
+                self.count_sent(bytes);
+                if let Some(entry) = entry {
+                    entry.end_sized(Ok(bytes));
+                }
                 rpc.end(Code::Ok);
             }
             Ok(Dispatched::Pending(response)) => {

@@ -24,6 +24,7 @@ use crate::http::dispatch::Dispatch;
 use crate::http::door::Door;
 use crate::http::plain::Input;
 use crate::member_api::MemberApi;
+use crate::proto::descriptor;
 
 /// A call with its JSON requests. Dropping it cancels the call.
 pub struct Exchange {
@@ -49,11 +50,8 @@ impl Exchange {
         deadline: Option<Instant>,
         input: Input,
     ) -> Result<Option<Exchange>, Status> {
-        let mut requests = Requests::new(
-            json::descriptor(method).input(),
-            json::request_bytes_max(&dispatch.edge.limits),
-            input,
-        );
+        let mut requests =
+            Requests::new(descriptor(method).input(), json::request_bytes_max(&dispatch.edge.limits), input);
         let waiting = async { (poll_fn(|cx| requests.poll_next(cx)).await, door.gateway_turn().await) };
         let (first, turn) = match deadline {
             None => waiting.await,
@@ -74,7 +72,7 @@ impl Exchange {
         Ok(Some(Exchange {
             call,
             method,
-            output: json::descriptor(method).output(),
+            output: descriptor(method).output(),
             requests: Some(requests),
             timer,
             _turn: turn,

@@ -4,15 +4,10 @@
 //! bits are strings, because JavaScript cannot hold them; requests may use numbers. Bytes are in
 //! base64, enums have names, and fields at their default are left out. Unknown fields are ignored.
 
-use std::sync::LazyLock;
-
 use bytes::Bytes;
 use prost::Message as _;
-use prost_reflect::{
-    DescriptorPool, DeserializeOptions, DynamicMessage, MessageDescriptor, MethodDescriptor, SerializeOptions,
-};
+use prost_reflect::{DeserializeOptions, DynamicMessage, MessageDescriptor, SerializeOptions};
 use serde_json::Value;
-use synod_api::{DESCRIPTORS, RpcMethod};
 use tonic::Status;
 
 use crate::api::Limits;
@@ -20,17 +15,6 @@ use crate::api::Limits;
 /// A larger response is written on another thread. This one also serves other clients, and may carry
 /// the messages between members.
 const INLINE_BYTES_MAX: usize = 256 * 1024;
-
-static POOL: LazyLock<DescriptorPool> =
-    LazyLock::new(|| DescriptorPool::decode(DESCRIPTORS).expect("the generator wrote valid descriptors"));
-
-pub fn descriptor(method: RpcMethod) -> MethodDescriptor {
-    let (service, name) = method.names();
-    let found = POOL
-        .get_service_by_name(service)
-        .and_then(|service| service.methods().find(|found| found.name() == name));
-    found.expect("the table of methods and the descriptors have one source")
-}
 
 /// The largest request in JSON: base64 is a third longer than its bytes, and fields have names.
 pub fn request_bytes_max(limits: &Limits) -> usize {
@@ -83,7 +67,10 @@ mod tests {
         let json_of = |value_bytes: usize| {
             let kvs = vec![KeyValue { value: vec![0; value_bytes].into(), ..Default::default() }];
             let response = RangeResponse { kvs, ..Default::default() };
-            Box::pin(decode(descriptor(RpcMethod::Range).output(), response.encode_to_vec().into()))
+            Box::pin(decode(
+                crate::proto::descriptor(synod_api::RpcMethod::Range).output(),
+                response.encode_to_vec().into(),
+            ))
         };
         let runtime = tokio::runtime::Builder::new_current_thread().max_blocking_threads(1).build().unwrap();
         runtime.block_on(async {

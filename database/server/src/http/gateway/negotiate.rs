@@ -43,6 +43,7 @@ impl<B: MemberApi> Gateway<B> {
                 (self.call(path, metadata, deadline, input).await, Some(login.reply))
             }
             Some(Err(status)) if status.code() == Code::Unauthenticated => {
+                self.dispatch.reject(RpcMethod::Authenticate, &status);
                 (Answer::refusal(&status, false), None)
             }
             // Without users, a request needs no login.

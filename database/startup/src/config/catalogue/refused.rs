@@ -31,7 +31,6 @@ const KEEPALIVE: &str = "the server's keep-alive times are fixed; remove the fla
 const DOWNGRADE: &str = "Synod does not downgrade a cluster on request; remove the flag";
 const PEER_TIMEOUT: &str = "connections between members use the election timeout; remove the flag";
 const DEFRAGMENTATION: &str = "Synod keeps serving while it defragments; remove the flag";
-const THRESHOLD: &str = "the threshold for warnings about slow requests is fixed; remove the flag";
 const OBSOLETE: &str = "etcd ignores it too; remove the flag";
 const COMPACTION: &str = "compaction limits its speed automatically; remove the flag";
 
@@ -102,7 +101,6 @@ pub const FLAGS: &[RefusedFlag] = &[
         "",
         "corruption checks and lease checkpoints are always on, and Synod has no other gates",
     )),
-    ignored(value("experimental-warning-unary-request-duration", "300ms|0s", THRESHOLD)),
     ignored(switch("experimental-initial-corrupt-check", "false", CORRUPTION)),
     ignored(value("experimental-corrupt-check-time", "0s", CORRUPTION)),
     ignored(switch("experimental-compact-hash-check-enabled", "false", CORRUPTION)),
@@ -112,7 +110,6 @@ pub const FLAGS: &[RefusedFlag] = &[
     ignored(value("experimental-compaction-batch-limit", "1000|0", COMPACTION)),
     ignored(value("experimental-compaction-sleep-interval", "0s|10ms", COMPACTION)),
     ignored(value("experimental-downgrade-check-time", "5s", DOWNGRADE)),
-    ignored(value("experimental-warning-apply-duration", "100ms", THRESHOLD)),
     ignored(switch(
         "experimental-memory-mlock",
         "false",

@@ -12,10 +12,9 @@ use synod_database::node::{Done, Job};
 use synod_database::{Tally, raft};
 use synod_machine::NodeId;
 
+use crate::accounting::Throttle;
 use crate::metrics::{Metrics, SnapshotMetrics, signed};
 
-/// A slower apply is counted as slow, as in etcd.
-const SLOW_APPLY: Duration = Duration::from_millis(100);
 /// The most decisions that are timed. One whose proposal times out is never applied.
 const DECIDING_MAX: usize = 5_000;
 /// The time between two lines about a snapshot that is arriving.
@@ -23,6 +22,9 @@ const REPORT_EVERY: Duration = Duration::from_secs(5);
 
 pub struct Meter {
     metrics: Arc<Metrics>,
+    /// A batch that takes longer is counted as slow, and logged.
+    slow_apply: Duration,
+    slow_lines: Throttle,
     /// When the compaction was applied whose history is being removed.
     compacting_since: Option<Instant>,
     /// Snapshots for other members: when each began, and whether its last chunk was read.
@@ -48,9 +50,11 @@ impl Arrival {
 }
 
 impl Meter {
-    pub fn new(metrics: Arc<Metrics>) -> Meter {
+    pub fn new(metrics: Arc<Metrics>, slow_apply: Duration) -> Meter {
         Meter {
             metrics,
+            slow_apply,
+            slow_lines: Throttle::default(),
             compacting_since: None,
             sending: BTreeMap::new(),
             receiving: None,
@@ -138,8 +142,17 @@ impl Meter {
         metrics.count_accesses(tally);
         metrics.apply_durations.observe(tally, took);
         metrics.apply_seconds.observe(took.as_secs_f64());
-        if took > SLOW_APPLY {
+        if took > self.slow_apply {
             metrics.slow_applies.inc();
+            if let Some(skipped) = self.slow_lines.admit(Instant::now()) {
+                let counts =
+                    Tally::OPERATIONS.iter().zip(tally.operations.map(|[failed, done]| failed + done));
+                let counts = counts.filter(|(_, count)| *count > 0).map(|(name, n)| format!("{n} {name}"));
+                let (operations, took) = (Vec::from_iter(counts).join(", "), format!("{took:.1?}"));
+                // Programs search the log for etcd's phrase.
+                let message = "a batch of entries was slow (apply request took too long)";
+                tracing::warn!(took, operations, skipped, "{message}");
+            }
         }
         if tally.compactions > 0 {
             self.compacting_since.get_or_insert_with(Instant::now);
@@ -203,7 +216,7 @@ mod tests {
     #[test]
     fn snapshots_between_members_are_counted_by_peer_and_result() {
         let metrics = Arc::new(Metrics::new());
-        let mut meter = Meter::new(Arc::clone(&metrics));
+        let mut meter = Meter::new(Arc::clone(&metrics), Duration::MAX);
         let has = |line: &str| assert!(metrics.expose().lines().any(|found| found == line), "{line}");
         let (peer, point) = (NodeId(0xa), raft::SnapshotMeta::default());
         let chunk = raft::Chunk { cursor: Bytes::new(), next: None, data: Bytes::new() };

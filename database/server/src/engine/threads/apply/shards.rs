@@ -12,11 +12,11 @@ use synod_datadir::Engine;
 use synod_machine::NodeId;
 use synod_storage::kv::Span;
 
-use crate::engine::inspect::shorten;
 use crate::engine::state::Shared;
 use crate::engine::state::shards::{LACKS_ROOM, ShardsOutlook, ShardsState};
 use crate::health::CUT_OFF;
 use crate::metrics::signed;
+use crate::text::shorten;
 
 /// How often the shards are examined while the map stays the same.
 const EXAMINE_EVERY: Duration = Duration::from_millis(90);

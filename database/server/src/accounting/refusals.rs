@@ -1,4 +1,4 @@
-//! Logs why clients' connections are refused: each reason for each address once per period.
+//! Logs why connections and requests are refused: each reason for each client once per period.
 //!
 //! An operator who sets up a client needs to know why its certificate failed. But a client that
 //! retries every second, or a scanner, must not fill the disk.
@@ -8,7 +8,10 @@ use std::net::IpAddr;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// The same reason is logged again for an address after this time.
+use super::client::Client;
+use super::throttle::Throttle;
+
+/// The same reason is logged again for a client after this time.
 const PERIOD: Duration = Duration::from_secs(10 * 60);
 /// Lines that are logged within a period.
 const LINES_MAX: usize = 256;
@@ -16,7 +19,9 @@ const LINES_MAX: usize = 256;
 /// The lines of the last period.
 #[derive(Debug, Default)]
 pub struct Refusals {
-    recent: Mutex<BTreeMap<(IpAddr, String), Line>>,
+    recent: Mutex<BTreeMap<(Client, String), Line>>,
+    /// Admits further lines when the period's are used up, if there may be any.
+    overflow: Option<Mutex<Throttle>>,
 }
 
 #[derive(Debug)]
@@ -27,8 +32,13 @@ struct Line {
 }
 
 impl Refusals {
+    /// For requests, among which invented names must not hide all others.
+    pub(super) fn with_overflow() -> Refusals {
+        Refusals { overflow: Some(Mutex::default()), ..Refusals::default() }
+    }
+
     pub fn log(&self, address: IpAddr, why: &str) {
-        if let Some(repeated) = self.note(address, why, Instant::now()) {
+        if let Some(repeated) = self.note(&Client::at(address), why, Instant::now()) {
             // Programs search the log for either phrase. The second is etcd's.
             let message = "refused a client's connection (rejected connection on client endpoint)";
             tracing::warn!(%address, why, repeated, "{message}");
@@ -36,11 +46,11 @@ impl Refusals {
     }
 
     /// Whether to log it; if so, how many repetitions were left out since the last time.
-    fn note(&self, address: IpAddr, why: &str, now: Instant) -> Option<u64> {
+    pub(super) fn note(&self, client: &Client, why: &str, now: Instant) -> Option<u64> {
         let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
         // Reasons that differ in times or lengths only are the same.
         let reason: String = why.chars().filter(|char| !char.is_ascii_digit()).collect();
-        let key = (address.to_canonical(), reason);
+        let key = (client.clone(), reason);
         let is_old = |line: &Line| now.saturating_duration_since(line.logged_at) >= PERIOD;
         if let Some(line) = recent.get_mut(&key)
             && !is_old(line)
@@ -53,7 +63,7 @@ impl Refusals {
             recent.retain(|_, line| !is_old(line));
         }
         if recent.len() >= LINES_MAX {
-            return None;
+            return self.overflow.as_ref()?.lock().unwrap_or_else(PoisonError::into_inner).admit(now);
         }
         recent.insert(key, Line { logged_at: now, repeated: 0 });
         Some(repeated)
@@ -70,13 +80,24 @@ mod tests {
         let refusals = Refusals::default();
         let begin = Instant::now();
         let [one, other] = [1, 2].map(|last| IpAddr::from([10, 0, 0, last]));
-        let note = |address, why, seconds| refusals.note(address, why, begin + Duration::from_secs(seconds));
+        let note = |address, why, seconds| {
+            refusals.note(&Client::at(address), why, begin + Duration::from_secs(seconds))
+        };
         assert_eq!(note(one, "expired 9 s ago", 0), Some(0));
         assert_eq!(note(one, "expired 10 s ago", 1), None);
         assert_eq!(note(one, "no certificate", 2), Some(0), "another reason");
         assert_eq!(note(other, "expired 9 s ago", 3), Some(0), "another address");
         assert_eq!(note(one, "expired 599 s ago", 599), None);
         assert_eq!(note(one, "expired 600 s ago", 600), Some(2), "it says how often it was silent");
+    }
+
+    #[test]
+    fn invented_users_do_not_silence_later_refusals() {
+        let (refusals, begin) = (Refusals::with_overflow(), Instant::now());
+        let note = |user: &str, at| refusals.note(&Client::at([10, 0, 0, 1].into()).with_user(user), "x", at);
+        let said = (0..1_000).filter(|n| note(&n.to_string(), begin).is_some()).count();
+        assert_eq!(said, LINES_MAX + 10);
+        assert_eq!(note("root", begin + Duration::from_secs(1)), Some(1_000 - said as u64));
     }
 
     // Guarantee (hostile): A port scanner cannot fill the log.
@@ -86,7 +107,7 @@ mod tests {
         let begin = Instant::now();
         let said = |from: u32, at| {
             (from..from + 10_000)
-                .filter(|n| refusals.note(IpAddr::from(n.to_be_bytes()), "x", at).is_some())
+                .filter(|n| refusals.note(&Client::at(n.to_be_bytes().into()), "x", at).is_some())
                 .count()
         };
         assert_eq!(said(0, begin), LINES_MAX);

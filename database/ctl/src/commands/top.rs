@@ -1,0 +1,208 @@
+//! `synod top`: the prefixes and the clients that cause the load.
+
+use std::fmt::Write as _;
+use std::io::{IsTerminal as _, Write as _};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::join_all;
+use synod_api::load::{SizesRequest, TrafficRequest};
+use synod_cli_support::go_syntax::duration;
+use synod_cli_support::printable;
+use synod_cli_support::progress::show_while;
+use synod_cli_support::{Exit, Failure};
+use synod_client::escape::{escape, unescape};
+use synod_client::table::Table;
+use synod_client::top::{Column, Figures, PREFIX_BYTES_MAX, SECONDS_MAX, Top};
+use synod_client::{Client, Repeat, Summary, call, words};
+
+use super::{Context, block_on};
+use crate::format::Format;
+
+const EXAMPLES: &str = "\
+Examples:
+  synod top
+  synod top --last 10m --prefix /registry/pods/
+  synod top -w json
+
+In a terminal it refreshes until Ctrl-C. It needs the role root. The exit code
+is 2 if a member does not answer.
+";
+const REFRESH: Duration = Duration::from_secs(2);
+/// The pause between two questions to a member that counts sizes.
+const COUNT_PAUSE: Duration = Duration::from_millis(250);
+/// Moves the cursor to the top, and clears the screen.
+const CLEAR: &str = "\x1b[H\x1b[J";
+
+/// What to show.
+#[derive(Debug, clap::Args)]
+#[command(before_help = EXAMPLES)]
+pub struct Arguments {
+    /// The period, from 10s to 10m
+    #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = seconds)]
+    last: u32,
+    /// Show only the keys with this prefix, and their clients
+    #[arg(long, default_value = "", hide_default_value = true, value_parser = prefix)]
+    prefix: Bytes,
+    /// The most rows of each table
+    #[arg(long, default_value_t = 12, value_parser = clap::value_parser!(u16).range(1..))]
+    rows: u16,
+    /// Print once, also in a terminal
+    #[arg(long)]
+    once: bool,
+    /// Leave out the sizes of keys, for which a member reads its whole store
+    #[arg(long)]
+    no_sizes: bool,
+}
+
+fn seconds(text: &str) -> Result<u32, String> {
+    let seconds = duration::parse(text).ok().and_then(|time| time.as_secs().try_into().ok());
+    let seconds = seconds.filter(|seconds| (10..=SECONDS_MAX).contains(seconds));
+    seconds.ok_or_else(|| "expected a time from 10s to 10m, such as 5m".to_owned())
+}
+
+fn prefix(text: &str) -> Result<Bytes, String> {
+    let prefix = Some(unescape(text)?).filter(|prefix| prefix.len() <= PREFIX_BYTES_MAX);
+    prefix.map(Bytes::from).ok_or_else(|| format!("expected at most {PREFIX_BYTES_MAX} bytes"))
+}
+
+/// Prints the tables, in a terminal again and again.
+pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
+    let format = context.printer().format;
+    if !matches!(format, Format::Json | Format::Table) {
+        context.require_simple_format()?;
+    }
+    let refreshes = format != Format::Json && !arguments.once && std::io::stdout().is_terminal();
+    let options = context.client_options()?;
+    block_on(async {
+        let mut list = Client::new(&options)?.call(Repeat::Allowed, Summary::ask_list).await?.members;
+        list.retain(|member| !member.client_ur_ls.is_empty());
+        list.sort_by(|one, other| one.name.cmp(&other.name));
+        let client =
+            |member| Ok((words::name(member), Client::with_endpoints(&options, &member.client_ur_ls)?));
+        let members: Vec<(String, Client)> = list.iter().map(client).collect::<Result<_, Failure>>()?;
+        loop {
+            let line = || "Counting the sizes of the keys; --no-sizes leaves them out".to_owned();
+            let top = match refreshes {
+                true => gather(&members, arguments, false).await?,
+                false => show_while(line, gather(&members, arguments, true)).await?,
+            };
+            let text = match format {
+                Format::Json => format!("{}\n", top.to_json(arguments.rows.into())),
+                _ => tables(&top, arguments, format == Format::Table)?,
+            };
+            let mut out = std::io::stdout().lock();
+            write!(out, "{}{}", if refreshes { CLEAR } else { "" }, printable(&text))?;
+            out.flush()?;
+            if !refreshes {
+                return Ok(if top.missing.is_empty() { Exit::Fine } else { Exit::Partial });
+            }
+            drop(out);
+            tokio::time::sleep(REFRESH).await;
+        }
+    })
+}
+
+/// Asks the members. It fails if none of them answers.
+async fn gather(members: &[(String, Client)], arguments: &Arguments, waits: bool) -> Result<Top, Failure> {
+    let (prefix, mut top) = (&arguments.prefix, Top::of(arguments.prefix.clone()));
+    let request = TrafficRequest { seconds: arguments.last, prefix: prefix.clone() };
+    let ask = async |(_, client): &(String, Client)| call!(client, Allowed, load.traffic(request)).await;
+    let (mut answering, mut failure) = (Vec::new(), None);
+    for (member, answer) in members.iter().zip(join_all(members.iter().map(ask)).await) {
+        match answer.map_err(explain) {
+            Ok(traffic) => {
+                top.add_traffic(traffic);
+                answering.push(member);
+            }
+            Err(error) => {
+                top.missing.push((member.0.clone(), error.message.clone().unwrap_or_default()));
+                failure = Some(error);
+            }
+        }
+    }
+    if let Some(failure) = failure.filter(|_| answering.is_empty()) {
+        return Err(failure);
+    }
+    for (name, client) in answering {
+        while !arguments.no_sizes && top.wants_sizes() {
+            match call!(client, Allowed, load.sizes(SizesRequest { prefix: prefix.clone() })).await {
+                Ok(sizes) if sizes.is_counting && waits => {
+                    tokio::time::sleep(COUNT_PAUSE).await;
+                    continue;
+                }
+                Ok(sizes) => top.add_sizes(sizes),
+                Err(error) => top.missing.push((name.clone(), error.message.unwrap_or_default())),
+            }
+            break;
+        }
+    }
+    Ok(top)
+}
+
+fn explain(mut failure: Failure) -> Failure {
+    if let Some(message) = failure.message.as_mut().filter(|message| message.contains("unknown service")) {
+        "the server is etcd or an older Synod, which does not count its load".clone_into(message);
+    }
+    failure
+}
+
+fn tables(top: &Top, arguments: &Arguments, has_borders: bool) -> std::io::Result<String> {
+    let (rows_max, total, is_whole) = (arguments.rows.into(), top.total(), top.prefix.is_empty());
+    let (bytes_in, bytes_out) = (size(total[Column::BytesIn]), size(total[Column::BytesOut]));
+    let requests =
+        if is_whole { format!("{} requests/s, ", rate(total[Column::Requests])) } else { String::new() };
+    let mut text = format!("Last {:.0} s: {requests}{bytes_in}/s in, {bytes_out}/s out.", top.seconds);
+    let prefixes = top.prefixes(rows_max);
+    let (present, history) = (prefixes[0].figures[Column::Present], prefixes[0].figures[Column::History]);
+    if top.has_sizes() {
+        let (stored, percent) = (size(present + history), 100.0 * history / (present + history).max(1.0));
+        let _ = write!(text, " The keys take {stored}, and {percent:.0}% of that is history.");
+    } else if !arguments.no_sizes {
+        text += if top.is_counting { " The sizes are being counted." } else { " Not all sizes are known." };
+    }
+    for (member, reason) in &top.missing {
+        let _ = write!(text, "\nThe figures of {member} are missing: {reason}");
+    }
+    let prefixes = prefixes.iter().map(|row| {
+        let name = if row.prefix.is_empty() { "(all keys)".to_owned() } else { escape(&row.prefix) };
+        let sizes = [Column::Present, Column::History].map(|column| row.figures[column]);
+        let sizes = sizes.map(|bytes| if top.has_sizes() { size(bytes) } else { "-".to_owned() });
+        [&[format!("{}{name}", "  ".repeat(row.depth))], &cells(&row.figures)[..], &sizes].concat()
+    });
+    let clients = top.clients(rows_max).into_iter().map(|row| {
+        let user = if row.user.is_empty() { "-".to_owned() } else { escape(row.user.as_bytes()) };
+        let calls = [rate(row.figures[Column::Requests]), format!("{:.0} ms", row.slowest_seconds * 1e3)];
+        let calls = calls.map(|cell| if is_whole { cell } else { "-".to_owned() });
+        [&[escape(row.address.as_bytes()), user], &cells(&row.figures)[..], &calls].concat()
+    });
+    let mut out = (text + "\n").into_bytes();
+    for table in [
+        Table::new("prefix,reads/s,puts/s,deleted,events/s,in/s,out/s,now,history", prefixes),
+        Table::new("address,user,reads/s,puts/s,deleted,events/s,in/s,out/s,requests/s,slowest", clients),
+    ] {
+        out.push(b'\n');
+        if has_borders { table.write(&mut out) } else { table.write_plain(&mut out) }?;
+    }
+    Ok(String::from_utf8_lossy(&out).into_owned())
+}
+
+/// The cells that both tables have.
+fn cells(figures: &Figures) -> [String; 6] {
+    let [reads, puts, events] = [Column::Reads, Column::Puts, Column::Events].map(|it| rate(figures[it]));
+    let deleted = words::grouped(figures[Column::Deleted].round() as u64);
+    [reads, puts, deleted, events, size(figures[Column::BytesIn]), size(figures[Column::BytesOut])]
+}
+
+fn rate(per_second: f64) -> String {
+    match per_second {
+        0.0 => "0".to_owned(),
+        ..0.05 => "<0.1".to_owned(),
+        ..9.95 => format!("{per_second:.1}"),
+        _ => words::grouped(per_second.round() as u64),
+    }
+}
+
+fn size(bytes: f64) -> String {
+    words::size(bytes.round() as u64)
+}

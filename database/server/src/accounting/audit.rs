@@ -1,0 +1,164 @@
+//! The lines of the audit log: one JSON object for each change that a client of this member made.
+//!
+//! A line has a text or a key of a request only if this file names its field. So a new field with a
+//! value or a secret stays out, whereas a new method is logged.
+
+use std::fmt::Debug;
+
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use bytes::Bytes;
+use prost::Message as _;
+use prost_reflect::{
+    DynamicMessage, FieldDescriptor, MessageDescriptor, ReflectMessage as _, Value as Field,
+};
+use serde_json::{Map, Value, json};
+use synod_api::RpcMethod;
+use synod_api::etcdserverpb::AlarmRequest;
+use synod_api::etcdserverpb::alarm_request::AlarmAction;
+use synod_storage::mvcc::KEY_BYTES_MAX;
+
+use super::accesses::{self, Access, AnyResponse, Response};
+use crate::proto::descriptor;
+use crate::proto::load::Kind;
+
+/// The fields with texts and keys that a line may have.
+const TEXTS: &[&str] =
+    &["key", "range_end", "start", "name", "user", "role", "peerURLs", "mode", "phase", "version"];
+/// The fields with ids, which are hexadecimal as in etcdctl.
+const IDS: &[&str] = &["ID", "lease", "memberID", "targetID", "member_id", "target", "replicas"];
+/// The fields of responses that name what a change has created.
+const CREATED: [&str; 4] = ["ID", "member", "key", "leader"];
+
+/// Where the lines of the audit log go.
+pub trait AuditLog: Debug + Send + Sync {
+    /// Appends an object with the time and these fields, which are JSON without the braces. It must
+    /// not wait.
+    fn append(&self, fields: &str);
+
+    /// Whether the lines are not being written.
+    fn is_behind(&self) -> bool;
+
+    /// Whether changes are refused while it is behind.
+    fn is_required(&self) -> bool;
+}
+
+/// Whether a request may change anything.
+pub fn is_change(method: RpcMethod, request: &Bytes) -> bool {
+    use RpcMethod::*;
+    match method {
+        Txn => {
+            let mut writes = false;
+            if let Some(txn) = accesses::decode(method, request) {
+                accesses::visit(&txn, Response::Unknown, &mut |access| writes |= access.kind != Kind::Reads);
+            }
+            writes
+        }
+        Alarm => AlarmRequest::decode(request.clone()).is_ok_and(|it| it.action() != AlarmAction::Get),
+        // Without a mode it only asks for the present one.
+        ShardsAuto => !request.is_empty(),
+        Range | RangeStream | Watch | LeaseKeepAlive | LeaseTimeToLive | LeaseLeases | MemberList
+        | Status | Hash | HashKv | Snapshot | AuthStatus | Authenticate | UserGet | UserList | RoleGet
+        | RoleList | Leader | Observe | InspectMember | InspectRecord | ShardsList | ShardsReplicas
+        | ShardsCut | ShardsSample | MovingState | LoadTraffic | LoadSizes | HealthCheck | HealthWatch => {
+            false
+        }
+        _ => true,
+    }
+}
+
+/// Whether a method may be what frees the disk. It is logged, but never refused for the log's sake.
+pub fn is_cure(method: RpcMethod) -> bool {
+    matches!(method, RpcMethod::Compact | RpcMethod::Defragment | RpcMethod::Alarm | RpcMethod::MoveLeader)
+}
+
+/// The fields that describe a call, as JSON without the braces; `None` if it has changed nothing.
+/// Without a response, they say what it may have changed.
+pub fn describe(method: RpcMethod, request: &Bytes, response: Option<&Bytes>) -> Option<String> {
+    let mut text = String::new();
+    if let Some(request) = accesses::decode(method, request) {
+        // A transaction may have very many changes, so each becomes text at once.
+        accesses::visit(&request, response.map_or(Response::Unknown, Response::Encoded), &mut |access| {
+            if let Some(change) = change(&access) {
+                text += if text.is_empty() { r#""changes":["# } else { "," };
+                text += &change.to_string();
+            }
+        });
+        text = Some(text).filter(|text| !text.is_empty())? + "]";
+    } else if is_change(method, request) {
+        let types = descriptor(method);
+        text = format!(r#""request":{}"#, Value::from(decoded(types.input(), request)?));
+        let mut created = response.and_then(|response| decoded(types.output(), response)).unwrap_or_default();
+        created.retain(|name, _| CREATED.contains(&name.trim_end_matches("_base64")));
+        text.extend((!created.is_empty()).then(|| format!(r#","response":{}"#, Value::from(created))));
+    } else {
+        return None;
+    }
+    let has_header = !method.names().0.starts_with("synod");
+    let header = accesses::decoded::<AnyResponse>(response.filter(|_| has_header)).and_then(|it| it.header);
+    text.extend(header.filter(|it| it.revision > 0).map(|it| format!(r#","revision":{}"#, it.revision)));
+    Some(text)
+}
+
+fn change(access: &Access<'_>) -> Option<Value> {
+    let operation = match access.kind {
+        Kind::Puts => "put",
+        Kind::Deletions if access.deleted != Some(0) => "delete",
+        _ => return None,
+    };
+    let mut fields = Map::from_iter([("operation".to_owned(), operation.into()), key("key", access.key)]);
+    fields.extend((!access.end.is_empty()).then(|| key("range_end", access.end)));
+    fields.extend((access.lease != 0).then(|| ("lease".to_owned(), format!("{:x}", access.lease).into())));
+    fields.extend(access.deleted.map(|deleted| ("deleted".to_owned(), deleted.into())));
+    Some(fields.into())
+}
+
+/// A key as text, or in base64 under another name if it is not UTF-8.
+fn key(name: &str, bytes: &[u8]) -> (String, Value) {
+    // No key is longer, but the end of a range may be.
+    let bytes = &bytes[..bytes.len().min(KEY_BYTES_MAX)];
+    match str::from_utf8(bytes) {
+        Ok(text) => (name.to_owned(), text.into()),
+        Err(_) => (format!("{name}_base64"), BASE64_STANDARD.encode(bytes).into()),
+    }
+}
+
+fn decoded(kind: MessageDescriptor, bytes: &Bytes) -> Option<Map<String, Value>> {
+    DynamicMessage::decode(kind, bytes.clone()).ok().as_ref().map(fields)
+}
+
+/// The fields of a message, without texts and bytes that are not among the [`TEXTS`].
+fn fields(message: &DynamicMessage) -> Map<String, Value> {
+    let kind = message.descriptor();
+    // The first choice and the first shard have the number 0, which is not sent.
+    let counts = |field: &FieldDescriptor| {
+        message.has_field(field) || field.kind().as_enum().is_some() || field.name() == "rank"
+    };
+    let shown = kind.fields().filter(counts).filter_map(|field| {
+        let (name, value) = (field.name(), &*message.get_field(&field));
+        match (value, field.kind().as_enum()) {
+            (Field::Bytes(bytes), _) => TEXTS.contains(&name).then(|| key(name, bytes)),
+            (Field::EnumNumber(number), Some(kind)) => {
+                Some((name.to_owned(), kind.get_value(*number).map_or(json!(number), |it| it.name().into())))
+            }
+            _ => Some((name.to_owned(), plain(name, value)?)),
+        }
+    });
+    shown.collect()
+}
+
+fn plain(name: &str, value: &Field) -> Option<Value> {
+    Some(match value {
+        Field::I64(id) if IDS.contains(&name) => format!("{id:x}").into(),
+        Field::U64(id) if IDS.contains(&name) => format!("{id:x}").into(),
+        Field::I64(number) => json!(number),
+        Field::U64(number) => json!(number),
+        Field::U32(number) => json!(number),
+        Field::Bool(switch) => json!(switch),
+        Field::String(text) if TEXTS.contains(&name) => {
+            json!(text[..text.floor_char_boundary(KEY_BYTES_MAX)])
+        }
+        Field::Message(message) => fields(message).into(),
+        Field::List(items) => items.iter().filter_map(|item| plain(name, item)).collect(),
+        _ => return None,
+    })
+}

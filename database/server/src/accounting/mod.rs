@@ -1,0 +1,314 @@
+//! Who causes the load, who is refused, and who has changed what.
+//!
+//! Each connection has an [`Account`], and each of its calls an [`Entry`]. When a call ends, it is
+//! counted for `synod top` (`traffic`), logged if it was refused (`refusals`), and appended to the
+//! audit log if it was a change (`audit`). A member knows only the calls of its own clients.
+//!
+//! An entry lives as long as the work for its call, and not as long as its stream. So a client
+//! cannot hide a change by cancelling the call.
+
+mod accesses;
+mod audit;
+mod client;
+mod refusals;
+mod sample;
+mod throttle;
+mod traffic;
+
+use std::error::Error as _;
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use serde_json::Value;
+use synod_api::RpcMethod;
+use synod_api::etcdserverpb::AuthenticateRequest;
+use tonic::{Code, Status};
+
+use self::accesses::Response;
+pub use self::accesses::prefix_of;
+pub use self::audit::AuditLog;
+use self::client::Client;
+pub use self::refusals::Refusals;
+pub use self::sample::{Amount, KEY_BYTES_MAX, Sample};
+pub use self::throttle::Throttle;
+pub use self::traffic::RESPONSE_ROWS_MAX;
+use self::traffic::Traffic;
+use crate::proto::load::{Kind, TrafficRequest, TrafficResponse};
+use crate::text::shorten;
+
+/// The characters of a key, a name or a reason in a line of the log.
+const CHARACTERS_MAX: usize = 256;
+/// etcd's thresholds.
+const SLOW_REQUEST: Duration = Duration::from_millis(300);
+const SLOW_APPLY: Duration = Duration::from_millis(100);
+/// The accesses of a call that are counted by key. Others wait while they are added.
+const ACCESSES_MAX: usize = 256;
+
+/// What the accounts of a member share.
+pub struct Accounts {
+    traffic: Mutex<Traffic>,
+    refusals: Refusals,
+    slow_lines: Mutex<Throttle>,
+    slow_request: Duration,
+    pub slow_apply: Duration,
+    audit: Option<Arc<dyn AuditLog>>,
+}
+
+impl Accounts {
+    /// Requests and batches of entries that take longer than these times are logged.
+    pub fn new(
+        slow_request: Option<Duration>,
+        slow_apply: Option<Duration>,
+        audit: Option<Arc<dyn AuditLog>>,
+    ) -> Accounts {
+        Accounts {
+            traffic: Mutex::new(Traffic::new(Instant::now())),
+            refusals: Refusals::with_overflow(),
+            slow_lines: Mutex::default(),
+            slow_request: slow_request.unwrap_or(SLOW_REQUEST),
+            slow_apply: slow_apply.unwrap_or(SLOW_APPLY),
+            audit,
+        }
+    }
+
+    pub fn open(self: &Arc<Self>, address: IpAddr) -> Account {
+        Account { accounts: Arc::clone(self), client: Client::at(address) }
+    }
+
+    fn traffic(&self) -> MutexGuard<'_, Traffic> {
+        self.traffic.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The record of one client's calls at a member.
+pub struct Account {
+    accounts: Arc<Accounts>,
+    client: Client,
+}
+
+impl Account {
+    /// The account of a user at the same address.
+    pub(crate) fn of_user(&self, name: &str) -> Account {
+        Account { accounts: Arc::clone(&self.accounts), client: self.client.with_user(name) }
+    }
+
+    pub(crate) fn begin(self: Arc<Self>, method: RpcMethod, request: &Bytes) -> Entry {
+        let (began, request) = (Instant::now(), request.clone());
+        Entry {
+            account: self,
+            method,
+            request,
+            began,
+            is_timed: true,
+            bytes_out: 0,
+            outcome: Outcome::Unknown,
+        }
+    }
+
+    /// Counts the events that were sent to a watch of keys with this prefix.
+    pub(crate) fn count_events(&self, prefix: &[u8], events: usize, bytes: usize) {
+        let (amount, now) = (Amount::new(events as u64, 0, bytes), Instant::now());
+        self.accounts.traffic().step(now).add(Kind::Events, prefix, &self.client, amount);
+    }
+
+    /// Counts and logs a call that has failed before its service got it.
+    pub(crate) fn reject(&self, method: RpcMethod, status: &Status) {
+        self.accounts.traffic().step(Instant::now()).add(
+            Kind::Requests,
+            &[],
+            &self.client,
+            Amount::new(1, 0, 0),
+        );
+        if is_refusal(status.code()) {
+            self.log_refusal(method, None, status.message());
+        }
+    }
+
+    pub(crate) fn log_refusal(&self, method: RpcMethod, key: Option<&[u8]>, why: &str) {
+        let (method, why) = (method.names().1, shorten(why.as_bytes(), CHARACTERS_MAX));
+        let note = self.accounts.refusals.note(&self.client, &format!("{method} {why}"), Instant::now());
+        if let Some(repeated) = note {
+            let (key, user) = (key.map(|key| shorten(key, CHARACTERS_MAX)), self.client.user.as_deref());
+            let address = self.client.address;
+            tracing::warn!(method, key, user, %address, why, repeated, "refused a request");
+        }
+    }
+
+    /// Whether a request that took this long is to be logged; if so, how many were left out.
+    pub(crate) fn admit_slow(&self, took: Duration, now: Instant) -> Option<u64> {
+        let lines = || self.accounts.slow_lines.lock().unwrap_or_else(PoisonError::into_inner);
+        (took > self.accounts.slow_request).then(|| lines().admit(now)).flatten()
+    }
+
+    pub(crate) fn client(&self) -> (Option<&str>, IpAddr) {
+        (self.client.user.as_deref(), self.client.address)
+    }
+
+    /// Fails if a request is a change that must not be made now, because it could not be logged.
+    pub(crate) fn check_audit(&self, method: RpcMethod, request: &Bytes) -> Result<(), Status> {
+        let refusal =
+            self.audit_refusal().filter(|_| !audit::is_cure(method) && audit::is_change(method, request));
+        refusal.map_or(Ok(()), |refusal| Err(Status::unavailable(refusal)))
+    }
+
+    /// Why the member takes no changes, if its audit log is the reason.
+    pub(crate) fn audit_refusal(&self) -> Option<String> {
+        let is_required = self.accounts.audit.as_ref()?.is_required();
+        is_required
+            .then(|| self.audit_trouble())
+            .flatten()
+            .map(|trouble| format!("synod: this member {trouble}"))
+    }
+
+    /// The rest of a sentence about the member, if its audit log is behind.
+    pub(crate) fn audit_trouble(&self) -> Option<&'static str> {
+        match self.accounts.audit.as_ref().filter(|log| log.is_behind())?.is_required() {
+            true => Some("takes no changes, because it cannot write its audit log"),
+            false => Some("cannot write its audit log"),
+        }
+    }
+
+    /// The traffic of all clients of the member.
+    pub(crate) fn report(&self, request: &TrafficRequest) -> TrafficResponse {
+        // Every request needs the lock, so the work is done on a copy.
+        let traffic = self.accounts.traffic().clone();
+        traffic.report(request, Instant::now())
+    }
+}
+
+/// A call in progress. It is recorded when it is dropped.
+pub struct Entry {
+    account: Arc<Account>,
+    method: RpcMethod,
+    request: Bytes,
+    began: Instant,
+    /// Whether its time says something about the member, and not about the client.
+    is_timed: bool,
+    /// The bytes of a stream of responses so far.
+    pub bytes_out: usize,
+    outcome: Outcome,
+}
+
+enum Outcome {
+    /// The client has left, or the member has stopped.
+    Unknown,
+    Answered(Option<Bytes>),
+    Failed(Code, String),
+}
+
+impl Outcome {
+    fn failed(status: &Status) -> Outcome {
+        // Locks and elections give their clients the code Unknown for most errors.
+        let original = status.source().and_then(|source| source.downcast_ref::<Status>()).unwrap_or(status);
+        Outcome::Failed(original.code(), status.message().to_owned())
+    }
+
+    /// Whether the call has certainly had no effect.
+    fn is_void(&self) -> bool {
+        use Code::*;
+        let uncertain = [Unavailable, DeadlineExceeded, Cancelled, Unknown, Internal];
+        matches!(self, Outcome::Failed(code, _) if !uncertain.contains(code))
+    }
+}
+
+impl Entry {
+    /// Marks a call that takes as long as its client likes.
+    pub fn untimed(mut self) -> Entry {
+        self.is_timed = false;
+        self
+    }
+
+    pub fn end(mut self, response: Result<&Bytes, &Status>) {
+        self.outcome = response.map_or_else(Outcome::failed, |it| Outcome::Answered(Some(it.clone())));
+    }
+
+    /// Ends a read, of whose response only the size is at hand.
+    pub fn end_sized(mut self, bytes: Result<usize, &Status>) {
+        self.bytes_out += bytes.unwrap_or(0);
+        self.outcome = bytes.map_or_else(Outcome::failed, |_| Outcome::Answered(None));
+    }
+
+    fn count(&self) {
+        let (Account { accounts, client }, now) = (&*self.account, Instant::now());
+        let (response, bytes_out) = match &self.outcome {
+            Outcome::Answered(Some(response)) => (Response::Encoded(response), response.len()),
+            _ => (Response::Sized(self.bytes_out), self.bytes_out),
+        };
+        // A call that times out is load too, and most likely the cause of it.
+        let request =
+            (!self.outcome.is_void()).then(|| accesses::decode(self.method, &self.request)).flatten();
+        let mut rows: Vec<(Kind, &[u8], Amount)> = Vec::new();
+        if let Some(request) = &request {
+            accesses::visit(request, response, &mut |access| {
+                let count = if access.kind == Kind::Deletions { access.deleted.unwrap_or(0) } else { 1 };
+                let amount = Amount::new(count.unsigned_abs(), access.bytes_in, access.bytes_out);
+                let key = if rows.len() < ACCESSES_MAX { prefix_of(access.key, access.end) } else { &[] };
+                match rows.iter_mut().skip(ACCESSES_MAX).find(|(kind, ..)| *kind == access.kind) {
+                    Some((.., rest)) => rest.add(&amount),
+                    None => rows.push((access.kind, key, amount)),
+                }
+            });
+        }
+        let mut whole = Amount::new(1, self.request.len(), bytes_out);
+        whole.slowest_seconds = if self.is_timed { (now - self.began).as_secs_f32() } else { 0.0 };
+        let mut traffic = accounts.traffic();
+        let step = traffic.step(now);
+        step.add(Kind::Requests, &[], client, whole);
+        rows.into_iter().for_each(|(kind, key, amount)| step.add(kind, key, client, amount));
+    }
+
+    fn log_refusal(&self, why: &str) {
+        let (request, mut key) = (accesses::decode(self.method, &self.request), None);
+        if let Some(request) = &request {
+            accesses::visit(request, Response::Unknown, &mut |access| key = key.or(Some(&access.key[..])));
+        }
+        let login = Some(&self.request).filter(|_| self.method == RpcMethod::Authenticate);
+        let user = accesses::decoded::<AuthenticateRequest>(login)
+            .filter(|it| !it.name.is_empty())
+            .map(|it| self.account.of_user(&it.name));
+        user.as_ref().unwrap_or(&self.account).log_refusal(self.method, key, why);
+    }
+
+    fn audit(&self, log: &dyn AuditLog) {
+        let (result, response) = match &self.outcome {
+            Outcome::Answered(response) => ("ok", response.as_ref()),
+            outcome if outcome.is_void() => return,
+            _ => ("unknown", None),
+        };
+        let Some(details) = audit::describe(self.method, &self.request, response) else { return };
+        let (user, address) = self.account.client();
+        let (user, (service, method)) = (Value::from(user), self.method.names());
+        let service = service.rsplit('.').next().unwrap_or(service);
+        log.append(&format!(
+            r#""user":{user},"address":"{address}","method":"{service}/{method}","result":"{result}",{details}"#
+        ));
+    }
+}
+
+impl Drop for Entry {
+    fn drop(&mut self) {
+        // Whoever looks at the load would otherwise see mostly that.
+        if !matches!(self.method, RpcMethod::LoadTraffic | RpcMethod::LoadSizes) {
+            self.count();
+        }
+        if let Outcome::Failed(code, why) = &self.outcome
+            && (is_refusal(*code) || self.method == RpcMethod::Authenticate && *code == Code::Unknown)
+        {
+            self.log_refusal(why);
+        }
+        if let Some(log) = &self.account.accounts.audit {
+            self.audit(log.as_ref());
+        }
+    }
+}
+
+/// Whether a client or its operator has to do something about an error. Compacted revisions and
+/// ended leases are part of normal work, and a member logs its own troubles.
+fn is_refusal(code: Code) -> bool {
+    use Code::*;
+    let refusals =
+        [InvalidArgument, Unauthenticated, PermissionDenied, ResourceExhausted, FailedPrecondition];
+    refusals.contains(&code)
+}

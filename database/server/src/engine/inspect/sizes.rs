@@ -1,0 +1,35 @@
+//! The last count of the store's sizes by key.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use synod_storage::kv::Span;
+
+use crate::accounting::Sample;
+
+/// A count is reused for this long, and for [`REUSE_FACTOR`] times as long as it took.
+const REUSE_MIN: Duration = Duration::from_secs(2);
+const REUSE_FACTOR: u32 = 20;
+
+#[derive(Clone)]
+pub struct Sizes {
+    pub began: Instant,
+    pub took: Duration,
+    /// The keys that the member held, and their sample; or why the store could not be read.
+    pub counted: Result<Arc<(Vec<Span>, Sample)>, String>,
+}
+
+impl Sizes {
+    pub fn is_fresh(&self) -> bool {
+        self.began.elapsed() < self.reused_for()
+    }
+
+    /// Whether it may still be shown while the next count runs.
+    pub fn is_recent(&self) -> bool {
+        self.began.elapsed() < 3 * self.reused_for()
+    }
+
+    fn reused_for(&self) -> Duration {
+        REUSE_MIN.max(self.took * REUSE_FACTOR)
+    }
+}
