@@ -292,7 +292,8 @@ impl Maintenance {
         }
         self.has_seen_old_alarms = self.has_ever_caught_up && !facts.admits_old_changes;
         if let Some(full) = self.full.as_mut().filter(|full| full.is_counting) {
-            (full.bytes, full.is_counting) = (usage.bytes, usage.is_counting);
+            // A sweep may make room before the count ends.
+            (full.bytes, full.is_counting) = (full.bytes.max(usage.bytes), usage.is_counting);
         }
         let owes_alarm = std::mem::take(&mut self.owes_alarm);
         if has_no_space {

@@ -172,6 +172,15 @@ fn an_alarm_that_was_raised_during_a_count_ends_when_the_counted_store_shrinks()
 }
 
 #[test]
+fn an_alarm_ends_if_the_store_shrinks_before_its_count_ends() {
+    let mut member = Member::new(3, MaintenanceConfig::default());
+    assert_eq!(member.step_with(QUOTA_BYTES, true), [Action::Request(RAISE.0, RAISE.1)]);
+    member.commit(RAISE);
+    assert_eq!(member.step_with(0, true), []);
+    assert_eq!(member.step_with(800, false), [Action::Request(LOWER.0, LOWER.1)]);
+}
+
+#[test]
 fn the_alarm_of_a_large_request_or_an_operator_stays_until_a_compaction() {
     for is_by_hand in [false, true] {
         let mut member = Member::new(3, MaintenanceConfig::default());

@@ -249,8 +249,10 @@ impl Room {
             self.roomy_since.remove(&node);
         } else if now >= *self.roomy_since.entry(node).or_insert(now) + LOWERED_WITHIN {
             let sentence = format!(
-                "{node} has had only {bytes} of {} bytes for {LOWERED_WITHIN:?}, and keeps its alarm NOSPACE",
-                self.quota_bytes(node)
+                "{node} has had only {bytes} of {} bytes for {LOWERED_WITHIN:?}, and keeps its alarm NOSPACE. \
+                 It counts {}",
+                self.quota_bytes(node),
+                usage.bytes
             );
             return Err(Violation::new(ROOM_RETURNS, [node], sentence));
         }
