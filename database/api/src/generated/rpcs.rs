@@ -150,7 +150,7 @@ rpcs! {
     service "synod.load.Load" in load: Load, load_client::LoadClient, load_server::LoadServer {
         /// The requests of this member's clients in the last minutes.
         LoadTraffic = "Traffic", Unary traffic(TrafficRequest) -> TrafficResponse [];
-        /// The sizes of the keys in this member's store. A count may take long, so its result is reused.
+        /// The sizes of this member's keys. A count may take long, so its result is reused.
         LoadSizes = "Sizes", Unary sizes(SizesRequest) -> SizesResponse [];
     }
 }

@@ -65,8 +65,8 @@ impl<'s> Rights<'s> {
     }
 
     /// A key of a set that may not be accessed, which is all that a check needs of that set.
-    /// `seek` returns the first key of the set from a key on. The number of its calls depends on the
-    /// user's permissions, and not on the size of the set.
+    /// `seek` returns the first key of the set from a key on. The number of its calls depends on
+    /// the user's permissions, and not on the size of the set.
     ///
     /// # Errors
     /// Those of `seek`.

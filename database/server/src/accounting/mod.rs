@@ -43,7 +43,7 @@ const CHARACTERS_MAX: usize = 256;
 /// etcd's thresholds.
 const SLOW_REQUEST: Duration = Duration::from_millis(300);
 const SLOW_APPLY: Duration = Duration::from_millis(100);
-/// The accesses of a call that are counted by key. Others wait while they are added.
+/// The accesses of one call that are counted by key. All calls wait while they are added.
 const ACCESSES_MAX: usize = 256;
 
 /// What the accounts of a member share.

@@ -5,8 +5,8 @@
 //!
 //! The choice is systematic, in the order of the keys. Any prefix is a run of neighbours there, so
 //! one reduction changes its weight by less than that of one kept row. That holds for every way to
-//! group the keys, which can therefore be chosen later (Cohen, Cormode and Duffield, "Structure-aware
-//! sampling", VLDB 2011).
+//! group the keys, which can therefore be chosen later (Cohen, Cormode and Duffield,
+//! "Structure-aware sampling", VLDB 2011).
 
 use std::cmp::Ordering;
 

@@ -56,7 +56,8 @@ function show({ seconds, prefixes, clients, requests_per_second: rates, sizes_ag
 
 /**
  * Shows the columns that the rows have. The largest values of a column have the darkest cells.
- * @param {Element} element @param {string[]} headings @param {Row[]} rows @param {(row: Row) => Node[]} names
+ * @param {Element} element @param {string[]} headings @param {Row[]} rows
+ * @param {(row: Row) => Node[]} names
  */
 function table(element, headings, rows, names) {
   if (rows.length === 0) return update(element, h("tbody", {}, h("tr", {}, h("td", { class: "nothing" }, "There were none."))));

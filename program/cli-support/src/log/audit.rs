@@ -1,7 +1,7 @@
 //! The file of the audit log.
 //!
 //! Unlike the log, it keeps a line that the file refuses, and tries it again. Further lines wait in
-//! the queue meanwhile. Only a full queue drops its oldest lines, and one line then stands for them.
+//! the queue meanwhile. Only a full queue drops its oldest lines, and one line stands for them.
 
 use std::fs::File;
 use std::io::{self, Write};

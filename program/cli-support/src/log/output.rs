@@ -32,7 +32,7 @@ impl<S: AsFd> Write for Unlocked<S> {
     }
 }
 
-/// A file of `--log-outputs` or `--audit-log`. It is opened when it is written to, until that succeeds.
+/// A file of the log or the audit log. It is opened when it is written to, until that succeeds.
 pub struct LogFile {
     path: PathBuf,
     rotation: Option<Rotation>,

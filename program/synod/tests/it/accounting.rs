@@ -35,7 +35,8 @@ fn wait_for_line(text: impl Fn() -> String, fields: &Value) {
     });
 }
 
-// Guarantee (users): `synod top` names the prefix and the user of a deletion, and only root sees it.
+// Guarantee (users): `synod top` names the prefix and the user of a deletion, and only root sees
+// it.
 #[test]
 fn top_says_who_has_deleted_what() {
     let machine = Machine::new();
@@ -125,8 +126,8 @@ fn the_audit_log_has_the_changes_and_no_secrets() {
     assert!(line("Lease/LeaseGrant")["response"]["ID"].is_string(), "{text}");
 }
 
-// Guarantee (users): With `--audit-log-required` a member refuses changes while the audit log cannot
-// be written, and loses no line of those that it has taken.
+// Guarantee (users): With `--audit-log-required` a member refuses changes while the audit log
+// cannot be written, and loses no line of those that it has taken.
 #[test]
 fn a_required_audit_log_stops_changes_until_it_is_written_again() {
     let machine = Machine::new();
