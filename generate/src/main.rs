@@ -26,6 +26,7 @@ const SOURCES: &[&str] = &[
     "shards.proto",
     "moving.proto",
     "load.proto",
+    "backup.proto",
 ];
 /// The methods that came after the release of their service. Programs implement its trait without
 /// them, so they have a default body and no type of their own.
@@ -89,6 +90,7 @@ impl ServiceGenerator for Table {
             "Shards" => ("shards", "Shards"),
             "Moving" => ("moving", "Moving"),
             "Load" => ("load", "Load"),
+            "Backup" => ("backup", "Backup"),
             _ => (package.as_str(), ""),
         };
         let (mut stem, mut name) = (name.to_lowercase(), name.clone());

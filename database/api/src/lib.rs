@@ -56,4 +56,6 @@ packages! {
     moving = "generated/synod.moving.rs";
     /// Synod's own service Load with its messages.
     load = "generated/synod.load.rs";
+    /// Synod's own service Backup with its messages.
+    backup = "generated/synod.backup.rs";
 }

@@ -47,7 +47,14 @@ pub struct FullSummaryResponse {
     /// Its troubles that do not affect its vote, each as the rest of a sentence about the member.
     #[prost(string, repeated, tag = "1005")]
     pub warnings: Vec<String>,
+    /// The age of the oldest continuous backup, if there is one.
+    #[prost(double, optional, tag = "1006")]
+    pub backup_age_seconds: Option<f64>,
 }
+
+/// A continuous backup that is older than this is in trouble.
+#[doc(hidden)]
+pub const BACKUP_AGE_MAX: std::time::Duration = std::time::Duration::from_secs(60);
 
 /// A member's view of the replicas of a divided keyspace, and of the planner.
 #[derive(Clone, PartialEq, Eq, prost::Message)]

@@ -18,6 +18,10 @@ pub const PERMISSION_DENIED: &str = "etcdserver: permission denied";
 pub const ROLE_EXISTS: &str = "etcdserver: role name already exists";
 /// Authentication cannot be enabled before the user `root` has the role `root`.
 pub const ROOT_ROLE_NOT_FOUND: &str = "etcdserver: root user does not have root role";
+/// The history that a request needs is gone.
+pub const COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted";
+/// The cluster has not reached a revision.
+pub const FUTURE_REVISION: &str = "etcdserver: mvcc: required revision is a future revision";
 /// A change of the members is refused while some of them are not connected.
 pub const UNHEALTHY: &str = "etcdserver: unhealthy cluster";
 /// The request has neither a token nor the certificate of a user.
@@ -34,6 +38,8 @@ mod tests {
         assert_eq!(AUTH_NOT_ENABLED, server::AUTH_NOT_ENABLED.text);
         assert_eq!(AUTH_OLD_REVISION, server::AUTH_OLD_REVISION.text);
         assert_eq!(INVALID_AUTH_TOKEN, server::INVALID_AUTH_TOKEN.text);
+        assert_eq!(COMPACTED, server::COMPACTED.text);
+        assert_eq!(FUTURE_REVISION, server::FUTURE_REVISION.text);
         assert_eq!(NO_LEADER, server::NO_LEADER.text);
         assert_eq!(NOT_JOINED, server::NOT_JOINED.text);
         assert_eq!(PERMISSION_DENIED, server::PERMISSION_DENIED.text);

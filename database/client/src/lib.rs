@@ -27,6 +27,7 @@ pub mod json;
 mod kerberos;
 mod login;
 mod metrics;
+pub mod moment;
 mod precise_sleep;
 mod prefix;
 mod stream;
@@ -46,6 +47,7 @@ use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
+use synod_api::backup::backup_client::BackupClient;
 use synod_api::etcdserverpb::auth_client::AuthClient;
 use synod_api::etcdserverpb::cluster_client::ClusterClient;
 use synod_api::etcdserverpb::full_maintenance_client::FullMaintenanceClient;
@@ -203,6 +205,11 @@ impl Client {
             let alone = Self { endpoints: vec![endpoint.clone()], user: self.user.clone(), ..*self };
             (endpoint.name().to_owned(), alone)
         })
+    }
+
+    /// Makes the second endpoint the first one to try.
+    pub fn rotate(&mut self) {
+        self.endpoints.rotate_left(1);
     }
 
     /// The number of endpoints.
@@ -450,6 +457,11 @@ pub fn maintenance(channel: Channel) -> FullMaintenanceClient<Channel> {
 /// The stub for the causes of the load, which only Synod has.
 pub fn load(channel: Channel) -> LoadClient<Channel> {
     LoadClient::new(channel)
+}
+
+/// The stub for times and continuous backups, which only Synod has.
+pub fn backup(channel: Channel) -> BackupClient<Channel> {
+    BackupClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX)
 }
 
 /// The stub for the shard map, which only Synod has.

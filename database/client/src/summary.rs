@@ -23,6 +23,7 @@ pub struct Summary {
     /// `None` while the keyspace is whole, and for earlier versions.
     pub(crate) outlook: Option<Outlook>,
     pub(crate) warnings: Vec<String>,
+    pub(crate) backup_age_seconds: Option<f64>,
 }
 
 impl Summary {
@@ -36,10 +37,19 @@ impl Summary {
             release,
             outlook,
             warnings,
+            backup_age_seconds,
             ..
         } = response.into_inner()
         {
-            return Ok(Response::new(Summary { status, list: Ok(list), links, release, outlook, warnings }));
+            return Ok(Response::new(Summary {
+                status,
+                list: Ok(list),
+                links,
+                release,
+                outlook,
+                warnings,
+                backup_age_seconds,
+            }));
         }
         // etcd and earlier versions have no summary.
         let (mut maintenance, mut observers) = (maintenance(channel.clone()), observers(channel));
@@ -53,6 +63,7 @@ impl Summary {
             release: None,
             outlook: None,
             warnings: Vec::new(),
+            backup_age_seconds: None,
         }))
     }
 

@@ -1,4 +1,4 @@
-//! The order of the pages in a snapshot of a divided keyspace.
+//! The order of the pages in a snapshot of a divided keyspace, and in a continuous backup.
 //!
 //! No member has all keys, so such a snapshot is not a copy of one store. It has the shared state
 //! of one member ([`View::shared_chunk`](synod_storage::mvcc::View::shared_chunk)), and then a copy
@@ -9,8 +9,16 @@
 //! shard. The rest of the span then continues from the same cursor. So shards may be split and
 //! moved while a snapshot is taken, and a reader needs no map to see that no key is missing.
 
+mod frame;
+pub(crate) mod records;
+
 use synod_storage::kv::Span;
 use synod_storage::mvcc::{CopyCursor, CopyPage, Revision, StoreError};
+
+#[doc(hidden)]
+pub use self::frame::{Frame, Wanted};
+#[doc(hidden)]
+pub use self::records::{BACKUPS_MAX, Record, RecordChange};
 
 /// The pages of a snapshot that have yet to be fetched or read.
 #[derive(Clone, Debug)]
@@ -24,6 +32,19 @@ impl PageOrder {
     /// The order for a shared state with these revisions.
     pub fn new(compacted: Revision, revision: Revision) -> PageOrder {
         PageOrder { left: vec![(Span::ALL, CopyCursor::new(compacted))], revision }
+    }
+
+    /// The order for the changes after the revision `after`, and up to `revision`.
+    #[doc(hidden)]
+    pub fn of_changes(after: Revision, revision: Revision) -> PageOrder {
+        let left = Vec::from_iter((after < revision).then(|| (Span::ALL, CopyCursor::after(after))));
+        PageOrder { left, revision }
+    }
+
+    /// Ends with an earlier revision. The cursor after the last page must not be beyond it.
+    #[doc(hidden)]
+    pub fn end_with(&mut self, revision: Revision) {
+        self.revision = revision;
     }
 
     /// The span and the cursor of the next page; `None` after the last one.

@@ -6,11 +6,13 @@ use synod_raft::{Entry, Index, Payload};
 use synod_storage::mvcc::{LeaseId, Operation};
 
 use crate::auth::{Caller, TicketLogin, UserChange};
+use crate::backup::RecordChange;
 use crate::codec::{Codec, decode};
 use crate::decided::Decided;
 use crate::membership::LEARNERS_MAX;
 use crate::move_state::MoveChange;
 use crate::shard_map::ShardChange;
+use crate::times::Mark;
 use crate::{Attributes, Level, MemberChange, MembershipChange, VoteChange};
 
 pub use crate::attributes::CLIENT_URLS_MAX;
@@ -98,6 +100,12 @@ pub enum Change {
     /// A step of a move from another cluster.
     #[doc(hidden)]
     Move(Box<MoveChange>),
+    /// A revision that the leader had at a time; `None` if it stops recording times.
+    #[doc(hidden)]
+    Time(Option<Mark>),
+    /// A change of the records of continuous backups.
+    #[doc(hidden)]
+    Backup(Box<RecordChange>),
 }
 
 impl Change {
@@ -116,6 +124,7 @@ impl Change {
             Change::FurtherLearner { .. } => Level::LEARNERS,
             Change::TicketLogin(_) => Level::TICKETS,
             Change::Move(_) => Level::MOVE,
+            Change::Time(_) | Change::Backup(_) => Level::TIMES,
         }
     }
 
@@ -196,6 +205,8 @@ impl Change {
             Change::LeaseCheckpoint(leases) => plain(5, leases, out),
             Change::TicketLogin(login) => plain(6, login, out),
             Change::Move(change) => plain(7, change, out),
+            Change::Time(mark) => plain(8, mark, out),
+            Change::Backup(change) => plain(9, change, out),
             Change::Guarded(caller, operation) => {
                 caller.encode(out);
                 operation.encode_into(out);
@@ -226,6 +237,8 @@ impl Change {
             5 => Change::LeaseCheckpoint(Codec::from_bytes(bytes)?),
             6 => Change::TicketLogin(Codec::from_bytes(bytes)?),
             7 => Change::Move(Codec::from_bytes(bytes)?),
+            8 => Change::Time(Codec::from_bytes(bytes)?),
+            9 => Change::Backup(Codec::from_bytes(bytes)?),
             GUARDED => Change::Guarded(decode(&mut bytes)?, Operation::decode(bytes).ok()?),
             BY_CALLER => {
                 let caller = decode(&mut bytes)?;

@@ -19,11 +19,12 @@
 //!    member has reported that it reads it. Until then, the proposer behaves like a program of the
 //!    level before. A change of the members waits only for those that are connected: a lost member
 //!    never answers, and must be removable. The same holds for [`Level::PLANNER`]. A login with a
-//!    ticket also waits for those that were last known to be older.
+//!    ticket and [`Level::TIMES`] also wait for those that were last known to be older.
 //! 4. The first such entry raises the cluster's level. The level is in every replica's store and in
 //!    its snapshots. Before that, any member can return to an older program. After it, an older
 //!    program refuses the store at its start. The exceptions are entries that leave nothing in
-//!    the store that an older program must read: a further learner, and a login with a ticket.
+//!    the store that an older program must read: a further learner, a login with a ticket, and
+//!    those of [`Level::TIMES`].
 //! 5. A program that finds an entry, a snapshot or a store of a higher level than its own stops
 //!    with a message that explains this. Nothing is lost: the newer program can continue.
 //!
@@ -70,15 +71,17 @@ impl Level {
     pub const REPAIR: Level = Level(12);
     /// A cluster that follows another one, or has done so.
     pub const MOVE: Level = Level(13);
+    /// The times of revisions, and the records of continuous backups. No store has this level.
+    pub const TIMES: Level = Level(14);
     /// The highest that this program reads.
-    pub const NEWEST: Level = Level::MOVE;
+    pub const NEWEST: Level = Level::TIMES;
 
     /// The level that a cluster has at least after an entry of this level.
     ///
-    /// Older programs read a list with several learners, and carry the replay cache along unread.
+    /// Older programs read a list with several learners, and carry the other records along unread.
     /// And a cluster at [`Level::SHARDS`] or above is treated as one that may be divided.
     pub(crate) fn lasting(self) -> Level {
-        if matches!(self, Level::LEARNERS | Level::TICKETS) { Level::FIRST } else { self }
+        if matches!(self, Level::LEARNERS | Level::TICKETS | Level::TIMES) { Level::FIRST } else { self }
     }
 }
 

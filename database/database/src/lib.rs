@@ -98,6 +98,8 @@ pub mod replica;
 mod session;
 pub mod shard_map;
 mod shard_messages;
+#[doc(hidden)]
+pub mod times;
 pub mod votes;
 pub mod watch;
 
@@ -115,6 +117,8 @@ pub use node::{Applied, GroupConfig, MemberMessage};
 pub use query::{Answer, Consistency, Query};
 #[allow(deprecated)]
 pub use released::root::*;
+#[doc(hidden)]
+pub use replica::Repetition;
 pub use replica::{
     ForceRefusal, Founding, Importing, Replayed, Restored, Restoring, ShardingConfig, Survivor, Tally,
 };

@@ -53,6 +53,7 @@ pub use identity::cluster_id_of;
 pub use log_reading::{ReadLog, read_log};
 pub use open::{DataDir, open, records_of};
 pub use rehearsal::{Rehearsal, hash_file};
+pub use restore::{Continuation, restore_and_continue};
 pub use restore::{RestorePlan, check_restorable, restore, restore_as, restore_with};
 pub use restore_error::RestoreError;
 pub use timed_kv::{Engine, StoreView};

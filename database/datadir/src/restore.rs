@@ -11,8 +11,9 @@ use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
 use synod_database::shard_map::Division;
-use synod_database::{Restored, raft};
+use synod_database::{Founding, Restored, raft};
 use synod_machine::NodeId;
+use synod_storage::kv::FjallKv;
 
 use crate::config::{MemberConfig, StartError};
 use crate::etcd_files::{EtcdFile, RestoreOptions, warn_of_log};
@@ -79,6 +80,24 @@ pub fn restore_as(
     path: &Path,
     plan: &RestorePlan,
 ) -> Result<(Restored, Vec<String>), RestoreError> {
+    restore_and_continue(config, path, plan, &mut |_| Ok(0))
+}
+
+/// Adds later changes to a snapshot. It returns a number that tells its result from others.
+#[doc(hidden)]
+pub type Continuation<'c> = dyn FnMut(&mut Founding<FjallKv>) -> Result<u64, RestoreError> + 'c;
+
+/// As [`restore_as`], with later changes. Members that get different ones form different clusters.
+///
+/// # Errors
+/// [`RestoreError`]; then no member was created.
+#[doc(hidden)]
+pub fn restore_and_continue(
+    config: &MemberConfig,
+    path: &Path,
+    plan: &RestorePlan,
+    later: &mut Continuation<'_>,
+) -> Result<(Restored, Vec<String>), RestoreError> {
     let member = config.data_dir.join("member");
     // Scripts may have created the directory, or emptied it.
     if member.exists() && !fs::read_dir(&member).is_ok_and(|mut entries| entries.next().is_none()) {
@@ -96,7 +115,7 @@ pub fn restore_as(
     };
     let fresh = config.data_dir.join("member.restoring");
     new_member::clear(&fresh)?;
-    let created = create(config, &fresh, &mut source, plan, &mut notes).and_then(|restored| {
+    let created = create(config, &fresh, (&mut source, later), plan, &mut notes).and_then(|restored| {
         log_directory.map_or(Ok(()), |directory| directory.receive_log(&fresh))?;
         Ok(restored)
     });
@@ -116,7 +135,7 @@ const ALL_KEYS: &str = "the snapshot is of a divided keyspace, and this member g
 fn create(
     config: &MemberConfig,
     fresh: &Path,
-    source: &mut Source,
+    (source, later): (&mut Source, &mut Continuation<'_>),
     plan: &RestorePlan,
     notes: &mut Vec<String>,
 ) -> Result<Restored, RestoreError> {
@@ -138,6 +157,7 @@ fn create(
             snapshot.restore(engine, fresh, division.as_ref().map(|division| (division, me)))?
         }
     };
+    let config = &MemberConfig { cluster_id: config.cluster_id ^ later(&mut founding)?, ..config.clone() };
     let has_all_keys = division.is_none();
     if divides && has_all_keys {
         division = Division::new(&founding.sample().map_err(StartError::Store)?, &members, plan.copies);

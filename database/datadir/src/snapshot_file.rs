@@ -20,10 +20,11 @@ use synod_database::backup::PageOrder;
 use synod_database::shard_map::{Division, KeySample};
 use synod_database::{Founding, Restoring};
 use synod_machine::NodeId;
-use synod_storage::kv::{Kv, Reader};
+use synod_storage::kv::{FjallKv, Kv, Reader};
 use synod_storage::mvcc::{ChunkSummary, CopyPage, SnapshotCursor, StoreError, View};
 
 use crate::free_space::free_bytes;
+use crate::new_member;
 use crate::restore_error::{RestoreError, file_error};
 
 /// The number is the version of the format.
@@ -107,6 +108,26 @@ pub fn check<S: Reader>(view: &View<S>) -> Result<(), StoreError> {
         cursor = view.snapshot_chunk(&at, CHUNK_BYTES)?.next;
     }
     Ok(())
+}
+
+/// The revision of a snapshot with this beginning; `None` if more bytes are needed.
+///
+/// # Errors
+/// When they are damaged.
+#[doc(hidden)]
+pub fn revision_of(beginning: &[u8]) -> Result<Option<i64>, StoreError> {
+    let first = beginning.get(HEADER.len()..).and_then(<[u8]>::split_first_chunk);
+    let chunk = first.and_then(|(length, rest)| rest.get(..u32::from_le_bytes(*length) as usize));
+    chunk.map(|chunk| Ok(ChunkSummary::of(&Bytes::copy_from_slice(chunk))?.revision)).transpose()
+}
+
+/// Restores all keys of a snapshot into a store in the empty `directory`, without making a member.
+///
+/// # Errors
+/// When the file cannot be restored there.
+#[doc(hidden)]
+pub fn unpack(path: &Path, directory: &Path) -> Result<Founding<FjallKv>, RestoreError> {
+    SnapshotFile::open(path, true)?.restore(new_member::open_engine(directory)?, directory, None)
 }
 
 /// Zeros that follow this many bytes.

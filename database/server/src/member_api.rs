@@ -33,6 +33,8 @@
 //! While [`MemberApi::is_guarded`], each call of a client gets a backend of its own:
 //! [`MemberApi::identify`] finds the caller, and [`MemberApi::for_caller`] binds it.
 
+mod backups;
+
 use std::fmt;
 use std::future::Future;
 use std::net::IpAddr;
@@ -48,6 +50,7 @@ use synod_storage::mvcc::{
 };
 use tokio::sync::mpsc;
 
+pub use self::backups::BackupApi;
 use crate::accounting::Account;
 use crate::metrics::Metrics;
 use crate::proto::inspect::RecordRequest;
@@ -113,6 +116,12 @@ pub trait MemberApi: Send + Sync + 'static {
     where
         Self: Sized,
     {
+        None
+    }
+
+    /// Its part in continuous backups.
+    #[doc(hidden)]
+    fn backups(&self) -> Option<&dyn BackupApi> {
         None
     }
 

@@ -220,6 +220,8 @@ metrics! {
     move_equal_at: Gauge = "synod_move_equal_timestamp_seconds";
     /// The notes that `synod move status` shows. After the copy, each is a problem.
     move_notes: Gauge = "synod_move_notes";
+    /// The age of the oldest continuous backup, in whole seconds; -1 if there is none.
+    backup_age: Gauge = "synod_backup_age_seconds";
     /// Whether values of the format before are still being moved.
     store_converting: Gauge = "synod_store_converting";
     /// Whether the store fails to free the space of dead values, or to convert its values.

@@ -3,11 +3,11 @@
 use std::sync::LazyLock;
 
 use prost_reflect::{DescriptorPool, MethodDescriptor};
-pub(crate) use synod_api::load;
 use synod_api::{DESCRIPTORS, RpcMethod};
 pub use synod_api::{
     authpb, etcdserverpb, health, inspect, moving, mvccpb, observers, shards, summary, v3electionpb, v3lockpb,
 };
+pub(crate) use synod_api::{backup, load};
 
 static POOL: LazyLock<DescriptorPool> =
     LazyLock::new(|| DescriptorPool::decode(DESCRIPTORS).expect("the generator wrote valid descriptors"));

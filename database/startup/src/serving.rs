@@ -187,6 +187,7 @@ async fn try_start(
     member.kerberos = kerberos(config)?;
     (member.slow_request, member.slow_apply) = (Some(config.slow_request), Some(config.slow_apply));
     member.audit_log = audit::open(config, &metrics)?;
+    member.revision_times = config.revision_times;
     member.etcd_version = config.etcd_version;
     member.retained_entries_max = Some(config.retained_entries);
     let mut listeners = sockets::for_clients(config)?;

@@ -1,6 +1,7 @@
 //! A run: windows with faults under load. After each window the cluster is healed, and everything
 //! that the clients saw is judged.
 
+pub mod backups;
 mod epochs;
 mod replicas;
 pub mod resources;
@@ -15,6 +16,7 @@ use synod_load::convert::signed;
 use synod_test_cluster::{Place, Program, ServerKind};
 use tokio::task::JoinSet;
 
+use self::backups::Backup;
 use crate::connection::ANSWER_TIMEOUT;
 use crate::fault::FaultKind;
 use crate::journal::Shared;
@@ -96,6 +98,7 @@ pub struct Campaign {
     plan: Plan,
     pub shared: Shared,
     pub nemesis: Nemesis,
+    pub backup: Option<Backup>,
     base: Replay,
     carried: Vec<KvOperation>,
     /// How many windows have begun.
@@ -108,7 +111,7 @@ impl Campaign {
         testbed.shared = testbed.shared.as_user(login(&plan.kinds, users::ROOT));
         let shared = testbed.shared.clone();
         let nemesis = Nemesis::new(testbed, Rng::new(plan.seed, 1), &plan.kinds, plan.pace);
-        Self { plan, shared, nemesis, base: Replay::default(), carried: Vec::new(), windows: 0 }
+        Self { plan, shared, nemesis, backup: None, base: Replay::default(), carried: Vec::new(), windows: 0 }
     }
 
     /// Divides the keyspace in the next window, and changes its shards from then on.
@@ -158,6 +161,9 @@ impl Campaign {
     /// Waits until all leases have expired, and stops the members.
     pub async fn end(&mut self) -> anyhow::Result<()> {
         self.leases_end().await?;
+        if let Some(backup) = &mut self.backup {
+            backup.end().await?;
+        }
         let Nemesis { supervisor, cluster, .. } = &mut self.nemesis;
         for index in cluster.present() {
             supervisor.stop(cluster, index).await?;
@@ -179,15 +185,19 @@ impl Campaign {
         self.shared.journal().writes_begin();
         self.nemesis.writes_begin();
         let is_cut_short = matches!(action, Action::LoseMajority);
-        match action {
-            Action::InjectFaults => self.nemesis.run(began + self.plan.window).await?,
-            Action::Replace { programs, between } => self.replace(programs, *between).await?,
-            Action::LoseMajority => self.nemesis.lose_majority().await?,
-            Action::Refill => self.nemesis.refill().await?,
-            Action::InjectEarlyFaults => self.nemesis.inject_early_faults().await?,
-            Action::SaveSnapshot => self.nemesis.save_snapshot().await?,
-            Action::MeetOldMember(old) => self.nemesis.meet_old_member(*old).await?,
-        }
+        let mut backup = self.backup.take();
+        let harass = async {
+            match &mut backup {
+                Some(backup) => backup.harass().await,
+                None => std::future::pending().await,
+            }
+        };
+        let acted = tokio::select! {
+            acted = self.act(action, began) => acted,
+            failed = harass => failed,
+        };
+        self.backup = backup;
+        acted?;
         let gap = self.shared.journal().longest_gap();
         if !is_cut_short {
             self.nemesis.heal().await?;
@@ -229,6 +239,9 @@ impl Campaign {
             leases,
         };
         let events = observations.histories[0].1.len();
+        if let Some(backup) = &mut self.backup {
+            backup.check(&self.base, &observations.histories[0].1, until).await?;
+        }
         let Verdict { mut violations, state, carried, checked } = judge(observations);
         violations.extend(self.compare_members(&state).await?);
         // Members of released versions may pause, and no change here can fix them.
@@ -244,6 +257,18 @@ impl Campaign {
         self.say(before, began.elapsed(), checked, events);
         ensure!(violations.is_empty(), "{}", violations.join("\n\n"));
         Ok(gap)
+    }
+
+    async fn act(&mut self, action: &Action, began: Instant) -> anyhow::Result<()> {
+        match action {
+            Action::InjectFaults => self.nemesis.run(began + self.plan.window).await,
+            Action::Replace { programs, between } => self.replace(programs, *between).await,
+            Action::LoseMajority => self.nemesis.lose_majority().await,
+            Action::Refill => self.nemesis.refill().await,
+            Action::InjectEarlyFaults => self.nemesis.inject_early_faults().await,
+            Action::SaveSnapshot => self.nemesis.save_snapshot().await,
+            Action::MeetOldMember(old) => self.nemesis.meet_old_member(*old).await,
+        }
     }
 
     /// Replaces the programs of members, each once the one before is ready again.

@@ -20,6 +20,8 @@
 //! key. Shards are split, merged and moved all the time (`reshaper.rs`), replicas and voters are
 //! lost, and revisions may skip numbers. After each window every shard must have its copies again.
 //!
+//! With `--backup` a continuous backup runs too (`campaign/backups.rs`).
+//!
 //! # Requirements
 //! As root, each member gets a network and a disk of its own, which are removed with the processes
 //! that use them. Other users share this machine's, and the report says which faults were left out.
@@ -43,6 +45,7 @@ use clap::{Args, ValueEnum as _};
 use synod_test_cluster::{Cluster, Place, Program, ServerKind};
 use tokio::signal::unix::{SignalKind, signal};
 
+use crate::campaign::backups::Backup;
 use crate::campaign::{Campaign, Plan};
 use crate::fault::FaultKind;
 use crate::nemesis::Pace;
@@ -96,6 +99,9 @@ pub struct Torture {
     /// Leave the shards to the cluster's planner for most of the time, with small quotas
     #[arg(long, requires = "shards")]
     planner: bool,
+    /// Run a continuous backup too, inject faults into it, and judge restores from it
+    #[arg(long, conflicts_with_all = ["server", "corrupt", "sweep"])]
+    backup: bool,
     /// The number of members, of which at most five vote [default: 3, or 6 with --shards]
     #[arg(long, value_parser = clap::value_parser!(u8).range(3..=9))]
     members: Option<u8>,
@@ -261,7 +267,12 @@ impl Torture {
             seed,
             kind: self.server,
         };
+        let has_disks = testbed.disks.is_some();
         let mut campaign = Campaign::new(plan, testbed);
+        if self.backup {
+            let (cluster, shared) = (&campaign.nemesis.cluster, campaign.shared.clone());
+            campaign.backup = Some(Backup::new(cluster, directory, shared, has_disks, seed)?);
+        }
         if self.shards {
             campaign.begin_shards(self.planner);
         }

@@ -54,6 +54,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("ntp", &["cli-support", "machine", "protocols", "run"]),
     ("kdc", &["cli-support", "machine", "kerberos", "run", "api", "client", "ctl", "startup"]),
     ("ctl", &["cli-support", "client", "api", "grpc", "check", "load", "trial", "database"]),
+    ("backup", &["cli-support", "client", "ctl", "api", "database", "datadir", "storage", "transport"]),
     ("startup", &["cli-support", "client", "transport", "server"]),
     ("proxy", &["cli-support", "client", "ctl", "startup", "transport", "server"]),
     (
@@ -71,7 +72,9 @@ const MAY_USE: &[(&str, &[&str])] = &[
         "synod",
         &[
             "cli-support",
+            "client",
             "ctl",
+            "backup",
             "startup",
             "proxy",
             "cluster-pages",

@@ -34,6 +34,7 @@ const KNOWN: &[(&str, usize, &str)] = &[
     ("lab/ntp/src/network.rs", 1, "the server ends"),
     ("lib/transport/src/greeting.rs", 1, "the peer is refused, and dials again"),
     ("lib/transport/src/shared.rs", 1, "the transport fails, and with it the member"),
+    ("database/server/src/engine/handle/backups.rs", 1, "the request fails"),
     ("database/server/src/api/load.rs", 1, "the request fails"),
     ("database/server/src/engine/handle/sizes.rs", 1, "the requests fail until the next count"),
     ("database/server/src/api/range_pieces.rs", 1, "the client's stream is reset"),

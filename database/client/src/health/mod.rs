@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 
 use synod_api::etcdserverpb::{FullStatusResponse, Member};
-use synod_api::summary::Release;
+use synod_api::summary::{BACKUP_AGE_MAX, Release};
 use synod_cli_support::{Exit, size};
 
 use crate::Summary;
@@ -70,6 +70,8 @@ pub struct Report {
     outlooks: Outlooks,
     /// Sentences about troubles that cost no vote, each with a space before it.
     warnings: String,
+    /// The age of the oldest continuous backup, in seconds.
+    backup_age: Option<f64>,
 }
 
 /// The cluster's health, from the best to the worst.
@@ -107,6 +109,7 @@ impl Report {
             releases: BTreeMap::new(),
             outlooks: Outlooks::default(),
             warnings: String::new(),
+            backup_age: None,
         }
     }
 
@@ -120,6 +123,9 @@ impl Report {
             if let Ok(summary) = &answer {
                 report.views.add(summary);
                 report.links.add(summary);
+                if summary.status.leader == member.id {
+                    report.backup_age = summary.backup_age_seconds;
+                }
                 report.warnings.extend(summary.warnings.iter().map(|it| format!(" {} {it}.", name(&member))));
                 report.outlooks.0.extend(summary.outlook.clone().map(|outlook| (member.id, outlook)));
                 report.releases.extend(summary.release.clone().map(|release| (member.id, release)));
@@ -145,6 +151,7 @@ impl Report {
         } else if self.views.complaint().is_some()
             || self.links.has_detour()
             || !self.warnings.is_empty()
+            || self.backup_age.is_some_and(|age| age > BACKUP_AGE_MAX.as_secs_f64())
             || self.outlooks.show_trouble(self.leader())
             || self.members.iter().any(|member| !self.is_working(member))
         {
@@ -253,6 +260,7 @@ impl Report {
         let name = |id| self.name_of(id);
         let members = members
             + &self.warnings
+            + &self.backup_age.map(|age| format!(" The backup is {age:.1} s old.")).unwrap_or_default()
             + &self.links.complaints(&name)
             + &self.outlooks.complaints(self.leader(), &name);
         match self.alarms() {
@@ -286,6 +294,7 @@ impl Report {
             .number_always("voters", self.voters().count() as u64)
             .number_always("answering", self.answering().count() as u64)
             .raw("failures_allowed", &allowed)
+            .object("backup_age_seconds", self.backup_age.map(|age| format!("{age:.3}")))
             .object("shards", self.shards.as_ref().map(Health::to_json))
             .object(
                 "planner",
@@ -634,6 +643,7 @@ mod tests {
                     release: None,
                     outlook: None,
                     warnings: Vec::new(),
+                    backup_age_seconds: None,
                 }),
             )
         };
@@ -702,7 +712,15 @@ n3      no answer  http://10.0.0.3:2379  -     -        -       -      -        
             let (status, list) = (status(id, 1).expect("a status"), Err(tonic::Status::unavailable("")));
             (
                 member(id, silent()).member,
-                Ok(Summary { status, list, links: Vec::new(), release, outlook: None, warnings: Vec::new() }),
+                Ok(Summary {
+                    status,
+                    list,
+                    links: Vec::new(),
+                    release,
+                    outlook: None,
+                    warnings: Vec::new(),
+                    backup_age_seconds: None,
+                }),
             )
         };
         let report =

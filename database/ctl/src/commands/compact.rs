@@ -5,6 +5,7 @@ use std::time::Instant;
 use synod_api::etcdserverpb::CompactionRequest;
 use synod_cli_support::progress::show_while;
 use synod_cli_support::{Exit, Failure};
+use synod_client::moment::Moment;
 use synod_client::{self as client, Repeat};
 
 use super::{Context, block_on};
@@ -12,6 +13,7 @@ use super::{Context, block_on};
 const EXAMPLES: &str = "\
 Examples:
   synod compact 1000
+  synod compact '1 hour ago'
   synod compact 1000 --physical          wait until the old data is removed
 ";
 
@@ -19,8 +21,8 @@ Examples:
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES)]
 pub struct Arguments {
-    /// The oldest revision to keep
-    revision: i64,
+    /// The oldest revision to keep, or a time
+    revision: Moment,
     /// Wait until the old versions are removed from the store
     #[arg(long)]
     physical: bool,
@@ -29,7 +31,8 @@ pub struct Arguments {
 /// Sends the request to one endpoint only. A physical compaction has no timeout by default.
 pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     let client = context.client()?;
-    let request = CompactionRequest { revision: arguments.revision, physical: arguments.physical };
+    let revision = block_on(arguments.revision.revision(&client))?;
+    let request = CompactionRequest { revision, physical: arguments.physical };
     let send = async |channel| client::kv(channel).compact(request).await;
     if arguments.physical {
         let began = Instant::now();
@@ -38,6 +41,6 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     } else {
         block_on(client.call(Repeat::Forbidden, send))?;
     }
-    context.printer().line(format_args!("compacted revision {}", arguments.revision))?;
+    context.printer().line(format_args!("compacted revision {revision}"))?;
     Ok(Exit::Fine)
 }

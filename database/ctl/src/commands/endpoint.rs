@@ -10,6 +10,7 @@ use clap::Subcommand;
 use futures_util::future::join_all;
 use synod_api::etcdserverpb::{AlarmRequest, HashKvRequest, RangeRequest};
 use synod_cli_support::{Exit, Failure, note};
+use synod_client::moment::Moment;
 use synod_client::{Client, call, errors};
 
 use super::{Context, block_on};
@@ -44,9 +45,9 @@ enum Action {
     /// Show each endpoint's hash of all keys up to a revision
     #[command(before_help = example("endpoint hashkv --cluster --rev 100"))]
     Hashkv {
-        /// The revision to hash. 0 means the newest
-        #[arg(long, default_value_t = 0, value_name = "REVISION", hide_default_value = true)]
-        rev: i64,
+        /// The revision or time to hash. 0 means the newest
+        #[arg(long, default_value = "0", value_name = "REVISION", hide_default_value = true)]
+        rev: Moment,
     },
 }
 
@@ -58,7 +59,7 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
         match arguments.action {
             Action::Status => status(context, &client).await,
             Action::Health => health(context, &client).await,
-            Action::Hashkv { rev } => hash(context, &client, rev).await,
+            Action::Hashkv { rev } => hash(context, &client, rev.revision(&client).await?).await,
         }
     })
 }

@@ -3,6 +3,7 @@
 use synod_api::etcdserverpb::range_request::{SortOrder, SortTarget};
 use synod_api::etcdserverpb::{RangeRequest, RangeResponse};
 use synod_cli_support::{Exit, Failure};
+use synod_client::moment::Moment;
 use synod_client::{self as client, Client, Repeat, call};
 use tonic::Response;
 
@@ -35,9 +36,9 @@ pub struct Arguments {
     /// The field to sort by: CREATE, KEY, MODIFY, VALUE or VERSION
     #[arg(long, ignore_case = true, value_name = "TARGET", hide_possible_values = true)]
     sort_by: Option<Target>,
-    /// Read the keys as they were at this revision. 0 means the newest
-    #[arg(long, default_value_t = 0, allow_negative_numbers = true, value_name = "REVISION")]
-    rev: i64,
+    /// Read the keys as they were at this revision or time. 0 means the newest
+    #[arg(long, default_value = "0", allow_negative_numbers = true, value_name = "REVISION")]
+    rev: Moment,
     /// Return the keys without their values
     #[arg(long)]
     keys_only: bool,
@@ -58,39 +59,39 @@ pub struct Arguments {
     /// Return only keys that were created at or after this revision
     #[arg(
         long,
-        default_value_t = 0,
+        default_value = "0",
         hide_default_value = true,
         hide_short_help = true,
         value_name = "REVISION"
     )]
-    min_create_rev: i64,
+    min_create_rev: Moment,
     /// Return only keys that were created at or before this revision
     #[arg(
         long,
-        default_value_t = 0,
+        default_value = "0",
         hide_default_value = true,
         hide_short_help = true,
         value_name = "REVISION"
     )]
-    max_create_rev: i64,
+    max_create_rev: Moment,
     /// Return only keys that were last changed at or after this revision
     #[arg(
         long,
-        default_value_t = 0,
+        default_value = "0",
         hide_default_value = true,
         hide_short_help = true,
         value_name = "REVISION"
     )]
-    min_mod_rev: i64,
+    min_mod_rev: Moment,
     /// Return only keys that were last changed at or before this revision
     #[arg(
         long,
-        default_value_t = 0,
+        default_value = "0",
         hide_default_value = true,
         hide_short_help = true,
         value_name = "REVISION"
     )]
-    max_mod_rev: i64,
+    max_mod_rev: Moment,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -112,7 +113,7 @@ enum Target {
 
 /// Reads the keys, and prints them in the selected format.
 pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
-    let request = arguments.request()?;
+    arguments.keys.range()?;
     let mut printer = context.printer_without_table()?;
     if arguments.count_only && printer.format == Format::Simple {
         return Err(Failure::usage("--count-only is only for `--write-out=fields` and `--write-out=json`"));
@@ -122,6 +123,11 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     }
     printer.style.values_only = arguments.print_value_only;
     let client = context.client()?;
+    let request = arguments.request_with(|moment, is_first| {
+        block_on(async {
+            if is_first { moment.first_revision(&client).await } else { moment.revision(&client).await }
+        })
+    })?;
     if arguments.stream {
         return printer.finish(&block_on(read_stream(&client, &request))?);
     }
@@ -146,24 +152,34 @@ async fn read_stream(client: &Client, request: &RangeRequest) -> Result<RangeRes
 }
 
 impl Arguments {
-    /// The request for these arguments.
+    /// The request for these arguments, as a part of a transaction.
     pub fn request(&self) -> Result<RangeRequest, Failure> {
+        self.request_with(|_, _| Err(Failure::usage("expected a revision in a transaction, found a time")))
+    }
+
+    /// `at` gives the last revision before a time, or with `true` the first one after it.
+    fn request_with(
+        &self,
+        at: impl Fn(Moment, bool) -> Result<i64, Failure>,
+    ) -> Result<RangeRequest, Failure> {
+        let at =
+            |moment, is_first| if let Moment::Revision(it) = moment { Ok(it) } else { at(moment, is_first) };
         let range = self.keys.range()?;
         let (order, target) = self.sorting();
         Ok(RangeRequest {
             key: range.start,
             range_end: range.end,
             limit: self.limit,
-            revision: self.rev.max(0),
+            revision: at(self.rev, false)?.max(0),
             sort_order: order.into(),
             sort_target: target.into(),
             serializable: self.consistency == "s",
             keys_only: self.keys_only,
             count_only: self.count_only,
-            min_mod_revision: self.min_mod_rev,
-            max_mod_revision: self.max_mod_rev,
-            min_create_revision: self.min_create_rev,
-            max_create_revision: self.max_create_rev,
+            min_mod_revision: at(self.min_mod_rev, true)?,
+            max_mod_revision: at(self.max_mod_rev, false)?,
+            min_create_revision: at(self.min_create_rev, true)?,
+            max_create_revision: at(self.max_create_rev, false)?,
         })
     }
 

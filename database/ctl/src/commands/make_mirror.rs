@@ -14,6 +14,7 @@ use synod_api::etcdserverpb::{
 };
 use synod_api::mvccpb::event::EventType;
 use synod_cli_support::{Exit, Failure, note};
+use synod_client::moment::Moment;
 use synod_client::{self as client, Client, call};
 
 use super::watch::Session;
@@ -49,10 +50,9 @@ pub struct Arguments {
     /// Remove the prefix from the keys at the destination
     #[arg(long)]
     no_dest_prefix: bool,
-    /// Copy only the changes from this revision on. 0 and 1 copy the present keys first
-    #[arg(long, default_value_t = 0, value_name = "REVISION", hide_default_value = true)]
-    #[arg(value_parser = clap::value_parser!(i64).range(0..))]
-    rev: i64,
+    /// Copy only the changes from this revision or time on. 0 and 1 copy the present keys first
+    #[arg(long, default_value = "0", value_name = "REVISION", hide_default_value = true)]
+    rev: Moment,
     /// The most operations in one transaction at the destination. 0 means no limit
     #[arg(long, default_value_t = 128, value_name = "N")]
     max_txn_ops: usize,
@@ -106,8 +106,12 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
         written: AtomicU64::new(0),
     };
     block_on(async {
+        let start = arguments.rev.first_revision(&mirror.source).await?;
+        if start < 0 {
+            return Err(Failure::usage(format!("--rev: expected 0 or more, found {start}")));
+        }
         tokio::select! {
-            result = mirror.run(arguments.rev) => result,
+            result = mirror.run(start) => result,
             failure = report(context, &mirror.written) => Err(failure),
         }
     })

@@ -11,7 +11,7 @@ use synod_api::etcdserverpb::SnapshotRequest;
 use synod_cli_support::progress::show_while;
 use synod_cli_support::{Exit, Failure, note, size};
 use synod_client::survey::{Freshness, Survey};
-use synod_client::{self as client, Client, words};
+use synod_client::{self as client, Channel, Client, words};
 use synod_grpc::status::percent_decode;
 use tonic::metadata::{Ascii, MetadataValue};
 
@@ -34,7 +34,8 @@ pub struct SaveArguments {
 
 /// The format of a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub(super) enum Form {
+#[allow(missing_docs, reason = "a comment would become a part of the help")]
+pub enum Form {
     Synod,
     Etcd,
 }
@@ -98,32 +99,48 @@ pub(super) async fn copy(
     let (_, channel) = client.connect(0).await?;
     let saved = Cell::new(0);
     let copying = async {
-        let mut stub = client::maintenance(channel);
-        let mut request = tonic::Request::new(SnapshotRequest {});
-        let name = if form == Form::Etcd { "etcd" } else { "synod" };
-        request.metadata_mut().insert("snapshot-format", MetadataValue::from_static(name));
-        lost.map(|lost| request.metadata_mut().insert("lost-shards", lost));
-        let pieces = stub.snapshot(request).await;
-        let mut pieces = pieces.map_err(|error| client::failure_of(&error))?.into_inner();
-        let mut digest = Sha256Behind::default();
-        while let Some(piece) = pieces.message().await.map_err(|error| client::failure_of(&error))? {
-            if saved.get() == 0 && form == Form::Etcd && piece.blob.starts_with(b"synod snapshot") {
+        let write = async |piece: &[u8]| {
+            if saved.get() == 0 && form == Form::Etcd && piece.starts_with(b"synod snapshot") {
                 return Err(Failure::refused(
                     "this member's version cannot write snapshots in etcd's format: upgrade the member",
                 ));
             }
-            file.write_all(&piece.blob).map_err(&failed)?;
-            digest.update(&piece.blob);
-            saved.set(saved.get() + piece.blob.len() as u64);
-        }
-        // A damaged member names in its status what it has left out.
-        let trailers = pieces.trailers().await.ok().flatten().unwrap_or_default();
-        let left_out = trailers.get("grpc-message").map(|text| percent_decode(text.as_encoded_bytes()));
-        left_out.iter().flat_map(|parts| parts.lines()).for_each(|part| note!("Left out: {part}"));
-        let damaged = "the snapshot is damaged (its SHA-256 does not match); save it again";
-        if digest.fits() { Ok(()) } else { Err(Failure::unreachable(damaged)) }
+            saved.set(saved.get() + piece.len() as u64);
+            file.write_all(piece).map_err(&failed)
+        };
+        download(channel, form, lost, write).await?.lines().for_each(|part| note!("Left out: {part}"));
+        Ok(())
     };
     show_while(|| format!("{} saved", size(saved.get() as i64)), copying).await
+}
+
+/// Passes a member's snapshot to `write`. Returns a line for each part that it lacks.
+pub async fn download(
+    channel: Channel,
+    form: Form,
+    lost: Option<MetadataValue<Ascii>>,
+    mut write: impl AsyncFnMut(&[u8]) -> Result<(), Failure>,
+) -> Result<String, Failure> {
+    let mut request = tonic::Request::new(SnapshotRequest {});
+    let name = if form == Form::Etcd { "etcd" } else { "synod" };
+    request.metadata_mut().insert("snapshot-format", MetadataValue::from_static(name));
+    lost.map(|lost| request.metadata_mut().insert("lost-shards", lost));
+    let pieces = client::maintenance(channel).snapshot(request).await;
+    let mut pieces = pieces.map_err(|error| client::failure_of(&error))?.into_inner();
+    let mut digest = Sha256Behind::default();
+    while let Some(piece) = pieces.message().await.map_err(|error| client::failure_of(&error))? {
+        write(&piece.blob).await?;
+        digest.update(&piece.blob);
+    }
+    if !digest.fits() {
+        return Err(Failure::unreachable(
+            "the snapshot is damaged (its SHA-256 does not match); save it again",
+        ));
+    }
+    // A damaged member names in its status what it has left out.
+    let trailers = pieces.trailers().await.ok().flatten().unwrap_or_default();
+    let left_out = trailers.get("grpc-message").map(|text| percent_decode(text.as_encoded_bytes()));
+    Ok(left_out.unwrap_or_default().to_string())
 }
 
 /// The SHA-256 of a stream without its last bytes, which should be that hash.

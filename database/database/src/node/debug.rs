@@ -160,6 +160,9 @@ fn proposed(change: &Change) -> impl Display + '_ {
         Change::Users(_, change) => write!(f, "{}", user_change(change)),
         Change::TicketLogin(login) => write!(f, "log in {} with a ticket", login.user),
         Change::Move(change) => write!(f, "{change:?}"),
+        Change::Time(None) => f.write_str("forget the times of revisions"),
+        Change::Time(Some(mark)) => write!(f, "record the time of revision {}", mark.revision),
+        Change::Backup(_) => f.write_str("record the progress of a backup"),
         Change::Publish(attributes) => write!(f, "publish {}", attributes.member),
         Change::Membership(_, change) | Change::FurtherLearner { change, .. } => {
             write!(f, "{}", membership_change(change))

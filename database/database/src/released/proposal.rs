@@ -132,8 +132,8 @@ impl From<change::Change> for Change {
                 let login = AuthChange::Login { token: token.unwrap_or_default(), user, checked };
                 Self::Auth(Caller::Member, login)
             }
-            // The released form has no moves, and this change does nothing.
-            New::Move(_) => Self::LeaseCheckpoint(Vec::new()),
+            // The released form has none of these, and this change does nothing.
+            New::Move(_) | New::Time(_) | New::Backup(_) => Self::LeaseCheckpoint(Vec::new()),
             New::Decided(caller, decided) => Self::Auth(caller, AuthChange::Decided(decided)),
             New::Votes(caller, change) => Self::Auth(caller, AuthChange::Votes(change)),
             New::Shards(caller, change) => Self::Auth(caller, AuthChange::Shards(change)),

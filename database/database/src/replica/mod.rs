@@ -59,7 +59,7 @@ pub use self::config::{ReplicaConfig, ShardingConfig};
 pub use self::force::{ForceRefusal, Survivor};
 pub use self::repairs::DamageReport;
 pub use self::replay::Replayed;
-pub use self::restore::{Founding, Importing, Restored, Restoring};
+pub use self::restore::{Founding, Importing, Repetition, Restored, Restoring};
 pub use self::tally::Tally;
 
 /// The state of the database at one node. It is the [`Worker`] of a [`Node`].

@@ -13,6 +13,8 @@
 //! [`Importing`] does the same with the history of another database. Both end in a [`Founding`],
 //! which takes last changes before the replica is complete.
 
+mod repetition;
+
 use std::cell::Cell;
 use std::collections::BTreeMap;
 
@@ -25,8 +27,9 @@ use synod_storage::mvcc::{
     Store, StoreError, Sweep,
 };
 
+pub use self::repetition::Repetition;
 use crate::auth::{AuthError, AuthState, Caller, META_STATE, META_VERSION, UserChange, auth_of};
-use crate::backup::PageOrder;
+use crate::backup::{PageOrder, records};
 use crate::codec::Codec;
 use crate::level::too_new;
 use crate::metadata::{
@@ -301,6 +304,7 @@ impl<K: Kv> Founding<K> {
             }
             store.set_meta(META_MOVE, None);
         }
+        records::inherit(&mut store)?;
         store.set_meta(META_CLUSTER, None);
         store.set_meta(META_SESSIONS, None);
         store.set_meta(META_MEMBERS, None);

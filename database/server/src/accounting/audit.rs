@@ -13,8 +13,11 @@ use prost_reflect::{
 };
 use serde_json::{Map, Value, json};
 use synod_api::RpcMethod;
+use synod_api::backup::RecordsRequest;
 use synod_api::etcdserverpb::AlarmRequest;
 use synod_api::etcdserverpb::alarm_request::AlarmAction;
+use synod_database::backup::RecordChange;
+use synod_database::codec::Codec;
 use synod_storage::mvcc::KEY_BYTES_MAX;
 
 use super::accesses::{self, Access, AnyResponse, Response};
@@ -56,6 +59,10 @@ pub fn is_change(method: RpcMethod, request: &Bytes) -> bool {
         Alarm => AlarmRequest::decode(request.clone()).is_ok_and(|it| it.action() != AlarmAction::Get),
         // Without a mode it only asks for the present one.
         ShardsAuto => !request.is_empty(),
+        // A backup reports its progress twice a second.
+        BackupRecords => RecordsRequest::decode(request.clone())
+            .is_ok_and(|it| !matches!(Codec::from_bytes(it.change), None | Some(RecordChange::Report(..)))),
+        BackupTime | BackupFrame => false,
         Range | RangeStream | Watch | LeaseKeepAlive | LeaseTimeToLive | LeaseLeases | MemberList
         | Status | Hash | HashKv | Snapshot | AuthStatus | Authenticate | UserGet | UserList | RoleGet
         | RoleList | Leader | Observe | InspectMember | InspectRecord | ShardsList | ShardsReplicas

@@ -63,6 +63,8 @@ impl<B: MemberApi> ClusterService<B> {
         summary
             .warnings
             .extend(self.0.backend.account().and_then(|it| it.audit_trouble()).map(str::to_owned));
+        let age = self.0.backend.backups().and_then(|backups| backups.oldest_age());
+        summary.backup_age_seconds = age.map(|age| age.as_secs_f64());
         let release = summary.release.get_or_insert_default();
         super::VERSION.clone_into(&mut release.version);
         release.format_level = Level::NEWEST.0.into();

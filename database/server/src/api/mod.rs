@@ -5,6 +5,7 @@
 //! texts are in one table ([`errors`]). Nothing here keeps state beyond a client's own stream.
 
 mod auth;
+mod backup;
 pub mod check;
 mod cluster;
 pub mod convert;
@@ -27,6 +28,7 @@ mod shards;
 pub mod watch;
 
 pub use auth::AuthService;
+pub(crate) use backup::BackupService;
 pub use cluster::ClusterService;
 pub use edge::{Edge, Signals, requires_leader};
 pub(crate) use election::LEADERS_MAX;

@@ -31,7 +31,7 @@ use super::state::members::Members;
 use super::state::moving::Moving;
 use super::state::shards::Shards;
 use super::tasks::admission::{self, Admission};
-use super::tasks::{leader_log, maintenance, members, moving, recovery, store_format};
+use super::tasks::{leader_log, maintenance, members, moving, recovery, store_format, times};
 use super::threads::apply::{Applier, Reporter};
 use super::threads::core::Core;
 use super::threads::disk::Disk;
@@ -170,8 +170,10 @@ impl Member {
         options.pinned_bytes.inspect(|bytes| views.set_limits(*bytes, options.spare_files));
         replica.set_replace_after(votes.replace_after);
         // The store of an older version may be empty too, if all its entries are still in the log.
-        let is_new =
-            replica.point().index.0 == 0 && !saved.iter().any(|write| matches!(write, Write::Boot { .. }));
+        let is_first_start = !saved.iter().any(|write| matches!(write, Write::Boot { .. }));
+        let is_new = is_first_start && replica.point().index.0 == 0;
+        // A member that joins has an empty store and a changed list of members.
+        let is_founding = is_first_start && (!is_new || opened.membership.index == 0);
         let convert_after = store_format::at_start(&views, options.store_format, is_new);
         let is_recovering = opened.lives.guard.condition != Condition::Sound;
         let mut node_config = node_config(&config, retained_entries_max)?;
@@ -225,6 +227,8 @@ impl Member {
             })?;
         }
         member.start_tasks(directory_id, tls, convert_after, runtime);
+        let times = times::run(member.handle(), options.revision_times, is_founding && !is_recovering);
+        member.spawn_task("recording times", times, runtime);
         if opened.may_be_behind && !is_recovering {
             tracing::info!("{}", freshness::BEHIND);
         }

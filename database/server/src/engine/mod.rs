@@ -62,13 +62,13 @@ pub use synod_datadir::membership::{KnownMember, Membership};
 pub use synod_datadir::salvage::{SalvageReport, salvage_offline};
 pub use synod_datadir::set_aside::set_diverged_aside;
 pub use synod_datadir::snapshot_file::SnapshotStatus;
+#[doc(hidden)]
+pub use synod_datadir::{Continuation, Rehearsal, free_space::space_of, restore_and_continue};
 pub use synod_datadir::{
     MemberConfig, PeerMember, RestoreError, RestorePlan, StartError, Survivors, can_be_forced,
     check_restorable, cluster_id_of, defragment_offline, force_new_cluster, force_new_cluster_with,
     forget_forced, mark_forced, restore, restore_as, restore_with,
 };
-#[doc(hidden)]
-pub use synod_datadir::{Rehearsal, free_space::space_of};
 
 pub use auth::{AuthOptions, Jwt, JwtError, JwtFiles, Kerberos, KerberosError};
 pub use handle::{MemberHandle, hash_file};
@@ -76,7 +76,7 @@ pub use handle::{MemberHandle, hash_file};
 pub use join::replace_damaged;
 pub use join::{JoinError, check_founder, join, rejoin, serving_member, survivors};
 pub use member::Member;
-pub use options::{MemberOptions, StoreFormat};
+pub use options::{MemberOptions, RevisionTimes, StoreFormat};
 #[doc(hidden)]
 pub use source::{Dial, FollowOptions};
 pub use tasks::compactor::{AutoCompaction, auto_compact};

@@ -30,6 +30,8 @@ pub struct MemberOptions {
     pub etcd_version: EtcdVersion,
     /// When the store gets its newest format.
     pub store_format: StoreFormat,
+    /// When the leader records the times of revisions.
+    pub revision_times: RevisionTimes,
     /// The rate at which the scrubber reads the store; `None` for 16 MiB, and 0 for no scrubber.
     pub scrub_bytes_per_second: Option<u64>,
     /// The most bytes for the newest versions of rewritten keys; `None` for 14 MiB.
@@ -67,4 +69,17 @@ pub enum StoreFormat {
     Kept,
     /// The store gets it at once.
     Newest,
+}
+
+/// When a leader records the times of revisions. Versions before 0.1.4 cannot read these entries.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum RevisionTimes {
+    /// At once in a new cluster and for a backup; otherwise a day after the cluster's upgrade.
+    #[default]
+    Automatic,
+    /// As soon as all members can read them.
+    On,
+    /// Never.
+    Off,
 }

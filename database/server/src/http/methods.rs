@@ -16,8 +16,9 @@ use synod_api::summary::SummaryRequest;
 use tonic::Status;
 
 use crate::api::{
-    AuthService, ClientGone, ClusterService, Edge, ElectionService, HealthService, InspectService, KvService,
-    LeaseService, LoadService, LockService, MaintenanceService, MovingService, ShardsService,
+    AuthService, BackupService, ClientGone, ClusterService, Edge, ElectionService, HealthService,
+    InspectService, KvService, LeaseService, LoadService, LockService, MaintenanceService, MovingService,
+    ShardsService,
 };
 use crate::member_api::{Caller, Credentials, MemberApi, Need, RequestError};
 
@@ -188,6 +189,10 @@ table! {
     // Both show the keys of other users.
     LoadTraffic: Root, [], unary!(LoadService.traffic);
     LoadSizes: Root, [], unary!(LoadService.sizes);
+
+    BackupTime: Users, [], unary!(BackupService.time);
+    BackupFrame: Root, [], unary!(BackupService.frame);
+    BackupRecords: Root, [], unary!(BackupService.records);
 
     HealthCheck: Anybody, [], Handler::Unary(check_health);
     HealthWatch: Anybody, [], Handler::HealthWatch;

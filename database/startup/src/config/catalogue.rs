@@ -317,6 +317,12 @@ const LIMITS: &[Flag] = &[
          and an old one gets it a day after the cluster's upgrade.",
     ),
     value(
+        "revision-times",
+        "auto",
+        "Whether to record the times of revisions: on, off or auto. With auto, an upgraded cluster begins a day after \
+         its upgrade, or with its first continuous backup.",
+    ),
+    value(
         "cache-bytes",
         "0",
         "The most memory for the store's caches, in bytes. It must be at least 44040192 (42 MiB). 0 means a 32nd of \

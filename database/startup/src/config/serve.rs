@@ -8,7 +8,7 @@ use synod_cli_support::go_syntax::{duration, parse_bool, split_list, trim_quotes
 use synod_cli_support::log::{Log, LogOutput, Rotation};
 use synod_server::api::{EtcdVersion, feature_gates};
 pub(crate) use synod_server::engine::AutoCompaction;
-use synod_server::engine::StoreFormat;
+use synod_server::engine::{RevisionTimes, StoreFormat};
 use synod_transport::CipherSuites;
 use tracing::Level;
 
@@ -113,6 +113,7 @@ pub struct ServeConfig {
     pub(crate) etcd_version: EtcdVersion,
     /// When the store gets its newest format.
     pub(crate) store_format: StoreFormat,
+    pub(crate) revision_times: RevisionTimes,
     /// The etcd that the cluster follows.
     pub(crate) follow: super::follow::FollowConfig,
     /// The rate of the scrubber; 0 for none.
@@ -191,6 +192,7 @@ impl ServeConfig {
             learners_max: read.number("max-learners", "a number of learners, such as 3")?,
             etcd_version: read.etcd_version()?,
             store_format: read.store_format()?,
+            revision_times: read.revision_times()?,
             follow: read.follow()?,
             cache_bytes: read.cache_bytes()?,
             scrub_bytes_per_second: read
@@ -305,6 +307,16 @@ impl Reader<'_> {
             0 => Ok(None),
             bytes @ CACHE_BYTES_MIN.. => Ok(Some(bytes)),
             _ => Err(self.setting("cache-bytes").expected(&expected)),
+        }
+    }
+
+    fn revision_times(&self) -> Result<RevisionTimes, ConfigError> {
+        let setting = self.setting("revision-times");
+        match setting.value.as_str() {
+            "auto" => Ok(RevisionTimes::Automatic),
+            "on" | "true" => Ok(RevisionTimes::On),
+            "off" | "false" => Ok(RevisionTimes::Off),
+            _ => Err(setting.expected("auto, on or off")),
         }
     }
 

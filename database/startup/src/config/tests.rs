@@ -88,6 +88,7 @@ const EFFECTS: &[Effect] = &[
     ("follow-trusted-ca-file=a", |c| c.follow.authorities == Some("a".into())),
     ("follow-cert-file=c follow-key-file=k", |c| c.follow.certificate == Some(("c".into(), "k".into()))),
     ("follow-user=u follow-password-file=p", |c| c.follow.login == Some(("u".into(), "p".into()))),
+    ("revision-times=off", |c| c.revision_times == synod_server::engine::RevisionTimes::Off),
     ("store-format=3", |c| c.store_format == synod_server::engine::StoreFormat::Kept),
     ("kerberos-keytab=k", |c| c.auth.keytab == Some("k".into())),
     ("kerberos-users=a=b,*=*", |c| c.auth.principals == ["a=b", "*=*"]),

@@ -3,16 +3,19 @@
 use std::path::Path;
 
 use synod_cli_support::Failure;
-use synod_server::engine::{MemberConfig, PeerMember, RestorePlan, Restored, check_restorable, restore_as};
+use synod_server::engine::{
+    Continuation, MemberConfig, PeerMember, RestorePlan, Restored, check_restorable, restore_and_continue,
+};
 
 use crate::config::cluster::InitialMember;
 use crate::config::{ServeConfig, restored_cluster_id};
 
-/// Creates a member's data directory from a snapshot. Also returns notes for the user.
+/// Creates a member's data directory from a snapshot and `later` changes. Also returns notes for the user.
 pub fn restore(
     config: &ServeConfig,
     file: &Path,
     plan: &RestorePlan,
+    later: &mut Continuation<'_>,
 ) -> Result<(Restored, Vec<String>), Failure> {
     // The id of the cluster needs a hash of the whole file, which takes hours for a disk image.
     check_restorable(file).map_err(|error| Failure::usage(error.to_string()))?;
@@ -40,7 +43,7 @@ pub fn restore(
         quota_bytes: config.quota_bytes.unwrap_or(0),
         cache_bytes: 0,
     };
-    restore_as(&member, file, plan).map_err(|error| Failure::usage(error.to_string()))
+    restore_and_continue(&member, file, plan, later).map_err(|error| Failure::usage(error.to_string()))
 }
 
 #[cfg(test)]
@@ -52,7 +55,7 @@ mod tests {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let flags = [format!("--data-dir={}", directory.path().display())];
         let config = crate::config::load_flags(&flags, []).expect("valid flags").config;
-        let failure = restore(&config, Path::new("/dev/zero"), &RestorePlan::default()).err();
+        let failure = restore(&config, Path::new("/dev/zero"), &RestorePlan::default(), &mut |_| Ok(0)).err();
         let message = failure.and_then(|failure| failure.message).expect("a refusal");
         assert!(message.starts_with("/dev/zero: "), "{message}");
     }

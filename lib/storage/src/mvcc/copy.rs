@@ -18,7 +18,7 @@
 use bytes::Bytes;
 
 use super::{
-    KEY_BYTES_MAX, KeyChange, Revision, StoreError, View,
+    KEY_BYTES_MAX, KeyChange, LeaseId, Revision, StoreError, View,
     changes::place_in,
     encoding::{DecodeError, Decoder, put_bytes, put_signed, put_span, with_checksum, without_checksum},
     range_tombstones::LiveReader,
@@ -370,6 +370,20 @@ impl CopyPage {
         let changes = self.changes.iter().filter(|change| span.contains(&change.key)).cloned().collect();
         let (cursor, next) = (self.cursor.clone(), self.next.clone());
         Self { span: self.span.intersection(span), cursor, next, changes }
+    }
+
+    /// The page with only the changes after the revision `after`, and up to `until`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn between(mut self, after: Revision, until: Revision) -> Self {
+        self.changes.retain(|change| after < change.position.main && change.position.main <= until);
+        Self { cursor: CopyCursor::after(after), next: CopyCursor::after(until), ..self }
+    }
+
+    /// The leases that its versions name, with repetitions.
+    #[doc(hidden)]
+    pub fn leases(&self) -> impl Iterator<Item = LeaseId> {
+        self.changes.iter().filter_map(|it| Some(it.version.as_ref()?.lease)).filter(|id| *id != 0)
     }
 
     fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {

@@ -89,6 +89,19 @@ impl<K: Kv> Store<K> {
         Ok(page.next)
     }
 
+    /// Raises the revision, so that the pages up to it can be imported.
+    ///
+    /// # Errors
+    /// When the revision is not a later one.
+    #[doc(hidden)]
+    pub fn advance_to(&mut self, revision: Revision) -> Result<(), StoreError> {
+        if !(self.state.revision..REVISION_MAX).contains(&revision) {
+            return Err(refused(&format!("a revision after {}", self.state.revision), &revision.to_string()));
+        }
+        self.state.revision = revision;
+        Ok(())
+    }
+
     /// Switches a known bug on for tests: pages may end after the store's revision.
     #[doc(hidden)]
     pub fn import_later_pages(&mut self) {

@@ -119,6 +119,11 @@ pub enum Command {
     /// Save a backup of the data, or restore a cluster from one
     #[command(subcommand)]
     Snapshot(snapshot::Command),
+    /// Back up every revision to a directory or to S3
+    #[command(subcommand)]
+    Backup(synod_backup::Command),
+    /// Put the keys of a prefix back as they were at a revision or a time
+    Undo(synod_backup::undo::Arguments),
     /// Save what is sound in the damaged data directory of a stopped member
     Salvage(salvage::Arguments),
     /// Show the hash of the keys in a snapshot
@@ -205,6 +210,8 @@ fn run_in(context: Context, command: Command) -> Result<Exit, Failure> {
         Command::Dev(_)
             | Command::Serve(_)
             | Command::Snapshot(_)
+            | Command::Backup(_)
+            | Command::Undo(_)
             | Command::Hashkv(_)
             | Command::Salvage(_)
             | Command::Move(_)
@@ -235,6 +242,8 @@ fn run_in(context: Context, command: Command) -> Result<Exit, Failure> {
         Command::Role(command) => role::run(&context, &command),
         Command::Auth(command) => auth::run(&context, &command),
         Command::Snapshot(command) => snapshot::run(&context, &command),
+        Command::Backup(command) => synod_backup::run(&context, &command),
+        Command::Undo(arguments) => synod_backup::undo::run(&context, &arguments),
         Command::Hashkv(arguments) => hashkv::run(&context, &arguments),
         Command::Move(command) => moving::run(&context, &command),
         Command::Downgrade(command) => downgrade::run(&context, command),

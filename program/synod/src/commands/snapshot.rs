@@ -30,6 +30,10 @@ Examples:
       synod snapshot restore /backup/monday --data-dir /var/lib/etcd \\
         --bump-revision 1000000000 --mark-compacted
 
+  Restore a moment of a continuous backup:
+      synod snapshot restore s3://backups/prod --to '2027-01-10 10:41' \\
+        --data-dir /var/lib/synod
+
   Restore one of six members, so that three of them hold each key:
       synod snapshot restore /backup/monday --copies 3 --name n1 \\
         --initial-advertise-peer-urls http://10.0.0.1:2380 \\

@@ -3,6 +3,7 @@
 mod accounting;
 #[cfg(feature = "available")]
 mod available;
+mod backup;
 mod check;
 mod etcdctl;
 #[cfg(target_os = "linux")]

@@ -7,7 +7,7 @@ use synod_test_support::manual::assert_shown;
 use crate::machine::{Machine, Member, PLAIN, serve, wait_until};
 
 /// The members n1 to n4, of which the last two share a zone. Commands connect to n1.
-fn start_four(machine: &Machine) -> Vec<Member> {
+pub fn start_four(machine: &Machine) -> Vec<Member> {
     let urls = free_ports(8).expect("free ports").into_iter().map(|port| format!("http://127.0.0.1:{port}"));
     let mut urls: Vec<String> = urls.collect();
     urls[4] = PLAIN.to_owned();

@@ -29,7 +29,8 @@ use synod_database::shard_map::placement;
 use super::{Context, block_on};
 use crate::format::Format;
 use abandon::Abandonment;
-use carry_out::{PATIENCE, confirm, submit, watch};
+pub use carry_out::confirm;
+use carry_out::{PATIENCE, submit, watch};
 use proposal::Proposal;
 
 const EXAMPLES: &str = "\

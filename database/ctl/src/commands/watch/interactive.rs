@@ -67,13 +67,15 @@ async fn follow(client: Rc<Client>, printer: Rc<RefCell<Printer<'static>>>) -> R
             }
         };
         match words.first().and_then(|word| word.to_str()) {
-            Some("watch") if progress.len() < WATCHES_MAX => match begin(words[1..].to_vec()) {
-                Ok((session, command)) => {
-                    progress.push(session.progress_requests());
-                    watches.spawn_local(watch(client.clone(), printer.clone(), session, command));
+            Some("watch") if progress.len() < WATCHES_MAX => {
+                match begin(&client, words[1..].to_vec()).await {
+                    Ok((session, command)) => {
+                        progress.push(session.progress_requests());
+                        watches.spawn_local(watch(client.clone(), printer.clone(), session, command));
+                    }
+                    Err(problem) => note!("Invalid command {line} ({problem})"),
                 }
-                Err(problem) => note!("Invalid command {line} ({problem})"),
-            },
+            }
             Some("watch") => note!("the limit of {WATCHES_MAX} watches is reached"),
             Some("progress") => {
                 progress.retain(|watch| !watch.is_closed());
@@ -85,9 +87,9 @@ async fn follow(client: Rc<Client>, printer: Rc<RefCell<Printer<'static>>>) -> R
     }
 }
 
-fn begin(words: Vec<OsString>) -> Result<(Session, Vec<String>), String> {
+async fn begin(client: &Client, words: Vec<OsString>) -> Result<(Session, Vec<String>), String> {
     let line: WatchLine = crate::cli::parse_script_line(words).map_err(|error| error.kind().to_string())?;
-    let request = line.target.request().map_err(|failure| failure.message.unwrap_or_default())?;
+    let request = line.target.request(client).await.map_err(|failure| failure.message.unwrap_or_default())?;
     Ok((Session::new(request), line.target.command))
 }
 

@@ -13,6 +13,8 @@ use std::ffi::OsString;
 
 use synod_api::etcdserverpb::WatchCreateRequest;
 use synod_cli_support::{Exit, Failure};
+use synod_client::Client;
+use synod_client::moment::Moment;
 
 use super::{Context, block_on};
 use crate::key_range::KeyRange;
@@ -48,9 +50,9 @@ struct Target {
     /// Watch all keys that begin with KEY
     #[arg(long)]
     prefix: bool,
-    /// Start at this revision. 0 shows only future changes
-    #[arg(long, default_value_t = 0, allow_negative_numbers = true, value_name = "REVISION")]
-    rev: i64,
+    /// Start at this revision or time. 0 shows only future changes
+    #[arg(long, default_value = "0", allow_negative_numbers = true, value_name = "REVISION")]
+    rev: Moment,
     /// Also print the previous value of each key
     #[arg(long)]
     prev_kv: bool,
@@ -71,7 +73,7 @@ pub fn run(context: &Context, arguments: Arguments) -> Result<Exit, Failure> {
         let end = Failure::usage("error reading watch request line: EOF");
         return if context.is_etcds_tool() { Err(end) } else { Ok(exit) };
     }
-    let mut session = Session::new(arguments.target.request()?);
+    let mut session = Session::new(block_on(arguments.target.request(&client))?);
     block_on(session.run(&client, async |answer| {
         sink::show(&mut printer, &answer)?;
         sink::run_for_each(&arguments.target.command, &answer).await
@@ -87,7 +89,7 @@ impl Arguments {
 }
 
 impl Target {
-    fn request(&self) -> Result<WatchCreateRequest, Failure> {
+    async fn request(&self, client: &Client) -> Result<WatchCreateRequest, Failure> {
         let or_variable = |given: &Option<OsString>, name: &str| {
             given.clone().or_else(|| std::env::var_os(name).filter(|value| !value.is_empty()))
         };
@@ -100,7 +102,7 @@ impl Target {
         Ok(WatchCreateRequest {
             key: range.start,
             range_end: range.end,
-            start_revision: self.rev,
+            start_revision: self.rev.first_revision(client).await?,
             progress_notify: self.progress_notify,
             prev_kv: self.prev_kv,
             ..WatchCreateRequest::default()

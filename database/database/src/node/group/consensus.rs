@@ -248,11 +248,12 @@ impl Consensus {
         others.find(|member| {
             // A lost member never answers. It must be removable by a user who logs in for that, and its
             // shards must be given up or replaced.
-            let counts = !matches!(
-                level,
-                Level::MEMBERS | Level::CALLERS | Level::LEARNERS | Level::TICKETS | Level::PLANNER
-            ) || fx.peers.is_connected(*member)
-                || (level == Level::TICKETS && fx.peers.reads_less(*member, level));
+            let counts = match level {
+                _ if fx.peers.is_connected(*member) => true,
+                Level::MEMBERS | Level::CALLERS | Level::LEARNERS | Level::PLANNER => false,
+                Level::TICKETS | Level::TIMES => fx.peers.reads_less(*member, level),
+                _ => true,
+            };
             counts && !fx.peers.reads(*member, level)
         })
     }

@@ -13,6 +13,7 @@ use super::{Damaged, State, expect_engine, seconds, unless_damaged};
 use crate::auth::{
     Access, AuthError, Caller, META_STATE, META_VERSION, Replays, Rights, TicketLogin, UserChange,
 };
+use crate::backup::records::hold_history;
 use crate::change::{Change, Envelope};
 use crate::codec::{Codec, decode_stored};
 use crate::decided::leases_of;
@@ -20,7 +21,7 @@ use crate::node::{Applied, Refusal, Reply};
 use crate::replica::batch::Batch;
 use crate::session::INTERNAL;
 use crate::shard_map::{META_ABANDONED, META_AUTO, META_SHARDS, Positions, ShardChange};
-use crate::{MembershipAction, MembershipChange};
+use crate::{MembershipAction, MembershipChange, times};
 
 impl<K: Kv> State<K> {
     /// Applies the change of the entry at `index`, and returns the reply for its client. The
@@ -85,6 +86,12 @@ impl<K: Kv> State<K> {
             }
             Change::Shards(_, change) => return self.change_shards(index, change, batch),
             Change::LeaseCheckpoint(leases) => self.checkpoint_leases(leases, &mut batch.applied),
+            Change::Time(Some(mark)) => expect_engine(times::add(store, mark)),
+            Change::Time(None) => expect_engine(times::clear(store)),
+            Change::Backup(change) => {
+                self.compacting |= store.is_sweep_held();
+                expect_engine(change.apply(store).and_then(|()| hold_history(store)));
+            }
             Change::Publish(attributes) => cluster.publish(store, attributes),
             Change::Votes(_, change) => cluster.change_votes(store, index, change),
             Change::Cluster(_, change) => cluster.change(store, map, point, origin, change),

@@ -22,6 +22,7 @@ use self::holdings::Holdings;
 use self::lease_spans::LeaseSpans;
 use super::{ReplicaConfig, ShardingConfig, Tally};
 use crate::auth::{AuthState, META_STATE};
+use crate::backup::records::hold_history;
 use crate::codec::{decode_stored, unknown_version};
 use crate::flaws::{DamageFlaw, MaintenanceFlaw, ShardFlaw};
 use crate::lessor::LEASE_SECONDS_MAX;
@@ -124,6 +125,7 @@ impl<K: Kv> State<K> {
         self.auto = decode_stored(self.store.meta(META_AUTO)?, "orders for the planner")?.unwrap_or_default();
         self.moving = Arc::new(MoveState::load(self.store.meta(META_MOVE)?)?);
         self.lease_spans = LeaseSpans::default();
+        hold_history(&mut self.store)?;
         self.holdings.load(&self.store, self.point.index)
     }
 

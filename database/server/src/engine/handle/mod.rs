@@ -6,6 +6,7 @@
 
 mod alarms;
 mod auth;
+mod backups;
 mod calls;
 mod description;
 mod gather;
@@ -62,8 +63,9 @@ use super::state::inputs::{ClientCommand, CoreInput};
 use super::state::shards::HeldView;
 use crate::accounting::Account;
 use crate::member_api::{
-    Alarm, AlarmKind, Applied, Consistency, Credentials, HashKv, Identity, LeaseTimeToLive, Member,
-    MemberApi, Need, Pieces, Position, RangeView, Read, RequestError, SnapshotFormat, Status, WatchStream,
+    Alarm, AlarmKind, Applied, BackupApi, Consistency, Credentials, HashKv, Identity, LeaseTimeToLive,
+    Member, MemberApi, Need, Pieces, Position, RangeView, Read, RequestError, SnapshotFormat, Status,
+    WatchStream,
 };
 use crate::metrics::{Metrics, signed};
 use crate::proto::inspect::RecordRequest;
@@ -546,6 +548,7 @@ impl MemberApi for MemberHandle {
         if let Some(transport) = self.transport.upgrade() {
             metrics.observe_peers(self.config.member_id, &transport.counts());
         }
+        metrics.backup_age.set(self.oldest_age().map_or(-1, |age| signed(age.as_secs())));
         metrics.observe_links(&self.links());
         self.measure_members(metrics);
     }
@@ -639,6 +642,10 @@ impl MemberApi for MemberHandle {
         let account = self.shared.accounts.open(address);
         let account = name.map(|name| account.of_user(name)).unwrap_or(account);
         Some(MemberHandle { account: Some(Arc::new(account)), ..self.clone() })
+    }
+
+    fn backups(&self) -> Option<&dyn BackupApi> {
+        Some(self)
     }
 
     fn account(&self) -> Option<&Arc<Account>> {

@@ -1,10 +1,13 @@
-//! Fetches all keys of a divided keyspace for a snapshot, as of one view's revision.
+//! Fetches all keys of a divided keyspace for a snapshot, or the latest changes of any keyspace for a
+//! continuous backup. Both end at one view's revision.
 
+use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use synod_database::backup::PageOrder;
+use synod_database::held_keys_of;
 use synod_database::node::{Job, Reply};
 use synod_database::shard_map::{ShardError, SpanSet};
 use synod_datadir::StoreView;
@@ -19,6 +22,7 @@ use crate::member_api::RequestError;
 const PATIENCE: Duration = Duration::from_secs(10);
 /// The same while a replica answers, but has yet to write out a large deletion.
 const DELETION_PATIENCE: Duration = Duration::from_secs(300);
+const PAGE_BYTES: usize = 2 << 20;
 const RETRY_AFTER: Duration = Duration::from_millis(50);
 
 /// The pages of all shards, encoded and decoded. It blocks, so it needs a thread of its own.
@@ -30,6 +34,9 @@ pub(crate) struct Pages {
     lost: SpanSet,
     compacted: Revision,
     revision: Revision,
+    is_divided: bool,
+    /// Whether it fetches only changes.
+    is_continuous: bool,
 }
 
 impl Pages {
@@ -38,7 +45,25 @@ impl Pages {
         let runtime =
             runtime.map_err(|error| RequestError::Internal(format!("cannot start a runtime: {error}")))?;
         let (compacted, revision) = (view.compacted(), view.revision());
-        Ok(Pages { handle, runtime, order: PageOrder::new(compacted, revision), lost, compacted, revision })
+        let (order, is_divided) = (PageOrder::new(compacted, revision), held_keys_of(view)?.is_some());
+        Ok(Pages { handle, runtime, order, lost, compacted, revision, is_divided, is_continuous: false })
+    }
+
+    /// The pages with the changes after a revision.
+    pub fn of_changes(
+        handle: MemberHandle,
+        view: &StoreView,
+        after: Revision,
+    ) -> Result<Pages, RequestError> {
+        let (order, lost) = (PageOrder::of_changes(after, view.revision()), SpanSet::default());
+        Ok(Pages { order, compacted: after + 1, is_continuous: true, ..Pages::new(handle, view, lost)? })
+    }
+
+    /// Ends with the revision that is under way after the last `page`, and returns it.
+    pub fn end_soon(&mut self, page: &CopyPage) -> Revision {
+        self.revision = self.revision.min(page.next.oldest_needed());
+        self.order.end_with(self.revision);
+        self.revision
     }
 
     /// The next page; `None` after the last one.
@@ -52,7 +77,9 @@ impl Pages {
                     return Ok(Some((bytes, page)));
                 }
                 Ok(_) if began.elapsed() < DELETION_PATIENCE => {}
+                Err(error) if !self.is_divided => return Err(error),
                 Err(error) if is_passing(&error) && began.elapsed() < PATIENCE => {}
+                Err(error) if self.is_continuous => return Err(error),
                 Err(RequestError::Store(StoreError::Compacted { .. })) => {
                     let text = "the replicas have compacted the history that the snapshot needs. Try again at a \
                                 member that is not behind, and read the snapshot without long pauses";
@@ -69,6 +96,8 @@ impl Pages {
         let ((span, cursor), compacted, until) = (wanted.clone(), self.compacted, self.revision);
         // A page ends where lost keys begin or end.
         let bytes = match self.lost.spans().iter().find(|lost| lost.overlaps(&span)) {
+            // A new view, because an old one would never see a large deletion written out.
+            _ if !self.is_divided => self.whole_view()?.copy_page(&span, &cursor, until, PAGE_BYTES)?,
             Some(lost) if lost.start <= span.start => {
                 CopyPage::empty(&span.intersection(lost), &cursor, until)
             }
@@ -83,6 +112,12 @@ impl Pages {
         };
         let page = CopyPage::of(&bytes)?;
         Ok((bytes, page))
+    }
+
+    fn whole_view(&self) -> Result<Arc<StoreView>, RequestError> {
+        let view = self.handle.shared.view()?;
+        // The keyspace has just been divided, so the caller has to begin again.
+        if held_keys_of(&*view)?.is_some() { Err(ShardError::MapChanged.into()) } else { Ok(view) }
     }
 
     fn unreachable(&self, span: &Span) -> RequestError {

@@ -2,6 +2,7 @@
 
 mod alarms;
 pub mod backlogs;
+pub mod backups;
 mod batcher;
 pub mod clients;
 pub mod combiner;
@@ -21,8 +22,11 @@ pub mod store;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
+use synod_api::summary::BACKUP_AGE_MAX;
+use synod_database::auth::auth_version_of;
+use synod_database::backup::Record;
 use synod_database::node::Job;
 use synod_database::raft;
 use synod_datadir::lives::LivesFile;
@@ -35,6 +39,7 @@ use tokio::sync::watch;
 
 use self::alarms::Alarms;
 use self::backlogs::Backlogs;
+use self::backups::{Backups, unix_millis};
 use self::batcher::Batcher;
 use self::clients::Clients;
 use self::combiner::Combiner;
@@ -82,6 +87,7 @@ pub struct Shared {
     pub members: Members,
     pub shards: Shards,
     pub moving: Moving,
+    pub backups: Backups,
     pub lives: LivesFile,
     pub recovery: Recovery,
     pub freshness: Freshness,
@@ -171,6 +177,7 @@ impl Shared {
             members,
             shards,
             moving,
+            backups: Backups::default(),
             lives,
             recovery: Recovery::default(),
             freshness,
@@ -254,6 +261,23 @@ impl Shared {
     /// The view of [`Shared::held_view`], for the state that all members have.
     pub fn view(&self) -> Result<Arc<StoreView>, StoreError> {
         Ok(self.held_view()?.view)
+    }
+
+    /// The records of the backups, each with its age.
+    pub fn review_backups(&self) -> Result<Vec<(Record, Duration)>, StoreError> {
+        let view = self.view()?;
+        Ok(self.backups.review(
+            Record::all(&*view)?,
+            (view.revision(), auth_version_of(&*view)?),
+            unix_millis(),
+        ))
+    }
+
+    /// Whether compacted history may wait for a backup. It counts towards the quota, so a backup
+    /// that is stuck must not keep it.
+    pub fn may_hold_history(&self, record: &Record) -> bool {
+        let limit = if self.alarms.is_any_raised() { BACKUP_AGE_MAX / 12 } else { BACKUP_AGE_MAX };
+        self.backups.lag(record, (self.store.revision(), record.users), unix_millis()) <= limit
     }
 
     /// See [`PublishedStore::held_view`].

@@ -8,4 +8,5 @@ pub mod members;
 pub mod moving;
 pub mod recovery;
 pub mod store_format;
+pub mod times;
 pub mod votes;

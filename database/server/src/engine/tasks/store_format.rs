@@ -10,7 +10,7 @@ use crate::engine::options::StoreFormat;
 use crate::engine::state::store::PublishedStore;
 
 /// The time in which an upgrade can be taken back.
-const CONVERT_AFTER: Duration = Duration::from_secs(24 * 60 * 60);
+pub const CONVERT_AFTER: Duration = Duration::from_secs(24 * 60 * 60);
 /// How often the end of a conversion is looked for.
 const CHECK_EVERY: Duration = Duration::from_millis(200);
 

@@ -146,7 +146,7 @@ impl Applier {
             Job::Apply { entries, .. } => {
                 for entry in entries {
                     match command_of(entry).map_or(Level::FIRST, |bytes| Envelope::peek_level(bytes)) {
-                        level if level < Level::AUTH => {}
+                        level if level < Level::AUTH || level == Level::TIMES => {}
                         Level::SHARDS => shards.set_may_be_divided(true),
                         _ => auth.expect(entry.index),
                     }

@@ -7,13 +7,19 @@ use std::ffi::OsString;
 use std::io::Write as _;
 use std::path::PathBuf;
 
+use synod_backup::{Restore, Selection, is_target};
+use synod_cli_support::progress::show_time;
 use synod_cli_support::{Exit, Failure, note};
-use synod_server::engine::{RestorePlan, has_data_of_etcd};
-use synod_startup::{config, serving};
+use synod_client::moment::Moment;
+use synod_server::engine::{RestoreError, RestorePlan, Restored, StartError, has_data_of_etcd};
+use synod_startup::config::{self, ServeConfig};
+use synod_startup::serving;
 
 use super::database_file;
 use crate::commands::file_lock::LockTimeout;
 
+/// Clients' caches do not notice that revisions have gone back. This is more than a week's changes.
+const BUMP_REVISION: u64 = 1_000_000_000;
 /// The variables that concern a restore. A container's others must not stop it.
 const VARIABLES: &[&str] = &[
     "ETCD_NAME",
@@ -28,8 +34,18 @@ const PLACE_VARIABLES: &[&str] = &["ETCD_WAL_DIR", "ETCD_CONFIG_FILE"];
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct Arguments {
-    /// The file that `synod snapshot save` or `etcdctl snapshot save` wrote
+    /// The file that `synod snapshot save` or `etcdctl snapshot save` wrote, or the target of
+    /// `synod backup run`
     file: PathBuf,
+    /// The revision or the time to restore from a continuous backup [default: its last moment]
+    #[arg(long, value_name = "MOMENT", alias = "to-revision")]
+    to: Option<Moment>,
+    /// Keep the revision and the history of a continuous backup, although clients have seen later
+    /// ones [default: raise the revision by a billion, and compact the history]
+    #[arg(long, conflicts_with_all = ["bump_revision", "mark_compacted"])]
+    keep_revision: bool,
+    #[command(flatten)]
+    selection: Selection,
     /// The data directory of the new member [default: NAME.etcd]
     #[arg(long, value_name = "DIR")]
     data_dir: Option<String>,
@@ -89,9 +105,21 @@ pub fn run(arguments: &Arguments, is_etcds_tool: bool) -> Result<Exit, Failure> 
         )));
     }
     plan.wal_dir.clone_from(&config.wal_dir);
-    let path = database_file(&arguments.file);
-    arguments.lock.wait(&path)?;
-    let (restored, notes) = serving::restore(config, &path, &plan)?;
+    let (restored, notes) = if is_target(&arguments.file) {
+        restore_backup(arguments, config, plan)?
+    } else if arguments.to.is_some()
+        || arguments.selection.line.is_some()
+        || !arguments.selection.identity.is_empty()
+    {
+        let file = arguments.file.display();
+        return Err(Failure::usage(format!(
+            "{file}: --to, --line and --identity need the target of `synod backup run`"
+        )));
+    } else {
+        let path = database_file(&arguments.file);
+        arguments.lock.wait(&path)?;
+        serving::restore(config, &path, &plan, &mut |_| Ok(0))?
+    };
     notes.iter().for_each(|message| note!("Note: {message}"));
     if !is_etcds_tool {
         let members: Vec<&str> = config.initial_cluster.iter().map(|member| &*member.name).collect();
@@ -104,6 +132,41 @@ pub fn run(arguments: &Arguments, is_etcds_tool: bool) -> Result<Exit, Failure> 
         )?;
     }
     Ok(Exit::Fine)
+}
+
+fn restore_backup(
+    arguments: &Arguments,
+    config: &ServeConfig,
+    mut plan: RestorePlan,
+) -> Result<(Restored, Vec<String>), Failure> {
+    if !arguments.keep_revision && arguments.bump_revision.is_none() {
+        plan.bump_revision = BUMP_REVISION;
+    }
+    let directory = &config.data_dir;
+    if std::fs::read_dir(directory.join("member")).is_ok_and(|mut files| files.next().is_some()) {
+        return Err(Failure::usage(RestoreError::Exists(directory.clone()).to_string()));
+    }
+    let restore = Restore::plan(&arguments.file, &arguments.selection, arguments.to)?;
+    // It has a fixed name, so that the next restore removes the remains of a crash.
+    let scratch = directory.join("backup.restoring");
+    let unusable = |error| Failure::usage(format!("{}: {error}", scratch.display()));
+    std::fs::create_dir_all(&scratch).map_err(unusable)?;
+    let mut repeated = Ok(0);
+    let restored = show_time("Fetching the snapshot", || restore.snapshot(&scratch)).and_then(|path| {
+        serving::restore(config, &path, &plan, &mut |founding| {
+            let result = restore.repeat(founding);
+            let id = result.as_ref().map(|(_, id)| *id).map_err(|_| StartError::Config(String::new()).into());
+            repeated = result.map(|(revision, _)| revision);
+            id
+        })
+    });
+    std::fs::remove_dir_all(&scratch).map_err(unusable)?;
+    let (revision, (restored, mut notes)) = (repeated?, restored?);
+    notes.push(format!(
+        "the keys are those of revision {revision}. Give {} to the other members.",
+        restore.flags()
+    ));
+    Ok((restored, notes))
 }
 
 impl Arguments {

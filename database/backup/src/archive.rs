@@ -1,0 +1,143 @@
+//! Reads the files of a backup, for callers that block.
+
+use std::fs::File as LocalFile;
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use bytes::{Buf as _, Bytes};
+use futures_util::stream::{self, StreamExt as _};
+use object_store::ObjectStoreExt as _;
+use synod_cli_support::Failure;
+use synod_database::backup::Frame;
+use tokio::runtime::{Builder, Runtime};
+
+use crate::catalogue::{File, Line};
+use crate::encryption::Identities;
+use crate::piece;
+use crate::target::Target;
+
+/// The pieces that are fetched ahead.
+const PIECES_AHEAD: usize = 8;
+/// A snapshot is fetched in parts of this size, each of which can be repeated.
+const PART_BYTES: u64 = 16 << 20;
+
+pub struct Archive {
+    pub target: Target,
+    identities: Arc<Identities>,
+    pub runtime: Runtime,
+}
+
+/// Why a piece was not read.
+pub enum Unread {
+    /// It may have been merged since the listing.
+    Missing,
+    Damaged(String),
+    Failed(Failure),
+}
+
+impl Archive {
+    pub fn open(target: &Path, identities: &[PathBuf]) -> Result<Archive, Failure> {
+        let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build();
+        Ok(Archive {
+            target: Target::open(target, false)?,
+            identities: Arc::new(Identities::read(identities)?),
+            runtime: runtime
+                .map_err(|error| Failure::internal(format!("cannot start a runtime: {error}")))?,
+        })
+    }
+
+    /// Fails if there is none with a snapshot.
+    pub fn lines(&self) -> Result<Vec<Line>, Failure> {
+        let lines = self.runtime.block_on(self.target.lines())?;
+        if lines.iter().all(|line| line.snapshots.is_empty()) {
+            let name = &self.target.name;
+            return Err(Failure::refused(format!(
+                "{name} has no snapshot: expected a target of `synod backup run`"
+            )));
+        }
+        Ok(lines)
+    }
+
+    /// The frames of each piece.
+    pub fn read<'a>(&'a self, pieces: &'a [&File]) -> impl Iterator<Item = Result<Vec<Frame>, Unread>> {
+        let fetch = |file: &&File| {
+            let (target, identities, file) =
+                (self.target.clone(), Arc::clone(&self.identities), File::clone(file));
+            self.runtime.spawn(async move {
+                let bytes =
+                    match async { target.store.get(&file.path.as_str().into()).await?.bytes().await }.await {
+                        Err(object_store::Error::NotFound { .. }) => return Err(Unread::Missing),
+                        bytes => bytes.map_err(|error| Unread::Failed(target.failure(error)))?,
+                    };
+                decode(&file, bytes, &identities)
+            })
+        };
+        let mut fetched = stream::iter(pieces).map(fetch).buffered(PIECES_AHEAD);
+        let failed =
+            |error: tokio::task::JoinError| Err(Unread::Failed(Failure::internal(error.to_string())));
+        std::iter::from_fn(move || self.runtime.block_on(fetched.next()))
+            .map(move |it| it.unwrap_or_else(failed))
+    }
+
+    /// The path of a plain snapshot file. Unless the target has one, it is made in `scratch`.
+    pub fn snapshot(&self, file: &File, scratch: &Path) -> Result<PathBuf, Failure> {
+        if let Some(directory) = self.target.directory.as_ref().filter(|_| !file.is_encrypted()) {
+            return Ok(directory.join(&file.path));
+        }
+        let (path, mut download) =
+            (scratch.join("snapshot"), Download { archive: self, file, at: 0, part: Bytes::new() });
+        let copied = LocalFile::create(&path).and_then(|mut out| {
+            if file.is_encrypted() {
+                io::copy(&mut self.identities.open(download)?, &mut io::BufWriter::new(out))
+            } else {
+                io::copy(&mut download, &mut out)
+            }
+        });
+        copied.map(|_| path).map_err(|error| match error.kind() {
+            io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof => damaged_snapshot(file, &error),
+            _ => Failure::usage(format!("cannot copy {} to {}: {error}", file.path, scratch.display())),
+        })
+    }
+}
+
+pub fn damaged_snapshot(file: &File, error: &dyn std::fmt::Display) -> Failure {
+    Failure::refused(format!(
+        "{} is damaged ({error}). Without that file, a restore begins at an earlier one",
+        file.path
+    ))
+}
+
+fn decode(file: &File, mut bytes: Bytes, identities: &Identities) -> Result<Vec<Frame>, Unread> {
+    if file.is_encrypted() {
+        let mut plain = Vec::new();
+        match identities.open(&bytes[..]).and_then(|mut it| it.read_to_end(&mut plain)) {
+            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+                return Err(Unread::Damaged(format!("{error}, or else its header has changed")));
+            }
+            read => read.map_err(|error| Unread::Damaged(error.to_string()))?,
+        };
+        bytes = plain.into();
+    }
+    piece::decode(&file.path, &bytes).map_err(|problem| Unread::Damaged(problem.to_owned()))
+}
+
+struct Download<'a> {
+    archive: &'a Archive,
+    file: &'a File,
+    at: u64,
+    part: Bytes,
+}
+
+impl Read for Download<'_> {
+    fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
+        let Download { archive: Archive { target, runtime, .. }, file, at, part } = self;
+        if part.is_empty() && *at < file.bytes {
+            let (path, range) = (file.path.as_str().into(), *at..file.bytes.min(*at + PART_BYTES));
+            *at = range.end;
+            let failed = |error| io::Error::other(target.failure(error).message.unwrap_or_default());
+            *part = runtime.block_on(target.store.get_range(&path, range)).map_err(failed)?;
+        }
+        part.reader().read(out)
+    }
+}

@@ -1,0 +1,296 @@
+//! The names of a backup's files, and what follows from them.
+//!
+//! ```text
+//! line-0001-5c1f09a2b7e4d630/                       a line of history: its number and its id
+//!     snapshot-REVISION-INDEX-TIME
+//!     changes-REVISION-INDEX-REVISION-INDEX-TIME    a piece, from one position to another
+//!     hash-REVISION-COMPACTED-HASH
+//!     verified-TIME
+//! ```
+//!
+//! Times are in milliseconds since 1970. An encrypted file has the suffix `.age`. Pieces may overlap,
+//! because small ones are merged, and because a write that seems to have failed is repeated.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use synod_storage::mvcc::Revision;
+
+const ENCRYPTED: &str = ".age";
+
+/// A point in a line. Leases and users change without a revision, so the log's index counts too.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Position {
+    pub revision: Revision,
+    pub index: u64,
+}
+
+impl Position {
+    pub fn covers(self, other: Position) -> bool {
+        self.revision >= other.revision && self.index >= other.index
+    }
+
+    pub fn join(self, other: Position) -> Position {
+        Position { revision: self.revision.max(other.revision), index: self.index.max(other.index) }
+    }
+}
+
+/// A snapshot or a piece.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct File {
+    /// Its path within the target.
+    pub path: String,
+    pub bytes: u64,
+    /// The same as `to` for a snapshot.
+    pub from: Position,
+    /// A snapshot's own index may be higher.
+    pub to: Position,
+    /// A snapshot has nothing that is later. Up to this time, no revision is later than a piece.
+    pub millis: u64,
+}
+
+impl File {
+    pub fn is_encrypted(&self) -> bool {
+        self.path.ends_with(ENCRYPTED)
+    }
+}
+
+/// The cluster's answer to `HashKV`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Hash {
+    pub revision: Revision,
+    pub compacted: Revision,
+    pub hash: u32,
+}
+
+/// The history of one cluster, until it is restored or loses revisions. All lists ascend.
+#[derive(Clone, Debug, Default)]
+pub struct Line {
+    pub number: u64,
+    pub id: u64,
+    pub snapshots: Vec<File>,
+    pub pieces: Vec<File>,
+    pub hashes: Vec<Hash>,
+    /// The times of successful verifications.
+    pub verified: Vec<u64>,
+}
+
+/// The pieces that follow a position without a gap.
+#[derive(Debug)]
+pub struct Chain<'l> {
+    pub pieces: Vec<&'l File>,
+    pub end: Position,
+    /// The time up to which it is complete.
+    pub millis: u64,
+    /// The first piece after a gap.
+    pub beyond: Option<&'l File>,
+}
+
+/// The lines of a target with these files and sizes, by number. Other files are left alone.
+pub fn lines(files: impl IntoIterator<Item = (String, u64)>) -> Vec<Line> {
+    let mut lines = BTreeMap::new();
+    for (path, bytes) in files {
+        let Some(((number, id), name)) = split(&path) else { continue };
+        let name = name.to_owned();
+        lines.entry((number, id)).or_insert(Line { number, id, ..Line::default() }).add(&name, path, bytes);
+    }
+    for line in lines.values_mut() {
+        line.snapshots.sort_by_key(|file| (file.to, file.millis));
+        line.pieces.sort_by_key(|file| (file.from, Reverse(file.to), file.millis));
+        line.hashes.sort_unstable();
+        line.verified.sort_unstable();
+    }
+    lines.into_values().collect()
+}
+
+fn split(path: &str) -> Option<((u64, u64), &str)> {
+    let (folder, name) = path.strip_prefix("line-")?.split_once('/')?;
+    let (number, id) = folder.split_once('-')?;
+    Some(((number.parse::<u32>().ok()?.into(), u64::from_str_radix(id, 16).ok()?), name))
+}
+
+impl Line {
+    fn add(&mut self, name: &str, path: String, bytes: u64) -> Option<()> {
+        let (kind, numbers) = name.strip_suffix(ENCRYPTED).unwrap_or(name).split_once('-')?;
+        let number = |text: &str| text.parse::<i64>().ok().filter(|number| *number < 1 << 62);
+        let numbers: Vec<i64> = numbers.split('-').map(number).collect::<Option<_>>()?;
+        let at = |revision, index: i64| Position { revision, index: index.unsigned_abs() };
+        let file = |from, to, millis: i64| File { path, bytes, from, to, millis: millis.unsigned_abs() };
+        match (kind, &numbers[..]) {
+            ("snapshot", &[revision, index, millis]) => {
+                self.snapshots.push(file(at(revision, index), at(revision, index), millis));
+            }
+            ("changes", &[after, first, until, last, millis]) => {
+                self.pieces.push(file(at(after, first), at(until, last), millis));
+            }
+            ("hash", &[revision, compacted, hash]) => {
+                self.hashes.push(Hash { revision, compacted, hash: hash.try_into().ok()? });
+            }
+            ("verified", &[millis]) => self.verified.push(millis.unsigned_abs()),
+            _ => {}
+        }
+        Some(())
+    }
+
+    pub fn folder(&self) -> String {
+        format!("line-{:04}-{:016x}", self.number, self.id)
+    }
+
+    pub fn snapshot_path(&self, at: Position, millis: u64, is_encrypted: bool) -> String {
+        let suffix = if is_encrypted { ENCRYPTED } else { "" };
+        format!("{}/snapshot-{:012}-{}-{millis}{suffix}", self.folder(), at.revision, at.index)
+    }
+
+    pub fn piece_path(&self, from: Position, to: Position, millis: u64, is_encrypted: bool) -> String {
+        let suffix = if is_encrypted { ENCRYPTED } else { "" };
+        let [from, to] = [from, to].map(|at| format!("{:012}-{}", at.revision, at.index));
+        format!("{}/changes-{from}-{to}-{millis}{suffix}", self.folder())
+    }
+
+    pub fn hash_path(&self, Hash { revision, compacted, hash }: Hash) -> String {
+        format!("{}/hash-{revision:012}-{compacted}-{hash}", self.folder())
+    }
+
+    pub fn verified_path(&self, millis: u64) -> String {
+        format!("{}/verified-{millis}", self.folder())
+    }
+
+    /// The pieces after a position that was reached at a time.
+    pub fn chain(&self, start: Position, millis: u64) -> Chain<'_> {
+        let mut chain = Chain { pieces: Vec::new(), end: start, millis, beyond: None };
+        for piece in &self.pieces {
+            if !chain.end.covers(piece.from) {
+                chain.beyond = Some(piece);
+                break;
+            }
+            if !chain.end.covers(piece.to) {
+                chain.end = chain.end.join(piece.to);
+                chain.pieces.push(piece);
+            }
+            // The piece of an idle cluster brings only its time.
+            chain.millis = chain.millis.max(piece.millis);
+        }
+        chain
+    }
+
+    /// The ranges that can be restored, each with its first snapshot.
+    pub fn ranges(&self) -> Vec<(&File, Chain<'_>)> {
+        let mut ranges: Vec<(&File, Chain<'_>)> = Vec::new();
+        for snapshot in &self.snapshots {
+            match ranges.last_mut() {
+                Some((_, chain)) if chain.end.revision >= snapshot.to.revision && chain.beyond.is_none() => {
+                    chain.millis = chain.millis.max(snapshot.millis);
+                }
+                Some((_, chain)) if chain.end.covers(snapshot.to) => {}
+                _ => ranges.push((snapshot, self.chain(snapshot.to, snapshot.millis))),
+            }
+        }
+        ranges
+    }
+
+    /// The time of its newest file.
+    pub fn millis(&self) -> u64 {
+        self.snapshots.iter().chain(&self.pieces).map(|file| file.millis).max().unwrap_or(0)
+    }
+
+    /// The files that no restore to this time or a later one needs. Snapshots come first, so that an
+    /// interrupted removal leaves no gap. With `is_ended`, the newest snapshot may go too.
+    pub fn expired(&self, millis: u64, is_ended: bool) -> Vec<String> {
+        let all = Position { revision: Revision::MAX, index: u64::MAX };
+        let (count, base) = match self.snapshots.iter().rposition(|file| file.millis <= millis) {
+            _ if is_ended && self.millis() < millis => (self.snapshots.len(), all),
+            Some(newest) => (newest, self.snapshots[newest].to),
+            None => return Vec::new(),
+        };
+        // The last piece shows a writer where to continue.
+        let pieces = &self.pieces[..self.pieces.len().saturating_sub(usize::from(base != all))];
+        let pieces = pieces.iter().filter(|file| base.covers(file.to) && file.millis <= millis);
+        let hashes =
+            self.hashes.iter().filter(|it| it.revision < base.revision).map(|it| self.hash_path(*it));
+        let verified =
+            self.verified.iter().rev().skip(usize::from(base != all)).map(|it| self.verified_path(*it));
+        self.snapshots[..count]
+            .iter()
+            .chain(pieces)
+            .map(|file| file.path.clone())
+            .chain(hashes)
+            .chain(verified)
+            .collect()
+    }
+}
+
+impl Chain<'_> {
+    /// Names the gap at its end, if there is one.
+    pub fn gap(&self) -> Option<String> {
+        let (last, next) = (self.end.revision, self.beyond?);
+        let lost = match next.from.revision - last {
+            ..=0 => format!("changes of leases or users at revision {last} are"),
+            1 => format!("revision {} is", last + 1),
+            _ => format!("revisions {} to {} are", last + 1, next.from.revision),
+        };
+        Some(format!("{lost} missing before {}", next.path))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    /// Step `n` is at second `n`. Every third step makes no revision.
+    fn at(step: u64) -> Position {
+        Position { revision: (step - step / 3) as i64 + 1, index: step }
+    }
+
+    fn line_of(snapshots: &[u64], pieces: &[(u64, u64)]) -> Line {
+        let line = Line { number: 1, id: 7, ..Line::default() };
+        let snapshots = snapshots.iter().map(|step| line.snapshot_path(at(*step), step * 1_000, false));
+        let pieces = pieces.iter().map(|(from, to)| line.piece_path(at(*from), at(*to), to * 1_000, true));
+        let strays = ["notes.txt", "line-1-7/changes-1-2", "line-1-7/snapshot-1-1-1#3"].map(String::from);
+        lines(snapshots.chain(pieces).chain(strays).map(|path| (path, 1))).remove(0)
+    }
+
+    /// The last step that a restore reaches from the one at `start`.
+    fn reach(start: u64, pieces: &[(u64, u64)]) -> u64 {
+        let further =
+            pieces.iter().filter(|(from, to)| *from <= start && *to > start).map(|(_, to)| *to).max();
+        further.map_or(start, |to| reach(to, pieces))
+    }
+
+    proptest! {
+        // Guarantee (recovery): A restore uses the pieces of a backup up to the first missing one,
+        // however they overlap. Pruning keeps every moment of the retained period.
+        #[test]
+        fn a_chain_ends_at_the_first_gap_and_survives_pruning(
+            snapshots in prop::collection::vec(0..30u64, 1..4),
+            pieces in prop::collection::vec((0..30u64, 0..6u64).prop_map(|(from, length)| (from, from + length)), 0..40),
+            kept_since in 0..35u64,
+        ) {
+            let line = line_of(&snapshots, &pieces);
+            for start in &snapshots {
+                let (chain, end) = (line.chain(at(*start), start * 1_000), reach(*start, &pieces));
+                prop_assert_eq!((chain.end, chain.millis), (at(end), end * 1_000));
+                prop_assert_eq!(chain.gap().is_some(), pieces.iter().any(|(from, _)| *from > end));
+            }
+            let expired = line.expired(kept_since * 1_000, false);
+            let all = line.snapshots.iter().chain(&line.pieces).map(|file| (file.path.clone(), 1));
+            let pruned = lines(all.filter(|(path, _)| !expired.contains(path))).remove(0);
+            let has = |line: &Line, step: u64| {
+                let base = line.snapshots.iter().rfind(|file| file.to.index <= step);
+                base.is_some_and(|base| line.chain(base.to, 0).end.covers(at(step)))
+            };
+            for step in kept_since..36 {
+                prop_assert_eq!(has(&pruned, step), has(&line, step), "step {}", step);
+            }
+            prop_assert!(pruned.snapshots.iter().filter(|file| file.to.index <= kept_since).count() <= 1);
+        }
+    }
+
+    #[test]
+    fn an_ended_line_expires_as_a_whole() {
+        let line = line_of(&[0, 4], &[(0, 3), (3, 9)]);
+        assert_eq!([line.expired(9_001, true).len(), line.expired(9_001, false).len()], [4, 2]);
+        assert_eq!(line.expired(9_000, true).len(), 2);
+    }
+}

@@ -1,0 +1,46 @@
+//! The calls of the service Backup.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use synod_api::backup::{FrameRequest, RecordsRequest};
+use synod_cli_support::Failure;
+use synod_client::moment::is_unknown_service;
+use synod_client::{self as client, Channel, Client, Repeat, call};
+use synod_database::backup::{Frame, Record, RecordChange, Wanted};
+use synod_database::codec::Codec;
+
+/// A member may have to write out a large deletion before it can send it.
+const FRAME_TIMEOUT: Duration = Duration::from_secs(330);
+
+fn decoded<T: Codec>(bytes: Bytes) -> Result<T, Failure> {
+    T::from_bytes(bytes)
+        .ok_or_else(|| Failure::usage("the cluster runs a later version: upgrade this program"))
+}
+
+fn explained(failure: Failure) -> Failure {
+    let text = "a continuous backup needs Synod 0.1.4 or later on all members";
+    if is_unknown_service(&failure) { Failure::refused(text) } else { failure }
+}
+
+pub async fn frame(client: &Client, wanted: &Wanted) -> Result<Frame, Failure> {
+    let request = FrameRequest { wanted: wanted.to_bytes() };
+    let send = async |channel| client::backup(channel).frame(request.clone()).await;
+    let late = |_| Failure::unreachable("the cluster has sent no changes for five minutes");
+    let answer = tokio::time::timeout(FRAME_TIMEOUT, client.call_patiently(Repeat::Allowed, send));
+    decoded(answer.await.map_err(late)?.map_err(explained)?.frame)
+}
+
+/// A frame without changes, of the member at this connection.
+pub async fn present(channel: Channel) -> Result<Frame, Failure> {
+    let wanted = Wanted { marked: i64::MAX, ..Wanted::default() }.to_bytes();
+    let answer = client::backup(channel).frame(FrameRequest { wanted }).await;
+    decoded(answer.map_err(|status| client::failure_of(&status))?.into_inner().frame)
+}
+
+/// The records after a change, each with the age of its backup in seconds.
+pub async fn records(client: &Client, change: Option<RecordChange>) -> Result<Vec<(Record, f64)>, Failure> {
+    let request = RecordsRequest { change: change.map(|it| it.to_bytes()).unwrap_or_default() };
+    let answer = call!(client, Allowed, backup.records(request)).await.map_err(explained)?;
+    Ok(decoded::<Vec<Record>>(answer.records)?.into_iter().zip(answer.age_seconds).collect())
+}

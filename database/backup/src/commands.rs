@@ -1,0 +1,166 @@
+//! `synod backup`: its arguments, and the commands that only report.
+
+use std::path::{Path, PathBuf};
+
+use serde_json::{Value, json};
+use synod_api::summary::BACKUP_AGE_MAX;
+use synod_cli_support::printable;
+use synod_cli_support::{Exit, Failure, log};
+use synod_client::Client;
+use synod_client::moment::{exact_time, format_time};
+use synod_client::words::{counted, size};
+use synod_ctl::cli::example;
+use synod_ctl::{Context, block_on};
+use synod_database::backup::{Record, RecordChange};
+
+use crate::archive::Archive;
+use crate::catalogue::{Chain, File, Line};
+use crate::{cluster, verify, writer};
+
+const RUN_EXAMPLES: &str = "\
+Examples:
+  synod backup run /backup/synod
+  synod backup run s3://backups/prod --keep 30d --encrypt-to age1...
+
+For S3, set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION, or use
+the machine's role. AWS_ENDPOINT_URL names a server other than Amazon's.
+";
+const VERIFY_EXAMPLES: &str = "\
+Examples:
+  synod backup verify /backup/synod
+  synod backup verify s3://backups/prod --newest --identity key.txt
+
+The exit code is 1 for a problem, and 2 if no hash could be compared.
+";
+
+/// The commands for continuous backups.
+#[derive(Debug, clap::Subcommand)]
+pub enum Command {
+    /// Store snapshots and every later revision, until you stop it
+    #[command(before_help = RUN_EXAMPLES)]
+    Run(writer::Arguments),
+    /// Show the moments that can be restored
+    #[command(before_help = example("backup list s3://backups/prod"))]
+    List {
+        /// A directory, or s3://BUCKET/PREFIX
+        target: PathBuf,
+    },
+    /// Restore a backup without a cluster, and compare it with the cluster's hashes
+    #[command(before_help = VERIFY_EXAMPLES)]
+    Verify(verify::Arguments),
+    /// Show the backups that a cluster knows, and their ages
+    #[command(before_help = example("backup status"))]
+    Status,
+    /// Tell a cluster that a backup has ended for good. Its files stay
+    #[command(before_help = example("backup forget s3://backups/prod"))]
+    Forget {
+        /// The target, as `synod backup status` shows it
+        target: String,
+    },
+}
+
+/// Runs a command.
+pub fn run(context: &Context, command: &Command) -> Result<Exit, Failure> {
+    let is_json = context.wants_json()?;
+    match command {
+        Command::Run(arguments) => {
+            let client = context.client()?;
+            if is_json {
+                log::use_json();
+            }
+            if !context.global.debug {
+                log::start_for("synod_backup");
+            }
+            block_on(writer::run(&client, arguments))
+        }
+        Command::List { target } => list(target, is_json),
+        Command::Verify(arguments) => verify::run(arguments, is_json),
+        Command::Status => block_on(status(&context.client()?, None, is_json)),
+        Command::Forget { target } => block_on(status(&context.client()?, Some(target), is_json)),
+    }
+}
+
+fn list(target: &Path, is_json: bool) -> Result<Exit, Failure> {
+    let lines = Archive::open(target, &[])?.lines()?;
+    let text = if is_json {
+        format!("{}\n", json!({ "lines": Vec::from_iter(lines.iter().map(line_json)) }))
+    } else {
+        lines.iter().map(describe).collect()
+    };
+    log::print(&text).map(|()| Exit::Fine)
+}
+
+fn bytes_of(files: &[File]) -> u64 {
+    files.iter().map(|file| file.bytes).sum()
+}
+
+fn describe(line: &Line) -> String {
+    let verified = line
+        .verified
+        .last()
+        .map_or("never verified".to_owned(), |at| format!("verified {}", format_time(*at)));
+    let mut text = format!(
+        "Line {}: {} of {}, and {} of changes; {verified}.\n",
+        line.number,
+        counted(line.snapshots.len(), "snapshot"),
+        size(bytes_of(&line.snapshots)),
+        size(bytes_of(&line.pieces)),
+    );
+    for (first, chain) in line.ranges() {
+        // The times are rounded inwards, so that each can be given to a restore.
+        let [from, to] =
+            [first.millis.next_multiple_of(1_000).min(chain.millis), chain.millis].map(format_time);
+        let revisions = format!("revisions {} to {}", first.to.revision, chain.end.revision);
+        text += &format!("  You can restore any moment from {from} to {to} ({revisions}).\n");
+        text.extend(chain.gap().map(|gap| format!("  Then there is a gap: {gap}.\n")));
+    }
+    text
+}
+
+fn line_json(line: &Line) -> Value {
+    let range = |(first, chain): (&File, Chain<'_>)| {
+        json!({
+            "first_revision": first.to.revision,
+            "first_time": exact_time(first.millis),
+            "last_revision": chain.end.revision,
+            "last_time": exact_time(chain.millis),
+            "gap": chain.gap(),
+        })
+    };
+    json!({
+        "line": line.number,
+        "snapshots": line.snapshots.len(),
+        "snapshot_bytes": bytes_of(&line.snapshots),
+        "change_bytes": bytes_of(&line.pieces),
+        "verified": line.verified.last().copied().map(exact_time),
+        "ranges": Vec::from_iter(line.ranges().into_iter().map(range)),
+    })
+}
+
+/// Shows the cluster's backups, after it has forgotten one.
+async fn status(client: &Client, forgotten: Option<&str>, is_json: bool) -> Result<Exit, Failure> {
+    let mut records = cluster::records(client, None).await?;
+    if let Some(name) = forgotten {
+        let Some((record, _)) = records.iter().find(|(it, _)| it.target == name.trim_end_matches('/')) else {
+            return Err(Failure::usage(format!(
+                "{name}: expected a target that `synod backup status` shows"
+            )));
+        };
+        records = cluster::records(client, Some(RecordChange::Forget(record.line))).await?;
+    }
+    records.retain(|(record, _)| !record.is_inherited());
+    let json = |(it, age): &(Record, f64)| json!({ "target": it.target, "revision": it.saved, "age_seconds": age, "has_snapshot": it.has_snapshot });
+    let line = |(Record { target, saved, has_snapshot, .. }, age): &(Record, f64)| match has_snapshot {
+        true => format!("{} has revision {saved}, and is {age:.1} s old.\n", printable(target)),
+        false => format!("{} has been waiting for a snapshot for {age:.0} s.\n", printable(target)),
+    };
+    log::print(&match records.is_empty() {
+        _ if is_json => format!("{}\n", json!({ "backups": Vec::from_iter(records.iter().map(json)) })),
+        true => "The cluster has no continuous backup. `synod backup run` begins one.\n".to_owned(),
+        false => records.iter().map(line).collect(),
+    })?;
+    let is_current =
+        |(record, age): &(Record, f64)| record.has_snapshot && *age <= BACKUP_AGE_MAX.as_secs_f64();
+    let is_fine = forgotten.is_some() || !records.is_empty() && records.iter().all(is_current);
+    Ok(if is_fine { Exit::Fine } else { Exit::Bad })
+}

@@ -1,0 +1,27 @@
+//! The commands `synod backup` and `synod undo`, and restores from a continuous backup. This crate
+//! only serves the program, and offers no API.
+//!
+//! # How it works
+//! The writer is a client of the cluster, so a slow target cannot slow a member. About once a second
+//! it fetches a [frame](synod_database::backup::Frame) with all that it lacks, and stores that as a
+//! *piece*. Now and then it stores a snapshot, and the cluster's hash. A restore takes a snapshot,
+//! and repeats the frames after it.
+//!
+//! Files never change, and their names say what they hold (`catalogue.rs`). So a list of the target
+//! shows what can be restored, and the writer needs no key to continue an encrypted backup.
+
+mod archive;
+mod catalogue;
+mod cluster;
+mod commands;
+mod encryption;
+mod piece;
+mod restore;
+mod target;
+pub mod undo;
+mod verify;
+mod writer;
+
+pub use commands::{Command, run};
+pub use restore::{Restore, Selection};
+pub use target::is_target;

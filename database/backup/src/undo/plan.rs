@@ -1,0 +1,126 @@
+//! Decides what an undo does with each key.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use synod_api::mvccpb::KeyValue;
+
+/// The keys of a prefix at one revision.
+pub type Keys = BTreeMap<Bytes, KeyValue>;
+
+/// What happens to a key that is not as it was.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Fate {
+    ComesBack,
+    GetsEarlierValue,
+    IsDeleted,
+    /// It was created after the moment, perhaps in the place of a deleted one.
+    IsNew,
+    /// It has changed after the end of the mistake.
+    HasChangedSince,
+    HasLostLease,
+    /// It has changed between the preview and the write.
+    IsOvertaken,
+}
+
+impl Fate {
+    pub fn writes(self) -> bool {
+        self <= Fate::IsDeleted
+    }
+}
+
+pub struct Step {
+    pub key: Bytes,
+    pub fate: Fate,
+    /// The key's revision in the preview; 0 if it was missing.
+    pub revision: i64,
+    /// The value and the lease that it gets.
+    pub version: Option<(Bytes, i64)>,
+}
+
+pub struct Rules<'a> {
+    /// The keys at the end of the mistake, if the user has named one.
+    pub at_end: Option<&'a Keys>,
+    /// The leases of the earlier keys that have ended.
+    pub ended_leases: &'a BTreeSet<i64>,
+    pub deletes_new: bool,
+    pub drops_leases: bool,
+}
+
+/// The steps from the keys of `now` to those of `then`.
+pub fn plan(then: &Keys, now: &Keys, rules: &Rules<'_>) -> Vec<Step> {
+    let step = |key: &Bytes| {
+        let (old, new) = (then.get(key), now.get(key));
+        let revision = |found: Option<&KeyValue>| found.map_or(0, |it| it.mod_revision);
+        let has_lost_lease = old.is_some_and(|old| rules.ended_leases.contains(&old.lease));
+        let version = old.map(|old| (old.value.clone(), if has_lost_lease { 0 } else { old.lease }));
+        let is_as = |new: &KeyValue, old: &KeyValue| {
+            new.value == old.value && (new.lease == old.lease || has_lost_lease && new.lease == 0)
+        };
+        let fate = match (old, new) {
+            (Some(old), Some(new)) if is_as(new, old) => return None,
+            _ if rules.at_end.is_some_and(|keys| revision(keys.get(key)) != revision(new)) => {
+                Fate::HasChangedSince
+            }
+            (old, Some(new))
+                if !rules.deletes_new && old.is_none_or(|it| it.create_revision != new.create_revision) =>
+            {
+                Fate::IsNew
+            }
+            (None, _) => Fate::IsDeleted,
+            _ if has_lost_lease && !rules.drops_leases => Fate::HasLostLease,
+            (_, None) => Fate::ComesBack,
+            _ => Fate::GetsEarlierValue,
+        };
+        Some(Step { key: key.clone(), fate, revision: revision(new), version })
+    };
+    BTreeSet::from_iter(then.keys().chain(now.keys())).into_iter().filter_map(step).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Fate::*, *};
+
+    /// Each has a key, a value, the revisions of its creation and of its change, and a lease.
+    fn keys(all: &[(&'static str, &'static str, i64, i64, i64)]) -> Keys {
+        let version =
+            |&(key, value, create_revision, mod_revision, lease): &(&'static str, &'static str, _, _, _)| {
+                let (key, value) = (Bytes::from(key), Bytes::from(value));
+                (key.clone(), KeyValue { key, value, create_revision, mod_revision, lease, version: 1 })
+            };
+        all.iter().map(version).collect()
+    }
+
+    // Guarantee (recovery): An undo leaves alone the keys that were created later, those that have
+    // changed after the mistake, and those whose leases have ended, unless it is told otherwise.
+    #[test]
+    fn each_kind_of_key_has_its_fate() {
+        let then = keys(&[
+            ("a", "1", 2, 2, 0),
+            ("b", "1", 3, 3, 0),
+            ("c", "1", 4, 4, 0),
+            ("d", "1", 5, 5, 7),
+            ("e", "1", 6, 6, 0),
+        ]);
+        let now = keys(&[
+            ("b", "2", 3, 11, 0),
+            ("c", "2", 12, 12, 0),
+            ("e", "1", 13, 13, 0),
+            ("f", "1", 14, 14, 0),
+        ]);
+        let ended_leases = &BTreeSet::from([7]);
+        let fates = |at_end, deletes_new, drops_leases| {
+            let steps = plan(&then, &now, &Rules { at_end, ended_leases, deletes_new, drops_leases });
+            assert!(steps.iter().all(|step| step.version.as_ref().is_none_or(|(_, lease)| *lease == 0)));
+            Vec::from_iter(steps.iter().map(|step| step.fate))
+        };
+        assert_eq!(fates(None, false, false), [ComesBack, GetsEarlierValue, IsNew, HasLostLease, IsNew]);
+        assert_eq!(
+            fates(None, true, true),
+            [ComesBack, GetsEarlierValue, GetsEarlierValue, ComesBack, IsDeleted]
+        );
+        let at_end = keys(&[("a", "1", 2, 2, 0), ("b", "2", 3, 11, 0)]);
+        let later = HasChangedSince;
+        assert_eq!(fates(Some(&at_end), true, false), [later, GetsEarlierValue, later, HasLostLease, later]);
+    }
+}

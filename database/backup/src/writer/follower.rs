@@ -1,0 +1,222 @@
+//! Fetches frames, and stores each as a piece.
+
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use synod_cli_support::Failure;
+use synod_client::Client;
+use synod_client::errors::{COMPACTED, FUTURE_REVISION};
+use synod_database::backup::{Frame, Record, RecordChange, Wanted};
+use synod_database::codec::Codec;
+use synod_storage::mvcc::LeaseId;
+use tokio::time::{Instant, sleep_until};
+
+use super::{End, RETRY_AFTER, Trouble, Writer};
+use crate::catalogue::Position;
+use crate::encryption::Sealer;
+use crate::{cluster, piece};
+
+/// An idle cluster gets an empty piece so often, which shows that the backup is complete.
+const IDLE_PIECE_EVERY: Duration = Duration::from_secs(60);
+/// A list of all leases is fetched a second later for so many of them.
+const LEASES_PER_SECOND: usize = 5_000;
+/// So many pieces, or pieces of so many bytes, are replaced by one.
+const MERGED_PIECES: usize = 256;
+const MERGED_BYTES: usize = 16 << 20;
+/// Fewer pieces are large enough as they are.
+const MERGED_PIECES_MIN: usize = 16;
+
+pub struct Follower<'w> {
+    writer: &'w Writer<'w>,
+    client: Client,
+    /// The end of the pieces; `None` at the beginning and after a gap.
+    position: Option<Position>,
+    wanted: Wanted,
+    /// The leases that the pieces have; `None` before a list of all.
+    leases: Option<BTreeMap<LeaseId, i64>>,
+    listed_at: Instant,
+    stored_at: Instant,
+    /// The time up to which the pieces have all revisions.
+    complete_millis: u64,
+    /// The beginning, the paths and the frames of the pieces since the last merge.
+    small: (Position, Vec<String>, Vec<u8>),
+}
+
+/// The failure of a step that is repeated, or the end of the line.
+enum Halt {
+    Retry(Failure),
+    End(End),
+}
+
+impl From<Failure> for Halt {
+    fn from(failure: Failure) -> Halt {
+        Halt::Retry(failure)
+    }
+}
+
+impl<'w> Follower<'w> {
+    pub fn new(writer: &'w Writer<'w>, position: Option<Position>) -> Follower<'w> {
+        Follower {
+            writer,
+            client: writer.client.clone(),
+            position,
+            wanted: Wanted { marked: position.map_or(i64::MAX, |it| it.revision - 1), ..Wanted::default() },
+            leases: None,
+            listed_at: Instant::now(),
+            stored_at: Instant::now(),
+            complete_millis: writer.record.borrow().saved_millis,
+            small: Default::default(),
+        }
+    }
+
+    /// Ends after a step that has begun while `is_stopping`, and has reached the newest revision.
+    pub async fn run(&mut self, is_stopping: &Cell<bool>) -> End {
+        let mut trouble = Trouble::default();
+        loop {
+            let (next, is_last) = (Instant::now() + self.writer.arguments.every, is_stopping.get());
+            let result = match self.step().await {
+                Ok(true) if is_last => return End::Stopped,
+                Ok(is_current) => Ok(is_current),
+                Err(Halt::End(end)) => return end,
+                Err(Halt::Retry(failure)) => {
+                    // A member that is corrupt answers, so the client would stay with it.
+                    self.client.rotate();
+                    Err(failure)
+                }
+            };
+            let rests = result == Ok(true);
+            trouble.report(result.map(drop)).await;
+            while rests && !is_stopping.get() && Instant::now() < next {
+                sleep_until(next.min(Instant::now() + RETRY_AFTER)).await;
+            }
+        }
+    }
+
+    /// Returns whether the backup has reached the revision that the cluster had.
+    async fn step(&mut self) -> Result<bool, Halt> {
+        let pause = self.leases.as_ref().map(|all| (all.len() / LEASES_PER_SECOND) as u64);
+        self.wanted.lists_leases = pause.is_none_or(|seconds| self.listed_at.elapsed().as_secs() >= seconds);
+        self.wanted.after = self.position.map(|it| it.revision);
+        let mut frame = match cluster::frame(&self.client, &self.wanted).await {
+            Err(failure) if failure.message.as_deref() == Some(COMPACTED) => {
+                let revision = self.wanted.after;
+                tracing::warn!(
+                    revision,
+                    "the cluster has compacted changes that the backup lacks, so it has a gap"
+                );
+                (self.position, self.leases, self.wanted.users) = (None, None, None);
+                self.small = Default::default();
+                return Ok(false);
+            }
+            Err(failure) if failure.message.as_deref() == Some(FUTURE_REVISION) => {
+                return Err(Halt::End(End::Forked));
+            }
+            frame => frame?,
+        };
+        if frame.has_all_leases {
+            self.listed_at = Instant::now();
+        }
+        if let Some(known) = &self.leases {
+            frame.shorten(known).map_err(|error| Failure::refused(error.to_string()))?;
+        }
+        let is_current = frame.until == frame.revision;
+        let millis = if is_current { frame.millis } else { self.complete_millis };
+        if !frame.is_empty() || self.stored_at.elapsed() > IDLE_PIECE_EVERY {
+            let record = self.writer.record.borrow().clone();
+            let saved = if self.position.is_some() { record.saved } else { frame.after };
+            let has_snapshot = record.has_snapshot && self.position.is_some();
+            let fetched = record.fetched.max(frame.until);
+            self.report(Record { fetched, saved, has_snapshot, ..record }).await?;
+            self.store(&frame, millis).await?;
+        }
+        self.complete_millis = millis;
+        let (saved, users) = (frame.until, self.wanted.users.unwrap_or_default());
+        let (record, has_snapshot) = (self.writer.record.borrow().clone(), self.writer.has_snapshot());
+        if (record.saved, record.users, record.has_snapshot) != (saved, users, has_snapshot) {
+            self.report(Record { saved, users, saved_millis: millis, has_snapshot, ..record }).await?;
+        }
+        self.merge(millis).await?;
+        Ok(is_current)
+    }
+
+    /// Checks that the cluster's record is this writer's. If `record` is news, it replaces that first.
+    async fn report(&self, record: Record) -> Result<(), Halt> {
+        let (least, is_news) = (self.writer.record.borrow().fetched, *self.writer.record.borrow() != record);
+        let change = is_news.then(|| RecordChange::Report(record.clone(), least));
+        let records = cluster::records(&self.client, change).await?;
+        match records
+            .into_iter()
+            .map(|(it, _)| it)
+            .find(|it| it.line == record.line || it.target == record.target)
+        {
+            Some(found) if found.writer == record.writer && found.fetched >= record.fetched => {
+                *self.writer.record.borrow_mut() = record;
+                Ok(())
+            }
+            Some(found)
+                if found.writer != record.writer && found.fetched >= least && !found.is_inherited() =>
+            {
+                let text = "another `synod backup run` has taken over this backup, so this one stops";
+                Err(Halt::End(End::Failed(Failure::refused(text))))
+            }
+            _ => Err(Halt::End(End::Forked)),
+        }
+    }
+
+    async fn store(&mut self, frame: &Frame, millis: u64) -> Result<(), Failure> {
+        let from = self.position.unwrap_or(Position { revision: frame.after, index: frame.index });
+        let (to, encoded) =
+            (Position { revision: frame.until, index: frame.index }.join(from), frame.to_bytes());
+        let (path, bytes) = self.put(from, to, millis, &encoded).await?;
+        if self.position.replace(to).is_none() {
+            self.writer.unbroken_since.set(Some(from));
+        }
+        self.writer.later_bytes.update(|sum| sum + bytes);
+        self.stored_at = Instant::now();
+        self.wanted.marked = frame.marks.last().map_or(self.wanted.marked.min(frame.until), |it| it.revision);
+        self.wanted.users = frame.users.as_ref().map(|(version, _)| *version).or(self.wanted.users);
+        let leases = self.leases.get_or_insert_default();
+        frame.ended_leases.iter().for_each(|id| _ = leases.remove(id));
+        leases.extend(&frame.leases);
+        if self.small.1.is_empty() {
+            self.small.0 = from;
+        }
+        self.small.1.push(path);
+        self.small.2.extend_from_slice(&encoded);
+        Ok(())
+    }
+
+    /// Replaces many small pieces by one, so that a day does not leave 86,400 files.
+    async fn merge(&mut self, millis: u64) -> Result<(), Failure> {
+        if self.small.1.len() < MERGED_PIECES && self.small.2.len() < MERGED_BYTES {
+            return Ok(());
+        }
+        // After a failure the small pieces stay as they are.
+        let (from, mut paths, frames) = std::mem::take(&mut self.small);
+        if let Some(to) = self.position.filter(|_| paths.len() >= MERGED_PIECES_MIN) {
+            let (merged, _) = self.put(from, to, millis, &frames).await?;
+            paths.retain(|path| *path != merged);
+            let target = self.writer.target.clone();
+            tokio::spawn(async move { drop(target.delete(paths).await) });
+        }
+        Ok(())
+    }
+
+    /// Returns the piece's path and size.
+    async fn put(
+        &self,
+        from: Position,
+        to: Position,
+        millis: u64,
+        frames: &[u8],
+    ) -> Result<(String, u64), Failure> {
+        let Writer { line, target, recipients, .. } = self.writer;
+        let (path, mut sealer) =
+            (line.piece_path(from, to, millis, self.writer.is_encrypted()), Sealer::new(recipients));
+        let mut bytes = sealer.add(&piece::encode(&path, frames));
+        bytes.extend(sealer.finish());
+        let size = bytes.len() as u64;
+        target.put(&path, bytes).await.map(|()| (path, size))
+    }
+}

@@ -1,0 +1,130 @@
+//! What a cluster knows of its continuous backups.
+//!
+//! A record has three uses. Every member can tell the age of a backup, also when its writer is dead.
+//! Every member keeps compacted history that the backup still lacks, until the hold lapses. And the
+//! record is a witness: a writer reports a revision before it stores it. So a cluster whose record is
+//! behind the backup has lost a part of its history, even if it has made as many revisions since.
+
+use bytes::Bytes;
+use synod_storage::kv::{Kv, Reader};
+use synod_storage::mvcc::{Revision, Store, StoreError, View};
+
+use crate::auth::AuthVersion;
+use crate::codec::{Codec, decode_stored, record, variants};
+
+const META_BACKUPS: &[u8] = b"backups";
+/// The most backups of one cluster.
+pub const BACKUPS_MAX: usize = 8;
+
+/// The progress of one backup.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Record {
+    /// The random id of its line of history.
+    pub line: u64,
+    /// The random id of the process that writes it; 0 in a cluster that was restored.
+    pub writer: u64,
+    /// Its place, for the operator.
+    pub target: String,
+    /// The last revision that the writer may have stored.
+    pub fetched: Revision,
+    /// The last revision that it has stored.
+    pub saved: Revision,
+    /// The version of the users that it has stored.
+    pub users: AuthVersion,
+    /// A time up to which it has stored all revisions, in milliseconds since 1970.
+    pub saved_millis: u64,
+    /// Whether a snapshot leads to `saved`.
+    pub has_snapshot: bool,
+    /// Whether the members keep the history after `saved`.
+    pub holds_history: bool,
+}
+
+/// A change of the records. One that does not fit them has no effect.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum RecordChange {
+    /// A writer takes over. It replaces the records of its line and of its target.
+    Begin(Record),
+    /// A writer's progress. The record must have fetched at least this revision.
+    Report(Record, Revision),
+    /// The end of the hold of this line, if it is still at this revision.
+    Lapse(u64, Revision),
+    /// The removal of the record of this line.
+    Forget(u64),
+}
+
+record!(Record { line, writer, target, fetched, saved, users, saved_millis, has_snapshot, holds_history });
+variants!(RecordChange {
+    0 => Begin(record), 1 => Report(record, least), 2 => Lapse(line, saved), 3 => Forget(line),
+});
+
+fn decoded(stored: Option<Bytes>) -> Result<Vec<Record>, StoreError> {
+    Ok(decode_stored(stored, "records of backups")?.unwrap_or_default())
+}
+
+impl Record {
+    /// The records in a view.
+    ///
+    /// # Errors
+    /// When the store cannot be read.
+    pub fn all<S: Reader>(view: &View<S>) -> Result<Vec<Record>, StoreError> {
+        decoded(view.meta(META_BACKUPS)?)
+    }
+
+    /// Whether the backup has all of a store with this revision and these users.
+    pub fn is_complete(&self, (revision, users): (Revision, AuthVersion)) -> bool {
+        self.saved >= revision && self.users == users
+    }
+
+    /// Whether it is the backup of the cluster from which this one was restored.
+    pub fn is_inherited(&self) -> bool {
+        self.writer == 0
+    }
+}
+
+impl RecordChange {
+    pub(crate) fn apply<K: Kv>(self, store: &mut Store<K>) -> Result<(), StoreError> {
+        let mut records = decoded(store.meta(META_BACKUPS)?)?;
+        match self {
+            RecordChange::Begin(new) => {
+                records.retain(|it| it.line != new.line && it.target != new.target);
+                if records.len() >= BACKUPS_MAX {
+                    records.retain(|it| !it.is_inherited());
+                }
+                records.extend((records.len() < BACKUPS_MAX).then_some(new));
+            }
+            RecordChange::Report(new, least) => {
+                let fits =
+                    |it: &&mut Record| (it.line, it.writer) == (new.line, new.writer) && it.fetched >= least;
+                if let Some(record) = records.iter_mut().find(fits) {
+                    // A report whose answer was lost may arrive after the next one.
+                    *record = Record { fetched: record.fetched.max(new.fetched), ..new };
+                }
+            }
+            RecordChange::Lapse(line, saved) => {
+                let lapsed = records.iter_mut().filter(|it| (it.line, it.saved) == (line, saved));
+                lapsed.for_each(|it| it.holds_history = false);
+            }
+            RecordChange::Forget(line) => records.retain(|it| it.line != line),
+        }
+        store.set_meta(META_BACKUPS, (!records.is_empty()).then(|| records.to_bytes()));
+        Ok(())
+    }
+}
+
+/// Makes the sweep wait for the backups.
+pub(crate) fn hold_history<K: Kv>(store: &mut Store<K>) -> Result<(), StoreError> {
+    let records = decoded(store.meta(META_BACKUPS)?)?;
+    let saved = records.iter().filter(|it| it.holds_history).map(|it| it.saved).min();
+    store.hold_sweep("backups", saved.map(|saved| saved.saturating_add(1)));
+    Ok(())
+}
+
+/// Keeps of the records only what shows a restored cluster's origin.
+pub(crate) fn inherit<K: Kv>(store: &mut Store<K>) -> Result<(), StoreError> {
+    let origin = |Record { line, target, .. }| Record { line, target, ..Record::default() };
+    let records = Vec::from_iter(decoded(store.meta(META_BACKUPS)?)?.into_iter().map(origin));
+    if !records.is_empty() {
+        store.set_meta(META_BACKUPS, Some(records.to_bytes()));
+    }
+    Ok(())
+}

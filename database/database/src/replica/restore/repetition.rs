@@ -1,0 +1,130 @@
+//! Repeats the [frames](Frame) of a continuous backup on top of a snapshot.
+//!
+//! The result depends only on the snapshot, the frames and the last revision, and not on the keys
+//! that a member holds. So all members of a new cluster get the same leases and users.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use synod_storage::kv::Kv;
+use synod_storage::mvcc::{CopyPage, LeaseId, Operation, Revision, StoreError, Sweep, View};
+
+use super::{CLEAR_ENTRIES_MAX, Founding};
+use crate::auth::AuthState;
+use crate::backup::Frame;
+use crate::move_state::{GUESSED_TTL, UNKNOWN_TTL};
+use crate::times;
+
+/// A snapshot that takes later frames.
+#[doc(hidden)]
+pub struct Repetition<'f, K: Kv> {
+    founding: &'f mut Founding<K>,
+    /// The index of the view whose leases and users the store has.
+    index: u64,
+    /// Leases that no frame has, with a revision at which they have ended.
+    guessed: BTreeMap<LeaseId, Revision>,
+}
+
+impl<'f, K: Kv> Repetition<'f, K> {
+    /// Begins at a snapshot.
+    ///
+    /// # Errors
+    /// When the engine fails.
+    pub fn begin(founding: &'f mut Founding<K>) -> Result<Self, StoreError> {
+        // Frames have no renewals, so each lease gets its full time.
+        for (id, _) in founding.store.view().lease_checkpoints()? {
+            founding.store.checkpoint_lease(id, None)?;
+        }
+        founding.store.flush()?;
+        Ok(Repetition { index: founding.index.0, founding, guessed: BTreeMap::new() })
+    }
+
+    /// The revision, and the index of the view whose leases and users the store has.
+    pub fn position(&self) -> (Revision, u64) {
+        (self.founding.store.revision(), self.index)
+    }
+
+    /// The store as it is now.
+    pub fn view(&self) -> View<K::Snapshot> {
+        self.founding.store.view()
+    }
+
+    /// Adds the changes of a frame up to the revision `until`, as far as the store lacks them.
+    ///
+    /// # Errors
+    /// When they do not follow the keys in the store, or the engine fails.
+    pub fn add_changes(&mut self, frame: &Frame, until: Revision) -> Result<(), StoreError> {
+        let Founding { store, held, .. } = &mut *self.founding;
+        let (after, last) = (store.revision(), until.min(frame.until));
+        if frame.after > after {
+            let found = frame.after;
+            return Err(StoreError::Snapshot(format!("expected revision {after} before it, found {found}")));
+        }
+        store.advance_to(last.max(after))?;
+        for page in frame.pages.iter().filter(|_| last > after) {
+            let page = CopyPage::of(page)?.between(after, last);
+            for id in BTreeSet::from_iter(page.leases()) {
+                let ttl = frame.leases.get(&id);
+                if !store.has_lease(id)? {
+                    store.set_lease(id, Some(ttl.map_or(GUESSED_TTL, usable)))?;
+                    self.guessed.extend(ttl.is_none().then_some((id, frame.revision)));
+                }
+            }
+            for span in held.spans().iter().filter(|span| span.overlaps(&page.span)) {
+                store.import_decoded(page.within(span))?;
+            }
+            store.flush()?;
+        }
+        for mark in frame.marks.iter().filter(|mark| mark.revision <= until) {
+            times::add(store, *mark)?;
+        }
+        store.flush()
+    }
+
+    /// Takes the leases and users of a frame, unless the store has newer ones. The caller must go on
+    /// to the frame's revision at least, because the keys of its ended leases are deleted only there.
+    ///
+    /// # Errors
+    /// When the engine fails.
+    pub fn add_state(&mut self, frame: &Frame) -> Result<(), StoreError> {
+        let Founding { store, auth, .. } = &mut *self.founding;
+        let mut ended = Vec::new();
+        if frame.index > self.index {
+            self.index = frame.index;
+            ended.clone_from(&frame.ended_leases);
+            if frame.has_all_leases {
+                let all = store.present_leases()?.into_iter().map(|(id, ..)| id);
+                ended.extend(all.filter(|id| !frame.leases.contains_key(id)));
+            }
+            for (id, ttl) in &frame.leases {
+                self.guessed.remove(id);
+                store.set_lease(*id, Some(usable(ttl)))?;
+            }
+            if let Some((_, users)) = &frame.users {
+                *auth = AuthState::load(Some(users.clone()))?;
+            }
+        }
+        let revision = store.revision();
+        ended.extend(self.guessed.extract_if(.., |_, at| *at <= revision).map(|(id, _)| id));
+        ended.into_iter().try_for_each(|id| store.set_lease(id, None))?;
+        store.flush()
+    }
+
+    /// Compacts the history as far as the store has it, and frees its space.
+    ///
+    /// # Errors
+    /// When the engine fails.
+    pub fn compact(&mut self, revision: Revision) -> Result<(), StoreError> {
+        let revision = revision.min(self.founding.store.revision());
+        if revision > self.founding.store.compacted() {
+            self.founding.apply(&Operation::Compact { revision })?;
+            while self.founding.store.compact_step(CLEAR_ENTRIES_MAX)? == Sweep::Unfinished {}
+            self.founding.store.flush()?;
+        }
+        Ok(())
+    }
+}
+
+/// A cluster that follows another one does not know the time of a new lease at once.
+fn usable(ttl: &i64) -> i64 {
+    if *ttl == UNKNOWN_TTL { GUESSED_TTL } else { *ttl }
+}

@@ -1,0 +1,51 @@
+//! The Backup service, which is Synod's own and feeds continuous backups.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use synod_database::backup::RecordChange;
+use synod_database::codec::Codec;
+use tonic::Status;
+
+use super::edge::Edge;
+use crate::member_api::{BackupApi, MemberApi, RequestError};
+use crate::proto::backup::{
+    FrameRequest, FrameResponse, RecordsRequest, RecordsResponse, TimeRequest, TimeResponse,
+};
+
+/// The most bytes of a change of the records, nearly all of which are the name of its target.
+const CHANGE_BYTES_MAX: usize = 4 << 10;
+
+pub struct BackupService<B>(pub Arc<Edge<B>>);
+
+impl<B: MemberApi> BackupService<B> {
+    pub async fn time(&self, request: TimeRequest) -> Result<TimeResponse, Status> {
+        Ok(self.member()?.time(request).await?)
+    }
+
+    pub async fn frame(&self, request: FrameRequest) -> Result<FrameResponse, Status> {
+        self.0.check_root().await?;
+        Ok(FrameResponse { frame: self.member()?.frame(decoded(request.wanted)?).await?.to_bytes() })
+    }
+
+    pub async fn records(
+        &self,
+        RecordsRequest { change }: RecordsRequest,
+    ) -> Result<RecordsResponse, Status> {
+        // The entry has no caller, so this is the last check, and it waits for the newest roles.
+        self.0.check_root().await?;
+        let change: Option<RecordChange> = (!change.is_empty()).then(|| decoded(change)).transpose()?;
+        let found = self.member()?.records(change).await?.into_iter();
+        let (records, age_seconds): (Vec<_>, _) = found.map(|(it, age)| (it, age.as_secs_f64())).unzip();
+        Ok(RecordsResponse { records: records.to_bytes(), age_seconds })
+    }
+
+    fn member(&self) -> Result<&dyn BackupApi, RequestError> {
+        self.0.backend.backups().ok_or(RequestError::Unsupported("a continuous backup"))
+    }
+}
+
+fn decoded<T: Codec>(bytes: Bytes) -> Result<T, Status> {
+    let found = Some(bytes).filter(|bytes| bytes.len() <= CHANGE_BYTES_MAX).and_then(T::from_bytes);
+    found.ok_or_else(|| Status::invalid_argument("expected a request of this version of `synod backup`"))
+}

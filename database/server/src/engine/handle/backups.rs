@@ -1,0 +1,89 @@
+//! Feeds continuous backups, and keeps their records.
+
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
+use synod_database::backup::{Frame, Record, RecordChange, Wanted};
+use synod_database::change::Change;
+use synod_database::node::Command;
+use synod_database::times::{self, Mark};
+use synod_storage::mvcc::StoreError;
+
+use super::MemberHandle;
+use super::pages::Pages;
+use crate::engine::state::backups::unix_millis;
+use crate::member_api::{BackupApi, Consistency, RequestError};
+use crate::proto::backup::{self as pb, TimeRequest, TimeResponse};
+
+/// A frame with this many bytes ends with the revision that is under way.
+const FRAME_BYTES: usize = 8 << 20;
+
+impl BackupApi for MemberHandle {
+    fn time(&self, asked: TimeRequest) -> BoxFuture<'_, Result<TimeResponse, RequestError>> {
+        async move {
+            let view = self.view(Consistency::Linearizable).await?;
+            let is_early = |mark: &Mark| mark.millis <= asked.millis && mark.revision < asked.revision;
+            let (early, late) = times::split(&*view, is_early, 1)?;
+            let now = Mark { millis: unix_millis(), revision: view.revision() };
+            let [early, late, now] = [early, late.first().copied(), Some(now)]
+                .map(|mark| mark.map(|Mark { millis, revision }| pb::Mark { millis, revision }));
+            Ok(TimeResponse { early, late, now })
+        }
+        .boxed()
+    }
+
+    fn frame(&self, wanted: Wanted) -> BoxFuture<'_, Result<Frame, RequestError>> {
+        async move {
+            self.shared.alarms.check_read()?;
+            let permit = self.shared.backups.take_permit().ok_or(RequestError::TooManyRequests)?;
+            let (view, handle) = (self.view(Consistency::Linearizable).await?, self.clone());
+            self.check_copy(&view)?;
+            let millis = unix_millis();
+            // With shards, each read of compacted history would keep it for longer.
+            if let Some(after) = wanted.after.filter(|after| after.saturating_add(1) < view.compacted())
+                && !Record::all(&*view)?.iter().any(|it| it.holds_history && it.saved <= after)
+            {
+                return Err(StoreError::Compacted { requested: after, compacted: view.compacted() }.into());
+            }
+            let read = move || {
+                let (mut frame, _permit) = (Frame::begin(&*view, &wanted, millis)?, permit);
+                let (mut pages, mut bytes) = (Pages::of_changes(handle, &view, frame.after)?, 0);
+                while let Some((encoded, page)) = pages.fetch()? {
+                    bytes += encoded.len();
+                    frame.add(&*view, encoded, &page)?;
+                    if bytes >= FRAME_BYTES {
+                        frame.until = pages.end_soon(&page);
+                    }
+                }
+                Ok(frame)
+            };
+            // A thread of a lower priority would fall behind on a busy machine.
+            let read = tokio::task::spawn_blocking(read).await;
+            read.map_err(|error| RequestError::Internal(error.to_string()))?
+        }
+        .boxed()
+    }
+
+    fn records(
+        &self,
+        mut change: Option<RecordChange>,
+    ) -> BoxFuture<'_, Result<Vec<(Record, Duration)>, RequestError>> {
+        async move {
+            if let Some(RecordChange::Begin(record) | RecordChange::Report(record, _)) = &mut change {
+                record.holds_history = self.shared.may_hold_history(record);
+            }
+            match change {
+                Some(change) => drop(self.command(Command::Propose(Change::Backup(change.into()))).await?),
+                None => self.wait_for(Consistency::Linearizable).await?,
+            }
+            Ok(self.shared.review_backups()?)
+        }
+        .boxed()
+    }
+
+    fn oldest_age(&self) -> Option<Duration> {
+        let all = self.shared.review_backups().unwrap_or_default().into_iter();
+        all.filter(|(record, _)| !record.is_inherited()).map(|(_, age)| age).max()
+    }
+}

@@ -1,0 +1,94 @@
+//! The ages of the cluster's continuous backups.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, SystemTime};
+
+use synod_database::auth::AuthVersion;
+use synod_database::backup::{BACKUPS_MAX, Record};
+use synod_storage::mvcc::Revision;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+/// The milliseconds since 1970.
+pub fn unix_millis() -> u64 {
+    SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64
+}
+
+/// What this member has seen of one backup, in milliseconds since 1970.
+#[derive(Clone, Copy, Default)]
+struct Seen {
+    /// When it last had all revisions. Its record does not tell that while the cluster is idle.
+    complete_at: u64,
+    /// Since when it has had no snapshot.
+    useless_since: Option<u64>,
+}
+
+pub struct Backups {
+    /// By the id of the line.
+    seen: Mutex<BTreeMap<u64, Seen>>,
+    /// The frames that are being read.
+    frames: Arc<Semaphore>,
+}
+
+impl Default for Backups {
+    fn default() -> Self {
+        Backups { seen: Mutex::default(), frames: Arc::new(Semaphore::new(2 * BACKUPS_MAX)) }
+    }
+}
+
+impl Backups {
+    pub fn take_permit(&self) -> Option<OwnedSemaphorePermit> {
+        Arc::clone(&self.frames).try_acquire_owned().ok()
+    }
+
+    /// The age of each backup, at a store with this revision and these users.
+    pub fn review(
+        &self,
+        records: Vec<Record>,
+        store: (Revision, AuthVersion),
+        now: u64,
+    ) -> Vec<(Record, Duration)> {
+        self.seen().retain(|line, _| records.iter().any(|record| record.line == *line));
+        let with_age = |record: Record| {
+            let lag = self.lag(&record, store, now);
+            let mut all = self.seen();
+            let seen = all.entry(record.line).or_default();
+            seen.complete_at = if record.is_complete(store) { now } else { seen.complete_at };
+            seen.useless_since = (!record.has_snapshot).then(|| seen.useless_since.unwrap_or(now));
+            let useless = seen.useless_since.map_or(0, |since| now.saturating_sub(since));
+            (record, lag.max(Duration::from_millis(useless)))
+        };
+        records.into_iter().map(with_age).collect()
+    }
+
+    /// At least the age of the first change that a backup lacks.
+    pub fn lag(&self, record: &Record, store: (Revision, AuthVersion), now: u64) -> Duration {
+        let complete_at = self.seen().get(&record.line).map_or(0, |seen| seen.complete_at);
+        let since = if record.is_complete(store) { now } else { record.saved_millis.max(complete_at) };
+        Duration::from_millis(now.saturating_sub(since))
+    }
+
+    fn seen(&self) -> MutexGuard<'_, BTreeMap<u64, Seen>> {
+        self.seen.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    // Guarantee (recovery): A backup ages from the first change that it lacks, and while it has no
+    // snapshot. An idle cluster's backup does not age.
+    #[test]
+    fn a_backup_ages_only_while_it_lacks_something() {
+        let backups = Backups::default();
+        let age = |has_snapshot, revision, second: u64| {
+            let record = Record { saved: 7, saved_millis: 1_000, has_snapshot, ..Record::default() };
+            backups.review(vec![record], (revision, AuthVersion::default()), second * 1_000)[0].1.as_secs()
+        };
+        assert_eq!([age(false, 7, 1), age(false, 7, 90), age(true, 7, 91)], [0, 89, 0]);
+        assert_eq!([age(true, 7, 500), age(true, 8, 501), age(true, 9, 600)], [0, 1, 100]);
+        let other_users = (0, AuthVersion { enabled: true, revision: 2 });
+        assert_eq!(backups.lag(&Record::default(), other_users, 700_000).as_secs(), 200);
+    }
+}

@@ -1,0 +1,28 @@
+//! What a member does for continuous backups, and for commands that take a time.
+
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use synod_database::backup::{Frame, Record, RecordChange, Wanted};
+
+use super::RequestError;
+use crate::proto::backup::{TimeRequest, TimeResponse};
+
+/// The requests of the service Backup. Their answers are linearizable.
+#[doc(hidden)]
+pub trait BackupApi: Send + Sync {
+    /// The marks around a time or a revision.
+    fn time(&self, request: TimeRequest) -> BoxFuture<'_, Result<TimeResponse, RequestError>>;
+
+    /// The changes that a backup lacks, or their beginning.
+    fn frame(&self, wanted: Wanted) -> BoxFuture<'_, Result<Frame, RequestError>>;
+
+    /// The records after a change, each with the age of its backup.
+    fn records(
+        &self,
+        change: Option<RecordChange>,
+    ) -> BoxFuture<'_, Result<Vec<(Record, Duration)>, RequestError>>;
+
+    /// The age of the oldest backup, as far as this member knows.
+    fn oldest_age(&self) -> Option<Duration>;
+}
