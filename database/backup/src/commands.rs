@@ -4,8 +4,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
 use synod_api::summary::BACKUP_AGE_MAX;
-use synod_cli_support::printable;
-use synod_cli_support::{Exit, Failure, log};
+use synod_cli_support::{Exit, Failure, log, printable};
 use synod_client::Client;
 use synod_client::moment::{exact_time, format_time};
 use synod_client::words::{counted, size};
@@ -15,6 +14,7 @@ use synod_database::backup::{Record, RecordChange};
 
 use crate::archive::Archive;
 use crate::catalogue::{Chain, File, Line};
+use crate::output::print;
 use crate::{cluster, verify, writer};
 
 const RUN_EXAMPLES: &str = "\
@@ -87,7 +87,7 @@ fn list(target: &Path, is_json: bool) -> Result<Exit, Failure> {
     } else {
         lines.iter().map(describe).collect()
     };
-    log::print(&text).map(|()| Exit::Fine)
+    print(&text).map(|()| Exit::Fine)
 }
 
 fn bytes_of(files: &[File]) -> u64 {
@@ -154,7 +154,7 @@ async fn status(client: &Client, forgotten: Option<&str>, is_json: bool) -> Resu
         true => format!("{} has revision {saved}, and is {age:.1} s old.\n", printable(target)),
         false => format!("{} has been waiting for a snapshot for {age:.0} s.\n", printable(target)),
     };
-    log::print(&match records.is_empty() {
+    print(&match records.is_empty() {
         _ if is_json => format!("{}\n", json!({ "backups": Vec::from_iter(records.iter().map(json)) })),
         true => "The cluster has no continuous backup. `synod backup run` begins one.\n".to_owned(),
         false => records.iter().map(line).collect(),

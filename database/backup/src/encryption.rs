@@ -13,7 +13,7 @@ const IDENTITY_BYTES_MAX: u64 = 1 << 20;
 pub type Recipient = Box<dyn age::Recipient>;
 
 /// Reads the value of `--encrypt-to`. The error does not repeat it, since it may be a private key.
-#[allow(deprecated, reason = "most keys that users have are classic ones")]
+#[expect(deprecated, reason = "most keys that users have are classic ones")]
 pub fn recipients(texts: &[String]) -> Result<Vec<Recipient>, Failure> {
     let expected = "--encrypt-to: expected a public key that begins with age1, as `age-keygen` prints it";
     let parse =

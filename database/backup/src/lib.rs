@@ -15,6 +15,7 @@ mod catalogue;
 mod cluster;
 mod commands;
 mod encryption;
+mod output;
 mod piece;
 mod restore;
 mod target;

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::json;
 use synod_cli_support::progress::show_time;
-use synod_cli_support::{Exit, Failure, log, note};
+use synod_cli_support::{Exit, Failure, note};
 use synod_client::moment::{Moment, now_millis};
 use synod_client::words::counted;
 use synod_database::Repetition;
@@ -14,6 +14,7 @@ use synod_storage::mvcc::Revision;
 
 use crate::archive::Archive;
 use crate::catalogue::{File, Hash, Line};
+use crate::output::print;
 use crate::restore::{Course, Selection, repeat, unpack};
 
 #[derive(Debug, clap::Args)]
@@ -60,7 +61,7 @@ pub fn run(arguments: &Arguments, is_json: bool) -> Result<Exit, Failure> {
                 result => result?,
             }
             if !is_json {
-                log::print(&finding.describe(line, snapshot))?;
+                print(&finding.describe(line, snapshot))?;
             }
             (hashes, problems) = (hashes + finding.equal.len(), problems + finding.problems.len());
             parts.push(json!({
@@ -88,7 +89,7 @@ pub fn run(arguments: &Arguments, is_json: bool) -> Result<Exit, Failure> {
         (0, _) => (Exit::Fine, "The backup can be restored, and gives the cluster's hashes.".into()),
         _ => (Exit::Bad, format!("The backup has {}.", counted(problems, "problem"))),
     };
-    log::print(&format!(
+    print(&format!(
         "{}\n",
         if is_json { json!({ "verdict": verdict, "parts": parts }).to_string() } else { verdict }
     ))?;

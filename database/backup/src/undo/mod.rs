@@ -19,7 +19,7 @@ use synod_api::etcdserverpb::{
 };
 use synod_api::mvccpb::KeyValue;
 use synod_cli_support::progress::{show_time, show_while};
-use synod_cli_support::{Exit, Failure, log};
+use synod_cli_support::{Exit, Failure};
 use synod_client::errors::COMPACTED;
 use synod_client::moment::{Moment, format_time, time_of};
 use synod_client::{self as client, Client, OPEN, Repeat, call, prefix_end};
@@ -28,6 +28,7 @@ use synod_ctl::{Context, block_on};
 use synod_storage::mvcc;
 
 use self::plan::{Fate, Keys, Rules, Step, plan};
+use crate::output::print;
 use crate::restore::{Restore, Selection};
 
 const EXAMPLES: &str = "\
@@ -138,7 +139,7 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
         } else {
             String::new()
         };
-        log::print(&format!(
+        print(&format!(
             "As of revision {revision}{time}, from {source}:\n{}",
             report::preview(&steps, first_deletion)
         ))?;
@@ -153,12 +154,12 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     }
     let reverse = (last.get() > 0).then(|| report::reverse(&prefix, previewed, last.get()));
     if is_json {
-        log::print(&format!(
+        print(&format!(
             "{}\n",
             report::json(&steps, revision, reverse, result.is_ok() && !arguments.dry_run)
         ))?;
     } else if !arguments.dry_run {
-        log::print(&report::outcome(&steps, reverse, result.is_ok()))?;
+        print(&report::outcome(&steps, reverse, result.is_ok()))?;
     }
     result.map_err(|failure| failure.within("the undo is not complete; repeat it for the other keys"))?;
     Ok(if steps.iter().any(|step| step.fate == Fate::IsOvertaken) { Exit::Partial } else { Exit::Fine })

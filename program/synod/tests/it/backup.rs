@@ -1,13 +1,17 @@
 //! Times of revisions, continuous backups, restores to any moment, and `synod undo`.
 
-use std::fs;
+use std::io::{self, Read as _, Write as _};
+use std::net::{Shutdown, TcpListener, TcpStream};
+use std::{fs, thread};
 
 use serde_json::{Value, json};
 use synod_test_support::free_ports;
+use synod_test_support::manual::assert_shown;
 
 use crate::machine::{Machine, Member, serve, wait_for, wait_until};
 use crate::shards::start_four;
 
+const PAGE: &str = "docs/operate/backup.md";
 /// A pair of keys of age that protects nothing.
 const PUBLIC_KEY: &str = "age194x2pkxxnzk778eh3sd4leyye2ezddllu0v9e4lv59lh6h40kyusds26uw";
 const PRIVATE_KEY: &str = "AGE-SECRET-KEY-10GECC4YQWA5ZTWEP4XCTEFDX3RQWCE87TR48YFUL9LVKWX77FYCQ48Q7YZ";
@@ -142,7 +146,9 @@ fn any_moment_is_restored() {
     assert_eq!(other.ok(hash), machine.ok(hash));
 
     assert!(machine.ok("synod backup verify b --identity key").contains("gives the cluster's hashes"));
-    assert!(machine.ok("synod backup list b").contains(&format!("(revisions 2 to {})", middle + 1)));
+    let list = machine.ok("synod backup list b");
+    assert!(list.contains(&format!("(revisions 2 to {})", middle + 1)), "{list}");
+    assert_shown(PAGE, "$ synod backup list", &list, &["snapshot", "snapshots"]);
     machine.fails("synod snapshot restore b --data-dir r", 64, "give --identity");
     machine.fails("synod snapshot restore b --data-dir r --to 1", 1, "begins with revision 2");
     machine.fails("synod snapshot restore b --data-dir r --to 99", 1, "ends with revision");
@@ -295,13 +301,106 @@ fn a_deletion_is_undone() {
 // Guarantee (recovery): An undo never overwrites a change that came after its preview.
 #[test]
 fn an_undo_leaves_a_later_change_alone() {
-    let machine = Machine::new();
+    let (machine, shop) = (Machine::new(), "/registry/configmaps/shop/");
     let _member = machine.serve("", "");
-    machine.ok("synod put a 1 && synod put b 1 && synod del --prefix '' && mkfifo answer");
-    // `script` gives the command the terminal at which it asks.
-    let mut undo = machine.start("exec script -qec \"synod undo --prefix '' --to 3\" /dev/null 0<> answer");
-    undo.wait_for_words("Go on?");
-    machine.ok("synod put b 2 && echo y > answer");
-    assert!(undo.wait() == Some(2) && undo.log().contains("changed after the preview"), "{}", undo.log());
-    assert_eq!(machine.ok("synod get --prefix ''"), "a\n1\nb\n2\n");
+    machine.ok(&format!("synod put {shop}cart 1 && synod put {shop}prices 1 && mkfifo answer"));
+    let time = marked_time(&machine);
+    let undo = |meanwhile: &str| {
+        // `script` gives the command the terminal at which it asks.
+        let command = format!("synod undo --prefix {shop} --to {time}");
+        let mut undo = machine.start(&format!("exec script -qec '{command}' /dev/null 0<> answer"));
+        undo.wait_for_words("Go on?");
+        machine.ok(&format!("{meanwhile} && echo y > answer"));
+        (undo.wait(), undo.log())
+    };
+    machine.ok(&format!("synod del --prefix {shop} && synod put {shop}flags 1"));
+    assert_shown(PAGE, "$ synod undo", &undo("true").1, &[]);
+
+    machine.ok(&format!("synod del --prefix {shop}"));
+    let (code, text) = undo(&format!("synod put {shop}prices 2"));
+    assert!(code == Some(2) && text.contains("changed after the preview"), "{text}");
+    assert_eq!(machine.ok("synod get --prefix '' --print-value-only"), "1\n2\n");
+}
+
+/// Passes every other connection on to a port, and answers the others as an overloaded S3 does.
+fn start_flaky_relay(port: u16) -> u16 {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let own = listener.local_addr().expect("an address").port();
+    let pipe = |mut from: TcpStream, mut to: TcpStream| {
+        thread::spawn(move || (io::copy(&mut from, &mut to), to.shutdown(Shutdown::Both)));
+    };
+    thread::spawn(move || {
+        for (number, mut client) in listener.incoming().flatten().enumerate() {
+            if number % 2 == 0 {
+                let busy = "HTTP/1.1 503 Slow Down\r\ncontent-length: 0\r\nconnection: close\r\n\r\n";
+                let _ = (client.read(&mut [0; 4_096]), client.write_all(busy.as_bytes()));
+            } else if let Ok(server) = TcpStream::connect(("127.0.0.1", port)) {
+                pipe(client.try_clone().expect("a socket"), server.try_clone().expect("a socket"));
+                pipe(server, client);
+            }
+        }
+    });
+    own
+}
+
+// Guarantee (recovery): A backup in a real S3 server survives errors and a restart of that server, and
+// is found behind the first page of a listing.
+#[test]
+#[ignore = "slow"]
+fn s3_takes_a_backup() {
+    let (machine, ports) = (Machine::new(), free_ports(8).expect("ports"));
+    let prefix = concat!(env!("CARGO_TARGET_TMPDIR"), "/seaweedfs");
+    let install = format!("micromamba create -qy -c conda-forge -p {prefix} seaweedfs");
+    machine.ok(&format!("PATH=$PATH:{prefix}/bin; command -v weed || {install}"));
+    let user =
+        json!({ "name": "u", "credentials": [{ "accessKey": "a", "secretKey": "s" }], "actions": ["Admin"] });
+    fs::write(machine.path("s3.json"), json!({ "identities": [user] }).to_string()).expect("a file");
+    let parts = ["s3", "filer", "master", "volume"].iter().zip(ports.chunks(2));
+    let flags =
+        Vec::from_iter(parts.map(|(part, at)| format!("-{part}.port={} -{part}.port.grpc={}", at[0], at[1])));
+    let weed = format!(
+        "PATH=$PATH:{prefix}/bin; mkdir -p weed; exec weed server -dir=weed -ip=127.0.0.1 -s3 -s3.config=s3.json \
+         -s3.port.iceberg=0 -master.telemetry=false -master.volumeSizeLimitMB=100 -volume.max=50 {}",
+        flags.join(" ")
+    );
+    let server = machine.start(&weed);
+    let put = |path: &str| {
+        let signed = "curl -sSf -X PUT -d '' --aws-sigv4 aws:amz:us-east-1:s3 -u a:s";
+        machine.run(&format!("{signed} 'http://127.0.0.1:{}/bucket{path}'", ports[0]))
+    };
+    wait_until(|| put("").0 == 0);
+    let variables = format!(
+        "export AWS_ACCESS_KEY_ID=a AWS_SECRET_ACCESS_KEY=s AWS_ENDPOINT_URL=http://127.0.0.1:{};",
+        start_flaky_relay(ports[0])
+    );
+    let _member = machine.serve("", "");
+    machine.fails(&format!("{variables} AWS_SECRET_ACCESS_KEY=x synod backup run s3://bucket/b"), 69, "403");
+    machine.fails(&format!("{variables} synod backup list s3://other/b"), 69, "NoSuchBucket");
+
+    // The snapshot has two parts.
+    machine.ok("for key in $(seq 26); do head -c 1000000 /dev/urandom | base64 | synod put $key; done");
+    let run =
+        format!("synod backup run s3://bucket/b --every 50ms --hash-every 1s --encrypt-to {PUBLIC_KEY}");
+    let mut writer = machine.start(&format!("{variables} exec {run}"));
+    wait_for_backup(&machine, &writer);
+    drop(server);
+    machine.ok("synod put k late");
+    writer.wait_for_words("trying again");
+    let _server = machine.start(&weed);
+    wait_for_backup(&machine, &writer);
+    writer.stop();
+
+    let verify = format!(
+        "{variables} echo {PRIVATE_KEY} > key; synod backup verify s3://bucket/b --identity key -w json"
+    );
+    let verified: Value = serde_json::from_str(&machine.ok(&verify)).expect("JSON");
+    let (line, _) =
+        verified["parts"][0]["snapshot"].as_str().and_then(|it| it.split_once('/')).expect("a line");
+    assert_eq!(put(&format!("/b/{line}/a[1-1100]")).0, 0);
+    machine.ok(&format!(
+        "{variables} synod snapshot restore s3://bucket/b --identity key --name a --data-dir r"
+    ));
+    let other = Machine::new();
+    let _member = other.serve(&format!("mv {} a.etcd", machine.path("r").display()), "");
+    assert!(keys(&other, "") == keys(&machine, ""), "the restored keys differ");
 }
