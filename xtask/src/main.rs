@@ -31,6 +31,8 @@ mod services;
 #[derive(Parser)]
 #[command(bin_name = "cargo xtask")]
 enum Command {
+    /// Measure the cost and the age of a continuous backup, and the time of a restore
+    BackupCost(Forwarded),
     Browser(browser::Arguments),
     Ci(ci::Ci),
     CompareCheckers(compare_checkers::CompareCheckers),
@@ -91,7 +93,7 @@ fn main() -> anyhow::Result<()> {
         Command::Released(command) => command.run(),
         Command::Services(command) => command.run(),
         // A client that is not optimized would limit the rate, and take the cores from the servers.
-        Command::CompareEtcd(_) | Command::Scale(_) => forward("--release"),
+        Command::BackupCost(_) | Command::CompareEtcd(_) | Command::Scale(_) => forward("--release"),
         Command::CompareFaults(_) | Command::Move(_) | Command::Torture(_) | Command::Upgrade(_) => {
             forward("--profile dev")
         }

@@ -1,10 +1,11 @@
 //! Tests and measures real clusters under load. `cargo xtask` hands these commands over to this
 //! program, so that it does not need a gRPC client itself.
 //!
-//! `run.rs` explains the torture, which `upgrade.rs` reuses. `compare_etcd`, `compare_faults`
-//! and `scale.rs` measure. `moving` tries the move from a running etcd.
+//! `run.rs` explains the torture, which `upgrade.rs` reuses. `compare_etcd`, `compare_faults`,
+//! `scale.rs` and `backup_cost.rs` measure. `moving` tries the move from a running etcd.
 
 mod background;
+mod backup_cost;
 mod campaign;
 mod compare_etcd;
 mod compare_faults;
@@ -46,6 +47,7 @@ use clap::Parser;
 #[derive(Parser)]
 #[command(bin_name = "cargo xtask", args_override_self = true)]
 enum Command {
+    BackupCost(backup_cost::BackupCost),
     CompareEtcd(compare_etcd::CompareEtcd),
     CompareFaults(compare_faults::CompareFaults),
     Move(moving::Move),
@@ -58,6 +60,7 @@ enum Command {
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> anyhow::Result<()> {
     match Command::parse() {
+        Command::BackupCost(command) => command.run().await,
         Command::CompareEtcd(command) => command.run().await,
         Command::CompareFaults(command) => command.run(),
         Command::Move(command) => command.run().await,

@@ -31,7 +31,7 @@ use anyhow::Context as _;
 use synod_test_cluster::{Cluster, Program, ServerKind, Signal, command, debian};
 
 use rows::BENCH_ROWS;
-pub use server::{Server, bench_keys};
+pub use server::{LARGE_QUOTA, Server, bench_keys, cpu_seconds_of};
 use table::Figure::{CpuShare, Resident, Seconds};
 use table::{Table, Targets};
 

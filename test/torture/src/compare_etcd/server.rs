@@ -155,6 +155,12 @@ impl Server {
     }
 }
 
+/// User and system time of another process.
+pub fn cpu_seconds_of(process: &synod_test_cluster::Process) -> anyhow::Result<f64> {
+    let stat = std::fs::read_to_string(format!("/proc/{}/stat", process.id()))?;
+    Ok(ticks_of(&stat).context("the process has no times")? / TICKS_PER_SECOND)
+}
+
 /// The keys of `synod bench`.
 pub fn bench_keys(count: u64) -> Keys {
     Keys { prefix: "bench/".to_owned(), count, per_range: 1 }
