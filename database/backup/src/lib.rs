@@ -18,6 +18,7 @@ mod encryption;
 mod output;
 mod piece;
 mod restore;
+mod scratch;
 mod target;
 pub mod undo;
 mod verify;

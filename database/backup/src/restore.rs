@@ -15,6 +15,7 @@ use tempfile::TempDir;
 
 use crate::archive::{Archive, Unread, damaged_snapshot};
 use crate::catalogue::{File, Line};
+use crate::scratch;
 
 /// The listings in a row that bring nothing, after which a piece counts as missing. A listing may
 /// miss both a merged piece and those that it replaces.
@@ -151,9 +152,7 @@ pub(crate) fn unpack(
     snapshot: &File,
     parent: &Path,
 ) -> Result<(TempDir, Founding<FjallKv>), Failure> {
-    let scratch = TempDir::with_prefix_in("synod-backup-", parent).map_err(|error| {
-        Failure::usage(format!("{}: {error}; expected a writable directory in --directory", parent.display()))
-    })?;
+    let scratch = scratch::create(parent)?;
     let founding = snapshot_file::unpack(&archive.snapshot(snapshot, scratch.path())?, scratch.path());
     let founding = founding.map_err(|error| match error {
         RestoreError::NoCopy { found, .. } => damaged_snapshot(snapshot, &found),

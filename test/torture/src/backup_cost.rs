@@ -23,7 +23,7 @@ pub struct BackupCost {
     /// The program to measure; by default it is built here in release mode
     #[arg(long)]
     program: Option<PathBuf>,
-    /// Leave out the restore, which takes ten minutes and 12 GB of disk
+    /// Leave out the restore, which takes five minutes and 12 GB of disk
     #[arg(long)]
     short: bool,
 }
@@ -110,16 +110,19 @@ async fn measure_restore(program: &Program) -> anyhow::Result<()> {
     let (mut cluster, directory) = (Cluster::temporary(program, 1)?, tempfile::tempdir()?);
     cluster.flags = LARGE_QUOTA;
     let (server, path) = (Server::start(cluster, &program.path)?, directory.path().display());
-    let puts = format!("put --keys {KEYS} --in-flight 512 --keep-keys");
-    server.bench_report(&format!("{puts} --value-bytes 2000 --seconds 10ms")).await?;
+    let keys = format!("--keys {KEYS} --in-flight 512 --keep-keys");
+    // Reads write all their keys first.
+    server.bench_report(&format!("get {keys} --value-bytes 2000 --seconds 10ms")).await?;
     let writer = start_writer(&server, directory.path())?;
     wait_for_backup(&server).await?;
     let list: Value =
         serde_json::from_str(&synod(&server, &format!("backup list -w json {path}/backup")).await?)?;
     let first = list["lines"][0]["ranges"][0]["first_revision"].as_u64().context("there is no snapshot")?;
+    let bytes = list["lines"][0]["snapshot_bytes"].as_u64().unwrap_or(0);
+    ensure!(bytes >= 2_000 * KEYS, "expected a snapshot of 2 GB, found {bytes} bytes");
     let mut revisions = 0;
     while revisions < KEYS {
-        let report = server.bench_report(&format!("{puts} --no-fill")).await?;
+        let report = server.bench_report(&format!("put {keys}")).await?;
         revisions += report["answers"].as_u64().context("there are no answers")?;
     }
     wait_for_backup(&server).await?;
