@@ -108,7 +108,9 @@ fn rewrite(
         finds_flags_everywhere: program.is_etcds_tool(),
     };
     let mut line = Line::read(command, words, rules);
-    if let Some(name) = line.unknown_command().and_then(OsStr::to_str)
+    // etcd's tools had another command of this name.
+    let is_etcds_backup = program.is_etcds_tool() && line.command_name().starts_with("backup");
+    if let Some(name) = is_etcds_backup.then_some("backup").or(line.unknown_command().and_then(OsStr::to_str))
         && let Some(reason) = Program::missing(name)
     {
         return refused(format!("the command `{name}` is not supported: {reason}"));

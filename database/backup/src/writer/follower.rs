@@ -100,6 +100,9 @@ impl<'w> Follower<'w> {
         self.wanted.after = self.position.map(|it| it.revision);
         let mut frame = match cluster::frame(&self.client, &self.wanted).await {
             Err(failure) if failure.message.as_deref() == Some(COMPACTED) => {
+                // A restored cluster has compacted everything, and needs a new line instead.
+                let record = self.writer.record.borrow().clone();
+                self.report(record).await?;
                 let revision = self.wanted.after;
                 tracing::warn!(
                     revision,

@@ -11,21 +11,35 @@ pub const ETCD_VERSION: &str = "3.7.1";
 /// Its first two numbers.
 pub const API_VERSION: &str = "3.7";
 
-/// The commands that etcdctl lacks. They are never abbreviated, so that the abbreviations of
-/// etcdctl stay unique.
-const BEYOND_ETCDCTL: [&str; 12] = [
-    "dev",
-    "serve",
-    "status",
-    "shard",
-    "gateway",
-    "grpc-proxy",
-    "bench",
-    "available",
-    "lab",
-    "node",
-    "man",
-    "hashkv",
+/// The commands of etcdctl, and two that 0.1.3 has listed with them. Only these are abbreviated, so
+/// a new command leaves each abbreviation unique.
+const OF_ETCDCTL: &[&str] = &[
+    "get",
+    "put",
+    "del",
+    "watch",
+    "txn",
+    "lease",
+    "lock",
+    "elect",
+    "compact",
+    "defrag",
+    "alarm",
+    "user",
+    "role",
+    "auth",
+    "snapshot",
+    "downgrade",
+    "member",
+    "move-leader",
+    "make-mirror",
+    "endpoint",
+    "check",
+    "completions",
+    "version",
+    "ntp",
+    "kdc",
+    HELP,
 ];
 const OF_ETCDUTL: [&str; 6] = ["snapshot", "defrag", "hashkv", "completions", "version", HELP];
 
@@ -73,7 +87,7 @@ impl Program {
     pub fn shares(self, command: &str) -> bool {
         match self {
             Self::Etcdutl => OF_ETCDUTL.contains(&command),
-            _ => !BEYOND_ETCDCTL.contains(&command),
+            _ => OF_ETCDCTL.contains(&command),
         }
     }
 
