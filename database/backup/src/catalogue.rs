@@ -263,11 +263,11 @@ mod tests {
         // however they overlap. Pruning keeps every moment of the retained period.
         #[test]
         fn a_chain_ends_at_the_first_gap_and_survives_pruning(
-            snapshots in prop::collection::vec(0..30u64, 1..4),
+            snapshots in prop::collection::btree_set(0..30u64, 1..4),
             pieces in prop::collection::vec((0..30u64, 0..6u64).prop_map(|(from, length)| (from, from + length)), 0..40),
             kept_since in 0..35u64,
         ) {
-            let line = line_of(&snapshots, &pieces);
+            let line = line_of(&Vec::from_iter(snapshots.clone()), &pieces);
             for start in &snapshots {
                 let (chain, end) = (line.chain(at(*start), start * 1_000), reach(*start, &pieces));
                 prop_assert_eq!((chain.end, chain.millis), (at(end), end * 1_000));

@@ -1,4 +1,4 @@
-//! Standard output.
+//! Prints the results of commands without a queue, so that they come before a question.
 
 use std::io::{self, Write as _};
 
