@@ -67,7 +67,8 @@ impl Target {
             .with_retry(RetryConfig { retry_timeout: RETRY_FOR, ..RetryConfig::default() })
             // An endpoint with `http://` says clearly enough that it has no TLS.
             .with_allow_http(true);
-        let endpoint = builder.get_config_value(&AmazonS3ConfigKey::Endpoint);
+        let keys = [AmazonS3ConfigKey::S3Endpoint, AmazonS3ConfigKey::Endpoint];
+        let endpoint = keys.iter().find_map(|key| builder.get_config_value(key));
         let server = endpoint.as_ref().and_then(|url| url.trim_end_matches('/').rsplit(['/', '@']).next());
         // The usual 30 s would be too short for a part of a snapshot on a slow link.
         let timeout = std::env::var("AWS_TIMEOUT").unwrap_or_else(|_| "120s".to_owned());

@@ -41,6 +41,7 @@ fn a_released_summary_has_the_bytes_of_its_successor() {
         links: vec![Link { peer: 2, ..Link::default() }],
         release: Some(Release { format_level: 3, ..Release::default() }),
         outlook: Some(Outlook { is_cut_off: true, ..Outlook::default() }),
+        ..Default::default()
     };
     let bytes = full.encode_to_vec();
     assert_eq!(SummaryResponse::decode(&bytes[..]).map(|old| old.encode_to_vec()), Ok(bytes));

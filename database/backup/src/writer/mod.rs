@@ -151,7 +151,8 @@ impl<'a> Writer<'a> {
                 && line.snapshots.iter().chain(&line.pieces).all(|it| it.to.revision <= record.fetched)
         });
         // The record of a new line replaces that of the old one before the line has a file.
-        let is_begun = records.iter().any(|(it, _)| it.target == target.place && !it.has_snapshot);
+        let is_begun =
+            records.iter().any(|(it, _)| it.target == target.place && !it.has_snapshot && !it.is_inherited());
         if !(known.is_some() || is_begun || lines.is_empty() || arguments.new_line && is_first) {
             return Err(Failure::usage(format!(
                 "{} has a backup that this cluster does not know: it is of another cluster, or was ended with \
@@ -176,6 +177,10 @@ impl<'a> Writer<'a> {
             let text =
                 format!("the cluster has {BACKUPS_MAX} backups already: end one with `synod backup forget`");
             return Err(Failure::usage(text));
+        }
+        // Under another host's name, the record of the former line would stay and age.
+        if let Some((former, _)) = known.filter(|_| own.is_none()) {
+            cluster::records(client, Some(RecordChange::Forget(former.id))).await?;
         }
         target.remove_remains(line);
         match (own, known) {
