@@ -8,8 +8,9 @@
 //!     verified-TIME
 //! ```
 //!
-//! Times are in milliseconds since 1970. An encrypted file has the suffix `.age`. Pieces may overlap,
-//! because small ones are merged, and because a write that seems to have failed is repeated.
+//! Times are in milliseconds since 1970. An encrypted file has the suffix `.age`. Pieces may
+//! overlap, because small ones are merged, and because a write that seems to have failed is
+//! repeated.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -193,8 +194,8 @@ impl Line {
         self.snapshots.iter().chain(&self.pieces).map(|file| file.millis).max().unwrap_or(0)
     }
 
-    /// The files that no restore to this time or a later one needs. Snapshots come first, so that an
-    /// interrupted removal leaves no gap. With `is_ended`, the newest snapshot may go too.
+    /// The files that no restore to this time or a later one needs. Snapshots come first, so that
+    /// an interrupted removal leaves no gap. With `is_ended`, the newest snapshot may go too.
     pub fn expired(&self, millis: u64, is_ended: bool) -> Vec<String> {
         let all = Position { revision: Revision::MAX, index: u64::MAX };
         let (count, base) = match self.snapshots.iter().rposition(|file| file.millis <= millis) {

@@ -2,10 +2,10 @@
 //! only serves the program, and offers no API.
 //!
 //! # How it works
-//! The writer is a client of the cluster, so a slow target cannot slow a member. About once a second
-//! it fetches a [frame](synod_database::backup::Frame) with all that it lacks, and stores that as a
-//! *piece*. Now and then it stores a snapshot, and the cluster's hash. A restore takes a snapshot,
-//! and repeats the frames after it.
+//! The writer is a client of the cluster, so a slow target cannot slow a member. About once a
+//! second it fetches a [frame](synod_database::backup::Frame) with all that it lacks, and stores
+//! that as a *piece*. Now and then it stores a snapshot, and the cluster's hash. A restore takes a
+//! snapshot, and repeats the frames after it.
 //!
 //! Files never change, and their names say what they hold (`catalogue.rs`). So a list of the target
 //! shows what can be restored, and the writer needs no key to continue an encrypted backup.

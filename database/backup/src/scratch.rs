@@ -1,4 +1,5 @@
-//! A temporary directory for unpacked keys. They are secret, so a signal must not leave them behind.
+//! A temporary directory for unpacked keys. They are secret, so a signal must not leave them
+//! behind.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, OnceLock, PoisonError};

@@ -1,4 +1,5 @@
-//! `synod backup verify`: restores each snapshot and its changes, and compares the cluster's hashes.
+//! `synod backup verify`: restores each snapshot and its changes, and compares the cluster's
+//! hashes.
 
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};

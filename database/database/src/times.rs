@@ -1,8 +1,8 @@
 //! The map from times to revisions. This module serves the server, and offers no API.
 //!
 //! About once a second, if there are new revisions, the leader puts a [`Mark`] into the log: its
-//! revision and its time. So the last mark before a time may lack a second of changes, but it has no
-//! later ones. The entry takes no revision, and an idle cluster has none.
+//! revision and its time. So the last mark before a time may lack a second of changes, but it has
+//! no later ones. The entry takes no revision, and an idle cluster has none.
 //!
 //! The marks are in numbered pages among the store's metadata, so that a new one rewrites little.
 

@@ -153,13 +153,13 @@ rpcs! {
         /// The sizes of this member's keys. A count may take long, so its result is reused.
         LoadSizes = "Sizes", Unary sizes(SizesRequest) -> SizesResponse [];
     }
-    /// Its bytes have the binary forms of the crate `synod-database`, which backups store as they are.
+    /// Its bytes have the binary forms of the crate `synod-database`, which backups store.
     service "synod.backup.Backup" in backup: Backup, backup_client::BackupClient, backup_server::BackupServer {
         /// The marks around a time or a revision. With authentication, it needs a user.
         BackupTime = "Time", Unary time(TimeRequest) -> TimeResponse [];
         /// The changes that a backup lacks. With authentication, it needs root.
         BackupFrame = "Frame", Unary frame(FrameRequest) -> FrameResponse [];
-        /// Changes the records of the backups, and returns them. With authentication, it needs root.
+        /// Changes and returns the records of the backups. With authentication, it needs root.
         BackupRecords = "Records", Unary records(RecordsRequest) -> RecordsResponse [];
     }
 }

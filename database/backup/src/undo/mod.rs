@@ -266,8 +266,8 @@ async fn describe_deletion(client: &Client, key: &Bytes, mut present: i64, mut g
     Some(format!("The first was deleted by revision {gone}{}.", time.unwrap_or_default()))
 }
 
-/// Gives each key a revision of its own, because Kubernetes resumes a watch by an object's revision.
-/// `last` gets the newest revision that was written.
+/// Gives each key a revision of its own, because Kubernetes resumes a watch by an object's
+/// revision. `last` gets the newest revision that was written.
 async fn write_all(client: &Client, steps: &mut [Step], last: &Cell<i64>) -> Result<(), Failure> {
     let ((_, channel), done) = (client.connect(0).await?, Cell::new(0));
     let total = steps.iter().filter(|step| step.fate.writes()).count();

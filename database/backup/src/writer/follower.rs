@@ -143,7 +143,8 @@ impl<'w> Follower<'w> {
         Ok(is_current)
     }
 
-    /// Checks that the cluster's record is this writer's. If `record` is news, it replaces that first.
+    /// Checks that the cluster's record is this writer's. If `record` is news, it replaces that
+    /// first.
     async fn report(&self, record: Record) -> Result<(), Halt> {
         let (least, is_news) = (self.writer.record.borrow().fetched, *self.writer.record.borrow() != record);
         let change = is_news.then(|| RecordChange::Report(record.clone(), least));

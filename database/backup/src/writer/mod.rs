@@ -1,7 +1,8 @@
 //! `synod backup run`: writes a continuous backup until the process is told to stop.
 //!
-//! [`follower`] stores the changes, and [`upkeep`] everything else. Both repeat what has failed. The
-//! writer keeps no state of its own: the target's files and the cluster's record say where to go on.
+//! [`follower`] stores the changes, and [`upkeep`] everything else. Both repeat what has failed.
+//! The writer keeps no state of its own: the target's files and the cluster's record say where to
+//! go on.
 
 mod follower;
 mod upkeep;

@@ -90,7 +90,8 @@ impl Writer<'_> {
         Ok(())
     }
 
-    /// Begins the upload when the snapshot's revision is known. Returns its position, time and size.
+    /// Begins the upload when the snapshot's revision is known. Returns its position, time and
+    /// size.
     async fn send_snapshot(
         &self,
         channel: Channel,

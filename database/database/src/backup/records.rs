@@ -1,9 +1,10 @@
 //! What a cluster knows of its continuous backups.
 //!
-//! A record has three uses. Every member can tell the age of a backup, also when its writer is dead.
-//! Every member keeps compacted history that the backup still lacks, until the hold lapses. And the
-//! record is a witness: a writer reports a revision before it stores it. So a cluster whose record is
-//! behind the backup has lost a part of its history, even if it has made as many revisions since.
+//! A record has three uses. Every member can tell the age of a backup, also when its writer is
+//! dead. Every member keeps compacted history that the backup still lacks, until the hold lapses.
+//! And the record is a witness: a writer reports a revision before it stores it. So a cluster whose
+//! record is behind the backup has lost a part of its history, even if it has made as many
+//! revisions since.
 
 use bytes::Bytes;
 use synod_storage::kv::{Kv, Reader};

@@ -10,7 +10,8 @@ use synod_server::engine::{
 use crate::config::cluster::InitialMember;
 use crate::config::{ServeConfig, restored_cluster_id};
 
-/// Creates a member's data directory from a snapshot and `later` changes. Also returns notes for the user.
+/// Creates a member's data directory from a snapshot and `later` changes. Also returns notes for
+/// the user.
 pub fn restore(
     config: &ServeConfig,
     file: &Path,

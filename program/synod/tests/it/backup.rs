@@ -102,8 +102,8 @@ fn commands_take_times() {
     wait_until(|| machine.run("synod get k --rev '0s ago'").2.contains("records no times"));
 }
 
-// Guarantee (recovery): An encrypted backup restores any revision and any time with its keys, leases
-// and users, also after a kill of its writer and a compaction meanwhile.
+// Guarantee (recovery): An encrypted backup restores any revision and any time with its keys,
+// leases and users, also after a kill of its writer and a compaction meanwhile.
 #[test]
 fn any_moment_is_restored() {
     let machine = Machine::new();
@@ -157,8 +157,8 @@ fn any_moment_is_restored() {
     assert!(!machine.ok("synod status").contains("backup"));
 }
 
-// Guarantee (recovery): A missing or damaged piece of a backup is named, and every revision before it
-// can be restored. `backup verify` also notices a hash that is not the cluster's.
+// Guarantee (recovery): A missing or damaged piece of a backup is named, and every revision before
+// it can be restored. `backup verify` also notices a hash that is not the cluster's.
 #[test]
 fn a_bad_piece_is_named() {
     let machine = Machine::new();
@@ -225,8 +225,8 @@ fn histories_are_kept_apart() {
     writer.wait_for_words("line 3 of its history begins");
 }
 
-// Guarantee (recovery): A backup of a divided keyspace gives the cluster's hash. Members that restore
-// their own parts of it form a cluster with all keys.
+// Guarantee (recovery): A backup of a divided keyspace gives the cluster's hash. Members that
+// restore their own parts of it form a cluster with all keys.
 #[test]
 fn shards_are_backed_up() {
     let machine = Machine::new();
@@ -343,8 +343,8 @@ fn start_flaky_relay(port: u16) -> u16 {
     own
 }
 
-// Guarantee (recovery): A backup in a real S3 server survives errors and a restart of that server, and
-// is found behind the first page of a listing.
+// Guarantee (recovery): A backup in a real S3 server survives errors and a restart of that server,
+// and is found behind the first page of a listing.
 #[test]
 #[ignore = "slow"]
 fn s3_takes_a_backup() {

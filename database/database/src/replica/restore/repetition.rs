@@ -80,8 +80,9 @@ impl<'f, K: Kv> Repetition<'f, K> {
         store.flush()
     }
 
-    /// Takes the leases and users of a frame, unless the store has newer ones. The caller must go on
-    /// to the frame's revision at least, because the keys of its ended leases are deleted only there.
+    /// Takes the leases and users of a frame, unless the store has newer ones. The caller must go
+    /// on to the frame's revision at least, because the keys of its ended leases are deleted only
+    /// there.
     ///
     /// # Errors
     /// When the engine fails.

@@ -1,5 +1,5 @@
-//! Fetches all keys of a divided keyspace for a snapshot, or the latest changes of any keyspace for a
-//! continuous backup. Both end at one view's revision.
+//! Fetches all keys of a divided keyspace for a snapshot, or the latest changes of any keyspace for
+//! a continuous backup. Both end at one view's revision.
 
 use std::sync::Arc;
 use std::thread;

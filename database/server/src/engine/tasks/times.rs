@@ -19,8 +19,8 @@ use crate::engine::state::backups::unix_millis;
 const PLAUSIBLE_MILLIS_MIN: u64 = 1_735_689_600_000;
 const WARN_EVERY: Duration = Duration::from_secs(600);
 
-/// The member's task. `is_founding` says that the cluster is new, so that nobody needs a way back to
-/// an older version, which could not read the marks.
+/// The member's task. `is_founding` says that the cluster is new, so that nobody needs a way back
+/// to an older version, which could not read the marks.
 pub async fn run(handle: MemberHandle, mode: RevisionTimes, is_founding: bool) {
     let (shared, mut ticks) = (&handle.shared, interval(MARK_EVERY));
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
