@@ -114,6 +114,28 @@ fn level(entry: &Entry) -> Level {
 
 /// Whether an entry may change an answer to a client.
 fn is_change(entry: &Entry) -> bool {
-    command_of(entry).is_some()
-        && !matches!(Envelope::of(entry), Some(Envelope { change: Change::Publish(_), .. }))
+    // The members make these by themselves, so one may be at the end of any log.
+    let is_record =
+        |it: Envelope| matches!(it.change, Change::Publish(_) | Change::Time(_) | Change::Backup(_));
+    command_of(entry).is_some() && !Envelope::of(entry).is_some_and(is_record)
+}
+
+#[cfg(test)]
+mod tests {
+    use synod_machine::NodeId;
+    use synod_raft::{Payload, Term};
+    use synod_storage::mvcc::Operation;
+
+    use super::*;
+    use crate::backup::RecordChange;
+
+    #[test]
+    fn an_entry_that_no_client_can_notice_keeps_no_client_waiting() {
+        let counts = |change| {
+            let payload = Payload::Command(Envelope::new((NodeId(1), 1, 1), 0, change).encode());
+            is_change(&Entry { term: Term(1), index: Index(1), payload })
+        };
+        assert!(!counts(Change::Time(None)) && !counts(Change::Backup(RecordChange::Forget(1).into())));
+        assert!(counts(Change::Store(Operation::LeaseRevoke { id: 1 })));
+    }
 }

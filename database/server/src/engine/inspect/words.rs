@@ -134,8 +134,13 @@ impl Words {
     }
 
     fn entries(&self, entries: &[Entry]) -> String {
+        // The leader adds one of these to the clients' changes every second.
+        let is_time = |entry| matches!(Envelope::of(entry), Some(Envelope { change: Change::Time(_), .. }));
         match entries {
             [] => "nothing".to_owned(),
+            [time, other] | [other, time] if is_time(time) => {
+                format!("{} and a time", self.entries(std::slice::from_ref(other)))
+            }
             [Entry { index, payload: Payload::Command(bytes), .. }] => {
                 format!("{} ({})", index.0, self.envelope(bytes))
             }
