@@ -18,7 +18,7 @@ mod encryption;
 mod output;
 mod piece;
 mod restore;
-mod scratch;
+pub mod scratch;
 mod target;
 pub mod undo;
 mod verify;

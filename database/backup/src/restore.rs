@@ -152,7 +152,7 @@ pub(crate) fn unpack(
     snapshot: &File,
     parent: &Path,
 ) -> Result<(TempDir, Founding<FjallKv>), Failure> {
-    let scratch = scratch::create(parent)?;
+    let scratch = scratch::create(parent, "synod-backup-")?;
     let founding = snapshot_file::unpack(&archive.snapshot(snapshot, scratch.path())?, scratch.path());
     let founding = founding.map_err(|error| match error {
         RestoreError::NoCopy { found, .. } => damaged_snapshot(snapshot, &found),

@@ -4,9 +4,10 @@
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, OnceLock, PoisonError};
 
+use futures_util::future::OptionFuture;
 use synod_cli_support::{Exit, Failure, Signals, note};
 use tempfile::TempDir;
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::signal::unix::{Signal, SignalKind, signal};
 
 /// Work that still runs may create a file while its directory is being removed.
 const REMOVALS_MAX: usize = 10;
@@ -14,24 +15,45 @@ const REMOVALS_MAX: usize = 10;
 /// The newest directory. The earlier ones are gone.
 static NEWEST: Mutex<Option<PathBuf>> = Mutex::new(None);
 
-pub fn create(parent: &Path) -> Result<TempDir, Failure> {
+/// Makes a directory below `parent`, which the user has named in `--directory`.
+pub fn create(parent: &Path, prefix: &str) -> Result<TempDir, Failure> {
+    let directory = TempDir::with_prefix_in(prefix, parent).map_err(|error| {
+        Failure::usage(format!("{}: {error}; expected a writable directory in --directory", parent.display()))
+    })?;
+    remove_at_signal(directory.path());
+    Ok(directory)
+}
+
+/// From now on, a signal removes this directory and ends the program.
+pub fn remove_at_signal(directory: &Path) {
     static LISTENER: OnceLock<()> = OnceLock::new();
     let newest = || NEWEST.lock().unwrap_or_else(PoisonError::into_inner);
     let end_at_signal = async move {
-        let hangups = signal(SignalKind::hangup()).map_err(|error| Failure::internal(error.to_string()));
-        let (mut signals, mut hangups) = (Signals::listen()?, hangups?);
+        let (mut signals, mut hangups) =
+            (Signals::listen()?, heeds_hangups().then(|| signal(SignalKind::hangup()).ok()).flatten());
         tokio::select! {
             () = signals.next() => {}
-            _ = hangups.recv() => {}
+            Some(_) = OptionFuture::from(hangups.as_mut().map(Signal::recv)) => {}
         }
-        newest().iter().for_each(|path| _ = (0..REMOVALS_MAX).any(|_| std::fs::remove_dir_all(path).is_ok()));
+        newest().iter().for_each(|path| remove(path));
         note!("Error: interrupted");
         std::process::exit(Exit::Bad.code().into())
     };
     LISTENER.get_or_init(|| drop(std::thread::spawn(|| synod_ctl::block_on::<()>(end_at_signal))));
-    let directory = TempDir::with_prefix_in("synod-backup-", parent).map_err(|error| {
-        Failure::usage(format!("{}: {error}; expected a writable directory in --directory", parent.display()))
-    })?;
-    *newest() = Some(directory.path().to_owned());
-    Ok(directory)
+    *newest() = Some(directory.to_owned());
+}
+
+/// Under `nohup` the program ignores SIGHUP, which is the lowest bit, and must go on doing so.
+fn heeds_hangups() -> bool {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let ignored =
+        status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());
+    ignored.is_none_or(|signals| signals & 1 == 0)
+}
+
+/// Removes a directory, or tells the user to do that.
+pub fn remove(directory: &Path) {
+    if !(0..REMOVALS_MAX).any(|_| std::fs::remove_dir_all(directory).is_ok() || !directory.exists()) {
+        note!("{} has a copy of the keys and cannot be removed. Delete it.", directory.display());
+    }
 }

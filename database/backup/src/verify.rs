@@ -10,6 +10,7 @@ use synod_cli_support::{Exit, Failure, note};
 use synod_client::moment::{Moment, now_millis};
 use synod_client::words::counted;
 use synod_database::Repetition;
+use synod_database::query::fold_hash;
 use synod_storage::kv::FjallKv;
 use synod_storage::mvcc::Revision;
 
@@ -123,7 +124,7 @@ fn verify(
             // The snapshot may be compacted further than the member was that has made the hash.
             if store.view().compacted() == expected.compacted {
                 let found = store.view().hash_kv(expected.revision).map_err(failed)?.hash;
-                match (found ^ (found >> 32)) as u32 {
+                match fold_hash(found) {
                     found if found == expected.hash => finding.equal.push(expected.revision),
                     found => finding.problems.push(format!(
                         "revision {} has the hash {found}, and the cluster had {}",

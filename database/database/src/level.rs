@@ -19,7 +19,8 @@
 //!    member has reported that it reads it. Until then, the proposer behaves like a program of the
 //!    level before. A change of the members waits only for those that are connected: a lost member
 //!    never answers, and must be removable. The same holds for [`Level::PLANNER`]. A login with a
-//!    ticket and [`Level::TIMES`] also wait for those that were last known to be older.
+//!    ticket, [`Level::TIMES`] and [`Level::FENCES`] also wait for those that were last known to be
+//!    older.
 //! 4. The first such entry raises the cluster's level. The level is in every replica's store and in
 //!    its snapshots. Before that, any member can return to an older program. After it, an older
 //!    program refuses the store at its start. The exceptions are entries that leave nothing in
@@ -73,8 +74,10 @@ impl Level {
     pub const MOVE: Level = Level(13);
     /// The times of revisions, and the records of continuous backups. No store has this level.
     pub const TIMES: Level = Level(14);
+    /// A cluster that a standby has fenced.
+    pub const FENCES: Level = Level(15);
     /// The highest that this program reads.
-    pub const NEWEST: Level = Level::TIMES;
+    pub const NEWEST: Level = Level::FENCES;
 
     /// The level that a cluster has at least after an entry of this level.
     ///

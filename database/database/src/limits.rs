@@ -18,3 +18,9 @@ pub const SEND_QUEUE_MESSAGES_MAX: usize = 16 * 1024;
 pub const CHANGE_BYTES_MAX: usize = (16 << 20) - (32 << 10);
 
 const _: () = assert!(CHANGE_BYTES_MAX + 1024 <= WRITE_BYTES_MAX && WRITE_BYTES_MAX <= MESSAGE_BYTES_MAX);
+
+/// The revisions that a cluster skips when it goes on from an older state than its clients may
+/// have seen: after a restore from a backup, and after a forced switch. Their caches would not
+/// notice that revisions have gone back.
+#[doc(hidden)]
+pub const REVISION_GAP: u64 = 1_000_000_000;

@@ -1,8 +1,9 @@
 //! The replicated state of a [move](crate::moving) from another cluster, the *source*, and the
-//! entries that change it.
+//! entries that change it. The source of a standby keeps its fences here too.
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::time::Duration;
 
 use bytes::Bytes;
 use synod_storage::kv::Reader;
@@ -97,6 +98,19 @@ pub struct Users {
     pub changes: Vec<UserChange>,
 }
 
+/// The last word of a standby at its primary. Of two, the greater one counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) struct Fence {
+    /// The standby's epoch.
+    pub epoch: u32,
+    pub is_raised: bool,
+}
+
+impl Fence {
+    /// An operator has lifted it, and that standby cannot raise it again.
+    pub const OVERRULED: Fence = Fence { epoch: u32::MAX, is_raised: false };
+}
+
 /// The state of a move.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MoveState {
@@ -130,12 +144,23 @@ pub struct MoveState {
     pub notes: BTreeMap<String, String>,
     /// The revision at which both hashes were last equal, and the time in seconds since 1970.
     pub equal: Option<(Revision, u64)>,
+    /// Whether the source is a Synod that keeps its clients, the *primary*.
+    pub is_standby: bool,
+    /// The last time up to which a standby has had all changes, in seconds since 1970, and how long
+    /// it took to learn that and to get them.
+    pub complete: Option<(u64, Duration)>,
+    /// The last revision before a forced switch. The other cluster may have had later ones.
+    pub forced_at: Option<Revision>,
+    /// The fences of this cluster's standbys, by their ids. At most one is raised.
+    pub(crate) fences: BTreeMap<u32, Fence>,
 }
 
 /// An entry of the log. It is refused if the move has gone on since `epoch`.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct MoveChange {
     pub(crate) epoch: u32,
+    /// The standby that has sent it. The epoch is then that of the standby.
+    pub(crate) standby: Option<u32>,
     pub(crate) step: Step,
 }
 
@@ -148,6 +173,7 @@ pub(crate) enum Step {
         term: u64,
         compacted: Revision,
         users: Users,
+        is_standby: bool,
     },
     /// A page of the versions up to the compacted revision. An empty one is the last.
     Base {
@@ -186,6 +212,15 @@ pub(crate) enum Step {
     Overtaken {
         compacted: Revision,
     },
+    /// See [`MoveState::complete`].
+    Complete(u64, Duration),
+    /// A standby raises or lifts its fence.
+    Fence(bool),
+    /// A standby or a fenced primary begins to lead without the other cluster. It skips and
+    /// compacts this many revisions, so that clients do not keep what the other one has told them.
+    Force {
+        skipped: u64,
+    },
 }
 
 variants!(Phase {
@@ -209,10 +244,15 @@ record!(MoveState {
     refusal,
     notes,
     equal,
+    is_standby,
+    complete,
+    forced_at,
+    fences,
 });
-record!(MoveChange { epoch, step });
+record!(Fence { epoch, is_raised });
+record!(MoveChange { epoch, standby, step });
 variants!(Step {
-    0 => Begin { id, cluster_id, term, compacted, users },
+    0 => Begin { id, cluster_id, term, compacted, users, is_standby },
     1 => Base { page, changes },
     2 => Mirror { revision, operation },
     3 => Leases(leases),
@@ -225,6 +265,9 @@ variants!(Step {
     10 => Enter(phase, reason),
     11 => Unequal,
     12 => Overtaken { compacted },
+    13 => Complete(at, lag),
+    14 => Fence(is_raised),
+    15 => Force { skipped },
 });
 
 impl MoveState {
@@ -237,9 +280,44 @@ impl MoveState {
         MoveState::load(view.meta(META_MOVE)?)
     }
 
-    /// Whether a change fits the epoch and the phase.
-    pub(crate) fn accepts(&self, MoveChange { epoch, step }: &MoveChange) -> bool {
+    /// The standby whose fence is raised.
+    pub(crate) fn fenced_by(&self) -> Option<u32> {
+        self.fences.iter().find_map(|(id, fence)| fence.is_raised.then_some(*id))
+    }
+
+    /// Whether another cluster may lead in this one's place, so that its clients must be refused.
+    pub fn is_fenced(&self) -> bool {
+        self.fenced_by().is_some()
+    }
+
+    /// Whether a standby has ever fenced this cluster.
+    pub fn was_fenced(&self) -> bool {
+        !self.fences.is_empty()
+    }
+
+    /// Whether this cluster applies changes of its clients, and ends leases.
+    pub fn takes_changes(&self) -> bool {
+        self.phase.takes_changes() && !self.is_fenced()
+    }
+
+    /// What messages call the source.
+    pub fn source_name(&self) -> &'static str {
+        if self.is_standby { "the primary" } else { "etcd" }
+    }
+
+    /// Whether a change fits the epoch and the phase, or the fence of the standby that has sent it.
+    pub(crate) fn accepts(&self, MoveChange { epoch, standby, step }: &MoveChange) -> bool {
         use Phase::*;
+        if let Some(id) = standby {
+            let (known, fence) = (self.fences.get(id), |is_raised| Fence { epoch: *epoch, is_raised });
+            return match step {
+                Step::Fence(is_raised) => {
+                    known <= Some(&fence(*is_raised)) && self.fenced_by().is_none_or(|other| other == *id)
+                }
+                Step::Mirror { .. } | Step::Leases(_) => known == Some(&fence(true)),
+                _ => false,
+            };
+        }
         let (phase, is_current) = (self.phase, *epoch == self.epoch);
         let fits = match step {
             Step::Begin { .. } => matches!(phase, Idle | Copying | Stale),
@@ -253,6 +331,10 @@ impl MoveState {
             Step::Identify { .. } | Step::Equal { .. } | Step::Unequal | Step::Note { .. } => {
                 phase != Finished
             }
+            Step::Complete(..) => phase.source_leads(),
+            Step::Fence(_) => false,
+            Step::Force { .. } if phase.is_under_way() => is_current && phase == Switching,
+            Step::Force { .. } => self.is_fenced(),
             Step::Order(order) => {
                 is_current
                     && matches!((phase, order.to), (Following, Leading) | (Leading, Following | Finished))
@@ -281,6 +363,7 @@ impl MoveState {
         self.epoch += 1;
         if before.is_under_way() && before.source_leads() != phase.source_leads() {
             (self.handovers, self.handed_over_at) = (self.handovers + 1, revision);
+            self.forced_at = None;
         }
         if before.at_rest() != phase.at_rest() || phase == Phase::Copying {
             (self.stage, self.order, self.refusal) = (self.epoch, None, reason.to_owned());
@@ -299,7 +382,11 @@ impl MoveChange {
     }
 
     pub(crate) fn enters_phase(&self) -> bool {
-        matches!(self.step, Step::Enter(..) | Step::Overtaken { .. })
+        matches!(self.step, Step::Enter(..) | Step::Overtaken { .. } | Step::Fence(_) | Step::Force { .. })
+    }
+
+    pub(crate) fn skips_revisions(&self) -> bool {
+        matches!(self.step, Step::Force { .. })
     }
 }
 
@@ -323,6 +410,10 @@ impl fmt::Debug for MoveChange {
             Step::Refuse(_) => f.write_str("refuse the order"),
             Step::Enter(phase, _) => write!(f, "enter the phase {phase}"),
             Step::Overtaken { compacted } => write!(f, "give up a copy before revision {compacted}"),
+            Step::Complete(..) => f.write_str("the copy is complete"),
+            Step::Fence(true) => f.write_str("raise a fence"),
+            Step::Fence(false) => f.write_str("lift a fence"),
+            Step::Force { .. } => f.write_str("lead by force"),
         }
     }
 }

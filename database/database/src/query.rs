@@ -111,3 +111,9 @@ pub fn is_within(txn: &TxnRequest, held: &SpanSet) -> bool {
             RequestOp::Put(_) | RequestOp::Delete(_) => true,
         })
 }
+
+/// A hash of the store as the API shows it, in 32 bits.
+#[doc(hidden)]
+pub fn fold_hash(hash: u64) -> u32 {
+    (hash ^ (hash >> 32)) as u32
+}

@@ -34,6 +34,7 @@
 //! [`MemberApi::identify`] finds the caller, and [`MemberApi::for_caller`] binds it.
 
 mod backups;
+mod moves;
 
 use std::fmt;
 use std::future::Future;
@@ -51,11 +52,11 @@ use synod_storage::mvcc::{
 use tokio::sync::mpsc;
 
 pub use self::backups::BackupApi;
+pub use self::moves::MoveApi;
 use crate::accounting::Account;
 use crate::metrics::Metrics;
 use crate::proto::inspect::RecordRequest;
 use crate::proto::load::SizesResponse;
-use crate::proto::moving::OrderRequest;
 use crate::proto::shards::{ListRequest, ListResponse};
 use crate::version::EtcdVersion;
 
@@ -100,14 +101,10 @@ pub trait MemberApi: Send + Sync + 'static {
         true
     }
 
-    /// Carries out an order if there is one, and describes the move from etcd in JSON.
+    /// The part for moves and standbys, if it has one.
     #[doc(hidden)]
-    fn manage_move(
-        &self,
-        order: Option<OrderRequest>,
-        with_clients: bool,
-    ) -> impl Future<Output = Result<String, RequestError>> + Send {
-        async { Err(RequestError::Unsupported("a move")) }
+    fn moves(&self) -> Option<&dyn MoveApi> {
+        None
     }
 
     /// The same member for the client at an address, with the name in its certificate.
@@ -772,7 +769,7 @@ pub enum RequestError {
     /// part that is left out.
     #[error("the snapshot lacks {0}")]
     LeftOut(String),
-    #[error("users, roles and shards cannot be changed here until the move from etcd is finished")]
+    #[error("users, roles and shards cannot be changed here until the move is finished")]
     Moving,
     /// A refusal with this gRPC code and text.
     #[error("{1}")]

@@ -218,6 +218,10 @@ metrics! {
     move_lag: Gauge = "synod_move_lag_revisions";
     /// When the hashes of etcd and Synod were last equal, in seconds since 1970.
     move_equal_at: Gauge = "synod_move_equal_timestamp_seconds";
+    /// Up to when a standby is known to have all changes, in seconds since 1970.
+    move_complete_at: Gauge = "synod_move_complete_timestamp_seconds";
+    /// 1 while this cluster refuses its clients, because its standby leads.
+    move_fenced: Gauge = "synod_move_fenced";
     /// The notes that `synod move status` shows. After the copy, each is a problem.
     move_notes: Gauge = "synod_move_notes";
     /// The age of the oldest continuous backup, in whole seconds; -1 if there is none.

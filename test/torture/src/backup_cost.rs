@@ -1,5 +1,5 @@
 //! `cargo xtask backup-cost`: what a continuous backup costs, how old it gets, and how long its
-//! restore takes. docs/operate/performance.md has the figures.
+//! restore takes; and the lag of a standby. docs/operate/performance.md has the figures.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -11,13 +11,16 @@ use synod_test_cluster::command::checked;
 use synod_test_cluster::{Cluster, Process, Program, ServerKind};
 
 use crate::compare_etcd::{LARGE_QUOTA, Server, cpu_seconds_of};
+use crate::moving::figures;
+use crate::moving::pair::Setting;
 
 const TURNS: usize = 9;
 const STEADY: &str = "put --client plain --rate 5000 --keep-keys --no-fill --seconds 4";
 const KEYS: u64 = 1_000_000;
 const WAIT_MAX: Duration = Duration::from_secs(900);
 
-/// Measure the cost and the age of a continuous backup, and the time of a restore
+/// Measure the cost and the age of a continuous backup, the lag of a standby, and the time of a
+/// restore
 #[derive(clap::Args)]
 pub struct BackupCost {
     /// The program to measure; by default it is built here in release mode
@@ -32,6 +35,11 @@ impl BackupCost {
     pub async fn run(self) -> anyhow::Result<()> {
         let program = Program::find(ServerKind::Synod, self.program)?;
         measure_cost(&program).await?;
+        let directory = tempfile::tempdir()?;
+        let (synod, etcd) = (program.clone(), program.clone());
+        let setting = Setting { synod, etcd, directory: directory.path().to_owned(), seed: 0 };
+        figures::standby(&setting, 5_000, Duration::from_millis(80)).await?;
+        drop(directory);
         if self.short { Ok(()) } else { measure_restore(&program).await }
     }
 }

@@ -5,10 +5,12 @@ pub mod backups;
 mod epochs;
 mod replicas;
 pub mod resources;
+pub mod standby;
 
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
+use futures_util::future::OptionFuture;
 use synod_api::etcdserverpb as wire;
 use synod_check::specification::key_value::Span;
 use synod_load::Rng;
@@ -17,6 +19,7 @@ use synod_test_cluster::{Place, Program, ServerKind};
 use tokio::task::JoinSet;
 
 use self::backups::Backup;
+use self::standby::Standby;
 use crate::connection::ANSWER_TIMEOUT;
 use crate::fault::FaultKind;
 use crate::journal::Shared;
@@ -99,6 +102,7 @@ pub struct Campaign {
     pub shared: Shared,
     pub nemesis: Nemesis,
     pub backup: Option<Backup>,
+    pub standby: Option<Standby>,
     base: Replay,
     carried: Vec<KvOperation>,
     /// How many windows have begun.
@@ -111,7 +115,16 @@ impl Campaign {
         testbed.shared = testbed.shared.as_user(login(&plan.kinds, users::ROOT));
         let shared = testbed.shared.clone();
         let nemesis = Nemesis::new(testbed, Rng::new(plan.seed, 1), &plan.kinds, plan.pace);
-        Self { plan, shared, nemesis, backup: None, base: Replay::default(), carried: Vec::new(), windows: 0 }
+        Self {
+            plan,
+            shared,
+            nemesis,
+            backup: None,
+            standby: None,
+            base: Replay::default(),
+            carried: Vec::new(),
+            windows: 0,
+        }
     }
 
     /// Divides the keyspace in the next window, and changes its shards from then on.
@@ -185,18 +198,13 @@ impl Campaign {
         self.shared.journal().writes_begin();
         self.nemesis.writes_begin();
         let is_cut_short = matches!(action, Action::LoseMajority);
-        let mut backup = self.backup.take();
-        let harass = async {
-            match &mut backup {
-                Some(backup) => backup.harass().await,
-                None => std::future::pending().await,
-            }
-        };
+        let (mut backup, mut standby) = (self.backup.take(), self.standby.take());
         let acted = tokio::select! {
             acted = self.act(action, began) => acted,
-            failed = harass => failed,
+            Some(failed) = OptionFuture::from(backup.as_mut().map(Backup::harass)) => failed,
+            Some(failed) = OptionFuture::from(standby.as_mut().map(Standby::harass)) => failed,
         };
-        self.backup = backup;
+        (self.backup, self.standby) = (backup, standby);
         acted?;
         let gap = self.shared.journal().longest_gap();
         if !is_cut_short {
@@ -209,6 +217,7 @@ impl Campaign {
         let until = if is_cut_short {
             let until = self.nemesis.force_new_cluster().await?;
             self.shared.journal().rewind(until);
+            self.renew_standby()?;
             until
         } else {
             let Nemesis { supervisor, cluster, .. } = &mut self.nemesis;
@@ -219,7 +228,10 @@ impl Campaign {
             supervisor.check_health(cluster).await?;
             last.revision
         };
-        let histories = self.histories(until).await?;
+        let mut histories = self.histories(until).await?;
+        if let Some(standby) = self.standby.as_mut().filter(|_| !is_cut_short) {
+            histories.push(("the standby".to_owned(), standby.history(self.base.revision, until).await?));
+        }
         wait_for_watchers(&watchers, until, &histories[0].1).await;
         watcher.abort_all();
         let (window, leases, ended) = {
@@ -257,6 +269,11 @@ impl Campaign {
         self.say(before, began.elapsed(), checked, events);
         ensure!(violations.is_empty(), "{}", violations.join("\n\n"));
         Ok(gap)
+    }
+
+    fn renew_standby(&mut self) -> anyhow::Result<()> {
+        self.standby = self.standby.take().map(|standby| standby.renew(&self.nemesis.cluster)).transpose()?;
+        Ok(())
     }
 
     async fn act(&mut self, action: &Action, began: Instant) -> anyhow::Result<()> {

@@ -20,7 +20,8 @@
 //! key. Shards are split, merged and moved all the time (`reshaper.rs`), replicas and voters are
 //! lost, and revisions may skip numbers. After each window every shard must have its copies again.
 //!
-//! With `--backup` a continuous backup runs too (`campaign/backups.rs`).
+//! With `--backup` a continuous backup runs too (`campaign/backups.rs`), and with `--standby` a
+//! standby (`campaign/standby.rs`).
 //!
 //! # Requirements
 //! As root, each member gets a network and a disk of its own, which are removed with the processes
@@ -42,10 +43,12 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 use clap::{Args, ValueEnum as _};
+use synod_load::Rng;
 use synod_test_cluster::{Cluster, Place, Program, ServerKind};
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::campaign::backups::Backup;
+use crate::campaign::standby::Standby;
 use crate::campaign::{Campaign, Plan};
 use crate::fault::FaultKind;
 use crate::nemesis::Pace;
@@ -102,6 +105,9 @@ pub struct Torture {
     /// Run a continuous backup too, inject faults into it, and judge restores from it
     #[arg(long, conflicts_with_all = ["server", "corrupt", "sweep"])]
     backup: bool,
+    /// Run a standby too, kill its members, and judge its history
+    #[arg(long, conflicts_with_all = ["server", "corrupt", "sweep", "shards"])]
+    standby: bool,
     /// The number of members, of which at most five vote [default: 3, or 6 with --shards]
     #[arg(long, value_parser = clap::value_parser!(u8).range(3..=9))]
     members: Option<u8>,
@@ -272,6 +278,11 @@ impl Torture {
         if self.backup {
             let (cluster, shared) = (&campaign.nemesis.cluster, campaign.shared.clone());
             campaign.backup = Some(Backup::new(cluster, directory, shared, has_disks, seed)?);
+        }
+        if self.standby {
+            let (cluster, shared) = (&campaign.nemesis.cluster, campaign.shared.clone());
+            campaign.standby =
+                Some(Standby::start(cluster, &directory.join("standby"), shared, Rng::new(seed, 3))?);
         }
         if self.shards {
             campaign.begin_shards(self.planner);

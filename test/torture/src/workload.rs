@@ -27,8 +27,9 @@ const OBJECT_SETTINGS: usize = 100;
 const LARGE_THINK_MAX_MS: u64 = 250;
 /// An error with this text promises that the change has no effect.
 pub const TOO_FEW_REPLICAS: &str = "replicas of this key's shard are in touch";
-/// The refusal of a change while a disk is full.
-const NO_SPACE: &str = "database space exceeded";
+/// The refusals of a change while a disk is full, and at a cluster whose counterpart leads.
+const REFUSALS: [&str; 3] =
+    ["database space exceeded", "this cluster is a standby", "this cluster is fenced"];
 
 /// The keys that the clients compete for.
 pub fn keys() -> Keys {
@@ -153,31 +154,34 @@ impl Worker {
         if !matches!(response, Ok(Ok(_))) {
             journal.failure(&request, &response);
         }
-        let (outcome, malformed) =
-            match response.map(|sent| sent.map(|bytes| convert::answer(&request, bytes))) {
-                Ok(Ok(Ok((answer, term)))) => {
-                    journal.saw_term(term);
-                    journal.complete(id, answer.clone());
-                    self.generator.learn(&request, &answer);
-                    return Outcome::Answered(answer);
-                }
-                Ok(Ok(Err(problem))) => (Outcome::Failed(problem.clone()), Some(problem)),
-                Ok(Err(status)) if status.message().contains(TOO_FEW_REPLICAS) => {
-                    journal.refuse(id);
-                    journal.add("changes refused for too few replicas", 1);
-                    return Outcome::Failed(status.message().to_owned());
-                }
-                Ok(Err(status)) if is_refusal(status.code()) || status.message().contains(NO_SPACE) => {
-                    journal.refuse(id);
-                    self.connection = None;
-                    return Outcome::Failed(status.message().to_owned());
-                }
-                Ok(Err(status)) => {
-                    let unknown = (status.code() == Code::Unimplemented).then(|| status.to_string());
-                    (Outcome::Failed(status.message().to_owned()), unknown)
-                }
-                Err(_) => (Outcome::Silent, None),
-            };
+        let (outcome, malformed) = match response
+            .map(|sent| sent.map(|bytes| convert::answer(&request, bytes)))
+        {
+            Ok(Ok(Ok((answer, term)))) => {
+                journal.saw_term(term);
+                journal.complete(id, answer.clone());
+                self.generator.learn(&request, &answer);
+                return Outcome::Answered(answer);
+            }
+            Ok(Ok(Err(problem))) => (Outcome::Failed(problem.clone()), Some(problem)),
+            Ok(Err(status)) if status.message().contains(TOO_FEW_REPLICAS) => {
+                journal.refuse(id);
+                journal.add("changes refused for too few replicas", 1);
+                return Outcome::Failed(status.message().to_owned());
+            }
+            Ok(Err(status))
+                if is_refusal(status.code()) || REFUSALS.iter().any(|it| status.message().contains(it)) =>
+            {
+                journal.refuse(id);
+                self.connection = None;
+                return Outcome::Failed(status.message().to_owned());
+            }
+            Ok(Err(status)) => {
+                let unknown = (status.code() == Code::Unimplemented).then(|| status.to_string());
+                (Outcome::Failed(status.message().to_owned()), unknown)
+            }
+            Err(_) => (Outcome::Silent, None),
+        };
         if let Some(problem) = malformed {
             journal.finding(format!("The answer to {request} violates the protocol: {problem}."));
         }

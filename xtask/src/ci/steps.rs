@@ -107,7 +107,7 @@ pub const STEPS: &[Step] = &[
         .runs("xtask interop --short --program <synod>")
         .after_changes(&["database/", "lib/grpc/", "lib/storage/", "xtask/src/interop/"]),
     step(Processes, "torture", 8, "real faults lose no write")
-        .runs("torture torture --short --backup --program <synod>")
+        .runs("torture torture --short --backup --standby --program <synod>")
         .after_changes(&[
             "database/",
             "lib/raft/",

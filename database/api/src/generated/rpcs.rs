@@ -145,6 +145,8 @@ rpcs! {
         MovingState = "State", Unary state(StateRequest) -> StateResponse [];
         /// Gives an order, and waits until it has succeeded or is refused. It goes on if the call ends.
         MovingOrder = "Order", Unary order(OrderRequest) -> StateResponse [];
+        /// A standby reads the state of its primary, fences it, or feeds it.
+        MovingExchange = "Exchange", Unary exchange(ExchangeRequest) -> ExchangeResponse [];
     }
     /// Shows what causes the load of one member. With authentication, its methods need root.
     service "synod.load.Load" in load: Load, load_client::LoadClient, load_server::LoadServer {

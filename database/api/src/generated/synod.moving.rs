@@ -23,4 +23,21 @@ pub struct StateResponse {
     #[prost(string, tag = "1")]
     pub json: ::prost::alloc::string::String,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExchangeRequest {
+    /// In the members' own encoding.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub exchange: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExchangeResponse {
+    /// The state of the primary, in the members' own encoding.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub primary: ::prost::bytes::Bytes,
+    /// As in the header of other responses.
+    #[prost(uint64, tag = "2")]
+    pub cluster_id: u64,
+    #[prost(uint64, tag = "3")]
+    pub raft_term: u64,
+}
 pub use crate::rpcs::{moving_client, moving_server};

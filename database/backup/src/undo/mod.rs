@@ -275,6 +275,11 @@ async fn write_all(client: &Client, steps: &mut [Step], last: &Cell<i64>) -> Res
         let (request, mut kv) = (transaction(step), client::kv(channel.clone()));
         let answer = match client.within_command_timeout(kv.txn(request.clone())).await {
             Ok(Ok(answer)) => answer.into_inner(),
+            // The lease has ended since the preview.
+            Ok(Err(status)) if status.message().ends_with("lease not found") => {
+                step.fate = Fate::IsOvertaken;
+                return Ok(());
+            }
             Ok(Err(status))
                 if !client::is_lost_connection(&status) && !client::is_cured_by_login(status.message()) =>
             {

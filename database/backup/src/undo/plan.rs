@@ -19,7 +19,7 @@ pub enum Fate {
     /// It has changed after the end of the mistake.
     HasChangedSince,
     HasLostLease,
-    /// It has changed between the preview and the write.
+    /// It has changed between the preview and the write, or its lease has ended then.
     IsOvertaken,
 }
 

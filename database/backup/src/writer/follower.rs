@@ -117,6 +117,10 @@ impl<'w> Follower<'w> {
             }
             frame => frame?,
         };
+        if self.position.is_some_and(|it| frame.index < it.index) {
+            // A forced start has lost entries that made no revision, such as changes of users.
+            return Err(Halt::End(End::Forked));
+        }
         if frame.has_all_leases {
             self.listed_at = Instant::now();
         }

@@ -15,7 +15,7 @@ use synod_cli_support::Signals;
 use synod_cli_support::{Exit, Failure};
 use synod_client::Client;
 use synod_client::moment::{now_millis, parse_period};
-use synod_database::backup::{BACKUPS_MAX, Record, RecordChange};
+use synod_database::backup::{BACKUPS_MAX, Record, RecordChange, Wanted};
 use synod_storage::mvcc::Revision;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -145,11 +145,16 @@ impl<'a> Writer<'a> {
         // A writer that still runs reports before it stores, so the records must be read last.
         let lines = target.lines().await?;
         let records = cluster::records(client, None).await?;
+        let index = cluster::frame(client, &Wanted { marked: i64::MAX, ..Wanted::default() }).await?.index;
         let record_of = |line: &Line| records.iter().map(|(it, _)| it).find(|it| it.line == line.id);
         let known = lines.iter().rev().find_map(|line| Some((line, record_of(line)?)));
         let own = known.filter(|(line, record)| {
             !record.is_inherited()
-                && line.snapshots.iter().chain(&line.pieces).all(|it| it.to.revision <= record.fetched)
+                && line
+                    .snapshots
+                    .iter()
+                    .chain(&line.pieces)
+                    .all(|it| it.to.revision <= record.fetched && it.to.index <= index)
         });
         // The record of a new line replaces that of the old one before the line has a file.
         let is_begun =
@@ -218,11 +223,20 @@ impl<'a> Writer<'a> {
         self.snapshot.get().zip(self.unbroken_since.get()).is_some_and(|((at, ..), since)| at.covers(since))
     }
 
-    /// Waits until the cluster's record has a revision. No file may have a later one.
-    async fn witnessed(&self, revision: Revision) {
+    /// Waits until the cluster's record has a revision. No file may have a later one. Fails if the
+    /// cluster has lost that record, because its revision may then be of another history.
+    async fn witnessed(&self, revision: Revision) -> Result<(), Failure> {
         while self.record.borrow().fetched < revision {
             sleep(self.arguments.every.min(RETRY_AFTER) / 5).await;
         }
+        let own = self.record.borrow().clone();
+        let is_kept = |(it, _): &(Record, _)| it.writer == own.writer && it.fetched >= own.fetched;
+        let records = cluster::records(self.client, None).await?;
+        records
+            .iter()
+            .any(is_kept)
+            .then_some(())
+            .ok_or_else(|| Failure::refused("the cluster has lost the backup's record"))
     }
 }
 

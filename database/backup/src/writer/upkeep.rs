@@ -67,9 +67,12 @@ impl Writer<'_> {
         let first = synod_transport::random() as usize % self.client.endpoints();
         let ((_, channel), mut upload) = (self.client.connect(first).await?, None);
         let (earlier_bytes, sent) = (self.later_bytes.get(), self.send_snapshot(channel, &mut upload).await);
+        let sent = match sent {
+            Ok(snapshot) => self.witnessed(snapshot.0.revision).await.map(|()| snapshot),
+            failed => failed,
+        };
         let (at, millis, bytes) = match (sent, upload) {
             (Ok(snapshot), Some(upload)) => {
-                self.witnessed(snapshot.0.revision).await;
                 upload.finish().await.map(|_| snapshot).map_err(|error| self.target.failure(error))?
             }
             (sent, upload) => {
@@ -139,7 +142,7 @@ impl Writer<'_> {
             compacted: found.compact_revision.max(0),
             hash: found.hash,
         };
-        self.witnessed(hash.revision).await;
+        self.witnessed(hash.revision).await?;
         self.target.put(&self.line.hash_path(hash), Vec::new()).await
     }
 

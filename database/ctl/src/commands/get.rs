@@ -123,11 +123,7 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     }
     printer.style.values_only = arguments.print_value_only;
     let client = context.client()?;
-    let request = arguments.request_with(|moment, is_first| {
-        block_on(async {
-            if is_first { moment.first_revision(&client).await } else { moment.revision(&client).await }
-        })
-    })?;
+    let request = arguments.request(&|moment, is_first| look_up(&client, moment, is_first))?;
     if arguments.stream {
         return printer.finish(&block_on(read_stream(&client, &request))?);
     }
@@ -151,17 +147,19 @@ async fn read_stream(client: &Client, request: &RangeRequest) -> Result<RangeRes
     client.call(Repeat::Allowed, read).await
 }
 
-impl Arguments {
-    /// The request for these arguments, as a part of a transaction.
-    pub fn request(&self) -> Result<RangeRequest, Failure> {
-        self.request_with(|_, _| Err(Failure::usage("expected a revision in a transaction, found a time")))
-    }
+/// Gives the last revision before a time, or with `true` the first one after it.
+pub type LookUp<'f> = &'f dyn Fn(Moment, bool) -> Result<i64, Failure>;
 
-    /// `at` gives the last revision before a time, or with `true` the first one after it.
-    fn request_with(
-        &self,
-        at: impl Fn(Moment, bool) -> Result<i64, Failure>,
-    ) -> Result<RangeRequest, Failure> {
+/// The [`LookUp`] at a cluster.
+pub fn look_up(client: &Client, moment: Moment, is_first: bool) -> Result<i64, Failure> {
+    block_on(async {
+        if is_first { moment.first_revision(client).await } else { moment.revision(client).await }
+    })
+}
+
+impl Arguments {
+    /// The request for these arguments.
+    pub fn request(&self, at: LookUp<'_>) -> Result<RangeRequest, Failure> {
         let at =
             |moment, is_first| if let Moment::Revision(it) = moment { Ok(it) } else { at(moment, is_first) };
         let range = self.keys.range()?;

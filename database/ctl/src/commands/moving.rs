@@ -1,4 +1,4 @@
-//! The commands of `synod move` for a cluster that follows a running etcd.
+//! The commands of `synod move` for a cluster that follows a running etcd, and for a standby.
 
 use std::time::{Duration, Instant};
 
@@ -10,6 +10,7 @@ use synod_api::moving::{OrderRequest, StateRequest, StateResponse};
 use synod_cli_support::go_syntax::duration;
 use synod_cli_support::progress::show_while;
 use synod_cli_support::{Exit, Failure};
+use synod_client::moment::format_time;
 use synod_client::{Client, Repeat, call, words};
 use synod_database::moving::is_fence;
 
@@ -31,29 +32,30 @@ pub enum Command {
         #[arg(long)]
         skip_clients: bool,
     },
-    /// Let Synod lead. etcd stays up to date, so that there is a way back
+    /// Let the new cluster or the standby lead. The other one stays up to date, so that there is a way back
     #[command(before_help = "Example:\n  synod move switch\n")]
     Switch {
         /// Switch although other clients use etcd. Synod will not see their changes
         #[arg(long)]
         ignore_clients: bool,
-        /// Switch without etcd, because it is lost. Changes that bypassed Synod may be missing
+        /// Switch without etcd or the primary, because it is lost. Its last changes may be missing
         #[arg(long)]
         force: bool,
     },
-    /// Let etcd lead again, with all changes since the switch
+    /// Let etcd or the primary lead again, with all changes since the switch
     #[command(
         before_help = "Examples:\n  synod move back\n  synod move back --force --endpoints 10.0.0.1:12379\n"
     )]
     Back {
-        /// Only lift the fence at the --endpoints of etcd. Stop Synod for good first
+        /// Only lift the fence at the --endpoints of etcd or of the primary. Stop the cluster that
+        /// follows it for good first
         #[arg(long)]
         force: bool,
     },
-    /// End the move: etcd is fenced and can be stopped
+    /// End the move: etcd or the primary is fenced and can be stopped
     #[command(before_help = "Example:\n  synod move finish\n")]
     Finish {
-        /// Finish although etcd does not answer
+        /// Finish although that cluster does not answer
         #[arg(long)]
         force: bool,
     },
@@ -73,22 +75,38 @@ pub async fn run(context: &Context, command: &Command) -> Result<Exit, Failure> 
         Command::Status { skip_clients } => state(&client, !skip_clients).await,
         Command::Switch { ignore_clients, force } => order("leading", force, ignore_clients).await,
         Command::Back { force: false } => order("following", false, false).await,
-        Command::Back { force: true } => return lift_fences(context, &client).await,
+        Command::Back { force: true } => match state(&client, false).await {
+            Err(failure) if is_etcd(&failure) => return lift_fences(context, &client).await,
+            Ok(response)
+                if !matches!(parse(&response.json)?["phase"].as_str(), Some("fenced" | "primary")) =>
+            {
+                return Err(Failure::usage(
+                    "this cluster follows another one. Stop all its members, and give the --endpoints of that one",
+                ));
+            }
+            Ok(_) => order("following", true, false).await,
+            failed => failed,
+        },
         Command::Finish { force } => order("finished", force, false).await,
     };
     let not_synod =
         || Failure::usage("this server is etcd or an older Synod; give the --endpoints of the new cluster");
     let json = response.map_err(|failure| if is_etcd(&failure) { not_synod() } else { failure })?.json;
-    let state: Value = serde_json::from_str(&json).map_err(|error| Failure::internal(error.to_string()))?;
+    let state = parse(&json)?;
     let (rows, is_in_step) = describe(&state);
     let (mut printer, is_status) = (context.printer(), matches!(command, Command::Status { .. }));
     if is_json {
         printer.line(&json)?;
     }
-    for (topic, text) in rows.iter().take(if is_status { usize::MAX } else { 1 }).filter(|_| !is_json) {
+    let is_shown = |topic: &str| !is_json && (is_status || matches!(topic, "phase" | "forced"));
+    for (topic, text) in rows.iter().filter(|(topic, _)| is_shown(topic)) {
         printer.line(format_args!("{topic:12}{}", text.replace('\n', &format!("\n{:12}", ""))))?;
     }
     Ok(if is_in_step || !is_status { Exit::Fine } else { Exit::Bad })
+}
+
+fn parse(json: &str) -> Result<Value, Failure> {
+    serde_json::from_str(json).map_err(|error| Failure::internal(error.to_string()))
 }
 
 fn is_etcd(failure: &Failure) -> bool {
@@ -115,15 +133,6 @@ async fn give(client: &Client, order: OrderRequest) -> Result<StateResponse, Fai
 
 async fn lift_fences(context: &Context, client: &Client) -> Result<Exit, Failure> {
     context.require_simple_format()?;
-    match state(client, false).await {
-        Err(failure) if is_etcd(&failure) => {}
-        Err(failure) => return Err(failure),
-        Ok(_) => {
-            return Err(Failure::usage(
-                "this server is Synod. Stop all its members, and give the --endpoints of etcd",
-            ));
-        }
-    }
     let mut fences = call!(client, Allowed, maintenance.alarm(AlarmRequest::default())).await?.alarms;
     fences.retain(|alarm| is_fence(alarm.member_id));
     for &AlarmMember { member_id, alarm } in &fences {
@@ -141,16 +150,44 @@ async fn lift_fences(context: &Context, client: &Client) -> Result<Exit, Failure
 fn describe(state: &Value) -> (Vec<(&str, String)>, bool) {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let phase = text(&state["phase"]);
+    let is_standby = state["is_standby"] == true;
+    let (own, source) = if is_standby { ("the standby", "the primary") } else { ("Synod", "etcd") };
     let (meaning, follower) = match phase.as_str() {
-        "idle" => ("no client is served until the copy begins, which needs etcd and all members", "Synod"),
-        "copying" | "stale" => ("etcd leads, and Synod passes all requests on", "Synod"),
-        "following" | "switching" => ("etcd leads", "Synod"),
-        "finished" => {
-            return (vec![("phase", "finished: Synod leads, and etcd can be stopped".to_owned())], true);
+        "idle" => (
+            format!("no client is served until the copy begins, which needs {source} and all members"),
+            Some(own),
+        ),
+        "copying" | "stale" if is_standby => (format!("{source} leads, and answers all reads"), Some(own)),
+        "copying" | "stale" => ("etcd leads, and Synod passes all requests on".to_owned(), Some(own)),
+        "following" | "switching" if is_standby => {
+            (format!("{source} leads, and changes are refused here"), Some(own))
         }
-        _ => ("Synod leads", "etcd"),
+        "following" | "switching" => ("etcd leads".to_owned(), Some(own)),
+        "finished" => (format!("{own} leads, and {source} can be stopped"), None),
+        "fenced" => (
+            "another cluster leads, and this one serves only serializable reads and watches".to_owned(),
+            None,
+        ),
+        "primary" => ("this cluster leads".to_owned(), None),
+        _ => (format!("{own} leads"), Some(source)),
     };
     let mut rows = vec![("phase", format!("{phase}: {meaning}"))];
+    let complete = state["complete_timestamp_seconds"].as_u64().map(|at| format_time(at * 1_000));
+    if let Some(revision) = state["forced_after_revision"].as_u64() {
+        let since =
+            complete.as_ref().map(|time| format!(", which were made since {time},")).unwrap_or_default();
+        let text = format!(
+            "changes after revision {revision}{since} may be missing\n\
+             All earlier revisions are compacted, so clients fill their caches again"
+        );
+        rows.push(("forced", text));
+    }
+    let notes =
+        state["notes"].as_object().into_iter().flatten().map(|(topic, note)| (topic.as_str(), text(note)));
+    let Some(follower) = follower else {
+        rows.extend(notes);
+        return (rows, true);
+    };
     rows.push((
         "lag",
         match state["behind"].as_u64() {
@@ -158,6 +195,9 @@ fn describe(state: &Value) -> (Vec<(&str, String)>, bool) {
             None => format!("unknown: {}", text(&state["source_error"])),
         },
     ));
+    if let Some((time, lag)) = complete.zip(state["lag_seconds"].as_f64()).filter(|_| follower == own) {
+        rows.push(("complete", format!("it had all changes up to {time} at most {lag:.2} s later")));
+    }
     rows.push((
         "hashes",
         match state["equal_seconds_ago"].as_u64().map(Duration::from_secs) {
@@ -178,9 +218,7 @@ fn describe(state: &Value) -> (Vec<(&str, String)>, bool) {
         state["order"].as_str().map(|phase| ("order", format!("the leader is preparing the phase {phase}"))),
     );
     let before_problems = rows.len();
-    rows.extend(
-        state["notes"].as_object().into_iter().flatten().map(|(topic, note)| (topic.as_str(), text(note))),
-    );
+    rows.extend(notes);
     if state["is_current"] == false {
         rows.push(("member", "it has no leader, so all this may be out of date".to_owned()));
     }

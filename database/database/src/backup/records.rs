@@ -86,7 +86,10 @@ impl RecordChange {
     pub(crate) fn apply<K: Kv>(self, store: &mut Store<K>) -> Result<(), StoreError> {
         let mut records = decoded(store.meta(META_BACKUPS)?)?;
         match self {
-            RecordChange::Begin(new) => {
+            RecordChange::Begin(mut new) => {
+                // The last report of the writer before may have arrived in between.
+                let same_line = records.iter().filter(|it| it.line == new.line);
+                new.fetched = same_line.fold(new.fetched, |fetched, it| fetched.max(it.fetched));
                 records.retain(|it| it.line != new.line && it.target != new.target);
                 if records.len() >= BACKUPS_MAX {
                     records.retain(|it| !it.is_inherited());

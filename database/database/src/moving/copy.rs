@@ -56,7 +56,11 @@ impl<H: Host> Leader<'_, H> {
     async fn copy(&mut self) -> Result<(), MoveError> {
         let own = self.progress()?;
         if own.state.phase == Phase::Stale && !self.source().is_compacted(own.revision).await? {
-            let text = format!("a new copy begins when etcd is compacted beyond revision {}", own.revision);
+            let text = format!(
+                "a new copy begins when {} is compacted beyond revision {}",
+                self.name(),
+                own.revision
+            );
             return Err(MoveError::Obstacle(text));
         }
         if own.state.phase == Phase::Idle && self.has_own_data()? {
@@ -72,7 +76,8 @@ impl<H: Host> Leader<'_, H> {
         if own.state.phase != Phase::Copying || own.state.next_page.is_some() || compacted > own.revision {
             let (id, users) = (self.host.entropy() as u32, std::mem::take(&mut snapshot.users));
             let (cluster_id, term) = (status.cluster_id, status.term);
-            self.commit(&[Step::Begin { id, cluster_id, term, compacted, users }]).await?;
+            let is_standby = self.host.config().is_standby;
+            self.commit(&[Step::Begin { id, cluster_id, term, compacted, users, is_standby }]).await?;
             self.stage += 1;
         }
         self.import(snapshot).await?;

@@ -5,7 +5,7 @@ use synod_storage::mvcc::{KeyChange, Revision, StoreError};
 
 use super::host::{Changes as _, Host, MoveError, Source as _, race};
 use super::leader::Leader;
-use super::operations::{by_revision, is_large, operation_of, requests_for};
+use super::operations::{by_revision, is_large, mirror_step};
 use crate::move_state::Step;
 
 /// The most entries, and about the most bytes, that are proposed together.
@@ -32,7 +32,8 @@ impl<H: Host> Leader<'_, H> {
 
     async fn follow_watch(&self) -> Result<(), MoveError> {
         // etcd may omit deletions at its compacted revision, so the first one must not be needed.
-        let mut watch = self.source().watch(self.progress()?.revision).await?;
+        let first = self.progress()?.revision;
+        let (mut watch, mut is_unchecked) = (self.source().watch(first).await?, self.is_standby());
         self.note("feed", String::new()).await;
         loop {
             let mut changes = race(watch.next(), self.stalled_watch().map(Err)).await?;
@@ -43,6 +44,9 @@ impl<H: Host> Leader<'_, H> {
             {
                 bytes += bytes_of(&more);
                 changes.extend(more);
+            }
+            if std::mem::take(&mut is_unchecked) {
+                self.check_overlap(first, &changes)?;
             }
             self.mirror(&changes).await?;
         }
@@ -57,9 +61,10 @@ impl<H: Host> Leader<'_, H> {
                 Ok(..=0) => {}
                 Ok(behind) => {
                     self.host.sleep(unit * (2 + (behind / REVISIONS_PER_UNIT).min(600) as u32)).await;
-                    return MoveError::Unavailable(
-                        "etcd has new revisions, and its watch sends none".to_owned(),
-                    );
+                    return MoveError::Unavailable(format!(
+                        "{} has new revisions, and its watch sends none",
+                        self.name()
+                    ));
                 }
                 Err(error) => return error,
             }
@@ -70,7 +75,7 @@ impl<H: Host> Leader<'_, H> {
     pub async fn mirror(&self, changes: &[KeyChange]) -> Result<(), MoveError> {
         // The source may be on the same disk.
         if self.host.is_disk_full() {
-            return Err(MoveError::Diverged("the disk of Synod's leader is full".to_owned()));
+            return Err(MoveError::Diverged("the disk of this cluster's leader is full".to_owned()));
         }
         let (mut last, mut steps, mut bytes) = (self.progress()?.revision, Vec::new(), 0);
         for changes in by_revision(changes) {
@@ -79,17 +84,17 @@ impl<H: Host> Leader<'_, H> {
                 continue;
             }
             if revision > last + 1 {
-                return Err(MoveError::Diverged(format!("etcd has sent revision {revision} after {last}")));
+                return Err(MoveError::Diverged(format!(
+                    "{} has sent revision {revision} after {last}",
+                    self.name()
+                )));
             }
             if is_large(changes) || steps.len() >= BATCH_ENTRIES_MAX || bytes >= BATCH_BYTES_MAX {
                 self.commit(&steps).await?;
                 (steps, bytes) = (Vec::new(), 0);
             }
             let view = is_large(changes).then(|| self.host.view()).transpose()?;
-            steps.push(Step::Mirror {
-                revision,
-                operation: operation_of(requests_for(changes, view.as_deref())),
-            });
+            steps.push(mirror_step(changes, view.as_deref()));
             (last, bytes) = (revision, bytes + bytes_of(changes));
         }
         self.commit(&steps).await

@@ -1,7 +1,7 @@
 //! Keeps the source equal while this cluster leads, so that there is a way back.
 //!
-//! It gets the revisions in [windows](super::window). Its leases are renewed until this cluster has
-//! ended them.
+//! etcd gets the revisions in [windows](super::window). Its leases are renewed until this cluster
+//! has ended them. A fenced primary takes the same steps as a copy does.
 
 use std::collections::BTreeMap;
 use std::future::pending;
@@ -17,12 +17,15 @@ use synod_storage::mvcc::{
 
 use super::host::{Host, MoveError, Source as _, race, recent_progress};
 use super::leader::Leader;
-use super::upkeep::{LEASE_REQUESTS_MAX, fence};
+use super::operations::{by_revision, is_large, mirror_step};
+use super::upkeep::{LEASE_REQUESTS_MAX, fence, lease_steps};
 use super::window::Window;
-use crate::move_state::{GUESSED_TTL, Phase, Step};
+use crate::move_state::{Fence, GUESSED_TTL, Phase, Step};
 
 /// The most changes that are on their way, apart from the rest of the last revision.
 const WINDOW_MAX: usize = 128;
+/// The same for a primary, which proposes them all at once.
+const PRIMARY_WINDOW: usize = 2_048;
 
 /// What is known of the source. Any failure ends it, because a request may still be on its way.
 pub(super) struct Feedback<'l, H> {
@@ -35,6 +38,8 @@ pub(super) struct Feedback<'l, H> {
     pub leases: BTreeMap<LeaseId, i64>,
     leases_set_at: Mono,
     window: usize,
+    /// The epoch of the fence under which a primary is fed; `None` for etcd.
+    fenced_in: Option<u32>,
 }
 
 impl<H: Host> Leader<'_, H> {
@@ -67,27 +72,47 @@ impl<H: Host> Leader<'_, H> {
 impl<'l, H: Host> Feedback<'l, H> {
     pub async fn begin(leader: &'l Leader<'l, H>) -> Result<Self, MoveError> {
         let (host, source) = (leader.host, leader.source());
-        host.sleep(host.config().quiet_time()).await;
+        if !leader.is_standby() {
+            host.sleep(host.config().quiet_time()).await;
+        }
         let status = source.status().await?;
-        if status.cluster_id != leader.progress()?.state.cluster_id {
-            // An operator may have replaced the source by one from a snapshot of this cluster.
-            let cluster_id = leader.sparingly("way back", leader.prove_equality()).await?.cluster_id;
+        let own = leader.progress()?;
+        if status.cluster_id != own.state.cluster_id {
+            // An operator may have replaced the source by one from a snapshot of this cluster. A
+            // primary must be fenced before its leases end, and a revision after the gap of a
+            // forced switch shows its origin sooner than a hash.
+            let is_kin =
+                own.state.forced_at.is_some() && (own.compacted..=own.revision).contains(&status.revision);
+            let cluster_id = match is_kin {
+                true => status.cluster_id,
+                false => leader.sparingly("way back", leader.prove_equality()).await?.cluster_id,
+            };
             leader.commit(&[Step::Identify { cluster_id, term: status.term }]).await?;
         }
         let state = leader.progress()?.state;
-        if source.alarms().await?.contains(&fence(&state, state.epoch)) {
-            // An order to finish has left it. In a new epoch that order can no longer succeed.
-            leader.enter(state.epoch, Phase::Leading).await?;
-        }
-        leader.lift_fences().await?;
-        let (leases, revision) = (leader.renew_all().await?, source.revision().await?);
+        let fenced_in = state.is_standby.then_some(state.epoch);
+        let (revision, leases) = if let Some(epoch) = fenced_in {
+            leader.begin_to_feed_primary(epoch).await?
+        } else {
+            if source.alarms().await?.contains(&fence(&state, state.epoch)) {
+                // An order to finish has left it. In a new epoch that order can no longer succeed.
+                leader.enter(state.epoch, Phase::Leading).await?;
+            }
+            leader.lift_fences().await?;
+            let leases = leader.renew_all().await?;
+            (source.revision().await?, leases)
+        };
         // All that was read is now older than the own state, also if this member no longer leads.
         host.read_index().await?;
         if revision > leader.progress()?.revision {
-            return Err(MoveError::Diverged(format!("etcd has made revision {revision} by itself")));
+            return Err(MoveError::Diverged(format!(
+                "{} has made revision {revision} by itself",
+                leader.name()
+            )));
         }
         let last = history(&*host.view()?, revision, 1)?.pop().filter(|it| it.kv.mod_revision == revision);
-        Ok(Feedback { leader, revision, last, compacted: 0, leases, leases_set_at: host.now(), window: 1 })
+        let (leases_set_at, window) = (host.now(), if state.is_standby { PRIMARY_WINDOW } else { 1 });
+        Ok(Feedback { leader, revision, last, compacted: 0, leases, leases_set_at, window, fenced_in })
     }
 
     /// Feeds the source until `work` has ended, and leaves no request on its way.
@@ -119,9 +144,17 @@ impl<'l, H: Host> Feedback<'l, H> {
                 // The store is still writing the events of a large deletion.
                 host.sleep(host.config().pause()).await;
                 view = host.view()?;
+            } else if let Some(epoch) = self.fenced_in {
+                let step = |changes| mirror_step(changes, is_large(changes).then_some(&*view));
+                let steps = Vec::from_iter(by_revision(&changes).into_iter().map(step));
+                self.leader.exchange(epoch, &steps, false).await?;
+                self.revision = changes[changes.len() - 1].kv.mod_revision;
             } else {
                 self.send(&view, &changes).await?;
             }
+        }
+        if let Some(epoch) = self.fenced_in {
+            return if with_leases { self.settle_primary(epoch, &view).await } else { Ok(()) };
         }
         if view.compacted() > self.compacted {
             self.compacted = view.compacted();
@@ -136,6 +169,34 @@ impl<'l, H: Host> Feedback<'l, H> {
             self.execute_all(ended).await?;
             self.grant(own).await?;
         }
+        Ok(())
+    }
+
+    /// Gives a primary all keys and leases, after this cluster has stopped its changes in `epoch`.
+    pub async fn complete_primary(&mut self, epoch: u32) -> Result<(), MoveError> {
+        self.leases = self.leader.exchange(epoch, &[Step::Fence(true)], true).await?.leases;
+        self.fenced_in = Some(epoch);
+        let view = self.leader.host.view()?;
+        // The last revisions may name leases that have ended since.
+        while self.revision < view.revision() || self.leases != self.leader.own_leases()? {
+            self.round(true).await?;
+        }
+        Ok(())
+    }
+
+    /// Gives a primary that has the keys of a view its compaction and its leases.
+    async fn settle_primary(&mut self, epoch: u32, view: &View<H::Reader>) -> Result<(), MoveError> {
+        let (revision, mut steps) = (view.compacted(), Vec::new());
+        if revision > self.compacted {
+            steps.push(Step::Mirror { revision, operation: Operation::Compact { revision } });
+        }
+        steps.extend(lease_steps(&self.leases, &view.leases()?.into_iter().collect()));
+        let primary = self.leader.exchange(epoch, &steps, true).await?;
+        if primary.fence != Some(Fence { epoch, is_raised: true }) {
+            return Err(MoveError::Unavailable("the primary has lost its fence".to_owned()));
+        }
+        (self.leases, self.compacted) = (primary.leases, primary.compacted);
+        self.leases_set_at = self.leader.host.now();
         Ok(())
     }
 
@@ -207,7 +268,7 @@ pub(super) fn history<S: Reader>(
 ) -> Result<Vec<KeyChange>, MoveError> {
     if from < view.compacted() {
         return Err(MoveError::Diverged(format!(
-            "Synod has compacted revision {from}, which etcd still needs"
+            "this cluster has compacted revision {from}, which the other one still needs"
         )));
     }
     let page = view.history(

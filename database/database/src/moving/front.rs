@@ -11,7 +11,8 @@ use synod_storage::mvcc::{Operation, Outcome, ResponseOp, Revision, TxnResponse}
 use super::host::{
     Executed, Host, MoveError, MoveFlaw, Progress, Source as _, propose, race, recent_progress, within,
 };
-use crate::move_state::{MoveState, Order, Phase, Step};
+use super::primary::{Exchange, FENCED};
+use crate::move_state::{Fence, MoveState, Order, Phase, Step};
 
 /// The units of time after which a request fails, as in etcd with its default settings.
 const REQUEST_UNITS: u32 = 7;
@@ -21,8 +22,19 @@ fn limit(host: &impl Host) -> (&'static str, Duration) {
 }
 
 /// Waits for a phase in which one of the clusters serves.
-async fn serving(host: &impl Host) -> Progress {
-    host.until(|it| !matches!(it.state.phase, Phase::Idle | Phase::Returning)).await
+async fn serving(host: &impl Host) -> Result<Progress, MoveError> {
+    let progress = host.until(|it| !matches!(it.state.phase, Phase::Idle | Phase::Returning)).await;
+    if progress.state.is_fenced() { Err(MoveError::Obstacle(FENCED.to_owned())) } else { Ok(progress) }
+}
+
+/// Fails unless a standby leads, after a switch that is under way.
+async fn check_standby(host: &impl Host) -> Result<(), MoveError> {
+    // Without a majority it is refused all the same.
+    race(host.read_index().map(drop), host.sleep(host.config().unit)).await;
+    if host.until(|it| it.state.phase != Phase::Switching).await.state.phase.source_leads() {
+        return Err(MoveError::Obstacle("this cluster is a standby; send changes to its primary".to_owned()));
+    }
+    Ok(())
 }
 
 /// Waits for a moment, or for a new epoch.
@@ -47,7 +59,11 @@ pub async fn change(
 ) -> Result<Option<Executed>, MoveError> {
     let attempts = async {
         loop {
-            let state = serving(host).await.state;
+            let state = serving(host).await?.state;
+            if state.is_standby && state.phase.source_leads() {
+                check_standby(host).await?;
+                continue;
+            }
             if let Operation::Compact { revision } = operation {
                 spare_feed(host, &state, *revision).await;
             }
@@ -194,7 +210,7 @@ where
     let attempts = async {
         host.read_index().await?;
         loop {
-            let own = serving(host).await;
+            let own = serving(host).await?;
             let (epoch, source_leads) = (own.state.epoch, own.state.phase.source_leads());
             let answer = async { if source_leads { at_source(own).await } else { Ok(here().await) } };
             match race(host.until(|it| it.state.epoch != epoch).map(|_| Err(MoveError::Outdated)), answer)
@@ -237,22 +253,58 @@ pub async fn order(host: &impl Host, order: Order) -> Result<(), MoveError> {
     loop {
         host.read_index().await?;
         let state = host.until(|it| it.state.phase == it.state.phase.at_rest()).await.state;
+        let is_primary = state.was_fenced() && !state.phase.is_under_way();
         let obstacle = match (state.phase, order.to) {
+            (_, Phase::Following) if is_primary && order.is_forced => return overrule(host, &state).await,
+            _ if state.is_fenced() && !(order.is_forced && order.to == Phase::Finished) => FENCED.to_owned(),
             (phase, wanted) if phase == wanted => return Ok(()),
             (Phase::Finished, _) => "the move is finished".to_owned(),
+            _ if is_primary => "this cluster is the primary; give the --endpoints of its standby".to_owned(),
             (Phase::Stale, _) => format!("the copy is stale: {}", state.refusal),
-            (Phase::Idle | Phase::Copying, _) => "the copy of etcd is not complete".to_owned(),
-            (Phase::Following, Phase::Finished) => "etcd still leads, so switch first".to_owned(),
+            (Phase::Idle | Phase::Copying, _) => "the copy is not complete".to_owned(),
+            (Phase::Following, Phase::Finished) => {
+                format!("{} still leads, so switch first", state.source_name())
+            }
             _ => match propose(host, state.epoch, &[Step::Order(order)]).await {
                 Err(MoveError::Outdated) => continue,
                 Err(error) => return Err(error),
                 Ok(()) => match host.until(|it| it.state.order != Some(order)).await.state {
-                    state if state.phase.at_rest() == order.to => return Ok(()),
+                    state if state.phase.at_rest() == order.to => return await_lift(host, &state).await,
                     state if state.order.is_none() && !state.refusal.is_empty() => state.refusal.clone(),
                     _ => "another order has replaced this one".to_owned(),
                 },
             },
         };
         return Err(MoveError::Obstacle(obstacle));
+    }
+}
+
+/// Waits after the return of a standby until its primary serves again.
+async fn await_lift(host: &impl Host, state: &MoveState) -> Result<(), MoveError> {
+    let is_old = |fence: Fence| fence.is_raised && fence.epoch < state.epoch;
+    let lifted = async {
+        while state.is_standby
+            && state.phase.source_leads()
+            && !host
+                .source()
+                .exchange(Exchange::of(state.id))
+                .await
+                .is_ok_and(|it| !it.fence.is_some_and(is_old))
+        {
+            host.sleep(host.config().pause()).await;
+        }
+        Ok(())
+    };
+    let late =
+        "the standby has handed over, but the primary may still be fenced; `synod move status` shows why";
+    within(host, limit(host), lifted).await.map_err(|_| MoveError::Obstacle(late.to_owned()))
+}
+
+/// Lets a primary lead again, although its standby has not handed over.
+async fn overrule(host: &impl Host, state: &MoveState) -> Result<(), MoveError> {
+    match propose(host, state.epoch, &[Step::Force { skipped: host.config().skipped_revisions }]).await {
+        // It is not fenced.
+        Err(MoveError::Outdated) => Ok(()),
+        result => result,
     }
 }

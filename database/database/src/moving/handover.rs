@@ -64,6 +64,9 @@ impl<H: Host> Leader<'_, H> {
             self.report("way back", Err(error.clone())).await;
             if let Some(order) = self.progress()?.state.order {
                 self.retry_or_refuse(order, &error, &mut failed_at).await?;
+            } else if self.is_standby() {
+                // The feed of etcd begins with a pause of its own.
+                self.host.sleep(self.host.config().unit).await;
             }
         }
     }
@@ -86,7 +89,8 @@ impl<H: Host> Leader<'_, H> {
                 && own.state.phase == Phase::Leading
             {
                 let text = format!(
-                    "etcd has taken {fed} revisions while Synod has made {made}; try again under less load"
+                    "{} has taken {fed} revisions while this cluster has made {made}; try again under less load",
+                    self.name()
                 );
                 propose(self.host, own.state.epoch, &[Step::Refuse(text)]).await?;
             }
@@ -150,25 +154,33 @@ impl<H: Host> Leader<'_, H> {
         let state = self.progress()?.state;
         if order.is_forced {
             self.check_loss().await?;
-            return self
-                .enter(self.enter(state.epoch, Phase::Switching).await?, Phase::Leading)
-                .await
-                .map(drop);
+            let epoch = self.enter(state.epoch, Phase::Switching).await?;
+            let step = match state.is_standby {
+                true => Step::Force { skipped: self.host.config().skipped_revisions },
+                false => Step::Enter(Phase::Leading, String::new()),
+            };
+            return propose(self.host, epoch, &[step]).await;
         }
         let leases = self.while_at_rest(self.prepare_switch(order)).await?;
         let fenced = async {
             let epoch = self.enter(state.epoch, Phase::Switching).await?;
-            self.take_over(fence(&state, epoch), epoch, leases).await?;
+            match state.is_standby {
+                true => self.take_over_from_primary(epoch).await?,
+                false => self.take_over(fence(&state, epoch), epoch, leases).await?,
+            }
             self.enter(epoch, Phase::Leading).await.map(drop)
         };
         within(self.host, self.limit("the switch", PAUSE_UNITS), fenced).await
     }
 
-    /// Does all that needs no fence, and returns the source's leases.
+    /// Does all that needs no fence, and returns the leases of an etcd.
     async fn prepare_switch(&self, order: Order) -> Result<BTreeMap<LeaseId, i64>, MoveError> {
         self.host.check_room()?;
         self.lift_fences().await?;
-        within(self.host, self.limit("catching up with etcd", APPROACH_UNITS), self.catch_up()).await?;
+        within(self.host, self.limit("catching up", APPROACH_UNITS), self.catch_up()).await?;
+        if self.is_standby() {
+            return self.compare().await.map(|()| BTreeMap::new());
+        }
         try_join(self.check_clients(order), self.compare()).await?;
         self.follow_leases_and_compactions().await?;
         // A lease that expired under the fence could not be renewed, and would end the way back.
@@ -176,14 +188,16 @@ impl<H: Host> Leader<'_, H> {
     }
 
     async fn check_loss(&self) -> Result<(), MoveError> {
-        let obstacle = if self.source().revision().await.is_ok() {
-            "etcd answers, so switch without --force"
-        } else if self.progress()?.state.equal.is_none() {
-            "the copy was never compared with etcd, and may lack acknowledged writes"
-        } else {
-            return Ok(());
+        let obstacle = match self.source().revision().await {
+            Ok(_) => format!("{} answers, so switch without --force", self.name()),
+            // Another standby may lead already.
+            Err(MoveError::Obstacle(text)) if self.is_standby() => text,
+            Err(_) if self.progress()?.state.equal.is_none() && !self.is_standby() => {
+                "the copy was never compared with etcd, and may lack acknowledged writes".to_owned()
+            }
+            Err(_) => return Ok(()),
         };
-        Err(MoveError::Obstacle(obstacle.to_owned()))
+        Err(MoveError::Obstacle(obstacle))
     }
 
     async fn check_clients(&self, order: Order) -> Result<(), MoveError> {
@@ -214,7 +228,8 @@ impl<H: Host> Leader<'_, H> {
                 Err(MoveError::Fenced) => Ok(()),
                 Err(error) if error.is_transient() => Err(error),
                 _ => Err(MoveError::Obstacle(
-                    "the alarm CORRUPT does not stop the changes of this source".to_owned(),
+                    "the alarm CORRUPT does not stop the changes of this source; follow a Synod with --standby"
+                        .to_owned(),
                 )),
             }
         };
@@ -266,7 +281,7 @@ impl<H: Host> Leader<'_, H> {
                     return Ok(feedback);
                 }
                 if began.since(since) > host.config().unit * APPROACH_UNITS {
-                    let text = "etcd does not catch up with Synod; try again under less load".to_owned();
+                    let text = format!("{} does not catch up; try again under less load", self.name());
                     propose(host, state.epoch, &[Step::Refuse(text)]).await?;
                 }
             }
@@ -292,6 +307,10 @@ impl<H: Host> Leader<'_, H> {
 
     async fn hand_over(&self, mut feedback: Feedback<'_, H>) -> Result<(), MoveError> {
         let epoch = self.enter(self.progress()?.state.epoch, Phase::Returning).await?;
+        if self.is_standby() {
+            feedback.complete_primary(epoch).await?;
+            return self.enter(epoch, Phase::Following).await.map(drop);
+        }
         feedback.round(true).await?;
         // Clients were promised the full time by their last renewals here.
         let theirs = if self.has(MoveFlaw::ReturnWithoutRenewals) {
@@ -315,13 +334,18 @@ impl<H: Host> Leader<'_, H> {
 
     async fn finish(&self) -> Result<(), MoveError> {
         let state = self.progress()?.state;
-        if let Err(error) = self.source().set_fence(fence(&state, state.epoch), true).await
+        let fenced = match state.is_standby {
+            true => self.exchange(state.epoch, &[Step::Fence(true)], false).await.map(drop),
+            false => self.source().set_fence(fence(&state, state.epoch), true).await,
+        };
+        if let Err(error) = fenced
             && !state.order.is_some_and(|order| order.is_forced)
         {
             // In a new epoch, the fence is lifted if it should still arrive.
             self.enter(state.epoch, Phase::Leading).await?;
             return Err(MoveError::Obstacle(format!(
-                "etcd cannot be fenced: {error}\nIf it is gone for good, give --force"
+                "{} cannot be fenced: {error}\nIf it is gone for good, give --force",
+                self.name()
             )));
         }
         self.enter(state.epoch, Phase::Finished).await.map(drop)

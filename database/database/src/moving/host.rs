@@ -11,6 +11,7 @@ use synod_machine::Mono;
 use synod_storage::kv::Reader;
 use synod_storage::mvcc::{KeyChange, LeaseId, Operation, Outcome, Revision, StoreError, View};
 
+use super::primary::{Exchange, Primary};
 use crate::auth::{AuthError, AuthVersion};
 use crate::change::Change;
 use crate::move_state::{MoveChange, MoveState, Step, Users};
@@ -23,6 +24,10 @@ pub struct MoveConfig {
     pub unit: Duration,
     /// The time between two comparisons of hashes; zero for none but the first and those of orders.
     pub compare_every: Duration,
+    /// Whether a copy that begins makes this cluster a standby. Later the state decides.
+    pub is_standby: bool,
+    /// The revisions that a forced switch skips. The other cluster must not have made as many.
+    pub skipped_revisions: u64,
     /// A known bug, for tests.
     pub flaw: Option<MoveFlaw>,
 }
@@ -193,6 +198,8 @@ pub trait Source {
     async fn snapshot(&self) -> Result<Snapshot<Self::History>, MoveError>;
     /// Watches all keys from a revision on.
     async fn watch(&self, from: Revision) -> Result<Self::Watch, MoveError>;
+    /// Sends a request of a standby once.
+    async fn exchange(&self, request: Exchange) -> Result<Primary, MoveError>;
     /// Describes the clients that do not come through this cluster.
     async fn other_clients(&self) -> Result<Vec<String>, MoveError>;
 }
@@ -223,6 +230,8 @@ pub struct SourceStatus {
     pub cluster_id: u64,
     /// Its term.
     pub term: u64,
+    /// Its revision.
+    pub revision: Revision,
     /// Whether an alarm may be raised.
     pub has_alarms: bool,
 }
@@ -283,9 +292,15 @@ pub(super) async fn recent_progress(host: &impl Host) -> Result<Progress, MoveEr
 
 /// Proposes steps of an epoch, and fails with the first that has failed.
 pub(super) async fn propose(host: &impl Host, epoch: u32, steps: &[Step]) -> Result<(), MoveError> {
-    let changes =
-        steps.iter().map(|step| Change::Move(MoveChange { epoch, step: step.clone() }.into())).collect();
-    for (step, reply) in steps.iter().zip(host.propose(changes).await) {
+    check_replies(steps, host.propose(changes_of(None, epoch, steps)).await)
+}
+
+pub(super) fn changes_of(standby: Option<u32>, epoch: u32, steps: &[Step]) -> Vec<Change> {
+    steps.iter().map(|step| Change::Move(MoveChange { epoch, standby, step: step.clone() }.into())).collect()
+}
+
+pub(super) fn check_replies(steps: &[Step], replies: Vec<Reply>) -> Result<(), MoveError> {
+    for (step, reply) in steps.iter().zip(replies) {
         let expected = if let Step::Mirror { revision, .. } = step { *revision } else { 0 };
         let found = match reply {
             Reply::Completed => continue,
@@ -299,13 +314,13 @@ pub(super) async fn propose(host: &impl Host, epoch: u32, steps: &[Step]) -> Res
                 return Err(MoveError::Unavailable(text));
             }
             Reply::Denied(error) => {
-                return Err(MoveError::Obstacle(format!("etcd's users are refused: {error}")));
+                return Err(MoveError::Obstacle(format!("the source's users are refused: {error}")));
             }
             reply => {
                 return Err(MoveError::Unavailable(format!("an entry of Synod's log has failed: {reply:?}")));
             }
         };
-        let change = MoveChange { epoch, step: step.clone() };
+        let change = MoveChange { epoch: 0, standby: None, step: step.clone() };
         return Err(MoveError::Diverged(format!("Synod cannot {change:?}: {found}")));
     }
     Ok(())

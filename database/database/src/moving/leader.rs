@@ -24,6 +24,11 @@ impl<'h, H: Host> Leader<'h, H> {
         self.host.source()
     }
 
+    /// What messages call the source.
+    pub fn name(&self) -> &'static str {
+        self.host.progress().state.source_name()
+    }
+
     pub fn has(&self, flaw: MoveFlaw) -> bool {
         self.host.config().flaw == Some(flaw)
     }
@@ -54,11 +59,12 @@ impl<'h, H: Host> Leader<'h, H> {
 
     /// The source's revision while it leads.
     pub async fn source_revision(&self) -> Result<Revision, MoveError> {
-        let own = self.progress()?.revision;
+        let (own, name) = (self.progress()?.revision, self.name());
         match self.source().revision().await? {
             found if found >= own => Ok(found),
             found => Err(MoveError::Diverged(format!(
-                "etcd is at revision {found}, and the copy at {own}. If etcd was restored, start Synod with empty directories"
+                "{name} is at revision {found}, and the copy at {own}. If it was restored, start this cluster with \
+                 empty directories"
             ))),
         }
     }

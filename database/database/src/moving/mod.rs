@@ -22,7 +22,11 @@
 //!    for a read index, and repeats a late change in this cluster.
 //! 5. A return commits `Returning`, brings the source up to date, and commits `Following`.
 //!
-//! # Assumptions
+//! # A standby
+//! If the source is a Synod that keeps its clients, members refuse changes instead of passing them
+//! on. Its fence is checked in its log, and stays while this cluster leads (`primary.rs`).
+//!
+//! # Assumptions about etcd
 //! No other client writes to the source after a switch, and nobody else disarms its alarms during
 //! one. A request that feeds the source arrives within [`MoveConfig::settling_time`], or never:
 //! etcd has no condition on its revision, so a later one could create a deleted key again.
@@ -35,6 +39,8 @@ mod handover;
 mod host;
 mod leader;
 mod operations;
+mod primary;
+mod standby;
 #[cfg(test)]
 mod tests;
 mod upkeep;
@@ -48,6 +54,7 @@ pub use self::host::{
     SourceStatus,
 };
 use self::leader::Leader;
+pub use self::primary::{Exchange, FENCED, Primary, history_hash};
 pub use self::upkeep::is_fence;
 use crate::move_state::Phase;
 
@@ -75,7 +82,12 @@ pub async fn lead(host: &impl Host) {
                 }
                 Phase::Leading => {
                     let feed = leader.repeat("way back", unit / 10, || leader.feed_back_until_order());
-                    let leases = leader.repeat("leases", unit / 10, || leader.renew_leases_for_ever());
+                    let leases = async {
+                        // A fenced primary ends no leases.
+                        if !state.is_standby {
+                            leader.repeat("leases", unit / 10, || leader.renew_leases_for_ever()).await;
+                        }
+                    };
                     join(feed, join3(status, leases, compare)).await;
                 }
                 _ => Box::pin(copy::run(host)).await,

@@ -6,6 +6,8 @@ use synod_storage::mvcc::{
     TXN_OPERATIONS_MAX, TxnRequest, View,
 };
 
+use crate::move_state::Step;
+
 /// etcd limits the sum of the widths of nested transactions. Four levels of this width fit.
 const NESTED_WIDTH: usize = TXN_OPERATIONS_MAX / 4;
 
@@ -38,6 +40,14 @@ pub(super) fn requests_for<S: Reader>(changes: &[KeyChange], view: Option<&View<
         requests = requests.chunks(width).map(nest).collect();
     }
     requests
+}
+
+/// The step that repeats a revision with the cheapest operation. See [`requests_for`].
+pub(super) fn mirror_step<S: Reader>(changes: &[KeyChange], view: Option<&View<S>>) -> Step {
+    Step::Mirror {
+        revision: changes[0].kv.mod_revision,
+        operation: operation_of(requests_for(changes, view)),
+    }
 }
 
 /// The cheapest operation with these requests.

@@ -35,10 +35,15 @@ struct Member {
 }
 
 impl Member {
-    fn following() -> Member {
+    fn new() -> Member {
         let replica = Replica::open(ReplicaConfig::new(ME, Configuration::of([ME])), MemoryKv::new());
-        let member = Member { replica: replica.unwrap().into(), now: Mono::ZERO.into() };
-        member.step(Step::Begin { id: 1, cluster_id: 1, term: 1, compacted: 0, users: Default::default() });
+        Member { replica: replica.unwrap().into(), now: Mono::ZERO.into() }
+    }
+
+    fn following() -> Member {
+        let member = Member::new();
+        let users = Default::default();
+        member.step(Step::Begin { id: 1, cluster_id: 1, term: 1, compacted: 0, users, is_standby: false });
         member.step(Step::Base { page: 0, changes: Vec::new() });
         member.enter(Phase::Following);
         member
@@ -54,7 +59,9 @@ impl Member {
     }
 
     fn step(&self, step: Step) -> Output<Node> {
-        self.apply(Change::Move(MoveChange { epoch: self.progress().state.epoch, step }.into()))
+        self.apply(Change::Move(
+            MoveChange { epoch: self.progress().state.epoch, standby: None, step }.into(),
+        ))
     }
 
     fn enter(&self, phase: Phase) {
@@ -88,7 +95,13 @@ impl Host for Member {
     type Source = Etcd;
 
     fn config(&self) -> MoveConfig {
-        MoveConfig { unit: UNIT, compare_every: Duration::ZERO, flaw: None }
+        MoveConfig {
+            unit: UNIT,
+            compare_every: Duration::ZERO,
+            is_standby: false,
+            skipped_revisions: 0,
+            flaw: None,
+        }
     }
     fn source(&self) -> &Etcd {
         &Etcd
@@ -144,7 +157,7 @@ impl Source for Etcd {
         Ok(())
     }
     async fn status(&self) -> Answer<SourceStatus> {
-        Ok(SourceStatus { cluster_id: 1, term: 1, has_alarms: false })
+        Ok(SourceStatus { cluster_id: 1, term: 1, revision: 1, has_alarms: false })
     }
     async fn revision(&self) -> Answer<Revision> {
         Ok(1)
@@ -181,6 +194,9 @@ impl Source for Etcd {
     }
     async fn watch(&self, _: Revision) -> Answer<Etcd> {
         Ok(Etcd)
+    }
+    async fn exchange(&self, _: Exchange) -> Answer<Primary> {
+        pending().await
     }
     async fn other_clients(&self) -> Answer<Vec<String>> {
         pending().await
@@ -244,4 +260,37 @@ fn a_compaction_overtakes_only_a_copy_that_lacks_its_revision() {
         member.step(Step::Overtaken { compacted });
         assert_eq!(member.phase(), expected);
     }
+}
+
+// Guarantee (cluster): A late request of a standby neither moves its fence nor changes the primary.
+#[test]
+fn a_primary_takes_only_the_steps_of_its_newest_fence() {
+    let primary = Member::new();
+    let takes = |standby, epoch, step| {
+        let change = Change::Move(MoveChange { epoch, standby: Some(standby), step }.into());
+        !matches!(primary.apply(change).replies[0].1, Reply::Refused(_))
+    };
+    let put = Operation::Put(PutRequest { key: "k".into(), ..PutRequest::default() });
+    let serves = || matches!(primary.apply(Change::Store(put.clone())).replies[0].1, Reply::Applied { .. });
+    let leases = || Step::Leases(vec![(LEASE.0, None)]);
+    assert!(!takes(1, 5, leases()) && takes(1, 5, Step::Fence(true)) && takes(1, 5, leases()) && !serves());
+    assert!(!takes(1, 5, Step::Fence(false)) && !takes(2, 9, Step::Fence(true)) && !takes(2, 5, leases()));
+    assert!(takes(1, 6, Step::Fence(true)) && !takes(1, 5, leases()) && !takes(1, 6, Step::Unequal));
+    assert!(takes(1, 7, Step::Fence(false)) && !takes(1, 6, Step::Fence(true)) && serves());
+    assert!(takes(1, 8, Step::Fence(true)));
+    primary.step(Step::Force { skipped: 100 });
+    assert!(!takes(1, 9, Step::Fence(true)) && serves());
+    assert_eq!((primary.progress().revision, primary.progress().state.forced_at), (103, Some(2)));
+}
+
+#[test]
+fn a_revision_that_the_primary_has_made_twice_is_noticed() {
+    let member = Member::following();
+    let put =
+        |value: &'static str| PutRequest { key: "k".into(), value: value.into(), ..PutRequest::default() };
+    member.step(Step::Mirror { revision: 2, operation: Operation::Put(put("first")) });
+    let mut changes = feedback::history(&member.view().unwrap(), 2, 1).unwrap();
+    assert_eq!(member.leader().check_overlap(2, &changes), Ok(()));
+    changes[0].kv.value = "second".into();
+    assert!(matches!(member.leader().check_overlap(2, &changes), Err(MoveError::Diverged(_))));
 }

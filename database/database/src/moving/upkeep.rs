@@ -27,10 +27,18 @@ pub fn is_fence(member_id: u64) -> bool {
     member_id >> 48 == FENCE_PREFIX
 }
 
+/// The steps that turn one set of leases into another.
+pub(super) fn lease_steps(from: &BTreeMap<LeaseId, i64>, to: &BTreeMap<LeaseId, i64>) -> Vec<Step> {
+    let ids = to.keys().chain(from.keys().filter(|id| !to.contains_key(id)));
+    let changed: Vec<_> =
+        ids.filter(|id| from.get(id) != to.get(id)).map(|id| (*id, to.get(id).copied())).collect();
+    changed.chunks(ENTRY_LEASES_MAX).map(|part| Step::Leases(part.to_vec())).collect()
+}
+
 impl<H: Host> Leader<'_, H> {
     /// Follows the source's term, and lifts fences that have arrived after their switch has ended.
     pub async fn follow_status(&self) -> Result<(), MoveError> {
-        let SourceStatus { cluster_id, term, has_alarms } = self.source().status().await?;
+        let SourceStatus { cluster_id, term, has_alarms, .. } = self.source().status().await?;
         let state = self.progress()?.state;
         if cluster_id == state.cluster_id && term > state.term {
             self.commit(&[Step::Identify { cluster_id, term }]).await?;
@@ -40,6 +48,15 @@ impl<H: Host> Leader<'_, H> {
 
     /// Lifts the fences of earlier epochs. Fails at an alarm that this move has not raised.
     pub async fn lift_fences(&self) -> Result<(), MoveError> {
+        if self.is_standby() {
+            let state = self.progress()?.state;
+            assert!(
+                state.phase.source_leads(),
+                "expected a primary that leads, found the phase {}",
+                state.phase
+            );
+            return self.exchange(state.epoch, &[Step::Fence(false)], false).await.map(drop);
+        }
         let (alarms, state) = (self.source().alarms().await?, self.progress()?.state);
         let (first, present) = (fence(&state, 0), fence(&state, state.epoch));
         let mut result = Ok(());
@@ -57,6 +74,9 @@ impl<H: Host> Leader<'_, H> {
     pub async fn follow_leases_and_compactions(&self) -> Result<(), MoveError> {
         // A switch sets the leases itself, and older knowledge must not overwrite them.
         let epoch = self.host.until(|it| it.state.phase == it.state.phase.at_rest()).await.state.epoch;
+        if self.is_standby() {
+            return self.follow_primary(epoch).await;
+        }
         // The own ones come first, so that a lease that was just granted does not count as ended.
         let own = self.own_leases()?;
         let mut theirs = BTreeMap::new();
@@ -91,12 +111,7 @@ impl<H: Host> Leader<'_, H> {
         own: &BTreeMap<LeaseId, i64>,
         theirs: &BTreeMap<LeaseId, i64>,
     ) -> Result<(), MoveError> {
-        let ids = theirs.keys().chain(own.keys().filter(|id| !theirs.contains_key(id)));
-        let changed: Vec<_> =
-            ids.filter(|id| own.get(id) != theirs.get(id)).map(|id| (*id, theirs.get(id).copied())).collect();
-        let steps: Vec<_> =
-            changed.chunks(ENTRY_LEASES_MAX).map(|part| Step::Leases(part.to_vec())).collect();
-        propose(self.host, epoch, &steps).await
+        propose(self.host, epoch, &lease_steps(own, theirs)).await
     }
 
     /// Finds the compacted revision by bisection. A watch would tell it, but may read all history.
@@ -113,7 +128,7 @@ impl<H: Host> Leader<'_, H> {
         self.compact(kept).await
     }
 
-    async fn compact(&self, revision: Revision) -> Result<(), MoveError> {
+    pub async fn compact(&self, revision: Revision) -> Result<(), MoveError> {
         self.commit(&[Step::Mirror { revision, operation: Operation::Compact { revision } }]).await
     }
 
@@ -162,22 +177,24 @@ impl<H: Host> Leader<'_, H> {
             }
             self.reach(revision).await;
         }
-        let own = self.progress()?;
+        let (own, name) = (self.progress()?, self.name());
         if revision > own.revision {
-            return Err(MoveError::Diverged(format!("etcd has made revision {revision} by itself")));
+            return Err(MoveError::Diverged(format!("{name} has made revision {revision} by itself")));
         }
         if is_known && compacted > own.compacted {
             self.compact(compacted).await?;
         }
         let view = self.host.view()?;
         if view.compacted() != compacted {
-            let text =
-                format!("etcd is compacted at revision {compacted}, and Synod at {}", view.compacted());
+            let text = format!(
+                "{name} is compacted at revision {compacted}, and this cluster at {}",
+                view.compacted()
+            );
             return Err(MoveError::Unavailable(text));
         }
         if !self.host.has_hash(view, hash).await? {
             return Err(MoveError::Diverged(format!(
-                "the hashes of etcd and Synod differ at revision {revision}"
+                "the hashes of {name} and this cluster differ at revision {revision}"
             )));
         }
         self.commit(&[Step::Equal { revision, at: self.host.unix_seconds() }]).await.map(|()| hash)
@@ -191,7 +208,10 @@ impl<H: Host> Leader<'_, H> {
             self.follow_leases_and_compactions().await?;
         } else if self.source().revision().await? < self.progress()?.compacted {
             // No hash can match, so the source is spared the work.
-            return Err(MoveError::Unavailable("etcd is behind Synod's compacted revision".to_owned()));
+            return Err(MoveError::Unavailable(format!(
+                "{} is behind this cluster's compacted revision",
+                self.name()
+            )));
         }
         self.prove_equality().await.map(drop)
     }

@@ -317,6 +317,7 @@ impl Debug for Job {
             Job::WatchClosed { .. } => f.write_str("close watches"),
             Job::AwaitCompaction { revision, .. } => write!(f, "await compaction {revision}"),
             Job::ReadPage { revision, .. } => write!(f, "read a page at {revision}"),
+            Job::DoubtfulLeaseKeys { lease, .. } => write!(f, "check the keys of lease {lease:x}"),
             Job::BackupPage { until, .. } => write!(f, "fetch a page of a snapshot at {until}"),
             Job::Snapshot(job) => job.fmt(f),
             Job::Persist { .. } => f.write_str("persist"),

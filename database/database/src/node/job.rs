@@ -59,6 +59,19 @@ pub enum Job {
         /// As in [`Job::Read`].
         consistency: Consistency,
     },
+    /// Read the keys of a lease in a divided keyspace, but for those in ranges where the caller has
+    /// this access. So a permitted request costs nothing for the keys that it has attached.
+    #[doc(hidden)]
+    DoubtfulLeaseKeys {
+        /// The driver's request.
+        id: RequestId,
+        /// The lease.
+        lease: LeaseId,
+        /// The client.
+        caller: Caller,
+        /// Whether it has to write the keys, and not to read them.
+        writes: bool,
+    },
     /// Fetch the next page of a [backup](crate::backup) of a divided keyspace.
     BackupPage {
         /// The driver's request.

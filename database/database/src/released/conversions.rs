@@ -269,6 +269,7 @@ carried!(encode_job, decode_job: node::Job {
     30 => LastBoot,
     31 => Repair,
     32 => RepairMessage { from, message },
+    33 => DoubtfulLeaseKeys { id, lease, caller, writes },
 });
 carried!(encode_done, decode_done: node::Done {
     0 => ShardStatus(status),

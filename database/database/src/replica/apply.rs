@@ -81,6 +81,7 @@ fn is_blocked_compaction<K: Kv>(state: &State<K>, entry: &Entry) -> bool {
     let is_compaction = |Envelope { change, .. }| {
         matches!(change.own_or_mirrored_operation(), Some(Operation::Compact { .. }))
             || matches!(change, Change::Shards(_, ShardChange::Abandon(_)))
+            || matches!(change, Change::Move(change) if change.skips_revisions())
     };
     state.store.has_range_tombstones() && Envelope::of(entry).is_some_and(is_compaction)
 }
@@ -153,8 +154,7 @@ fn apply_command<K: Kv>(
     if state.map.is_divided() && state.map.version == index {
         sharding.copies.review(state);
     }
-    if batch.abandoned.is_some() && batch.has_new_phase {
-        // A new copy of another cluster has replaced the store durably.
+    if batch.has_emptied_store {
         base.persistence.settle();
     }
     if (origin, boot) == (state.config.me, state.boot) {

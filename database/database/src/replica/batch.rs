@@ -27,6 +27,8 @@ pub(super) struct Batch {
     pub abandoned: Option<(Span, Revision)>,
     /// Whether the move from another cluster has a new phase.
     pub has_new_phase: bool,
+    /// Whether a new copy of that cluster has replaced the store, which is durable at once.
+    pub has_emptied_store: bool,
 }
 
 /// The changes of a run of revisions, for watches.

@@ -468,6 +468,7 @@ impl<K: Kv> Worker<Node> for Replica<K> {
         let concerns_copies = matches!(
             job,
             Job::ReadPage { .. }
+                | Job::DoubtfulLeaseKeys { .. }
                 | Job::BackupPage { .. }
                 | Job::ShardTick { .. }
                 | Job::ShardMessages { .. }
@@ -489,6 +490,9 @@ impl<K: Kv> Worker<Node> for Replica<K> {
             Job::ReadPage { id, span, revision, limit, keys_only, consistency } => {
                 let request = RangeRequest { revision, limit, keys_only, ..RangeRequest::default() };
                 sharding.reads.gather_page(&base.state, id, span, request, consistency, out);
+            }
+            Job::DoubtfulLeaseKeys { id, lease, caller, writes } => {
+                sharding.reads.gather_doubtful_keys(&base.state, id, lease, (caller, writes), out);
             }
             Job::BackupPage { id, span, cursor, compacted, until } => {
                 sharding.backups.fetch(base, &mut sharding.calls, id, (span, cursor), (compacted, until))

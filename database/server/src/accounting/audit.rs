@@ -16,8 +16,10 @@ use synod_api::RpcMethod;
 use synod_api::backup::RecordsRequest;
 use synod_api::etcdserverpb::AlarmRequest;
 use synod_api::etcdserverpb::alarm_request::AlarmAction;
+use synod_api::moving::ExchangeRequest;
 use synod_database::backup::RecordChange;
 use synod_database::codec::Codec;
+use synod_database::moving::Exchange;
 use synod_storage::mvcc::KEY_BYTES_MAX;
 
 use super::accesses::{self, Access, AnyResponse, Response};
@@ -62,6 +64,8 @@ pub fn is_change(method: RpcMethod, request: &Bytes) -> bool {
         // A backup reports its progress twice a second.
         BackupRecords => RecordsRequest::decode(request.clone())
             .is_ok_and(|it| !matches!(Codec::from_bytes(it.change), None | Some(RecordChange::Report(..)))),
+        MovingExchange => ExchangeRequest::decode(request.clone())
+            .is_ok_and(|it| Exchange::from_bytes(it.exchange).is_some_and(|it| it.has_steps())),
         BackupTime | BackupFrame => false,
         Range | RangeStream | Watch | LeaseKeepAlive | LeaseTimeToLive | LeaseLeases | MemberList
         | Status | Hash | HashKv | Snapshot | AuthStatus | Authenticate | UserGet | UserList | RoleGet

@@ -7,7 +7,7 @@ use tonic::Status;
 
 use super::edge::Edge;
 use super::errors;
-use crate::member_api::{Alarm, AlarmKind, Consistency, MemberApi};
+use crate::member_api::{Alarm, AlarmKind, Consistency, MemberApi, MoveApi};
 use crate::metrics::signed;
 use crate::proto::etcdserverpb as pb;
 use crate::version::EtcdVersion;
@@ -16,6 +16,8 @@ use crate::version::EtcdVersion;
 /// alarm a moment after the member that got the request. The response waits this long, so that the
 /// client's next request finds the same alarms at any healthy member.
 const ALARM_SPREADS_IN: Duration = Duration::from_millis(100);
+
+const FENCE_REPORT: &str = "a fence, because another cluster leads (`synod move status`)";
 
 /// The Maintenance service.
 pub struct MaintenanceService<B>(pub Arc<Edge<B>>);
@@ -31,6 +33,8 @@ impl<B: MemberApi> MaintenanceService<B> {
         }
         problems.extend(self.0.backend.losses());
         problems.extend(self.0.backend.alarms().iter().map(describe));
+        let is_fenced = self.0.backend.moves().is_some_and(MoveApi::is_fenced);
+        problems.extend(is_fenced.then(|| FENCE_REPORT.to_owned()));
         let stalled = self.0.metrics.health.complaints();
         problems.extend(stalled.iter().map(|complaint| format!("stalled: {complaint}")));
         let mut response = pb::FullStatusResponse::default();

@@ -17,6 +17,7 @@ use futures_util::FutureExt as _;
 use futures_util::stream::FuturesUnordered;
 use prost::Message;
 use synod_api::{Kind, RpcMethod};
+use synod_database::limits::CHANGE_BYTES_MAX;
 use synod_grpc::{Connection, Encoding, Event, Request, StreamId};
 use tokio::sync::oneshot;
 use tonic::{Code, Status};
@@ -421,7 +422,9 @@ impl<B: MemberApi> Calls<B> {
     /// Takes data of a request. Bytes that a streaming call cannot use yet are not released, so
     /// that the client's window closes.
     fn receive(&mut self, http: &mut Connection, stream: StreamId, data: Bytes, ended: bool) {
-        match self.open.get_mut(&stream).map(|call| &mut call.state) {
+        let call = self.open.get_mut(&stream);
+        let is_from_standby = call.as_ref().is_some_and(|call| call.rpc.method == RpcMethod::MovingExchange);
+        match call.map(|call| &mut call.state) {
             Some(CallState::Early(call)) => {
                 call.data.extend_from_slice(&data);
                 call.ended |= ended;
@@ -430,7 +433,9 @@ impl<B: MemberApi> Calls<B> {
                 http.release(stream, data.len());
                 let limits = &self.dispatch.edge.limits;
                 let known_bytes = request.bytes;
-                let pushed = request.push(data, limits.message_bytes_max());
+                // A revision that ends a large lease needs more room than any client's request.
+                let bytes_max = if is_from_standby { CHANGE_BYTES_MAX } else { limits.message_bytes_max() };
+                let pushed = request.push(data, bytes_max);
                 self.partial_bytes += request.bytes - known_bytes;
                 let is_over = !ended && self.partial_bytes > limits.partial_request_bytes_max;
                 match pushed.err().or_else(|| is_over.then(|| errors::TOO_MANY_REQUESTS.status())) {

@@ -120,7 +120,7 @@ impl<B: MemberApi> Dispatch<B> {
             && self.edge.backend.shown_cluster().is_some()
         {
             return Err(Status::failed_precondition(
-                "synod: this is a member of Synod that follows etcd itself",
+                "synod: this cluster follows another one itself; finish that move first",
             ));
         }
         self.edge.metrics.rpc.count_client(version, method.kind() != Kind::Unary);

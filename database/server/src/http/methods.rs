@@ -185,6 +185,7 @@ table! {
 
     MovingState: Root, [], unary!(MovingService.state);
     MovingOrder: Root, [], unary!(MovingService.order);
+    MovingExchange: Root, [], unary!(MovingService.exchange);
 
     // Both show the keys of other users.
     LoadTraffic: Root, [], unary!(LoadService.traffic);

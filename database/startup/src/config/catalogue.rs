@@ -148,7 +148,7 @@ pub fn groups() -> impl Iterator<Item = (&'static str, &'static [Flag])> {
         ("Cluster", CLUSTER),
         ("Limits and history", LIMITS),
         ("Security", SECURITY),
-        ("Following etcd", FOLLOWING),
+        ("Following another cluster", FOLLOWING),
         ("Logs and metrics", MONITORING),
         ("Pages for a browser", PAGES),
     ]
@@ -290,17 +290,18 @@ const FOLLOWING: &[Flag] = &[
     value(
         "follow",
         "",
-        "The client URLs of all members of a running etcd. A new cluster copies and follows it, until `synod move switch`.",
+        "The client URLs of all members of a running etcd or Synod. A new cluster copies and follows it, until `synod move switch`.",
     ),
-    value("follow-trusted-ca-file", "", "The CA certificates for verifying etcd (PEM)."),
-    value("follow-cert-file", "", "The client certificate for etcd (PEM)."),
+    switch("standby", "Follow a Synod that keeps its clients, and refuse changes until `synod move switch`."),
+    value("follow-trusted-ca-file", "", "The CA certificates for verifying that cluster (PEM)."),
+    value("follow-cert-file", "", "The client certificate for that cluster (PEM)."),
     value("follow-key-file", "", "Its private key (PEM)."),
-    value("follow-user", "", "A user of etcd with the role root."),
+    value("follow-user", "", "A user of that cluster with the role root."),
     value("follow-password-file", "", "A file whose first line is that user's password."),
     value(
         "follow-compare-interval",
         "1h",
-        "The time between two comparisons of hashes. Each reads the whole store of one etcd.",
+        "The time between two comparisons of hashes. Each reads the whole store of one member of each cluster.",
     ),
 ];
 

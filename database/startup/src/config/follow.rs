@@ -1,4 +1,4 @@
-//! The settings of a cluster that follows a running etcd: `--follow` and the flags that begin so.
+//! The settings of a cluster that follows another one: `--follow`, `--standby` and their kin.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -23,6 +23,7 @@ pub(crate) struct FollowConfig {
     /// A user and the file with the password.
     pub login: Option<(String, PathBuf)>,
     pub compare_every: Duration,
+    pub is_standby: bool,
 }
 
 impl Reader<'_> {
@@ -35,8 +36,15 @@ impl Reader<'_> {
         };
         let interval = self.setting("follow-compare-interval");
         let compare_every = duration::parse(&interval.value).ok().filter(|it| *it >= COMPARE_INTERVAL_MIN);
+        let (urls, is_standby) = (self.advertise_urls("follow")?, self.switch("standby")?);
+        if is_standby && urls.is_empty() {
+            return Err(self
+                .setting("standby")
+                .expected("--follow too, with the client URLs of the primary"));
+        }
         Ok(FollowConfig {
-            urls: self.advertise_urls("follow")?,
+            urls,
+            is_standby,
             authorities: self.path("follow-trusted-ca-file"),
             certificate: pair("follow-cert-file", "follow-key-file")?.map(|(file, key)| (file.into(), key)),
             login: pair("follow-user", "follow-password-file")?,

@@ -85,6 +85,7 @@ const EFFECTS: &[Effect] = &[
     ("follow=http://a:1,http://b:1 follow-compare-interval=5m", |c| {
         c.follow.urls.len() == 2 && c.follow.compare_every.as_secs() == 300
     }),
+    ("standby=true follow=http://a:1", |c| c.follow.is_standby),
     ("follow-trusted-ca-file=a", |c| c.follow.authorities == Some("a".into())),
     ("follow-cert-file=c follow-key-file=k", |c| c.follow.certificate == Some(("c".into(), "k".into()))),
     ("follow-user=u follow-password-file=p", |c| c.follow.login == Some(("u".into(), "p".into()))),

@@ -36,7 +36,11 @@ impl Dial for Member {
 }
 
 pub fn options(config: &FollowConfig) -> Result<FollowOptions, Failure> {
-    let mut options = FollowOptions { compare_every: config.compare_every, ..FollowOptions::default() };
+    let mut options = FollowOptions {
+        compare_every: config.compare_every,
+        is_standby: config.is_standby,
+        ..FollowOptions::default()
+    };
     for url in &config.urls {
         let mut member = Options::to([url.to_string()]);
         member.authorities.clone_from(&config.authorities);

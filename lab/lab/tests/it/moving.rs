@@ -3,12 +3,12 @@
 use synod_lab::catalogue::entry;
 use synod_sim::Hunt;
 
-const RUNS: u64 = 60;
+const RUNS: u64 = 80;
 /// The most runs until a bug is found.
 const RUNS_MAX: u64 = 500;
 
-// Guarantee (cluster): A move from etcd keeps one history and all leases, under faults of both
-// clusters.
+// Guarantee (cluster): A move from etcd and a switch to a standby keep one history and all leases,
+// under faults of both clusters.
 #[test]
 fn a_move_survives_the_faults_of_both_clusters() {
     let entry = entry("move").expect("the catalogue has it");

@@ -51,14 +51,20 @@ function show(cluster) {
 
 /** @param {Cluster["move"]} move */
 function showMove(move) {
-  $("#moving").hidden = !move || move.phase === "finished";
+  $("#moving").hidden = !move || ["finished", "primary"].includes(move.phase);
   if (!move) return;
-  const [leader, follower] = ["leading", "returning"].includes(move.phase) ? ["Synod", "etcd"] : ["etcd", "Synod"];
+  update($("#move-title"), move.is_standby || move.phase === "fenced" ? "Standby" : "Move from etcd");
+  if (move.phase === "fenced") {
+    update($("#move-phase"), "fenced");
+    return update($("#move"), h("p", {}, "Another cluster leads. This one serves only serializable reads and watches."));
+  }
+  const [own, source] = move.is_standby ? ["This standby", "The primary"] : ["Synod", "etcd"];
+  const [leader, follower] = ["leading", "returning"].includes(move.phase) ? [own, source] : [source, own];
   const lag = move.behind === null ? `The lag is not known: ${move.source_error}.` : `${follower} is ${count(move.behind, "revision")} behind.`;
   const hashes = move.equal_seconds_ago === null ? "The hashes are not known to be equal."
     : `The hashes were equal at revision ${move.equal_revision}, ${ago(move.equal_seconds_ago * 1000)}.`;
   const notes = Object.entries(move.notes).map(([topic, text]) => h("p", {}, h("b", {}, `${capital(topic)}: `), text));
-  update($("#move-phase"), `${move.phase}; ${leader} leads`);
+  update($("#move-phase"), `${move.phase}; ${move.is_standby ? leader.toLowerCase() : leader} leads`);
   update($("#move"), h("p", {}, `${lag} ${hashes}`), ...notes);
 }
 

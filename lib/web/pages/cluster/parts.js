@@ -26,7 +26,7 @@ import { count, duration, number } from "../lib/words.js";
  *   members: Member[], events: Happening[], samples: Sample[] | null,
  *   slow: SlowRequest[] | null, keyspace: import("./keyspace.js").Keyspace | null, move: Move | null }} Cluster
  * @typedef {{ phase: string, behind: number | null, source_error: string | null, equal_revision: number | null,
- *   equal_seconds_ago: number | null, notes: Record<string, string> }} Move
+ *   equal_seconds_ago: number | null, is_standby: boolean, notes: Record<string, string> }} Move
  */
 
 export const ONLY_ROOT = "Only a user with the role root can see this.";

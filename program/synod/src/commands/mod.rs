@@ -128,7 +128,7 @@ pub enum Command {
     Salvage(salvage::Arguments),
     /// Show the hash of the keys in a snapshot
     Hashkv(hashkv::Arguments),
-    /// Prepare a move from a running etcd
+    /// Move from a running etcd, or switch to a standby
     #[command(subcommand)]
     Move(moving::Command),
     /// Return a cluster of etcd to its previous version

@@ -1,15 +1,15 @@
-//! `synod move`: the steps of a move from a running etcd.
+//! `synod move`: the steps of a move from a running etcd, and of a switch to a standby.
 
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
+use synod_backup::scratch;
 use synod_cli_support::progress::show_while;
-use synod_cli_support::{Exit, Failure, note, size};
+use synod_cli_support::{Exit, Failure, size};
 use synod_ctl::move_check::{Download, Report, Verdict, examine};
 use synod_ctl::snapshot::FileHash;
 use synod_ctl::{Context, block_on, moving};
 use synod_server::engine::{Rehearsal, RestoreError, space_of};
-use tokio::signal::unix::{SignalKind, signal};
 
 const CHECK_EXAMPLES: &str = "\
 Examples:
@@ -20,8 +20,6 @@ It changes nothing in etcd. One member hashes its keys and sends a snapshot.
 Give all endpoints, so that this is a follower.
 The exit code is 1 for an obstacle, and 2 if something could not be checked.
 ";
-/// An import that still runs may create a file while its directory is being removed.
-const REMOVALS_MAX: usize = 10;
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
@@ -52,22 +50,9 @@ pub fn run(context: &Context, command: &Command) -> Result<Exit, Failure> {
         Failure::usage(format!("{path}: {error}; expected a writable directory in --directory"))
     };
     let free_bytes = space_of(directory).map_err(unusable)?.free_bytes;
-    let scratch = tempfile::TempDir::with_prefix_in("synod-move-check-", directory).map_err(unusable)?;
-    let report = block_on(async {
-        // The files have all of etcd's secrets, so a signal must not leave them behind.
-        let catch = |kind| signal(kind).map_err(|error| Failure::internal(error.to_string()));
-        let (mut ended, mut hung_up) = (catch(SignalKind::terminate())?, catch(SignalKind::hangup())?);
-        tokio::select! {
-            report = check(context, scratch.path().to_owned(), free_bytes, *skip_hash) => return report,
-            _ = tokio::signal::ctrl_c() => {}
-            _ = ended.recv() => {}
-            _ = hung_up.recv() => {}
-        }
-        Err(Failure::refused("interrupted"))
-    });
-    if !(0..REMOVALS_MAX).any(|_| std::fs::remove_dir_all(&scratch).is_ok()) {
-        note!("{} has a copy of etcd's data and cannot be removed. Delete it.", scratch.path().display());
-    }
+    let scratch = scratch::create(directory, "synod-move-check-")?;
+    let report = block_on(check(context, scratch.path().to_owned(), free_bytes, *skip_hash));
+    scratch::remove(scratch.path());
     report?.print(context)
 }
 

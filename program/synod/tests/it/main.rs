@@ -22,4 +22,5 @@ mod released;
 mod serving;
 mod setups;
 mod shards;
+mod standby;
 mod take_over;

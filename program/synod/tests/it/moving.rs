@@ -29,7 +29,7 @@ fn a_shadow_has_the_history_and_the_users_of_its_source_and_can_replace_it() {
     for denied in ["put secret 2", "get secret", "lease revoke $(cat lease)", "move switch"] {
         machine.fails(&by("ann:a", denied), 1, "permission denied");
     }
-    machine.fails(&by("root:r", "user add bob:b"), 1, "until the move from etcd is finished");
+    machine.fails(&by("root:r", "user add bob:b"), 1, "until the move is finished");
     machine.fails(&by("root:r", "move switch --force"), 1, "etcd answers");
     assert_eq!(machine.ok("synod --user ann:a put a 4 --prev-kv"), "OK\na\n3\n");
     assert_eq!(machine.ok(&by("ann:a", "get a")), "a\n4\n");

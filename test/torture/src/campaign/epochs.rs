@@ -33,6 +33,7 @@ impl Campaign {
             self.base.revision = revision;
         }
         self.begin_epoch();
+        self.renew_standby()?;
         self.window(&Action::MeetOldMember(restored)).await.map(drop)
     }
 

@@ -65,6 +65,24 @@ pub async fn run(setting: &Setting, is_short: bool, copy_mb: u64) -> anyhow::Res
     Ok(())
 }
 
+/// Measures how far a standby is behind its primary, and the primary after a switch.
+pub async fn standby(setting: &Setting, rate: u32, round_trip: Duration) -> anyhow::Result<()> {
+    let mut pair = Pair::new(setting, 3, 3)?;
+    pair.synod.flags = "--standby";
+    start(&mut pair.etcd).await?;
+    pair.follow(Some(round_trip / 2)).await?;
+    let bench = Bench { pair, rate, seconds: 20 };
+    let (pair, load) = (&bench.pair, format!("--client plain --rate {rate}"));
+    for (what, order, from, to) in
+        [("standby", "switch", &pair.etcd, &pair.synod), ("primary", "back", &pair.synod, &pair.etcd)]
+    {
+        let (rate, lags) = bench.lag_of(from, to, &load).await?;
+        println!("Lag of the {what}, {round_trip:?} away, at {rate:.0} writes a second: {}", summary(lags));
+        pair.order(order).await?;
+    }
+    pair.in_step("following").await
+}
+
 impl Bench {
     /// A busy machine makes larger batches, and so cheaper puts. Therefore an etcd without a shadow
     /// gets the same load at the same time.
@@ -119,24 +137,27 @@ impl Bench {
         Ok(())
     }
 
-    /// A lag is the time until a follower of Synod has a revision that etcd's leader has shown.
     async fn lag(&self) -> anyhow::Result<()> {
-        let (pair, endpoints) = (&self.pair, self.pair.etcd.endpoints());
-        let follower = &pair.synod.members[(pair.leader(&pair.synod).await?.0 + 1) % 3];
-        let (etcd, synod) =
-            (pair.leader(&pair.etcd).await?.1, pair.shared.connect(&follower.endpoint()).await?);
+        let (rate, lags) = self.lag_of(&self.pair.etcd, &self.pair.synod, "--in-flight 512").await?;
+        println!("| lag at etcd's highest rate, {rate:.0} writes/s | {} |", summary(lags));
+        Ok(())
+    }
+
+    /// A lag is the time until a follower of one cluster has a revision that the leader of the
+    /// other has shown. Also returns the rate of the load.
+    async fn lag_of(&self, from: &Cluster, to: &Cluster, load: &str) -> anyhow::Result<(f64, Vec<Duration>)> {
+        let (pair, endpoints) = (&self.pair, from.endpoints());
+        let follower = &to.members[(pair.leader(to).await?.0 + 1) % 3];
+        let (origin, copy) = (pair.leader(from).await?.1, pair.shared.connect(&follower.endpoint()).await?);
         let sample = async || {
-            let (wanted, began) = (revision(&etcd).await?, Instant::now());
-            while revision(&synod).await? < wanted {
-                ensure!(began.elapsed() < WAIT_MAX, "Synod lags by more than {WAIT_MAX:?}");
+            let (wanted, began) = (revision(&origin).await?, Instant::now());
+            while revision(&copy).await? < wanted {
+                ensure!(began.elapsed() < WAIT_MAX, "the copy lags by more than {WAIT_MAX:?}");
                 sleep(PROBE_PAUSE).await;
             }
             Ok(began.elapsed())
         };
-        let load = self.puts(self.seconds, "--in-flight 512", &endpoints, "per_second");
-        let (rate, lags) = sampled(load, LAG_SAMPLE_PAUSE, sample).await?;
-        println!("| lag at etcd's highest rate, {rate:.0} writes/s | {} |", summary(lags));
-        Ok(())
+        sampled(self.puts(self.seconds, load, &endpoints, "per_second"), LAG_SAMPLE_PAUSE, sample).await
     }
 
     /// A pause is the slowest put of a probe while the command runs, with all its checks.

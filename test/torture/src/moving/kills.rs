@@ -42,10 +42,18 @@ const ROUNDS: [(Step, Step); 4] = [
     (Entered("leading"), Entered("following")),
 ];
 
-pub async fn run(setting: &Setting) -> anyhow::Result<()> {
+pub async fn run(setting: &Setting, is_standby: bool) -> anyhow::Result<()> {
     let mut pair = secured(setting, 3).await?;
+    add_flags(&mut pair.synod, &[format!("--standby={is_standby}")]);
     pair.follow(Some(DELAY)).await?;
+    if is_standby {
+        pair.shared.set_endpoints(pair.etcd.endpoints());
+    }
     let mut clients = Clients::start(&pair.shared, setting.seed).await?;
+    if is_standby {
+        // Only the cluster that leads may take their changes.
+        pair.shared.set_endpoints(pair.all());
+    }
     for victim in [ServerKind::Synod, ServerKind::Etcd] {
         // Synod cannot look for other clients at a member of etcd that is down.
         let switch = if victim == ServerKind::Etcd { "switch --ignore-clients" } else { "switch" };

@@ -7,12 +7,12 @@
 mod certificates;
 mod clients;
 mod failures;
-mod figures;
+pub mod figures;
 mod kills;
 mod kubeadm;
 mod manual;
-mod pair;
-mod waiting;
+pub mod pair;
+pub mod waiting;
 
 use std::path::PathBuf;
 use std::time::Instant;
@@ -79,6 +79,8 @@ enum Trial {
     EtcdBehind,
     /// Either leader is killed at each step, with certificates and users
     Kills,
+    /// The same with a standby of Synod, while the clients use both clusters
+    Standby,
 }
 
 impl Move {
@@ -151,7 +153,10 @@ impl Trial {
             Trial::EtcdLost => failures::etcd_lost(setting).await,
             Trial::StrayWrite => failures::stray_write(setting).await,
             Trial::EtcdBehind => failures::etcd_behind(setting).await,
-            Trial::Kills => kills::run(setting).await,
+            Trial::Kills => kills::run(setting, false).await,
+            Trial::Standby => {
+                kills::run(&Setting { etcd: setting.synod.clone(), ..setting.clone() }, true).await
+            }
         }
     }
 }

@@ -100,7 +100,8 @@ impl Pair {
         async move { output(&mut command).await }
     }
 
-    /// Waits until the status shows a phase and no problem, and etcd has no fence.
+    /// Waits until the status shows a phase and no problem, and etcd has no fence. A primary keeps
+    /// its fence while the standby leads.
     pub async fn in_step(&self, phase: &str) -> anyhow::Result<()> {
         until(&format!("both clusters in step in the phase {phase}"), async || {
             let status = self.order("status --skip-clients").await?;
@@ -109,7 +110,12 @@ impl Pair {
         })
         .await?;
         until("the end of the fence", async || {
-            ensure!(!is_fenced(&self.at_etcd().await?).await?, "etcd has an alarm");
+            let stays =
+                phase == "leading" && self.etcd.members[0].program.path == self.synod.members[0].program.path;
+            ensure!(
+                is_fenced(&self.at_etcd().await?).await? == stays,
+                "the source's fence does not fit the phase"
+            );
             Ok(())
         })
         .await
@@ -153,7 +159,8 @@ pub async fn state(synod: &Connection) -> anyhow::Result<Value> {
 }
 
 pub async fn is_fenced(etcd: &Connection) -> anyhow::Result<bool> {
-    Ok(!etcd.maintenance.clone().alarm(AlarmRequest::default()).await?.into_inner().alarms.is_empty())
+    let alarms = etcd.maintenance.clone().alarm(AlarmRequest::default()).await?.into_inner().alarms;
+    Ok(!alarms.is_empty() || state(etcd).await.is_ok_and(|state| state["phase"] == "fenced"))
 }
 
 /// The phases in a member's log. Unlike its status, that can be read at once, and after a kill.

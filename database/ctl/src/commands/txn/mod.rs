@@ -69,6 +69,7 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
             note!("{section}");
         }
     };
-    let request = script::read(std::io::stdin().lock(), prompt).map_err(Failure::usage)?;
+    let at = |moment, is_first| super::get::look_up(&client, moment, is_first);
+    let request = script::read(std::io::stdin().lock(), prompt, &at).map_err(Failure::usage)?;
     printer.finish(&block_on(call!(client, Forbidden, kv.txn(request)))?)
 }

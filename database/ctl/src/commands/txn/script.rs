@@ -14,14 +14,18 @@ use crate::commands::{del, get, put};
 const SCRIPT_BYTES_MAX: u64 = 64 << 20;
 
 /// Reads a script. `begin` is called with a prompt before each section. Errors name the line.
-pub fn read(input: impl BufRead, mut begin: impl FnMut(&str)) -> Result<TxnRequest, String> {
+pub fn read(
+    input: impl BufRead,
+    mut begin: impl FnMut(&str),
+    at: get::LookUp<'_>,
+) -> Result<TxnRequest, String> {
     let mut lines = Lines { input: input.take(SCRIPT_BYTES_MAX), number: 0 };
     begin("compares:");
     let compare = lines.section("the comparisons", compare::parse)?;
     begin("success requests (get, put, del):");
-    let success = lines.section("the success requests", parse_request)?;
+    let success = lines.section("the success requests", |line| parse_request(line, at))?;
     begin("failure requests (get, put, del):");
-    let failure = lines.section("the failure requests", parse_request)?;
+    let failure = lines.section("the failure requests", |line| parse_request(line, at))?;
     Ok(TxnRequest { compare, success, failure })
 }
 
@@ -76,7 +80,7 @@ enum RequestCommand {
     Del(del::Arguments),
 }
 
-fn parse_request(line: &str) -> Result<RequestOp, String> {
+fn parse_request(line: &str, at: get::LookUp<'_>) -> Result<RequestOp, String> {
     let malformed = |problem: &str| format!("invalid txn request: {line} ({problem})");
     let words = words::split(line).map_err(|problem| malformed(&problem))?;
     let parsed: RequestLine = crate::cli::parse_script_line(words).map_err(|error| {
@@ -85,7 +89,7 @@ fn parse_request(line: &str) -> Result<RequestOp, String> {
     })?;
     let no_value = || Err(Failure::usage("put needs a value here"));
     let request = match parsed.request {
-        RequestCommand::Get(arguments) => arguments.request().map(Request::RequestRange),
+        RequestCommand::Get(arguments) => arguments.request(at).map(Request::RequestRange),
         RequestCommand::Put(arguments) => arguments.request(no_value).map(Request::RequestPut),
         RequestCommand::Del(arguments) => arguments.request().map(Request::RequestDeleteRange),
     };
@@ -101,7 +105,7 @@ mod tests {
     use super::*;
 
     fn script(text: &str) -> Result<TxnRequest, String> {
-        read(text.as_bytes(), |_| {})
+        read(text.as_bytes(), |_| {}, &|_, _| Ok(77))
     }
 
     #[test]
@@ -120,6 +124,12 @@ mod tests {
         assert_eq!((&get.key[..], &get.range_end[..]), (&b"k"[..], &b"l"[..]));
         let Some(Request::RequestDeleteRange(del)) = &script.failure[0].request else { panic!("a del") };
         assert_eq!((&del.key[..], &del.range_end[..]), (&b"a"[..], &b"c"[..]));
+    }
+
+    #[test]
+    fn a_get_takes_a_time() {
+        let request = script("\nget a --rev \"5 min ago\"\n\n\n").unwrap().success.remove(0).request;
+        assert!(matches!(request, Some(Request::RequestRange(range)) if range.revision == 77));
     }
 
     #[test]
@@ -151,7 +161,7 @@ mod tests {
     #[test]
     fn each_section_is_announced() {
         let mut announced = Vec::new();
-        read(&b"\n\n\n"[..], |section| announced.push(section.to_owned())).expect("valid");
+        read(&b"\n\n\n"[..], |section| announced.push(section.to_owned()), &|_, _| Ok(0)).expect("valid");
         assert_eq!(
             announced,
             ["compares:", "success requests (get, put, del):", "failure requests (get, put, del):"]

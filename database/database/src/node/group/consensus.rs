@@ -9,7 +9,7 @@ use synod_storage::mvcc::LeaseId;
 
 use super::pending_reads::PendingReads;
 use crate::Level;
-use crate::change::{Change, ChangeName, Envelope};
+use crate::change::{Change, ChangeName, Envelope, command_of};
 use crate::node::effects::{Fx, RaftOutput, RaftScope};
 use crate::node::flow_control::Backlog;
 use crate::node::{GroupConfig, Message, NodeConfig};
@@ -194,7 +194,17 @@ impl Consensus {
         self.unapplied_changes_after(Index(0)).map(|(_, change)| change)
     }
 
-    /// Those of them that follow an entry, with their indexes.
+    /// Whether one of them begins a phase of a move, or concerns a fence. Others are not decoded.
+    pub fn has_unapplied_phase(&self) -> bool {
+        let last = self.raft.last_index();
+        let commands = self.raft.log().range(self.applied.min(last), last).filter_map(command_of);
+        commands
+            .filter(|bytes| matches!(Envelope::peek_level(bytes), Level::MOVE | Level::FENCES))
+            .filter_map(|bytes| Envelope::decode(bytes.clone()))
+            .any(|envelope| matches!(envelope.change, Change::Move(change) if change.enters_phase()))
+    }
+
+    /// The unapplied changes that follow an entry, with their indexes.
     pub fn unapplied_changes_after(&self, index: Index) -> impl Iterator<Item = (Index, Change)> {
         let last = self.raft.last_index();
         let entries = self.raft.log().range(self.applied.max(index.min(last)), last);
@@ -251,7 +261,7 @@ impl Consensus {
             let counts = match level {
                 _ if fx.peers.is_connected(*member) => true,
                 Level::MEMBERS | Level::CALLERS | Level::LEARNERS | Level::PLANNER => false,
-                Level::TICKETS | Level::TIMES => fx.peers.reads_less(*member, level),
+                Level::TICKETS | Level::TIMES | Level::FENCES => fx.peers.reads_less(*member, level),
                 _ => true,
             };
             counts && !fx.peers.reads(*member, level)

@@ -299,8 +299,7 @@ impl Leases {
     /// Revokes the expired leases, and records the time of those whose checkpoint is due.
     pub fn fire(&mut self, cx: &Context<'_>, consensus: &mut Consensus, fx: &mut Fx<'_, '_>) {
         // A new phase restarts the leases, so nothing about their old times may follow it.
-        let enters = |change| matches!(change, Change::Move(change) if change.enters_phase());
-        if self.in_move.is_some() && consensus.unapplied_changes().any(enters) {
+        if consensus.has_unapplied_phase() {
             let wait = fx.config.resend_after;
             self.timer = Some(cx.now + wait);
             return fx.arm(Timer::Lease, wait..=wait);

@@ -56,7 +56,8 @@ enum Purpose {
     Range(RangeRequest),
     /// The first keys of a span, as the request wants them.
     Page(Span, RangeRequest),
-    LeaseKeys(LeaseId),
+    /// With a caller, see [`Job::DoubtfulLeaseKeys`](crate::node::Job::DoubtfulLeaseKeys).
+    LeaseKeys(LeaseId, Option<(Caller, bool)>),
     /// A transaction that only reads: first its conditions, then the ranges on its path.
     Txn(Operation, Option<Decision>),
     Decision {
@@ -83,7 +84,7 @@ impl Reads {
         let purpose = match query {
             Query::Range(request) => Purpose::Range(request),
             Query::Txn(txn) => Purpose::Txn(Operation::Txn(txn), None),
-            Query::LeaseKeys(lease) => Purpose::LeaseKeys(lease),
+            Query::LeaseKeys(lease) => Purpose::LeaseKeys(lease, None),
             query => unreachable!("expected a query about keys, found {query:?}"),
         };
         self.add(state, id, purpose, consistency);
@@ -103,6 +104,21 @@ impl Reads {
             return out.reply(id, Reply::Refused(Refusal::Overloaded));
         }
         self.add(state, id, Purpose::Page(span, request), consistency);
+    }
+
+    /// Begins to read the keys of a lease that a caller may not be allowed to write, or to read.
+    pub fn gather_doubtful_keys<K: Kv>(
+        &mut self,
+        state: &State<K>,
+        id: RequestId,
+        lease: LeaseId,
+        need: (Caller, bool),
+        out: &mut Output<Node>,
+    ) {
+        if self.open.len() >= READS_MAX {
+            return out.reply(id, Reply::Refused(Refusal::Overloaded));
+        }
+        self.add(state, id, Purpose::LeaseKeys(lease, Some(need)), Consistency::Linearizable);
     }
 
     /// Begins to decide about a proposal of this node, in place of an earlier attempt.
@@ -142,7 +158,7 @@ impl Reads {
             read.outrun = None;
             let (ranges, leases) = match &mut read.purpose {
                 Purpose::Range(request) | Purpose::Page(_, request) => (vec![request.clone()], Vec::new()),
-                Purpose::LeaseKeys(lease) => (Vec::new(), vec![*lease]),
+                Purpose::LeaseKeys(lease, _) => (Vec::new(), vec![*lease]),
                 Purpose::Txn(operation, decision) => {
                     *decision = None;
                     (operation.conditions(), Vec::new())
@@ -176,9 +192,13 @@ impl Reads {
                 return reply(&read, Err(StoreError::Compacted { requested, compacted }), out);
             }
         }
-        let caller = if let Purpose::Decision { caller, .. } = &read.purpose { Some(caller) } else { None };
+        let need = match &read.purpose {
+            Purpose::Decision { caller, .. } => Some((caller, true)),
+            Purpose::LeaseKeys(_, Some((caller, writes))) => Some((caller, *writes)),
+            _ => None,
+        };
         let of_leases: Vec<Scan> =
-            leases.into_iter().flat_map(|id| lease_scans(&mut base.state, id, caller)).collect();
+            leases.into_iter().flat_map(|id| lease_scans(&mut base.state, id, need)).collect();
         let map = &base.state.map;
         let scan = |request| match &read.purpose {
             Purpose::Page(span, _) => Scan::page(span, request, base.state.config.sharding.page_bytes, map),
@@ -282,7 +302,7 @@ impl Reads {
                 Ok(Answer::Range(request.answer_from(kvs, count)))
             }
             Purpose::Page(..) => Ok(Answer::Range(found.swap_remove(0).2)),
-            Purpose::LeaseKeys(_) => {
+            Purpose::LeaseKeys(..) => {
                 Ok(Answer::LeaseKeys(found.into_iter().flat_map(|it| it.2.kvs).map(|kv| kv.key).collect()))
             }
             Purpose::Txn(operation, Some(decision)) => {
@@ -369,8 +389,9 @@ fn read_point<K: Kv>(base: &Base<K>, is_serializable: bool) -> (Index, Revision)
     (0..base.state.map.shards.len()).filter_map(furthest).fold(own, Ord::min)
 }
 
-/// The scans for the keys of a lease. Those for a `writer` leave out the keys that it may write.
-fn lease_scans<K: Kv>(state: &mut State<K>, lease: LeaseId, writer: Option<&Caller>) -> Vec<Scan> {
+/// The scans for the keys of a lease. Those for a caller leave out the keys that it may write, or
+/// with `false` those that it may read.
+fn lease_scans<K: Kv>(state: &mut State<K>, lease: LeaseId, need: Option<(&Caller, bool)>) -> Vec<Scan> {
     if !expect_engine(state.store.has_lease(lease)) {
         return Vec::new();
     }
@@ -378,12 +399,13 @@ fn lease_scans<K: Kv>(state: &mut State<K>, lease: LeaseId, writer: Option<&Call
     let Some(keys) = state.lease_spans.spans(lease, state.point.index) else {
         return vec![scan(KeyRange::all())];
     };
-    let rights = writer.and_then(|writer| state.auth.rights(writer).ok());
-    let ranges = keys.spans().iter().cloned().map(KeyRange::from);
-    ranges
-        .filter(|range| rights.as_ref().is_none_or(|rights| rights.write(range).is_err()))
-        .map(scan)
-        .collect()
+    let is_permitted = |range: &KeyRange| {
+        need.is_some_and(|(caller, writes)| {
+            let rights = state.auth.rights(caller);
+            rights.and_then(|it| if writes { it.write(range) } else { it.read(range) }).is_ok()
+        })
+    };
+    keys.spans().iter().cloned().map(KeyRange::from).filter(|range| !is_permitted(range)).map(scan).collect()
 }
 
 /// The first of these keys that a caller may not write. If the users have changed since the

@@ -15,7 +15,7 @@ use crate::auth::UserChange;
 use crate::change::{Change, Envelope};
 use crate::codec::Codec;
 use crate::decided::leases_of;
-use crate::move_state::{GUESSED_TTL, META_MOVE, MoveChange, MoveState, Phase, Step, UNKNOWN_TTL};
+use crate::move_state::{Fence, GUESSED_TTL, META_MOVE, MoveChange, MoveState, Phase, Step, UNKNOWN_TTL};
 use crate::node::{Done, Node, Refusal, Reply};
 use crate::replica::batch::Batch;
 
@@ -26,12 +26,14 @@ const TOO_EARLY: Reply = Reply::Refused(Refusal::Overloaded);
 const REVISION_MAX: Revision = 1 << 62;
 
 impl<K: Kv> State<K> {
-    /// Whether the phase of the move forbids an ordinary change.
+    /// Whether the phase of the move, or the fence of a standby, forbids an ordinary change.
     pub(super) fn is_barred_by_move(&self, change: &Change) -> bool {
-        let phase = self.moving.phase;
-        phase.is_under_way()
+        let moving = &self.moving;
+        (moving.phase.is_under_way() || moving.is_fenced())
             && match change {
-                Change::Store(_) | Change::Guarded(..) | Change::LeaseCheckpoint(_) => !phase.takes_changes(),
+                Change::Store(_) | Change::Guarded(..) | Change::LeaseCheckpoint(_) => {
+                    !moving.takes_changes()
+                }
                 Change::Users(_, change) => !matches!(change, UserChange::Login { .. }),
                 // Shards skip revisions.
                 Change::Shards(..) => true,
@@ -43,8 +45,8 @@ impl<K: Kv> State<K> {
 
     /// Tells the node whether it ends leases, if there has been a move.
     pub fn report_phase(&self, out: &mut Output<Node>) {
-        if self.moving.phase != Phase::Idle {
-            out.done(Done::MovePhase { ends_leases: self.moving.phase.takes_changes() });
+        if self.moving.phase != Phase::Idle || self.moving.was_fenced() {
+            out.done(Done::MovePhase { ends_leases: self.moving.takes_changes() });
         }
     }
 
@@ -58,9 +60,10 @@ impl<K: Kv> State<K> {
             _ if !self.moving.accepts(change) => OUTDATED,
             Step::Begin { compacted, .. } if !self.may_start_over(*compacted) => OUTDATED,
             Step::Overtaken { compacted } if self.store.revision() >= *compacted => OUTDATED,
+            Step::Fence(true) if self.map.is_divided() => OUTDATED,
             Step::Base { page, changes } => self.add_base(*page, changes)?,
             Step::Mirror { revision, operation } => self.mirror(*revision, operation, batch)?,
-            step => self.change_records(step.clone(), batch),
+            _ => self.change_records(change.clone(), batch),
         };
         self.sessions.record(envelope);
         if let (Step::Begin { compacted, .. }, Reply::Completed) = (&change.step, &reply) {
@@ -69,6 +72,7 @@ impl<K: Kv> State<K> {
             (batch.abandoned, self.was_emptied) = (Some((Span::ALL, self.store.revision())), true);
             self.record_position();
             expect_engine(self.store.start_over(*compacted));
+            batch.has_emptied_store = true;
         }
         Ok(reply)
     }
@@ -125,7 +129,11 @@ impl<K: Kv> State<K> {
         Ok(self.note_effects(operation, done, batch))
     }
 
-    fn change_records(&mut self, step: Step, batch: &mut Batch) -> Reply {
+    fn change_records(
+        &mut self,
+        MoveChange { epoch, standby, step }: MoveChange,
+        batch: &mut Batch,
+    ) -> Reply {
         let (mut moving, revision) = (MoveState::clone(&self.moving), self.store.revision());
         if let Step::Begin { users, .. } | Step::Users(users) = &step {
             if let Err(error) = self.auth.adopt(users.revision, users.changes.clone()) {
@@ -135,9 +143,10 @@ impl<K: Kv> State<K> {
             self.store_users();
         }
         match step {
-            Step::Begin { id, cluster_id, term, .. } => {
+            Step::Begin { id, cluster_id, term, is_standby, .. } => {
                 if moving.phase == Phase::Idle {
-                    (moving.id, moving.cluster_id, moving.term) = (id, cluster_id, term);
+                    (moving.id, moving.is_standby) = (id, is_standby);
+                    (moving.cluster_id, moving.term) = (cluster_id, term);
                 }
                 (moving.next_page, moving.marks) = (Some(0), Vec::new());
                 moving.enter(Phase::Copying, revision, "");
@@ -157,12 +166,32 @@ impl<K: Kv> State<K> {
             Step::Enter(phase, reason) => moving.enter(phase, revision, &reason),
             Step::Overtaken { compacted } => {
                 let reason = format!(
-                    "etcd has compacted at revision {compacted}, and the copy has only reached {revision}"
+                    "{} has compacted at revision {compacted}, and the copy has only reached {revision}",
+                    moving.source_name()
                 );
                 moving.enter(Phase::Stale, revision, &reason);
             }
+            Step::Complete(at, lag) => moving.complete = Some((at, lag)),
+            Step::Fence(is_raised) => {
+                moving.fences.extend(standby.map(|id| (id, Fence { epoch, is_raised })))
+            }
+            Step::Force { skipped } => {
+                if let Err(error) = self.store.bump_revision(skipped) {
+                    return Reply::Applied { revision, outcome: Err(error) };
+                }
+                match moving.fenced_by().filter(|_| !moving.phase.is_under_way()) {
+                    Some(id) => {
+                        moving.fences.insert(id, Fence::OVERRULED);
+                        moving.complete = None;
+                    }
+                    None => moving.enter(Phase::Leading, revision, ""),
+                }
+                (moving.forced_at, moving.equal) = (Some(revision), None);
+                (batch.abandoned, self.compacting) = (Some((Span::ALL, revision)), true);
+            }
         }
-        if moving.handovers != self.moving.handovers {
+        let has_new_fence = moving.is_fenced() != self.moving.is_fenced();
+        if moving.handovers != self.moving.handovers || has_new_fence {
             // The source may be restored from a snapshot of this cluster, which has this revision.
             moving.users_revision = moving.users_revision.min(self.auth.version().revision);
             // The source renews leases without a record here.
@@ -174,7 +203,7 @@ impl<K: Kv> State<K> {
                 }
             }
         }
-        batch.has_new_phase |= moving.epoch != self.moving.epoch;
+        batch.has_new_phase |= moving.epoch != self.moving.epoch || has_new_fence;
         self.store_move(moving);
         Reply::Completed
     }

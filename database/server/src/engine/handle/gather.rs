@@ -78,6 +78,18 @@ impl MemberHandle {
         Ok(keys)
     }
 
+    /// Those of them that the caller may not be allowed to write, or to read.
+    pub(crate) async fn gather_doubtful_keys(
+        &self,
+        lease: LeaseId,
+        writes: bool,
+    ) -> Result<Vec<Bytes>, RequestError> {
+        let caller = self.caller.clone();
+        let read = self.read_at_replica(|id| Job::DoubtfulLeaseKeys { id, lease, caller, writes }).await?;
+        let Answer::LeaseKeys(keys) = read.response else { return Err(unexpected_reply()) };
+        Ok(keys)
+    }
+
     pub(crate) fn permit_now(
         &self,
         check: impl FnOnce(Rights<'_>) -> Result<(), AuthError>,

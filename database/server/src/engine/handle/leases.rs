@@ -102,12 +102,19 @@ impl MemberHandle {
 
     /// Fails unless the caller has this access to the keys of a lease in all shards.
     async fn permit_lease(&self, id: LeaseId, access: Access) -> Result<(), RequestError> {
-        let whole = Some(self.shared.held_view()?).filter(|held| held.holds_span(&Span::ALL));
-        if let Some(held) = whole.filter(|_| !self.shared.moving.is_active()) {
+        let has_copy = !self.shared.moving.is_active() || self.wait_for_source().await?;
+        let (held, writes) = (self.shared.held_view()?, access != Access::Read);
+        let keys = if !has_copy {
+            self.lease_keys_in_move(id).await
+        } else if held.holds_span(&Span::ALL) {
+            self.check_copy(&held.view)?;
             return self.permit_own_keys(held.view, id, access).await;
-        }
-        let keys = none_if_ended(self.attached_keys(id).await)?;
-        self.permit_now(|it| if access == Access::Read { it.read_keys(&keys) } else { it.write_keys(&keys) })
+        } else {
+            drop(held);
+            self.gather_doubtful_keys(id, writes).await
+        };
+        let keys = none_if_ended(keys)?;
+        self.permit_now(|it| if writes { it.write_keys(&keys) } else { it.read_keys(&keys) })
     }
 
     /// The same for the keys in a view. It reads only one key for each range of the permissions.
@@ -144,6 +151,7 @@ impl MemberHandle {
 
     pub(crate) async fn list_leases(&self) -> Result<Vec<LeaseId>, RequestError> {
         let mut leases = self.read(Consistency::Linearizable, false, StoreView::leases).await?.response;
+        self.check_fence()?;
         leases.sort_by_key(|(_, ttl_seconds)| *ttl_seconds);
         let ids: Vec<LeaseId> = leases.into_iter().map(|(id, _)| id).collect();
         if self.is_restricted() {

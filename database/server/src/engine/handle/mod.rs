@@ -17,6 +17,7 @@ mod members;
 mod move_host;
 mod moving;
 mod pages;
+mod primary;
 mod reads;
 mod recovery;
 mod repair_wait;
@@ -37,6 +38,7 @@ use synod_database::auth::{AuthError, AuthState, Caller, Rights, UserChange};
 use synod_database::change::Change;
 use synod_database::maintenance;
 use synod_database::node::{Command, Refusal, Reply};
+use synod_database::query::fold_hash as fold;
 use synod_database::shard_map::{Abandonment, AutoMode, Plan, ShardChange};
 use synod_database::{MemberChange, MembershipAction, Query};
 use synod_datadir::{MemberConfig, StoreView};
@@ -64,13 +66,12 @@ use super::state::shards::HeldView;
 use crate::accounting::Account;
 use crate::member_api::{
     Alarm, AlarmKind, Applied, BackupApi, Consistency, Credentials, HashKv, Identity, LeaseTimeToLive,
-    Member, MemberApi, Need, Pieces, Position, RangeView, Read, RequestError, SnapshotFormat, Status,
-    WatchStream,
+    Member, MemberApi, MoveApi, Need, Pieces, Position, RangeView, Read, RequestError, SnapshotFormat,
+    Status, WatchStream,
 };
 use crate::metrics::{Metrics, signed};
 use crate::proto::inspect::RecordRequest;
 use crate::proto::load::SizesResponse;
-use crate::proto::moving::OrderRequest;
 use crate::proto::shards::{ListRequest, ListResponse};
 use crate::version::EtcdVersion;
 
@@ -143,7 +144,7 @@ impl MemberHandle {
             Some(ClientResponse::Reply(Reply::Refused(Refusal::Outdated(member)))) => {
                 Err(RequestError::Outdated(self.shared.members.state().describe(&self.config, member.0)))
             }
-            Some(ClientResponse::Reply(Reply::Refused(refusal))) => Err(refused(refusal)),
+            Some(ClientResponse::Reply(Reply::Refused(refusal))) => Err(self.error_for(refusal)),
             Some(ClientResponse::Reply(Reply::Denied(error))) => Err(error.into()),
             Some(ClientResponse::Reply(Reply::ShardError(error))) => Err(error.into()),
             Some(ClientResponse::Reply(reply)) => Ok(reply),
@@ -254,6 +255,9 @@ impl MemberHandle {
     ) -> Result<HeldView, RequestError> {
         let view = self.wait_for(consistency).await.and_then(|()| {
             call.has_view();
+            if consistency == Consistency::Linearizable {
+                self.check_fence()?;
+            }
             let held = self.shared.held_view()?;
             self.check_copy(&held.view)?;
             self.permit(&held.view, check).map(|()| held)
@@ -336,12 +340,8 @@ impl MemberApi for MemberHandle {
         !self.shared.moving.lacks_copy()
     }
 
-    async fn manage_move(
-        &self,
-        order: Option<OrderRequest>,
-        with_clients: bool,
-    ) -> Result<String, RequestError> {
-        self.steer_move(order, with_clients).await
+    fn moves(&self) -> Option<&dyn MoveApi> {
+        Some(self)
     }
 
     fn has_joined(&self) -> bool {
@@ -425,6 +425,7 @@ impl MemberApi for MemberHandle {
     }
 
     async fn lease_keep_alive(&self, id: LeaseId) -> Result<Option<i64>, RequestError> {
+        self.check_fence()?;
         if self.is_restricted() {
             // Boxed, so that it does not enlarge the future of every renewal.
             Box::pin(self.permit_renewal(id)).await?;
@@ -437,6 +438,7 @@ impl MemberApi for MemberHandle {
         id: LeaseId,
         keys: bool,
     ) -> Result<Option<LeaseTimeToLive>, RequestError> {
+        self.check_fence()?;
         match self.shared.moving.is_active() {
             true => self.time_to_live_in_move(id, keys).await,
             false => self.time_to_live_here(id, keys).await,
@@ -697,8 +699,11 @@ impl MemberApi for MemberHandle {
     async fn probe(&self, consistency: Consistency) -> Result<(), RequestError> {
         self.shared.metrics.ranges.inc();
         self.wait_for(consistency).await?;
-        if self.shared.moving.is_active() && consistency == Consistency::Linearizable {
-            self.wait_for_source().await?;
+        if consistency == Consistency::Linearizable {
+            self.check_fence()?;
+            if self.shared.moving.is_active() {
+                self.wait_for_source().await?;
+            }
         }
         // The health of a member does not depend on the shards of others.
         let held = self.shared.held_view()?;
@@ -746,11 +751,6 @@ impl MemberApi for MemberHandle {
 /// The core answers it once the published view shows all that was acknowledged before.
 fn read_index() -> Command {
     Command::Read { query: Query::Revision, consistency: Consistency::Linearizable }
-}
-
-/// The API's hashes have 32 bits.
-fn fold(hash: u64) -> u32 {
-    (hash ^ (hash >> 32)) as u32
 }
 
 pub(crate) fn refused(refusal: Refusal) -> RequestError {

@@ -4,8 +4,9 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use synod_database::change::Change;
+use synod_database::limits::REVISION_GAP;
 use synod_database::move_state::MoveState;
-use synod_database::moving::{Host, MoveConfig, MoveError, Progress, SourceHash};
+use synod_database::moving::{Host, MoveConfig, MoveError, Progress, SourceHash, history_hash};
 use synod_database::node::{Command, Refusal, Reply};
 use synod_datadir::StoreView;
 use synod_datadir::etcd_files::etcd_hash;
@@ -28,6 +29,8 @@ impl Host for MoveHost<'_> {
         MoveConfig {
             unit: self.0.config.election,
             compare_every: self.source().options().compare_every,
+            is_standby: self.source().options().is_standby,
+            skipped_revisions: REVISION_GAP,
             flaw: None,
         }
     }
@@ -87,7 +90,11 @@ impl Host for MoveHost<'_> {
     async fn has_hash(&self, view: Arc<StoreView>, hash: SourceHash) -> Result<bool, MoveError> {
         let (SourceHash { hash, revision, .. }, directory) = (hash, self.0.config.data_dir.clone());
         let failed = |error: String| MoveError::Unavailable(format!("the copy cannot be hashed: {error}"));
+        let is_standby = self.source().is_standby();
         let compare = move || {
+            if is_standby {
+                return Ok(history_hash(&*view, revision)? == hash);
+            }
             let own = etcd_hash(&*view, &MoveState::of(&*view)?.marks, revision, directory);
             // The source may be another Synod.
             Ok(own.map_err(|error| failed(error.to_string()))? == hash
@@ -104,9 +111,9 @@ impl Host for MoveHost<'_> {
     fn check_room(&self) -> Result<(), MoveError> {
         let (shared, quota) = (&self.0.shared, self.0.config.quota_bytes);
         let obstacle = if shared.alarms.is_any_raised() {
-            "Synod has an alarm; `synod status` shows it"
+            "this cluster has an alarm; `synod status` shows it"
         } else if self.is_disk_full() || (1..=shared.store.size_bytes()).contains(&quota) {
-            "Synod's store is full; free space, or raise --quota-backend-bytes"
+            "this cluster's store is full; free space, or raise --quota-backend-bytes"
         } else {
             return Ok(());
         };

@@ -11,7 +11,7 @@ use futures_util::future::BoxFuture;
 use serde_json::{Value, json};
 use synod_database::auth::{AuthError, Rights};
 use synod_database::move_state::{MoveState, Order, Phase};
-use synod_database::moving::{Executed, Host as _, MoveError, Source as _, front};
+use synod_database::moving::{Exchange, Executed, Host as _, MoveError, Primary, Source as _, front};
 use synod_datadir::StoreView;
 use synod_storage::mvcc::{LeaseId, Operation, check_operation};
 use tonic::Code;
@@ -19,7 +19,7 @@ use tonic::Code;
 use super::{MemberHandle, MoveHost};
 use crate::engine::inspect::hex;
 use crate::engine::source::{self, Etcd};
-use crate::member_api::{Applied, Consistency, LeaseTimeToLive, RequestError, WatchStream};
+use crate::member_api::{Applied, Consistency, LeaseTimeToLive, MoveApi, RequestError, WatchStream};
 use crate::proto::moving::OrderRequest;
 
 type Answer<'a, T> = BoxFuture<'a, Result<T, RequestError>>;
@@ -84,7 +84,7 @@ impl MemberHandle {
     /// Before the first copy the users are not known, so every client would count as root.
     pub(super) fn check_users_are_known(&self) -> Result<(), RequestError> {
         if self.shared.moving.is_active() && self.shared.moving.phase() == Phase::Idle {
-            return Err(MoveError::NotSent("the copy of etcd has not begun".to_owned()).into());
+            return Err(MoveError::NotSent("the copy has not begun".to_owned()).into());
         }
         Ok(())
     }
@@ -118,7 +118,7 @@ impl MemberHandle {
     pub(super) fn check_copy(&self, view: &StoreView) -> Result<(), RequestError> {
         let moving = &self.shared.moving;
         if moving.is_active() && (moving.lacks_copy() || MoveState::of(view)?.phase.passes_reads_on()) {
-            return Err(MoveError::NotSent("the copy of etcd is not complete".to_owned()).into());
+            return Err(MoveError::NotSent("the copy is not complete".to_owned()).into());
         }
         Ok(())
     }
@@ -166,35 +166,6 @@ impl MemberHandle {
         Box::pin(async move { front::ask(&MoveHost(self), at_source, || self.list_leases()).await? })
     }
 
-    /// Carries out an order if there is one, and describes the move.
-    pub(super) fn steer_move(&self, order: Option<OrderRequest>, with_clients: bool) -> Answer<'_, String> {
-        Box::pin(async move {
-            let obstacle = |text: &str| MoveError::Obstacle(text.to_owned());
-            self.describe_move()
-                .ok_or_else(|| obstacle("this cluster follows no etcd; start a new one with --follow"))?;
-            if let Some(OrderRequest { phase, force: is_forced, ignore_clients: ignores_clients }) = order {
-                let to = [Phase::Leading, Phase::Following, Phase::Finished]
-                    .into_iter()
-                    .find(|it| it.to_string() == phase);
-                let to = to.ok_or_else(|| obstacle("expected the phase leading, following or finished"))?;
-                front::order(&MoveHost(self), Order { to, is_forced, ignores_clients }).await?;
-            }
-            let with_clients = with_clients && self.shared.moving.is_active();
-            let clients = if with_clients { Some(self.source().other_clients().await) } else { None };
-            let read_index =
-                tokio::time::timeout(self.config.election, self.wait_for(Consistency::Linearizable));
-            let (confirmed, _) =
-                tokio::join!(read_index, tokio::time::timeout(self.config.election, self.measure_lag()));
-            let mut document = self.describe_move().unwrap_or_default();
-            document["other_clients"] = json!(clients.clone().and_then(Result::ok));
-            if let Some(Err(error)) = clients {
-                document["notes"]["clients"] = json!(error.to_string());
-            }
-            document["is_current"] = json!(confirmed == Ok(Ok(())));
-            Ok(document.to_string())
-        })
-    }
-
     /// Asks the source for its revision, and publishes how far one cluster is behind the other.
     pub(crate) async fn measure_lag(&self) {
         let (shared, before) = (&self.shared, self.shared.store.revision());
@@ -212,9 +183,18 @@ impl MemberHandle {
     pub(super) fn describe_move(&self) -> Option<Value> {
         let (moving, host) = (&self.shared.moving, MoveHost(self));
         let (state, lag) = (host.progress().state, moving.is_active().then(|| moving.lag.borrow().clone()));
-        (moving.is_active() || state.phase != Phase::Idle).then(|| {
+        let phase = match state.phase {
+            _ if state.is_fenced() => "fenced".to_owned(),
+            Phase::Idle | Phase::Finished if state.was_fenced() => "primary".to_owned(),
+            phase => phase.to_string(),
+        };
+        (moving.is_active() || state.phase != Phase::Idle || state.was_fenced()).then(|| {
             json!({
-                "phase": state.phase.to_string(),
+                "phase": phase,
+                "is_standby": self.source().is_standby(),
+                "complete_timestamp_seconds": state.complete.map(|(at, _)| at),
+                "lag_seconds": state.complete.map(|(_, lag)| lag.as_secs_f64()),
+                "forced_after_revision": state.forced_at,
                 "source_cluster_id": hex(state.cluster_id),
                 "source_error": lag.clone().and_then(Result::err),
                 "revision": self.shared.store.revision(),
@@ -225,6 +205,45 @@ impl MemberHandle {
                 "notes": state.notes,
             })
         })
+    }
+}
+
+impl MoveApi for MemberHandle {
+    fn steer(&self, order: Option<OrderRequest>, with_clients: bool) -> Answer<'_, String> {
+        Box::pin(async move {
+            let obstacle = |text: &str| MoveError::Obstacle(text.to_owned());
+            self.describe_move().ok_or_else(|| {
+                obstacle("this cluster follows no etcd, and is no standby. Ask the cluster that has --follow")
+            })?;
+            if let Some(OrderRequest { phase, force: is_forced, ignore_clients: ignores_clients }) = order {
+                let to = [Phase::Leading, Phase::Following, Phase::Finished]
+                    .into_iter()
+                    .find(|it| it.to_string() == phase);
+                let to = to.ok_or_else(|| obstacle("expected the phase leading, following or finished"))?;
+                front::order(&MoveHost(self), Order { to, is_forced, ignores_clients }).await?;
+            }
+            let with_clients = with_clients && self.shared.moving.is_active() && !self.source().is_standby();
+            let clients = if with_clients { Some(self.source().other_clients().await) } else { None };
+            let read_index =
+                tokio::time::timeout(self.config.election, self.wait_for(Consistency::Linearizable));
+            let (confirmed, _) =
+                tokio::join!(read_index, tokio::time::timeout(self.config.election, self.measure_lag()));
+            let mut document = self.describe_move().unwrap_or_default();
+            document["other_clients"] = json!(clients.clone().and_then(Result::ok));
+            if let Some(Err(error)) = clients {
+                document["notes"]["clients"] = json!(error.to_string());
+            }
+            document["is_current"] = json!(confirmed == Ok(Ok(())));
+            Ok(document.to_string())
+        })
+    }
+
+    fn exchange(&self, request: Exchange) -> Answer<'_, Primary> {
+        Box::pin(self.answer_standby(request))
+    }
+
+    fn is_fenced(&self) -> bool {
+        self.shared.moving.is_fenced()
     }
 }
 

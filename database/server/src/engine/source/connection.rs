@@ -11,7 +11,7 @@ use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use synod_api::etcdserverpb as pb;
 use synod_api::etcdserverpb::auth_client::AuthClient;
 use synod_api::etcdserverpb::full_maintenance_client::FullMaintenanceClient;
-use synod_database::moving::MoveError;
+use synod_database::moving::{FENCED, MoveError};
 use synod_datadir::MemberConfig;
 use tokio::time::{Instant, timeout, timeout_at};
 use tonic::metadata::{Ascii, MetadataValue};
@@ -49,6 +49,8 @@ pub struct FollowOptions {
     pub login: Option<(String, String)>,
     /// The time between two comparisons of hashes.
     pub compare_every: Duration,
+    /// Whether a new cluster becomes a standby of the source.
+    pub is_standby: bool,
 }
 
 impl fmt::Debug for FollowOptions {
@@ -168,7 +170,7 @@ impl Connections {
         }
         if attempts.is_empty() {
             return Err(MoveError::Obstacle(
-                "the cluster is moving from etcd, and this member lacks --follow".to_owned(),
+                "the cluster follows another one, and this member lacks --follow".to_owned(),
             ));
         }
         let (mut deadline, mut best, mut failures) = (Instant::now() + self.patience, None, Vec::new());
@@ -186,8 +188,9 @@ impl Connections {
         }
         failures.sort();
         failures.extend((!attempts.is_empty()).then(|| format!("no answer within {:?}", self.patience)));
-        best.map(Arc::new)
-            .ok_or_else(|| MoveError::NotSent(format!("no member of etcd serves: {}", failures.join("; "))))
+        best.map(Arc::new).ok_or_else(|| {
+            MoveError::NotSent(format!("no member of the source serves: {}", failures.join("; ")))
+        })
     }
 
     /// Fails if a connection leads to another cluster than the source.
@@ -231,8 +234,9 @@ impl Connections {
 
     /// The same without waiting. A change must leave at once, while its permission is fresh.
     pub fn established(&self) -> Result<Arc<Connection>, MoveError> {
-        let connection =
-            self.current().ok_or_else(|| MoveError::NotSent("the connection to etcd is lost".to_owned()))?;
+        let connection = self
+            .current()
+            .ok_or_else(|| MoveError::NotSent("the connection to the source is lost".to_owned()))?;
         self.check(&connection).map(|()| connection)
     }
 
@@ -280,7 +284,7 @@ pub fn error_of(status: Status) -> MoveError {
         || causes.iter().any(|cause| is_before_sending(*cause))
     {
         MoveError::NotSent(text)
-    } else if is_any(&[errors::CORRUPT]) {
+    } else if is_any(&[errors::CORRUPT]) || text.ends_with(FENCED) {
         MoveError::Fenced
     } else if !causes.is_empty()
         || matches!(

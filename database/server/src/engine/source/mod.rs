@@ -10,7 +10,7 @@ mod watches;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicU64, Ordering};
 
 use futures_util::future::try_join_all;
 use futures_util::stream::{FuturesOrdered, StreamExt as _};
@@ -21,9 +21,14 @@ use synod_api::etcdserverpb::cluster_client::ClusterClient;
 use synod_api::etcdserverpb::full_maintenance_client::FullMaintenanceClient as MaintenanceClient;
 use synod_api::etcdserverpb::kv_client::KvClient;
 use synod_api::etcdserverpb::lease_client::LeaseClient;
+use synod_api::moving::moving_client::MovingClient;
+use synod_api::moving::{ExchangeRequest, ExchangeResponse};
 use synod_database::auth::AuthVersion;
-use synod_database::move_state::MoveState;
-use synod_database::moving::{Executed, MoveError, Snapshot, Source, SourceHash, SourceStatus};
+use synod_database::codec::Codec;
+use synod_database::move_state::{MoveState, Phase};
+use synod_database::moving::{
+    Exchange, Executed, MoveError, Primary, Snapshot, Source, SourceHash, SourceStatus,
+};
 use synod_datadir::MemberConfig;
 use synod_storage::mvcc::{
     LeaseId, Operation, Outcome, RangeRequest, RangeResponse, Revision, StoreError, TxnRequest, TxnResponse,
@@ -68,6 +73,8 @@ pub struct Etcd {
     own_watches: AtomicI64,
     /// Whether the copy has authentication enabled.
     is_guarded: AtomicBool,
+    /// Whether this cluster is a standby, and the id of its move.
+    standby: (AtomicBool, AtomicU32),
     /// The highest revision and term in its answers.
     seen: (AtomicI64, AtomicU64),
 }
@@ -76,6 +83,7 @@ impl Etcd {
     pub fn new(options: FollowOptions, config: &MemberConfig) -> Etcd {
         let (own_watches, is_guarded, seen) = Default::default();
         Etcd {
+            standby: (options.is_standby.into(), 0.into()),
             connections: Connections::new(options, config),
             directory: config.data_dir.clone(),
             own_watches,
@@ -92,6 +100,41 @@ impl Etcd {
         self.is_guarded.store(is_guarded, Ordering::Relaxed);
         self.connections.cluster_id.store(state.cluster_id, Ordering::Relaxed);
         self.own_watches.store(state.phase.source_leads().into(), Ordering::Relaxed);
+        if state.phase != Phase::Idle {
+            self.standby.0.store(state.is_standby, Ordering::Relaxed);
+            self.standby.1.store(state.id, Ordering::Relaxed);
+        }
+    }
+
+    pub fn is_standby(&self) -> bool {
+        self.standby.0.load(Ordering::Relaxed)
+    }
+
+    /// A request of a standby that changes nothing.
+    fn question(&self) -> Exchange {
+        Exchange::of(self.standby.1.load(Ordering::Relaxed))
+    }
+
+    async fn exchange_at(
+        &self,
+        to: &Arc<Connection>,
+        patience: u32,
+        request: Exchange,
+    ) -> Result<(pb::ResponseHeader, Primary), MoveError> {
+        let request = ExchangeRequest { exchange: request.to_bytes() };
+        let other_version =
+            || MoveError::Obstacle("--standby needs a Synod of this version as its primary".to_owned());
+        let response =
+            call!(self, to, patience, MovingClient.exchange(request)).map_err(|error| match error {
+                MoveError::Rejected(code, _) if code == Code::Unimplemented as i32 => other_version(),
+                MoveError::Rejected(_, text) => {
+                    MoveError::Obstacle(text.trim_start_matches("synod: ").to_owned())
+                }
+                error => error,
+            })?;
+        let ExchangeResponse { primary, cluster_id, raft_term } = response;
+        let primary = Primary::from_bytes(primary).ok_or_else(other_version)?;
+        Ok((pb::ResponseHeader { cluster_id, member_id: 0, revision: primary.revision, raft_term }, primary))
     }
 
     pub fn seen_revision(&self) -> Revision {
@@ -146,7 +189,11 @@ impl Etcd {
     }
 
     async fn revision_at(&self, connection: &Arc<Connection>) -> Result<Revision, MoveError> {
-        let header = call!(self, connection, 1, KvClient.range(probe(0)))?.header;
+        let header = match self.is_standby() {
+            // A fenced primary refuses other linearizable reads.
+            true => Some(self.exchange_at(connection, 1, self.question()).await?.0),
+            false => call!(self, connection, 1, KvClient.range(probe(0)))?.header,
+        };
         if header.is_some_and(|header| header.raft_term > connection.status.raft_term) {
             // The next connection goes to the new leader.
             self.connections.forget(connection);
@@ -198,8 +245,13 @@ impl Source for Etcd {
     async fn status(&self) -> Result<SourceStatus, MoveError> {
         let status =
             call!(self, &self.connections.any().await?, 1, MaintenanceClient.status(pb::StatusRequest {}))?;
-        let cluster_id = status.header.unwrap_or_default().cluster_id;
-        Ok(SourceStatus { cluster_id, term: status.raft_term, has_alarms: !status.errors.is_empty() })
+        let pb::ResponseHeader { cluster_id, revision, .. } = status.header.unwrap_or_default();
+        Ok(SourceStatus {
+            cluster_id,
+            term: status.raft_term,
+            revision,
+            has_alarms: !status.errors.is_empty(),
+        })
     }
 
     async fn revision(&self) -> Result<Revision, MoveError> {
@@ -318,6 +370,13 @@ impl Source for Etcd {
     async fn hash(&self) -> Result<SourceHash, MoveError> {
         // A member's writes wait while it hashes, and those of a follower delay no client of ours.
         let follower = &self.connections.open(false).await?;
+        if self.is_standby() {
+            let mut request = self.question();
+            request.wants_hash = true;
+            let (header, Primary { hash, revision, compacted, .. }) =
+                self.exchange_at(follower, VERY_LONG, request).await?;
+            return Ok(SourceHash { cluster_id: header.cluster_id, hash, revision, compacted });
+        }
         self.revision_at(follower).await?;
         let found =
             call!(self, follower, VERY_LONG, MaintenanceClient.hash_kv(pb::HashKvRequest { revision: 0 }))?;
@@ -357,6 +416,11 @@ impl Source for Etcd {
         let connection = self.current_member().await?;
         let feed = watches::Feed::open(connection.separate().await?, from);
         self.connections.answer(&connection, self.connections.patience, feed).await
+    }
+
+    async fn exchange(&self, request: Exchange) -> Result<Primary, MoveError> {
+        let patience = if request.has_steps() { LONG } else { 1 };
+        Ok(self.exchange_at(&self.connections.shared().await?, patience, request).await?.1)
     }
 
     async fn other_clients(&self) -> Result<Vec<String>, MoveError> {

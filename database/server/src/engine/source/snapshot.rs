@@ -40,7 +40,7 @@ pub async fn download(
     if space_of(&directory).is_ok_and(|space| space.free_bytes < needed) {
         let (path, needed) = (directory.display(), needed / 1_000_000);
         return Err(MoveError::Obstacle(format!(
-            "the leader needs {needed} MB in {path} for etcd's snapshot"
+            "the leader needs {needed} MB in {path} for the source's snapshot"
         )));
     }
     let (mut client, patience) =
@@ -74,7 +74,7 @@ pub async fn download(
 }
 
 fn thread_failed() -> MoveError {
-    MoveError::Unavailable("the thread that reads etcd's snapshot has failed".to_owned())
+    MoveError::Unavailable("the thread that reads the source's snapshot has failed".to_owned())
 }
 
 fn error_of(error: RestoreError) -> MoveError {

@@ -47,7 +47,8 @@ impl Feed {
 impl Changes for Feed {
     async fn next(&mut self) -> Result<Vec<KeyChange>, MoveError> {
         loop {
-            let ended = |reason: &str| MoveError::Unavailable(format!("etcd has ended the watch: {reason}"));
+            let ended =
+                |reason: &str| MoveError::Unavailable(format!("the source has ended the watch: {reason}"));
             let response =
                 self.responses.message().await.map_err(error_of)?.ok_or_else(|| ended("it stops"))?;
             if response.compact_revision > 0 {

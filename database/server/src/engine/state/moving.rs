@@ -2,7 +2,7 @@
 //! request checks one flag.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
 use synod_database::move_state::{MoveState, Phase};
@@ -17,7 +17,7 @@ use crate::engine::source::{Etcd, FollowOptions};
 
 pub struct Moving {
     is_active: AtomicBool,
-    epoch: AtomicU32,
+    is_fenced: AtomicBool,
     /// Its revisions are only kept up to date during a move.
     pub progress: watch::Sender<Progress>,
     /// The same state, for those who need not wake with each revision.
@@ -34,19 +34,24 @@ impl Moving {
     pub fn new(options: FollowOptions, config: &MemberConfig) -> Moving {
         Moving {
             is_active: AtomicBool::new(!options.members.is_empty()),
-            epoch: AtomicU32::new(0),
+            is_fenced: AtomicBool::new(false),
             progress: watch::Sender::default(),
             state: watch::Sender::default(),
             source: Etcd::new(options, config),
             began: Instant::now(),
             current_at: watch::Sender::default(),
-            lag: watch::Sender::new(Err("etcd was not asked yet".to_owned())),
+            lag: watch::Sender::new(Err("the source was not asked yet".to_owned())),
         }
     }
 
     /// Whether a move is under way, or this member was started to begin one.
     pub fn is_active(&self) -> bool {
         self.is_active.load(Ordering::Acquire)
+    }
+
+    /// See [`MoveState::is_fenced`].
+    pub fn is_fenced(&self) -> bool {
+        self.is_fenced.load(Ordering::Acquire)
     }
 
     pub fn phase(&self) -> Phase {
@@ -61,12 +66,12 @@ impl Moving {
     /// Publishes the replica's state. Returns whether its watches must end.
     pub fn publish<K: Kv>(&self, replica: &Replica<K>) -> bool {
         let state = replica.move_state();
-        if !self.is_active() && self.epoch.load(Ordering::Relaxed) == state.epoch {
+        let is_new = !Arc::ptr_eq(&self.state.borrow(), state);
+        if !self.is_active() && !is_new {
             return false;
         }
-        let is_new = !Arc::ptr_eq(&self.state.borrow(), state);
         if is_new {
-            self.epoch.store(state.epoch, Ordering::Relaxed);
+            self.is_fenced.store(state.is_fenced(), Ordering::Release);
             self.source.follow(state, replica.auth().version().enabled);
             self.state.send_replace(Arc::clone(state));
         }

@@ -50,7 +50,7 @@ pub async fn auto_compact(handle: MemberHandle, mode: AutoCompaction) {
             }
             AutoCompaction::Periodic(period) => schedule.target(period, now, revision),
         };
-        let leads = handle.leads() && handle.shared.moving.phase().takes_changes();
+        let leads = handle.leads() && handle.shared.moving.state.borrow().takes_changes();
         if leads && target > handle.shared.store.compacted() {
             match handle.propose(Operation::Compact { revision: target }).await {
                 Ok(_) => {

@@ -115,11 +115,11 @@ fn log_changes(handle: &MemberHandle, before: &ClusterState, now: &ClusterState)
     for Alarm { member, kind } in now.alarms.difference(&before.alarms) {
         match kind {
             AlarmKind::NoSpace if handle.shared.shards.state().map.is_divided() => tracing::warn!(
-                "alarm NOSPACE: the store of {} has reached its quota or filled its disk, and its shards accept no puts. Move shards to other members, or delete keys and compact history",
+                "alarm NOSPACE: the store of {} has reached its quota or filled its disk, and its shards accept no puts. Move shards to other members, or delete keys and compact history. `synod top` shows which prefixes fill it",
                 describe(*member)
             ),
             AlarmKind::NoSpace => tracing::warn!(
-                "alarm NOSPACE: the store of {} has reached its quota or filled its disk, and no member accepts puts. Delete keys and compact history, or free space on that disk",
+                "alarm NOSPACE: the store of {} has reached its quota or filled its disk, and no member accepts puts. Delete keys and compact history, or free space on that disk. `synod top` shows which prefixes fill it",
                 describe(*member)
             ),
             AlarmKind::Corrupt if member.0 == 0 => tracing::error!(

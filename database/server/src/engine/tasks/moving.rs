@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use synod_database::move_state::{MoveState, Phase};
-use synod_database::moving;
+use synod_database::moving::{self, FENCED};
 
 use crate::engine::handle::{MemberHandle, MoveHost};
 use crate::metrics::signed;
@@ -13,6 +13,23 @@ const MEASURE_EVERY: Duration = Duration::from_secs(2);
 
 /// The member's task. It sleeps in a cluster that is not moving.
 pub async fn run(handle: MemberHandle) {
+    tokio::join!(take_part(&handle), report_fences(&handle));
+}
+
+/// Logs when a standby fences this cluster, and when that ends.
+async fn report_fences(handle: &MemberHandle) {
+    let (shared, mut states) = (&handle.shared, handle.shared.moving.state.subscribe());
+    loop {
+        drop(states.wait_for(|state| state.is_fenced()).await);
+        shared.metrics.move_fenced.set(1);
+        tracing::warn!(revision = shared.store.revision(), "{FENCED}");
+        drop(states.wait_for(|state| !state.is_fenced()).await);
+        shared.metrics.move_fenced.set(0);
+        tracing::info!(revision = shared.store.revision(), "the fence is lifted, and this cluster leads");
+    }
+}
+
+async fn take_part(handle: &MemberHandle) {
     let moving = &handle.shared.moving;
     if !moving.is_active() {
         drop(moving.state.subscribe().wait_for(|state| state.phase != Phase::Idle).await);
@@ -24,7 +41,7 @@ pub async fn run(handle: MemberHandle) {
             if moving.is_active() {
                 handle
                     .shared
-                    .fail("the cluster is moving from etcd: start this member with --follow".to_owned());
+                    .fail("the cluster follows another one: start this member with --follow".to_owned());
             }
         }
         loop {
@@ -34,8 +51,8 @@ pub async fn run(handle: MemberHandle) {
     };
     tokio::select! {
         biased;
-        () = report(&handle) => {}
-        () = Box::pin(lead(&handle)) => {}
+        () = report(handle) => {}
+        () = Box::pin(lead(handle)) => {}
         () = measure => {}
     }
     handle.shared.metrics.move_lag.set(0);
@@ -62,15 +79,16 @@ async fn report(handle: &MemberHandle) {
     loop {
         let (state, revision) = (Arc::clone(&states.borrow_and_update()), shared.store.revision());
         if state.phase != before.phase {
-            tracing::info!(phase = %state.phase, revision, "the move from etcd has a new phase");
+            tracing::info!(phase = %state.phase, revision, "the move has a new phase");
         }
         for (topic, text) in state.notes.iter().filter(|(topic, text)| before.notes.get(*topic) != Some(text))
         {
-            tracing::info!(topic, "the move from etcd: {text}");
+            tracing::info!(topic, "the move: {text}");
         }
         shared.metrics.move_phase.set(state.phase as i64);
         shared.metrics.move_notes.set(state.notes.len() as i64);
         shared.metrics.move_equal_at.set(state.equal.map_or(0, |(_, at)| signed(at)));
+        shared.metrics.move_complete_at.set(state.complete.map_or(0, |(at, _)| signed(at)));
         if state.phase == Phase::Finished {
             return;
         }

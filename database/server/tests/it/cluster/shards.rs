@@ -285,6 +285,12 @@ async fn permissions_count_for_the_keys_of_other_members() {
     assert_refused(soon(leases.lease_time_to_live(keys_of(7))).await, errors::PERMISSION_DENIED);
     ok(kv.put(attach(8))).await;
     assert_eq!(ok(leases.lease_time_to_live(keys_of(8))).await.keys, ["a"]);
+    let renew =
+        async |id| post(cluster.address(1), Some(&ann), "lease/keepalive", &json!({ "ID": id })).await;
+    assert!(renew(7).await.to_string().contains("permission denied"));
+    assert_eq!(renew(8).await["result"]["TTL"], "600");
+    let listing = with_token(pb::LeaseLeasesRequest {}, &ann);
+    assert_refused(soon(leases.lease_leases(listing)).await, errors::PERMISSION_DENIED);
     ok(leases.lease_revoke(revoke(8))).await;
     assert_eq!(ok(kv.range(with_token(get("a"), &ann))).await.count, 0);
 

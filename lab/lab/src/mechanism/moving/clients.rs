@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use synod_database::move_state::Phase;
-use synod_database::moving::MoveError;
+use synod_database::moving::{Executed, MoveError};
 use synod_storage::mvcc::{
     Compare, CompareResult, CompareTarget, DeleteRequest, KeyRange, KeyValue, LeaseId, Operation, PutRequest,
     RequestOp, Revision, TxnRequest,
@@ -51,7 +51,7 @@ impl Client {
         }
     }
 
-    /// Gives etcd a history, and goes on whenever etcd leads.
+    /// Gives etcd a history, and goes on whenever etcd leads. At a primary it never stops.
     pub async fn use_etcd(mut self) {
         let shared = self.shared.clone();
         (self.has_bulk, self.compacts) = (shared.one_in(6), !shared.one_in(3));
@@ -59,7 +59,7 @@ impl Client {
         let think = shared.up_to(shared.config.unit * 2) + shared.config.unit / 8;
         while !shared.is_healed() {
             shared.rest(think).await;
-            if shared.judge.borrow().etcd_leads() && shared.etcd_has_leader() {
+            if (shared.config.is_standby || shared.judge.borrow().etcd_leads()) && shared.etcd_has_leader() {
                 self.change_etcd();
             }
         }
@@ -86,7 +86,8 @@ impl Client {
                 }
             };
             shared.count(if result.is_ok() { "client.answers judged" } else { "client.requests failed" });
-            if let (Err(error), true) = (result, is_promised) {
+            let is_refused = shared.config.is_standby && matches!(result, Err(MoveError::Obstacle(_)));
+            if let (Err(error), true) = (result, is_promised && !is_refused) {
                 let sentence = format!("a request fails without any fault: {error}");
                 shared.report(Err(synod_sim::Violation::new(NO_INTERRUPTION, [], sentence)));
             }
@@ -96,15 +97,23 @@ impl Client {
     /// Writes and reads.
     pub async fn probe(&mut self, member: &Member) -> Result<(), MoveError> {
         self.serial += 1;
-        self.change(member, Operation::Put(self.put("k0".to_owned(), 0))).await?;
+        if !(self.shared.config.is_standby && self.shared.judge.borrow().etcd_leads()) {
+            self.change(member, Operation::Put(self.put("k0".to_owned(), 0))).await?;
+        }
         self.read(member).await
     }
 
     fn change_etcd(&mut self) {
         let operation = self.draw_change();
-        if let Ok(executed) = self.shared.at_etcd(|etcd, now| etcd.execute(&operation, now)) {
-            self.revision = executed.revision;
-            self.shared.judge.borrow_mut().shown_by_etcd = executed.revision;
+        match self.shared.at_etcd(|etcd, now| etcd.execute(&operation, now)) {
+            Ok(Executed { revision, .. }) => {
+                self.revision = revision;
+                self.shared.report(self.shared.judge.borrow_mut().made_by_etcd(revision));
+            }
+            Err(MoveError::Fenced) if self.shared.config.is_standby => {
+                self.shared.count("standby.changes refused by the primary");
+            }
+            Err(_) => {}
         }
     }
 
@@ -141,6 +150,9 @@ impl Client {
             }
             (Err(MoveError::Store(_)), _) => shared.report(shared.judge.borrow_mut().refused(&operation)),
             (Err(error), _) => {
+                if let MoveError::Obstacle(_) = error {
+                    shared.report(shared.judge.borrow_mut().refused(&operation));
+                }
                 // A forced switch keeps only the leases whose grants were acknowledged.
                 if let Operation::LeaseGrant { .. } = operation {
                     self.lease = 0;

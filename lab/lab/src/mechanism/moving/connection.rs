@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use synod_database::auth::AuthVersion;
 use synod_database::move_state::{Phase, Users};
-use synod_database::moving::{Changes, Executed, MoveError, Snapshot, Source, SourceHash, SourceStatus};
+use synod_database::moving::{
+    Changes, Exchange, Executed, MoveError, Primary, Snapshot, Source, SourceHash, SourceStatus,
+};
 use synod_machine::NodeId;
 use synod_storage::mvcc::{KeyChange, LeaseId, Operation, Revision, StoreError};
 
@@ -61,12 +63,11 @@ impl Connection {
     ) -> Result<T, MoveError> {
         let answer = Slot::default();
         let slot = answer.clone();
-        self.exchange(kind, Box::new(move |etcd, member, now| slot.set(Some(serve(etcd, member, now)))))
-            .await?;
+        self.send(kind, Box::new(move |etcd, member, now| slot.set(Some(serve(etcd, member, now))))).await?;
         answer.take().ok_or_else(no_answer)
     }
 
-    async fn exchange(&self, kind: Kind, serve: Request) -> Result<(), MoveError> {
+    async fn send(&self, kind: Kind, serve: Request) -> Result<(), MoveError> {
         let (shared, member) = (&self.shared, self.shared.below(MEMBERS));
         if shared.has(Trouble::Down(member)) {
             shared.rest(shared.latency).await;
@@ -133,8 +134,13 @@ impl Source for Connection {
     }
 
     async fn status(&self) -> Result<SourceStatus, MoveError> {
-        let Applied { term, alarms, .. } = self.local().await?;
-        Ok(SourceStatus { cluster_id: CLUSTER_ID, term, has_alarms: !alarms.is_empty() })
+        let Applied { view, term, alarms, has_fence } = self.local().await?;
+        Ok(SourceStatus {
+            cluster_id: CLUSTER_ID,
+            term,
+            revision: view.revision(),
+            has_alarms: has_fence || !alarms.is_empty(),
+        })
     }
 
     async fn revision(&self) -> Result<Revision, MoveError> {
@@ -168,8 +174,10 @@ impl Source for Connection {
 
     async fn renew(&self, ids: &[LeaseId]) -> Result<Vec<Option<i64>>, MoveError> {
         let (shared, sent) = (&self.shared, ids.to_vec());
-        let renew = move |etcd: &mut Etcd, _, now| sent.iter().map(|id| etcd.renew(*id, now)).collect();
-        let seconds = self.call(Kind::Agreed, renew).await?;
+        let renew = move |etcd: &mut Etcd, _, now| {
+            (!etcd.agreed.has_fence).then(|| sent.iter().map(|id| etcd.renew(*id, now)).collect())
+        };
+        let seconds = self.call(Kind::Agreed, renew).await?.ok_or(MoveError::Fenced)?;
         // The answer for an overdue lease may wait for its revocation, but need not.
         if shared.one_in(2) {
             let waits = || ids.iter().any(|id| shared.etcd.borrow().is_overdue(*id, shared.now()));
@@ -217,6 +225,17 @@ impl Source for Connection {
     async fn watch(&self, from: Revision) -> Result<Watch, MoveError> {
         let member = self.call(Kind::Local, |_, member, _| member).await?;
         Ok(Watch { connection: self.clone(), member, next: from.max(2), is_synced: false, sent: Vec::new() })
+    }
+
+    /// Its steps may arrive as late as a fence of etcd.
+    async fn exchange(&self, request: Exchange) -> Result<Primary, MoveError> {
+        let (shared, kind) =
+            (self.shared.clone(), if request.has_steps() { Kind::Fence } else { Kind::Agreed });
+        let fed = move |etcd: &Etcd| {
+            shared.count("standby.revisions fed");
+            shared.report(shared.judge.borrow_mut().fed(etcd));
+        };
+        self.call(kind, move |etcd, _, now| etcd.exchange(&request, now, fed)).await?
     }
 
     async fn other_clients(&self) -> Result<Vec<String>, MoveError> {

@@ -4,15 +4,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use synod_database::moving::{Executed, MoveError};
+use futures_util::FutureExt as _;
+use synod_database::change::{Change, Envelope};
+use synod_database::moving::{Exchange, Executed, MoveError, Primary};
+use synod_database::node::{Job, Reply};
+use synod_database::raft::{Configuration, Entry, Payload, Term};
+use synod_database::replica::{Replica, ReplicaConfig};
+use synod_machine::{Mono, NodeId, Output, Worker as _};
 use synod_storage::kv::MemoryKv;
-use synod_storage::mvcc::{
-    Events, LeaseId, Operation, Outcome, Revision, Store, TXN_OPERATIONS_MAX, check_operation,
-};
+use synod_storage::mvcc::{LeaseId, Operation, Outcome, Revision, TXN_OPERATIONS_MAX, check_operation};
 
 use super::history::{IN_MEMORY, StoreView, Version};
 
 pub const MEMBERS: u64 = 3;
+const ME: NodeId = NodeId(1);
 
 /// What a member has applied.
 #[derive(Clone)]
@@ -21,10 +26,12 @@ pub struct Applied {
     pub term: u64,
     /// The member ids of the alarms CORRUPT.
     pub alarms: BTreeSet<u64>,
+    /// Whether a standby has raised its fence.
+    pub has_fence: bool,
 }
 
 pub struct Etcd {
-    store: Store<MemoryKv>,
+    store: Replica<MemoryKv>,
     pub agreed: Applied,
     /// The members that are cut off from the others.
     pub behind: BTreeMap<u64, Applied>,
@@ -37,12 +44,13 @@ pub struct Etcd {
 
 impl Etcd {
     pub fn new() -> Etcd {
-        let store = Store::open(MemoryKv::new()).expect(IN_MEMORY);
+        let store =
+            Replica::open(ReplicaConfig::new(ME, Configuration::of([ME])), MemoryKv::new()).expect(IN_MEMORY);
         let view = Arc::new(store.view());
         Etcd {
             store,
             versions: vec![Version::newest(&view); 2],
-            agreed: Applied { view, term: 2, alarms: BTreeSet::new() },
+            agreed: Applied { view, term: 2, alarms: BTreeSet::new(), has_fence: false },
             behind: BTreeMap::new(),
             deadlines: BTreeMap::new(),
             is_lost: false,
@@ -58,7 +66,7 @@ impl Etcd {
     }
 
     pub fn is_fenced(&self) -> bool {
-        !self.agreed.alarms.is_empty()
+        self.agreed.has_fence || !self.agreed.alarms.is_empty()
     }
 
     pub fn member(&self, member: u64) -> &Applied {
@@ -67,21 +75,58 @@ impl Etcd {
 
     pub fn execute(&mut self, operation: &Operation, now: Duration) -> Result<Executed, MoveError> {
         check_operation(operation, TXN_OPERATIONS_MAX)?;
-        if self.is_fenced() {
+        if !self.agreed.alarms.is_empty() {
             return Err(MoveError::Fenced);
         }
-        let applied = self.store.apply(self.store.applied_index() + 1, operation, Events::Skip)?;
-        self.store.flush()?;
-        self.agreed.view = Arc::new(self.store.view());
-        if applied.revision as usize == self.versions.len() {
-            self.versions.push(Version::newest(&self.agreed.view));
-        }
-        match (operation, &applied.outcome) {
+        let Reply::Applied { revision, outcome } = self.apply(Change::Store(operation.clone()), now) else {
+            return Err(MoveError::Fenced);
+        };
+        match (operation, &outcome) {
             (_, Ok(Outcome::LeaseGrant { id, .. })) => drop(self.restart_lease(*id, now)),
             (Operation::LeaseRevoke { id }, _) => drop(self.deadlines.remove(id)),
             _ => {}
         }
-        Ok(Executed { revision: applied.revision, outcome: applied.outcome? })
+        Ok(Executed { revision, outcome: outcome? })
+    }
+
+    /// Answers a standby, and calls `fed` after each new revision.
+    pub fn exchange(
+        &mut self,
+        request: &Exchange,
+        now: Duration,
+        mut fed: impl FnMut(&Etcd),
+    ) -> Result<Primary, MoveError> {
+        let view = self.agreed.view.clone();
+        let apply = |change| {
+            let (before, reply) = (self.revision(), self.apply(change, now));
+            if self.revision() > before {
+                fed(self);
+            }
+            reply
+        };
+        let propose = |changes: Vec<Change>| std::future::ready(changes.into_iter().map(apply).collect());
+        request.receive(&*view, propose).now_or_never().expect("the model commits at once")?;
+        Ok(request.answer(&*self.agreed.view)?)
+    }
+
+    fn apply(&mut self, change: Change, now: Duration) -> Reply {
+        let (index, mut out) = (self.store.point().index.next(), Output::default());
+        let payload = Payload::Command(Envelope::new((ME, 1, index.0), index.0, change).encode());
+        let entries = vec![Entry { term: Term(1), index, payload }];
+        self.store.work(Mono::ZERO, Job::Apply { boot: 1, entries }, &mut out);
+        self.agreed.view = Arc::new(self.store.view());
+        if self.revision() as usize == self.versions.len() {
+            self.versions.push(Version::newest(&self.agreed.view));
+        }
+        // No lease ends under a standby's fence, and each has its full time afterwards.
+        let has_fence = self.store.move_state().is_fenced();
+        if std::mem::replace(&mut self.agreed.has_fence, has_fence) != has_fence {
+            self.deadlines.clear();
+            for (id, _) in self.agreed.view.leases().expect(IN_MEMORY).into_iter().filter(|_| !has_fence) {
+                self.restart_lease(id, now);
+            }
+        }
+        out.replies.remove(0).1
     }
 
     pub fn is_overdue(&self, id: LeaseId, now: Duration) -> bool {

@@ -60,7 +60,7 @@ pub struct Judge {
     /// The newest revision that a client of Synod has seen.
     shown: Revision,
     /// The newest one that a direct client of etcd has seen. A forced switch may lose it.
-    pub shown_by_etcd: Revision,
+    shown_by_etcd: Revision,
     /// The revisions that Synod's leader has made in etcd.
     fed: BTreeSet<Revision>,
     /// Until when each lease must last.
@@ -150,6 +150,13 @@ impl Judge {
         Ok(())
     }
 
+    /// Judges the answer to a change by a direct client of etcd.
+    pub fn made_by_etcd(&mut self, revision: Revision) -> Verdict {
+        require!(self.etcd_leads(), ONE_LEADER, "the primary takes a change while its standby leads");
+        self.shown_by_etcd = revision;
+        Ok(())
+    }
+
     /// Judges a revision that Synod's leader has just made in etcd.
     pub fn fed(&mut self, etcd: &Etcd) -> Verdict {
         let revision = etcd.revision();
@@ -225,12 +232,27 @@ impl Judge {
     }
 
     fn check_switch(&mut self, etcd: &Etcd) -> Verdict {
-        let (own, theirs, shown) = (self.view.revision(), etcd.revision(), self.shown);
-        if etcd.is_lost {
-            require!(own >= shown, ONE_HISTORY, "Synod leads from revision {own}, and has shown {shown}");
+        let (own, theirs, shown) = (self.state().handed_over_at, etcd.revision(), self.shown);
+        let is_forced = self.state().forced_at.is_some();
+        if is_forced || etcd.is_lost && !self.state().is_standby {
+            let next = self.view.compacted();
+            require!(
+                is_forced || own >= shown,
+                ONE_HISTORY,
+                "Synod leads from revision {own}, and has shown {shown}"
+            );
+            require!(
+                !is_forced || next > theirs,
+                ONE_HISTORY,
+                "a watch from the primary's revision {theirs} goes on"
+            );
             self.history.truncate(own as usize + 1);
+            let skipped = Version { changes: Vec::new(), view: self.view.clone() };
+            self.history.resize(self.view.revision() as usize + 1, skipped);
             self.values.retain(|_, revision| *revision <= Some(own));
             self.shown_by_etcd = self.shown_by_etcd.min(own);
+            // A standby may lack the primary's newest leases.
+            self.promises.retain(|_, _| !is_forced);
         } else {
             require!(etcd.is_fenced(), ONE_LEADER, "Synod begins to lead while etcd takes changes");
             require!(own == theirs, ONE_LEADER, "Synod leads from revision {own}, and etcd up to {theirs}");

@@ -7,6 +7,9 @@
 //! own whenever it leads. Synod's clients put, compare, delete, compact, read and hold leases. An
 //! operator switches, returns and finishes, and forces a switch when etcd is lost.
 //!
+//! As a standby, Synod refuses changes while the other cluster leads, and that one's client never
+//! stops. The fence and the feed of that primary are then the code of the server too.
+//!
 //! # Faults
 //! Some faults of a plan bring one of etcd with them: an election, a member that crashes or lags, a
 //! cut between the clusters, or late and lost requests. After the first fault, further ones are
@@ -34,7 +37,7 @@ mod subject;
 mod tasks;
 
 use synod_database::moving::MoveFlaw;
-use synod_sim::{Plan, Swarm};
+use synod_sim::{Plan, Stream, Swarm};
 
 use self::judge::{
     CURRENT_ANSWERS, EQUAL_COPY, EQUAL_REPLICAS, LEASES, LIVENESS, NO_INTERRUPTION, ONE_HISTORY, ONE_LEADER,
@@ -44,6 +47,8 @@ use crate::entry::{
     About, Card, Family, Mechanism, Settings, Weakness, explained, parameters, properties, secs,
 };
 
+/// The judge keeps a record of each revision, so a forced switch skips fewer than in the server.
+const SKIPPED_REVISIONS: u64 = 2_000;
 const OF_MOVE: &str = "Synod's move from etcd";
 const OF_API: &str = "etcd 3.5: API reference and guarantees";
 
@@ -62,6 +67,8 @@ static ABOUT: About = About {
     parameters: parameters![
         /// Nodes of Synod's cluster; a hunt draws 1, 3 or 5 if it is not set.
         integer("nodes", 3, 1..=5),
+        /// Synod is a standby of the other cluster; if it is not set, in a quarter of the runs.
+        switch("standby", false),
     ],
     properties: properties![
         /// Synod begins to lead only at the last revision of a fenced etcd, and never feeds an etcd
@@ -95,6 +102,8 @@ static ABOUT: About = About {
         Weakness::planted("leases-before-fence", &[LEASES]),
         /// A return does not renew etcd's leases.
         Weakness::planted("return-without-renewals", &[LEASES]),
+        /// A standby that is forced to lead goes on with the next revision.
+        Weakness::planted("force-without-gap", &[ONE_HISTORY]),
     ],
     must_exercise: &[
         "move.copies begun",
@@ -106,6 +115,8 @@ static ABOUT: About = About {
         "move.ways back lost",
         "move.finished",
         "move.calm runs",
+        "standby.revisions fed",
+        "standby.changes refused by the primary",
         "client.changes passed on",
         "lease.renewals judged",
         "note.lease expired",
@@ -149,6 +160,12 @@ impl Mechanism for MoveMechanism {
             "return-without-renewals" => Some(MoveFlaw::ReturnWithoutRenewals),
             _ => None,
         });
-        MoveSubject::new(plan, flaw)
+        let lacks_gap = settings.weakness().is_some_and(|weakness| weakness.name == "force-without-gap");
+        let is_standby = match settings.weakness() {
+            _ if settings.is_given("standby") => settings.switch("standby"),
+            Some(_) => lacks_gap,
+            None => Stream::named(plan.workload, "standby").below(4) == 0,
+        };
+        MoveSubject::new(plan, flaw, is_standby, if lacks_gap { 0 } else { SKIPPED_REVISIONS })
     }
 }

@@ -53,7 +53,12 @@ pub struct MoveSubject {
 }
 
 impl MoveSubject {
-    pub(super) fn new(plan: &Plan, flaw: Option<MoveFlaw>) -> MoveSubject {
+    pub(super) fn new(
+        plan: &Plan,
+        flaw: Option<MoveFlaw>,
+        is_standby: bool,
+        skipped_revisions: u64,
+    ) -> MoveSubject {
         let mut draw = Stream::named(plan.workload, "move");
         let delays = [&plan.network.delay, &plan.disk.sync, &plan.work];
         let has_no_faults = plan.faults.faults.is_empty()
@@ -79,7 +84,13 @@ impl MoveSubject {
         replica.marked_keys_min = *draw.pick(&[4, RANGE_TOMBSTONE_KEYS_MIN]);
         replica.chunk_bytes = 8_000;
         let shared = Rc::new(Shared {
-            config: MoveConfig { unit: UNIT, compare_every: ms(*draw.pick(&[0, 3_000])), flaw },
+            config: MoveConfig {
+                unit: UNIT,
+                compare_every: ms(*draw.pick(&[0, 3_000])),
+                is_standby,
+                skipped_revisions,
+                flaw,
+            },
             latency: ms(*draw.pick(&[1, 5, 20])),
             schedule: Default::default(),
             draw: draw.into(),

@@ -18,8 +18,6 @@ use synod_startup::serving;
 use super::database_file;
 use crate::commands::file_lock::LockTimeout;
 
-/// Clients' caches do not notice that revisions have gone back. This is more than a week's changes.
-const BUMP_REVISION: u64 = 1_000_000_000;
 /// The variables that concern a restore. A container's others must not stop it.
 const VARIABLES: &[&str] = &[
     "ETCD_NAME",
@@ -140,7 +138,7 @@ fn restore_backup(
     mut plan: RestorePlan,
 ) -> Result<(Restored, Vec<String>), Failure> {
     if !arguments.keep_revision && arguments.bump_revision.is_none() {
-        plan.bump_revision = BUMP_REVISION;
+        plan.bump_revision = synod_database::limits::REVISION_GAP;
     }
     let directory = &config.data_dir;
     if std::fs::read_dir(directory.join("member")).is_ok_and(|mut files| files.next().is_some()) {
@@ -151,6 +149,7 @@ fn restore_backup(
     let scratch = directory.join("backup.restoring");
     let unusable = |error| Failure::usage(format!("{}: {error}", scratch.display()));
     std::fs::create_dir_all(&scratch).map_err(unusable)?;
+    synod_backup::scratch::remove_at_signal(&scratch);
     let mut repeated = Ok(0);
     let restored = show_time("Fetching the snapshot", || restore.snapshot(&scratch)).and_then(|path| {
         serving::restore(config, &path, &plan, &mut |founding| {

@@ -1,0 +1,129 @@
+//! What a standby asks of its *primary*, and how that answers.
+//!
+//! The primary needs no settings for this. A *fence* in its state makes it refuse its own clients,
+//! and take the standby's revisions and leases instead. Replicas check the fence when they apply an
+//! entry, so no request can come too late.
+
+use std::collections::BTreeMap;
+use std::hash::Hasher as _;
+
+use bytes::Bytes;
+use synod_machine::Fingerprint;
+use synod_storage::kv::Reader;
+use synod_storage::mvcc::{LeaseId, Revision, StoreError, View};
+
+use super::host::{MoveError, changes_of, check_replies};
+use crate::change::Change;
+use crate::codec::{Codec, record};
+use crate::held_keys_of;
+use crate::move_state::{Fence, MoveState, Step};
+use crate::node::Reply;
+use crate::query::fold_hash;
+
+/// The reason why a fenced cluster refuses changes, renewals and linearizable reads.
+pub const FENCED: &str = "this cluster is fenced, because its counterpart leads; use that one";
+
+/// A request of a standby.
+#[derive(Clone, Debug, Default)]
+pub struct Exchange {
+    /// The id of the standby's move.
+    pub id: u32,
+    pub(super) epoch: u32,
+    /// Each is an encoded [`Step`].
+    pub(super) steps: Vec<Bytes>,
+    pub(super) wants_leases: bool,
+    /// Whether the answer has a hash, for which the primary reads its whole store.
+    pub wants_hash: bool,
+}
+
+/// The state of the primary after an [`Exchange`], as a linearizable read finds it.
+#[derive(Clone, Debug, Default)]
+pub struct Primary {
+    /// The newest revision.
+    pub revision: Revision,
+    /// The compacted revision; 0 for none.
+    pub compacted: Revision,
+    /// The [`history_hash`] up to the newest revision, if it was asked for.
+    pub hash: u32,
+    /// The leases with their seconds to live, if they were asked for.
+    pub(super) leases: BTreeMap<LeaseId, i64>,
+    /// The fence of the standby that has asked.
+    pub(super) fence: Option<Fence>,
+}
+
+record!(Exchange { id, epoch, steps, wants_leases, wants_hash });
+record!(Primary { revision, compacted, hash, leases, fence });
+
+impl Exchange {
+    /// A request that only asks for the revision.
+    pub fn of(id: u32) -> Exchange {
+        Exchange { id, ..Exchange::default() }
+    }
+
+    /// Whether it may change the primary.
+    pub fn has_steps(&self) -> bool {
+        !self.steps.is_empty()
+    }
+
+    /// Proposes the steps at the primary, whose `view` is from a linearizable read.
+    pub async fn receive<S: Reader, F: Future<Output = Vec<Reply>>>(
+        &self,
+        view: &View<S>,
+        propose: impl FnOnce(Vec<Change>) -> F,
+    ) -> Result<(), MoveError> {
+        let (state, obstacle) =
+            (MoveState::of(view)?, |text: &str| Err(MoveError::Obstacle(text.to_owned())));
+        let known = state.fences.get(&self.id).copied();
+        if known == Some(Fence::OVERRULED) {
+            return Ok(());
+        } else if held_keys_of(view)?.is_some() {
+            return obstacle("the primary has shards, so no standby can follow it; use `synod backup`");
+        } else if state.phase.is_under_way() {
+            return obstacle("the primary follows another cluster itself; finish that move first");
+        } else if state.fenced_by().is_some_and(|other| other != self.id) {
+            return obstacle("another standby has taken over from the primary; follow that one");
+        }
+        let steps: Option<Vec<Step>> = self.steps.iter().cloned().map(Step::from_bytes).collect();
+        let Some(mut steps) = steps else {
+            return obstacle("the standby has a newer version than the primary");
+        };
+        // Fences that change nothing stay out of the log, so that it keeps its format level.
+        steps.retain(|step| match step {
+            Step::Fence(true) => known != Some(Fence { epoch: self.epoch, is_raised: true }),
+            Step::Fence(false) => state.is_fenced(),
+            _ => true,
+        });
+        if steps.is_empty() {
+            return Ok(());
+        }
+        check_replies(&steps, propose(changes_of(Some(self.id), self.epoch, &steps)).await)
+    }
+
+    /// The answer, from a view that shows what [`Exchange::receive`] has done.
+    pub fn answer<S: Reader>(&self, view: &View<S>) -> Result<Primary, StoreError> {
+        Ok(Primary {
+            revision: view.revision(),
+            compacted: view.compacted(),
+            hash: if self.wants_hash { history_hash(view, view.revision())? } else { 0 },
+            leases: if self.wants_leases { view.leases()?.into_iter().collect() } else { BTreeMap::new() },
+            fence: MoveState::of(view)?.fences.get(&self.id).copied(),
+        })
+    }
+}
+
+/// A hash of the history up to a revision. [`View::hash_kv`] also covers the place of a change in
+/// its transaction, which a watch does not tell.
+pub fn history_hash<S: Reader>(view: &View<S>, revision: Revision) -> Result<u32, StoreError> {
+    let (mut sum, mut bytes) = (0_u64, Vec::new());
+    view.changes(|change| {
+        if change.kv.mod_revision <= revision {
+            let mut hasher = Fingerprint::default();
+            bytes.clear();
+            (change.kv, change.deleted).encode(&mut bytes);
+            hasher.write(&bytes);
+            sum = sum.wrapping_add(hasher.finish());
+        }
+        Ok::<_, StoreError>(())
+    })?;
+    Ok(fold_hash(sum))
+}
