@@ -107,7 +107,7 @@ pub const STEPS: &[Step] = &[
         .runs("xtask interop --short --program <synod>")
         .after_changes(&["database/", "lib/grpc/", "lib/storage/", "xtask/src/interop/"]),
     step(Processes, "torture", 8, "real faults lose no write")
-        .runs("torture torture --short --backup --standby --program <synod>")
+        .runs("torture torture --short --backup --program <synod>")
         .after_changes(&[
             "database/",
             "lib/raft/",
@@ -167,6 +167,9 @@ pub const STEPS: &[Step] = &[
     step(Last, "move-faults", 45, "a move survives killed leaders, and each cure of the manual works")
         .runs("torture move --program <synod>")
         .after_changes(&["src/moving/", "engine/source/", "/move_state.rs", "/mirror.rs", "live-move.md"]),
+    step(Last, "standby", 8, "a standby keeps the history of a primary with real faults")
+        .runs("torture torture --short --standby --only kill,pause --slowdown 4 --program <synod>")
+        .after_changes(&["src/moving/", "engine/source/", "/move_state.rs", "/mirror.rs", "/standby.rs"]),
     step(Last, "browser", 8, "the web pages work in a browser")
         .runs("xtask browser --program <synod>")
         .after_changes(&[

@@ -32,7 +32,7 @@ pub enum Command {
         #[arg(long)]
         skip_clients: bool,
     },
-    /// Let the new cluster or the standby lead. The other one stays up to date, so that there is a way back
+    /// Let the new cluster or the standby lead. The other one stays up to date, for a way back
     #[command(before_help = "Example:\n  synod move switch\n")]
     Switch {
         /// Switch although other clients use etcd. Synod will not see their changes
