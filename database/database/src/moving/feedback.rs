@@ -172,13 +172,13 @@ impl<'l, H: Host> Feedback<'l, H> {
         Ok(())
     }
 
-    /// Gives a primary all keys and leases, after this cluster has stopped its changes in `epoch`.
+    /// Gives a primary all that it lacks, after this cluster has stopped its changes in `epoch`.
     pub async fn complete_primary(&mut self, epoch: u32) -> Result<(), MoveError> {
-        self.leases = self.leader.exchange(epoch, &[Step::Fence(true)], true).await?.leases;
-        self.fenced_in = Some(epoch);
-        let view = self.leader.host.view()?;
-        // The last revisions may name leases that have ended since.
-        while self.revision < view.revision() || self.leases != self.leader.own_leases()? {
+        let primary = self.leader.exchange(epoch, &[Step::Fence(true)], true).await?;
+        (self.leases, self.compacted, self.fenced_in) = (primary.leases, primary.compacted, Some(epoch));
+        let (own, leases) = (self.leader.progress()?, self.leader.own_leases()?);
+        // The last revisions may name leases that have ended since, so one round may not do.
+        while self.revision < own.revision || self.compacted < own.compacted || self.leases != leases {
             self.round(true).await?;
         }
         Ok(())
