@@ -13,6 +13,8 @@ use synod_api::etcdserverpb::lease_client::LeaseClient;
 use synod_api::etcdserverpb::watch_client::WatchClient;
 use synod_api::etcdserverpb::watch_request::RequestUnion;
 use synod_api::etcdserverpb::{self as wire, AuthenticateRequest, StatusRequest};
+use synod_api::moving::StateRequest;
+use synod_api::moving::moving_client::MovingClient;
 use synod_api::summary::{FullSummaryClient, FullSummaryResponse, SummaryRequest};
 use synod_check::specification::key_value::{Pair, Span};
 use synod_load::convert::{ends, pairs, range, signed, unsigned};
@@ -148,6 +150,12 @@ impl Connection {
         };
         let found = self.kv.range(request).await?.into_inner();
         Ok((found.header.map_or(0, |header| unsigned(header.revision)), pairs(found.kvs)))
+    }
+
+    /// The state of a move at a member of Synod, as `synod move status -w json` prints it.
+    pub async fn move_state(&self) -> anyhow::Result<serde_json::Value> {
+        let response = MovingClient::new(self.service.clone()).state(StateRequest::default()).await?;
+        Ok(serde_json::from_str(&response.into_inner().json)?)
     }
 
     /// The member's status and its own list of members. This needs no login.

@@ -38,6 +38,7 @@ mod sweep;
 mod testbed;
 mod upgrade;
 mod users;
+mod waiting;
 mod watcher;
 mod workload;
 

@@ -9,9 +9,10 @@ use futures_util::FutureExt as _;
 use synod_storage::mvcc::{Operation, Outcome, ResponseOp, Revision, TxnResponse};
 
 use super::host::{
-    Executed, Host, MoveError, MoveFlaw, Progress, Source as _, propose, race, recent_progress, within,
+    Exchange, Executed, Host, MoveError, MoveFlaw, Progress, Source as _, propose, race, recent_progress,
+    within,
 };
-use super::primary::{Exchange, FENCED};
+use super::primary::FENCED;
 use crate::move_state::{Fence, MoveState, Order, Phase, Step};
 
 /// The units of time after which a request fails, as in etcd with its default settings.

@@ -2,19 +2,20 @@
 
 #![allow(async_fn_in_trait, reason = "each driver knows whether its own futures are `Send`")]
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::future::{join_all, select};
 use synod_machine::Mono;
 use synod_storage::kv::Reader;
 use synod_storage::mvcc::{KeyChange, LeaseId, Operation, Outcome, Revision, StoreError, View};
 
-use super::primary::{Exchange, Primary};
 use crate::auth::{AuthError, AuthVersion};
 use crate::change::Change;
-use crate::move_state::{MoveChange, MoveState, Step, Users};
+use crate::codec::record;
+use crate::move_state::{Fence, MoveChange, MoveState, Step, Users};
 use crate::node::{Refusal, Reply};
 
 /// The settings of a move.
@@ -248,6 +249,37 @@ pub struct SourceHash {
     /// The compacted revision; 0 for none.
     pub compacted: Revision,
 }
+
+/// A request of a standby.
+#[derive(Clone, Debug, Default)]
+pub struct Exchange {
+    /// The id of the standby's move.
+    pub id: u32,
+    pub(super) epoch: u32,
+    /// Each is an encoded step.
+    pub(super) steps: Vec<Bytes>,
+    pub(super) wants_leases: bool,
+    /// Whether the answer has a hash, for which the primary reads its whole store.
+    pub wants_hash: bool,
+}
+
+/// The state of the primary after an [`Exchange`], as a linearizable read finds it.
+#[derive(Clone, Debug, Default)]
+pub struct Primary {
+    /// The newest revision.
+    pub revision: Revision,
+    /// The compacted revision; 0 for none.
+    pub compacted: Revision,
+    /// The [`history_hash`](super::history_hash) up to the newest revision, if it was asked for.
+    pub hash: u32,
+    /// The leases with their seconds to live, if they were asked for.
+    pub(super) leases: BTreeMap<LeaseId, i64>,
+    /// The fence of the standby that has asked.
+    pub(super) fence: Option<Fence>,
+}
+
+record!(Exchange { id, epoch, steps, wants_leases, wants_hash });
+record!(Primary { revision, compacted, hash, leases, fence });
 
 /// The result of an operation at the source.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

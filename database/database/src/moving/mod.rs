@@ -50,11 +50,11 @@ use futures_util::future::{join, join3, join5};
 
 use self::host::race;
 pub use self::host::{
-    Changes, Executed, Host, MoveConfig, MoveError, MoveFlaw, Progress, Snapshot, Source, SourceHash,
-    SourceStatus,
+    Changes, Exchange, Executed, Host, MoveConfig, MoveError, MoveFlaw, Primary, Progress, Snapshot, Source,
+    SourceHash, SourceStatus,
 };
 use self::leader::Leader;
-pub use self::primary::{Exchange, FENCED, Primary, history_hash};
+pub use self::primary::{FENCED, history_hash};
 pub use self::upkeep::is_fence;
 use crate::move_state::Phase;
 

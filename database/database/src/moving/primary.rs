@@ -7,14 +7,13 @@
 use std::collections::BTreeMap;
 use std::hash::Hasher as _;
 
-use bytes::Bytes;
 use synod_machine::Fingerprint;
 use synod_storage::kv::Reader;
-use synod_storage::mvcc::{LeaseId, Revision, StoreError, View};
+use synod_storage::mvcc::{Revision, StoreError, View};
 
-use super::host::{MoveError, changes_of, check_replies};
+use super::host::{Exchange, MoveError, Primary, changes_of, check_replies};
 use crate::change::Change;
-use crate::codec::{Codec, record};
+use crate::codec::Codec;
 use crate::held_keys_of;
 use crate::move_state::{Fence, MoveState, Step};
 use crate::node::Reply;
@@ -22,37 +21,6 @@ use crate::query::fold_hash;
 
 /// The reason why a fenced cluster refuses changes, renewals and linearizable reads.
 pub const FENCED: &str = "this cluster is fenced, because its counterpart leads; use that one";
-
-/// A request of a standby.
-#[derive(Clone, Debug, Default)]
-pub struct Exchange {
-    /// The id of the standby's move.
-    pub id: u32,
-    pub(super) epoch: u32,
-    /// Each is an encoded [`Step`].
-    pub(super) steps: Vec<Bytes>,
-    pub(super) wants_leases: bool,
-    /// Whether the answer has a hash, for which the primary reads its whole store.
-    pub wants_hash: bool,
-}
-
-/// The state of the primary after an [`Exchange`], as a linearizable read finds it.
-#[derive(Clone, Debug, Default)]
-pub struct Primary {
-    /// The newest revision.
-    pub revision: Revision,
-    /// The compacted revision; 0 for none.
-    pub compacted: Revision,
-    /// The [`history_hash`] up to the newest revision, if it was asked for.
-    pub hash: u32,
-    /// The leases with their seconds to live, if they were asked for.
-    pub(super) leases: BTreeMap<LeaseId, i64>,
-    /// The fence of the standby that has asked.
-    pub(super) fence: Option<Fence>,
-}
-
-record!(Exchange { id, epoch, steps, wants_leases, wants_hash });
-record!(Primary { revision, compacted, hash, leases, fence });
 
 impl Exchange {
     /// A request that only asks for the revision.

@@ -9,9 +9,8 @@ use futures_util::future::try_join;
 use synod_storage::mvcc::{KeyChange, LeaseId, Revision};
 
 use super::feedback::history;
-use super::host::{Host, MoveError, Source as _, changes_of};
+use super::host::{Exchange, Host, MoveError, Primary, Source as _, changes_of};
 use super::leader::Leader;
-use super::primary::{Exchange, Primary};
 use crate::codec::Codec as _;
 use crate::move_state::{Fence, Step};
 

@@ -1,8 +1,11 @@
 //! A standby and its primary, each of one member. `cargo xtask move --only standby` has larger
 //! clusters, clients and failures.
 
+use synod_test_support::manual::assert_shown;
+
 use crate::machine::{Machine, Member, PLAIN, serve, wait_for};
 
+const PAGE: &str = "docs/operate/standby.md";
 const THERE: &str = "synod --endpoints 127.0.0.1:$CLIENT2 --command-timeout 60s";
 const FENCED: &str = "this cluster is fenced";
 
@@ -43,6 +46,8 @@ fn a_switch_and_a_return_lose_nothing() {
     machine.ok("synod lease grant 600 | cut -d' ' -f2 > lease; synod put held 1 --lease $(cat lease)");
     let _standby = start_standby(&machine);
     wait_until_in_step(&machine);
+    let status = machine.run(&format!("{THERE} move status")).1;
+    assert_shown(PAGE, "$ synod move status", &status, &[]);
     machine.fails(&format!("{THERE} put a 2"), 1, "this cluster is a standby");
     machine.fails(&format!("{THERE} move switch --force"), 1, "the primary answers");
     machine.ok(&format!("{}; synod put a 2", txn("synod")));
@@ -94,6 +99,7 @@ fn a_forced_switch_leaves_no_client_with_revisions_that_are_gone() {
     watch.wait_for_words("PUT");
     let said = machine.ok(&format!("{THERE} move switch --force"));
     assert!(said.contains("changes after revision 2, which were made since 20"), "{said}");
+    assert_shown(PAGE, "$ synod move switch --force", &said, &[]);
     watch.wait_for_words("compacted");
     machine.fails(&format!("{THERE} get a --rev 4"), 1, "compacted");
     machine.ok(&format!("{THERE} put b 1"));

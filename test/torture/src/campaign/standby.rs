@@ -11,9 +11,8 @@ use synod_load::Rng;
 use synod_test_cluster::{Cluster, Place};
 
 use crate::journal::Shared;
-use crate::moving::pair::{add_flags, phases, state};
-use crate::moving::waiting::{WAIT_MAX, until};
 use crate::testbed::MEMBERS;
+use crate::waiting::{WAIT_MAX, until};
 use crate::watcher::history_of;
 
 #[derive(Debug)]
@@ -39,7 +38,7 @@ impl Standby {
                 format!("--follow-password-file={}", file.display()),
             ]);
         }
-        add_flags(&mut cluster, &flags);
+        cluster.members.iter_mut().for_each(|member| member.arguments.extend(flags.iter().map(Into::into)));
         let mut standby = Standby { cluster, directory: directory.to_owned(), shared, rng };
         standby.heal().map(|()| standby)
     }
@@ -77,7 +76,7 @@ impl Standby {
         let (shared, endpoint) = (&self.shared, member.endpoint());
         let history = until("a standby in step", async || {
             let state =
-                tokio::time::timeout(Duration::from_secs(10), state(&shared.connect(&endpoint).await?))
+                tokio::time::timeout(Duration::from_secs(10), shared.connect(&endpoint).await?.move_state())
                     .await??;
             let is_equal = state["equal_revision"].as_u64() >= Some(last);
             ensure!(state["phase"] == "following" && is_equal, "found {state}");
@@ -85,7 +84,7 @@ impl Standby {
         });
         let history = history.await?;
         ensure!(
-            !phases(&member.log).contains(&"stale".to_owned()),
+            !fs::read_to_string(&member.log)?.contains("phase=stale"),
             "The standby gave up its copy:\n{}",
             member.log_tail()
         );

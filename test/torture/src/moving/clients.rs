@@ -13,7 +13,6 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 
-use super::waiting::{WAIT_MAX, until};
 use crate::campaign::wait_for_watchers;
 use crate::journal::Shared;
 use crate::judge::{KvOperation, Observations, Verdict, judge};
@@ -21,6 +20,7 @@ use crate::lease_holder::LeaseHolder;
 use crate::replay::Replay;
 use crate::stop_flag::StopFlag;
 use crate::users::{self, Guest};
+use crate::waiting::{WAIT_MAX, until};
 use crate::watcher::{Watcher, history_of};
 use crate::workload::{self, Outcome, Worker};
 

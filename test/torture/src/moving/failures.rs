@@ -11,8 +11,8 @@ use tokio::process::Command;
 use super::clients::{Clients, perform};
 use super::kills::{Step, secured};
 use super::pair::{Pair, Setting, is_fenced, phase, phases};
-use super::waiting::{output, refused, start, stop, until};
 use crate::users::GUEST;
+use crate::waiting::{output, refused, start, stop, until};
 
 /// A delay between the clusters that leaves time to act within a step.
 const DELAY: Option<Duration> = Some(Duration::from_millis(10));

@@ -15,10 +15,10 @@ use synod_trial::load::cpu_time;
 use tokio::process::Child;
 use tokio::time::{sleep, timeout};
 
-use super::pair::{Pair, Setting, state};
-use super::waiting::{WAIT_MAX, output, start};
+use super::pair::{Pair, Setting};
 use crate::campaign::resources::memory;
 use crate::connection::Connection;
+use crate::waiting::{WAIT_MAX, output, start};
 
 /// The resolution of pauses and lags.
 const PROBE_PAUSE: Duration = Duration::from_millis(5);
@@ -208,7 +208,7 @@ impl Bench {
         let (mut notes, mut copied) = (BTreeSet::new(), None);
         let copied = loop {
             self.pair.synod.check_alive()?;
-            let state = state(&synod).await.unwrap_or_default();
+            let state = synod.move_state().await.unwrap_or_default();
             ensure!(
                 began.elapsed() < COPY_WAIT_MAX && state["phase"] != "stale",
                 "the copy does not end: {state}"

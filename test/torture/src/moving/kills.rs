@@ -13,10 +13,10 @@ use synod_test_cluster::{POLL, ServerKind};
 
 use super::certificates::{self, flags};
 use super::clients::Clients;
-use super::pair::{Pair, Setting, add_flags, is_fenced, phase, state};
-use super::waiting::{start, until};
+use super::pair::{Pair, Setting, add_flags, is_fenced, phase};
 use crate::connection::Connection;
 use crate::users::{self, ROOT};
+use crate::waiting::{start, until};
 
 /// The delay between the clusters, which makes each step long enough to be hit.
 const DELAY: Duration = Duration::from_millis(10);
@@ -83,7 +83,7 @@ impl Step {
     pub async fn reached(self, log: &Path, synod: &Connection, etcd: &Connection) -> anyhow::Result<()> {
         loop {
             let is_reached = match self {
-                Ordered => !state(synod).await?["order"].is_null(),
+                Ordered => !synod.move_state().await?["order"].is_null(),
                 Entered(wanted) => phase(log) == wanted,
                 // Before that phase, the question would count as another client of etcd.
                 Fenced => phase(log) == "switching" && is_fenced(etcd).await?,

@@ -15,8 +15,8 @@ use super::certificates;
 use super::clients::Clients;
 use super::manual::{MACHINES, PAGE, blocks};
 use super::pair::{GRACE, Setting};
-use super::waiting::{output, until};
 use crate::journal::Shared;
+use crate::waiting::{output, until};
 
 const MANIFESTS: &str = "/etc/kubernetes/manifests";
 const KUBELET_PAUSE: Duration = Duration::from_millis(500);

@@ -12,7 +12,7 @@ use tokio::process::Command;
 
 use super::clients::Clients;
 use super::pair::{Pair, Setting, is_fenced};
-use super::waiting::{output, refused, start, stop, until};
+use crate::waiting::{output, refused, start, stop, until};
 
 pub const PAGE: &str = "docs/operate/live-move.md";
 pub const MACHINES: usize = 3;

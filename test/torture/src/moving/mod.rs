@@ -12,7 +12,6 @@ mod kills;
 mod kubeadm;
 mod manual;
 pub mod pair;
-pub mod waiting;
 
 use std::path::PathBuf;
 use std::time::Instant;

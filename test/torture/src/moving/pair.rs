@@ -5,10 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{bail, ensure};
-use serde_json::Value;
 use synod_api::etcdserverpb::{AlarmRequest, StatusRequest};
-use synod_api::moving::StateRequest;
-use synod_api::moving::moving_client::MovingClient;
 use synod_test_cluster::{Cluster, POLL, Place, Program};
 use synod_trial::relay::{self, Shaping};
 use tokio::net::{TcpListener, TcpStream};
@@ -16,9 +13,9 @@ use tokio::process::Command;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use super::waiting::{output, start, until};
 use crate::connection::Connection;
 use crate::journal::Shared;
+use crate::waiting::{output, start, until};
 
 /// Clients wait this much longer than in the torture, so that a busy machine fails no request.
 pub const GRACE: Duration = Duration::from_secs(20);
@@ -152,15 +149,9 @@ pub fn add_flags(cluster: &mut Cluster, flags: &[String]) {
     cluster.members.iter_mut().for_each(|member| member.arguments.extend(flags.iter().map(Into::into)));
 }
 
-/// The state of the move at a member of Synod, as `synod move status -w json` prints it.
-pub async fn state(synod: &Connection) -> anyhow::Result<Value> {
-    let response = MovingClient::new(synod.service.clone()).state(StateRequest::default()).await?;
-    Ok(serde_json::from_str(&response.into_inner().json)?)
-}
-
 pub async fn is_fenced(etcd: &Connection) -> anyhow::Result<bool> {
     let alarms = etcd.maintenance.clone().alarm(AlarmRequest::default()).await?.into_inner().alarms;
-    Ok(!alarms.is_empty() || state(etcd).await.is_ok_and(|state| state["phase"] == "fenced"))
+    Ok(!alarms.is_empty() || etcd.move_state().await.is_ok_and(|state| state["phase"] == "fenced"))
 }
 
 /// The phases in a member's log. Unlike its status, that can be read at once, and after a kill.
