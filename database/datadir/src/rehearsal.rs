@@ -6,8 +6,8 @@ use std::path::Path;
 
 use synod_database::raft;
 use synod_machine::NodeId;
-use synod_storage::kv::{FjallKv, MemoryKv};
-use synod_storage::mvcc::{KeyChange, RevisionHash, Store, Sweep};
+use synod_storage::kv::{FjallKv, Kv, MemoryKv};
+use synod_storage::mvcc::{KeyChange, RevisionHash, Store, Sweep, View};
 use tempfile::TempDir;
 
 use crate::config::StartError;
@@ -59,6 +59,11 @@ impl Rehearsal {
         let options = RestoreOptions { skip_hash_check: true, ..RestoreOptions::default() };
         let file = EtcdFile::open(path, options, &mut Vec::new())?;
         file.map_or(Ok(()), |file| file.begin_import(MemoryKv::default(), &mut Vec::new()).map(drop))
+    }
+
+    /// The store as it was imported.
+    pub fn view(&self) -> View<<FjallKv as Kv>::Snapshot> {
+        self.store.view()
     }
 
     /// The newest revision.

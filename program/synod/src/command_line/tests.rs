@@ -1,7 +1,10 @@
 //! Command lines as etcdctl's users write them, and the help.
 
+use std::any::TypeId;
 use std::os::unix::ffi::OsStringExt as _;
 use std::time::Duration;
+
+use synod_client::moment::Moment;
 
 use super::*;
 use crate::commands::Command;
@@ -34,6 +37,23 @@ fn the_command_line_is_consistent() {
     for program in [Program::Synod, Program::Etcdctl, Program::Etcdutl] {
         CommandLine::of(program).debug_assert();
     }
+}
+
+#[test]
+fn every_argument_for_a_revision_takes_a_time() {
+    let (mut commands, mut others) = (vec![CommandLine::of(Program::Synod)], Vec::new());
+    while let Some(command) = commands.pop() {
+        for argument in command.get_arguments().filter(|it| it.get_action().takes_values()) {
+            let names = format!("{} {:?}", argument.get_id(), argument.get_value_names()).to_lowercase();
+            if names.split([' ', '_', '"']).any(|word| matches!(word, "rev" | "revision" | "moment"))
+                && argument.get_value_parser().type_id() != TypeId::of::<Moment>()
+            {
+                others.push(format!("{} {}", command.get_name(), argument.get_id()));
+            }
+        }
+        commands.extend(command.get_subcommands().cloned());
+    }
+    assert_eq!(others, ["restore bump_revision"], "only a number of revisions is no moment");
 }
 
 #[test]

@@ -5,9 +5,12 @@ use std::path::{Path, PathBuf};
 
 use synod_cli_support::progress::show_time;
 use synod_cli_support::{Exit, Failure};
+use synod_client::moment::{Moment, format_time};
 use synod_ctl::Context;
 use synod_ctl::snapshot::{FileHash, print_hash};
-use synod_server::engine::{Rehearsal, hash_file};
+use synod_database::query::fold_hash;
+use synod_database::times;
+use synod_server::engine::Rehearsal;
 
 use super::file_lock::LockTimeout;
 use super::snapshot::database_file;
@@ -25,9 +28,9 @@ pub struct Arguments {
     /// A snapshot in either format, or the database file of a stopped etcd. It is unpacked in
     /// TMPDIR
     file: PathBuf,
-    /// The revision to hash. 0 means the newest
-    #[arg(long, default_value_t = 0, value_name = "REVISION", hide_default_value = true)]
-    rev: i64,
+    /// The revision to hash, or a time. 0 means the newest
+    #[arg(long, default_value = "0", value_name = "REVISION", hide_default_value = true)]
+    rev: Moment,
     /// Show the hash that etcd has for the same data, instead of Synod's own
     #[arg(long)]
     etcd: bool,
@@ -46,11 +49,28 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
 }
 
 fn hash(path: &Path, &Arguments { rev, etcd, .. }: &Arguments) -> Result<FileHash, Box<dyn Error>> {
-    if !etcd {
-        let found = hash_file(path, rev)?;
-        return Ok(FileHash { hash: found.hash, revision: found.hash_revision, compacted: found.compacted });
+    let (copy, file) = (Rehearsal::of(path, &std::env::temp_dir())?, path.display());
+    let revision = match rev {
+        Moment::Revision(..=0) => copy.revision(),
+        Moment::Revision(revision) => revision,
+        Moment::Time(millis) => revision_at(&copy, millis)?,
+    };
+    let hash = if etcd {
+        copy.etcd_hash(revision)?
+    } else {
+        fold_hash(copy.view().hash_kv(revision).map_err(|error| format!("{file}: {error}"))?.hash)
+    };
+    Ok(FileHash { hash, revision, compacted: copy.compacted() })
+}
+
+fn revision_at(copy: &Rehearsal, millis: u64) -> Result<i64, Box<dyn Error>> {
+    let (early, later) = times::split(&copy.view(), |mark| mark.millis <= millis, 1)?;
+    match (early, later.first()) {
+        (Some(mark), _) => Ok(mark.revision),
+        (None, Some(first)) => {
+            let [asked, first] = [millis, first.millis].map(format_time);
+            Err(format!("{asked} is too early: the file has the times since {first}").into())
+        }
+        (None, None) => Err("the file has no times: give a revision".into()),
     }
-    let copy = Rehearsal::of(path, &std::env::temp_dir())?;
-    let revision = if rev > 0 { rev } else { copy.revision() };
-    Ok(FileHash { hash: copy.etcd_hash(revision)?, revision, compacted: copy.compacted() })
 }

@@ -92,6 +92,12 @@ fn commands_take_times() {
     let mut watch = machine.start(&format!("exec synod watch k --rev {time}"));
     watch.wait_for_words("after");
     assert!(!watch.log().contains("before"), "{}", watch.log());
+    machine.ok("synod snapshot save own --format synod && synod snapshot save etcds --format etcd");
+    for hash in ["synod hashkv own", "synod hashkv own --etcd", "synod endpoint hashkv"] {
+        assert_eq!(machine.ok(&format!("{hash} --rev {time}")), machine.ok(&format!("{hash} --rev 2")));
+    }
+    machine.fails("synod hashkv own --rev '1 day ago'", 64, "too early");
+    machine.fails(&format!("synod hashkv etcds --rev {time}"), 64, "has no times");
     assert_eq!(machine.ok(&format!("synod compact {time}")), "compacted revision 2\n");
     machine.fails("synod get k --rev '1 day ago'", 1, "too early");
     machine.fails("synod get k --rev '2999-01-01 00:00'", 1, "in the future");

@@ -3,10 +3,13 @@
 use synod_api::etcdserverpb::Compare;
 use synod_api::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use synod_cli_support::go_syntax::string_literal::unquote_prefix;
+use synod_client::moment::Moment;
+
+use crate::commands::get::LookUp;
 
 /// Parses a comparison. The operator may be surrounded by spaces, the operand is always quoted, and
 /// a lease is hexadecimal.
-pub fn parse(line: &str) -> Result<Compare, String> {
+pub fn parse(line: &str, at: LookUp<'_>) -> Result<Compare, String> {
     let malformed = |problem: &str| format!("malformed comparison: {line} ({problem})");
     let (target, rest) =
         line.split_once('(').ok_or_else(|| malformed("expected TARGET(\"key\") OPERATOR \"value\""))?;
@@ -29,7 +32,13 @@ pub fn parse(line: &str) -> Result<Compare, String> {
     if !rest.trim().is_empty() {
         return Err(malformed("expected nothing after the value"));
     }
-    let (target, operand) = operand_of(target.trim(), operand).map_err(|problem| malformed(&problem))?;
+    let revision = |text: &[u8]| match String::from_utf8_lossy(text).parse()? {
+        Moment::Revision(revision) => Ok(revision),
+        // A change was made before a time if it is below the first revision after that time.
+        time => at(time, result == CompareResult::Less).map_err(|it| it.message.unwrap_or_default()),
+    };
+    let (target, operand) =
+        operand_of(target.trim(), operand, revision).map_err(|problem| malformed(&problem))?;
     Ok(Compare {
         result: result.into(),
         target: target.into(),
@@ -39,7 +48,11 @@ pub fn parse(line: &str) -> Result<Compare, String> {
     })
 }
 
-fn operand_of(target: &str, operand: Vec<u8>) -> Result<(CompareTarget, TargetUnion), String> {
+fn operand_of(
+    target: &str,
+    operand: Vec<u8>,
+    revision: impl Fn(&[u8]) -> Result<i64, String>,
+) -> Result<(CompareTarget, TargetUnion), String> {
     let number = |radix: u32, expected: &str| {
         let text = std::str::from_utf8(&operand).ok();
         text.and_then(|text| i64::from_str_radix(text, radix).ok())
@@ -48,8 +61,8 @@ fn operand_of(target: &str, operand: Vec<u8>) -> Result<(CompareTarget, TargetUn
     let decimal = || number(10, "a whole number in quotes");
     Ok(match target {
         "ver" | "version" => (CompareTarget::Version, TargetUnion::Version(decimal()?)),
-        "c" | "create" => (CompareTarget::Create, TargetUnion::CreateRevision(decimal()?)),
-        "m" | "mod" => (CompareTarget::Mod, TargetUnion::ModRevision(decimal()?)),
+        "c" | "create" => (CompareTarget::Create, TargetUnion::CreateRevision(revision(&operand)?)),
+        "m" | "mod" => (CompareTarget::Mod, TargetUnion::ModRevision(revision(&operand)?)),
         "lease" => {
             (CompareTarget::Lease, TargetUnion::Lease(number(16, "a lease in hexadecimal, in quotes")?))
         }
@@ -65,6 +78,10 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
+    fn parse(line: &str) -> Result<Compare, String> {
+        super::parse(line, &|_, is_first| Ok(77 + i64::from(is_first)))
+    }
+
     #[test]
     fn reads_every_target_and_operator() {
         use CompareResult::{Equal, Greater, Less, NotEqual};
@@ -76,6 +93,8 @@ mod tests {
             (r#"create("a") < "2""#, Create, Less, TargetUnion::CreateRevision(2)),
             (r#"m("a")="-3""#, Mod, Equal, TargetUnion::ModRevision(-3)),
             (r#"mod("a")   >"3" "#, Mod, Greater, TargetUnion::ModRevision(3)),
+            (r#"mod("a") > "5 min ago""#, Mod, Greater, TargetUnion::ModRevision(77)),
+            (r#"create("a") < "10:41""#, Create, Less, TargetUnion::CreateRevision(78)),
             (r#"val("a") = "x\n""#, Value, Equal, TargetUnion::Value("x\n".into())),
             (r#"value(`a`) = "=""#, Value, Equal, TargetUnion::Value("=".into())),
             (r#"lease("a") = "1f""#, Lease, Equal, TargetUnion::Lease(0x1f)),
@@ -98,7 +117,8 @@ mod tests {
             (r#"mod("a") ~ "0""#, "expected =, !=, > or <"),
             (r#"mod("a") >= "0""#, "expected =, !=, > or <"),
             (r#"mod("a") > 0"#, "double quotes"),
-            (r#"mod("a") > "x""#, "whole number"),
+            (r#"ver("a") > "x""#, "whole number"),
+            (r#"mod("a") > "x""#, "a revision, or a time"),
             (r#"mod("a") > "0" x"#, "nothing after"),
             (r#"age("a") > "0""#, "unknown target age"),
             (r#"lease("a") > "xyz""#, "hexadecimal"),

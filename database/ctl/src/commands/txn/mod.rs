@@ -44,6 +44,7 @@ requests to run otherwise.
 
 A comparison has the form TARGET(\"key\") OPERATOR \"value\". The target is
 version, create, mod, value or lease. The operator is =, !=, > or <.
+The value of create and mod is a revision or a time.
 A request is a get, put or del command with its usual arguments.
 ";
 

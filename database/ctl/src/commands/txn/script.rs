@@ -21,7 +21,7 @@ pub fn read(
 ) -> Result<TxnRequest, String> {
     let mut lines = Lines { input: input.take(SCRIPT_BYTES_MAX), number: 0 };
     begin("compares:");
-    let compare = lines.section("the comparisons", compare::parse)?;
+    let compare = lines.section("the comparisons", |line| compare::parse(line, at))?;
     begin("success requests (get, put, del):");
     let success = lines.section("the success requests", |line| parse_request(line, at))?;
     begin("failure requests (get, put, del):");
