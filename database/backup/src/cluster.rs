@@ -23,6 +23,9 @@ fn explained(failure: Failure) -> Failure {
     if is_unknown_service(&failure) { Failure::refused(text) } else { failure }
 }
 
+/// Asks for a frame without changes, which tells only where the cluster is.
+pub const PRESENT: Wanted = Wanted { after: None, marked: i64::MAX, users: None, lists_leases: false };
+
 pub async fn frame(client: &Client, wanted: &Wanted) -> Result<Frame, Failure> {
     let request = FrameRequest { wanted: wanted.to_bytes() };
     let send = async |channel| client::backup(channel).frame(request.clone()).await;
@@ -31,10 +34,9 @@ pub async fn frame(client: &Client, wanted: &Wanted) -> Result<Frame, Failure> {
     decoded(answer.await.map_err(late)?.map_err(explained)?.frame)
 }
 
-/// A frame without changes, of the member at this connection.
+/// The [`PRESENT`] of the member at this connection.
 pub async fn present(channel: Channel) -> Result<Frame, Failure> {
-    let wanted = Wanted { marked: i64::MAX, ..Wanted::default() }.to_bytes();
-    let answer = client::backup(channel).frame(FrameRequest { wanted }).await;
+    let answer = client::backup(channel).frame(FrameRequest { wanted: PRESENT.to_bytes() }).await;
     decoded(answer.map_err(|status| client::failure_of(&status))?.into_inner().frame)
 }
 

@@ -15,7 +15,7 @@ use synod_cli_support::Signals;
 use synod_cli_support::{Exit, Failure};
 use synod_client::Client;
 use synod_client::moment::{now_millis, parse_period};
-use synod_database::backup::{BACKUPS_MAX, Record, RecordChange, Wanted};
+use synod_database::backup::{BACKUPS_MAX, Record, RecordChange};
 use synod_storage::mvcc::Revision;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -145,7 +145,7 @@ impl<'a> Writer<'a> {
         // A writer that still runs reports before it stores, so the records must be read last.
         let lines = target.lines().await?;
         let records = cluster::records(client, None).await?;
-        let index = cluster::frame(client, &Wanted { marked: i64::MAX, ..Wanted::default() }).await?.index;
+        let index = cluster::frame(client, &cluster::PRESENT).await?.index;
         let record_of = |line: &Line| records.iter().map(|(it, _)| it).find(|it| it.line == line.id);
         let known = lines.iter().rev().find_map(|line| Some((line, record_of(line)?)));
         let own = known.filter(|(line, record)| {

@@ -12,6 +12,7 @@ use synod_cli_support::printable;
 use synod_cli_support::progress::show_while;
 use synod_cli_support::{Exit, Failure};
 use synod_client::escape::{escape, unescape};
+use synod_client::moment::is_unknown_service;
 use synod_client::table::Table;
 use synod_client::top::{Column, Figures, PREFIX_BYTES_MAX, SECONDS_MAX, Top};
 use synod_client::{Client, Repeat, Summary, call, words};
@@ -141,8 +142,8 @@ async fn gather(members: &[(String, Client)], arguments: &Arguments, waits: bool
 }
 
 fn explain(mut failure: Failure) -> Failure {
-    if let Some(message) = failure.message.as_mut().filter(|message| message.contains("unknown service")) {
-        "the server is etcd or an older Synod, which does not count its load".clone_into(message);
+    if is_unknown_service(&failure) {
+        failure.message = Some("the server is etcd or an older Synod, which does not count its load".into());
     }
     failure
 }

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use synod_database::auth::{AuthError, Rights};
+use synod_database::auth::{Access, AuthError, Rights};
 use synod_database::node::{Job, Reply};
 use synod_database::shard_map::ShardError;
 use synod_database::{Answer, Query, Tally};
@@ -71,21 +71,18 @@ impl MemberHandle {
         Ok(Read { revision, response: (Tally::of_read(&request, &response), response) })
     }
 
-    /// The caller checks the permissions.
-    pub(crate) async fn gather_lease_keys(&self, id: LeaseId) -> Result<Vec<Bytes>, RequestError> {
-        let read = self.gather(Query::LeaseKeys(id), Consistency::Linearizable).await?;
-        let Answer::LeaseKeys(keys) = read.response else { return Err(unexpected_reply()) };
-        Ok(keys)
-    }
-
-    /// Those of them that the caller may not be allowed to write, or to read.
-    pub(crate) async fn gather_doubtful_keys(
+    /// The caller checks the permissions. With an access, the keys in ranges where the client has
+    /// it may be left out.
+    pub(crate) async fn gather_lease_keys(
         &self,
         lease: LeaseId,
-        writes: bool,
+        access: Option<Access>,
     ) -> Result<Vec<Bytes>, RequestError> {
-        let caller = self.caller.clone();
-        let read = self.read_at_replica(|id| Job::DoubtfulLeaseKeys { id, lease, caller, writes }).await?;
+        let job = |id| match access.map(|it| it != Access::Read) {
+            Some(writes) => Job::DoubtfulLeaseKeys { id, lease, caller: self.caller.clone(), writes },
+            None => Job::Read { id, query: Query::LeaseKeys(lease), consistency: Consistency::Linearizable },
+        };
+        let read = self.read_at_replica(job).await?;
         let Answer::LeaseKeys(keys) = read.response else { return Err(unexpected_reply()) };
         Ok(keys)
     }

@@ -111,7 +111,7 @@ impl MemberHandle {
             return self.permit_own_keys(held.view, id, access).await;
         } else {
             drop(held);
-            self.gather_doubtful_keys(id, writes).await
+            self.gather_lease_keys(id, Some(access)).await
         };
         let keys = none_if_ended(keys)?;
         self.permit_now(|it| if writes { it.write_keys(&keys) } else { it.read_keys(&keys) })
@@ -139,7 +139,7 @@ impl MemberHandle {
         }
         let held = self.shared.held_view()?;
         if !held.holds_span(&Span::ALL) {
-            return self.gather_lease_keys(id).await;
+            return self.gather_lease_keys(id, None).await;
         }
         Ok(read_view(held.view, true, move |view| view.lease_keys(id)).await?.response)
     }
