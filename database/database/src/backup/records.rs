@@ -132,3 +132,21 @@ pub(crate) fn inherit<K: Kv>(store: &mut Store<K>) -> Result<(), StoreError> {
     }
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    use synod_storage::kv::MemoryKv;
+
+    use super::*;
+
+    #[test]
+    fn a_new_writer_keeps_what_the_one_before_has_fetched() {
+        let mut store = Store::open(MemoryKv::new()).unwrap();
+        let record = |writer, fetched| Record { writer, fetched, ..Record::default() };
+        RecordChange::Begin(record(1, 5)).apply(&mut store).unwrap();
+        RecordChange::Report(record(1, 9), 5).apply(&mut store).unwrap();
+        RecordChange::Begin(record(2, 5)).apply(&mut store).unwrap();
+        store.flush().unwrap();
+        assert_eq!(Record::all(&store.view()).unwrap(), [record(2, 9)]);
+    }
+}

@@ -231,6 +231,51 @@ fn histories_are_kept_apart() {
     writer.wait_for_words("line 3 of its history begins");
 }
 
+// Guarantee (recovery): A backup also begins a new line if the cluster has lost only changes that
+// made no revision.
+#[test]
+fn lost_roles_end_a_line() {
+    let machine = Machine::new();
+    let member = machine.serve("", "");
+    let mut writer = start_backup(&machine, "b");
+    member.stop();
+    let member = machine.serve("cp -a a.etcd copy", "");
+    // These are more entries than the forced start makes.
+    machine.ok("for role in $(seq 20); do synod role add $role; done");
+    wait_until(|| json_of(&machine, "backup status")["backups"][0]["age_seconds"] == 0.0);
+    member.stop();
+    let _member = machine.serve("rm -r a.etcd && mv copy a.etcd", "--force-new-cluster");
+    writer.wait_for_words("line 2 of its history begins");
+}
+
+// Guarantee (recovery): A backup takes no snapshot and no hash from a cluster that has lost its
+// record, because they may be of another history.
+#[test]
+fn no_file_is_stored_without_the_record() {
+    for kind in ["snapshot", "hash"] {
+        let machine = Machine::new();
+        let _member = machine.serve("", "");
+        // The next look for changes, which would notice the loss too, is far off.
+        let mut writer = machine.start(&format!("exec synod backup run b --every 30s --{kind}-every 10ms"));
+        wait_until(|| !files(&machine, kind).is_empty());
+        machine.ok("synod backup forget \"$(uname -n):$(realpath b)\"");
+        writer.wait_for_words("has lost the backup's record");
+    }
+}
+
+// Guarantee (recovery): A restored cluster does not take over another cluster's backup in the place
+// of the one that it came from.
+#[test]
+fn a_restored_cluster_keeps_out_of_another_backup() {
+    let machine = Machine::new();
+    let _member = machine.serve("", "");
+    start_backup(&machine, "b").stop();
+    let (other, _member) = restored(&machine, "b", "");
+    machine.ok("mv b/line-* b/line-0001-0000000000000007");
+    let mut writer = other.start(&format!("exec synod backup run {}", machine.path("b").display()));
+    assert!(writer.wait() == Some(64) && writer.log().contains("--new-line"), "{}", writer.log());
+}
+
 // Guarantee (recovery): A backup of a divided keyspace gives the cluster's hash. Members that
 // restore their own parts of it form a cluster with all keys.
 #[test]
@@ -309,7 +354,8 @@ fn a_deletion_is_undone() {
 fn an_undo_leaves_a_later_change_alone() {
     let (machine, shop) = (Machine::new(), "/registry/configmaps/shop/");
     let _member = machine.serve("", "");
-    machine.ok(&format!("synod put {shop}cart 1 && synod put {shop}prices 1 && mkfifo answer"));
+    machine.ok("synod lease grant 900 | cut -d' ' -f2 > lease && mkfifo answer");
+    machine.ok(&format!("synod put {shop}cart 1 --lease $(cat lease) && synod put {shop}prices 1"));
     let time = marked_time(&machine);
     let undo = |meanwhile: &str| {
         // `script` gives the command the terminal at which it asks.
@@ -326,6 +372,11 @@ fn an_undo_leaves_a_later_change_alone() {
     let (code, text) = undo(&format!("synod put {shop}prices 2"));
     assert!(code == Some(2) && text.contains("changed after the preview"), "{text}");
     assert_eq!(machine.ok("synod get --prefix '' --print-value-only"), "1\n2\n");
+
+    // A lease that ends meanwhile keeps no other key from coming back.
+    machine.ok(&format!("synod del --prefix {shop}"));
+    assert_eq!(undo("synod lease revoke $(cat lease)").0, Some(2));
+    assert_eq!(machine.ok("synod get --prefix ''"), format!("{shop}prices\n1\n"));
 }
 
 /// Passes every other connection on to a port, and answers the others as an overloaded S3 does.

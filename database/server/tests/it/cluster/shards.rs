@@ -260,6 +260,35 @@ async fn a_dead_shard_lets_no_lease_of_a_user_expire() {
     }
 }
 
+// Guarantee (shards): The renewal of a user's lease does not fetch its keys from other members.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_renewal_fetches_no_keys_that_its_user_may_write() {
+    let cluster = Cluster::start(3).await;
+    cluster.divide(APART).await;
+    cluster.grant(0, 7, 600).await;
+    let key = |seed| [&b"q"[..], &noise(seed, 4_000)].concat().into();
+    let attach = |seed| op(Request::RequestPut(pb::PutRequest { key: key(seed), lease: 7, ..put("", "") }));
+    let success = (0..100).map(attach).collect();
+    ok(cluster.kv(0).await.txn(pb::TxnRequest { success, ..Default::default() })).await;
+    add_users_to_all(&cluster).await;
+    let address = cluster.address(0);
+    // The keys from "q" up to "r".
+    let perm = json!({ "key": "cQ==", "range_end": "cg==", "permType": "READWRITE" });
+    let root = log_in(address, "root", "r").await;
+    post(address, Some(&root), "auth/role/grant", &json!({ "name": "r", "perm": perm })).await;
+    let ann = log_in(address, "ann", "a").await;
+    let received = || cluster.figure(0, r#"etcd_network_peer_received_bytes_total{From="3"}"#);
+    for (path, request, fetches) in [
+        ("lease/keepalive", json!({ "ID": 7 }), false),
+        ("lease/leases", json!({}), false),
+        ("lease/timetolive", json!({ "ID": 7, "keys": true }), true),
+    ] {
+        let (before, answer) = (received().await, post(address, Some(&ann), path, &request).await);
+        assert!(answer.to_string().contains(r#""ID":"7""#), "{answer}");
+        assert_eq!(received().await - before > 300_000.0, fetches, "{path}");
+    }
+}
+
 // Guarantee (shards): Permissions are also checked for keys in other members' shards, including the
 // keys of a lease.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
