@@ -1,7 +1,9 @@
 //! A continuous backup beside the faults. Its writer is killed, and its target fails and fills.
-//! After each window, restores to random revisions must give the model's keys.
+//! After each window, restores to random revisions must give the model's keys. So must a restore
+//! to the last revision before a piece that is damaged or missing.
 
-use std::fs;
+use std::fs::{self, DirEntry};
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -143,19 +145,76 @@ impl Backup {
             line["ranges"].as_array().and_then(|ranges| ranges.last()).context("there is no range")?;
         ensure!(*range == line["ranges"][0] && range["gap"].is_null(), "The backup has a gap: {list}");
         let first = range["first_revision"].as_u64().context("there is no revision")?.max(base.revision);
+        let line = line["line"].as_u64().context("the line has no number")?;
+        let model_at = |revision| {
+            let mut model = base.clone();
+            changes.iter().filter(|it| it.revision <= revision).for_each(|change| model.apply(change));
+            model
+        };
         for _ in (0..RESTORES_PER_WINDOW).filter(|_| first <= until) {
-            let (revision, mut model) = (first + self.rng.below(until - first + 1), base.clone());
-            changes
-                .iter()
-                .filter(|change| change.revision <= revision)
-                .for_each(|change| model.apply(change));
-            self.compare(&line["line"], revision, &model).await?;
+            let revision = first + self.rng.below(until - first + 1);
+            self.compare(line, revision, &model_at(revision)).await?;
             self.shared.count("restores from the backup");
         }
-        Ok(())
+        // The writer would merge the piece, or heal the gap with a snapshot.
+        self.writer = None;
+        if let Some((piece, before)) = self.choose_piece(line, first..=until)? {
+            self.spoil(line, &piece, before, &model_at(before)).await?;
+        }
+        self.supervise()
     }
 
-    async fn compare(&self, line: &Value, revision: u64, model: &Replay) -> anyhow::Result<()> {
+    /// A piece that no other file can replace, and the revision before it, which is among `known`.
+    fn choose_piece(
+        &mut self,
+        line: u64,
+        known: RangeInclusive<u64>,
+    ) -> anyhow::Result<Option<(PathBuf, u64)>> {
+        let is_line =
+            |it: &DirEntry| it.file_name().to_string_lossy().starts_with(&format!("line-{line:04}-"));
+        let folder = fs::read_dir(&self.target)?.flatten().find(is_line).context("the line has no folder")?;
+        let (mut snapshots, mut pieces) = (Vec::<u64>::new(), Vec::<(u64, u64, PathBuf)>::new());
+        for file in fs::read_dir(folder.path())?.flatten() {
+            // The name of an unfinished file has a further part.
+            match Vec::from_iter(file.file_name().to_string_lossy().split(['-', '#']))[..] {
+                ["snapshot", revision, _, _] => snapshots.push(revision.parse()?),
+                ["changes", from, _, to, _, _] => pieces.push((from.parse()?, to.parse()?, file.path())),
+                _ => {}
+            }
+        }
+        pieces.sort();
+        let needed = Vec::from_iter(pieces.iter().filter(|(from, to, _)| {
+            let is_alone = from < to && pieces.iter().filter(|it| it.0 < *to && it.1 > *from).count() == 1;
+            let is_read = snapshots.iter().any(|it| it <= from) && !snapshots.contains(&(from + 1));
+            // Without its last piece, a backup only seems to be older.
+            known.contains(from) && is_alone && is_read && pieces.iter().any(|it| it.0 >= *to)
+        }));
+        let chosen = needed.get(self.rng.index(needed.len().max(1)));
+        Ok(chosen.map(|(from, _, path)| (path.clone(), *from)))
+    }
+
+    /// Damages a piece, removes it, and puts it back. A restore that needs it must name it, and the
+    /// revision before it must stay whole.
+    async fn spoil(&mut self, line: u64, piece: &Path, before: u64, model: &Replay) -> anyhow::Result<()> {
+        let (sound, lost) = (fs::read(piece)?, before + 1);
+        let mut damaged = sound.clone();
+        damaged[self.rng.index(sound.len())] ^= 1 << self.rng.below(8);
+        let unusable = vec![format!("{} cannot be used", piece.strip_prefix(&self.target)?.display())];
+        let missing = vec![format!("revision {lost} is missing"), format!("revisions {lost} to ")];
+        for (content, names) in [(Some(damaged), unusable), (None, missing)] {
+            content.map_or_else(|| fs::remove_file(piece), |bytes| fs::write(piece, bytes))?;
+            let found = self.compare(line, lost, model).await.map_err(|error| error.to_string());
+            ensure!(
+                found.as_ref().is_err_and(|text| names.iter().any(|name| text.contains(name))),
+                "Expected the restore of revision {lost} to fail with one of {names:?}, found {found:?}."
+            );
+            self.compare(line, before, model).await?;
+            self.shared.count("damaged or missing pieces of the backup");
+        }
+        Ok(fs::write(piece, sound)?)
+    }
+
+    async fn compare(&self, line: u64, revision: u64, model: &Replay) -> anyhow::Result<()> {
         let directory = tempfile::tempdir_in(&self.directory)?;
         let mut cluster = Cluster::new(&self.program, directory.path(), Place::on_loopback(1)?);
         let origin = Origin { initial_cluster: cluster.initial_cluster(), joined: false };
