@@ -242,6 +242,8 @@ fn the_program_and_its_member_name_the_same_release() {
         machine.ok("synod version"),
         format!("synod version: {version}\netcd behaviour: 3.7.1\nAPI version: 3.7\nformat level: {level}\n")
     );
+    let row = synod_test_support::manual::shown("docs/operate/upgrading.md", &format!("| {version} |"));
+    assert!(row.starts_with(&format!("| {version} | {level} |")), "the manual has another level: {row}");
     let status = machine.ok("synod status --json");
     assert!(status.contains(&format!(r#""synod_version":"{version}","format_level":{level}"#)), "{status}");
 }
