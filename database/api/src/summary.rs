@@ -1,10 +1,12 @@
 //! Synod's extension of `Maintenance/Status`, which gives the health of a member to any client.
 //!
 //! With authentication, etcd's status and member list need a user, and a login needs a leader. The
-//! health of a cluster is needed most when there is none. A summary shows no keys, leases, users or
-//! peer URLs.
+//! health of a cluster is needed most when there is none. A summary shows no leases, users or peer
+//! URLs, and with authentication no keys.
 //!
 //! A server without the extension skips the request's field, and its response lacks these fields.
+
+use std::collections::BTreeMap;
 
 use crate::etcdserverpb::FullStatusResponse;
 use crate::observers::ListResponse;
@@ -79,6 +81,43 @@ pub struct Outlook {
     /// It is 0 with fewer than three zones.
     #[prost(uint32, tag = "6")]
     pub votes_in_one_zone: u32,
+    /// What keeps the planner from further steps, if the member leads.
+    #[prost(message, repeated, tag = "7")]
+    pub obstacles: Vec<Obstacle>,
+    /// The ids of the members that are leaving.
+    #[prost(uint64, repeated, tag = "8")]
+    pub leaving: Vec<u64>,
+    /// The rest of each announced absence, by the member's id.
+    #[prost(btree_map = "uint64, uint64", tag = "9")]
+    pub away_seconds: BTreeMap<u64, u64>,
+    /// The share of its quota that each member's shards take, by its id.
+    #[prost(btree_map = "uint64, uint64", tag = "10")]
+    pub fill_percents: BTreeMap<u64, u64>,
+    /// The most shards that the loss of one zone would leave without a majority; absent without
+    /// zones.
+    #[prost(uint32, optional, tag = "11")]
+    pub stopped_by_zone: Option<u32>,
+    /// The most shards that it would leave without a running replica.
+    #[prost(uint32, tag = "12")]
+    pub lost_with_zone: u32,
+}
+
+/// Shards that need a step which the planner does not take.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+#[non_exhaustive]
+pub struct Obstacle {
+    /// What they need: `copy`, `evacuation`, `room` or `zone`.
+    #[prost(string, tag = "1")]
+    pub need: String,
+    /// Why they wait, such as `no_room`. The manual's page on shards lists the reasons.
+    #[prost(string, tag = "2")]
+    pub reason: String,
+    /// Their places in the list of shards, from 0.
+    #[prost(uint32, repeated, tag = "3")]
+    pub ranks: Vec<u32>,
+    /// For the reason `single_key`, the first such key. It is empty with authentication.
+    #[prost(bytes = "bytes", tag = "4")]
+    pub key: prost::bytes::Bytes,
 }
 
 /// A release of Synod. The version in a status is that of the etcd which the member behaves like.

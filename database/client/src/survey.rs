@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use futures_util::future::join_all;
 use synod_api::etcdserverpb::{Member, MemberListRequest, StatusRequest};
-use synod_api::shards::{ListRequest, ListResponse, Shard};
+use synod_api::shards::{IntentList, IntentsRequest, ListRequest, ListResponse, Shard};
 use synod_cli_support::Failure;
 
 use super::words::counted;
@@ -46,6 +46,8 @@ pub struct Survey {
     pub map: ListResponse,
     /// Sorted by name.
     pub peers: Vec<Peer>,
+    /// What operators have decided; empty if the server is too old for that.
+    pub intents: IntentList,
 }
 
 impl Survey {
@@ -57,7 +59,11 @@ impl Survey {
         let request = MemberListRequest { linearizable: !serializable };
         let members = call!(client, Allowed, cluster.member_list(request)).await?.members;
         let request = ListRequest { serializable, without_sizes: false };
-        Ok(Survey::new(map, ask_each(options, members, request).await))
+        let survey = Survey::new(map, ask_each(options, members, request).await);
+        let send = async |channel| {
+            unless_missing(client::shards(channel).intents(IntentsRequest { serializable }).await)
+        };
+        Ok(Survey { intents: client.call(Repeat::Allowed, send).await?.unwrap_or_default(), ..survey })
     }
 
     /// Sorts the peers, and takes the newest of `map` and their maps.
@@ -66,7 +72,7 @@ impl Survey {
         peers.sort_by_key(|peer| (name(&peer.member).len(), name(&peer.member)));
         let answers = peers.iter().filter_map(|peer| peer.answer.as_ref().ok());
         let newer = answers.filter(|answer| answer.version > map.version).max_by_key(|answer| answer.version);
-        Survey { map: newer.cloned().unwrap_or(map), peers }
+        Survey { map: newer.cloned().unwrap_or(map), peers, intents: IntentList::default() }
     }
 
     /// `None` if the member list lacks this id.
@@ -82,6 +88,11 @@ impl Survey {
     /// Whether a member answers this command, or is at least in touch with the other members.
     pub fn is_up(&self, id: u64) -> bool {
         self.answer(id).is_some() || self.map.shards.iter().any(|shard| shard.in_touch.contains(&id))
+    }
+
+    /// The rest of a member's announced absence.
+    pub fn away_seconds(&self, id: u64) -> Option<u64> {
+        self.intents.away.iter().find(|absence| absence.member_id == id).map(|absence| absence.seconds)
     }
 
     /// The name of a member, or its id if it has none or is not listed.
@@ -213,6 +224,16 @@ pub fn leavers(shard: &Shard) -> impl Iterator<Item = u64> {
 fn range(map: &ListResponse, rank: usize) -> (Bytes, Bytes) {
     let start = |rank| map.shards.get(rank).map(|shard: &Shard| shard.start.clone()).unwrap_or_default();
     (start(rank), start(rank + 1))
+}
+
+/// The answer to a call, or `None` if the cluster is too old for it.
+pub fn unless_missing<T>(
+    answer: tonic::Result<tonic::Response<T>>,
+) -> tonic::Result<tonic::Response<Option<T>>> {
+    match answer {
+        Err(status) if status.code() == tonic::Code::Unimplemented => Ok(tonic::Response::new(None)),
+        answer => Ok(answer?.map(Some)),
+    }
 }
 
 /// The map of the first endpoint that answers.

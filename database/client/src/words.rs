@@ -20,6 +20,15 @@ pub fn counted(count: usize, noun: &str) -> String {
     }
 }
 
+/// A time in seconds, minutes or hours, rounded up.
+pub fn time(seconds: u64) -> String {
+    match seconds as usize {
+        seconds @ ..120 => counted(seconds, "second"),
+        seconds @ ..7_200 => counted(seconds.div_ceil(60), "minute"),
+        seconds => counted(seconds.div_ceil(3_600), "hour"),
+    }
+}
+
 /// The form of a verb for a subject of this number.
 pub fn verb<'v>(count: usize, singular: &'v str, plural: &'v str) -> &'v str {
     if count == 1 { singular } else { plural }

@@ -120,6 +120,7 @@ impl Change {
             Change::Membership(Some(_), _) | Change::Cluster(Some(_), _) => Level::CALLERS,
             Change::Votes(..) => Level::OBSERVERS,
             Change::Shards(_, ShardChange::Auto(_) | ShardChange::Abandon(_)) => Level::PLANNER,
+            Change::Shards(_, ShardChange::Intend(_) | ShardChange::Elapse(..)) => Level::INTENTS,
             Change::Shards(..) | Change::Decided(..) | Change::Compared { .. } => Level::SHARDS,
             Change::FurtherLearner { .. } => Level::LEARNERS,
             Change::TicketLogin(_) => Level::TICKETS,

@@ -68,6 +68,11 @@ pub enum ShardFlaw {
     PlannerCountsShards,
     /// The planner moves a shard to an emptier member even if that member becomes the fuller one.
     PlannerOvershoots,
+    /// The planner keeps the copies of a shard in different zones, however full that leaves a
+    /// member.
+    PlannerPrefersZones,
+    /// The planner forgets a member's outages as soon as it is back.
+    PlannerForgetsCrashes,
 }
 
 /// A known bug of the maintenance. Tests switch one on and require the simulator to find it.

@@ -19,13 +19,13 @@
 //!    member has reported that it reads it. Until then, the proposer behaves like a program of the
 //!    level before. A change of the members waits only for those that are connected: a lost member
 //!    never answers, and must be removable. The same holds for [`Level::PLANNER`]. A login with a
-//!    ticket, [`Level::TIMES`] and [`Level::FENCES`] also wait for those that were last known to be
-//!    older.
+//!    ticket, and the levels from [`Level::TIMES`] on, also wait for those that were last known to
+//!    be older.
 //! 4. The first such entry raises the cluster's level. The level is in every replica's store and in
 //!    its snapshots. Before that, any member can return to an older program. After it, an older
 //!    program refuses the store at its start. The exceptions are entries that leave nothing in
 //!    the store that an older program must read: a further learner, a login with a ticket, and
-//!    those of [`Level::TIMES`].
+//!    those of [`Level::TIMES`] and [`Level::INTENTS`].
 //! 5. A program that finds an entry, a snapshot or a store of a higher level than its own stops
 //!    with a message that explains this. Nothing is lost: the newer program can continue.
 //!
@@ -76,15 +76,21 @@ impl Level {
     pub const TIMES: Level = Level(14);
     /// A cluster that a standby has fenced.
     pub const FENCES: Level = Level(15);
+    /// The intents of operators about members and shards. No store has this level.
+    pub const INTENTS: Level = Level(16);
     /// The highest that this program reads.
-    pub const NEWEST: Level = Level::FENCES;
+    pub const NEWEST: Level = Level::INTENTS;
 
     /// The level that a cluster has at least after an entry of this level.
     ///
     /// Older programs read a list with several learners, and carry the other records along unread.
     /// And a cluster at [`Level::SHARDS`] or above is treated as one that may be divided.
     pub(crate) fn lasting(self) -> Level {
-        if matches!(self, Level::LEARNERS | Level::TICKETS | Level::TIMES) { Level::FIRST } else { self }
+        if matches!(self, Level::LEARNERS | Level::TICKETS | Level::TIMES | Level::INTENTS) {
+            Level::FIRST
+        } else {
+            self
+        }
     }
 }
 

@@ -34,6 +34,7 @@
 //! [`MemberApi::identify`] finds the caller, and [`MemberApi::for_caller`] binds it.
 
 mod backups;
+mod error;
 mod moves;
 
 use std::fmt;
@@ -52,6 +53,7 @@ use synod_storage::mvcc::{
 use tokio::sync::mpsc;
 
 pub use self::backups::BackupApi;
+pub use self::error::RequestError;
 pub use self::moves::MoveApi;
 use crate::accounting::Account;
 use crate::metrics::Metrics;
@@ -362,6 +364,25 @@ pub trait MemberApi: Send + Sync + 'static {
         order: shard_map::Abandonment,
     ) -> impl Future<Output = Result<(), RequestError>> + Send {
         async { Err(RequestError::Unsupported("giving up a shard")) }
+    }
+
+    /// What operators have decided about members and shards.
+    fn intents(
+        &self,
+        consistency: Consistency,
+    ) -> impl Future<Output = Result<shard_map::Intents, RequestError>> + Send {
+        async { Err(RequestError::Unsupported("an intent for shards")) }
+    }
+
+    /// Changes these decisions, and resolves once this member has applied that.
+    ///
+    /// # Errors
+    /// [`RequestError::Unsupported`] while a member runs a version without them.
+    fn change_intents(
+        &self,
+        change: shard_map::IntentChange,
+    ) -> impl Future<Output = Result<(), RequestError>> + Send {
+        async { Err(RequestError::Unsupported("an intent for shards")) }
     }
 
     /// This member's view of the replicas and of the planner; `None` while the keyspace is whole.
@@ -709,77 +730,6 @@ pub enum SnapshotFormat {
     Etcd,
     /// Synod's format, which takes less time and no extra memory.
     Synod,
-}
-
-/// Why a call failed. [`errors`](crate::api::errors) has etcd's code and text for each.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[allow(missing_docs, reason = "each variant's text says it")]
-#[non_exhaustive]
-pub enum RequestError {
-    #[error("the member knows of no leader")]
-    NoLeader,
-    #[error("the member is not the leader")]
-    NotLeader,
-    #[error("the leader changed while the request was under way")]
-    LeaderChanged,
-    #[error("the request timed out")]
-    Timeout,
-    #[error("the request timed out, perhaps because the leader failed before")]
-    TimeoutLeaderFailed,
-    #[error("the request timed out, perhaps because a connection was lost")]
-    TimeoutConnectionLost,
-    #[error("the member is too far behind or too busy")]
-    TooManyRequests,
-    #[error("the member is stopping")]
-    Stopped,
-    #[error("the request is too large for the log")]
-    RequestTooLarge,
-    #[error("the space quota is used up")]
-    NoSpace,
-    #[error("replicas differ")]
-    Corrupt,
-    #[error("too few members are healthy")]
-    Unhealthy,
-    #[error("a learner does not serve this request")]
-    Learner,
-    #[error("leadership cannot go to that member")]
-    BadLeaderTransferee,
-    #[error("the change of the members is refused: {0:?}")]
-    Membership(MembershipRefusal),
-    #[error(
-        "member {0} runs an older version of the program, which does not know changes of the members: upgrade it first"
-    )]
-    Outdated(String),
-    #[error("{0} is not supported")]
-    Unsupported(&'static str),
-    #[error(transparent)]
-    Store(#[from] StoreError),
-    #[error(transparent)]
-    Auth(#[from] AuthError),
-    #[error(transparent)]
-    Shards(#[from] shard_map::ShardError),
-    /// A refusal with etcd's own text, which has no code of its own.
-    #[error("{0}")]
-    Refused(String),
-    #[error("{0}")]
-    Internal(String),
-    #[error("the member has not joined its cluster yet")]
-    NotJoined,
-    /// It follows the last piece of a valid snapshot of a damaged store, and has a line for each
-    /// part that is left out.
-    #[error("the snapshot lacks {0}")]
-    LeftOut(String),
-    #[error("users, roles and shards cannot be changed here until the move is finished")]
-    Moving,
-    /// A refusal with this gRPC code and text.
-    #[error("{1}")]
-    Status(i32, String),
-}
-
-impl From<MembershipRefusal> for RequestError {
-    fn from(refusal: MembershipRefusal) -> RequestError {
-        RequestError::Membership(refusal)
-    }
 }
 
 impl fmt::Display for AlarmKind {

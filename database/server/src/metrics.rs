@@ -177,6 +177,8 @@ metrics! {
     shard_replicas: Family<[(&'static str, &'static str); 1], Gauge> = "synod_shard_replicas";
     /// Shards that take no changes, because most of their replicas are out of touch.
     shards_unavailable: Gauge = "synod_shards_unavailable";
+    /// Shards that need a step which the planner does not take. Only the leader counts them.
+    shards_waiting: Family<[(&'static str, String); 2], Gauge> = "synod_shards_waiting";
     /// Bytes of shards that this member has copied from others.
     shard_copied_bytes: Counter = "synod_shard_copied_bytes";
     /// Seconds from the first decision about a change over several shards until it was applied.

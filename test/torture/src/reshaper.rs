@@ -46,7 +46,8 @@ impl Reshaper {
     /// Changes the shards until `stop` is set.
     pub async fn run(self, mut rng: Rng, stop: StopFlag) {
         let mut before: Option<ShardList> = None;
-        // A restored cluster has the default mode.
+        let mut has_unpinned = false;
+        // A restored cluster may have another mode.
         *self.turn.lock().await = false;
         while !stop.is_set() {
             tokio::time::sleep(rng.milliseconds(0, PAUSE_MAX_MS)).await;
@@ -57,6 +58,7 @@ impl Reshaper {
             }
             let is_late = |since: Instant| since.elapsed().as_secs() % PERIOD.as_secs() > ACTS_FOR.as_secs();
             let rests = list.is_planned() && self.planner_since.is_some_and(is_late);
+            has_unpinned = rests && (has_unpinned || self.shards.unpin().await.is_ok());
             if let Some(before) = before.replace(list.clone()) {
                 self.count_changes(&before, &list);
                 let targets =

@@ -68,6 +68,11 @@ impl Shards {
         self.run(&format!("auto {mode}"), COMMAND_MAX).await.map(drop)
     }
 
+    /// Leaves all shards to the planner.
+    pub async fn unpin(&self) -> anyhow::Result<()> {
+        self.run("unpin --all", COMMAND_MAX).await.map(drop)
+    }
+
     /// Makes a change, and waits until all copies are made.
     pub async fn change_and_wait(&self, arguments: &str) -> anyhow::Result<()> {
         self.run(&format!("{arguments} --yes"), COPYING_MAX).await.map(drop)

@@ -138,6 +138,10 @@ rpcs! {
         /// Gives up a shard that no running member holds. Its range begins again without keys, and
         /// all history is compacted.
         ShardsAbandon = "Abandon", Unary abandon(AbandonRequest) -> AbandonResponse [] { Err(tonic::Status::unimplemented("")) }
+        /// What operators have decided about members and shards.
+        ShardsIntents = "Intents", Unary intents(IntentsRequest) -> IntentList [] { Err(tonic::Status::unimplemented("")) }
+        /// Changes these decisions. It is unimplemented while a member runs a version without them.
+        ShardsIntend = "Intend", Unary intend(IntendRequest) -> PlanResponse [] { Err(tonic::Status::unimplemented("")) }
     }
     /// Shows and steers the move. With authentication, its methods need root.
     service "synod.moving.Moving" in moving: Moving, moving_client::MovingClient, moving_server::MovingServer {

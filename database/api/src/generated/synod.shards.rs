@@ -166,4 +166,46 @@ pub struct AbandonRequest {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AbandonResponse {}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct IntentsRequest {
+    /// As in a request for the list.
+    #[prost(bool, tag = "1")]
+    pub serializable: bool,
+}
+/// The decisions of operators, which the planner respects.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct IntentList {
+    /// The members that give up their shards, and get no others.
+    #[prost(uint64, repeated, tag = "1")]
+    pub leaving: ::prost::alloc::vec::Vec<u64>,
+    /// The members that are not replaced for a time.
+    #[prost(message, repeated, tag = "2")]
+    pub away: ::prost::alloc::vec::Vec<Absence>,
+    /// The first keys of the shards that are not merged with the ones before them.
+    #[prost(bytes = "bytes", repeated, tag = "3")]
+    pub boundaries: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    /// The first keys of the shards that stay as and where they are, except for a repair.
+    #[prost(bytes = "bytes", repeated, tag = "4")]
+    pub pinned: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Absence {
+    #[prost(uint64, tag = "1")]
+    pub member_id: u64,
+    /// The time that is left; at most a week.
+    #[prost(uint64, tag = "2")]
+    pub seconds: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct IntendRequest {
+    /// A plan for a divided keyspace, which takes effect together with the rest.
+    #[prost(message, optional, tag = "1")]
+    pub plan: ::core::option::Option<PlanRequest>,
+    /// The intents that end.
+    #[prost(message, optional, tag = "2")]
+    pub removed: ::core::option::Option<IntentList>,
+    /// The intents that then begin. Those that name no member or no first key are dropped.
+    #[prost(message, optional, tag = "3")]
+    pub added: ::core::option::Option<IntentList>,
+}
 pub use crate::rpcs::{shards_client, shards_server};

@@ -4,43 +4,33 @@ use std::collections::BTreeMap;
 
 use synod_api::summary::Outlook;
 
-use crate::words::{counted, listed, verb};
+use super::planner::{self, NEARLY_FULL_PERCENT};
 
 /// The outlooks of the members of a divided keyspace, by id.
 #[derive(Debug, Default)]
 pub(super) struct Outlooks(pub BTreeMap<u64, Outlook>);
 
 impl Outlooks {
-    /// Whether some member serves worse than it seems to. Only the leader's view of the others counts.
+    /// Whether some member serves worse than it seems to, or soon will. Only the leader's view of
+    /// the others counts.
     pub fn show_trouble(&self, leader: Option<u64>) -> bool {
-        self.of(leader).is_some_and(|outlook| !outlook.behind.is_empty())
-            || self.0.values().any(|it| it.is_cut_off)
+        self.of(leader).is_some_and(|outlook| {
+            !outlook.behind.is_empty()
+                || outlook.fill_percents.values().any(|fill| *fill > NEARLY_FULL_PERCENT)
+        }) || self.0.values().any(|it| it.is_cut_off)
     }
 
     /// Sentences, each with a space before it.
     pub fn complaints(&self, leader: Option<u64>, name: &dyn Fn(u64) -> String) -> String {
         let cut_off = self.0.iter().filter(|(_, outlook)| outlook.is_cut_off);
-        let mut text: String =
-            cut_off.map(|(id, _)| format!(" {} does not reach some shards.", name(*id))).collect();
-        let Some(outlook) = self.of(leader) else { return text };
-        let mut behind: Vec<String> = outlook.behind.iter().copied().map(name).collect();
-        if !behind.is_empty() {
-            behind.sort();
-            text += &format!(" {} {} catching up.", listed(&behind), verb(behind.len(), "is", "are"));
-        }
-        if outlook.votes_in_one_zone > 0 {
-            text += &format!(
-                " One zone has {} votes, so its loss would stop the cluster.",
-                outlook.votes_in_one_zone
-            );
-        }
-        let when = match outlook.next_step_seconds as usize {
-            _ if outlook.next_step.is_empty() => return text,
-            0 => String::new(),
-            seconds @ ..120 => format!(", in {}", counted(seconds, "second")),
-            seconds => format!(", in {}", counted(seconds.div_ceil(60), "minute")),
-        };
-        text + &format!(" Next step{when}: {}.", outlook.next_step)
+        let cut_off = cut_off.map(|(id, _)| format!(" {} does not reach some shards.", name(*id)));
+        cut_off.chain(self.of(leader).map(|outlook| planner::sentences(outlook, name))).collect()
+    }
+
+    /// Whether the planner leaves some shard without what it needs, for a reason.
+    pub fn waits(&self, leader: Option<u64>, need: &str, reason: &str) -> bool {
+        self.of(leader)
+            .is_some_and(|outlook| outlook.obstacles.iter().any(|it| it.need == need && it.reason == reason))
     }
 
     pub fn of(&self, member: Option<u64>) -> Option<&Outlook> {

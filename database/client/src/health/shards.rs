@@ -19,6 +19,13 @@ pub struct Health {
     pub(crate) losses_allowed: Option<usize>,
     /// Sentences, each with a space before it.
     pub text: String,
+    /// The members of the shards without a running replica, and all holders that are down.
+    lost: Vec<String>,
+    down: Vec<String>,
+    /// Whether the plan has too few copies of some shard, and whether too few members answer for
+    /// them.
+    lacks_copies: bool,
+    lacks_members: bool,
     count: usize,
     copies: u32,
 }
@@ -81,8 +88,42 @@ impl Health {
                 grouped(entries)
             );
         }
-        let text = text + &copying(survey) + &advice(survey);
-        Health { verdict, losses_allowed, text, count: shards.len(), copies: survey.map.copies }
+        let down = shards.iter().flat_map(|shard| &shard.target).filter(|id| survey.answer(**id).is_none());
+        let able = survey.peers.iter().filter(|peer| peer.answer.is_ok() && !peer.member.is_learner);
+        Health {
+            verdict,
+            losses_allowed,
+            text: text + &copying(survey),
+            lost: survey.names(away.iter().flat_map(|rank| &shards[*rank].replicas)),
+            down: survey.names(down),
+            lacks_copies: shards.iter().any(|shard| shard.target.len() < copies),
+            lacks_members: able.count() < copies,
+            count: shards.len(),
+            copies: survey.map.copies,
+        }
+    }
+
+    /// A sentence about a step that can bring all copies back now, unless the present plan does
+    /// that. A rebalance gets `flags`. `waits_for` tells whether the planner gives a reason for
+    /// missing copies.
+    pub fn advice(&self, flags: &str, waits_for: &dyn Fn(&str) -> bool) -> String {
+        let cure = match () {
+            () if !self.lost.is_empty() => {
+                let lost = listed(&self.lost);
+                return format!(
+                    " Start {lost} again. For keys that are lost for good, see `synod shard abandon --help`."
+                );
+            }
+            () if waits_for("no_room") => "make room: compact the history, raise the quotas or add a member",
+            () if ["no_source", "unmeasured"].into_iter().any(waits_for) => return String::new(),
+            () if self.lacks_members => &format!("add a member and run `synod shard rebalance{flags}`"),
+            () => &format!("run `synod shard rebalance{flags}`"),
+        };
+        match (self.down.is_empty(), self.lacks_copies) {
+            (false, _) => format!(" Start {} again, or {cure}.", listed(&self.down)),
+            (true, true) => format!(" To get the missing copies, {cure}."),
+            (true, false) => String::new(),
+        }
     }
 
     /// The value of `shards` in the document of `synod status --json`.
@@ -99,33 +140,5 @@ fn copying(survey: &Survey) -> String {
         (0, _) => String::new(),
         (_, Some(obstacle)) => format!(" S{}.", &obstacle[1..]),
         (count, None) => format!(" {} {} being copied.", counted(count, "replica"), verb(count, "is", "are")),
-    }
-}
-
-/// A sentence about the step that brings all copies back, unless the present plan does that.
-fn advice(survey: &Survey) -> String {
-    let shards = &survey.map.shards;
-    let is_down = |id: &&u64| survey.answer(**id).is_none();
-    let down = survey.names(shards.iter().flat_map(|shard| &shard.target).filter(is_down));
-    let able = survey.peers.iter().filter(|peer| peer.answer.is_ok() && !peer.member.is_learner).count();
-    let copies = survey.map.copies as usize;
-    let is_lost = |shard: &&Shard| shard.replicas.iter().all(|id| is_down(&id));
-    let lost = survey.names(shards.iter().filter(is_lost).flat_map(|shard| &shard.replicas));
-    let rebalance = if able < copies {
-        "add a member and run `synod shard rebalance`"
-    } else {
-        "run `synod shard rebalance`"
-    };
-    if !lost.is_empty() {
-        format!(
-            " Start {} again. For keys that are lost for good, see `synod shard abandon --help`.",
-            listed(&lost)
-        )
-    } else if !down.is_empty() {
-        format!(" Start {} again, or {rebalance}.", listed(&down))
-    } else if shards.iter().any(|shard| shard.target.len() < copies) {
-        format!(" To make the missing copies, {rebalance}.")
-    } else {
-        String::new()
     }
 }

@@ -178,6 +178,8 @@ fn proposed(change: &Change) -> impl Display + '_ {
         Change::Shards(_, ShardChange::Plan(plan)) => write!(f, "plan {} shards", plan.shards.len()),
         Change::Shards(_, ShardChange::Settle(_)) => f.write_str("settle shards"),
         Change::Shards(_, ShardChange::Auto(mode)) => write!(f, "shard auto {mode}"),
+        Change::Shards(_, ShardChange::Intend(_)) => f.write_str("change the intents for shards"),
+        Change::Shards(_, ShardChange::Elapse(_, seconds)) => write!(f, "count absences down by {seconds} s"),
         Change::Shards(_, ShardChange::Abandon(order)) => {
             write!(f, "abandon shard {}", u64::from(order.rank) + 1)
         }

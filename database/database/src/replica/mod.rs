@@ -51,7 +51,7 @@ use crate::node::{Done, Job, Node, Reply, StartState, Write};
 use crate::quota::{Quota, Usage};
 use crate::session::Sessions;
 use crate::shard_map::{
-    AutoMode, Condition, CopyProgress, Reason, Report, ShardLoad, ShardMap, SpanSet, Step,
+    AutoMode, Condition, CopyProgress, Intents, Obstacles, Reason, Report, ShardLoad, ShardMap, SpanSet, Step,
 };
 use crate::{Answer, Attributes, ClusterState, ListedMember, MemberList, Query, query};
 
@@ -416,6 +416,28 @@ impl<K: Kv> Replica<K> {
     /// The planner's next step, if this member leads.
     pub fn next_step(&self) -> Option<&Step> {
         self.sharding.planning.next.as_ref().filter(|step| step.plan.after == self.shard_map().planned)
+    }
+
+    /// What keeps the planner from further steps, if this member leads.
+    #[doc(hidden)]
+    pub fn obstacles(&self) -> &Obstacles {
+        &self.sharding.planning.obstacles
+    }
+
+    /// The decisions of operators about members and shards.
+    pub fn intents(&self) -> &Intents {
+        &self.base.state.intents
+    }
+
+    /// The share of its quota that the shards of each member in touch take, in percent.
+    #[doc(hidden)]
+    pub fn fills(&self) -> BTreeMap<NodeId, u64> {
+        let fill = |id| {
+            let load = self.base.reports.load_of(id).filter(|_| self.is_in_touch(id))?;
+            let bytes = load.shards.iter().map(|(_, shard)| shard.bytes).fold(0, u64::saturating_add);
+            Some((id, bytes.saturating_mul(100).checked_div(load.quota_bytes)?))
+        };
+        self.point().configuration.members().filter_map(fill).collect()
     }
 
     /// The step that this member's planner has taken since the last call.

@@ -38,7 +38,7 @@ use crate::metadata::{
 };
 use crate::move_state::{GUESSED_TTL, META_MOVE, UNKNOWN_TTL};
 use crate::shard_map::{
-    Division, KeySample, META_ABANDONED, META_AUTO, META_COMPARISON, META_SHARDS, SpanSet,
+    Division, KeySample, META_ABANDONED, META_COMPARISON, META_INTENTS, META_SHARDS, SpanSet,
 };
 use crate::{Level, ListedMember, MemberList};
 
@@ -297,7 +297,7 @@ impl<K: Kv> Founding<K> {
         store.set_meta(META_UNHELD, None);
         store.set_meta(META_COMPARISON, None);
         store.set_meta(META_ABANDONED, None);
-        store.set_meta(META_AUTO, None);
+        store.set_meta(META_INTENTS, None);
         if store.meta(META_MOVE)?.is_some() {
             for (id, ..) in store.present_leases()?.into_iter().filter(|(_, ttl, _)| *ttl == UNKNOWN_TTL) {
                 store.set_lease(id, Some(GUESSED_TTL))?;

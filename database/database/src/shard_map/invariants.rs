@@ -100,7 +100,7 @@ mod tests {
                         ShardChange::Plan(plan) => plan.after = map.planned,
                         ShardChange::Settle(settlement) => settlement.after = map.version,
     ShardChange::Abandon(order) => order.after = map.planned,
-    ShardChange::Auto(_) => {}
+    _ => {}
                     }
                     let before = map.clone();
                     match map.change(Index(index), change, &members) {

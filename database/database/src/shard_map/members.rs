@@ -70,6 +70,9 @@ impl ShardMap {
 
     /// Adds `members` to the targets of some shards, up to the number of copies. It prefers further
     /// zones, then members that have the shard, and then those with the fewest shards.
+    ///
+    /// All versions must get the same result from the log, which has no sizes. So this is only a
+    /// first choice: the planner redirects the copies that would leave a member without room.
     fn fill_targets(
         &mut self,
         ranks: impl IntoIterator<Item = usize>,

@@ -5,7 +5,8 @@
 //! lack, and say so in their [`Report`]s. From the reports the leader computes a [`Settlement`],
 //! which adds replicas, removes replicas, or lets the log go.
 //!
-//! The leader also makes plans of its own, as far as the [`AutoMode`] allows (`planner/`).
+//! The leader also makes plans of its own, as far as the [`AutoMode`] and the operators'
+//! [`Intents`] allow (`planner/`).
 //!
 //! Until a plan leaves some member without some shard, the keyspace is *whole*: every member holds
 //! every key, and the shards name no members. From then on it is *divided*, for good.
@@ -13,7 +14,10 @@
 mod abandonment;
 mod comparison;
 mod division;
+mod intents;
 mod invariants;
+#[doc(hidden)]
+pub mod layout;
 mod members;
 pub mod placement;
 mod plan;
@@ -37,10 +41,12 @@ pub(crate) use abandonment::{Abandoned, META_ABANDONED};
 pub(crate) use comparison::META_COMPARISON;
 pub use comparison::ShardComparison;
 pub use division::{Division, KeySample};
+pub(crate) use intents::META_INTENTS;
+pub use intents::{AWAY_SECONDS_MAX, IntentChange, Intents};
 pub(crate) use invariants::Positions;
 pub use plan::Plan;
 pub(crate) use planner::META_AUTO;
-pub use planner::{AutoMode, PlannerConfig, Reason, ShardLoad, Step};
+pub use planner::{AutoMode, Obstacle, Obstacles, PlannerConfig, Reason, ShardLoad, Step};
 pub(crate) use settlement::Holders;
 pub use settlement::{CopyProgress, Report, Settlement};
 pub(crate) use spans::NO_KEYS;
@@ -135,6 +141,10 @@ pub enum ShardChange {
     Auto(AutoMode),
     /// An operator gives up a lost shard.
     Abandon(Abandonment),
+    /// An operator changes the [`Intents`], perhaps together with the map.
+    Intend(Box<IntentChange>),
+    /// The leader takes the seconds since this entry off the announced absences.
+    Elapse(Index, u64),
 }
 
 /// Why a request about shards, or about keys of a divided keyspace, has failed.
@@ -190,7 +200,14 @@ pub enum ShardError {
 
 record!(Shard { start, replicas, target, complete });
 record!(ShardMap { version, planned, divided, truncation, copies, zones, shards });
-variants!(ShardChange { 0 => Plan(plan), 1 => Settle(settlement), 2 => Auto(mode), 3 => Abandon(order) });
+variants!(ShardChange {
+    0 => Plan(plan),
+    1 => Settle(settlement),
+    2 => Auto(mode),
+    3 => Abandon(order),
+    4 => Intend(change),
+    5 => Elapse(after, seconds),
+});
 
 impl Default for ShardMap {
     fn default() -> Self {
@@ -269,7 +286,14 @@ impl ShardMap {
         match change {
             ShardChange::Plan(plan) => self.plan(index, plan, members)?,
             ShardChange::Settle(settlement) => self.settle(settlement)?,
-            ShardChange::Auto(_) => {}
+            // A division needs the consent of all members, which only a plain plan has.
+            ShardChange::Intend(change) if change.plan.is_some() && !self.is_divided() => {
+                return Err(ShardError::MapChanged);
+            }
+            ShardChange::Intend(change) => {
+                change.plan.map_or(Ok(()), |plan| self.plan(index, plan, members))?
+            }
+            ShardChange::Auto(_) | ShardChange::Elapse(..) => {}
             ShardChange::Abandon(order) => self.abandon(index, order, members)?,
         }
         self.version = index;

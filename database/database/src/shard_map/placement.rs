@@ -4,22 +4,18 @@
 //! bytes, and it knows neither zones nor where the data is now. The results depend on the
 //! arguments alone, so members that are restored from one snapshot agree on them.
 
-use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 pub use synod_machine::NodeId;
+use synod_storage::kv::successor;
 
-use super::SHARDS_MAX;
+use super::layout::{Aim, Layout, Member, Piece};
+use super::{KEY_BYTES_MAX, SHARDS_MAX};
 
 /// The number of shards that a member should hold. Members differ by up to one shard, so more
 /// shards give a more even spread, and fewer let more requests stay within one shard.
 const SHARDS_PER_MEMBER: usize = 8;
-/// A smaller shard counts as this large, so that empty shards are spread by their number.
-const WEIGHT_MIN: u64 = 64 << 10;
-/// For each other member, the leader's work for the log equals the work of storing this part of the
-/// keys: one in 15, as measured with values of 256 bytes.
-const LOG_WORK_DIVISOR: i128 = 15;
 /// The number of samples that [`cut`] should get for each piece.
 pub const SAMPLES_PER_PIECE: usize = 64;
 /// The number of pieces whose first keys [`halve`] should get.
@@ -42,10 +38,6 @@ impl Load {
     pub fn new(bytes: u64, changes: u64, holders: BTreeSet<NodeId>) -> Load {
         Load { bytes, changes, holders }
     }
-
-    fn weight(&self) -> i128 {
-        self.bytes.max(WEIGHT_MIN).into()
-    }
 }
 
 /// The members that shall hold each shard: `copies` of them, or all if there are fewer.
@@ -66,147 +58,12 @@ pub fn place(
     copies: usize,
     leader: Option<NodeId>,
 ) -> Vec<BTreeSet<NodeId>> {
-    let mut layout = Layout::new(shards, members, leader);
-    let mut ranks: Vec<usize> = (0..shards.len()).collect();
-    // The light shards come last, to even out the differences that the heavy ones leave.
-    ranks.sort_by_key(|&rank| Reverse((shards[rank].changes, shards[rank].weight())));
-    for rank in ranks {
-        layout.choose(rank, copies.min(members.len()));
-    }
-    if leader.is_some() && layout.targets.iter().eq(shards.iter().map(|shard| &shard.holders)) {
-        let is_holder = |member: &&NodeId| !layout.shares[member].ranks.is_empty();
-        let former_leaders: Vec<NodeId> = members.keys().filter(is_holder).copied().collect();
-        for former in former_leaders.into_iter().map(Some).chain([None]) {
-            layout.leader = former;
-            if layout.next_move().is_none() {
-                return layout.targets;
-            }
-        }
-        layout.leader = leader;
-    }
-    // Every move lowers the sum of the squares of the members' weights, so this ends.
-    while let Some((rank, from, to)) = layout.next_move() {
-        layout.take(rank, from);
-        layout.give(rank, to);
-    }
-    layout.targets
-}
-
-/// A placement in the making.
-struct Layout<'a> {
-    shards: &'a [Load],
-    zones: &'a BTreeMap<NodeId, String>,
-    targets: Vec<BTreeSet<NodeId>>,
-    shares: BTreeMap<NodeId, Share>,
-    /// The weight of the largest shard.
-    tolerance: i128,
-    leader: Option<NodeId>,
-    /// The leader's work for the log, as a weight.
-    log_work: i128,
-}
-
-/// A member's part of a [`Layout`].
-#[derive(Default)]
-struct Share {
-    ranks: BTreeSet<usize>,
-    weight: i128,
-    changes: i128,
-    /// Whether it has to copy something anyway. Then it takes every shard that evens things out.
-    is_receiving: bool,
-}
-
-impl<'a> Layout<'a> {
-    fn new(shards: &'a [Load], zones: &'a BTreeMap<NodeId, String>, leader: Option<NodeId>) -> Layout<'a> {
-        let total: i128 = shards.iter().map(Load::weight).sum();
-        let mut layout = Layout {
-            shards,
-            zones,
-            targets: vec![BTreeSet::new(); shards.len()],
-            shares: zones.keys().map(|member| (*member, Share::default())).collect(),
-            tolerance: shards.iter().map(Load::weight).max().unwrap_or(0),
-            leader,
-            log_work: total * zones.len().saturating_sub(1) as i128 / LOG_WORK_DIVISOR,
-        };
-        for (rank, shard) in shards.iter().enumerate() {
-            for member in shard.holders.iter().filter(|member| zones.contains_key(member)) {
-                layout.give(rank, *member);
-            }
-        }
-        layout
-    }
-
-    fn weight(&self, member: NodeId) -> i128 {
-        self.shares[&member].weight + if self.leader == Some(member) { self.log_work } else { 0 }
-    }
-
-    fn give(&mut self, rank: usize, member: NodeId) {
-        let (shard, share) = (&self.shards[rank], self.shares.entry(member).or_default());
-        self.targets[rank].insert(member);
-        share.ranks.insert(rank);
-        share.weight += shard.weight();
-        share.changes += i128::from(shard.changes);
-        share.is_receiving |= !shard.holders.contains(&member);
-    }
-
-    fn take(&mut self, rank: usize, member: NodeId) {
-        let (shard, share) = (&self.shards[rank], self.shares.entry(member).or_default());
-        self.targets[rank].remove(&member);
-        share.ranks.remove(&rank);
-        share.weight -= shard.weight();
-        share.changes -= i128::from(shard.changes);
-    }
-
-    /// The number of copies of a shard in a member's zone, apart from the one at `ignored`.
-    fn neighbours(&self, rank: usize, member: NodeId, ignored: NodeId) -> usize {
-        let zone = &self.zones[&member];
-        let is_near = |other: &&NodeId| **other != ignored && !zone.is_empty() && self.zones[other] == *zone;
-        self.targets[rank].iter().filter(is_near).count()
-    }
-
-    /// Gives a shard its number of copies, in the right zones.
-    fn choose(&mut self, rank: usize, copies: usize) {
-        let shard = &self.shards[rank];
-        self.targets[rank].clone().into_iter().for_each(|member| self.take(rank, member));
-        while self.targets[rank].len() < copies {
-            let free = self.shares.iter().filter(|(_, share)| !share.ranks.contains(&rank));
-            let best = free.min_by_key(|&(&member, share)| {
-                let changes = if shard.changes > 0 { share.changes } else { 0 };
-                let is_new = !shard.holders.contains(&member);
-                (self.neighbours(rank, member, member), is_new, changes, self.weight(member))
-            });
-            let Some((&member, _)) = best else { return };
-            self.give(rank, member);
-        }
-    }
-
-    /// A shard to move, from as heavy a member as possible to as light a one as possible.
-    fn next_move(&self) -> Option<(usize, NodeId, NodeId)> {
-        let mut members: Vec<NodeId> = self.shares.keys().copied().collect();
-        members.sort_by_key(|member| self.weight(*member));
-        (0..members.len()).rev().find_map(|heavy| {
-            let from = members[heavy];
-            members[..heavy].iter().find_map(|&to| Some((self.best_shard(from, to)?, from, to)))
-        })
-    }
-
-    /// The best shard to move between two members, if some move is worth its cost.
-    fn best_shard(&self, from: NodeId, to: NodeId) -> Option<usize> {
-        let (giver, taker) = (&self.shares[&from], &self.shares[&to]);
-        let gap = self.weight(from) - self.weight(to);
-        let is_wanted = gap > self.tolerance || taker.is_receiving || taker.ranks.is_empty();
-        let movable = giver.ranks.difference(&taker.ranks).copied().filter(|&rank| {
-            let shard = &self.shards[rank];
-            shard.weight() < gap
-                && (is_wanted || shard.holders.contains(&to))
-                && self.neighbours(rank, to, from) <= self.neighbours(rank, from, from)
-        });
-        movable.min_by_key(|&rank| {
-            let shard = &self.shards[rank];
-            let cost = i8::from(shard.holders.contains(&from)) - i8::from(shard.holders.contains(&to));
-            let changes_gap = giver.changes - taker.changes - 2 * i128::from(shard.changes);
-            (cost, changes_gap.abs(), (gap - 2 * shard.weight()).abs())
-        })
-    }
+    let pieces = shards.iter().cloned().map(|Load { bytes, changes, holders: target }| {
+        let replicas = target.clone();
+        Piece { bytes, changes, replicas, target, ..Piece::default() }
+    });
+    let members = members.iter().map(|(id, zone)| (*id, Member { zone: zone.clone(), ..Member::default() }));
+    Layout::new(pieces.collect(), members.collect(), copies).spread(leader, Aim::Balance)
 }
 
 /// The number of shards that an even spread needs.
@@ -270,12 +127,16 @@ pub fn cut(start: &Bytes, bytes: u64, samples: &[Bytes], pieces: usize) -> Vec<(
 
 /// The key at which to split a shard in two, from keys that divide its bytes evenly. It tears as few
 /// prefixes that end in `/` as it can, such as the kinds of Kubernetes, and leaves at least an eighth
-/// on each side. `None` if one key has too many of the bytes.
-pub(crate) fn halve(samples: &[Bytes]) -> Option<Bytes> {
+/// on each side. If one key has too many of the bytes, the cut is just before that key, or else
+/// just after it, so that its neighbours can move to other members.
+pub(crate) fn halve(start: &[u8], samples: &[Bytes]) -> Option<Bytes> {
     let margin = samples.len().div_ceil(8).max(1);
     let places = (margin..=samples.len().checked_sub(margin)?).filter(|at| samples[at - 1] < samples[*at]);
     let cuts = places.map(|at| (boundary(&samples[at - 1], &samples[at]), at));
-    cuts.min_by_key(|((_, torn), at)| (*torn, at.abs_diff(samples.len() / 2))).map(|((key, _), _)| key)
+    let best = cuts.min_by_key(|((_, torn), at)| (*torn, at.abs_diff(samples.len() / 2)));
+    let large = &samples[samples.len() / 2];
+    let beside = if large[..] > *start { large.clone() } else { successor(large) };
+    best.map(|((key, _), _)| key).or(Some(beside).filter(|cut| cut.len() <= KEY_BYTES_MAX))
 }
 
 /// A short prefix of `key` that is above `before`, and the number of prefixes ending in `/` that
@@ -410,14 +271,16 @@ mod tests {
             small("a").skip(1).chain(vec!["big".into(); 60]).chain(small("c")).collect();
         let cuts = cut(&Bytes::new(), 100, &samples, 10);
         assert_eq!(Vec::from_iter(cuts.iter().map(|(_, bytes)| *bytes)), [10, 10, 60, 10, 10]);
-        assert_eq!(halve(&vec!["big".into(); 63]), None);
+        let halved = ["a", "big"].map(|start| halve(start.as_bytes(), &vec!["big".into(); 63]));
+        assert_eq!(halved, ["big", "big\0"].map(|key| Some(key.into())));
     }
 
     #[test]
     fn a_shard_is_halved_between_kinds_if_it_can_be() {
         let keys =
             |kind: &'static str, count| (0..count).map(move |n| Bytes::from(format!("/r/{kind}/{n:02}")));
-        let halved = |events, pods| halve(&Vec::from_iter(keys("events", events).chain(keys("pods", pods))));
+        let halved =
+            |events, pods| halve(b"", &Vec::from_iter(keys("events", events).chain(keys("pods", pods))));
         assert_eq!([halved(50, 13), halved(60, 3)], ["/r/pods/", "/r/events/31"].map(|key| Some(key.into())));
     }
 

@@ -70,9 +70,8 @@ pub fn is_change(method: RpcMethod, request: &Bytes) -> bool {
         Range | RangeStream | Watch | LeaseKeepAlive | LeaseTimeToLive | LeaseLeases | MemberList
         | Status | Hash | HashKv | Snapshot | AuthStatus | Authenticate | UserGet | UserList | RoleGet
         | RoleList | Leader | Observe | InspectMember | InspectRecord | ShardsList | ShardsReplicas
-        | ShardsCut | ShardsSample | MovingState | LoadTraffic | LoadSizes | HealthCheck | HealthWatch => {
-            false
-        }
+        | ShardsCut | ShardsIntents | ShardsSample | MovingState | LoadTraffic | LoadSizes | HealthCheck
+        | HealthWatch => false,
         _ => true,
     }
 }

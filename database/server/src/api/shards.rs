@@ -8,8 +8,10 @@ use synod_storage::kv::Span;
 use tonic::Status;
 
 use super::edge::Edge;
-use crate::member_api::MemberApi;
-use crate::member_api::shard_map::{Abandonment, AutoMode, Plan, SHARDS_MAX};
+use crate::member_api::shard_map::{
+    AWAY_SECONDS_MAX, Abandonment, AutoMode, IntentChange, Intents, Plan, SHARDS_MAX,
+};
+use crate::member_api::{Consistency, MemberApi};
 use crate::proto::shards as pb;
 
 /// The Shards service.
@@ -73,14 +75,56 @@ impl<B: MemberApi> ShardsService<B> {
     /// Sets the boundaries and the targets of the shards.
     pub async fn plan(&self, request: pb::PlanRequest) -> Result<pb::PlanResponse, Status> {
         super::check::size(&request, &self.0.limits)?;
-        let members = |ids: Vec<u64>| ids.into_iter().map(NodeId).collect::<BTreeSet<_>>();
-        let mut plan = Plan::default();
-        (plan.after.0, plan.copies) = (request.after, request.copies);
-        plan.zones = request.zones.into_iter().map(|zone| (NodeId(zone.member_id), zone.name)).collect();
-        plan.shards = request.shards.into_iter().map(|shard| (shard.start, members(shard.target))).collect();
-        self.0.backend.plan_shards(plan).await?;
+        self.0.backend.plan_shards(plan_of(request)).await?;
         Ok(pb::PlanResponse {})
     }
+
+    /// What operators have decided about members and shards.
+    pub async fn intents(&self, request: pb::IntentsRequest) -> Result<pb::IntentList, Status> {
+        let consistency =
+            if request.serializable { Consistency::Serializable } else { Consistency::Linearizable };
+        let Intents { leaving, away, boundaries, pinned, .. } = self.0.backend.intents(consistency).await?;
+        Ok(pb::IntentList {
+            leaving: leaving.iter().map(|id| id.0).collect(),
+            away: away.into_iter().map(|(id, seconds)| pb::Absence { member_id: id.0, seconds }).collect(),
+            boundaries: boundaries.into_iter().collect(),
+            pinned: pinned.into_iter().collect(),
+        })
+    }
+
+    /// Changes these decisions.
+    pub async fn intend(&self, request: pb::IntendRequest) -> Result<pb::PlanResponse, Status> {
+        super::check::size(&request, &self.0.limits)?;
+        let mut change = IntentChange::default();
+        change.plan = request.plan.map(plan_of);
+        [change.removed, change.added] =
+            [request.removed, request.added].map(|list| intents_of(list.unwrap_or_default()));
+        if let Some(seconds) = change.added.away.values().find(|seconds| **seconds > AWAY_SECONDS_MAX) {
+            return Err(Status::invalid_argument(format!(
+                "synod: expected an absence of at most {AWAY_SECONDS_MAX} seconds, found {seconds}"
+            )));
+        }
+        self.0.backend.change_intents(change).await?;
+        Ok(pb::PlanResponse {})
+    }
+}
+
+fn plan_of(request: pb::PlanRequest) -> Plan {
+    let members = |ids: Vec<u64>| ids.into_iter().map(NodeId).collect::<BTreeSet<_>>();
+    let mut plan = Plan::default();
+    (plan.after.0, plan.copies) = (request.after, request.copies);
+    plan.zones = request.zones.into_iter().map(|zone| (NodeId(zone.member_id), zone.name)).collect();
+    plan.shards = request.shards.into_iter().map(|shard| (shard.start, members(shard.target))).collect();
+    plan
+}
+
+fn intents_of(list: pb::IntentList) -> Intents {
+    let mut intents = Intents::default();
+    intents.leaving.extend(list.leaving.into_iter().map(NodeId));
+    intents.away.extend(list.away.iter().map(|absence| (NodeId(absence.member_id), absence.seconds)));
+    intents.boundaries.extend(list.boundaries);
+    intents.pinned.extend(list.pinned);
+    intents
 }
 
 fn span_and_pieces(pb::CutRequest { start, end, pieces }: pb::CutRequest) -> Result<(Span, usize), Status> {

@@ -182,6 +182,8 @@ table! {
     ShardsSample: Root, [], unary!(ShardsService.sample);
     ShardsAuto: Root, [], unary!(ShardsService.auto);
     ShardsAbandon: Root, [], unary!(ShardsService.abandon);
+    ShardsIntents: Root, [], unary!(ShardsService.intents);
+    ShardsIntend: Root, [], unary!(ShardsService.intend);
 
     MovingState: Root, [], unary!(MovingService.state);
     MovingOrder: Root, [], unary!(MovingService.order);

@@ -13,6 +13,8 @@ import { bytes, count, number } from "../lib/words.js";
 const EQUAL_SHARE = 0.2;
 /** A narrower shard has no label, as a share of the strip. */
 const LABELLED_MIN = 0.045;
+/** The same for its number. */
+const NUMBERED_MIN = 0.012;
 /** Beyond this number of shards, the gaps between them would take the room. */
 const SPACED_MAX = 120;
 /** @type {Record<string, string>} */
@@ -34,14 +36,20 @@ export function keyspaceStrip({ shards }, members) {
     "grid-template-columns": widths.map((width) => `minmax(0, ${Math.max(1, Math.round(width * 1e4))}fr)`).join(" "),
     "column-gap": shards.length > SPACED_MAX ? "0" : "2px",
   };
+  const running = new Set(members.filter(({ status }) => status).map(({ name }) => name));
+  const stopped = shards.map(({ replicas }) => 2 * replicas.filter((name) => running.has(name)).length <= replicas.length);
+  // The headline names shards by these numbers, so a stopped one has its number however narrow it is.
+  const numbers = widths.map((width, rank) =>
+    h("span", { class: stopped[rank] ? "stopped" : "" }, stopped[rank] || width >= NUMBERED_MIN ? `${rank + 1}` : ""));
   const piece = (/** @type {Shard} */ shard, /** @type {number} */ rank) =>
     h("div", {
-      class: shard.bytes === null ? "shard unknown" : "shard", title: describe(shard, rank),
+      class: `shard${shard.bytes === null ? " unknown" : ""}${stopped[rank] ? " stopped" : ""}`,
+      title: describe(shard, rank) + (stopped[rank] ? "\nIt takes no changes" : ""),
       style: { "--shade": `${Math.round(8 + 34 * (shard.changes ?? 0) / busiest)}%` },
     }, widths[rank] >= LABELLED_MIN && [
       h("b", {}, label(shard.start, shards[rank - 1]?.start ?? "")),
       h("span", {}, shard.bytes === null ? "?" : bytes(shard.bytes)),
-      h("span", {}, shard.changes ? `${number(shard.changes)}/s` : ""),
+      h("span", {}, stopped[rank] ? "stopped" : shard.changes ? `${number(shard.changes)}/s` : ""),
     ]);
   const holder = (/** @type {import("./parts.js").Member} */ { name, status }) => {
     const held = shards.filter(({ replicas }) => replicas.includes(name));
@@ -51,10 +59,14 @@ export function keyspaceStrip({ shards }, members) {
       h("div", { class: "holder", title: name }, name),
       h("div", { class: status ? "copies" : "copies silent", style, role: "img", "aria-label": `${name} holds ${count(held.length, "shard")}` },
         shards.map((shard, rank) => h("i", { class: state(shard), title: state(shard) && describe(shard, rank) }))),
-      h("div", { class: "n unit" }, bytes(held.reduce((sum, shard) => sum + (shard.bytes ?? 0), 0))),
+      h("div", { class: "n unit" }, status ? bytes(held.reduce((sum, shard) => sum + (shard.bytes ?? 0), 0)) : "no answer"),
     ];
   };
-  return [h("div"), h("div", { class: "strip", style }, shards.map(piece)), h("div"), members.map(holder)];
+  return [
+    h("div", { class: "unit" }, "Shard"), h("div", { class: "shard-numbers", style }, numbers), h("div"),
+    h("div"), h("div", { class: "strip", style }, shards.map(piece)), h("div"),
+    members.map(holder),
+  ];
 }
 
 /**

@@ -46,7 +46,17 @@ fn keys_stay_while_an_operator_moves_their_shards() {
     machine.ok("synod shard rebalance --keep-boundaries --without n4 --yes");
     assert_eq!(replicas(&machine), ["n1,n2,n3"; 2]);
     assert_shown("docs/operate/shards.md", "$ synod shard list", &machine.ok("synod shard list"), &[]);
-    machine.ok("synod shard move 2 --from n3 --to n4 --yes");
+    wait_until(|| {
+        machine.run("synod status").1.contains("n4 is leaving. Every shard survives the loss of a zone.")
+    });
+    machine.ok("synod shard move 2 --from n3 --to n4 --yes; synod shard away --zone c --for 30m");
+    let list = machine.ok("synod shard list");
+    assert!(
+        list.contains("  pinned") && list.matches("away for").count() == 2 && !list.contains("leaving"),
+        "{list}"
+    );
+    let list = machine.ok("synod shard back n3 n4 >&2; synod shard unpin 2 >&2; synod shard list");
+    assert!(!list.contains("pinned") && !list.contains("away"), "{list}");
     assert_eq!(replicas(&machine), ["n1,n2,n3", "n1,n2,n4"]);
     let status = machine.ok("synod status");
     assert!(status.contains("Each key has 3 copies; 1 may be lost."), "{status}");

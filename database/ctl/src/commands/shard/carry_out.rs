@@ -5,11 +5,13 @@ use std::io::{self, IsTerminal as _};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use synod_api::shards::IntendRequest;
 use synod_cli_support::progress::ProgressLine;
-use synod_cli_support::{Exit, Failure, Signals};
-use synod_client::survey::{Freshness, Survey, first_obstacle, leavers};
+use synod_cli_support::{Exit, Failure, Signals, note};
+use synod_client::survey::{Freshness, Survey, first_obstacle, leavers, unless_missing};
 use synod_client::words::{counted, percent, size};
-use synod_client::{Client, Options, call};
+use synod_client::{Client, Options, Repeat, call};
+use synod_database::shard_map::ShardError;
 
 use super::GOES_ON;
 use super::proposal::Proposal;
@@ -20,6 +22,8 @@ pub const PATIENCE: Duration = Duration::from_secs(60);
 const PATIENCE_WITH_ABSENT: Duration = Duration::from_secs(15);
 /// The pause between two surveys doubles from the first value to the second.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(1));
+/// The most plans of one command.
+const ATTEMPTS_MAX: usize = 5;
 
 /// Asks at the terminal whether to go on.
 pub fn confirm() -> Result<(), Failure> {
@@ -37,11 +41,41 @@ pub fn confirm() -> Result<(), Failure> {
     is_yes.then_some(()).ok_or_else(|| Failure::refused("not confirmed, so nothing was changed"))
 }
 
-/// Sends a plan. Returns a lower bound of `planned` for the maps that have it.
+/// Sends a plan with its intents. Returns a lower bound of `planned` for the maps that have it.
 pub async fn submit(options: &Options, proposal: &Proposal<'_>) -> Result<u64, Failure> {
-    let (client, request) = (Client::new(options)?, proposal.request());
-    call!(client, Forbidden, shards.plan(request)).await?;
-    Ok(request.after + 1)
+    let (client, map, intents) = (Client::new(options)?, &proposal.survey.map, proposal.intents());
+    let plan = proposal.is_change().then(|| proposal.request());
+    // In a divided keyspace both go into one entry, or the planner could act between them.
+    let is_joint = map.divided && intents != IntendRequest::default();
+    if !(is_joint && intend(&client, &IntendRequest { plan: plan.clone(), ..intents.clone() }).await?) {
+        if let Some(plan) = plan.clone() {
+            call!(client, Forbidden, shards.plan(plan)).await?;
+        }
+        if !intend(&client, &intents).await? {
+            note!("A member runs an older version, so the planner may undo this later.");
+        }
+    }
+    Ok(map.planned + u64::from(plan.is_some()))
+}
+
+/// Changes the intents. Returns `false` if some member is too old for them.
+pub async fn intend(client: &Client, request: &IntendRequest) -> Result<bool, Failure> {
+    let send = async |channel| unless_missing(synod_client::shards(channel).intend(request.clone()).await);
+    Ok(*request == IntendRequest::default() || client.call(Repeat::Forbidden, send).await?.is_some())
+}
+
+/// Repeats a command whose plan is refused because the planner's came first.
+pub async fn insist<T>(command: impl AsyncFn() -> Result<T, Failure>) -> Result<T, Failure> {
+    let is_overtaken = |message: &str| message.contains(&ShardError::MapChanged.to_string());
+    for _ in 1..ATTEMPTS_MAX {
+        match command().await {
+            Err(failure) if failure.message.as_deref().is_some_and(is_overtaken) => {
+                note!("The shards have changed meanwhile, so this command plans again.");
+            }
+            result => return result,
+        }
+    }
+    command().await
 }
 
 /// Shows progress until the shards with some first keys are at their targets, in a map that is at

@@ -47,7 +47,9 @@ fn shard_table(survey: &Survey, is_hexadecimal: bool) -> Table {
             || ["-"; 3].map(str::to_owned),
             |of| [grouped(of.keys), size(of.bytes), format!("{}/s", grouped(of.changes))],
         );
-        let place = [survey.names(&shard.replicas).join(" "), note(survey, rank)];
+        let notes =
+            [note(survey, rank), pin(survey, rank).to_owned()].into_iter().filter(|note| !note.is_empty());
+        let place = [survey.names(&shard.replicas).join(" "), Vec::from_iter(notes).join("; ")];
         [(rank + 1).to_string(), start].into_iter().chain(figures).chain(place).collect()
     };
     Table::new("shard,from,keys,size,changes,held by,note", (0..survey.map.shards.len()).map(row))
@@ -71,6 +73,11 @@ fn member_table(survey: &Survey) -> Table {
             }
             Err(reason) => ("-".into(), "-".into(), reason.clone()),
         };
+        let leaving = survey.intents.leaving.contains(&id).then(|| "leaving".to_owned());
+        let away = survey.away_seconds(id).map(|seconds| format!("away for {}", words::time(seconds)));
+        let note =
+            Vec::from_iter(leaving.into_iter().chain(away).chain(Some(note).filter(|note| !note.is_empty())))
+                .join("; ");
         vec![survey.name(id), zone.into(), count.to_string(), size(bytes), store, quota, note]
     };
     Table::new("member,zone,shards,size,used,quota,note", survey.peers.iter().map(row))
@@ -87,6 +94,14 @@ fn fullness(survey: &Survey, id: u64) -> Option<String> {
 fn share(survey: &Survey, id: u64) -> (usize, u64) {
     let held = (0..survey.map.shards.len()).filter(|rank| survey.map.shards[*rank].replicas.contains(&id));
     (held.clone().count(), held.filter_map(|rank| survey.figures(rank)).map(|of| of.bytes).sum())
+}
+
+fn pin(survey: &Survey, rank: usize) -> &'static str {
+    match &survey.map.shards[rank].start {
+        start if survey.intents.pinned.contains(start) => "pinned",
+        start if survey.intents.boundaries.contains(start) => "first key pinned",
+        _ => "",
+    }
 }
 
 /// Everything about a shard that is not as it shall be.
@@ -133,7 +148,7 @@ fn to_json(survey: &Survey) -> String {
             object = object.number_always("changes_per_second", of.changes);
         }
         let object = object.raw("replicas", &names(&shard.replicas)).raw("target", &names(&shard.target));
-        object.text("note", &note(survey, rank)).finish()
+        object.text("note", &note(survey, rank)).text("pin", pin(survey, rank)).finish()
     });
     let members = survey.peers.iter().map(|peer| {
         let id = peer.member.id;
@@ -143,6 +158,8 @@ fn to_json(survey: &Survey) -> String {
             .text("name", &survey.name(id))
             .text("zone", survey.zone(id))
             .raw("answers", &peer.answer.is_ok().to_string())
+            .raw("leaving", &survey.intents.leaving.contains(&id).to_string())
+            .number("away_seconds", survey.away_seconds(id).unwrap_or(0))
             .number_always("shards", count as u64)
             .number_always("bytes", bytes);
         match &peer.answer {

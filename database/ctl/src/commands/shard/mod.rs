@@ -6,6 +6,8 @@
 
 mod abandon;
 mod carry_out;
+mod evacuation;
+mod intents;
 mod listing;
 mod proposal;
 #[cfg(test)]
@@ -17,12 +19,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clap::Subcommand;
-use synod_api::shards::{AutoRequest, CutRequest, ReplicasRequest, Shard};
+use synod_api::shards::{AutoRequest, CutRequest, ReplicasRequest};
 use synod_cli_support::go_syntax::duration;
 use synod_cli_support::{Exit, Failure, note};
 use synod_client::json::Object;
 use synod_client::survey::{self, Freshness, Survey};
-use synod_client::words;
 use synod_client::{self as client, Client, Options, Repeat, call};
 use synod_database::shard_map::placement;
 
@@ -30,7 +31,9 @@ use super::{Context, block_on};
 use crate::format::Format;
 use abandon::Abandonment;
 pub use carry_out::confirm;
-use carry_out::{PATIENCE, submit, watch};
+use carry_out::{PATIENCE, insist, intend, submit, watch};
+pub(crate) use evacuation::evacuate;
+use intents::{Announcement, Members, parse_absence};
 use proposal::Proposal;
 
 const EXAMPLES: &str = "\
@@ -59,23 +62,28 @@ Examples:
   synod shard rebalance --without n2   take all shards away from n2
 
 Learners and members that are down get no shards. The copies that a lost
-member held are made anew on the others.
+member held are made anew on the others. The members of --without are marked
+as leaving, and stay empty until `synod shard back` or the next rebalance.
 ";
 const SPLIT_EXAMPLES: &str = "\
 Examples:
   synod shard split /registry/events/ /registry/leases/
 
 A split moves no data: both parts stay with the members that hold the shard.
+The planner keeps the new boundaries until `synod shard unpin`.
 ";
 const MERGE_EXAMPLES: &str = "\
 Examples:
   synod shard merge 2      join the shards 2 and 3
 
-If different members hold the two, the smaller one is moved first.
+If different members hold the two, the smaller one is moved first. The planner
+leaves the result alone until `synod shard unpin`.
 ";
 const MOVE_EXAMPLES: &str = "\
 Examples:
   synod shard move 2 --from n1 --to n4
+
+Until `synod shard unpin`, the planner moves the shard only for a repair.
 ";
 const COPIES_EXAMPLES: &str = "\
 Examples:
@@ -91,6 +99,26 @@ Examples:
 
 The leader logs each step with its reason, and `synod status` names the next
 one. No mode divides a whole keyspace: `synod shard rebalance` does that.
+";
+const AWAY_EXAMPLES: &str = "\
+Examples:
+  synod shard away n2 --for 30m
+  synod shard away --zone b --for 2h
+
+The wait for their replacement begins only after that time, except in a shard
+that has lost its majority. Repeat the command to set another time.
+";
+const BACK_EXAMPLES: &str = "\
+Examples:
+  synod shard back n2
+  synod shard back --zone b
+";
+const UNPIN_EXAMPLES: &str = "\
+Examples:
+  synod shard unpin 2 5
+  synod shard unpin --all
+
+`split` pins the first key of a shard. `move` and `merge` pin the whole shard.
 ";
 const ABANDON_EXAMPLES: &str = "\
 Examples:
@@ -178,6 +206,31 @@ enum Action {
         #[arg(short, long, hide = true)]
         yes: bool,
     },
+    /// Announce that members will be down for a time, so that nothing is copied
+    #[command(before_help = AWAY_EXAMPLES)]
+    Away {
+        #[command(flatten)]
+        members: Members,
+        /// How long they may be down, from now on
+        #[arg(long = "for", value_parser = parse_absence, value_name = "TIME")]
+        time: Duration,
+    },
+    /// End the absence of members early, or keep members that were leaving
+    #[command(before_help = BACK_EXAMPLES)]
+    Back {
+        #[command(flatten)]
+        members: Members,
+    },
+    /// Leave shards that were split, merged or moved by hand to the planner again
+    #[command(before_help = UNPIN_EXAMPLES)]
+    Unpin {
+        /// The numbers of the shards in `synod shard list`
+        #[arg(value_parser = parse_shard, value_name = "SHARD", required_unless_present = "all")]
+        shards: Vec<usize>,
+        /// Unpin all shards
+        #[arg(long, conflicts_with = "shards")]
+        all: bool,
+    },
     /// Give up the keys of a shard whose replicas are all lost
     #[command(before_help = ABANDON_EXAMPLES)]
     Abandon {
@@ -197,7 +250,7 @@ enum Action {
 enum Mode {
     /// Do nothing
     Off,
-    /// Replace lost replicas, and keep up copies and zones; the default
+    /// Replace lost replicas, relieve full members, and keep up zones; the default
     Repair,
     /// Also split, merge and move shards, by their size and their load
     On,
@@ -246,12 +299,41 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
         Action::Abandon { shard, dry_run, yes } => {
             block_on(abandon(context, &options, *shard, (*dry_run, *yes)))
         }
+        Action::Away { members, time } => block_on(announce(context, &options, |survey| {
+            Ok(Announcement::away(survey, &members.find(survey)?, *time))
+        })),
+        Action::Back { members } => block_on(announce(context, &options, |survey| {
+            Ok(Announcement::back(survey, &members.find(survey)?))
+        })),
+        Action::Unpin { shards, .. } => block_on(announce(context, &options, |survey| {
+            let ranks: Result<Vec<usize>, _> = shards.iter().map(|shard| survey.rank(*shard)).collect();
+            Ok(Announcement::unpin(survey, &ranks?))
+        })),
+        // The other commands name shards by numbers, which another plan may change. JSON has one
+        // plan.
+        Action::Rebalance { manner, .. } | Action::Split { manner, .. } | Action::Copies { manner, .. }
+            if context.printer().format != Format::Json =>
+        {
+            block_on(insist(async || change(context, &options, &arguments.action, manner).await))
+        }
         Action::Rebalance { manner, .. }
         | Action::Split { manner, .. }
         | Action::Merge { manner, .. }
         | Action::Move { manner, .. }
         | Action::Copies { manner, .. } => block_on(change(context, &options, &arguments.action, manner)),
     }
+}
+
+async fn announce(
+    context: &Context,
+    options: &Options,
+    make: impl Fn(&Survey) -> Result<Announcement, Failure>,
+) -> Result<Exit, Failure> {
+    let announcement = make(&Survey::take(options, Freshness::Current).await?)?;
+    if !intend(&Client::new(options)?, &announcement.request).await? {
+        return Err(Failure::refused("a member does not have this command: upgrade all members first"));
+    }
+    context.printer().finish(&announcement)
 }
 
 async fn auto(context: &Context, options: &Options, mode: Option<Mode>) -> Result<Exit, Failure> {
@@ -268,7 +350,9 @@ async fn auto(context: &Context, options: &Options, mode: Option<Mode>) -> Resul
     }
     let meaning = match mode.as_str() {
         "off" => "the cluster changes its shards only on command",
-        "repair" => "the cluster replaces replicas that stay down or behind",
+        "repair" => {
+            "the cluster replaces replicas that stay down or behind, and relieves members that fill up"
+        }
         _ => "the cluster repairs, splits, merges and moves its shards",
     };
     printer.line(format_args!("The mode is {mode}: {meaning}."))?;
@@ -325,13 +409,12 @@ async fn change(
     if manner.dry_run {
         return Ok(Exit::Fine);
     }
-    let mut planned = survey.map.planned;
-    if proposal.is_change() || proposal.then_merge.is_some() {
-        if !manner.yes {
-            confirm()?;
-        }
-        planned = submit(options, &proposal).await?;
-    } else if proposal.awaited().is_empty() {
+    let is_change = proposal.is_change() || proposal.then_merge.is_some();
+    if is_change && !manner.yes {
+        confirm()?;
+    }
+    let planned = submit(options, &proposal).await?;
+    if !is_change && proposal.awaited().is_empty() {
         return Ok(Exit::Fine);
     }
     let unfinished = |failure: Failure| match proposal.then_merge {
@@ -346,6 +429,7 @@ async fn change(
     let took = watch(options, (planned, &proposal.awaited()), manner.patience.unwrap_or(PATIENCE))
         .await
         .map_err(unfinished)?;
+    proposal.check_outcome(&Survey::take(options, Freshness::Any).await?)?;
     if let Some(start) = &proposal.then_merge {
         let survey = Survey::take(options, Freshness::Current).await.map_err(unfinished)?;
         submit(options, &Proposal::finish_merge(&survey, start)?).await?;
@@ -366,14 +450,20 @@ async fn propose<'s>(
 ) -> Result<Proposal<'s>, Failure> {
     let mut proposal = Proposal::new(survey);
     match action {
-        Action::List | Action::Auto { .. } | Action::Abandon { .. } => {}
+        Action::List
+        | Action::Auto { .. }
+        | Action::Abandon { .. }
+        | Action::Away { .. }
+        | Action::Back { .. }
+        | Action::Unpin { .. } => {}
         Action::Rebalance { without, keep_boundaries, .. } => {
             let without = without.iter().map(|name| survey.find(name)).collect::<Result<Vec<_>, _>>()?;
-            let members = proposal.choose_members(&without)?;
+            proposal.rebalance_without(&without);
+            let members = proposal.choose_members()?;
             if !keep_boundaries {
                 cut_large_shards(options, &mut proposal, members.len()).await?;
             }
-            proposal.spread(&members, survey::leader(options).await);
+            proposal.spread(&members, survey::leader(options).await)?;
         }
         Action::Split { keys, .. } => {
             proposal.split(keys.iter().map(|key| Bytes::copy_from_slice(key.as_bytes())).collect())?;
@@ -384,8 +474,8 @@ async fn propose<'s>(
         }
         Action::Copies { copies, .. } => {
             proposal.set_copies(*copies)?;
-            let members = proposal.choose_members(&[])?;
-            proposal.spread(&members, survey::leader(options).await);
+            let members = proposal.choose_members()?;
+            proposal.spread(&members, survey::leader(options).await)?;
         }
     }
     Ok(proposal)
@@ -425,44 +515,4 @@ async fn cut_large_shards(
         proposal.cut(rank, placement::cut(&start, sizes[rank], &samples.keys, pieces));
     }
     Ok(())
-}
-
-/// Moves the shards of a member to the others, before it is removed. So no shard lacks a copy for
-/// a moment. The cluster replaces the copies of a member that is down by itself, after the removal.
-pub(crate) async fn evacuate(options: &Options, member: u64) -> Result<(), Failure> {
-    match call!(Client::new(options)?, Allowed, shards.replicas(ReplicasRequest {})).await {
-        Ok(map) if map.divided => {}
-        Err(failure) if failure.exit == Exit::Unreachable => return Err(failure),
-        // The keyspace is whole, or the server has no shards.
-        _ => return Ok(()),
-    }
-    let survey = Survey::take(options, Freshness::Current).await?;
-    let is_named = |shard: &&Shard| shard.replicas.contains(&member) || shard.target.contains(&member);
-    let (name, count) = (survey.name(member), survey.map.shards.iter().filter(is_named).count());
-    if count == 0 {
-        return Ok(());
-    }
-    let shards = words::counted(count, "shard");
-    if survey.answer(member).is_none() {
-        let is_lost = |rank: &usize| is_named(&&survey.map.shards[*rank]) && survey.is_lost(*rank);
-        let lost: Vec<usize> = (0..survey.map.shards.len()).filter(is_lost).collect();
-        if !lost.is_empty() {
-            let lost = words::shards(&lost);
-            note!(
-                "{name} holds {shards} and does not answer. No running member holds {lost}: see `synod shard abandon --help`."
-            );
-            return Ok(());
-        }
-        note!("{name} holds {shards} and does not answer. The cluster will copy them from other members.");
-        return Ok(());
-    }
-    let moved = async {
-        let mut proposal = Proposal::new(&survey);
-        let members = proposal.choose_heirs(member)?;
-        proposal.spread(&members, survey::leader(options).await);
-        proposal.check()?;
-        note!("{name} holds {shards}, which must move to other members first.\n{}", proposal.text());
-        watch(options, (submit(options, &proposal).await?, &proposal.awaited()), PATIENCE).await
-    };
-    moved.await.map(drop).map_err(|failure| failure.within(&format!("{name} was not removed")))
 }

@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use synod_api::shards::{PlanRequest, PlannedShard, Zone};
+use synod_api::shards::{IntendRequest, IntentList, PlanRequest, PlannedShard, Zone};
 use synod_cli_support::Failure;
 use synod_client::json::{self, Object};
 use synod_client::survey::Survey;
 use synod_client::words::{self, counted, grouped, listed, size};
-use synod_database::shard_map::placement::{Load, NodeId, place};
+use synod_database::shard_map::layout::{Aim, FILL_PERCENT_MAX, Layout, Member, Piece, Takes};
+use synod_database::shard_map::placement::NodeId;
 use synod_database::shard_map::{KEY_BYTES_MAX, SHARDS_MAX};
 
 use crate::format::{Answer, Format, Printer};
@@ -26,6 +27,7 @@ pub struct Planned {
     /// The members that hold its keys now.
     replicas: BTreeSet<u64>,
     pub target: BTreeSet<u64>,
+    is_pinned: bool,
 }
 
 #[derive(Debug)]
@@ -39,6 +41,12 @@ pub struct Proposal<'s> {
     lines: Vec<String>,
     /// The first keys of the shards that the command is about; `None` for all.
     focus: Option<Vec<Bytes>>,
+    /// The members that shall be leaving, and the boundaries that the command pins.
+    leaving: BTreeSet<u64>,
+    boundaries: Vec<Bytes>,
+    may_unpin: bool,
+    /// The least important aim for which shards move.
+    pub last_aim: Aim,
 }
 
 impl<'s> Proposal<'s> {
@@ -50,7 +58,14 @@ impl<'s> Proposal<'s> {
             let (replicas, target): (BTreeSet<u64>, BTreeSet<u64>) =
                 (current(&shard.replicas), current(&shard.target));
             let target = if target.is_empty() { replicas.clone() } else { target };
-            Planned { start: shard.start.clone(), bytes: of.bytes, changes: of.changes, replicas, target }
+            Planned {
+                start: shard.start.clone(),
+                bytes: of.bytes,
+                changes: of.changes,
+                replicas,
+                target,
+                is_pinned: survey.intents.pinned.contains(&shard.start),
+            }
         });
         Self {
             survey,
@@ -59,6 +74,10 @@ impl<'s> Proposal<'s> {
             then_merge: None,
             lines: Vec::new(),
             focus: None,
+            leaving: survey.intents.leaving.iter().copied().collect(),
+            boundaries: Vec::new(),
+            may_unpin: false,
+            last_aim: Aim::Balance,
         }
     }
 
@@ -79,11 +98,16 @@ impl<'s> Proposal<'s> {
         Ok(())
     }
 
-    /// The members that may get shards.
-    pub fn choose_members(&mut self, without: &[u64]) -> Result<Vec<u64>, Failure> {
-        let members = self.available(without)?;
+    /// Makes this plan a rebalance, after which exactly these members are leaving.
+    pub fn rebalance_without(&mut self, leavers: &[u64]) {
+        (self.leaving, self.may_unpin) = (leavers.iter().copied().collect(), true);
+    }
+
+    /// The members that may hold shards.
+    pub fn choose_members(&mut self) -> Result<Vec<u64>, Failure> {
+        let members = self.available()?;
         let all = self.survey.peers.iter().filter(|peer| !peer.member.is_learner).count();
-        let stays_whole = !self.survey.map.divided && without.is_empty();
+        let stays_whole = !self.survey.map.divided && self.leaving.is_empty();
         if !stays_whole && members.len() < all.min(self.copies as usize) {
             let (copies, found) = (counted(self.copies as usize, "copy"), counted(members.len(), "member"));
             return Err(Failure::refused(format!(
@@ -106,21 +130,35 @@ impl<'s> Proposal<'s> {
     /// The members that take over the shards of one that leaves, even if they are too few for all
     /// copies.
     pub fn choose_heirs(&mut self, leaver: u64) -> Result<Vec<u64>, Failure> {
-        let heirs = self.available(&[leaver])?;
-        if heirs.is_empty() {
+        self.leaving.insert(leaver);
+        let heirs = self.available()?;
+        let other = self.leaving.iter().find(|id| **id != leaver && self.survey.is_up(**id));
+        if let Some(other) =
+            other.filter(|_| heirs.len() < self.copies as usize).map(|id| self.survey.name(*id))
+        {
+            return Err(Failure::refused(format!(
+                "{other} is leaving too, so too few members are left for all copies: remove it first, or run \
+                 `synod shard back {other}`"
+            )));
+        } else if heirs.is_empty() {
             return Err(Failure::refused("no other member can hold its shards: start or add one"));
         }
         Ok(heirs)
     }
 
-    fn available(&mut self, without: &[u64]) -> Result<Vec<u64>, Failure> {
+    fn available(&mut self) -> Result<Vec<u64>, Failure> {
         let mut members = Vec::new();
-        for peer in self.survey.peers.iter().filter(|peer| !without.contains(&peer.member.id)) {
+        for peer in self.survey.peers.iter().filter(|peer| !self.leaving.contains(&peer.member.id)) {
             let (id, name) = (peer.member.id, self.survey.name(peer.member.id));
             let held = self.shards.iter().filter(|shard| shard.target.contains(&id)).count();
             match &peer.answer {
                 _ if peer.member.is_learner => {
                     self.lines.push(format!("{name} is a learner, and gets no shards."))
+                }
+                _ if self.survey.away_seconds(id).is_some() => {
+                    self.lines
+                        .push(format!("{name} is away, so it is not replaced and gets no further shards."));
+                    members.push(id);
                 }
                 Ok(_) => members.push(id),
                 Err(reason) if self.survey.is_up(id) => {
@@ -149,30 +187,52 @@ impl<'s> Proposal<'s> {
     }
 
     /// Spreads the shards over members. Without any, the targets stay.
-    pub fn spread(&mut self, members: &[u64], leader: Option<u64>) {
+    pub fn spread(&mut self, members: &[u64], leader: Option<u64>) -> Result<(), Failure> {
         if members.is_empty() {
-            return;
+            return Ok(());
         }
         let survey = self.survey;
-        let zones: BTreeMap<NodeId, String> =
-            members.iter().map(|id| (NodeId(*id), survey.zone(*id).to_owned())).collect();
-        let load = |shard: &Planned| {
-            Load::new(shard.bytes, shard.changes, shard.target.iter().copied().map(NodeId).collect())
+        let member = |id: &u64| Member {
+            zone: survey.zone(*id).to_owned(),
+            quota_bytes: survey.answer(*id).map_or(0, |own| own.quota_bytes),
+            takes: if survey.away_seconds(*id).is_some() { Takes::Never } else { Takes::Always },
+            ..Member::default()
         };
-        let loads: Vec<Load> = self.shards.iter().map(load).collect();
-        let mut targets = place(&loads, &zones, self.copies as usize, leader.map(NodeId));
-        let is_tight = |id: &u64| {
-            let held = loads.iter().zip(&targets).filter(|(_, target)| target.contains(&NodeId(*id)));
-            let quota = survey.answer(*id).map_or(0, |own| own.quota_bytes);
-            quota > 0 && held.map(|(load, _)| load.bytes).sum::<u64>() > quota / 2
-        };
-        if members.iter().any(is_tight) {
-            // Room matters more than speed then, so the leader takes a full share.
-            targets = place(&loads, &zones, self.copies as usize, None);
+        let zones: BTreeMap<NodeId, Member> = members.iter().map(|id| (NodeId(*id), member(id))).collect();
+        let ids = |ids: &BTreeSet<u64>| ids.iter().copied().map(NodeId).collect::<BTreeSet<_>>();
+        let mut targets = Vec::from_iter(self.shards.iter().map(|shard| ids(&shard.target)));
+        // A pinned shard moves only if the others cannot make up for it.
+        let may_unpin = self.may_unpin && self.shards.iter().any(|shard| shard.is_pinned);
+        for keeps_pins in [true].into_iter().chain(may_unpin.then_some(false)) {
+            let pieces = self.shards.iter().zip(targets).map(|(shard, target)| Piece {
+                bytes: shard.bytes,
+                changes: shard.changes,
+                replicas: ids(&shard.replicas),
+                target,
+                is_pinned: shard.is_pinned && keeps_pins,
+                ..Piece::default()
+            });
+            targets = Layout::new(pieces.collect(), zones.clone(), self.copies as usize)
+                .spread(leader.map(NodeId), self.last_aim);
+        }
+        if let Some(rank) =
+            targets.iter().position(|target| target.len() < members.len().min(self.copies as usize))
+        {
+            return Err(Failure::refused(format!(
+                "no member has room for a further copy of the {} from {} within {FILL_PERCENT_MAX} % of its quota: \
+                 add members, compact the history, or raise --quota-backend-bytes",
+                size(self.shards[rank].bytes),
+                words::key(&self.shards[rank].start)
+            )));
         }
         let mut stranded = Vec::new();
         for (rank, (shard, target)) in self.shards.iter_mut().zip(targets).enumerate() {
             if shard.replicas.iter().any(|id| survey.is_up(*id)) || shard.target.is_empty() {
+                let is_undone = |id: &u64| members.contains(id) && !target.contains(&NodeId(*id));
+                if shard.is_pinned && may_unpin && shard.target.iter().any(is_undone) {
+                    self.lines.push(format!("Shard {} is unpinned, because it has to move.", rank + 1));
+                    shard.is_pinned = false;
+                }
                 shard.target = target.into_iter().map(|member| member.0).collect();
             } else {
                 stranded.push(rank);
@@ -183,13 +243,14 @@ impl<'s> Proposal<'s> {
             self.lines
                 .push(format!("No member that holds {shards} is up, so there is nothing to copy from."));
         }
-        self.describe_spread(&zones);
+        self.describe_spread(&zones.into_iter().map(|(id, member)| (id, member.zone)).collect());
         let least_of_others =
             |id| members.iter().filter(|other| **other != id).map(|other| self.share(*other)).min();
         let is_spared =
             |id: &u64| members.contains(id) && Some(self.share(*id) / 2 * 3) < least_of_others(*id);
         let spared = leader.filter(is_spared).map(|id| survey.name(id));
         self.lines.extend(spared.map(|name| format!("{name} gets the least, because it leads.")));
+        Ok(())
     }
 
     fn describe_spread(&mut self, zones: &BTreeMap<NodeId, String>) {
@@ -234,7 +295,7 @@ impl<'s> Proposal<'s> {
                 "expected at most {most} shards, but there would be {found}"
             )));
         }
-        self.focus = Some(Vec::new());
+        (self.focus, self.boundaries) = (Some(Vec::new()), keys.iter().cloned().collect());
         for key in keys {
             let rank = self.shards.partition_point(|shard| shard.start <= key).saturating_sub(1);
             let (shown, shard) = (words::key(&key), &self.shards[rank]);
@@ -275,8 +336,9 @@ impl<'s> Proposal<'s> {
             self.then_merge = Some(next.start.clone());
             self.lines.push(format!("{line}. First shard {smaller} moves to {holders}."));
             self.shards[rank + 1].target.clone_from(&target);
+            self.shards[rank + 1].is_pinned = true;
         }
-        self.shards[rank].target = target;
+        (self.shards[rank].target, self.shards[rank].is_pinned) = (target, self.survey.map.divided);
         Ok(())
     }
 
@@ -309,8 +371,12 @@ impl<'s> Proposal<'s> {
             let zone = survey.zone(to);
             let shares_zone = !zone.is_empty() && shard.target.iter().any(|id| survey.zone(*id) == zone);
             shard.target.insert(to);
-            self.lines
-                .push(format!("Shard {number} ({}) will move from {giver} to {taker}.", size(shard.bytes)));
+            shard.is_pinned = true;
+            self.leaving.remove(&to);
+            self.lines.push(format!(
+                "Shard {number} ({}) will move from {giver} to {taker}, and be pinned there.",
+                size(shard.bytes)
+            ));
             self.lines.extend(shares_zone.then(|| format!("It has a copy in zone {zone} already.")));
             return Ok(());
         };
@@ -364,6 +430,26 @@ impl<'s> Proposal<'s> {
         self.shards.iter().filter(is_awaited).map(|shard| shard.start.clone()).collect()
     }
 
+    /// Fails if the planner has taken a move back, as it does when the receiver fills up or fails.
+    pub fn check_outcome(&self, now: &Survey) -> Result<(), Failure> {
+        let awaited = BTreeSet::from_iter(self.awaited());
+        for (rank, found) in now.map.shards.iter().enumerate() {
+            let planned =
+                &self.shards[self.shards.partition_point(|it| it.start <= found.start).saturating_sub(1)];
+            let was_to_go = |id: &&u64| {
+                !planned.target.contains(id) && (self.focus.is_some() || self.leaving.contains(id))
+            };
+            if let Some(id) = found.target.iter().find(was_to_go).filter(|_| awaited.contains(&planned.start))
+            {
+                let (number, name) = (rank + 1, now.name(*id));
+                return Err(Failure::refused(format!(
+                    "the plan was changed meanwhile, and shard {number} is at {name}: see `synod status`"
+                )));
+            }
+        }
+        Ok(())
+    }
+
     pub fn is_change(&self) -> bool {
         let before =
             self.survey.map.shards.iter().map(|shard| (&shard.start, shard.target.iter().copied().collect()));
@@ -390,8 +476,34 @@ impl<'s> Proposal<'s> {
                 format!("{} will be copied to {}.", size(self.bytes_to_copy()), counted(count, "new replica"))
             }
         };
-        let lines = self.lines.iter().map(String::as_str).chain([cost.as_str()]);
+        let before = BTreeSet::from_iter(self.survey.intents.leaving.iter().copied());
+        let leavers = self.survey.names(self.leaving.difference(&before)).into_iter().map(|name| {
+            format!("{name} will be leaving, and get no shards until `synod shard back {name}`.")
+        });
+        let stayers = self
+            .survey
+            .names(before.difference(&self.leaving))
+            .into_iter()
+            .map(|name| format!("{name} stops leaving, and may hold shards again."));
+        let intents = Vec::from_iter(leavers.chain(stayers));
+        let lines = self.lines.iter().chain(&intents).map(String::as_str).chain([cost.as_str()]);
         lines.chain(self.divides().then_some(DIVISION)).collect::<Vec<_>>().join("\n")
+    }
+
+    /// The change of the intents that goes with the plan.
+    pub fn intents(&self) -> IntendRequest {
+        let (before, pinned) = (&self.survey.intents, self.shards.iter().filter(|shard| shard.is_pinned));
+        let old = (BTreeSet::from_iter(before.leaving.clone()), BTreeSet::from_iter(before.pinned.clone()));
+        let new = (self.leaving.clone(), pinned.map(|shard| shard.start.clone()).collect());
+        let [removed, added] = [(&old, &new, Vec::new()), (&new, &old, self.boundaries.clone())].map(
+            |(one, other, boundaries)| {
+                let (leaving, pinned) =
+                    (Vec::from_iter(&one.0 - &other.0), Vec::from_iter(&one.1 - &other.1));
+                Some(IntentList { leaving, pinned, boundaries, away: Vec::new() })
+                    .filter(|list| *list != IntentList::default())
+            },
+        );
+        IntendRequest { plan: None, removed, added }
     }
 
     pub fn request(&self) -> PlanRequest {

@@ -10,6 +10,7 @@ use synod_client::words;
 
 use super::abandon::Abandonment;
 use super::carry_out::Remainder;
+use super::intents::Announcement;
 use super::proposal::Proposal;
 use crate::format::{Format, Printer, Style};
 
@@ -52,8 +53,9 @@ fn survey(rows: &[Row], down: &[u64]) -> Survey {
 
 fn rebalance<'s>(survey: &'s Survey, without: &[u64]) -> Result<Proposal<'s>, Failure> {
     let mut proposal = Proposal::new(survey);
-    let members = proposal.choose_members(without)?;
-    proposal.spread(&members, Some(1));
+    proposal.rebalance_without(without);
+    let members = proposal.choose_members()?;
+    proposal.spread(&members, Some(1))?;
     proposal.check().map(|()| proposal)
 }
 
@@ -111,7 +113,14 @@ fn a_rebalance_replaces_a_member_that_is_down() {
 #[test]
 fn a_plan_that_cannot_work_is_refused() {
     let large: &[Row] = &[("", 90, &[1, 2, 3], &[1, 2, 3]), ("m", 20, &[2, 3, 4], &[2, 3, 4])];
-    assert_refused(rebalance(&survey(large, &[]), &[2]), "n1 would hold 110 MB, but its quota is 100 MB");
+    assert_refused(
+        rebalance(&survey(large, &[]), &[2]),
+        "no member has room for a further copy of the 90 MB",
+    );
+    let large = survey(large, &[]);
+    let mut by_hand = Proposal::new(&large);
+    by_hand.move_copy(1, 2, 1).expect("a valid move");
+    assert_refused(by_hand.check(), "n1 would hold 110 MB, but its quota is 100 MB");
     assert_refused(rebalance(&survey(SPREAD, &[1]), &[2]), "needs 3 copies, but only 2 members");
     let mut hidden = survey(SPREAD, &[4]);
     hidden.map.shards[1].in_touch = vec![4];
@@ -119,6 +128,25 @@ fn a_plan_that_cannot_work_is_refused() {
     let mut proposal = Proposal::new(&hidden);
     proposal.move_copy(0, 1, 4).expect("a valid move");
     assert_refused(proposal.check(), "n4 cannot take a shard");
+}
+
+#[test]
+fn an_absence_that_would_stop_a_shard_gets_a_warning() {
+    let away = |ids| Announcement::away(&survey(SPREAD, &[]), ids, std::time::Duration::from_secs(1_800));
+    assert_eq!(away(&[1, 4]).text, "n1 and n4 may be away for 30 minutes, and keep their shards until then.");
+    assert!(away(&[1, 2]).text.contains("Warning: shard 1 would be left without a majority"));
+    let absent = Survey { intents: away(&[1]).request.added.expect("an absence"), ..survey(SPREAD, &[1]) };
+    assert!(!rebalance(&absent, &[]).expect("a plan").is_change());
+}
+
+#[test]
+fn a_move_that_was_taken_back_is_not_done() {
+    let mut before = survey(SPREAD, &[]);
+    let proposal = rebalance(&before, &[1]).expect("a plan");
+    assert_refused(proposal.check_outcome(&before), "shard 1 is at n1");
+    assert_eq!(proposal.check_outcome(&survey(MOVING, &[])), Ok(()));
+    before.intents.leaving = vec![4];
+    assert_refused(Proposal::new(&before).choose_heirs(1), "`synod shard back n4`");
 }
 
 #[test]
@@ -232,6 +260,9 @@ fn the_status_names_the_shards_that_lack_replicas() {
     ];
     for (rows, down, verdict, text) in table {
         let health = Health::of(&survey(rows, down));
-        assert_eq!((health.verdict, health.text.as_str()), (verdict, text));
+        assert_eq!(
+            (health.verdict, health.text.clone() + &health.advice("", &|_| false)),
+            (verdict, text.to_owned())
+        );
     }
 }

@@ -261,7 +261,9 @@ impl Consensus {
             let counts = match level {
                 _ if fx.peers.is_connected(*member) => true,
                 Level::MEMBERS | Level::CALLERS | Level::LEARNERS | Level::PLANNER => false,
-                Level::TICKETS | Level::TIMES | Level::FENCES => fx.peers.reads_less(*member, level),
+                Level::TICKETS | Level::TIMES | Level::FENCES | Level::INTENTS => {
+                    fx.peers.reads_less(*member, level)
+                }
                 _ => true,
             };
             counts && !fx.peers.reads(*member, level)

@@ -53,6 +53,7 @@ use crate::auth::Caller;
 use crate::change::{Change, Envelope};
 use crate::detector::Detector;
 use crate::repair_message::{Repair, RepairMessage};
+use crate::shard_map::ShardChange;
 use crate::{Consistency, Level};
 
 /// The parts of the group.
@@ -222,6 +223,7 @@ impl Group {
                 fx.send(to, Message::Shards(messages));
             }
             Done::ShardChange(_) if consensus.established.is_none() => {}
+            Done::ShardChange(ShardChange::Elapse(..)) if !consensus.may_write(Level::INTENTS, fx) => {}
             Done::ShardChange(change) => {
                 consensus.propose_internal(RaftRequest::Untracked, Change::Shards(Caller::Member, change))
             }

@@ -308,7 +308,7 @@ impl Calls {
         let patience = if may_wait { self.page_sizes.patience(member) } else { 1 };
         let timeouts = if call.members.len() == 1 { LAST_TIMEOUTS * patience } else { 1 };
         call.deadline = state.now + config.call_timeout * timeouts;
-        let limit = page_sizes::limit(&call.request, config);
+        let limit = page_sizes::limit(&call.request, config).min(page_sizes::room(&call.request, state));
         let bytes = if member == state.config.me { limit } else { self.page_sizes.of(member, limit) };
         call.asked = Asked { member, at: state.now, bytes };
         let (index, page_bytes, request) = (call.index, bytes as u64, call.request.clone());

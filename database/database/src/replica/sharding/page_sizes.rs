@@ -11,8 +11,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use synod_machine::NodeId;
+use synod_storage::kv::Kv;
 
 use crate::ShardingConfig;
+use crate::replica::state::State;
 use crate::shard_messages::Request;
 
 /// The size of the first page from a member, in bytes.
@@ -21,6 +23,8 @@ const FIRST_BYTES: usize = 64 << 10;
 const LEAST_BYTES: usize = 16 << 10;
 /// The wait for a page doubles up to this many times.
 const DOUBLINGS_MAX: u32 = 4;
+/// A page of a copy takes at most one in so many bytes that the quota has left.
+const ROOM_DIVISOR: u64 = 8;
 
 /// A watch that is far behind gets pages of this multiple of the usual size. Each round trip has to
 /// bring more events than the writers add meanwhile.
@@ -35,6 +39,16 @@ pub(super) fn limit(request: &Request, config: &ShardingConfig) -> usize {
         }
         _ => usual,
     }
+}
+
+/// The most bytes of a page that this member is going to store. Under a small quota, the last pages
+/// before copying stops could otherwise fill the member.
+pub(super) fn room<K: Kv>(request: &Request, state: &State<K>) -> usize {
+    let quota = state.config.quota_bytes_max;
+    if quota == 0 || !matches!(request, Request::Copy { .. }) || state.lacks_room_for_copies() {
+        return usize::MAX;
+    }
+    quota.saturating_sub(state.usage().bytes).div_ceil(ROOM_DIVISOR) as usize
 }
 
 /// A request for a page.

@@ -1,4 +1,4 @@
-//! Reports this member's load, and at the leader runs the [planner](crate::shard_map::planner).
+//! Reports this member's load, and runs the [planner](crate::shard_map::planner).
 
 use std::time::Duration;
 
@@ -9,8 +9,8 @@ use super::calls::Calls;
 use super::sizes::Sizes;
 use crate::node::{Done, Node};
 use crate::replica::base::Base;
-use crate::shard_map::planner::{MemberSignals, Planner, ShardSignals, Signals, cut_bytes_min};
-use crate::shard_map::{Condition, ShardChange, ShardLoad, Step};
+use crate::shard_map::planner::{MemberSignals, Planner, ShardSignals, Signals, Situation, cut_bytes_min};
+use crate::shard_map::{AutoMode, Condition, Obstacles, ShardChange, ShardLoad, Step};
 use crate::shard_messages::{LoadReport, ShardMessage};
 
 /// The reports of a member between two reports of its load.
@@ -20,8 +20,9 @@ const REPORTS_BETWEEN: u32 = 2;
 pub(in crate::replica) struct Planning {
     pub sizes: Sizes,
     pub planner: Planner,
-    /// The next step, if this member leads.
+    /// The next step and the obstacles to others, if this member leads.
     pub next: Option<Step>,
+    pub obstacles: Obstacles,
     due: Duration,
     sent: u64,
     /// Since when this member has been out of touch with a shard that the leader reaches.
@@ -32,7 +33,7 @@ impl Planning {
     /// Follows the map after a job. The planner waits for the members' figures about a new plan.
     pub fn follow_map<K: Kv>(&mut self, base: &mut Base<K>) {
         if self.sizes.follow_map(&mut base.state) {
-            self.due = Duration::ZERO;
+            (self.due, self.obstacles) = Default::default();
         }
     }
 
@@ -47,7 +48,7 @@ impl Planning {
     pub fn tick<K: Kv>(&mut self, base: &mut Base<K>, calls: &mut Calls, out: &mut Output<Node>) {
         let state = &base.state;
         if state.leader != Some(state.config.me) {
-            (self.planner, self.next) = Default::default();
+            (self.next, self.obstacles) = Default::default();
         }
         if state.now < self.due {
             return;
@@ -55,11 +56,16 @@ impl Planning {
         self.due = state.now + state.config.sharding.report_every * REPORTS_BETWEEN;
         self.report(base, calls);
         let state = &base.state;
+        let (config, signals) = (&state.config.sharding, &signals(base));
+        let (map, mode, intents) = (&state.map, state.auto, &state.intents);
+        let situation = Situation { map, mode, intents, signals, config: &config.planner, flaw: config.flaw };
+        self.planner.observe(state.now, situation);
         if state.leader == Some(state.config.me) {
-            let config = (&state.config.sharding.planner, state.config.sharding.flaw);
-            self.next = self.planner.next_step(state.now, (&state.map, state.auto), &signals(base), config);
+            (self.next, self.obstacles) = self.planner.advise(situation);
             let due = self.next.iter().filter(|step| step.wait.is_zero());
-            out.done.extend(due.map(|step| Done::ShardChange(ShardChange::Plan(step.plan.clone()))));
+            let changes =
+                due.map(|step| ShardChange::Plan(step.plan.clone())).chain(self.planner.countdown(intents));
+            out.done.extend(changes.map(Done::ShardChange));
         }
     }
 
@@ -67,7 +73,18 @@ impl Planning {
         let (me, members) = (state.config.me, Vec::from_iter(state.point.configuration.members()));
         let quotas =
             members.iter().filter_map(|member| reports.load_of(*member)).map(|load| load.quota_bytes);
-        let shards = self.sizes.measure(state, cut_bytes_min(quotas.chain([state.config.quota_bytes_max])));
+        let cut_bytes_min = cut_bytes_min(quotas.chain([state.config.quota_bytes_max]));
+        let is_sound = |id: &&NodeId| reports.condition(state, **id) == Condition::Sound;
+        // In the mode `repair`, a shard is split only if it has to move and fits nowhere.
+        let may_split = state.auto == AutoMode::On
+            || (1..state.usage().bytes / 2 * 3).contains(&state.config.quota_bytes_max)
+            || !state.intents.leaving.is_empty()
+            || state
+                .map
+                .shards
+                .iter()
+                .any(|shard| shard.target.iter().filter(is_sound).count() < state.map.copies as usize);
+        let shards = self.sizes.measure(state, cut_bytes_min, may_split);
         let of_leader =
             state.leader.filter(|id| reports.is_in_touch(state, *id)).and_then(|id| reports.load_of(id));
         let is_cut_off = of_leader.is_some_and(|leader| {
@@ -121,10 +138,17 @@ pub(in crate::replica) fn shard_loads<K: Kv>(
 fn signals<K: Kv>(base: &Base<K>) -> Signals {
     let Base { state, reports, .. } = base;
     let mut zones = reports.zones(state);
+    let leader = state.leader.filter(|id| reports.is_in_touch(state, *id));
+    // A follower does not hold its own bad links against a member.
+    let of_leader = leader.filter(|id| *id != state.config.me).and_then(|id| reports.load_of(id));
+    let condition = |id| match reports.condition(state, id) {
+        Condition::Absent if of_leader.is_some_and(|load| load.in_touch.contains(&id)) => Condition::Sound,
+        condition => condition,
+    };
     let members = state.point.configuration.members().filter(|id| !state.cluster.is_former(*id)).map(|id| {
         let load = reports.load_of(id);
         let signals = MemberSignals {
-            condition: reports.condition(state, id),
+            condition: condition(id),
             is_learner: state.cluster.is_learner(id),
             zone: zones.remove(&id).unwrap_or_default(),
             quota_bytes: load.map(|load| load.quota_bytes),
@@ -136,5 +160,5 @@ fn signals<K: Kv>(base: &Base<K>) -> Signals {
         let is_sound = |member: &NodeId| reports.condition_for(state, *member, &span) == Condition::Sound;
         ShardSignals { has_sound_replica: shard.replicas.iter().any(is_sound), load }
     });
-    Signals { members: members.collect(), shards: shards.collect() }
+    Signals { leader, members: members.collect(), shards: shards.collect() }
 }

@@ -12,7 +12,7 @@ use synod_storage::kv::{Kv, Span};
 
 use crate::replica::base::Base;
 use crate::replica::state::{State, expect_engine};
-use crate::shard_map::{AutoMode, ShardLoad, placement};
+use crate::shard_map::{ShardLoad, placement};
 
 /// The entries that an idle step of a census reads.
 const STEP_ENTRIES: usize = 1_000;
@@ -77,14 +77,25 @@ impl Sizes {
             return false;
         };
         for (shard, bytes) in self.shards.iter_mut().zip(census.bytes()) {
-            shard.cut = (bytes, placement::halve(&census.quantiles(&shard.span, placement::HALVING_PIECES)));
+            shard.cut = (
+                bytes,
+                placement::halve(
+                    &shard.span.start,
+                    &census.quantiles(&shard.span, placement::HALVING_PIECES),
+                ),
+            );
         }
         true
     }
 
     /// The figures of the held shards that are counted, by rank. Shards of at least `cut_bytes_min`
-    /// get a cut.
-    pub fn measure<K: Kv>(&mut self, state: &mut State<K>, cut_bytes_min: u64) -> Vec<(u32, ShardLoad)> {
+    /// get a cut, which is kept up to date if the planner `may_split` them.
+    pub fn measure<K: Kv>(
+        &mut self,
+        state: &mut State<K>,
+        cut_bytes_min: u64,
+        may_split: bool,
+    ) -> Vec<(u32, ShardLoad)> {
         self.follow_map(state);
         let millis = (state.now - self.measured_at).as_millis() as u64;
         let changes = (millis > 0).then(|| state.store.take_span_changes());
@@ -113,7 +124,7 @@ impl Sizes {
             let (peak_bytes, changes) = (shard.peaks[0].max(shard.peaks[1]), shard.rate.unwrap_or(0) / 1_000);
             loads.push((rank as u32, ShardLoad { bytes, peak_bytes, changes, cut }));
         }
-        if has_old_cut && state.auto == AutoMode::On && !state.store.has_census() {
+        if has_old_cut && may_split && !state.store.has_census() {
             expect_engine(state.store.count_spans(state.store.counted_starts().to_vec()));
         }
         loads

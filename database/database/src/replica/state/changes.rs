@@ -20,7 +20,9 @@ use crate::decided::leases_of;
 use crate::node::{Applied, Refusal, Reply};
 use crate::replica::batch::Batch;
 use crate::session::INTERNAL;
-use crate::shard_map::{META_ABANDONED, META_AUTO, META_SHARDS, Positions, ShardChange};
+use crate::shard_map::{
+    Intents, META_ABANDONED, META_AUTO, META_INTENTS, META_SHARDS, Positions, ShardChange,
+};
 use crate::{MembershipAction, MembershipChange, times};
 
 impl<K: Kv> State<K> {
@@ -239,16 +241,13 @@ impl<K: Kv> State<K> {
         {
             self.store_map(before);
         }
+        self.change_intents(|_| {});
         Reply::Membership(changed)
     }
 
     fn change_shards(&mut self, index: Index, change: ShardChange, batch: &mut Batch) -> Reply {
-        let members: BTreeSet<NodeId> = match self.cluster.list() {
-            Some(list) => list.members.keys().copied().collect(),
-            None => self.point.configuration.members().collect(),
-        };
         let before = self.map.positions();
-        if let Err(error) = self.map.change(index, change.clone(), &members) {
+        if let Err(error) = self.map.change(index, change.clone(), &self.members()) {
             return Reply::ShardError(error);
         }
         self.store_map(before);
@@ -262,9 +261,32 @@ impl<K: Kv> State<K> {
                 batch.abandoned = Some((span.clone(), self.store.revision()));
                 self.abandon(&span);
             }
-            ShardChange::Plan(_) | ShardChange::Settle(_) => {}
+            ShardChange::Intend(change) => self.change_intents(|intents| intents.change(index, *change)),
+            ShardChange::Elapse(after, seconds) => {
+                self.change_intents(|intents| intents.elapse(index, after, seconds))
+            }
+            ShardChange::Plan(_) => self.change_intents(|_| {}),
+            ShardChange::Settle(_) => {}
         }
         Reply::Completed
+    }
+
+    /// Changes the intents, and drops those about former members and shards.
+    fn change_intents(&mut self, change: impl FnOnce(&mut Intents)) {
+        let mut intents = self.intents.clone();
+        change(&mut intents);
+        intents.prune(&self.map, &self.members());
+        if intents != self.intents {
+            self.store.set_meta(META_INTENTS, Some(intents.to_bytes()));
+            self.intents = intents;
+        }
+    }
+
+    fn members(&self) -> BTreeSet<NodeId> {
+        match self.cluster.list() {
+            Some(list) => list.members.keys().copied().collect(),
+            None => self.point.configuration.members().collect(),
+        }
     }
 
     /// Begins a range anew without keys.

@@ -32,7 +32,9 @@ use crate::move_state::{META_MOVE, MoveState};
 use crate::node::{Applied, Done, Node};
 use crate::quota::{Quota, Usage};
 use crate::session::Sessions;
-use crate::shard_map::{Abandoned, AutoMode, META_ABANDONED, META_AUTO, META_SHARDS, ShardMap};
+use crate::shard_map::{
+    Abandoned, AutoMode, Intents, META_ABANDONED, META_AUTO, META_INTENTS, META_SHARDS, ShardMap,
+};
 use crate::{Level, Query};
 
 pub(super) struct State<K: Kv> {
@@ -45,6 +47,7 @@ pub(super) struct State<K: Kv> {
     pub cluster: Cluster,
     pub map: ShardMap,
     pub auto: AutoMode,
+    pub intents: Intents,
     pub holdings: Holdings,
     pub moving: Arc<MoveState>,
     /// Whether a move has replaced the store since the last chunk of a snapshot.
@@ -77,6 +80,7 @@ impl<K: Kv> State<K> {
             cluster: Cluster::default(),
             map: ShardMap::default(),
             auto: AutoMode::default(),
+            intents: Intents::default(),
             holdings: Holdings::default(),
             moving: Arc::default(),
             was_emptied: false,
@@ -123,6 +127,7 @@ impl<K: Kv> State<K> {
         }
         self.map = decode_stored(self.store.meta(META_SHARDS)?, "shards")?.unwrap_or_default();
         self.auto = decode_stored(self.store.meta(META_AUTO)?, "orders for the planner")?.unwrap_or_default();
+        self.intents = decode_stored(self.store.meta(META_INTENTS)?, "intents")?.unwrap_or_default();
         self.moving = Arc::new(MoveState::load(self.store.meta(META_MOVE)?)?);
         self.lease_spans = LeaseSpans::default();
         hold_history(&mut self.store)?;

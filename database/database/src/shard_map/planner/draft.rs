@@ -1,184 +1,122 @@
-//! A plan in the making, with the share that it gives each member.
+//! From the leader's knowledge to a [`Layout`], and from the improved layout to a step.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use synod_machine::NodeId;
 
-use super::{MemberSignals, Reason, ShardLoad, Situation, Step};
+use super::{Planner, Reason, Situation, Step};
 use crate::ShardFlaw;
-use crate::shard_map::{Condition, Plan};
+use crate::quota::Quota;
+use crate::shard_map::Condition::{Absent, Sound};
+use crate::shard_map::Shard;
+use crate::shard_map::layout::{Aim, Layout, Member, Piece, Takes};
 
-/// A *fill* is a share of a member's quota, of which this is all.
-pub const FULL: u64 = 1 << 20;
-/// No member is given a shard that fills it beyond this.
-const RECEIVER_FILL_MAX: u64 = FULL / 10 * 9;
+impl Planner {
+    /// The times until a member is replaced: as failed, as behind, and where it holds a shard up.
+    pub(super) fn deadlines(&self, it: Situation<'_>, member: NodeId) -> [Option<Duration>; 3] {
+        let (timers, limit) =
+            (self.timers.get(&member).copied().unwrap_or_default(), it.config.replace_after);
+        let later = |time: Duration| time.saturating_add(self.away_for(it, member).unwrap_or_default());
+        let absent = timers.absent.until(it.config.replace_majority_after.min(limit));
+        [timers.failed.until(limit).map(later), timers.behind.until(limit).map(later), absent]
+    }
 
-#[derive(Clone)]
-pub struct Draft<'a> {
-    pub situation: Situation<'a>,
-    /// Its shards have the ranks of the map, until a step splits or merges some.
-    pub plan: Plan,
-    shares: BTreeMap<NodeId, Share>,
-}
-
-#[derive(Clone, Copy, Default)]
-struct Share {
-    bytes: u64,
-    changes: u64,
-}
-
-impl<'a> Draft<'a> {
-    pub fn new(situation: Situation<'a>) -> Draft<'a> {
-        let mut draft = Draft { situation, plan: situation.map.unchanged(), shares: BTreeMap::new() };
-        let zoned = situation.signals.members.iter().filter(|(_, member)| !member.zone.is_empty());
-        draft.plan.zones = zoned.map(|(id, member)| (*id, member.zone.clone())).collect();
-        for (rank, shard) in situation.map.shards.iter().enumerate() {
-            shard.target.iter().for_each(|member| draft.give(rank, *member));
+    /// The layout after the time `ahead`, if nothing else happens. It lacks the replicas that count
+    /// as lost by then, and the copies that cannot be finished. Without a time, all members that
+    /// are down count as lost.
+    pub(super) fn layout(&self, it: Situation<'_>, ahead: Option<Duration>) -> Layout {
+        let (Situation { map, intents, signals, config, flaw, .. }, mut members) = (it, BTreeMap::new());
+        let is_due = |time: Option<Duration>| time.is_some_and(|time| time <= ahead.unwrap_or(time));
+        for (id, seen) in &signals.members {
+            let is_leaving = intents.leaving.contains(id);
+            let takes = match self.timers.get(id) {
+                _ if seen.is_learner || seen.condition != Sound => Takes::Never,
+                _ if is_leaving || self.away_for(it, *id).is_some() => Takes::ForMajority,
+                Some(timers) if timers.failed.sum > config.replace_after / 2 => Takes::IfNeeded,
+                _ => Takes::Always,
+            };
+            // A member that has not reported its quota is most likely like the others.
+            let quota_bytes = seen.quota_bytes.or_else(|| signals.holders().find_map(|it| it.quota_bytes));
+            let (zone, quota_bytes, lacks_room) =
+                (seen.zone.clone(), quota_bytes.unwrap_or(0), seen.lacks_room);
+            let [failed, behind, _] = self.deadlines(it, *id);
+            if !is_due(failed) && behind.is_none_or(|time| time > ahead.unwrap_or_default()) {
+                members.insert(*id, Member { zone, quota_bytes, takes, is_leaving, lacks_room });
+            }
         }
-        draft
+        let planned = it.sums(|load| load.bytes);
+        let quota = |id: &NodeId| Quota { limit_bytes: members[id].quota_bytes, flaw: None };
+        let is_full = |id: &NodeId| members[id].lacks_room || quota(id).stops_copies(planned[id]);
+        // Peaks count as far as they came together. They do before a compaction, but not in a
+        // queue.
+        let total = signals.total(|load| load.bytes);
+        let apart = u128::from(signals.total(|load| load.peak_bytes).saturating_sub(total)).max(1);
+        let together = apart.min(self.peaks[0].max(self.peaks[1]).saturating_sub(total).into());
+        let pieces = map.shards.iter().zip(&signals.shards).map(|(shard, seen)| {
+            let load = seen.load.as_ref().filter(|_| flaw != Some(ShardFlaw::PlannerCountsShards));
+            let (bytes, peak, changes) = load.map_or((0, 0, 0), |it| (it.bytes, it.peak_bytes, it.changes));
+            let peak_bytes = bytes + (u128::from(peak.saturating_sub(bytes)) * together / apart) as u64;
+            let (Shard { replicas, mut target, .. }, copies) = (shard.clone(), shard.target.len());
+            let lacks_majority = signals.those(&replicas, Absent).count() * 2 >= replicas.len();
+            // An operator's move gets some time, unless it is a repair.
+            let is_urgent = is_due(Some(self.rest(it))) || signals.those(&replicas, Sound).count() < copies;
+            let is_gone = |id: &NodeId| is_due(self.deadlines(it, *id)[2]);
+            let holds_up = |id: &NodeId| match lacks_majority {
+                true => is_gone(id),
+                false => is_urgent && !replicas.contains(id) && (is_gone(id) || is_full(id)),
+            };
+            target.retain(|id| members.contains_key(id) && !holds_up(id));
+            // A replica that was to go fills such a gap at no cost.
+            target.extend(signals.those(&(&replicas - &shard.target), Sound).take(copies - target.len()));
+            // Members that have announced their absence must not take a majority with them.
+            let away = Vec::from_iter(target.iter().copied().filter(|id| self.away_for(it, *id).is_some()));
+            away.iter().skip((copies.max(3) - 1) / 2).for_each(|id| _ = target.remove(id));
+            let (lacks_source, is_pinned) = (!seen.has_sound_replica, intents.pinned.contains(&shard.start));
+            Piece { bytes, peak_bytes, changes, replicas, target, lacks_source, lacks_majority, is_pinned }
+        });
+        let mut layout = Layout::new(pieces.collect(), members, map.copies as usize).sparing(signals.leader);
+        layout.flaw = flaw;
+        layout
+    }
+}
+
+impl Situation<'_> {
+    /// The step to a layout. A lost replica stays until another takes its place, since it may
+    /// return.
+    pub(super) fn step_to(self, layout: &Layout, reason: Reason) -> Step {
+        let mut plan = self.map.unchanged();
+        let zoned = self.signals.members.iter().filter(|(_, member)| !member.zone.is_empty());
+        plan.zones = zoned.map(|(id, member)| (*id, member.zone.clone())).collect();
+        for rank in layout.ranks().filter(|rank| !layout.pieces[*rank].lacks_source) {
+            let (Shard { replicas, target, .. }, new) = (&self.map.shards[rank], layout.target(rank));
+            let lost = &(replicas - &new) - &layout.pieces[rank].target;
+            let gaps = target.len().min(plan.copies as usize).saturating_sub(new.len());
+            let kept = lost.intersection(target).chain(lost.difference(target)).take(gaps);
+            plan.shards[rank].1 = kept.copied().chain(new).collect();
+        }
+        Step { reason, wait: Duration::ZERO, plan }
     }
 
-    pub fn finish(self, reason: Reason, wait: Duration) -> Step {
-        Step { reason, wait, plan: self.plan }
-    }
-
-    pub fn ranks(&self) -> std::ops::Range<usize> {
-        0..self.situation.map.shards.len()
-    }
-
-    pub fn target(&self, rank: usize) -> &BTreeSet<NodeId> {
-        &self.plan.shards[rank].1
-    }
-
-    pub fn load(&self, rank: usize) -> Option<&'a ShardLoad> {
-        self.situation.signals.shards[rank].load.as_ref()
-    }
-
-    /// A shard of unknown size counts as one byte, so that such shards are spread by their number.
-    pub fn bytes(&self, rank: usize) -> u64 {
-        let load = self.load(rank).filter(|_| self.situation.flaw != Some(ShardFlaw::PlannerCountsShards));
-        load.map_or(0, |load| load.peak_bytes).max(1)
-    }
-
-    pub fn changes(&self, rank: usize) -> u64 {
-        self.load(rank).map_or(0, |load| load.changes)
-    }
-
-    pub fn give(&mut self, rank: usize, member: NodeId) {
-        let (bytes, changes) = (self.bytes(rank), self.changes(rank));
-        let share = self.shares.entry(member).or_default();
-        (share.bytes, share.changes) =
-            (share.bytes.saturating_add(bytes), share.changes.saturating_add(changes));
-        self.plan.shards[rank].1.insert(member);
-    }
-
-    pub fn take(&mut self, rank: usize, member: NodeId) {
-        let (bytes, changes) = (self.bytes(rank), self.changes(rank));
-        let share = self.shares.entry(member).or_default();
-        (share.bytes, share.changes) =
-            (share.bytes.saturating_sub(bytes), share.changes.saturating_sub(changes));
-        self.plan.shards[rank].1.remove(&member);
-    }
-
-    pub fn hand_over(&mut self, rank: usize, from: NodeId, to: NodeId) {
-        self.take(rank, from);
-        self.give(rank, to);
-    }
-
-    pub fn member(&self, member: NodeId) -> Option<&'a MemberSignals> {
-        self.situation.signals.members.get(&member)
-    }
-
-    pub fn is_sound(&self, member: NodeId) -> bool {
-        self.member(member).is_some_and(|member| member.condition == Condition::Sound)
-    }
-
-    /// The members that can hold shards now.
-    pub fn holders(&self) -> impl Iterator<Item = NodeId> {
-        let members = self.situation.signals.members.iter();
-        members.filter(|(id, member)| !member.is_learner && self.is_sound(**id)).map(|(id, _)| *id)
-    }
-
-    pub fn bytes_of(&self, member: NodeId) -> u64 {
-        self.shares.get(&member).map_or(0, |share| share.bytes)
-    }
-
-    pub fn changes_of(&self, member: NodeId) -> u64 {
-        self.shares.get(&member).map_or(0, |share| share.changes)
-    }
-
-    /// The fill that so many bytes are for a member. It is at most a thousand quotas.
-    pub fn fill_by(&self, member: NodeId, bytes: u64) -> u64 {
-        let quota = self.member(member).map_or(u64::MAX, MemberSignals::quota);
-        (u128::from(bytes) * u128::from(FULL) / u128::from(quota)).min(u128::from(FULL) << 10) as u64
-    }
-
-    pub fn fill(&self, member: NodeId) -> u64 {
-        self.fill_by(member, self.bytes_of(member))
-    }
-
-    /// The mean of a figure over the [`Draft::holders`].
-    pub fn mean(&self, figure: impl Fn(NodeId) -> u64) -> u64 {
-        self.holders().map(figure).fold(0, u64::saturating_add) / self.holders().count().max(1) as u64
-    }
-
-    /// Whether every holder has reported its quota, and every shard that can be read its size.
-    pub fn is_measured(&self) -> bool {
-        let signals = self.situation.signals;
-        self.holders().all(|member| signals.members[&member].quota_bytes.is_some())
-            && signals.shards.iter().all(|shard| shard.load.is_some() || !shard.has_sound_replica)
-    }
-
-    /// The members with more than one and a half times the mean number of changes.
-    pub fn busy_members(&self) -> impl Iterator<Item = NodeId> {
-        let mean = self.mean(|member| self.changes_of(member));
-        let least = self.situation.config.changes_min.max(mean.saturating_add(mean / 2));
-        self.holders().filter(move |member| self.changes_of(*member) > least)
-    }
-
-    /// Whether a shard is where it shall be, and can be copied.
-    pub fn is_movable(&self, rank: usize) -> bool {
-        self.situation.signals.shards[rank].has_sound_replica
-            && self.situation.map.shards[rank].replicas == *self.target(rank)
-    }
-
-    /// Whether a member may be added to the target of a shard.
-    pub fn has_room(&self, rank: usize, member: NodeId) -> bool {
-        let fits = || {
-            self.member(member).is_some_and(|member| !member.lacks_room)
-                && self.fill(member) + self.fill_by(member, self.bytes(rank)) <= RECEIVER_FILL_MAX
+    /// The step that begins to improve a layout for the aims up to `last`, if there is one.
+    pub(super) fn improve(self, layout: &Layout, last: Aim, moves_max: usize) -> Option<Step> {
+        let mut layout = layout.clone().improved(last, moves_max);
+        layout.keep_moves(layout.first_stage());
+        let step = self.step_to(&layout, Reason::TooFewCopies(0));
+        let targets = self.map.shards.iter().zip(&step.plan.shards).filter(|(old, new)| old.target != new.1);
+        let gone: BTreeSet<NodeId> = targets.clone().flat_map(|(old, new)| &old.target - &new.1).collect();
+        let announced = self.intents.leaving.iter().chain(self.intents.away.keys()).copied().collect();
+        let (count, leaving) = (targets.clone().count(), &gone & &announced);
+        let unsound = &gone - &self.signals.those(&gone, Sound).collect();
+        let without = |ids| targets.clone().filter(|it| !(&it.0.target - &it.1.1).is_disjoint(ids)).count();
+        let reason = match layout.moves.iter().find_map(|it| it.from) {
+            _ if !unsound.is_empty() => Reason::Unsound(unsound.clone(), without(&unsound)),
+            _ if !leaving.is_empty() => Reason::Leaving(leaving.clone(), without(&leaving)),
+            Some(_) if last == Aim::Zones => Reason::TooFewZones(count),
+            Some(from) => Reason::Full(layout.shares[from].id, layout.moves.len()),
+            None if gone.is_empty() => Reason::TooFewCopies(count),
+            None => Reason::NoRoom(gone),
         };
-        !self.target(rank).contains(&member)
-            && (self.situation.map.shards[rank].replicas.contains(&member) || fits())
-    }
-
-    /// Whether a replica can move, without fewer zones for its shard.
-    pub fn may_move(&self, rank: usize, from: NodeId, to: NodeId) -> bool {
-        self.target(rank).contains(&from)
-            && self.is_movable(rank)
-            && self.has_room(rank, to)
-            && self.neighbours(rank, to, Some(from)) <= self.neighbours(rank, from, Some(from))
-    }
-
-    /// The best member for a further copy of a shard, in the place of `leaver` if there is one.
-    pub fn receiver(&self, rank: usize, leaver: Option<NodeId>) -> Option<NodeId> {
-        let replicas = &self.situation.map.shards[rank].replicas;
-        let cost = |id: &NodeId| {
-            (self.neighbours(rank, *id, leaver), !replicas.contains(id), self.fill(*id), self.bytes_of(*id))
-        };
-        self.holders().filter(|member| self.has_room(rank, *member)).min_by_key(cost)
-    }
-
-    /// The number of zones of a shard. A member without a zone is a zone by itself.
-    pub fn zones(&self, rank: usize) -> usize {
-        BTreeSet::from_iter(self.target(rank).iter().map(|id| self.plan.zones.get(id).ok_or(id))).len()
-    }
-
-    /// The number of copies of a shard in a member's zone, apart from the one at `ignored`.
-    pub fn neighbours(&self, rank: usize, member: NodeId, ignored: Option<NodeId>) -> usize {
-        let Some(zone) = self.plan.zones.get(&member) else { return 0 };
-        let is_near = |other: &&NodeId| Some(**other) != ignored && self.plan.zones.get(other) == Some(zone);
-        self.target(rank).iter().filter(is_near).count()
+        (count > 0).then_some(Step { reason, ..step })
     }
 }

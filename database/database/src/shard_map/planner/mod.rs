@@ -1,20 +1,22 @@
 //! The planner: the steps by which the shards of a divided keyspace look after themselves.
 //!
-//! The leader gives it the map and the members' signals about once a second. It proposes one
-//! [`Step`] at a time, as an ordinary [`Plan`]. A plan names the map on which it rests, so the
-//! planner cannot collide with an operator or with a former leader. Only a repair changes a plan
-//! that is still being carried out. All times count from the leader's election, so a step may come
-//! late, but never early.
+//! Every member shows it the map and the members' signals about once a second. At the leader it
+//! proposes one [`Step`] at a time, as an ordinary [`Plan`], or names its [`Obstacles`]. A plan
+//! names the map on which it rests, so the planner cannot collide with an operator or with a former
+//! leader. Only a repair changes a plan that is still being carried out.
 //!
 //! # Why it comes to rest
-//! Sizes are the peaks of the last minutes, so compactions do not make them swing. Each move lowers
-//! the sum of the squares of the members' sizes, or that of their loads without calling for a move
-//! by size. A merged shard has less than half the size at which a shard is split.
+//! Each move lowers the measure of the [layout](super::layout), or prepares a merge, or evens out
+//! the load without calling for a move by size. Sizes include the recent peaks of the history, so
+//! compactions do not make them swing. A merged shard has less than half the size at which a shard
+//! is split.
 
+mod boundaries;
 mod draft;
-mod steps;
+mod obstacles;
 #[cfg(test)]
 mod tests;
+mod timers;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -24,17 +26,21 @@ use bytes::Bytes;
 use synod_machine::NodeId;
 use synod_raft::Index;
 
-use self::draft::Draft;
-use super::{Condition, Plan, ShardMap};
+pub use self::obstacles::{Obstacle, Obstacles};
+use self::timers::Timers;
+use super::layout::{Aim, Move, QUOTA_ASSUMED, Share};
+use super::{Condition, Intents, Plan, Shard, ShardMap};
 use crate::ShardFlaw;
 use crate::codec::{record, variants};
 
 /// The name of the [`AutoMode`] among the store's metadata; missing until it is set.
 pub(crate) const META_AUTO: &[u8] = b"auto";
-/// A member without a quota counts as one with this quota, in bytes.
-const QUOTA_ASSUMED: u64 = 8 << 30;
 /// No shard is split below the smallest quota divided by this.
 const CUT_DIVISOR: u64 = 64;
+/// The most shards that one step moves for the balance or for merges, or tries for the load.
+const MOVES_MAX: usize = 8;
+/// The most moments for which one look computes the repairs.
+const FORECASTS_MAX: usize = 8;
 
 /// The steps that the planner may take.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -42,7 +48,8 @@ const CUT_DIVISOR: u64 = 64;
 pub enum AutoMode {
     /// None.
     Off,
-    /// It replaces replicas that stay unsound, and keeps up the copies and the zones of each shard.
+    /// It replaces replicas that stay unsound, relieves members that are nearly full, and keeps up
+    /// the copies and the zones of each shard.
     #[default]
     Repair,
     /// It also splits, merges and moves shards, by their size and their load.
@@ -117,9 +124,11 @@ pub struct ShardLoad {
 
 record!(ShardLoad { bytes, peak_bytes, changes, cut });
 
-/// The leader's knowledge of the cluster.
+/// A member's knowledge of the cluster.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Signals {
+    /// `None` if it is out of touch.
+    pub leader: Option<NodeId>,
     pub members: BTreeMap<NodeId, MemberSignals>,
     /// By rank.
     pub shards: Vec<ShardSignals>,
@@ -144,9 +153,25 @@ pub(crate) struct ShardSignals {
     pub load: Option<ShardLoad>,
 }
 
-impl MemberSignals {
-    fn quota(&self) -> u64 {
-        quota_or_assumed(self.quota_bytes.unwrap_or(0))
+impl Signals {
+    fn those(&self, ids: &BTreeSet<NodeId>, condition: Condition) -> impl Iterator<Item = NodeId> {
+        let of = |id: &NodeId| self.members.get(id).map_or(Condition::Absent, |member| member.condition);
+        ids.iter().copied().filter(move |id| of(id) == condition)
+    }
+
+    /// The members that can hold shards now.
+    fn holders(&self) -> impl Iterator<Item = &MemberSignals> {
+        self.members.values().filter(|member| !member.is_learner && member.condition == Condition::Sound)
+    }
+
+    /// Whether every holder has reported its quota, and every shard that can be read its size.
+    fn is_measured(&self) -> bool {
+        self.holders().all(|member| member.quota_bytes.is_some())
+            && self.shards.iter().all(|shard| shard.load.is_some() || !shard.has_sound_replica)
+    }
+
+    fn total(&self, figure: fn(&ShardLoad) -> u64) -> u64 {
+        self.shards.iter().flat_map(|shard| &shard.load).map(figure).fold(0, u64::saturating_add)
     }
 }
 
@@ -194,6 +219,8 @@ pub enum Reason {
     Busy(NodeId, usize),
     /// This member has too many changes, mostly of this shard, which is split.
     BusyShard(NodeId, usize),
+    /// These members are leaving or will be away, and give up this number of shards.
+    Leaving(BTreeSet<NodeId>, usize),
 }
 
 impl Reason {
@@ -210,6 +237,9 @@ impl Reason {
             Reason::Unsound(members, count) => {
                 let verb = if members.len() == 1 { "is" } else { "are" };
                 format!("replace {}, which {verb} not sound, in {}", names(members), counted(*count, "shard"))
+            }
+            Reason::Leaving(members, count) => {
+                format!("take {} away from {}", counted(*count, "shard"), names(members))
             }
             Reason::NoRoom(members) => format!("give up the copies to {} for lack of room", names(members)),
             Reason::TooFewCopies(count) => format!("make the missing copies of {}", counted(*count, "shard")),
@@ -236,14 +266,20 @@ impl Reason {
     }
 }
 
-/// The memory of the planner at one leader.
+/// The planner at one member.
 #[derive(Debug, Default)]
 pub(crate) struct Planner {
-    /// Since when each member has been unsound, and since when it has had too many changes.
-    unsound_since: BTreeMap<NodeId, Duration>,
-    busy_since: BTreeMap<NodeId, Duration>,
+    now: Duration,
+    timers: BTreeMap<NodeId, Timers>,
+    /// When the sizes of all shards were last known.
+    measured_at: Option<Duration>,
+    /// The entry from which the announced absences count, and when it was first seen.
+    counted: (Index, Duration),
+    /// The peaks of the bytes of all shards together, in this period and in the one before.
+    peaks: [u64; 2],
+    period_began: Duration,
     /// The last plan, when it was first seen, and whether it is the planner's own.
-    last_plan: Option<(Index, Duration, bool)>,
+    last_plan: (Index, Duration, bool),
     /// The last step that was due.
     proposed: Option<Step>,
     /// The last step that has entered the map.
@@ -252,56 +288,96 @@ pub(crate) struct Planner {
 
 /// The facts about one moment that all rules go by.
 #[derive(Clone, Copy)]
-struct Situation<'a> {
-    map: &'a ShardMap,
-    signals: &'a Signals,
-    config: &'a PlannerConfig,
-    flaw: Option<ShardFlaw>,
+pub(crate) struct Situation<'a> {
+    pub map: &'a ShardMap,
+    pub mode: AutoMode,
+    pub intents: &'a Intents,
+    pub signals: &'a Signals,
+    pub config: &'a PlannerConfig,
+    pub flaw: Option<ShardFlaw>,
+}
+
+impl Situation<'_> {
+    /// For each member, the sum of a figure over the shards that it shall hold.
+    fn sums(self, figure: fn(&ShardLoad) -> u64) -> BTreeMap<NodeId, u64> {
+        let mut sums = BTreeMap::<NodeId, u64>::new();
+        for (shard, seen) in self.map.shards.iter().zip(&self.signals.shards) {
+            for member in &shard.target {
+                let sum = sums.entry(*member).or_default();
+                *sum = sum.saturating_add(seen.load.as_ref().map_or(0, figure));
+            }
+        }
+        sums
+    }
+
+    /// Whether a move is under way. One that cannot end must not hold up the other shards.
+    fn is_copying(self) -> bool {
+        self.map.shards.iter().zip(&self.signals.shards).any(|(Shard { replicas, target, .. }, seen)| {
+            let sound: BTreeSet<NodeId> = self.signals.those(target, Condition::Sound).collect();
+            let can_end = sound.len() > target.len() / 2 && (target - replicas).is_subset(&sound);
+            replicas != target && seen.has_sound_replica && can_end
+        })
+    }
 }
 
 impl Planner {
-    /// The step that is due first. The caller proposes it if its wait is over.
-    pub fn next_step(
-        &mut self,
-        now: Duration,
-        (map, mode): (&ShardMap, AutoMode),
-        signals: &Signals,
-        (config, flaw): (&PlannerConfig, Option<ShardFlaw>),
-    ) -> Option<Step> {
-        let draft = Draft::new(Situation { map, signals, config, flaw });
-        let (since_plan, is_own_plan) = self.follow(now, map);
-        let unsound = signals.members.iter().filter(|(_, member)| member.condition != Condition::Sound);
-        keep_times(&mut self.unsound_since, unsound.map(|(id, _)| *id), now);
-        if draft.is_measured() {
-            keep_times(&mut self.busy_since, draft.busy_members(), now);
-        }
-        if mode == AutoMode::Off || !map.is_divided() {
-            return None;
-        }
-        let repair = steps::repair(draft.clone(), &|member| Some(now - *self.unsound_since.get(&member)?));
-        let rest = config.rest.saturating_sub(since_plan);
-        let busy = self.busy_since.iter().map(|(member, since)| (*member, now - *since)).collect();
-        let upkeep = steps::upkeep(&draft, mode, (rest, is_own_plan), &busy);
-        let step = [repair, upkeep].into_iter().flatten().min_by_key(|step| step.wait)?;
-        if step.wait.is_zero() {
-            self.proposed = Some(step.clone());
-        }
-        Some(step)
+    /// The step that is due first, in the situation that was observed last, and the obstacles to
+    /// others. The caller proposes the step if its wait is over.
+    pub fn advise(&mut self, it: Situation<'_>) -> (Option<Step>, Obstacles) {
+        let is_on = it.map.is_divided() && it.mode != AutoMode::Off;
+        let steps = is_on.then(|| self.repair(it).into_iter().chain(self.upkeep(it)));
+        let step = steps.and_then(|steps| steps.min_by_key(|step| step.wait));
+        let obstacles = self.obstacles(it, step.is_some());
+        self.proposed = step.clone().filter(|step| step.wait.is_zero()).or(self.proposed.take());
+        (step, obstacles)
     }
 
-    /// Notices a new plan. Returns the age of the last one, and whether it is the planner's own.
-    fn follow(&mut self, now: Duration, map: &ShardMap) -> (Duration, bool) {
-        let (planned, since, is_own) = self.last_plan.get_or_insert((map.planned, now, false));
-        if *planned != map.planned {
-            let own = self.proposed.take().filter(|step| step.plan.shards == map.unchanged().shards);
-            (*planned, *since, *is_own) = (map.planned, now, own.is_some());
-            self.taken = own.map(|step| step.reason);
-        }
-        (now - *since, *is_own)
+    /// The rest of the pause after an operator's plan.
+    fn rest(&self, it: Situation<'_>) -> Duration {
+        let (_, since, is_own) = self.last_plan;
+        if is_own { Duration::ZERO } else { it.config.rest.saturating_sub(self.now - since) }
     }
-}
 
-/// Keeps the times of the `present` members, and begins those that are missing.
-fn keep_times(times: &mut BTreeMap<NodeId, Duration>, present: impl Iterator<Item = NodeId>, now: Duration) {
-    *times = present.map(|member| (member, times.get(&member).copied().unwrap_or(now))).collect();
+    /// The first step for copies or for room.
+    fn repair(&self, it: Situation<'_>) -> Option<Step> {
+        // An older version reports no sizes, so a repair does not wait for them for ever.
+        let patience = it.config.replace_after.max(it.config.replace_majority_after);
+        let is_measured = it.signals.is_measured();
+        self.measured_at.filter(|at| is_measured || self.now - *at >= patience)?;
+        let deadlines = it.signals.members.keys().flat_map(|id| self.deadlines(it, *id)).flatten();
+        let waits = BTreeSet::from_iter(deadlines.chain([Duration::ZERO, self.rest(it)]));
+        waits.into_iter().take(FORECASTS_MAX).find_map(|wait| {
+            let layout = self.layout(it, Some(wait));
+            // A smaller shard may fit where the whole does not.
+            let is_stuck = |(aim, mut moves): (Aim, Vec<Move>)| {
+                moves.retain(|it| layout.is_welcome(*it, aim) && !layout.is_pinned(*it, aim));
+                aim <= Aim::Room && moves.iter().any(|it| !layout.shares[it.to].is_nearly_full())
+            };
+            let split = || it.split(&layout, 100, |rank| layout.need(rank).is_some_and(is_stuck));
+            let step = it.improve(&layout, Aim::RoomAtPeak, if is_measured { usize::MAX } else { 0 });
+            let step = step.or_else(|| split().filter(|_| !it.is_copying()))?;
+            let is_early = wait < self.rest(it) && matches!(step.reason, Reason::TooFewCopies(_));
+            (!is_early).then_some(Step { wait, ..step })
+        })
+    }
+
+    /// The first step for a preference.
+    fn upkeep(&self, it: Situation<'_>) -> Option<Step> {
+        let awaits_return = it.intents.away.keys().any(|id| self.away_for(it, *id).is_some());
+        let is_calm = it.signals.is_measured() && !it.is_copying() && !awaits_return;
+        let layout = &is_calm.then(|| self.layout(it, Some(Duration::ZERO)))?;
+        let wait = if layout.shares.iter().any(Share::is_tight) { Duration::ZERO } else { self.rest(it) };
+        if it.mode != AutoMode::On {
+            return it.improve(layout, Aim::Zones, MOVES_MAX).map(|step| Step { wait, ..step });
+        }
+        let by_size = (it.merge(layout).or_else(|| it.improve(layout, Aim::Zones, MOVES_MAX)))
+            .or_else(|| it.split(layout, 100, |rank| !layout.pieces[rank].is_pinned))
+            .or_else(|| it.gather(layout).or_else(|| it.improve(layout, Aim::Balance, MOVES_MAX)));
+        let pause = it.config.rest.saturating_sub(self.now - self.last_plan.1);
+        let by_load = layout.shares.iter().enumerate().filter_map(|(at, share)| {
+            let left = self.timers.get(&share.id)?.busy.until(it.config.load_lasts)?;
+            Some(Step { wait: left.max(pause), ..it.spread_load(layout, at)? })
+        });
+        by_size.map(|step| Step { wait, ..step }).or_else(|| by_load.min_by_key(|step| step.wait))
+    }
 }

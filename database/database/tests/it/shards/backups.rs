@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use synod_database::backup::PageOrder;
-use synod_database::shard_map::{Division, SpanSet};
+use synod_database::shard_map::{AutoMode, Division, SpanSet};
 use synod_storage::kv::Span;
 use synod_storage::mvcc::{CopyPage, SnapshotCursor};
 
@@ -107,10 +107,13 @@ fn a_snapshot_outlasts_a_move_to_its_own_member() {
 }
 
 // Guarantee (shards): Members that are restored from one snapshot agree about the shards, and each
-// keeps only its own.
+// keeps only its own. The planner keeps its mode.
 #[test]
 fn restored_members_agree_and_keep_their_parts() {
-    let chunks = filled().save(5, |_, _| ());
+    let mut world = filled();
+    world.set_mode(AutoMode::On);
+    world.run(500);
+    let chunks = world.save(5, |_, _| ());
     let members: Vec<NodeId> = (11..15).map(NodeId).collect();
     let whole = founding(&chunks, None).unwrap();
     let division = Division::new(&whole.sample().unwrap(), &members.iter().copied().collect(), 2).unwrap();
@@ -126,6 +129,7 @@ fn restored_members_agree_and_keep_their_parts() {
         assert_eq!((replica.shard_map(), replica.cluster().level), (replicas[0].shard_map(), Level::SHARDS));
         assert!(replica.held_keys().spans().iter().all(|span| sum(replica, span) == sum(&whole, span)));
         assert_ne!(*replica.held_keys(), SpanSet::all());
+        assert_eq!(replica.auto_mode(), AutoMode::On);
     }
     let keys = |replica: &Replica<MemoryKv>| replica.view().span_size(&Span::ALL).unwrap().keys;
     assert_eq!(replicas.iter().map(keys).sum::<u64>(), 2 * keys(&whole));

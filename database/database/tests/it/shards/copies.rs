@@ -1,6 +1,6 @@
 //! Shards that move: copies, and the keys that their former replicas clear away.
 
-use synod_database::shard_map::SpanSet;
+use synod_database::shard_map::{AutoMode, SpanSet};
 use synod_storage::kv::Span;
 use synod_storage::mvcc::{DeleteRequest, Revision};
 
@@ -150,6 +150,7 @@ fn a_pause_ends_when_the_source_fails() {
 #[test]
 fn a_full_member_takes_no_new_shard_until_it_has_room() {
     let mut world = World::divided(12, &[("", &[1, 2, 3]), ("f", &[2, 4, 5])], |_| ());
+    world.set_mode(AutoMode::Off);
     world.fill("a", 20);
     world.fill("f", 100);
     world.assert_replicas_agree();
@@ -164,6 +165,21 @@ fn a_full_member_takes_no_new_shard_until_it_has_room() {
     world.compact();
     world.assert_replicas_agree();
     assert_eq!((world.stored_keys(5), world.stored_keys(1)), (20, 0));
+}
+
+// Guarantee (shards): A copy that does not fit stops before its receiver is full.
+#[test]
+fn the_last_page_of_a_copy_fills_no_member() {
+    let mut world = World::divided(12, &[("", &[1, 2, 3])], |config| config.page_bytes = 1 << 20);
+    world.set_mode(AutoMode::Off);
+    world.fill("a", 200);
+    let half = world.replica(1).quota_bytes() / 2;
+    world.crash(5);
+    world.start_with_quota(5, half);
+    assert_eq!(world.plan(&[("", &[2, 3, 5])]), Reply::Completed);
+    world.run(5_000);
+    let stored = world.replica(5).quota_bytes();
+    assert!((half / 10 * 9..half).contains(&stored), "{stored} of {half} bytes");
 }
 
 /// They may be the deletions that make room.
@@ -185,6 +201,7 @@ fn a_full_replica_copies_the_changes_that_it_lacks() {
 #[test]
 fn a_full_member_copies_a_shard_that_takes_no_deletions_without_it() {
     let mut world = World::divided(14, &[("", &[1, 2]), ("c", &[3, 4])], |_| ());
+    world.set_mode(AutoMode::Off);
     world.elect(4);
     world.fill("a", 5);
     world.crash(5);

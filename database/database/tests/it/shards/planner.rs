@@ -1,12 +1,12 @@
 //! The planner and the votes, in a cluster that nobody looks after.
 
-use synod_database::shard_map::{AutoMode, Reason};
+use synod_database::shard_map::{AutoMode, IntentChange, Reason};
 use synod_storage::mvcc::PutRequest;
 
 use super::*;
 
 impl World {
-    fn set_mode(&mut self, mode: AutoMode) {
+    pub(super) fn set_mode(&mut self, mode: AutoMode) {
         let change = Change::Shards(Caller::Member, ShardChange::Auto(mode));
         assert_eq!(self.ask(1, Command::Propose(change)), Reply::Completed);
     }
@@ -32,6 +32,39 @@ fn a_lost_member_is_replaced_unless_the_planner_is_off() {
     world.run_until("a repair", |world| !names_it(world));
     world.assert_replicas_agree();
     assert_eq!(world.up().iter().map(|id| world.stored_keys(id.0)).sum::<u64>(), 30);
+}
+
+// Guarantee (shards): An announced absence outlasts restarts and elections, and ends on time.
+#[test]
+fn an_absence_is_counted_down_in_the_log() {
+    let mut world = World::divided(1, SPREAD, |config| config.planner.replace_after = Duration::from_secs(8));
+    let mut change = IntentChange::default();
+    change.added.away.insert(NodeId(2), 50);
+    let change = Change::Shards(Caller::Member, ShardChange::Intend(change.into()));
+    assert_eq!(world.ask(1, Command::Propose(change)), Reply::Completed);
+    world.crash(2);
+    for id in [1, 3, 4, 5] {
+        world.run(11_000);
+        world.crash(id);
+        world.start(id);
+    }
+    let names_it = |world: &World| world.replica(1).shard_map().shards.iter().any(|it| it.names(NodeId(2)));
+    world.run(2_000);
+    assert!(names_it(&world));
+    world.run(30_000);
+    assert!(!names_it(&world) && world.replica(5).intents().away.is_empty());
+}
+
+#[test]
+fn an_election_resets_no_timer() {
+    let mut world =
+        World::divided(1, SPREAD, |config| config.planner.replace_after = Duration::from_secs(60));
+    world.elect(1);
+    world.crash(2);
+    world.run(30_000);
+    world.elect(3);
+    world.run(2_000);
+    assert!(world.replica(3).next_step().expect("a step").wait < Duration::from_secs(35));
 }
 
 // Guarantee (shards): With the planner on, keys that outgrow a member's quota are spread in time.

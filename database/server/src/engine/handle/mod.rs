@@ -39,7 +39,7 @@ use synod_database::change::Change;
 use synod_database::maintenance;
 use synod_database::node::{Command, Refusal, Reply};
 use synod_database::query::fold_hash as fold;
-use synod_database::shard_map::{Abandonment, AutoMode, Plan, ShardChange};
+use synod_database::shard_map::{Abandonment, AutoMode, IntentChange, Intents, Plan, ShardChange};
 use synod_database::{MemberChange, MembershipAction, Query};
 use synod_datadir::{MemberConfig, StoreView};
 use synod_machine::{NodeId, RequestId};
@@ -736,6 +736,16 @@ impl MemberApi for MemberHandle {
 
     async fn abandon_shard(&self, order: Abandonment) -> Result<(), RequestError> {
         self.propose_abandonment(order).await
+    }
+
+    async fn intents(&self, consistency: Consistency) -> Result<Intents, RequestError> {
+        self.wait_for(consistency).await?;
+        Ok(Intents::of(&*self.shared.held_view()?.view)?)
+    }
+
+    async fn change_intents(&self, change: IntentChange) -> Result<(), RequestError> {
+        self.check_users_are_known()?;
+        self.propose_shards(ShardChange::Intend(Box::new(change))).await
     }
 
     fn outlook(&self) -> Option<crate::proto::summary::Outlook> {

@@ -136,13 +136,15 @@ impl MemberHandle {
 
     pub(crate) fn describe_outlook(&self) -> Option<Outlook> {
         let state = Some(self.shared.shards.state()).filter(|state| state.map.is_divided())?;
-        let (seen, mut outlook) = (&state.outlook, Outlook::default());
+        let (seen, mut outlook) = (&state.outlook, state.outlook.summary.clone());
         if let Some((reason, wait)) = &seen.next_step {
             (outlook.next_step, outlook.next_step_seconds) = (reason.text(&self.namer()), wait.as_secs());
         }
-        (outlook.auto, outlook.behind) =
-            (state.auto.to_string(), seen.behind.iter().map(|id| id.0).collect());
-        (outlook.is_cut_off, outlook.votes_in_one_zone) = (seen.is_cut_off, seen.votes_in_one_zone as u32);
+        outlook.auto = state.auto.to_string();
+        // Any client gets this answer.
+        if self.shared.auth.state().version().enabled {
+            outlook.obstacles.iter_mut().for_each(|obstacle| obstacle.key.clear());
+        }
         Some(outlook)
     }
 
@@ -172,8 +174,11 @@ impl MemberHandle {
     }
 
     pub(crate) async fn propose_shards(&self, change: ShardChange) -> Result<(), RequestError> {
-        let change = Change::Shards(self.caller.clone(), change);
-        match self.ask(Command::Propose(change)).await {
+        let is_intent = matches!(change, ShardChange::Intend(_));
+        match self.ask(Command::Propose(Change::Shards(self.caller.clone(), change))).await {
+            Some(ClientResponse::Reply(Reply::Refused(Refusal::Outdated(_)))) if is_intent => {
+                Err(RequestError::Unsupported("an intent for shards beside a member of an older version"))
+            }
             Some(ClientResponse::Reply(Reply::Refused(Refusal::Outdated(member)))) => {
                 Err(ShardError::OutdatedMember(member).into())
             }

@@ -17,6 +17,7 @@ use synod_storage::mvcc::{KeyRange, RangeRequest, Revision, StoreError};
 use tokio::sync::watch;
 
 use super::questions::Questions;
+use crate::proto::summary::Outlook;
 
 /// The time over which changes are averaged.
 const RATE_PERIOD: Duration = Duration::from_secs(10);
@@ -62,10 +63,8 @@ pub struct ShardsOutlook {
     pub lost: BTreeSet<usize>,
     /// The next step with the time until it is due, at the leader.
     pub next_step: Option<(Reason, Duration)>,
-    /// The other fields are those of [`Outlook`](crate::proto::summary::Outlook).
-    pub behind: BTreeSet<NodeId>,
-    pub is_cut_off: bool,
-    pub votes_in_one_zone: usize,
+    /// The rest, as `synod status` gets it.
+    pub summary: Outlook,
 }
 
 impl Shards {

@@ -1,6 +1,7 @@
 //! Applies committed entries to the node's replica, in order.
 
 mod meter;
+mod outlook;
 mod shards;
 mod sweep_pace;
 

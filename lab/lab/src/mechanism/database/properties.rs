@@ -16,6 +16,7 @@ pub const LAST_REPLICA: &str = "the last running replica is not removed";
 pub const BOUNDED_LAG: &str = "writers do not outrun the replicas";
 pub const SPREAD: &str = "no member is full while the cluster has room";
 pub const PLANS_STOP: &str = "plans stop when the load is steady";
+pub const REPAIRED: &str = "a member that keeps failing is replaced";
 pub const PROGRESS: &str = "a node's state does not go back";
 pub const ADMISSION: &str = "only members that have lost data are refused";
 pub const VOTES: &str = "only an observer with the log gets a vote";
@@ -76,6 +77,8 @@ pub const PROPERTIES: &[Property] = properties![
     new(SPREAD, "the planner"),
     /// With the planner on, a load that has stopped growing soon leads to no further plans.
     new(PLANS_STOP, "the planner"),
+    /// The shards of a member that is lost, or keeps crashing, get all their copies at the others.
+    new(REPAIRED, "the planner"),
     /// After a restart, a node serves every entry that it had served before and had in its log.
     new(PROGRESS, "etcd API guarantees"),
     /// Peers admit every member that has all its data, however often it has crashed.

@@ -17,12 +17,12 @@ use synod_database::{GroupConfig, ShardingConfig};
 use synod_machine::NodeId;
 use synod_sim::{Delay, FaultKind, NetworkShape, Plan, Script, Stream, Violation};
 use synod_storage::kv::MemoryKv;
-use synod_storage::mvcc::{Operation, PutRequest};
+use synod_storage::mvcc::{DeleteRequest, KeyRange, Operation, PutRequest};
 
 use super::bursts::padded;
 use super::clients::ClientPool;
 use super::nodes::Nodes;
-use super::properties::{BOUNDED_LAG, PLANS_STOP, SPREAD};
+use super::properties::{BOUNDED_LAG, PLANS_STOP, REPAIRED, SPREAD};
 use super::run_config::{Mix, RunConfig};
 use super::scenario::{self, Scenario};
 use super::shards::Layout;
@@ -53,6 +53,11 @@ const LATE_PLANS_MAX: u64 = 3;
 /// The keys that the steady load rewrites.
 const BUSY_KEYS: usize = 10;
 const COMPACT_EVERY: Duration = Duration::from_secs(2);
+/// The time after which a member is replaced. One that keeps crashing is down for half of it, and
+/// then runs for a quarter.
+const REPLACE_AFTER: Duration = Duration::from_secs(8);
+/// The zones of the members, of unequal size.
+const ZONES: [&str; 2] = ["abcabca", "abcaaba"];
 
 /// The load of a world.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,12 +66,17 @@ pub enum Burden {
     Flood,
     /// Keys of mixed sizes grow beyond any quota, and some are then rewritten. One link is bad.
     Growth,
+    /// Keys grow in the same way, while old ones are deleted. The zones are of unequal size, and
+    /// one member is lost or keeps crashing.
+    Loss,
 }
+
+const BURDENS: [Burden; 3] = [Burden::Flood, Burden::Growth, Burden::Loss];
 
 impl Burden {
     /// A layout that no other world has.
     fn layout(self) -> Layout {
-        Layout { shards: if self == Burden::Flood { 14 } else { 15 }, copies: 3 }
+        Layout { shards: [14, 15, 13][self as usize], copies: 3 }
     }
 }
 
@@ -75,12 +85,16 @@ pub struct Strain {
     burden: Burden,
     /// For each node, its time for a change of its own keys, and its quota.
     members: Vec<(Duration, u64)>,
+    /// The member that fails, and a letter for the zone of each member.
+    victim: Option<NodeId>,
+    zones: &'static str,
     held: BTreeMap<NodeId, SpanSet>,
     /// The newest applied entry at recent times.
     trail: VecDeque<(Duration, Index)>,
     /// The keys that were written, with the sizes of their values, and the sum of these.
     keys: Vec<(Bytes, usize)>,
     bytes: u64,
+    deleted: usize,
     rounds: u64,
     compacted_at: Duration,
     /// The last plan, and the number of late ones.
@@ -91,22 +105,24 @@ pub struct Strain {
 impl Strain {
     /// The strain of a plan, if it has one.
     pub fn of(plan: &Plan) -> Option<Strain> {
-        let burden =
-            [Burden::Flood, Burden::Growth].into_iter().find(|it| Layout::of(plan) == Some(it.layout()))?;
+        let burden = BURDENS.into_iter().find(|it| Layout::of(plan) == Some(it.layout()))?;
         let mut strained = plan.clone();
-        Strain::shape(&mut strained, burden);
+        let victim = Some(Strain::shape(&mut strained, burden)).filter(|_| burden == Burden::Loss);
         let mut draw = Stream::named(plan.workload, "strain");
         let mut member = |id| match burden {
             Burden::Flood => (Duration::from_millis(if id == 1 { 0 } else { draw.between(5, 9) }), 0),
-            Burden::Growth => (Duration::ZERO, QUOTA_BYTES * draw.pick(&[1, 1, 1, 2])),
+            Burden::Growth | Burden::Loss => (Duration::ZERO, QUOTA_BYTES * draw.pick(&[1, 1, 1, 2])),
         };
         (strained == *plan && NODES.contains(&plan.nodes)).then(|| Strain {
             burden,
             members: (1..=plan.nodes).map(&mut member).collect(),
+            victim,
+            zones: victim.map_or("", |_| Stream::named(plan.workload, "zones").pick::<&str>(&ZONES)),
             held: BTreeMap::new(),
             trail: VecDeque::new(),
             keys: Vec::new(),
             bytes: 0,
+            deleted: 0,
             rounds: 0,
             compacted_at: Duration::ZERO,
             plans: (Index(0), 0),
@@ -120,7 +136,7 @@ impl Strain {
         let is_possible = NODES.contains(&plan.nodes)
             && Layout::of(plan).is_some()
             && Scenario::of(plan) == Scenario::Ordinary;
-        (is_possible && draw.below(WORLDS_BETWEEN) == 0).then(|| *draw.pick(&[Burden::Flood, Burden::Growth]))
+        (is_possible && draw.below(WORLDS_BETWEEN) == 0).then(|| *draw.pick(&BURDENS))
     }
 
     /// Gives a plan a burden, with a workload that has no users and keeps its members.
@@ -133,7 +149,8 @@ impl Strain {
         Strain::shape(plan, burden);
     }
 
-    fn shape(plan: &mut Plan, burden: Burden) {
+    /// Returns the member that the faults are about.
+    fn shape(plan: &mut Plan, burden: Burden) -> NodeId {
         let mut draw = Stream::named(plan.workload, "bad link");
         let one = draw.between(1, plan.nodes);
         let link = FaultKind::Partition(vec![vec![NodeId(one)], vec![NodeId(one % plan.nodes + 1)]]);
@@ -143,6 +160,16 @@ impl Strain {
                 let at = draw.duration(ONSET, GROWTH_LENGTH / 2);
                 (Script::default().at_for(at, link, GROWTH_LENGTH / 2), ONSET + GROWTH_LENGTH + STEADY_LENGTH)
             }
+            Burden::Loss => {
+                let (mut at, end) =
+                    (draw.duration(2 * ONSET, GROWTH_LENGTH / 2), ONSET + GROWTH_LENGTH + STEADY_LENGTH);
+                let (mut script, down) = (Script::default(), *draw.pick(&[REPLACE_AFTER / 2, end]));
+                while at < end {
+                    script = script.at_for(at, FaultKind::Kill(NodeId(one)), down.min(end - at));
+                    at += down + REPLACE_AFTER / 4;
+                }
+                (script, end)
+            }
         };
         let (delay, link_notice) = (Delay::micros(200, 300), Some(Delay::micros(200, 2_000)));
         plan.network = NetworkShape { delay, fifo: true, link_notice, ..NetworkShape::default() };
@@ -150,6 +177,7 @@ impl Strain {
             (Delay::micros(100, 500), Delay::micros(10, 200), Delay::micros(100, 500));
         plan.leave_dead = 0;
         plan.commands_lost.clear();
+        NodeId(one)
     }
 
     /// Replaces the drawn times and limits by the server's, and leaves the other clients little to do.
@@ -168,7 +196,7 @@ impl Strain {
     pub fn sharding(&self) -> ShardingConfig {
         let (mut config, seconds) = (ShardingConfig::default(), Duration::from_secs);
         (config.lag_entries_min, config.sweep_delay) = (64, Duration::from_millis(300));
-        if self.burden == Burden::Growth {
+        if self.burden != Burden::Flood {
             // A copy holds the history for some patiences. At a server, that is less than the time
             // between two compactions. Otherwise each move would make all shards swell.
             config.patience = COMPACT_EVERY / 4;
@@ -176,11 +204,25 @@ impl Strain {
         let planner = &mut config.planner;
         (planner.rest, planner.load_lasts, planner.peak_period) = (seconds(1), seconds(5), COMPACT_EVERY * 2);
         planner.changes_min = if self.burden == Burden::Growth { 8 } else { planner.changes_min };
+        planner.replace_after = self.victim.map_or(planner.replace_after, |_| REPLACE_AFTER);
         config
     }
 
     pub fn quota_bytes(&self, node: NodeId) -> u64 {
         self.members[node.0 as usize - 1].1
+    }
+
+    pub fn zone(&self, node: NodeId) -> String {
+        self.zones.chars().skip(node.0 as usize - 1).take(1).collect()
+    }
+
+    /// The members that do not fail.
+    fn survivors(&self) -> Vec<NodeId> {
+        (1..=self.members.len() as u64).map(NodeId).filter(|node| Some(*node) != self.victim).collect()
+    }
+
+    fn quotas(&self) -> u64 {
+        self.survivors().into_iter().map(|node| self.quota_bytes(node)).sum()
     }
 
     /// A member takes its time only for the keys that it holds.
@@ -196,8 +238,9 @@ impl Strain {
 
     /// Looks at the world. Returns new clients, which must act next.
     pub fn look(&mut self, view: &dyn Nodes, pool: &mut ClientPool) -> Result<Vec<usize>, Violation> {
+        let survivors = self.survivors();
         let replicas: Vec<&Replica<MemoryKv>> =
-            view.ids().into_iter().filter_map(|node| view.replica(node)).collect();
+            survivors.iter().filter_map(|node| view.replica(*node)).collect();
         self.held = replicas.iter().map(|replica| (replica.node(), replica.held_keys().clone())).collect();
         let newest = replicas.iter().max_by_key(|replica| replica.point().index).filter(|it| it.is_divided());
         let (Some(newest), Some(time)) = (newest, view.time().checked_sub(ONSET)) else {
@@ -210,21 +253,30 @@ impl Strain {
         } else {
             self.check_room(&replicas)?;
             self.check_plans(time, newest)?;
-            vec![(NodeId(1 + self.rounds % self.members.len() as u64), self.grow(time, newest))]
+            self.check_repair(time, newest)?;
+            vec![(survivors[self.rounds as usize % survivors.len()], self.grow(time, newest))]
         };
         Ok(lists.into_iter().map(|(node, commands)| pool.add_probes(node, commands)).collect())
     }
 
     /// The changes of one round: new keys, mostly at the end of a prefix, or else a busy one.
     fn grow(&mut self, time: Duration, newest: &Replica<MemoryKv>) -> Vec<Command> {
-        let quotas: u64 = self.members.iter().map(|(_, quota)| quota).sum();
         let share = time.min(GROWTH_LENGTH).as_millis() as u64 * GROWTH_PERCENT;
-        let due = quotas / 3 * share / (100 * GROWTH_LENGTH.as_millis() as u64);
+        let due = self.quotas() / 3 * share / (100 * GROWTH_LENGTH.as_millis() as u64);
+        let has_turnover = self.victim.is_some() && time < GROWTH_LENGTH && self.keys.len() > 4 * BUSY_KEYS;
+        let oldest = (has_turnover && self.rounds.is_multiple_of(2)).then(|| self.keys.remove(0));
+        if let Some((_, bytes)) = oldest {
+            (self.bytes, self.deleted) = (self.bytes - bytes as u64 - 48, self.deleted + 1);
+        }
         let first = self.keys.len();
         while self.bytes < due {
             let (prefix, bytes) =
                 *self.draw.pick(&[("events", 100), ("events", 200), ("events", 300), ("pods", 700)]);
-            let number = if prefix == "pods" { self.draw.below(1 << 20) } else { self.keys.len() as u64 };
+            let number = if prefix == "pods" {
+                self.draw.below(1 << 20)
+            } else {
+                (self.keys.len() + self.deleted) as u64
+            };
             self.keys.push((format!("r/{prefix}/{number:07}").into(), bytes));
             self.bytes += bytes as u64 + 48;
         }
@@ -233,6 +285,8 @@ impl Strain {
         let written = (first..self.keys.len()).chain(old).filter_map(|number| self.keys.get(number));
         let mut commands: Vec<Command> =
             written.map(|(key, bytes)| put(key.clone(), padded(format!("{time:?}"), *bytes))).collect();
+        let deletion = oldest.map(|(key, _)| DeleteRequest { range: KeyRange::key(key), prev_kv: false });
+        commands.extend(deletion.map(|it| Command::Propose(Change::Store(Operation::Delete(it)))));
         if time >= self.compacted_at + COMPACT_EVERY && newest.revision() > newest.compacted() {
             self.compacted_at = time;
             commands
@@ -266,7 +320,7 @@ impl Strain {
 
     fn check_room(&self, replicas: &[&Replica<MemoryKv>]) -> Result<(), Violation> {
         let used: u64 = replicas.iter().map(|replica| replica.quota_bytes()).sum();
-        let percent = used * 100 / self.members.iter().map(|(_, quota)| quota).sum::<u64>();
+        let percent = used * 100 / self.quotas();
         let full = replicas
             .iter()
             .map(|it| (it.node(), it.quota_bytes()))
@@ -275,6 +329,19 @@ impl Strain {
         let sentence =
             format!("{node} is full with {bytes} bytes, while the cluster is at {percent} % of its quotas");
         Err(Violation::new(SPREAD, [node], sentence))
+    }
+
+    fn check_repair(&self, time: Duration, newest: &Replica<MemoryKv>) -> Result<(), Violation> {
+        let Some(victim) = self.victim.filter(|_| time > GROWTH_LENGTH + STEADY_LENGTH / 2) else {
+            return Ok(());
+        };
+        let mut shards = newest.shard_map().shards.iter();
+        let Some(shard) = shards.find(|it| it.names(victim) || it.replicas.len() < 3) else { return Ok(()) };
+        let sentence = format!(
+            "expected three replicas of the shard from {:?} without {victim}, which fails, found {:?}",
+            shard.start, shard.replicas
+        );
+        Err(Violation::new(REPAIRED, [victim], sentence))
     }
 
     fn check_plans(&mut self, time: Duration, newest: &Replica<MemoryKv>) -> Result<(), Violation> {

@@ -1,17 +1,17 @@
 //! Follows the replica's shards on the apply thread: publishes them, logs their changes, and
 //! updates their metrics.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use synod_database::raft;
 use synod_database::replica::Replica;
-use synod_database::shard_map::{Condition, Shard, ShardMap, SpanSet};
+use synod_database::shard_map::{Shard, ShardMap, SpanSet};
 use synod_datadir::Engine;
-use synod_machine::NodeId;
 use synod_storage::kv::Span;
 
+use super::outlook::outlook_of;
 use crate::engine::state::Shared;
 use crate::engine::state::shards::{LACKS_ROOM, ShardsOutlook, ShardsState};
 use crate::health::CUT_OFF;
@@ -170,41 +170,21 @@ impl Reporter {
             return;
         }
         let outlook = outlook_of(replica);
-        match (before.is_cut_off, outlook.is_cut_off) {
+        match (before.summary.is_cut_off, outlook.summary.is_cut_off) {
             (false, true) => tracing::warn!("{CUT_OFF}; check its links to the other members"),
             (true, false) => tracing::info!("this member reaches the same shards as the leader again"),
             _ => {}
         }
-        shared.metrics.health.set_cut_off(outlook.is_cut_off);
+        shared.metrics.health.set_cut_off(outlook.summary.is_cut_off);
+        if before.summary.obstacles != outlook.summary.obstacles {
+            let ended = before.summary.obstacles.iter().map(|it| (it, 0));
+            for (it, count) in ended.chain(outlook.summary.obstacles.iter().map(|it| (it, it.ranks.len()))) {
+                let labels = [("need", it.need.clone()), ("reason", it.reason.clone())];
+                shared.metrics.shards_waiting.get_or_create(&labels).set(signed(count as u64));
+            }
+        }
         self.outlook = (Arc::new(outlook), self.examined_at, self.map.planned);
     }
-}
-
-fn outlook_of(replica: &Replica<Engine>) -> ShardsOutlook {
-    let (mut lost, mut behind) = (BTreeSet::new(), BTreeSet::new());
-    for (rank, shard) in replica.shard_map().shards.iter().enumerate() {
-        let lags = |id: &&NodeId| {
-            matches!(replica.condition_for(**id, rank), Condition::Behind | Condition::Lacking)
-        };
-        behind.extend(shard.replicas.iter().filter(lags));
-        lost.extend(replica.is_lost(rank).then_some(rank));
-    }
-    ShardsOutlook {
-        loads: replica.shard_loads(),
-        lost,
-        next_step: replica.next_step().map(|step| (step.reason.clone(), step.wait)),
-        behind,
-        is_cut_off: replica.is_cut_off(),
-        votes_in_one_zone: votes_in_one_zone(&replica.zones(), &replica.point().configuration.voters),
-    }
-}
-
-/// The votes of a zone without which there is no majority; 0 if there is none. With fewer than three
-/// zones there always is one, so that is no news.
-fn votes_in_one_zone(zones: &BTreeMap<NodeId, String>, voters: &BTreeSet<NodeId>) -> usize {
-    let all: BTreeSet<&String> = zones.values().collect();
-    let votes = |zone: &&String| voters.iter().filter(|voter| zones.get(voter) == Some(zone)).count();
-    all.iter().map(votes).max().filter(|most| all.len() >= 3 && most * 2 >= voters.len()).unwrap_or(0)
 }
 
 fn is_moving(map: &ShardMap) -> bool {

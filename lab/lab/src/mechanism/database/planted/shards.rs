@@ -8,7 +8,7 @@ use super::focus::{busy_readers, installing, isolated, ms, quiet, repeat_fault};
 use crate::mechanism::database::RunConfig;
 use crate::mechanism::database::properties::{
     AUTHORIZATION, BOUNDED_LAG, DECISIONS, DURABLE_SHARDS, EQUAL_REPLICAS, LAST_REPLICA, LINEARIZABILITY,
-    NO_LOST_WRITE, PLANS_STOP, SPREAD, WATCHES,
+    NO_LOST_WRITE, PLANS_STOP, REPAIRED, SPREAD, WATCHES,
 };
 use crate::mechanism::database::shards::Layout;
 use crate::mechanism::database::strain::{Burden, Strain};
@@ -219,6 +219,28 @@ pub const BUGS: &[(ShardFlaw, Planted)] = &[
             breaks: &[PLANS_STOP],
             space: |space| space.nodes = vec![6],
             plan: |plan| Strain::impose(plan, Burden::Growth),
+            ..USUAL
+        },
+    ),
+    (
+        ShardFlaw::PlannerPrefersZones,
+        Planted {
+            name: "planner-prefers-zones",
+            sentence: "The planner keeps the copies of a shard in different zones, even at a member that is full.",
+            breaks: &[SPREAD],
+            space: |space| space.nodes = vec![7],
+            plan: |plan| Strain::impose(plan, Burden::Loss),
+            ..USUAL
+        },
+    ),
+    (
+        ShardFlaw::PlannerForgetsCrashes,
+        Planted {
+            name: "planner-forgets-crashes",
+            sentence: "The planner forgets the outages of a member as soon as it is back.",
+            breaks: &[REPAIRED],
+            space: |space| space.nodes = vec![5],
+            plan: |plan| Strain::impose(plan, Burden::Loss),
             ..USUAL
         },
     ),

@@ -3,8 +3,8 @@
 //! It divides the keyspace at the beginning or in the middle of a run. Then it splits, merges and
 //! moves shards and changes their number of copies, without waiting for earlier moves. It takes
 //! shards away from members that are known to be gone, also after the faults. Now and then it changes
-//! the mode of the cluster's own planner. In a strained world it only divides the keyspace,
-//! and turns that planner on.
+//! the mode of the cluster's own planner, or announces an intent. In a strained world it only
+//! divides the keyspace, and turns that planner on.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use bytes::Bytes;
 use synod_database::auth::{Caller, ROOT};
 use synod_database::change::Change;
 use synod_database::node::{Command, Node, Reply};
-use synod_database::shard_map::{self, AutoMode, ShardChange, ShardMap};
+use synod_database::shard_map::{self, AutoMode, IntentChange, ShardChange, ShardMap};
 use synod_machine::{NodeId, RequestId};
 use synod_sim::{Clients, Plan, Stream};
 
@@ -32,6 +32,7 @@ pub struct Planner {
     layout: Layout,
     keys: Keys,
     draw: Stream,
+    intents: Stream,
     /// The time of the next errand.
     next_at: Duration,
     /// The longest pause between two errands.
@@ -55,6 +56,7 @@ impl Planner {
             layout,
             keys,
             draw,
+            intents: Stream::named(plan.workload, "intents"),
             next_at,
             pause_max,
             is_leaving: false,
@@ -87,6 +89,16 @@ impl Planner {
             let modes = [AutoMode::On, AutoMode::On, AutoMode::Repair, AutoMode::Off];
             let mode = if self.is_leaving { AutoMode::On } else { *self.draw.pick(&modes) };
             return self.request(ShardChange::Auto(mode), MODES, usable, clients);
+        }
+        if map.is_divided() && !is_healed && now >= self.next_at && self.intents.below(8) == 0 {
+            let (mut change, member) = (IntentChange::default(), *self.intents.pick(usable));
+            change.removed.leaving.extend(usable);
+            match self.intents.below(3) {
+                0 => change.added.leaving.extend([member]),
+                1 => change.added.away.extend([(member, self.intents.between(1, 4))]),
+                _ => change.added.pinned.extend([self.intents.pick(&map.shards).start.clone()]),
+            }
+            return self.request(ShardChange::Intend(change.into()), "shards.intents", usable, clients);
         }
         let mut plan = map.unchanged();
         let errand = if !is_healed && now >= self.next_at {

@@ -338,6 +338,7 @@ impl DatabaseSubject {
         config.sharding = self.sharding.clone();
         self.maintainers.set_up(&mut config);
         config.quota_bytes_max = self.strain.as_ref().map_or(config.quota_bytes_max, |it| it.quota_bytes(me));
+        config.zone = self.strain.as_ref().map(|strain| strain.zone(me)).unwrap_or_default();
         config
     }
 

@@ -1,0 +1,92 @@
+//! The sentences of `synod status` about zones, room, the operators' intents and the planner.
+
+use std::collections::BTreeMap;
+
+use synod_api::summary::{Obstacle, Outlook};
+
+use crate::words::{self, counted, listed, verb};
+
+/// From this share of its quota on, a member is remarked on.
+const NOTABLE_PERCENT: u64 = 75;
+/// Above this share the cluster is degraded.
+pub(super) const NEARLY_FULL_PERCENT: u64 = 90;
+
+/// The sentences for the leader's outlook, each with a space before it.
+pub(super) fn sentences(outlook: &Outlook, name: &dyn Fn(u64) -> String) -> String {
+    let are = |ids: &[u64]| {
+        let mut names = Vec::from_iter(ids.iter().copied().map(name));
+        names.sort();
+        format!("{} {}", listed(&names), verb(names.len(), "is", "are"))
+    };
+    let mut sentences = Vec::new();
+    sentences.extend((!outlook.behind.is_empty()).then(|| are(&outlook.behind) + " catching up"));
+    sentences.extend((!outlook.leaving.is_empty()).then(|| are(&outlook.leaving) + " leaving"));
+    let mut away = BTreeMap::<String, Vec<u64>>::new();
+    outlook.away_seconds.iter().for_each(|(id, left)| away.entry(words::time(*left)).or_default().push(*id));
+    sentences
+        .extend(away.iter().map(|(time, ids)| format!("{} announced as away for another {time}", are(ids))));
+    sentences.extend(outlook.stopped_by_zone.map(|stopped| {
+        match (stopped as usize, outlook.lost_with_zone as usize) {
+            (0, _) => "Every shard survives the loss of a zone".to_owned(),
+            (_, 0) => format!(
+                "The loss of a zone would lose no key, but could stop changes to {}",
+                counted(stopped as usize, "shard")
+            ),
+            (_, lost) => {
+                format!("The loss of a zone could take all running copies of {}", counted(lost, "shard"))
+            }
+        }
+    }));
+    if outlook.votes_in_one_zone > 0 {
+        sentences.push(format!(
+            "One zone has {} votes, so its loss would stop the cluster",
+            outlook.votes_in_one_zone
+        ));
+    }
+    let (full, fills): (Vec<u64>, Vec<u64>) =
+        outlook.fill_percents.iter().filter(|(_, fill)| **fill >= NOTABLE_PERCENT).unzip();
+    sentences.extend(
+        fills
+            .iter()
+            .max()
+            .map(|most| format!("{} {}{most} % full", are(&full), verb(full.len(), "", "up to "))),
+    );
+    sentences.extend(outlook.obstacles.iter().map(obstacle));
+    if !outlook.next_step.is_empty() {
+        let when = Some(outlook.next_step_seconds)
+            .filter(|seconds| *seconds > 0)
+            .map(|seconds| format!(", in {}", words::time(seconds)));
+        sentences.push(format!("Next step{}: {}", when.unwrap_or_default(), outlook.next_step));
+    }
+    sentences.iter().map(|sentence| format!(" {sentence}.")).collect()
+}
+
+/// Such as `9 shards lack a copy: no member has room`.
+pub(super) fn obstacle(Obstacle { need, reason, ranks, key, .. }: &Obstacle) -> String {
+    let form = |singular, plural| verb(ranks.len(), singular, plural);
+    if reason == "single_key" {
+        let shards = words::shards(&Vec::from_iter(ranks.iter().map(|rank| *rank as usize)));
+        let key = if key.is_empty() { String::new() } else { format!(" ({})", words::key(key)) };
+        return format!("The history of a single key{key} fills the members of {shards}; compact it");
+    }
+    let trouble = match need.as_str() {
+        "copy" => form("lacks a copy", "lack a copy"),
+        "evacuation" => form("has yet to leave a member", "have yet to leave a member"),
+        "room" => form("stays at a member that is filling up", "stay at members that are filling up"),
+        _ => form("has two copies in one zone", "have two copies in one zone"),
+    };
+    let cause = match reason.as_str() {
+        "off" => "the planner is off",
+        "unmeasured" => "the planner waits for the sizes of the shards",
+        "away" => "the planner waits for the end of the absence",
+        "copying" => "the planner waits for other copies",
+        "pinned" => form("it is pinned; see `synod shard unpin`", "they are pinned; see `synod shard unpin`"),
+        "suspect" => "the planner waits until a member that has failed proves stable",
+        "no_source" => "there is no sound replica to copy from",
+        "no_member" => "no other member can take one",
+        "no_room" if need == "zone" => "no member of another zone has room to spare",
+        "no_room" => "no member has room",
+        other => other,
+    };
+    format!("{} {trouble}: {cause}", counted(ranks.len(), "shard"))
+}

@@ -1,0 +1,322 @@
+//! The verdicts and sentences for answers that are made up.
+
+use synod_api::etcdserverpb::ResponseHeader;
+use synod_api::shards::{ListResponse, Shard};
+
+use super::*;
+
+fn member(id: u64, answer: Result<FullStatusResponse, String>) -> MemberStatus {
+    let member = Member {
+        id,
+        name: format!("n{id}"),
+        client_ur_ls: vec![format!("http://10.0.0.{id}:2379")],
+        ..Member::default()
+    };
+    MemberStatus { member, answer }
+}
+
+fn status(id: u64, leader: u64) -> Result<FullStatusResponse, String> {
+    let mut status = FullStatusResponse::default();
+    status.header = Some(ResponseHeader { cluster_id: 0xc, member_id: id, revision: 9, raft_term: 2 });
+    status.version = "3.5.16".into();
+    status.db_size = 20_480;
+    status.leader = leader;
+    status.raft_index = 40 - id;
+    status.raft_term = 2;
+    status.raft_applied_index = 40 - id;
+    Ok(status)
+}
+
+fn silent() -> Result<FullStatusResponse, String> {
+    Err("Connection refused".into())
+}
+
+fn three(answers: [Result<FullStatusResponse, String>; 3]) -> Report {
+    let members = answers.into_iter().zip(1..).map(|(answer, id)| member(id, answer)).collect();
+    Report::new(members, Vec::new())
+}
+
+// Guarantee (observers): `synod status` counts only voters when it says how many may fail.
+#[test]
+fn observers_count_for_no_majority() {
+    let nine = |down: &[u64]| {
+        let answer = |id| if down.contains(&id) { silent() } else { status(id, 1) };
+        Report::new((1..=9).map(|id| member(id, answer(id))).collect(), vec![6, 7, 8, 9])
+    };
+    for (down, sentence) in [
+        (&[][..], "Healthy: 9 of 9 members answer, n1 leads. 5 vote, 2 of them may fail."),
+        (&[6, 7, 8, 9], "Degraded: 5 of 9 members answer, n1 leads. 5 vote, 2 of them may fail."),
+        (&[2], "Degraded: 8 of 9 members answer, n1 leads. 5 vote, 1 more of them may fail."),
+        (&[2, 3], "Degraded: 7 of 9 members answer, n1 leads. 5 vote, no more of them may fail."),
+        (&[2, 3, 4], "Unhealthy: 6 of 9 members answer, but the cluster needs 3 of its 5 voters, and has 2."),
+    ] {
+        assert_eq!(nine(down).sentence(), sentence);
+    }
+    let mut full = nine(&[9]);
+    let answers = full.members.iter_mut().filter_map(|member| member.answer.as_mut().ok());
+    answers.for_each(|answer| answer.errors = vec!["alarm:NOSPACE ".into()]);
+    assert!(full.sentence().ends_with(" Alarm: 8 members report alarm:NOSPACE."), "{}", full.sentence());
+    let json = nine(&[9]).to_json();
+    assert!(json.contains(r#""voters":5,"#) && json.contains(r#""role":"observer","observer":true"#));
+    assert!(json.contains(r#""role":"no answer","observer":true"#), "{json}");
+}
+
+#[test]
+fn the_sentence_says_how_many_may_fail() {
+    let table = [
+        (
+            three([status(1, 1), status(2, 1), status(3, 1)]),
+            "Healthy: 3 of 3 members answer, n1 leads; 1 member may fail.",
+            Exit::Fine,
+        ),
+        (
+            three([status(1, 1), status(2, 1), silent()]),
+            "Degraded: 2 of 3 members answer, n1 leads; no more member may fail.",
+            Exit::Partial,
+        ),
+        (
+            three([status(1, 1), silent(), silent()]),
+            "Unhealthy: 1 of 3 members answers, but the cluster needs 2 voting members.",
+            Exit::Bad,
+        ),
+        (
+            three([status(1, 0), status(2, 0), status(3, 0)]),
+            "Unhealthy: 3 of 3 members answer, but none of them leads.",
+            Exit::Bad,
+        ),
+        (
+            three([silent(), status(2, 1), status(3, 1)]),
+            "Unhealthy: 2 of 3 members answer, but none of them leads.",
+            Exit::Bad,
+        ),
+    ];
+    for (report, sentence, exit) in table {
+        assert_eq!(report.sentence(), sentence);
+        assert_eq!(report.verdict().exit(), exit, "{sentence}");
+    }
+}
+
+#[test]
+fn a_shard_without_its_replicas_decides_the_verdict() {
+    let mut report = three([status(1, 1), status(2, 1), status(3, 1)]);
+    let shard = Shard { replicas: vec![3], target: vec![3], ..Shard::default() };
+    let map = ListResponse { divided: true, copies: 1, shards: vec![shard], ..ListResponse::default() };
+    report.shards = Health::new(map.clone(), &report.members);
+    assert_eq!(
+        report.sentence(),
+        "Healthy: 3 of 3 members answer, n1 leads; no member may fail. Each key has 1 copy; none may be lost."
+    );
+    report.members[2].answer = silent();
+    report.shards = Health::new(map, &report.members);
+    assert_eq!(report.heading_and_text().0, "Unhealthy: a shard has too few replicas");
+    assert!(report.to_json().contains(r#""shards":{"count":1,"copies":1,"losses_allowed":null}"#));
+}
+
+// Guarantee (shards): The status says why the planner waits, and advises only what can work now.
+#[test]
+fn the_advice_fits_the_obstacles() {
+    let mut report = Report::new((1..=4).map(|id| member(id, status(id, 1))).collect(), Vec::new());
+    let shard = Shard { replicas: vec![1, 2, 3], target: vec![1, 2, 3], ..Shard::default() };
+    let map = ListResponse { divided: true, copies: 3, shards: vec![shard], ..ListResponse::default() };
+    let outlook = report.outlooks.0.entry(1).or_default();
+    (outlook.fill_percents, outlook.stopped_by_zone) = ([(1, 74), (4, 91)].into(), Some(0));
+    assert!(report.sentence().ends_with("Every shard survives the loss of a zone. n4 is 91 % full."));
+    assert_eq!(report.verdict(), Verdict::Degraded);
+
+    report.members[2].answer = silent();
+    report.shards = Health::new(map, &report.members);
+    assert!(report.sentence().contains("Start n3 again, or run `synod shard rebalance`."));
+    let mut obstacle = synod_api::summary::Obstacle::default();
+    (obstacle.need, obstacle.reason, obstacle.ranks) = ("copy".into(), "no_room".into(), vec![0]);
+    report.outlooks.0.entry(1).or_default().obstacles.push(obstacle);
+    let sentence = report.sentence();
+    assert!(
+        sentence.ends_with("1 shard lacks a copy: no member has room.") && !sentence.contains("rebalance"),
+        "{sentence}"
+    );
+    report.members[3].answer = silent();
+    (0..2).for_each(|at| report.members[at].answer = status(at as u64 + 1, 0));
+    assert!(report.sentence().contains("No shard takes changes. Start n3 and n4 again. If most"));
+}
+
+// Guarantee (shards): The headline names no more failures than every shard survives.
+#[test]
+fn with_observers_the_headline_counts_the_shards_too() {
+    let members = (1..=7).map(|id| member(id, status(id, 1))).collect();
+    let mut report = Report::new(members, vec![6, 7]);
+    let shard = Shard { replicas: vec![1, 2, 3], target: vec![1, 2, 3], ..Shard::default() };
+    let map = ListResponse { divided: true, copies: 3, shards: vec![shard], ..ListResponse::default() };
+    report.shards = Health::new(map, &report.members);
+    assert_eq!(report.heading_and_text().0, "Healthy: 5 vote; 1 member may fail");
+    let answers = report.members.iter_mut().filter_map(|member| member.answer.as_mut().ok());
+    answers.for_each(|answer| answer.errors = vec!["memberID:2 alarm:NOSPACE ".into()]);
+    assert!(report.sentence().contains(" Alarm: n2 is full (NOSPACE), so its shards take no puts."));
+}
+
+#[test]
+fn alarms_are_bad_and_learners_do_not_count() {
+    let mut report = three([status(1, 1), status(2, 1), silent()]);
+    report.members[2].member.is_learner = true;
+    assert_eq!(report.verdict(), Verdict::Degraded);
+    assert!(report.sentence().ends_with("no more member may fail."), "{}", report.sentence());
+    report.members[1].answer.as_mut().expect("answered").errors = vec!["alarm:NOSPACE".into()];
+    assert_eq!(report.verdict(), Verdict::Unhealthy);
+    assert!(report.sentence().ends_with(" Alarm: n2 reports alarm:NOSPACE."), "{}", report.sentence());
+}
+
+#[test]
+fn a_member_that_stands_still_is_named_and_counts_as_missing() {
+    let mut report = three([status(1, 1), status(2, 1), status(3, 1)]);
+    let error = "stalled: the disk does not answer for 9 s".to_owned();
+    report.members[2].answer.as_mut().expect("answered").errors.push(error);
+    assert_eq!(report.verdict(), Verdict::Degraded);
+    assert_eq!(
+        report.sentence(),
+        "Degraded: 3 of 3 members answer, n1 leads; no more member may fail. \
+         n3 is stalled: the disk does not answer for 9 s."
+    );
+}
+
+#[test]
+fn a_recovering_member_is_named_and_has_no_vote_that_may_fail() {
+    let mut report = three([status(1, 1), status(2, 1), status(3, 1)]);
+    report.members[2].answer.as_mut().expect("answered").errors.push("recovering: it lost data".into());
+    assert_eq!(
+        report.sentence(),
+        "Degraded: 3 of 3 members answer, n1 leads; no more member may fail. n3 is recovering: it lost data."
+    );
+}
+
+/// The report on members that each name a cluster, a leader, a term and the members they list.
+fn of_views(views: [(u64, u64, u64, &[u64]); 3]) -> Report {
+    let answer = |((cluster_id, leader, raft_term, listed), id): ((u64, u64, u64, &[u64]), u64)| {
+        let header = Some(ResponseHeader { cluster_id, member_id: id, ..ResponseHeader::default() });
+        let mut status = FullStatusResponse::default();
+        status.header = header;
+        status.leader = leader;
+        status.raft_term = raft_term;
+        let members = listed.iter().map(|id| member(*id, silent()).member).collect();
+        let list = Ok(synod_server::proto::observers::ListResponse { members, ..Default::default() });
+        (
+            member(id, silent()).member,
+            Ok(Summary {
+                status,
+                list,
+                links: Vec::new(),
+                release: None,
+                outlook: None,
+                warnings: Vec::new(),
+                backup_age_seconds: None,
+            }),
+        )
+    };
+    Report::of_summaries(views.into_iter().zip(1..).map(answer), Vec::new())
+}
+
+// Guarantee (recovery): `synod status` and the Cluster page never call members healthy that
+// disagree on the cluster's id or its leader, or that the leader does not list.
+#[test]
+fn a_split_cluster_is_never_healthy() {
+    let all = &[1, 2, 3][..];
+    let usual = (0xc, 1, 2, all);
+    for (third, verdict, said) in [
+        // Its list lags.
+        ((0xc, 1, 2, &[1, 3][..]), Verdict::Healthy, "1 member may fail."),
+        ((0xc, 3, 1, all), Verdict::Degraded, "n3 takes n3 for the leader."),
+        ((0xc, 3, 3, &[3]), Verdict::Unhealthy, "writes. n1 leads n1, n2. n3 leads n3. Choose"),
+        ((0xc, 3, 1, &[3]), Verdict::Unhealthy, "writes. n1 leads n1, n2. n3 leads n3. Choose"),
+        ((0xc, 3, 2, all), Verdict::Unhealthy, "writes. n1 leads n1, n2. n3 leads n3. Choose"),
+        ((0xd, 1, 2, all), Verdict::Unhealthy, "n1, n2 in cluster c. n1 leads n3 in cluster d."),
+    ] {
+        let report = of_views([usual, usual, third]);
+        assert_eq!(report.verdict(), verdict, "{}", report.sentence());
+        assert!(report.sentence().contains(said), "{}", report.sentence());
+    }
+    let split = of_views([usual, usual, (0xc, 3, 3, &[3])]);
+    assert_eq!(split.heading_and_text().0, "Unhealthy: the cluster is split");
+    assert_eq!([0, 1, 2].map(|at| split.role(&split.members[at])), ["leader", "follower", "leader"]);
+    // The others have not noticed yet that their leader was forced.
+    let early = of_views([(0xc, 1, 3, &[1]), usual, usual]);
+    assert_eq!(early.verdict(), Verdict::Degraded);
+    assert!(early.sentence().contains("The leader n1 does not list n2, n3."), "{}", early.sentence());
+}
+
+#[test]
+fn a_member_without_a_leader_is_missing_and_raises_no_alarm() {
+    let mut report = three([status(1, 1), status(2, 1), status(3, 0)]);
+    report.members[2].answer.as_mut().expect("answered").errors.push(NO_LEADER.to_owned());
+    let (heading, text) = report.heading_and_text();
+    assert_eq!(heading, "Degraded: no more member may fail");
+    assert_eq!(text, "3 of 3 members answer, and n1 leads. n3 knows no leader.");
+}
+
+#[test]
+fn unreachable_members_stay_in_the_table() {
+    let mut out = Vec::new();
+    three([status(1, 1), status(2, 1), silent()]).write(&mut out, false).expect("written");
+    assert_eq!(
+        String::from_utf8(out).expect("text"),
+        "\
+Degraded: 2 of 3 members answer, n1 leads; no more member may fail.
+
+MEMBER  ROLE       ENDPOINT              TERM  APPLIED  BEHIND  SIZE   VERSION  SYNOD  LEVEL  NOTE
+n1      leader     http://10.0.0.1:2379  2     39       0       20 kB  3.5.16   -      -
+n2      follower   http://10.0.0.2:2379  2     38       1       20 kB  3.5.16   -      -
+n3      no answer  http://10.0.0.3:2379  -     -        -       -      -        -      -      Connection refused
+"
+    );
+}
+
+#[test]
+fn a_release_is_shown_for_the_members_that_report_one() {
+    let mut release = Release::default();
+    (release.version, release.format_level) = ("0.1.3".into(), 9);
+    let answer = |(id, release)| {
+        let (status, list) = (status(id, 1).expect("a status"), Err(tonic::Status::unavailable("")));
+        (
+            member(id, silent()).member,
+            Ok(Summary {
+                status,
+                list,
+                links: Vec::new(),
+                release,
+                outlook: None,
+                warnings: Vec::new(),
+                backup_age_seconds: None,
+            }),
+        )
+    };
+    let report = Report::of_summaries([(1, Some(release)), (2, None)].into_iter().map(answer), Vec::new());
+    let mut out = Vec::new();
+    report.table().write_plain(&mut out).expect("written");
+    assert_eq!(
+        String::from_utf8(out).expect("text"),
+        "\
+MEMBER  ROLE      ENDPOINT              TERM  APPLIED  BEHIND  SIZE   VERSION  SYNOD  LEVEL  NOTE
+n1      leader    http://10.0.0.1:2379  2     39       0       20 kB  3.5.16   0.1.3  9
+n2      follower  http://10.0.0.2:2379  2     38       1       20 kB  3.5.16   -      -
+"
+    );
+    let json = report.to_json();
+    assert!(json.contains(r#""errors":[],"synod_version":"0.1.3","format_level":9},{"id":"2""#), "{json}");
+    assert!(json.ends_with(r#""version":"3.5.16","errors":[]}]}"#), "{json}");
+}
+
+#[test]
+fn the_document_says_the_same() {
+    let json = three([status(1, 1), status(2, 1), silent()]).to_json();
+    assert_eq!(
+        json,
+        concat!(
+            r#"{"schema":"synod.status/1","health":"degraded","#,
+            r#""sentence":"Degraded: 2 of 3 members answer, n1 leads; no more member may fail.","#,
+            r#""cluster_id":"c","leader":"1","voters":3,"answering":2,"failures_allowed":0,"members":["#,
+            r#"{"id":"1","name":"n1","endpoints":["http://10.0.0.1:2379"],"role":"leader","term":2,"index":39,"#,
+            r#""applied":39,"behind":0,"size_bytes":20480,"version":"3.5.16","errors":[]},"#,
+            r#"{"id":"2","name":"n2","endpoints":["http://10.0.0.2:2379"],"role":"follower","term":2,"index":38,"#,
+            r#""applied":38,"behind":1,"size_bytes":20480,"version":"3.5.16","errors":[]},"#,
+            r#"{"id":"3","name":"n3","endpoints":["http://10.0.0.3:2379"],"role":"no answer","#,
+            r#""reason":"Connection refused"}]}"#
+        )
+    );
+}

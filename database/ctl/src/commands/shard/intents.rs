@@ -1,0 +1,131 @@
+//! `synod shard away`, `back` and `unpin`: they tell the planner what an operator intends, and
+//! leave the map as it is.
+
+use std::time::Duration;
+
+use synod_api::shards::{Absence, IntendRequest, IntentList};
+use synod_cli_support::Failure;
+use synod_cli_support::go_syntax::duration;
+use synod_client::json::Object;
+use synod_client::survey::Survey;
+use synod_client::words::{self, listed, verb};
+use synod_database::shard_map::AWAY_SECONDS_MAX;
+
+use crate::format::{Answer, Format, Printer};
+
+/// Some members, or those of a zone.
+#[derive(Debug, clap::Args)]
+#[group(required = true)]
+pub struct Members {
+    /// The members, by name or ID
+    #[arg(value_name = "MEMBER", value_delimiter = ',')]
+    members: Vec<String>,
+    /// All members of this zone
+    #[arg(long, value_name = "NAME")]
+    zone: Option<String>,
+}
+
+impl Members {
+    pub fn find(&self, survey: &Survey) -> Result<Vec<u64>, Failure> {
+        let mut ids = self.members.iter().map(|name| survey.find(name)).collect::<Result<Vec<_>, _>>()?;
+        let Some(zone) = &self.zone else { return Ok(ids) };
+        let all = || survey.peers.iter().map(|peer| peer.member.id).filter(|id| !survey.zone(*id).is_empty());
+        if all().all(|id| survey.zone(id) != zone) {
+            return Err(Failure::usage(format!(
+                "there is no zone {zone:?}: expected one that `synod shard list` shows"
+            )));
+        }
+        ids.extend(all().filter(|id| survey.zone(*id) == zone));
+        Ok(ids)
+    }
+}
+
+pub fn parse_absence(text: &str) -> Result<Duration, String> {
+    let time = Some(duration::parse(text)?).filter(|time| (1..=AWAY_SECONDS_MAX).contains(&time.as_secs()));
+    time.ok_or_else(|| format!("expected a time from 1s to {}h, such as 30m", AWAY_SECONDS_MAX / 3_600))
+}
+
+/// A change of the intents, with the sentences that say what it means.
+#[derive(Debug, Default)]
+pub struct Announcement {
+    pub request: IntendRequest,
+    pub text: String,
+}
+
+impl Announcement {
+    pub fn away(survey: &Survey, ids: &[u64], time: Duration) -> Announcement {
+        if !survey.map.divided {
+            let text = "The keyspace is whole, so no absence makes the cluster copy anything.".to_owned();
+            return Announcement { text, ..Announcement::default() };
+        }
+        let (names, seconds) = (survey.names(ids), time.as_secs());
+        let mut text = format!(
+            "{} may be away for {}, and {} shards until then.",
+            listed(&names),
+            words::time(seconds),
+            verb(names.len(), "keeps its", "keep their")
+        );
+        let stays =
+            |id: &&u64| !ids.contains(id) && survey.is_up(**id) && survey.away_seconds(**id).is_none();
+        let stops = |rank: &usize| {
+            let replicas = &survey.map.shards[*rank].replicas;
+            replicas.iter().filter(stays).count() * 2 <= replicas.len()
+        };
+        let stopped = Vec::from_iter((0..survey.map.shards.len()).filter(stops));
+        if !stopped.is_empty() {
+            text += &format!(
+                "\nWarning: {} would be left without a majority. Where several replicas are away, the planner \
+                 moves some if it can. Repeat this command to see whether that has helped.",
+                words::shards(&stopped)
+            );
+        }
+        let added = Some(IntentList { away: absences(ids, seconds), ..IntentList::default() });
+        Announcement { request: IntendRequest { added, ..IntendRequest::default() }, text }
+    }
+
+    pub fn back(survey: &Survey, ids: &[u64]) -> Announcement {
+        let names = survey.names(ids);
+        let text =
+            format!("{} {} now neither away nor leaving.", listed(&names), verb(names.len(), "is", "are"));
+        Announcement::ending(
+            IntentList { leaving: ids.to_vec(), away: absences(ids, 0), ..IntentList::default() },
+            text,
+        )
+    }
+
+    /// Without `ranks`, it is about all shards.
+    pub fn unpin(survey: &Survey, ranks: &[usize]) -> Announcement {
+        let (IntentList { boundaries, pinned, .. }, shards) = (&survey.intents, &survey.map.shards);
+        let mut ranks =
+            Vec::from_iter((0..shards.len()).filter(|rank| ranks.is_empty() || ranks.contains(rank)));
+        ranks.retain(|rank| {
+            boundaries.contains(&shards[*rank].start) || pinned.contains(&shards[*rank].start)
+        });
+        if ranks.is_empty() {
+            return Announcement { text: "There is nothing to unpin.".to_owned(), ..Announcement::default() };
+        }
+        let starts = Vec::from_iter(ranks.iter().map(|rank| shards[*rank].start.clone()));
+        let text = format!("The planner may change {} again.", words::shards(&ranks));
+        Announcement::ending(
+            IntentList { boundaries: starts.clone(), pinned: starts, ..IntentList::default() },
+            text,
+        )
+    }
+
+    fn ending(intents: IntentList, text: String) -> Announcement {
+        Announcement { request: IntendRequest { removed: Some(intents), ..IntendRequest::default() }, text }
+    }
+}
+
+impl Answer for Announcement {
+    fn write(&self, out: &mut Printer<'_>) -> Result<(), Failure> {
+        if out.format != Format::Json {
+            return out.line(&self.text);
+        }
+        out.line(Object::new().text("schema", "synod.intent/1").text("text", &self.text).finish())
+    }
+}
+
+fn absences(ids: &[u64], seconds: u64) -> Vec<Absence> {
+    ids.iter().map(|id| Absence { member_id: *id, seconds }).collect()
+}

@@ -1,0 +1,90 @@
+//! What operators have decided about members and shards. It is replicated with the map, so it
+//! outlasts elections and restarts.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use synod_machine::NodeId;
+use synod_raft::Index;
+use synod_storage::kv::Reader;
+use synod_storage::mvcc::{StoreError, View};
+
+use super::{Plan, ShardMap};
+use crate::codec::{decode_stored, record};
+
+/// The name of the [`Intents`] among the store's metadata; missing until there are some.
+pub(crate) const META_INTENTS: &[u8] = b"intents";
+/// The longest absence that can be announced, in seconds.
+pub const AWAY_SECONDS_MAX: u64 = 7 * 24 * 3_600;
+
+/// The decisions of operators, which the planner respects.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub struct Intents {
+    /// The members that give up their shards, and get no others.
+    pub leaving: BTreeSet<NodeId>,
+    /// The members that are not replaced, each with the seconds that are left. The leader counts
+    /// these down in the log, so they depend on no wall clock.
+    pub away: BTreeMap<NodeId, u64>,
+    /// The first keys of the shards that are not merged with the ones before them.
+    pub boundaries: BTreeSet<Bytes>,
+    /// The first keys of the shards that stay as and where they are, except for a repair.
+    pub pinned: BTreeSet<Bytes>,
+    /// The entry from which the seconds of `away` count.
+    pub(crate) counted: Index,
+}
+
+/// A change of the [`Intents`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub struct IntentChange {
+    /// A plan for a divided keyspace, which takes effect in the same entry. If it is refused, so is
+    /// the rest.
+    pub plan: Option<Plan>,
+    /// The intents that end.
+    pub removed: Intents,
+    /// The intents that then begin.
+    pub added: Intents,
+}
+
+record!(Intents { leaving, away, boundaries, pinned, counted });
+record!(IntentChange { plan, removed, added });
+
+impl Intents {
+    /// The intents as of a view.
+    ///
+    /// # Errors
+    /// When the store cannot be read.
+    pub fn of<S: Reader>(view: &View<S>) -> Result<Intents, StoreError> {
+        Ok(decode_stored(view.meta(META_INTENTS)?, "intents")?.unwrap_or_default())
+    }
+
+    /// Applies the change of the entry at `index`.
+    pub(crate) fn change(&mut self, index: Index, IntentChange { removed, added, .. }: IntentChange) {
+        self.leaving = &(&self.leaving - &removed.leaving) | &added.leaving;
+        self.boundaries = &(&self.boundaries - &removed.boundaries) | &added.boundaries;
+        self.pinned = &(&self.pinned - &removed.pinned) | &added.pinned;
+        self.away.retain(|member, _| !removed.away.contains_key(member));
+        for (member, seconds) in added.away {
+            self.away.insert(member, seconds.min(AWAY_SECONDS_MAX));
+            self.counted = index;
+        }
+    }
+
+    /// Takes off the seconds that have passed since the entry `after`, unless that is done already.
+    pub(crate) fn elapse(&mut self, index: Index, after: Index, seconds: u64) {
+        if after == self.counted {
+            self.away.values_mut().for_each(|left| *left = left.saturating_sub(seconds));
+            self.counted = index;
+        }
+    }
+
+    /// Forgets the members, shards and absences that have ended.
+    pub(crate) fn prune(&mut self, map: &ShardMap, members: &BTreeSet<NodeId>) {
+        let is_start = |key: &Bytes| map.shards[map.rank(key)].start == key;
+        self.boundaries.retain(is_start);
+        self.pinned.retain(is_start);
+        self.leaving.retain(|member| members.contains(member));
+        self.away.retain(|member, left| members.contains(member) && *left > 0);
+    }
+}

@@ -1,0 +1,66 @@
+//! Why the planner leaves a shard as it is, although something is wrong with it.
+
+use std::collections::BTreeMap;
+
+use synod_storage::kv::{Span, successor};
+
+use super::{AutoMode, Planner, Situation};
+use crate::shard_map::layout::{Aim, Takes};
+
+/// The ranks of the shards that miss an aim, by that aim and by what keeps them from it.
+#[doc(hidden)]
+pub type Obstacles = BTreeMap<(Aim, Obstacle), Vec<usize>>;
+
+/// What keeps the planner from a step.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Obstacle {
+    Off,
+    Unmeasured,
+    Away,
+    Copying,
+    Pinned,
+    Suspect,
+    NoSource,
+    NoMember,
+    NoRoom,
+    /// The shard is a single key, whose history fills its members.
+    SingleKey,
+}
+
+impl Planner {
+    /// The obstacles of all shards. There is none to a repair that only waits for its time.
+    pub(super) fn obstacles(&self, it: Situation<'_>, has_step: bool) -> Obstacles {
+        let (layout, mut obstacles) = (self.layout(it, None), Obstacles::new());
+        let best = layout.clone().improved(Aim::Zones, usize::MAX);
+        let (is_measured, is_away) = (it.signals.is_measured(), |id: &_| self.away_for(it, *id).is_some());
+        let is_moving = it.map.shards.iter().any(|shard| shard.replicas != shard.target);
+        let needs = layout.ranks().filter_map(|rank| Some((rank, layout.need(rank)?.0)));
+        for (rank, aim) in needs {
+            let (piece, Span { start, end }) = (&layout.pieces[rank], it.map.span(rank));
+            let lost = &it.map.shards[rank].target - &piece.target;
+            let is_awaited = !lost.is_empty() && !piece.target.iter().any(is_away) && !piece.lacks_majority;
+            let is_filled = |at: &usize| piece.bytes > layout.shares[*at].member.quota_bytes / 4;
+            let is_one_key = end == Some(successor(&start)) && layout.targets[rank].iter().any(is_filled);
+            // These moves are still needed when the planner has done all that it can.
+            let mut left = best.need(rank).filter(|need| need.0 == aim).map(|need| need.1);
+            left.iter_mut().for_each(|it| it.retain(|it| best.shares[it.to].member.takes <= Takes::IfNeeded));
+            let obstacle = match left.as_deref() {
+                _ if piece.lacks_source => Obstacle::NoSource,
+                _ if is_awaited && lost.iter().all(is_away) => Obstacle::Away,
+                _ if aim == Aim::Zones && it.intents.away.keys().any(is_away) => Obstacle::Away,
+                _ if !is_measured => Obstacle::Unmeasured,
+                Some(_) if aim == Aim::Room && is_one_key => Obstacle::SingleKey,
+                Some([]) => Obstacle::NoMember,
+                left if it.mode == AutoMode::Off && (left.is_none() || aim == Aim::Room) => Obstacle::Off,
+                Some(moves) if best.is_pinned(moves[0], aim) => Obstacle::Pinned,
+                Some(moves) if moves.iter().any(|it| !best.is_welcome(*it, aim)) => Obstacle::Suspect,
+                Some(_) => Obstacle::NoRoom,
+                None if is_moving && !has_step => Obstacle::Copying,
+                None => continue,
+            };
+            obstacles.entry((aim, obstacle)).or_default().push(rank);
+        }
+        obstacles
+    }
+}
