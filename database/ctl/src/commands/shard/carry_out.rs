@@ -78,39 +78,40 @@ pub async fn insist<T>(command: impl AsyncFn() -> Result<T, Failure>) -> Result<
     command().await
 }
 
-/// Shows progress until the shards with some first keys are at their targets, in a map that is at
+/// Shows progress until the shards of a proposal are at their targets, in a map that is at
 /// least as new as a plan. Returns the time that this took.
 pub async fn watch(
     options: &Options,
-    awaited: (u64, &[Bytes]),
+    (planned, proposal): (u64, &Proposal<'_>),
     patience: Duration,
 ) -> Result<Duration, Failure> {
     let (mut signals, mut line) = (Signals::listen()?, ProgressLine::new());
-    let reason = tokio::select! {
-        stalled = follow(options, awaited, patience, &mut line) => stalled,
-        () = signals.next() => Some("interrupted".to_owned()),
+    let awaited = (planned, &proposal.awaited()[..]);
+    let end = tokio::select! {
+        end = follow(options, awaited, patience, &mut line) => end,
+        () = signals.next() => Err("interrupted".to_owned()),
     };
     line.clear();
-    match reason {
-        None => Ok(line.elapsed()),
-        Some(reason) => Err(Failure { exit: Exit::Partial, message: Some(format!("{reason}. {GOES_ON}")) }),
+    match end {
+        Ok(survey) => proposal.check_outcome(&survey).map(|()| line.elapsed()),
+        Err(reason) => Err(Failure { exit: Exit::Partial, message: Some(format!("{reason}. {GOES_ON}")) }),
     }
 }
 
-/// Returns the reason if it gives up.
+/// Returns the last survey, or the reason if it gives up.
 async fn follow(
     options: &Options,
     (planned, starts): (u64, &[Bytes]),
     patience: Duration,
     line: &mut ProgressLine,
-) -> Option<String> {
+) -> Result<Survey, String> {
     let (mut last, mut moved, mut pause) = (Remainder::default(), Instant::now(), PAUSES.0);
     let mut total = 0;
     loop {
         let (mut obstacle, mut patience) = (None, patience);
         match Survey::take(options, Freshness::Any).await.map(|survey| only(survey, starts)) {
             Ok(survey) if survey.map.planned < planned => {}
-            Ok(survey) if survey.is_settled() => return None,
+            Ok(survey) if survey.is_settled() => return Ok(survey),
             Ok(survey) => {
                 let now = Remainder::of(&survey);
                 // Sizes grow with the clients' writes, which is no progress.
@@ -130,7 +131,7 @@ async fn follow(
         }
         if moved.elapsed() >= patience {
             let obstacle = obstacle.map(|obstacle| format!(" ({obstacle})")).unwrap_or_default();
-            return Some(format!("no progress for {} s{obstacle}", moved.elapsed().as_secs()));
+            return Err(format!("no progress for {} s{obstacle}", moved.elapsed().as_secs()));
         }
         tokio::time::sleep(pause).await;
         pause = PAUSES.1.min(2 * pause);

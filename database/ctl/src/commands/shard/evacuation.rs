@@ -53,8 +53,12 @@ async fn hand_over(options: &Options, member: u64) -> Result<(), Failure> {
     let moved = async {
         planned?;
         note!("{name} holds {shards}, which must move to other members first.\n{}", proposal.text());
-        watch(options, (submit(options, &proposal).await?, &proposal.awaited()), PATIENCE).await?;
-        proposal.check_outcome(&Survey::take(options, Freshness::Current).await?)
+        watch(options, (submit(options, &proposal).await?, &proposal), PATIENCE).await?;
+        // The planner may have split a shard meanwhile, whose second part was not awaited.
+        match &ranks_of(&Survey::take(options, Freshness::Current).await?, member)[..] {
+            [] => Ok(()),
+            left => Err(Failure::refused(format!("it still holds {}; try again", words::shards(left)))),
+        }
     };
     moved.await.map_err(|failure| failure.within(&format!("{name} was not removed")))
 }

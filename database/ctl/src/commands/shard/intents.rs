@@ -60,10 +60,10 @@ impl Announcement {
         }
         let (names, seconds) = (survey.names(ids), time.as_secs());
         let mut text = format!(
-            "{} may be away for {}, and {} shards until then.",
+            "{} may be away for {}, and {} not replaced until then.",
             listed(&names),
             words::time(seconds),
-            verb(names.len(), "keeps its", "keep their")
+            verb(names.len(), "is", "are")
         );
         let stays =
             |id: &&u64| !ids.contains(id) && survey.is_up(**id) && survey.away_seconds(**id).is_none();

@@ -426,10 +426,9 @@ async fn change(
         note!("{}", format!("The cluster has accepted the plan. {GOES_ON} {merge}").trim_end());
         return Ok(Exit::Fine);
     }
-    let took = watch(options, (planned, &proposal.awaited()), manner.patience.unwrap_or(PATIENCE))
+    let took = watch(options, (planned, &proposal), manner.patience.unwrap_or(PATIENCE))
         .await
         .map_err(unfinished)?;
-    proposal.check_outcome(&Survey::take(options, Freshness::Any).await?)?;
     if let Some(start) = &proposal.then_merge {
         let survey = Survey::take(options, Freshness::Current).await.map_err(unfinished)?;
         submit(options, &Proposal::finish_merge(&survey, start)?).await?;

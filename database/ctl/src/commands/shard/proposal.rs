@@ -218,6 +218,13 @@ impl<'s> Proposal<'s> {
         if let Some(rank) =
             targets.iter().position(|target| target.len() < members.len().min(self.copies as usize))
         {
+            let is_away =
+                |id: &&u64| survey.away_seconds(**id).is_some() && !targets[rank].contains(&NodeId(**id));
+            if let Some(name) = members.iter().find(is_away).map(|id| survey.name(*id)) {
+                return Err(Failure::refused(format!(
+                    "too few members can take shards while {name} is away: wait, or run `synod shard back {name}`"
+                )));
+            }
             return Err(Failure::refused(format!(
                 "no member has room for a further copy of the {} from {} within {FILL_PERCENT_MAX} % of its quota: \
                  add members, compact the history, or raise --quota-backend-bytes",
@@ -436,14 +443,14 @@ impl<'s> Proposal<'s> {
         for (rank, found) in now.map.shards.iter().enumerate() {
             let planned =
                 &self.shards[self.shards.partition_point(|it| it.start <= found.start).saturating_sub(1)];
-            let was_to_go = |id: &&u64| {
-                !planned.target.contains(id) && (self.focus.is_some() || self.leaving.contains(id))
-            };
-            if let Some(id) = found.target.iter().find(was_to_go).filter(|_| awaited.contains(&planned.start))
-            {
-                let (number, name) = (rank + 1, now.name(*id));
+            let mut receivers = planned.target.difference(&planned.replicas).filter(|_| self.focus.is_some());
+            let is_undone = found.target.len() < planned.target.len()
+                || receivers.any(|id| !found.target.contains(id))
+                || found.target.iter().any(|id| self.leaving.contains(id) && !planned.target.contains(id));
+            if is_undone && found.start == planned.start && awaited.contains(&planned.start) {
+                let (number, names) = (rank + 1, listed(&now.names(&found.target)));
                 return Err(Failure::refused(format!(
-                    "the plan was changed meanwhile, and shard {number} is at {name}: see `synod status`"
+                    "the plan was changed meanwhile, and shard {number} is at {names}: see `synod status`"
                 )));
             }
         }

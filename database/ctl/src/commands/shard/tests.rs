@@ -133,10 +133,11 @@ fn a_plan_that_cannot_work_is_refused() {
 #[test]
 fn an_absence_that_would_stop_a_shard_gets_a_warning() {
     let away = |ids| Announcement::away(&survey(SPREAD, &[]), ids, std::time::Duration::from_secs(1_800));
-    assert_eq!(away(&[1, 4]).text, "n1 and n4 may be away for 30 minutes, and keep their shards until then.");
+    assert_eq!(away(&[1, 4]).text, "n1 and n4 may be away for 30 minutes, and are not replaced until then.");
     assert!(away(&[1, 2]).text.contains("Warning: shard 1 would be left without a majority"));
     let absent = Survey { intents: away(&[1]).request.added.expect("an absence"), ..survey(SPREAD, &[1]) };
     assert!(!rebalance(&absent, &[]).expect("a plan").is_change());
+    assert_refused(rebalance(&absent, &[4]), "while n1 is away");
 }
 
 #[test]

@@ -90,10 +90,10 @@ impl Situation<'_> {
         plan.zones = zoned.map(|(id, member)| (*id, member.zone.clone())).collect();
         for rank in layout.ranks().filter(|rank| !layout.pieces[*rank].lacks_source) {
             let (Shard { replicas, target, .. }, new) = (&self.map.shards[rank], layout.target(rank));
-            let lost = &(replicas - &new) - &layout.pieces[rank].target;
+            let mut lost = Vec::from_iter(&(replicas - &new) - &layout.pieces[rank].target);
+            lost.sort_by_key(|id| (self.signals.condition(id), !target.contains(id)));
             let gaps = target.len().min(plan.copies as usize).saturating_sub(new.len());
-            let kept = lost.intersection(target).chain(lost.difference(target)).take(gaps);
-            plan.shards[rank].1 = kept.copied().chain(new).collect();
+            plan.shards[rank].1 = lost.into_iter().take(gaps).chain(new).collect();
         }
         Step { reason, wait: Duration::ZERO, plan }
     }

@@ -155,8 +155,11 @@ pub(crate) struct ShardSignals {
 
 impl Signals {
     fn those(&self, ids: &BTreeSet<NodeId>, condition: Condition) -> impl Iterator<Item = NodeId> {
-        let of = |id: &NodeId| self.members.get(id).map_or(Condition::Absent, |member| member.condition);
-        ids.iter().copied().filter(move |id| of(id) == condition)
+        ids.iter().copied().filter(move |id| self.condition(id) == condition)
+    }
+
+    fn condition(&self, id: &NodeId) -> Condition {
+        self.members.get(id).map_or(Condition::Absent, |member| member.condition)
     }
 
     /// The members that can hold shards now.

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use synod_storage::kv::{Span, successor};
 
 use super::{AutoMode, Planner, Situation};
+use crate::shard_map::Condition;
 use crate::shard_map::layout::{Aim, Takes};
 
 /// The ranks of the shards that miss an aim, by that aim and by what keeps them from it.
@@ -36,7 +37,7 @@ impl Planner {
         let (is_measured, is_away) = (it.signals.is_measured(), |id: &_| self.away_for(it, *id).is_some());
         let is_moving = it.map.shards.iter().any(|shard| shard.replicas != shard.target);
         let needs = layout.ranks().filter_map(|rank| Some((rank, layout.need(rank)?.0)));
-        for (rank, aim) in needs {
+        for (rank, aim) in needs.filter(|_| it.map.is_divided()) {
             let (piece, Span { start, end }) = (&layout.pieces[rank], it.map.span(rank));
             let lost = &it.map.shards[rank].target - &piece.target;
             let is_awaited = !lost.is_empty() && !piece.target.iter().any(is_away) && !piece.lacks_majority;
@@ -59,6 +60,10 @@ impl Planner {
                 None if is_moving && !has_step => Obstacle::Copying,
                 None => continue,
             };
+            // A sound replica counts as lost only because its member is about to be away.
+            let sound = it.signals.those(&(&lost & &piece.replicas), Condition::Sound).count();
+            let is_complete = piece.target.len() + sound >= it.map.copies as usize;
+            let aim = if aim == Aim::Copies && is_complete { Aim::Evacuation } else { aim };
             obstacles.entry((aim, obstacle)).or_default().push(rank);
         }
         obstacles

@@ -92,7 +92,11 @@ impl Planner {
             let penalty = limit / RELAPSE_DIVISOR * is_relapse.into();
             failed.sum = if is_excused { Duration::ZERO } else { failed.sum.saturating_add(penalty) };
             absent.run(slowly, config.replace_majority_after, is_absent.into());
-            behind.run((passed, passed.saturating_mul(CAUGHT_UP_FACTOR)), limit, is_behind.into());
+            behind.run(
+                (passed, passed.saturating_mul(CAUGHT_UP_FACTOR)),
+                limit,
+                (is_behind && !is_excused).into(),
+            );
             let is_busy = if is_measured { changes.get(id) > Some(&usual) } else { busy.divisor > 0 };
             busy.run(slowly, config.load_lasts, is_busy.into());
         }

@@ -67,6 +67,18 @@ fn all_copies_share_a_zone_only_as_a_last_resort() {
 }
 
 #[test]
+fn a_replica_that_will_be_away_is_better_than_a_dead_one() {
+    let mut model = Model::new(4, &[("", [1, 2, 3])]).in_mode(AutoMode::Off);
+    model.intend(|it| it.away.extend([2, 3].map(|id| (NodeId(id), 1_800))));
+    model.set(&[1], Condition::Absent);
+    model.run_for(Some(400), &|_, _| ());
+    model.mode = AutoMode::Repair;
+    model.run();
+    assert_eq!(model.targets(), [[2, 3, 4]]);
+    assert_eq!(model.waits(), [(Aim::Evacuation, Obstacle::NoMember, 1)]);
+}
+
+#[test]
 fn a_member_that_often_catches_up_stays() {
     let mut model = two_shards();
     for (condition, seconds) in [(Condition::Behind, 40), (Condition::Sound, 10)].repeat(40) {
