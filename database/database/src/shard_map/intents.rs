@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use synod_machine::NodeId;
 use synod_raft::Index;
-use synod_storage::kv::Reader;
+use synod_storage::kv::{Reader, Span};
 use synod_storage::mvcc::{StoreError, View};
 
 use super::{Plan, ShardMap};
@@ -76,6 +76,19 @@ impl Intents {
         if after == self.counted {
             self.away.values_mut().for_each(|left| *left = left.saturating_sub(seconds));
             self.counted = index;
+        }
+    }
+
+    /// The keys of the pinned shards.
+    pub(crate) fn pinned_spans(&self, map: &ShardMap) -> Vec<Span> {
+        self.pinned.iter().map(|start| map.span(map.rank(start))).collect()
+    }
+
+    /// Pins the parts into which a change of the map has split the shards of `pinned`.
+    pub(crate) fn follow_splits(&mut self, pinned: &[Span], map: &ShardMap) {
+        for span in pinned {
+            let parts = map.ranks(span).skip(1).filter(|_| self.pinned.contains(&span.start));
+            self.pinned.extend(Vec::from_iter(parts.map(|rank| map.shards[rank].start.clone())));
         }
     }
 

@@ -21,7 +21,7 @@ use crate::node::{Applied, Refusal, Reply};
 use crate::replica::batch::Batch;
 use crate::session::INTERNAL;
 use crate::shard_map::{
-    Intents, META_ABANDONED, META_AUTO, META_INTENTS, META_SHARDS, Positions, ShardChange,
+    Intents, META_ABANDONED, META_AUTO, META_INTENTS, META_SHARDS, Positions, ShardChange, ShardMap,
 };
 use crate::{MembershipAction, MembershipChange, times};
 
@@ -241,12 +241,12 @@ impl<K: Kv> State<K> {
         {
             self.store_map(before);
         }
-        self.change_intents(|_| {});
+        self.change_intents(|_, _| {});
         Reply::Membership(changed)
     }
 
     fn change_shards(&mut self, index: Index, change: ShardChange, batch: &mut Batch) -> Reply {
-        let before = self.map.positions();
+        let (before, pinned) = (self.map.positions(), self.intents.pinned_spans(&self.map));
         if let Err(error) = self.map.change(index, change.clone(), &self.members()) {
             return Reply::ShardError(error);
         }
@@ -261,20 +261,23 @@ impl<K: Kv> State<K> {
                 batch.abandoned = Some((span.clone(), self.store.revision()));
                 self.abandon(&span);
             }
-            ShardChange::Intend(change) => self.change_intents(|intents| intents.change(index, *change)),
+            ShardChange::Intend(change) => self.change_intents(|intents, map| {
+                intents.change(index, *change);
+                intents.follow_splits(&pinned, map);
+            }),
             ShardChange::Elapse(after, seconds) => {
-                self.change_intents(|intents| intents.elapse(index, after, seconds))
+                self.change_intents(|intents, _| intents.elapse(index, after, seconds))
             }
-            ShardChange::Plan(_) => self.change_intents(|_| {}),
+            ShardChange::Plan(_) => self.change_intents(|intents, map| intents.follow_splits(&pinned, map)),
             ShardChange::Settle(_) => {}
         }
         Reply::Completed
     }
 
     /// Changes the intents, and drops those about former members and shards.
-    fn change_intents(&mut self, change: impl FnOnce(&mut Intents)) {
+    fn change_intents(&mut self, change: impl FnOnce(&mut Intents, &ShardMap)) {
         let mut intents = self.intents.clone();
-        change(&mut intents);
+        change(&mut intents, &self.map);
         intents.prune(&self.map, &self.members());
         if intents != self.intents {
             self.store.set_meta(META_INTENTS, Some(intents.to_bytes()));

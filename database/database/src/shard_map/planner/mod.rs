@@ -357,8 +357,11 @@ impl Planner {
                 aim <= Aim::Room && moves.iter().any(|it| !layout.shares[it.to].is_nearly_full())
             };
             let split = || it.split(&layout, 100, |rank| layout.need(rank).is_some_and(is_stuck));
+            // So may a part of a shard that is in its way.
+            let is_blocked = |rank| layout.need(rank).filter(|need| need.0 < Aim::Room).is_some_and(is_stuck);
+            let split_any = || it.split(&layout, 100, |_| true).filter(|_| layout.ranks().any(is_blocked));
             let step = it.improve(&layout, Aim::RoomAtPeak, if is_measured { usize::MAX } else { 0 });
-            let step = step.or_else(|| split().filter(|_| !it.is_copying()))?;
+            let step = step.or_else(|| split().or_else(split_any).filter(|_| !it.is_copying()))?;
             let is_early = wait < self.rest(it) && matches!(step.reason, Reason::TooFewCopies(_));
             (!is_early).then_some(Step { wait, ..step })
         })

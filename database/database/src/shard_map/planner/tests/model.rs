@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use super::super::*;
 use crate::shard_map::{IntentChange, ShardChange, placement};
+use crate::{ListedMember, MemberList};
 
 pub const QUOTA_BYTES: u64 = 1_000_000;
 
@@ -77,6 +78,8 @@ impl Model {
         let (index, members) = (self.map.version.next(), self.members.keys().copied().collect());
         let before = self.map.clone();
         self.map.change(index, ShardChange::Plan(plan), &members).expect("the plan fits the map");
+        self.intents.follow_splits(&self.intents.pinned_spans(&before), &self.map);
+        self.intents.prune(&self.map, &members);
         if self.loads.len() != self.map.shards.len() {
             let kept =
                 |rank: usize, span| self.loads.get(rank).filter(|_| before.span(rank) == span).cloned();
@@ -86,6 +89,17 @@ impl Model {
                 .map(|(span, _)| kept(before.rank(&span.start), span).unwrap_or_default())
                 .collect();
             self.measure();
+        }
+    }
+
+    /// Removes a member as `etcdctl member remove` does, unless that would lose keys.
+    pub fn remove(&mut self, id: u64) {
+        if self.map.check_removal(NodeId(id)).is_ok() {
+            self.members.remove(&NodeId(id));
+            let members = self.members.keys().map(|id| (*id, ListedMember::default())).collect();
+            self.map
+                .follow_members(self.map.version.next(), &MemberList { members, ..MemberList::default() });
+            self.intents.prune(&self.map, &self.members.keys().copied().collect());
         }
     }
 

@@ -5,6 +5,7 @@ use std::panic::catch_unwind;
 use synod_sim::Stream;
 
 use super::*;
+use crate::shard_map::SpanSet;
 use crate::shard_map::layout::{Layout, Member, Piece};
 
 /// No key is larger, so any shard can be cut into pieces of an eighth of the smallest quota.
@@ -16,7 +17,7 @@ const LONG_SECONDS: u64 = 1_000;
 // shard then has its copies if there is room for them, or else the planner gives a reason.
 #[test]
 fn no_step_makes_a_cluster_worse() {
-    lives([2_838, 3_227, 3_264, 3_744, 4_689, 4_912].into_iter().chain(0..80));
+    lives([2_838, 3_227, 3_264, 3_744, 4_689, 4_912, 1_799_002_972].into_iter().chain(0..80));
 }
 
 #[test]
@@ -88,6 +89,18 @@ fn live(seed: u64, flaw: Option<ShardFlaw>) {
             judge_rest(&model);
         }
     }
+    // An operator pins some shards, and then removes a member without emptying it.
+    let starts = Vec::from_iter(model.map.shards.iter().map(|shard| shard.start.clone()));
+    model.intend(|it| it.pinned.extend((0..draw.below(3)).map(|_| draw.pick(&starts).clone())));
+    let (pinned, victim) = (model.intents.pinned_spans(&model.map), draw.between(1, count));
+    if victim != model.leader {
+        model.remove(victim);
+    }
+    model.run_for(Some(LONG_SECONDS), &judge_step);
+    model.run_for(None, &judge_step);
+    judge_rest(&model);
+    let spans = |spans: Vec<_>| SpanSet::from_iter(spans);
+    assert_eq!(spans(model.intents.pinned_spans(&model.map)), spans(pinned), "the same keys are pinned");
 }
 
 fn crash_loop(model: &mut Model, victim: u64) {
@@ -148,6 +161,8 @@ fn judge_step(model: &Model, Step { plan, reason, .. }: &Step) {
             zones(model, after(rank)) >= zones(model, before(rank)) || is_repair || was_tight,
             "{reason:?} gives up a zone in vain"
         );
+        let is_pinned = model.intents.pinned.contains(&shards[rank].start);
+        assert!(!is_pinned || is_repair || fullest_now >= 90, "{reason:?} moves a pinned shard");
         for id in after(rank).iter().filter(|id| !shards[rank].names(**id)) {
             assert!(is_usable(model, id) || sound(replicas) * 2 <= replicas.len(), "{reason:?} refills {id}");
             let stored = percent(model, id, |it| it.bytes, &|rank| {
@@ -169,8 +184,9 @@ fn judge_rest(model: &Model) {
     let usable = BTreeSet::from_iter(model.members.keys().copied().filter(|id| is_usable(model, id)));
     let fills = BTreeMap::from_iter(usable.iter().map(|id| (*id, fill(id))));
     let state = || format!("{fills:?}, {:?}, {:?}", model.obstacles, model.targets());
+    let fill_max = if model.intents.pinned.is_empty() { 85 } else { 90 };
     assert!(
-        fills.values().all(|fill| *fill <= 85) || !is_placeable(model, 70),
+        fills.values().all(|fill| *fill <= fill_max) || !is_placeable(model, 70),
         "a member fills up: {}",
         state()
     );
@@ -187,7 +203,7 @@ fn judge_rest(model: &Model) {
         let reason =
             model.obstacles.iter().find(|(_, ranks)| ranks.contains(&rank)).map(|((_, reason), _)| *reason);
         assert!(
-            is_fine || reason >= Some(Obstacle::NoSource),
+            is_fine || reason >= Some(Obstacle::NoSource) || reason == Some(Obstacle::Pinned),
             "shard {rank} waits without a lasting reason: {}",
             state()
         );
