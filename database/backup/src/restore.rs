@@ -45,6 +45,8 @@ pub(crate) struct Course<'a> {
     pub goal: Moment,
     /// Whether a damaged piece is an error even if the store has all its keys already.
     pub is_strict: bool,
+    /// Whether the store is read at earlier revisions than the goal.
+    pub needs_history: bool,
     /// It is called at the beginning and after each frame. It returns the highest revision at which
     /// the store may be compacted.
     pub visit: &'a mut dyn FnMut(&mut Repetition<'_, FjallKv>) -> Result<Revision, Failure>,
@@ -89,12 +91,18 @@ impl Restore {
     }
 
     /// Brings the snapshot to the moment. Returns its revision, and a number that differs for other
-    /// results.
-    pub fn repeat(&self, founding: &mut Founding<FjallKv>) -> Result<(Revision, u64), Failure> {
-        let course = Course { goal: self.goal, is_strict: false, visit: &mut |_| Ok(Revision::MAX) };
+    /// results. Without `needs_history`, the caller must compact all of it.
+    pub fn repeat(
+        &self,
+        founding: &mut Founding<FjallKv>,
+        needs_history: bool,
+    ) -> Result<(Revision, u64), Failure> {
+        let course =
+            Course { goal: self.goal, is_strict: false, needs_history, visit: &mut |_| Ok(Revision::MAX) };
         let repetition = repeat(&self.archive, &self.line, &self.snapshot, founding, course)?;
         let ((revision, index), mut hasher) = (repetition.position(), xxhash_rust::xxh3::Xxh3::new());
-        for number in [revision.unsigned_abs(), index, repetition.view().compacted().unsigned_abs()] {
+        let compacted = if needs_history { repetition.view().compacted() } else { revision };
+        for number in [revision.unsigned_abs(), index, compacted.unsigned_abs()] {
             hasher.write(&number.to_le_bytes());
         }
         Ok((revision, hasher.finish()))
@@ -107,7 +115,12 @@ impl Restore {
         read: impl FnOnce(&Repetition<'_, FjallKv>) -> Result<T, Failure>,
     ) -> Result<T, Failure> {
         let (_scratch, mut founding) = unpack(&self.archive, &self.snapshot, parent)?;
-        let course = Course { goal: self.goal, is_strict: false, visit: &mut |_| Ok(Revision::MAX) };
+        let course = Course {
+            goal: self.goal,
+            is_strict: false,
+            needs_history: true,
+            visit: &mut |_| Ok(Revision::MAX),
+        };
         read(&repeat(&self.archive, &self.line, &self.snapshot, &mut founding, course)?)
     }
 }
@@ -169,7 +182,7 @@ pub(crate) fn repeat<'f>(
     founding: &'f mut Founding<FjallKv>,
     course: Course<'_>,
 ) -> Result<Repetition<'f, FjallKv>, Failure> {
-    let store = Repetition::begin(founding).map_err(|error| Failure::internal(error.to_string()))?;
+    let mut store = Repetition::begin(founding).map_err(|error| Failure::internal(error.to_string()))?;
     let (revision, _) = store.position();
     if revision != snapshot.to.revision {
         return Err(damaged_snapshot(snapshot, &format!("it has revision {revision}")));
@@ -179,6 +192,9 @@ pub(crate) fn repeat<'f>(
         Moment::Revision(revision) => (revision, u64::MAX),
         Moment::Time(millis) => (end.revision, millis),
     };
+    if !course.needs_history {
+        store.expect_compaction(until);
+    }
     let mut cursor = Cursor { store, course, until, millis, known: revision, compacted_max: 0 };
     cursor.compacted_max = (cursor.course.visit)(&mut cursor.store)?;
     let (mut line, mut at, mut listings) = (line.clone(), snapshot.to, 0);

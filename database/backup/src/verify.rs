@@ -141,7 +141,7 @@ fn verify(
         line,
         snapshot,
         &mut founding,
-        Course { goal: Moment::Revision(until), is_strict: true, visit },
+        Course { goal: Moment::Revision(until), is_strict: true, needs_history: true, visit },
     )
     .map(drop)
 }

@@ -28,7 +28,7 @@ use super::{
     state::REVISION_MAX,
     versions::{expand_key, supersede},
 };
-use crate::kv::{Direction, Kv, Reader as _, Space, Span};
+use crate::kv::{Direction, Head, Kv, Reader as _, Space, Span};
 
 impl<K: Kv> Store<K> {
     /// Imports the page of `span` that [`View::copy_page`](super::View::copy_page) gave for
@@ -144,7 +144,8 @@ impl<K: Kv> Store<K> {
         Ok(())
     }
 
-    /// The version that a change supersedes, decoded and as it is in `Current`.
+    /// The version that a change supersedes, decoded and as it is in `Current`. If its value is
+    /// left out, the quota no longer counts that.
     fn previous_of(
         &mut self,
         change: &CopiedChange,
@@ -152,11 +153,18 @@ impl<K: Kv> Store<K> {
     ) -> Result<Option<(Version, Bytes)>, StoreError> {
         let CopiedChange { key, position, version } = change;
         let mut previous = None;
-        if let Some(value) = self.overlay.newest(key, true)? {
+        // A version that is not kept needs no read of its value.
+        let needs_value = !self.state.is_swept(*position) || !self.overlay.tombstones.is_empty();
+        let head = match needs_value {
+            true => self.overlay.newest(key, true)?.map(Head::from),
+            false => self.overlay.get_head(Space::Current, key)?,
+        };
+        if let Some(Head { bytes: value, omitted_bytes }) = head {
             match self.overlay.tombstones.deletion(key, &value).map_err(damaged(Space::Current))? {
                 Some(deletion) => expand_key(&mut self.overlay, &self.state, key, value, deletion)?,
                 None => {
                     let decoded = Version::decode_current(value.clone()).map_err(damaged(Space::Current))?;
+                    self.overlay.account(key, -(omitted_bytes as i64));
                     previous = Some((decoded, value));
                 }
             }

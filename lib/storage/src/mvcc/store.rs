@@ -511,7 +511,12 @@ impl<K: Kv> Store<K> {
         })
     }
 
-    fn compact(&mut self, requested: Revision) -> Result<(), StoreError> {
+    /// As [`Operation::Compact`], but outside the log: the applied index stays.
+    ///
+    /// # Errors
+    /// When the revision is compacted already, or does not exist yet.
+    #[doc(hidden)]
+    pub fn compact(&mut self, requested: Revision) -> Result<(), StoreError> {
         let State { revision: current, compacted, .. } = self.state;
         if requested <= compacted {
             return Err(StoreError::Compacted { requested, compacted });

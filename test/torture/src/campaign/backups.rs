@@ -21,6 +21,8 @@ use crate::journal::Shared;
 use crate::replay::Replay;
 
 const RESTORES_PER_WINDOW: usize = 2;
+/// What a restore adds to the revision by default.
+const REVISION_GAP: u64 = 1_000_000_000;
 const CATCH_UP_MAX: Duration = Duration::from_secs(120);
 /// A short run then has several snapshots, merged pieces, and pruning.
 const FLAGS: &str = "--every=20ms --snapshot-every=15s --hash-every=5s --keep=100s";
@@ -218,16 +220,16 @@ impl Backup {
         let directory = tempfile::tempdir_in(&self.directory)?;
         let mut cluster = Cluster::new(&self.program, directory.path(), Place::on_loopback(1)?);
         let origin = Origin { initial_cluster: cluster.initial_cluster(), joined: false };
-        let words = format!(
-            "snapshot restore --line {line} --to {revision} --keep-revision {}",
-            self.target.display()
-        );
+        // A restore that raises the revision repeats the changes without their history.
+        let (flag, gap) =
+            if revision.is_multiple_of(2) { ("--keep-revision ", 0) } else { ("", REVISION_GAP) };
+        let words = format!("snapshot restore --line {line} --to {revision} {flag}{}", self.target.display());
         let mut restore = self.command(&words);
         restore.args(cluster.members[0].flags(&origin));
         Backup::output(restore).await?;
         cluster.start_all()?;
         let mut connection = Connection::open_as(&cluster.members[0].endpoint(), self.shared.login()).await?;
-        let (_, found) = connection.all_keys(revision).await?;
+        let (_, found) = connection.all_keys(revision + gap).await?;
         let wrong = found.iter().zip(model.pairs()).find(|(found, expected)| found != expected);
         let counts = (found.len(), model.pairs().count());
         ensure!(

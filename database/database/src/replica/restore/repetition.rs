@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use synod_storage::kv::Kv;
-use synod_storage::mvcc::{CopyPage, LeaseId, Operation, Revision, StoreError, Sweep, View};
+use synod_storage::mvcc::{CopyPage, LeaseId, Revision, StoreError, Sweep, View};
 
 use super::{CLEAR_ENTRIES_MAX, Founding};
 use crate::auth::AuthState;
@@ -22,6 +22,7 @@ pub struct Repetition<'f, K: Kv> {
     index: u64,
     /// Leases that no frame has, with a revision at which they have ended.
     guessed: BTreeMap<LeaseId, Revision>,
+    keeps_history: bool,
 }
 
 impl<'f, K: Kv> Repetition<'f, K> {
@@ -35,7 +36,14 @@ impl<'f, K: Kv> Repetition<'f, K> {
             founding.store.checkpoint_lease(id, None)?;
         }
         founding.store.flush()?;
-        Ok(Repetition { index: founding.index.0, founding, guessed: BTreeMap::new() })
+        Ok(Repetition { index: founding.index.0, founding, guessed: BTreeMap::new(), keeps_history: true })
+    }
+
+    /// Announces that all history up to about `until` will be compacted. A change then only has to
+    /// replace its key. But the snapshot's history must be swept first, so a few changes gain nothing.
+    pub fn expect_compaction(&mut self, until: Revision) {
+        let (revision, compacted) = (self.founding.store.revision(), self.founding.store.compacted());
+        self.keeps_history = until - revision < (revision - compacted) / 2;
     }
 
     /// The revision, and the index of the view whose leases and users the store has.
@@ -53,13 +61,16 @@ impl<'f, K: Kv> Repetition<'f, K> {
     /// # Errors
     /// When they do not follow the keys in the store, or the engine fails.
     pub fn add_changes(&mut self, frame: &Frame, until: Revision) -> Result<(), StoreError> {
-        let Founding { store, held, .. } = &mut *self.founding;
-        let (after, last) = (store.revision(), until.min(frame.until));
+        let (after, last) = (self.founding.store.revision(), until.min(frame.until));
         if frame.after > after {
             let found = frame.after;
             return Err(StoreError::Snapshot(format!("expected revision {after} before it, found {found}")));
         }
-        store.advance_to(last.max(after))?;
+        self.founding.store.advance_to(last.max(after))?;
+        if !self.keeps_history {
+            self.compact(last)?;
+        }
+        let Founding { store, held, .. } = &mut *self.founding;
         for page in frame.pages.iter().filter(|_| last > after) {
             let page = CopyPage::of(page)?.between(after, last);
             for id in BTreeSet::from_iter(page.leases()) {
@@ -117,7 +128,7 @@ impl<'f, K: Kv> Repetition<'f, K> {
     pub fn compact(&mut self, revision: Revision) -> Result<(), StoreError> {
         let revision = revision.min(self.founding.store.revision());
         if revision > self.founding.store.compacted() {
-            self.founding.apply(&Operation::Compact { revision })?;
+            self.founding.store.compact(revision)?;
             while self.founding.store.compact_step(CLEAR_ENTRIES_MAX)? == Sweep::Unfinished {}
             self.founding.store.flush()?;
         }

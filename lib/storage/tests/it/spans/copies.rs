@@ -1,7 +1,7 @@
 //! Single cases of copies: holds, refusals and the shared state.
 
 use synod_storage::{
-    kv::{MemoryKv, Span},
+    kv::{MemoryKv, Space, Span},
     mvcc::*,
 };
 
@@ -69,6 +69,32 @@ fn a_copy_outlasts_compactions_only_if_the_source_holds_its_sweep() {
             assert!(matches!(cursor, Err(StoreError::Compacted { .. })), "{cursor:?}");
         }
     }
+}
+
+/// A restore repeats its changes in this way.
+#[test]
+fn a_compacted_change_replaces_a_version_without_reading_its_value() {
+    let mut pair = Pair::with_keys(0);
+    pair.apply(&Operation::Put(put("large", "v".repeat(20_000))));
+    let mut cursor = CopyCursor::new(0);
+    let mut catch_up = |pair: &mut Pair| {
+        while cursor.complete_up_to() != Some(pair.receiver.revision()) {
+            let page =
+                pair.source.view().copy_page(&ALL, &cursor, pair.receiver.revision(), 1 << 20).unwrap();
+            cursor = pair.receiver.import_page(&ALL, &cursor, &page).unwrap();
+            pair.receiver.flush().unwrap();
+        }
+    };
+    catch_up(&mut pair);
+    assert!(pair.receiver.engine_mut().damage_value(Space::Current, &"large".into()));
+    pair.source.hold_sweep("copy", Some(2));
+    ["large", "other"].into_iter().for_each(|key| pair.apply(&Operation::Put(put(key, "small"))));
+    pair.compact();
+    catch_up(&mut pair);
+    pair.source.hold_sweep("copy", None);
+    sweep(&mut pair.source, 7);
+    assert_eq!(pair.receiver.view().hash_content(), pair.source.view().hash_content());
+    assert_eq!(pair.receiver.quota_bytes(), pair.source.quota_bytes());
 }
 
 #[test]

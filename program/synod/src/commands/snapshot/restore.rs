@@ -153,7 +153,7 @@ fn restore_backup(
     let mut repeated = Ok(0);
     let restored = show_time("Fetching the snapshot", || restore.snapshot(&scratch)).and_then(|path| {
         serving::restore(config, &path, &plan, &mut |founding| {
-            let result = restore.repeat(founding);
+            let result = restore.repeat(founding, plan.bump_revision == 0);
             let id = result.as_ref().map(|(_, id)| *id).map_err(|_| StartError::Config(String::new()).into());
             repeated = result.map(|(revision, _)| revision);
             id
