@@ -207,7 +207,7 @@ fn put_slice(slice: &[u8], out: &mut impl BufMut) {
     out.put_slice(slice);
 }
 
-fn take_slice(bytes: &mut Bytes) -> Option<Bytes> {
+pub(crate) fn take_slice(bytes: &mut Bytes) -> Option<Bytes> {
     let length = u32::decode(bytes)? as usize;
     (length <= bytes.len()).then(|| bytes.split_to(length))
 }

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use bytes::Bytes;
+use bytes::{BufMut, Bytes};
 use synod_machine::NodeId;
 use synod_raft::Index;
 use synod_storage::kv::Span;
@@ -16,7 +16,7 @@ use synod_storage::mvcc::{
     RangeRequest, RangeResponse, Revision, SortOrder, SortTarget,
 };
 
-use crate::codec::{Codec, record, variants};
+use crate::codec::{Codec, decode, record, take_slice, variants};
 use crate::shard_map::{Report, ShardLoad, SpanSet};
 
 /// The most bytes of messages that [are quick](ShardMessages::are_quick).
@@ -196,13 +196,37 @@ variants!(SortTarget { 0 => Key, 1 => Version, 2 => Create, 3 => Mod, 4 => Value
 record!(EventPage { events, next });
 record!(EventCursor { revision, within });
 variants!(EventKind { 0 => Put, 1 => Delete });
-record!(Event { kind, kv, prev_kv });
 record!(EventsRequest { spans, from, to, prev_kv, bytes_max });
 record!(PageRequest { span, revision, limit, keys_only, backward, counts });
 record!(RangeResponse { kvs, more, count });
 record!(KeyValue { key, value, create_revision, mod_revision, version, lease });
 
+/// It is decoded with one allocation, because every member with a watch decodes every event.
+impl Codec for Event {
+    fn encode(&self, out: &mut impl BufMut) {
+        self.kind.encode(out);
+        self.kv.encode(out);
+        self.prev_kv.encode(out);
+    }
+
+    fn decode(bytes: &mut Bytes) -> Option<Self> {
+        let sliced = |bytes: &mut Bytes| {
+            let (key, value) = (take_slice(bytes)?, take_slice(bytes)?);
+            let ((create_revision, mod_revision), (version, lease)) = decode(bytes)?;
+            Some(KeyValue { key, value, create_revision, mod_revision, version, lease })
+        };
+        let (kind, kv) = (decode(bytes)?, sliced(bytes)?);
+        let prev_kv = if decode(bytes)? { Some(sliced(bytes)?) } else { None };
+        Some(Event { kind, kv, prev_kv }.detached())
+    }
+}
+
 impl ShardMessage {
+    /// About its encoded size, in bytes, if it is a large one.
+    pub fn bytes(&self) -> usize {
+        if let ShardMessage::Response { response, .. } = self { response.bytes() } else { 0 }
+    }
+
     fn is_report(&self) -> bool {
         matches!(self, ShardMessage::Report(_) | ShardMessage::Load(_) | ShardMessage::Busy)
     }

@@ -50,9 +50,8 @@ impl<W: Copy + Ord> WatchIndex<W> {
 
     /// The watches that have a key in common with a range.
     pub fn meeting(&self, range: &KeyRange) -> Vec<W> {
-        let span = range.span();
-        let keys = self.keys.range::<Bytes, _>((Bound::Included(&span.start), Bound::Unbounded));
-        let keys = keys.take_while(|(key, _)| span.contains(key));
+        let keys = self.keys.range::<Bytes, _>((Bound::Included(&range.key), Bound::Unbounded));
+        let keys = keys.take_while(|(key, _)| range.contains(key));
         let mut found: Vec<W> = keys.flat_map(|(_, members)| members).copied().collect();
         if range.end.is_empty() {
             self.range_index.containing(&range.key, &mut |watched| found.extend(&self.ranges[watched]));

@@ -73,8 +73,7 @@ pub fn range_end(more: bool, count: i64, out: &mut BytesMut) {
 
 /// Encodes the events of a [`pb::WatchResponse`], with previous values only if `prev_kv` is set.
 pub fn events(events: &[Event], prev_kv: bool) -> Bytes {
-    let mut out = BytesMut::new();
-    for event in events {
+    let fields = events.iter().map(|event| {
         let before = event.prev_kv.as_ref().filter(|_| prev_kv);
         let kind = match event.kind {
             EventKind::Put => 0,
@@ -83,7 +82,10 @@ pub fn events(events: &[Event], prev_kv: bool) -> Bytes {
         let length = number_bytes(kind)
             + field_bytes(key_value_bytes(&event.kv))
             + before.map_or(0, |kv| field_bytes(key_value_bytes(kv)));
-        out.reserve(field_bytes(length));
+        (length, kind, event, before)
+    });
+    let mut out = BytesMut::with_capacity(fields.clone().map(|(length, ..)| field_bytes(length)).sum());
+    for (length, kind, event, before) in fields {
         out.put_u8(length_tag(11));
         encode_varint(length as u64, &mut out);
         put_number(&mut out, 1, kind);

@@ -184,7 +184,7 @@ fn decode_txn(decoder: &mut Decoder, nesting_left: usize) -> Result<TxnRequest, 
     })
 }
 
-/// The claimed count allocates nothing: the list grows as elements are read.
+/// The claimed count allocates at most one element: the list grows as more are read.
 fn decode_list<T>(
     decoder: &mut Decoder,
     mut element: impl FnMut(&mut Decoder) -> Result<T, DecodeError>,
@@ -193,7 +193,7 @@ fn decode_list<T>(
     if count > TXN_LIST_ITEMS_MAX as u64 {
         return Err(DecodeError::OutOfRange { what: "length of a list" });
     }
-    let mut list = Vec::new();
+    let mut list = Vec::with_capacity(usize::from(count == 1));
     for _ in 0..count {
         list.push(element(decoder)?);
     }

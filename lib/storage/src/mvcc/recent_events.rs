@@ -42,8 +42,9 @@ impl RecentEvents {
         }
         self.whole.1 += 1;
         for (sub, event) in events {
-            let (event, bytes) = copy(event);
-            self.events.push_back((sub, event, bytes));
+            let bytes =
+                size_of::<Event>() + event.kv.key.len() + event.kv.value.len() + event.previous_value().len();
+            self.events.push_back((sub, event.detached(), bytes));
             self.bytes += bytes;
             while let Some((_, oldest, bytes)) = self.events.pop_front_if(|_| self.bytes > BYTES_MAX) {
                 (self.bytes, self.whole.0) = (self.bytes - bytes, oldest.kv.mod_revision + 1);
@@ -59,15 +60,20 @@ impl RecentEvents {
     }
 }
 
-/// A copy in one allocation, and its bytes. The original may keep a whole message in memory.
-fn copy(event: &Event) -> (Event, usize) {
-    let previous = event.prev_kv.as_ref().map_or(&[][..], |previous| &previous.value);
-    let mut all = Bytes::from([&event.kv.key, &event.kv.value, previous].concat());
-    let bytes = size_of::<Event>() + all.len();
-    let (key, value) = (all.split_to(event.kv.key.len()), all.split_to(event.kv.value.len()));
-    let prev_kv =
-        event.prev_kv.as_ref().map(|previous| KeyValue { key: key.clone(), value: all, ..*previous });
-    (Event { kind: event.kind, kv: KeyValue { key, value, ..event.kv }, prev_kv }, bytes)
+impl Event {
+    /// A copy in one allocation. The original may keep a whole message in memory.
+    #[doc(hidden)]
+    pub fn detached(&self) -> Event {
+        let mut all = Bytes::from([&self.kv.key, &self.kv.value, self.previous_value()].concat());
+        let (key, value) = (all.split_to(self.kv.key.len()), all.split_to(self.kv.value.len()));
+        let prev_kv =
+            self.prev_kv.as_ref().map(|previous| KeyValue { key: key.clone(), value: all, ..*previous });
+        Event { kind: self.kind, kv: KeyValue { key, value, ..self.kv }, prev_kv }
+    }
+
+    fn previous_value(&self) -> &[u8] {
+        self.prev_kv.as_ref().map_or(&[], |previous| &previous.value)
+    }
 }
 
 #[cfg(test)]

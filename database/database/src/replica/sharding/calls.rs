@@ -23,6 +23,8 @@ use crate::shard_messages::{CallName, Request, Response, ShardMessage, ShardMess
 
 /// The most requests that wait until this member has applied their entries.
 const PARKED_MAX: usize = 65_536;
+/// A frame begins with room for a few small messages.
+const FRAME_BYTES_MIN: usize = 256;
 /// The last member of a call gets this multiple of the timeout, as all of them may be behind.
 const LAST_TIMEOUTS: u32 = 4;
 
@@ -266,10 +268,11 @@ impl Calls {
             return self.local.push_back(message);
         }
         let frames = self.outgoing.entry(to).or_default();
-        match frames.last_mut().filter(|frame| frame.len() < config.sharding.page_bytes) {
-            Some(frame) => message.encode(frame),
-            None => frames.push(message.to_bytes().into()),
-        }
+        let open = frames.pop_if(|frame| frame.len() < config.sharding.page_bytes);
+        let mut frame = open.unwrap_or_else(|| Vec::with_capacity(FRAME_BYTES_MIN));
+        frame.reserve(message.bytes());
+        message.encode(&mut frame);
+        frames.push(frame);
     }
 
     /// Queues a message that older programs do not know, for another member.

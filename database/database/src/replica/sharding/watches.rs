@@ -117,12 +117,14 @@ impl Watches {
             return;
         }
         for step in operation.steps(decision.map(|decision| &decision.path[..])) {
-            let range = match step {
-                Step::Put(put) => KeyRange::key(put.key.clone()),
-                Step::Delete(delete) => delete.range.clone(),
+            let (range, ranks) = match step {
+                Step::Put(put) => {
+                    let rank = base.state.map.rank(&put.key);
+                    (KeyRange::key(put.key.clone()), rank..rank + 1)
+                }
+                Step::Delete(delete) => (delete.range.clone(), base.state.map.ranks(&delete.range.span())),
                 Step::Range(_) => continue,
             };
-            let ranks = base.state.map.ranks(&range.span());
             self.changed.extend(ranks.map(|rank| (rank, revision)));
             base.hub.touch(revision, &range);
         }
@@ -310,7 +312,7 @@ impl Watches {
             last <= revision,
             "expected events up to this member's revision {revision}, found a fetch up to {last}"
         );
-        let mut events = Vec::new();
+        let mut events = Vec::with_capacity(fetch.parts.iter().map(|part| part.events.len()).sum());
         for part in &mut fetch.parts {
             let whole = part.events.partition_point(|(_, event)| event.kv.mod_revision < end);
             events.extend(part.events.drain(..whole));
