@@ -177,18 +177,24 @@ impl Reports {
     }
 
     /// Shares some shards out among few sources, but for the `avoided` ones. Also returns the shards
-    /// that none of the others holds.
+    /// that none of the others holds. Each `turn` prefers another one among equal sources.
     pub fn cover<K: Kv>(
         &self,
         state: &State<K>,
         ranks: impl Iterator<Item = usize>,
         avoided: &BTreeSet<NodeId>,
+        turn: u64,
     ) -> (BTreeMap<NodeId, Vec<usize>>, Vec<usize>) {
         let (mut shares, mut others) = (BTreeMap::<NodeId, Vec<usize>>::new(), Vec::new());
         for rank in ranks {
             let span = state.map.span(rank);
-            let sources = self.sources(state, rank).into_iter().filter(|member| !avoided.contains(member));
-            let ranked = sources.map(|id| ((self.promise(state, id, &span), !shares.contains_key(&id)), id));
+            let mut sources = self.sources(state, rank);
+            sources.retain(|member| !avoided.contains(member));
+            let skipped = turn.checked_rem(sources.len() as u64).unwrap_or(0);
+            sources.rotate_left(skipped as usize);
+            let ranked = sources
+                .into_iter()
+                .map(|id| ((self.promise(state, id, &span), !shares.contains_key(&id)), id));
             match ranked.min_by_key(|(order, _)| *order) {
                 Some((((Condition::Sound | Condition::Behind, _), _), member)) => {
                     shares.entry(member).or_default().push(rank)

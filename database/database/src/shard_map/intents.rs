@@ -84,11 +84,16 @@ impl Intents {
         self.pinned.iter().map(|start| map.span(map.rank(start))).collect()
     }
 
-    /// Pins the parts into which a change of the map has split the shards of `pinned`.
+    /// Pins the parts into which a change of the map has split the shards of `pinned`, unless it
+    /// has moved them.
     pub(crate) fn follow_splits(&mut self, pinned: &[Span], map: &ShardMap) {
         for span in pinned {
-            let parts = map.ranks(span).skip(1).filter(|_| self.pinned.contains(&span.start));
-            self.pinned.extend(Vec::from_iter(parts.map(|rank| map.shards[rank].start.clone())));
+            if let [first, others @ ..] = &map.shards[map.ranks(span)]
+                && self.pinned.contains(&span.start)
+            {
+                let parts = others.iter().filter(|part| part.target == first.target);
+                self.pinned.extend(parts.map(|part| part.start.clone()));
+            }
         }
     }
 

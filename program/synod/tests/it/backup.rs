@@ -316,6 +316,33 @@ fn shards_are_backed_up() {
     assert_eq!(found["kvs"], expected);
 }
 
+/// The second restore expects so many changes that it keeps no history, and the first keeps it.
+#[test]
+fn members_divide_the_keys_alike_while_the_backup_grows() {
+    let machine = Machine::new();
+    let _member = machine.serve("", "");
+    let rewrite = "for i in $(seq 12); do head -c 20000 /dev/zero | tr '\\0' x | synod put a; done";
+    machine.ok(&format!("{rewrite}; for key in a b c d e f g h; do synod put $key 1; done"));
+    let writer = start_backup(&machine, "b");
+    let (time, expected) = (marked_time(&machine), keys(&machine, ""));
+    let urls = Vec::from_iter(
+        free_ports(4).expect("ports").into_iter().map(|port| format!("http://127.0.0.1:{port}")),
+    );
+    let _members = [(0, "synod put later 1"), (1, rewrite)].map(|(at, later)| {
+        machine.ok(later);
+        wait_for_backup(&machine, &writer);
+        let (name, peer) = (format!("r{at}"), &urls[at]);
+        let flags =
+            format!("--initial-advertise-peer-urls {peer} --initial-cluster r0={},r1={}", urls[0], urls[1]);
+        machine.ok(&format!("synod snapshot restore b --to {time} --copies 1 --name {name} {flags}"));
+        machine.start(&serve(&name, &urls[2 + at], peer, &flags))
+    });
+    for url in &urls[2..] {
+        let found: Value = serde_json::from_str(&machine.ask(url, "get --prefix '' -w json")).expect("JSON");
+        assert_eq!(found["kvs"], expected);
+    }
+}
+
 // Guarantee (recovery): An undo brings a prefix back from the history or from a backup, with new
 // revisions that watchers see. It prints the command that undoes it.
 #[test]

@@ -128,7 +128,7 @@ fn sources_of<K: Kv>(
         Some(key) => vec![span.contains(key).then(|| map.rank(key))?],
         None => ranks,
     };
-    let (sources, others) = reports.cover(state, needed.into_iter(), &BTreeSet::new());
+    let (sources, others) = reports.cover(state, needed.into_iter(), &BTreeSet::new(), 0);
     (others.is_empty() && sources.keys().all(|member| reports.is_current(state, *member)))
         .then_some((span, sources))
 }

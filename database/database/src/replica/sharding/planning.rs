@@ -75,7 +75,7 @@ impl Planning {
             members.iter().filter_map(|member| reports.load_of(*member)).map(|load| load.quota_bytes);
         let cut_bytes_min = cut_bytes_min(quotas.chain([state.config.quota_bytes_max]));
         let is_sound = |id: &&NodeId| reports.condition(state, **id) == Condition::Sound;
-        // In the mode `repair`, a shard is split only if it has to move and fits nowhere.
+        // In the mode `repair`, shards are split only if one has to move and fits nowhere.
         let may_split = state.auto == AutoMode::On
             || (1..state.usage().bytes / 2 * 3).contains(&state.config.quota_bytes_max)
             || !state.intents.leaving.is_empty()

@@ -38,6 +38,9 @@ const PART_BYTES_MAX: usize = 4 * SPANS_BYTES_MAX;
 const SEPARATE_SHARDS_MAX: usize = 2;
 /// The parts of a fetch share the size of this many pages.
 const FETCH_PAGES: usize = 4;
+/// The first source of a fetch gets most of its shards, and other members may choose the same one.
+/// So the sources take turns of this many entries, which evens out their work.
+const TURN_ENTRIES: u64 = 2_048;
 
 #[derive(Default)]
 pub(in crate::replica) struct Watches {
@@ -382,7 +385,12 @@ fn divide<K: Kv>(
 ) -> Vec<Part> {
     let (shared, separate) = match ranks.len() {
         ..=SEPARATE_SHARDS_MAX => (BTreeMap::new(), ranks.to_vec()),
-        _ => base.reports.cover(&base.state, ranks.iter().copied(), failed),
+        _ => base.reports.cover(
+            &base.state,
+            ranks.iter().copied(),
+            failed,
+            base.state.point.index.0 / TURN_ENTRIES,
+        ),
     };
     let groups = shared.into_iter().map(|(member, ranks)| (Some(member), ranks));
     let mut parts = Vec::new();

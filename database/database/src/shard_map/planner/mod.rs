@@ -358,7 +358,8 @@ impl Planner {
             };
             let split = || it.split(&layout, 100, |rank| layout.need(rank).is_some_and(is_stuck));
             // So may a part of a shard that is in its way.
-            let is_blocked = |rank| layout.need(rank).filter(|need| need.0 < Aim::Room).is_some_and(is_stuck);
+            let need = |rank: usize| layout.need(rank).filter(|_| !layout.pieces[rank].lacks_source);
+            let is_blocked = |rank| need(rank).filter(|need| need.0 < Aim::Room).is_some_and(is_stuck);
             let split_any = || it.split(&layout, 100, |_| true).filter(|_| layout.ranks().any(is_blocked));
             let step = it.improve(&layout, Aim::RoomAtPeak, if is_measured { usize::MAX } else { 0 });
             let step = step.or_else(|| split().or_else(split_any).filter(|_| !it.is_copying()))?;

@@ -163,6 +163,25 @@ fn an_announced_absence_is_awaited() {
 // Guarantee (shards): The planner keeps the boundaries and the places that an operator has chosen,
 // until a member is nearly full.
 #[test]
+fn a_shard_without_a_source_splits_no_other() {
+    let mut model = Model::new(7, &[("", [1, 2, 3]), ("m", [4, 5, 6])]).in_mode(AutoMode::Repair);
+    model.put("n", 200, (1_000, 0));
+    model.set(&[1, 2, 3], Condition::Absent);
+    assert_eq!(model.run(), []);
+}
+
+#[test]
+fn the_parts_of_a_pinned_shard_stay_pinned_unless_they_move() {
+    let mut model = two_shards();
+    model.intend(|it| it.pinned.extend([Bytes::from("m")]));
+    let mut plan = model.map.unchanged();
+    plan.shards
+        .extend([("p", [3, 4, 5]), ("t", [3, 4, 6])].map(|(at, ids)| (at.into(), ids.map(NodeId).into())));
+    model.accept(plan);
+    assert_eq!(model.intents.pinned, ["m", "p"].map(Bytes::from).into());
+}
+
+#[test]
 fn pins_hold() {
     let mut model = Model::new(6, &[("", [1, 2, 3]), ("m", [1, 2, 3])]);
     model.intend(|it| it.pinned.extend(["", "m"].map(Bytes::from)));
