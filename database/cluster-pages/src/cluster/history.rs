@@ -1,17 +1,21 @@
 //! The memory of the Cluster page: the rate of requests, recent events, and the last answer of each
-//! member. It learns from rounds of questions, which stop while no page is open.
+//! member. It learns from rounds of questions, which stop while no page is open. The requests of
+//! such a pause come from the counts that the members keep for `synod top`.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
+use synod_api::load::TrafficResponse;
 use synod_client::health::MemberStatus;
 use synod_client::words::name;
 
 use super::round::Round;
 
 /// The time that the chart shows.
-const CHART_SPAN: Duration = Duration::from_secs(60);
+const CHART_SPAN: Duration = Duration::from_secs(600);
+/// The steps in which a member remembers its traffic.
+const TRAFFIC_STEP: Duration = Duration::from_secs(10);
 /// A shorter interval would give a rate that means little, so it joins the next one.
 const SAMPLE_SPAN_MIN: Duration = Duration::from_millis(900);
 const EVENTS_MAX: usize = 12;
@@ -78,6 +82,11 @@ impl History {
         }
         self.count_requests(round);
         self.last_round = Some(round.at);
+    }
+
+    /// Whether the next round comes too late to tell when the requests since the last one came.
+    pub fn has_paused(&self, now: Instant) -> bool {
+        self.counted.as_ref().is_none_or(|(at, _)| now.duration_since(*at) > PAUSE_MAX)
     }
 
     fn observe_member(&mut self, round: &Round, member: &MemberStatus, moment: Moment) {
@@ -150,7 +159,8 @@ impl History {
         let youngest = counts.keys().filter_map(|id| round.uptime(*id)).min();
         let at_start =
             || Some((round.at.checked_sub(youngest?)?, counts.keys().map(|id| (*id, 0)).collect()));
-        if let Some((from, before)) = self.counted.take().or_else(at_start) {
+        let last = self.counted.as_ref().map(|(at, _)| *at);
+        let measured = self.counted.take().or_else(at_start).and_then(|(from, before)| {
             let span = round.at.duration_since(from);
             let requests = counts.iter().map(|(id, count)| match before.get(id) {
                 _ if round.uptime(*id).is_some_and(|uptime| uptime < span) => *count,
@@ -159,12 +169,32 @@ impl History {
             });
             let requests: u64 = requests.sum();
             // A pause hides when its requests came, unless there were none.
-            if span <= PAUSE_MAX || requests == 0 && counts.keys().eq(before.keys()) {
-                self.samples.push_back(Sample { from, to: round.at, requests });
-            }
-        }
+            let is_known = span <= PAUSE_MAX || requests == 0 && counts.keys().eq(before.keys());
+            is_known.then_some(Sample { from, to: round.at, requests })
+        });
+        self.recall(round, last, measured.as_ref().map_or(round.at, |sample| sample.from));
+        self.samples.extend(measured);
         self.counted = Some((round.at, counts));
         self.samples.retain(|sample| round.at.duration_since(sample.to) <= CHART_SPAN);
+    }
+
+    /// Adds samples for a pause, as far back as any member remembers it.
+    fn recall(&mut self, round: &Round, since: Option<Instant>, until: Instant) {
+        let ago = |at| round.at.duration_since(at);
+        let remembered = round.traffic.iter().flat_map(steps).map(|(from, ..)| from).fold(0.0, f64::max);
+        let remembered = Duration::from_secs_f64(remembered.min(CHART_SPAN.as_secs_f64()));
+        let Some(mut from) = round.at.checked_sub(remembered).max(since) else { return };
+        while from < until {
+            // A short rest joins the last step.
+            let to = Some(from + TRAFFIC_STEP).filter(|to| *to + PAUSE_MAX < until).unwrap_or(until);
+            let (oldest, newest) = (ago(from).as_secs_f64(), ago(to).as_secs_f64());
+            // The steps of each member begin at its own start, so they count by their overlaps.
+            let share =
+                |(from, to, rate): (f64, f64, f64)| rate * (from.min(oldest) - to.max(newest)).max(0.0);
+            let requests: f64 = round.traffic.iter().flat_map(steps).map(share).sum();
+            self.samples.push_back(Sample { from, to, requests: requests.round() as u64 });
+            from = to;
+        }
     }
 
     /// Notes that the button has stopped the leader.
@@ -216,6 +246,16 @@ impl History {
     }
 }
 
+/// The steps of a member's traffic: how many seconds ago each began and ended, and its rate. The
+/// period of the response is that of the newest step.
+fn steps(traffic: &TrafficResponse) -> impl Iterator<Item = (f64, f64, f64)> {
+    let length = TRAFFIC_STEP.as_secs_f64();
+    traffic.rates.iter().zip(0u32..).map(move |(rate, number)| {
+        let from = traffic.seconds + length * f64::from(number);
+        (from, (from - length).max(0.0), f64::from(*rate))
+    })
+}
+
 /// The milliseconds from `at` to `now`.
 pub fn age_ms(at: Instant, now: Instant) -> u64 {
     u64::try_from(now.duration_since(at).as_millis()).unwrap_or(u64::MAX)
@@ -247,6 +287,7 @@ mod tests {
             report: Report::new(members.iter().zip(1..).map(member).collect(), Vec::new()),
             details: details.collect(),
             is_for_root: true,
+            traffic: Vec::new(),
         }
     }
 
@@ -269,6 +310,26 @@ mod tests {
         assert_eq!(column(&history.samples(now), "requests"), json!([12, 1, 0, 4]));
         let texts = ["n1 restarts", "n2 leads term 2", "n1, the leader, falls silent", "n1 leads term 1"];
         assert_eq!(column(&history.events(now), "text").as_array().expect("a list")[..4], texts);
+    }
+
+    #[test]
+    fn the_members_tell_the_requests_before_the_first_round_and_in_a_pause() {
+        let (start, mut history) = (Instant::now(), History::default());
+        let traffic =
+            |seconds, rates: &[f32]| TrafficResponse { seconds, rates: rates.into(), ..Default::default() };
+        let mut first = round(start, 30, 1, [Some((30, 60)), Some((25, 20))]);
+        first.traffic = vec![traffic(10.0, &[3.0, 2.0, 1.0]), traffic(5.0, &[0.0, 2.0, 0.0])];
+        assert!(history.has_paused(first.at));
+        history.observe(&first);
+        assert!(!history.has_paused(first.at + Duration::from_secs(1)));
+        history.observe(&round(start, 31, 1, [Some((31, 67)), Some((26, 20))]));
+        let mut late = round(start, 40, 1, [Some((40, 130)), Some((35, 20))]);
+        late.traffic = vec![traffic(10.0, &[7.0, 3.0, 2.0, 1.0])];
+        assert!(history.has_paused(late.at));
+        history.observe(&late);
+        let samples = history.samples(late.at);
+        assert_eq!(column(&samples, "from_ms"), json!([40_000, 30_000, 20_000, 10_000, 9_000]));
+        assert_eq!(column(&samples, "requests"), json!([10, 30, 40, 7, 63]));
     }
 
     #[test]

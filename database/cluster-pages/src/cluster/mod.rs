@@ -69,7 +69,8 @@ impl Cluster {
         let (cluster, visitor) = (Arc::clone(self), visitor.clone());
         // A visitor who leaves must not cancel a round that others wait for.
         detached(async move {
-            let round = Arc::new(Round::ask(&cluster.members, &visitor).await);
+            let has_paused = cluster.history().has_paused(Instant::now());
+            let round = Arc::new(Round::ask(&cluster.members, &visitor, has_paused).await);
             cluster.history().observe(&round);
             Ok(Arc::clone(newest.insert(round)))
         })

@@ -8,6 +8,7 @@ use serde_json::Value;
 use synod_api::etcdserverpb::Member;
 use synod_api::inspect::MemberRequest;
 use synod_api::inspect::inspect_client::InspectClient;
+use synod_api::load::{TrafficRequest, TrafficResponse};
 use synod_api::shards::ReplicasRequest;
 use synod_client::health::{Health, Report};
 use synod_client::{self as client, Channel, Summary};
@@ -28,13 +29,23 @@ pub struct Round {
     pub details: BTreeMap<u64, Value>,
     /// Whether the details were requested.
     pub is_for_root: bool,
+    /// What the members remember of the last ten minutes. It is requested only after a pause.
+    pub traffic: Vec<TrafficResponse>,
 }
 
 impl Round {
     /// Asks all members, with the permissions of one visitor.
-    pub async fn ask(members: &Members, visitor: &Visitor) -> Round {
+    pub async fn ask(members: &Members, visitor: &Visitor, has_paused: bool) -> Round {
         let (at, listed) = (Instant::now(), members.list().await);
-        let answers = join_all(listed.iter().map(|member| ask(members, member, visitor, at))).await;
+        let answers = join_all(listed.iter().map(|member| ask(members, member, visitor, at)));
+        let recalling = listed.iter().filter(|_| has_paused && visitor.is_root).map(|member| async move {
+            let mut client = client::load(members.connections.to(member, &visitor.token));
+            // The rates cover ten minutes in any case, and the shortest period has the fewest rows.
+            let answer = timeout(ANSWER_TIME_MAX, client.traffic(TrafficRequest::default())).await;
+            Some(answer.ok()?.ok()?.into_inner())
+        });
+        let (answers, traffic) = tokio::join!(answers, join_all(recalling));
+        let traffic = traffic.into_iter().flatten().collect();
         let (summaries, details): (Vec<_>, Vec<_>) = answers.into_iter().unzip();
         let details = listed.iter().zip(details).filter_map(|(member, details)| Some((member.id, details?)));
         let details = details.collect();
@@ -44,7 +55,7 @@ impl Round {
             let map = timeout(ANSWER_TIME_MAX, client.replicas(ReplicasRequest {})).await;
             report.shards = map.ok().and_then(|map| Health::new(map.ok()?.into_inner(), &report.members));
         }
-        Round { at, report, details, is_for_root: visitor.is_root }
+        Round { at, report, details, is_for_root: visitor.is_root, traffic }
     }
 
     /// How long a member's process has been running.
