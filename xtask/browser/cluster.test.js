@@ -137,20 +137,125 @@ test("keys are found, compared and saved, and a deletion needs the key typed", a
   assert.equal((await client("get", "/app/config")).stdout, "");
 });
 
-test("an object of Kubernetes is a tree, and so is the difference between two revisions", async (t) => {
-  const { origin } = await serve(["n1"], ["--web-write"]);
-  const field = (number, ...parts) => [(number << 3) | 2, parts.flat().length, ...parts.flat()];
-  const text = (number, value) => field(number, [...Buffer.from(value)]);
-  const pod = (label) => [...Buffer.from("k8s\0"), ...field(1, text(1, "v1"), text(2, "Pod")),
-    ...field(2, field(1, text(1, "web"), field(11, text(1, "app"), text(2, label))), field(2, text(3, "Always")))];
-  for (const [label, if_revision] of [["a", 0], ["longer", 2]]) {
-    const value = pod(label).map((byte) => `\\x${byte.toString(16).padStart(2, "0")}`).join("");
-    await api(origin, "key", { key: "/registry/pods/web", value, if_revision, escaped: true }, "PUT");
+const varint = (value) => (value < 128 ? [value] : [(value % 128) + 128, ...varint(Math.floor(value / 128))]);
+const integer = (number, value) => [...varint(number << 3), ...varint(value)];
+/** A field of protobuf whose parts are texts or further fields. */
+function field(number, ...parts) {
+  const content = parts.flatMap((part) => [...Buffer.from(part)]);
+  return [...varint((number << 3) | 2), ...varint(content.length), ...content];
+}
+const object = (version, kind, ...fields) => [...Buffer.from("k8s\0"), ...field(1, field(1, version), field(2, kind)), ...field(2, ...fields)];
+const pair = (number, key, value) => field(number, field(1, key), field(2, value));
+
+/** Puts the values one after the other, and shows the key. */
+async function showValues(page, origin, key, ...values) {
+  let revision = 0;
+  for (const bytes of values) {
+    const value = Buffer.from(bytes).toString("latin1").replace(/[^ -[\]-~]/g, (byte) => `\\x${byte.charCodeAt(0).toString(16).padStart(2, "0")}`);
+    ({ revision } = await api(origin, "key", { key, value, if_revision: revision, escaped: true }, "PUT"));
   }
-  const page = await open(t, `${origin}/keys#key=/registry/pods/web`);
-  assert.match(await page.locator("#value").textContent(), /kind: "Pod"\nobject:\n {2}metadata:\n {4}name: "web"/);
-  assert.deepEqual(await page.locator("del, ins").allTextContents(), ['-       value: "a"', '+       value: "longer"']);
+  await page.goto(`${origin}/keys#key=${key}`);
+  return page.getByLabel(`Value of ${key}`).first().textContent();
+}
+
+test("an object of Kubernetes has names and dates, and so has the difference between two revisions", async (t) => {
+  const { origin } = await serve(["n1"], ["--web-write"]);
+  const page = await open(t, `${origin}/keys`);
+  const deployment = (replicas, manager) => object("apps/v1", "Deployment",
+    field(1, field(1, "web"), field(2, ""), field(8, integer(1, 1_700_000_000)), pair(11, "app", "a"), field(17, field(1, manager))),
+    field(2, integer(1, replicas), integer(7, 0), field(99, "new")));
+  const tree = await showValues(page, origin, "/registry/deployments/web", deployment(3, "helm"), deployment(5, "kubectl"));
+  assert.equal(tree.split("object:\n")[1], ["  metadata:", '    name: "web"', "    creationTimestamp: 2023-11-14T22:13:20Z", "    labels:",
+    '      app: "a"', "    managedFields: (folded)", "  spec:", "    replicas: 5", "    paused: false", '    99: "new"'].join("\n"));
+  assert.deepEqual(await page.locator("del, ins").allTextContents(), ["-     replicas: 3", "+     replicas: 5"]);
   await review(page, "kubernetes");
+  await button(page, "Show managedFields").click();
+  await page.locator("ins", { hasText: 'manager: "kubectl"' }).waitFor();
+  const custom = `${JSON.stringify({ kind: "Thing", metadata: { managedFields: [{ manager: "helm" }], name: "a" } })}\n`;
+  assert.match(await showValues(page, origin, "/custom", custom), /"managedFields": \(folded\),\n {4}"name": "a"/);
+});
+
+test("no view shows the data of a Secret before a click", async (t) => {
+  const { origin } = await serve(["n1"], ["--web-write"]);
+  const page = await open(t, `${origin}/keys`);
+  const secret = (word) => object("v1", "Secret", field(1, field(1, "db"), pair(12, "last-applied", word)), pair(2, "password", word));
+  for (const [key, encode] of Object.entries({
+    "/tree": secret,
+    "/dump": (word) => [...secret(word), 0xff],
+    "/broken": (word) => object("v1", "Secret", pair(2, "password", word), [0xff]),
+    "/json": (word) => JSON.stringify({ kind: "Secret", apiVersion: "v1", data: { password: word } }),
+    "/registry/secrets/other": (word) => word,
+  })) {
+    await showValues(page, origin, key, encode("hunter2"), encode("hunter3"));
+    await page.locator("summary", { hasText: "created" }).click();
+    await page.locator("#revisions .whole").waitFor();
+    assert.doesNotMatch(await page.locator("#detail").textContent(), /hunt|68 ?75|Edit/, key);
+    await button(page, "Show the data").click();
+    await page.locator("ins", { hasText: /r3|7233|33 / }).first().waitFor();
+  }
+});
+
+test("large values and the line ends of Windows stay readable, and a large group gets an estimate", async (t) => {
+  const { origin } = await serve(["n1"], ["--web-write"]);
+  const page = await open(t, `${origin}/keys`);
+  assert.equal(await showValues(page, origin, "/windows", "a=1\r\nb=é\r\n"), "a=1\nb=é\n");
+  await button(page, "Edit").click();
+  await button(page, "Save").click();
+  await page.getByText("The same value was written again.").waitFor();
+  assert.equal(await showValues(page, origin, "/mixed", "a\r\nb\n"), "a⟨U+000D⟩\nb\n");
+  const map = object("v1", "ConfigMap", field(1, field(1, "large")), pair(2, "prices", `${"€".repeat(99)}\n`.repeat(300)));
+  assert.match(await showValues(page, origin, "/map", map), /data:\n {4}prices:\n {6}\| €{99}\n[^]*…$/);
+  const json = JSON.stringify({ items: Array(9000).fill("a, b, c") });
+  assert.match(await showValues(page, origin, "/json", json), /^\{\n {2}"items": \[\n {4}"a, b, c",\n/);
+  // One round of measuring ends after about 4 MB.
+  for (let i = 10; i < 70; i++) await api(origin, "key", { key: `/group/${i}`, value: "x".repeat(100_000), if_revision: 0 }, "PUT");
+  await page.getByLabel("Prefix").fill("/g");
+  await button(page, "about 6.0 MB").click();
+  await page.locator("#groups").getByText("6.0 MB", { exact: true }).waitFor();
+});
+
+test("long names and keys keep the ends that differ, and the strip marks the shards of the headline", async (t) => {
+  const names = ["1a-0", "1b-1", "1c-2"].map((end) => `etcd-production-europe-west-${end}`);
+  const { origin, client, members } = await serve(names);
+  const isEndShown = (element) => {
+    const [range, walker] = [document.createRange(), document.createTreeWalker(element, NodeFilter.SHOW_TEXT)];
+    while (walker.nextNode()) if (walker.currentNode.length) range.setStart(walker.currentNode, walker.currentNode.length - 1);
+    range.setEnd(range.startContainer, range.startOffset + 1);
+    return range.getBoundingClientRect().right <= element.getBoundingClientRect().right + 1;
+  };
+  const assertEnds = async (page, selector) => {
+    await page.locator(selector).first().waitFor();
+    for (const element of await page.locator(selector).all()) assert.ok(await element.evaluate(isEndShown), selector);
+  };
+  await client("put", "/registry/apiregistration.k8s.io/apiservices/v1.admissionregistration.k8s.io", "1");
+  const page = await open(t, `${origin}/keys`, { viewport: { width: 1280, height: 900 } });
+  await assertEnds(page, "#list code");
+
+  await members[2].stop();
+  const shards = [[0, 1], [0, 1, 2], [1, 2]].map((holders) => holders.map((i) => names[i]))
+    .map((replicas, rank) => ({ start: "k".repeat(rank), bytes: 1000, changes: 0, replicas, target: replicas }));
+  await page.route("**/api/cluster", async (route) => route.fulfill({
+    json: { ...(await api(origin, "cluster")), text: "Run `synod shard rebalance`.", keyspace: { auto: "on", shards } },
+  }));
+  await page.goto(`${origin}/cluster`);
+  await page.locator(".shard-numbers .short").waitFor();
+  assert.deepEqual(await page.locator(".shard-numbers :is(.short, .stopped)").allTextContents(), ["2", "3"]);
+  assert.equal(await page.locator("#text code").textContent(), "synod shard rebalance");
+  await assertEnds(page, "#members a, .holder");
+  await review(page, "cluster-shards");
+  await page.unrouteAll({ behavior: "wait" });
+});
+
+test("the chart has the requests from before the page was opened", async (t) => {
+  const { origin, client } = await serve(["n1"]);
+  await client("put", "early", "1");
+  // The counter of a member that has only just started would tell the time of the put.
+  while ((await api(origin, "load")).seconds < 5);
+  assert.ok((await api(origin, "cluster")).samples.some(({ requests }) => requests > 0));
+  const page = await open(t, origin);
+  assert.match(await page.locator("#chart").getAttribute("aria-label"), /^In the last 10 minutes/);
+  await page.getByLabel("The period of the chart").selectOption("1");
+  assert.match(await page.locator("#chart").getAttribute("aria-label"), /^In the last minute/);
 });
 
 test("the Load page names the prefix and the client of a deletion, and keys stay text", async (t) => {

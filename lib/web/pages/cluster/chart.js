@@ -16,18 +16,18 @@ export function rateOf({ from_ms, to_ms, requests }) {
 }
 
 /**
- * @param {Element} chart @param {Sample[]} samples @param {import("./parts.js").Happening[]} events
- * @param {number} [minutes]
+ * @param {Element} chart @param {Sample[]} all @param {import("./parts.js").Happening[]} events
+ * @param {number} minutes
  */
-export function drawChart(chart, samples, events, minutes = 1) {
+export function drawChart(chart, all, events, minutes) {
   const span = minutes * SPAN_MS;
+  const samples = all.filter(({ to_ms }) => to_ms < span);
   const { width, height } = chart.getBoundingClientRect();
   const peak = Math.max(0, ...samples.map(rateOf));
   const step = roundStep(Math.max(1, peak / 2));
   const x = (/** @type {number} */ ago) => width - ((width - LEFT) * Math.min(ago, span)) / span;
   const y = (/** @type {number} */ rate) => height - BOTTOM - ((height - BOTTOM - TOP) * rate) / (2 * step);
-  const ticks = width < 600 || minutes > 1 ? [60, 30, 0] : [60, 45, 30, 15, 0];
-  const unmeasured = x(samples[0]?.from_ms ?? 0) - LEFT;
+  const ticks = width < 600 ? [60, 30, 0] : minutes > 1 ? [60, 48, 36, 24, 12, 0] : [60, 45, 30, 15, 0];
   chart.setAttribute("aria-label", `In the last ${minutes > 1 ? `${minutes} minutes` : "minute"}, at most ${number(Math.round(peak))} requests were answered in a second.`);
   fill(chart,
     [0, step, 2 * step].map((rate) => [
@@ -36,15 +36,13 @@ export function drawChart(chart, samples, events, minutes = 1) {
     ticks.map((seconds) => svg("text", {
       x: x(seconds * minutes * 1000), y: height - 3, "text-anchor": seconds === 60 ? "start" : seconds ? "middle" : "end",
     }, !seconds ? "now" : minutes > 1 ? `${(seconds * minutes) / 60} min ago` : `${seconds} s ago`)),
-    minutes === 1 && unmeasured > 290 && svg("text", { x: LEFT + unmeasured / 2, y: y(step / 2) + 4, "text-anchor": "middle" },
-      "Requests are counted while a page is open."),
     stretches(samples).map((stretch) => {
       const points = stretch.map((sample) => `${x((sample.from_ms + sample.to_ms) / 2)} ${y(rateOf(sample))}`);
       const [first, last] = [stretch[0], stretch[stretch.length - 1]];
       const line = `M${x(first.from_ms)} ${y(rateOf(first))}L${points.join("L")}H${x(last.to_ms)}`;
       return [svg("path", { class: "area", d: `${line}V${y(0)}H${x(first.from_ms)}Z` }), svg("path", { class: "line", d: line })];
     }),
-    marks(events, x, width, y(0)));
+    marks(events.filter(({ ago_ms }) => ago_ms < span), x, width, y(0)));
 }
 
 /** Splits the samples where nothing was measured. @param {Sample[]} samples */
@@ -70,7 +68,7 @@ function marks(events, x, width, base) {
   const taken = [];
   const isFree = (/** @type {number} */ from, /** @type {number} */ to) =>
     from >= LEFT && to <= width && taken.every(([start, end]) => to < start || from > end);
-  const shown = events.filter(({ ago_ms, exact, kind }) => exact && ago_ms < SPAN_MS && kind !== "starts");
+  const shown = events.filter(({ exact, kind }) => exact && kind !== "starts");
   // A crash and its election are labelled before the less important events.
   const rank = (/** @type {string} */ kind) => Number(kind !== "silent" && kind !== "leader");
   const ranked = shown.toSorted((one, other) => rank(one.kind) - rank(other.kind));

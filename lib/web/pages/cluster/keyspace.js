@@ -2,6 +2,7 @@
 // row for each member with the shards that it holds.
 
 import { h } from "../lib/dom.js";
+import { fitted } from "../lib/long.js";
 import { bytes, count, number } from "../lib/words.js";
 
 /**
@@ -19,6 +20,7 @@ const NUMBERED_MIN = 0.012;
 const SPACED_MAX = 120;
 /** @type {Record<string, string>} */
 const MODES = { off: "the planner is off", repair: "the planner only repairs", on: "the planner is on" };
+const TROUBLES = { stopped: "\nIt takes no changes", short: "\nIt has too few copies", "": "" };
 
 /** @param {Keyspace} keyspace */
 export function keyspaceCaption({ auto, shards }) {
@@ -37,26 +39,30 @@ export function keyspaceStrip({ shards }, members) {
     "column-gap": shards.length > SPACED_MAX ? "0" : "2px",
   };
   const running = new Set(members.filter(({ status }) => status).map(({ name }) => name));
-  const stopped = shards.map(({ replicas }) => 2 * replicas.filter((name) => running.has(name)).length <= replicas.length);
-  // The headline names shards by these numbers, so a stopped one has its number however narrow it is.
+  const hasLeader = members.some(({ role }) => role === "leader");
+  const troubles = shards.map(({ replicas, target }) => {
+    const up = replicas.filter((name) => running.has(name)).length;
+    return !hasLeader || 2 * up <= replicas.length ? "stopped" : up < target.length ? "short" : "";
+  });
+  // The headline names shards by these numbers, so one in trouble has its number however narrow.
   const numbers = widths.map((width, rank) =>
-    h("span", { class: stopped[rank] ? "stopped" : "" }, stopped[rank] || width >= NUMBERED_MIN ? `${rank + 1}` : ""));
+    h("span", { class: troubles[rank] }, troubles[rank] || width >= NUMBERED_MIN ? `${rank + 1}` : ""));
   const piece = (/** @type {Shard} */ shard, /** @type {number} */ rank) =>
     h("div", {
-      class: `shard${shard.bytes === null ? " unknown" : ""}${stopped[rank] ? " stopped" : ""}`,
-      title: describe(shard, rank) + (stopped[rank] ? "\nIt takes no changes" : ""),
+      class: `shard${shard.bytes === null ? " unknown" : ""} ${troubles[rank]}`,
+      title: describe(shard, rank) + TROUBLES[troubles[rank]],
       style: { "--shade": `${Math.round(8 + 34 * (shard.changes ?? 0) / busiest)}%` },
     }, widths[rank] >= LABELLED_MIN && [
       h("b", {}, label(shard.start, shards[rank - 1]?.start ?? "")),
       h("span", {}, shard.bytes === null ? "?" : bytes(shard.bytes)),
-      h("span", {}, stopped[rank] ? "stopped" : shard.changes ? `${number(shard.changes)}/s` : ""),
+      h("span", {}, troubles[rank] === "stopped" ? "stopped" : shard.changes ? `${number(shard.changes)}/s` : ""),
     ]);
   const holder = (/** @type {import("./parts.js").Member} */ { name, status }) => {
     const held = shards.filter(({ replicas }) => replicas.includes(name));
     const state = (/** @type {Shard} */ { replicas, target }) =>
       (replicas.includes(name) ? (target.includes(name) ? "held" : "leaving") : target.includes(name) ? "arriving" : "");
     return [
-      h("div", { class: "holder", title: name }, name),
+      h("div", { class: "holder" }, fitted(name, members.map((member) => member.name))),
       h("div", { class: status ? "copies" : "copies silent", style, role: "img", "aria-label": `${name} holds ${count(held.length, "shard")}` },
         shards.map((shard, rank) => h("i", { class: state(shard), title: state(shard) && describe(shard, rank) }))),
       h("div", { class: "n unit" }, status ? bytes(held.reduce((sum, shard) => sum + (shard.bytes ?? 0), 0)) : "no answer"),

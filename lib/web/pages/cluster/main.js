@@ -1,7 +1,7 @@
-// The Cluster page: health, the last minute, members, links, slow requests and events.
+// The Cluster page: health, requests, members, links, slow requests and events.
 
 import { send } from "../lib/api.js";
-import { $, h } from "../lib/dom.js";
+import { $, h, withCode } from "../lib/dom.js";
 import { shell } from "../lib/shell.js";
 import { count } from "../lib/words.js";
 import { account } from "../login/account.js";
@@ -16,6 +16,7 @@ import { LINK_FIGURES, eventList, linkTable, memberTable } from "./tables.js";
 
 const RECORDING_SECONDS = 30;
 const isDevelopment = (await shell("cluster", account())).flags.includes("dev");
+const period = /** @type {HTMLSelectElement} */ ($("#period"));
 /** @type {Cluster | undefined} */
 let shown;
 
@@ -24,7 +25,7 @@ function show(cluster) {
   const { members, root } = (shown = cluster);
   const silent = members.filter(({ status }) => !status);
   const silences = silent.map(({ name, silence }) => [" ", h("b", {}, name), ` has not answered for ${silentFor(silence)}.`]);
-  headline(sign(cluster.health), cluster.heading, cluster.text, silences);
+  headline(sign(cluster.health), cluster.heading, withCode(cluster.text), silences);
   document.body.dataset.health = cluster.health;
   $("#data").hidden = false;
   $("#record").hidden = !root;
@@ -63,7 +64,7 @@ function showMove(move) {
   const lag = move.behind === null ? `The lag is not known: ${move.source_error}.` : `${follower} is ${count(move.behind, "revision")} behind.`;
   const hashes = move.equal_seconds_ago === null ? "The hashes are not known to be equal."
     : `The hashes were equal at revision ${move.equal_revision}, ${ago(move.equal_seconds_ago * 1000)}.`;
-  const notes = Object.entries(move.notes).map(([topic, text]) => h("p", {}, h("b", {}, `${capital(topic)}: `), text));
+  const notes = Object.entries(move.notes).map(([topic, text]) => h("p", {}, h("b", {}, `${capital(topic)}: `), withCode(text)));
   update($("#move-phase"), `${move.phase}; ${move.is_standby ? leader.toLowerCase() : leader} leads`);
   update($("#move"), h("p", {}, `${lag} ${hashes}`), ...notes);
 }
@@ -73,9 +74,10 @@ function showChart() {
   $("#minute").hidden = !samples;
   if (!shown || !samples) return;
   const newest = samples.at(-1);
-  const rate = newest && newest.to_ms < 2000 ? Math.round(rateOf(newest)) : null;
+  // The average of a pause says nothing about the last second, unless it is zero.
+  const rate = newest && newest.to_ms < 2000 && (newest.from_ms < 5000 || !newest.requests) ? Math.round(rateOf(newest)) : null;
   update($("#rate"), rate === null ? "" : rate ? `${count(rate, "request")} in the last second` : "the cluster is idle");
-  drawChart($("#chart"), samples, shown.events);
+  drawChart($("#chart"), samples, shown.events, Number(period.value));
 }
 
 $("#record").classList.toggle("primary", !isDevelopment);
@@ -84,5 +86,8 @@ $("#record").addEventListener("click", async () => {
   location.assign(`/lab/run#r=${run}`);
 });
 addEventListener("resize", showChart);
+period.addEventListener("change", showChart);
+// An election is too short to be seen among ten minutes.
+$("#stop").addEventListener("click", () => (period.value = "1"));
 const refresh = watch("cluster", show);
 if (isDevelopment) startExperiment(refresh);

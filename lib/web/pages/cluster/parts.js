@@ -1,6 +1,7 @@
 // The small parts that the Cluster page and the member page share, and the types of their answers.
 
 import { h, svg } from "../lib/dom.js";
+import { wrapped } from "../lib/long.js";
 import { count, duration, number } from "../lib/words.js";
 
 /**
@@ -110,13 +111,13 @@ export function slowRequests(requests) {
     const what = `${request.request} ${request.key ?? ""}`;
     const end = request.outcome === "answered" ? "" : `; ${request.outcome}`;
     return h("tr", {},
-      h("td", { class: "request" }, h("code", { title: what }, what)),
+      h("td", { class: "request" }, wrapped(what)),
       h("td", { class: "n" }, figure(time(request.ms))),
       h("td", { class: "wide" },
         h("div", { class: "stages", title: stages.map(({ stage, ms }) => `${stage}: ${time(ms)}`).join(", ") },
         stages.map(({ stage, ms }) => h("i", { "data-stage": stage, style: { flex: String(ms / request.ms) } })))),
       h("td", { class: "why" }, request.reason + end),
-      h("td", { class: "n unit wide" }, request.member && `at ${request.member}, `, ago(request.ago_ms)));
+      h("td", { class: "n unit wide when" }, request.member && `at ${request.member}, `, ago(request.ago_ms)));
   };
   return h("table", { class: "slow", "aria-label": count(requests.length, "slow request") }, h("tbody", {}, requests.map(row)));
 }

@@ -1,6 +1,7 @@
 // The members, the links between them, and the recent events.
 
 import { h } from "../lib/dom.js";
+import { fitted } from "../lib/long.js";
 import { bytes, number, shortened } from "../lib/words.js";
 import { ONLY_ROOT, ago, capital, figure, lastKnown, nothing, pageOf, roleIcon, silentFor, time } from "./parts.js";
 
@@ -27,11 +28,12 @@ export function memberTable(members, isRoot) {
     ["Connections", "n wide root", ({ clients }) => (clients === null ? absent() : number(clients))],
     ["Term", "n wide", (_, { term }) => number(term)],
   ];
+  const names = members.map(({ name }) => name);
   const isDivided = members.some(({ shards }) => shards);
   const columns = all.filter(([title, kind]) => (isRoot || !kind.includes("root")) && (isDivided || title !== "Shards"));
   const row = (/** @type {Member} */ member) => {
     const { status, role, name } = member;
-    const who = [roleIcon(role), h("a", { href: pageOf(member, members) }, name)];
+    const who = [roleIcon(role), h("a", { href: pageOf(member, members), "aria-label": name }, fitted(name, names))];
     if (!status) {
       return h("tr", { class: "silent", "data-member": name, "data-role": role },
         h("td", { colspan: columns.length + 1 }, h("div", { class: "who" }, who,
@@ -68,13 +70,14 @@ export const LINK_FIGURES = {
 export function linkTable(members, isRoot, shown) {
   if (members.length < 2) return nothing("A single member has no links.");
   if (!isRoot) return nothing(ONLY_ROOT);
+  const names = shortened(members.map(({ name }) => name));
   const cell = (/** @type {Member} */ from, /** @type {Member} */ to) => {
     if (from === to) return h("td", { class: "unit" }, "–");
     const link = from.links?.find(({ id }) => id === to.id);
     if (!link) return h("td", { class: "unknown", title: `${from.name} does not report its links` }, "?");
     if (!link.up) return h("td", { class: "lost", title: link.error }, "lost");
     const value = link[/** @type {"round_trip_ms" | "phi" | "sync_ms" | "clock_offset_ms"} */ (shown)] ?? null;
-    const via = link.via && h("small", {}, `via ${link.via}`);
+    const via = link.via && h("small", { title: link.via }, `via ${names[members.findIndex(({ name }) => name === link.via)] ?? link.via}`);
     if (value === null) {
       const title = shown === "phi" ? `${to.name} is not the leader of ${from.name}` : "This is not measured yet";
       return h("td", { class: "up", title }, "up", via);
@@ -85,7 +88,6 @@ export function linkTable(members, isRoot, shown) {
     return h("td", { class: via ? "lost" : "up", style: { "--shade": `${Math.round(shade)}%` } },
       value.toFixed(size < 10 ? 2 : size < 100 ? 1 : 0), via);
   };
-  const names = shortened(members.map(({ name }) => name));
   return h("table", { class: "links" },
     h("thead", {}, h("tr", {}, h("td"), members.map(({ name }, i) => h("th", { scope: "col", title: name }, names[i])))),
     h("tbody", {}, members.map((from, i) => h("tr", {},

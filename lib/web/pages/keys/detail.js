@@ -5,12 +5,13 @@ import { $, fill, h } from "../lib/dom.js";
 import { bytes, duration, number } from "../lib/words.js";
 import { confirmDeletion, editor } from "./change.js";
 import { differences } from "./difference.js";
-import { readable } from "./value.js";
+import { isSecret, readable } from "./value.js";
 
 /**
  * @typedef {{ revision: number, created: number, version: number, lease: string | null,
  *   bytes: number,
  *   text: string, escaped: boolean, cut: boolean }} Revision
+ * @typedef {import("./value.js").View} View
  * @typedef {{ mayWrite: boolean, back: () => string,
  *   changed: (key?: string) => Promise<void> }} Context
  */
@@ -62,20 +63,35 @@ export async function showKey(key, context) {
     /** @type {Revision} */
     const newest = revisions[0];
     const [value, past] = [h("div", { id: "value" }), h("div", { id: "revisions" })];
+    /** @type {View} */
+    const view = { key: written, showsSecret: false, showsManaged: false };
+    const history = { revisions, end };
     const edit = () => $("textarea", fill(value, editor(written, newest, context))).focus();
+    /** @param {"showsSecret" | "showsManaged"} part @param {string} name */
+    const toggle = (part, name) => h("button", { class: "button", id: part, onclick() {
+      view[part] = !view[part];
+      show();
+      $(`#${part}`).focus();
+    } }, `${view[part] ? "Hide" : "Show"} ${name}`);
+    const show = () => {
+      const shown = readable(newest, view);
+      fill(value, whole(newest, view, shown), h("div", { class: "do" },
+        history.revisions.some((/** @type {Revision} */ revision) => isSecret(revision, view)) && toggle("showsSecret", "the data"),
+        shown.hasManaged && toggle("showsManaged", "managedFields"),
+        context.mayWrite && !newest.cut && !shown.hides && h("button", { class: "button", onclick: edit }, "Edit"),
+        downloadButton(written, newest),
+        h("button", { class: "button", onclick: () => context.changed(key) }, "Read again"),
+        context.mayWrite && h("button", { class: "button danger", onclick: () => confirmDeletion(written, newest, context) },
+          "Delete")));
+      showRevisions(past, view, history);
+    };
     frame(context, title,
       h("p", { class: "quiet" },
         `Version ${number(newest.version)}, ${bytes(newest.bytes)}. Created at revision ${number(newest.created)}`,
         newest.version > 1 && `, last changed at revision ${number(newest.revision)}`, ". ",
           newest.lease && leaseText(newest.lease, lease)),
-      fill(value, whole(written, newest), h("div", { class: "do" },
-        context.mayWrite && !newest.cut && h("button", { class: "button", onclick: edit }, "Edit"),
-        downloadButton(written, newest),
-        h("button", { class: "button", onclick: () => context.changed(key) }, "Read again"),
-        context.mayWrite && h("button", { class: "button danger", onclick: () => confirmDeletion(written, newest, context) },
-          "Delete"))),
-      h("h3", {}, "Revisions"), past);
-    showRevisions(past, written, revisions, end);
+      value, h("h3", {}, "Revisions"), past);
+    show();
   } catch (error) {
     if (!isCancelled(error)) frame(context, title, h("p", { class: "problem" }, explain(error)));
   }
@@ -97,33 +113,34 @@ function downloadButton(key, { revision }) {
 
 /**
  * A value, with a remark if it is not shown as it is stored.
- * @param {string} key @param {Revision} revision
+ * @param {Revision} revision @param {View} view
  */
-function whole(key, revision) {
-  const { text, remark } = readable(revision);
+function whole(revision, view, { text, remark, isDump } = readable(revision, view)) {
   const cut = revision.cut && `Only the beginning of these ${bytes(revision.bytes)} is shown. Download the value to see all of it.`;
   return h("div", { class: "whole" },
-    revision.bytes > 0 && h("pre", { class: `code${revision.escaped ? " dump" : ""}`, tabindex: 0, role: "group",
-      "aria-label": `Value of ${key}` }, text),
+    revision.bytes > 0 && h("pre", { class: `code${isDump ? " dump" : ""}`, tabindex: 0, role: "group",
+      "aria-label": `Value of ${view.key}` }, text),
     (remark || cut) && h("p", { class: "quiet" }, [remark, cut].filter(Boolean).join(" ")));
 }
 
 /**
- * @param {HTMLElement} place @param {string} key @param {Revision[]} revisions @param {string} end
+ * Lists the revisions that were read so far. Those that are open stay open.
+ * @param {HTMLElement} place @param {View} view
+ * @param {{ revisions: Revision[], end: string }} history
  */
-function showRevisions(place, key, revisions, end) {
+function showRevisions(place, view, history) {
+  const [{ key }, { revisions, end }] = [view, history];
+  const opened = [...place.querySelectorAll("details")].map(({ open }) => open);
   const more = async () => {
     const older = await get("key", { key, before: revisions[revisions.length - 1].revision });
-    const opened = [...place.querySelectorAll("details")].map(({ open }) => open);
-    showRevisions(place, key, [...revisions, ...older.revisions], older.end);
-    place.querySelectorAll("details").forEach((details, index) => (details.open = opened[index] ?? false));
+    showRevisions(place, view, Object.assign(history, { revisions: [...revisions, ...older.revisions], end: older.end }));
   };
   const entry = (/** @type {Revision} */ revision, /** @type {number} */ index) => {
     const [before, body] = [revisions[index + 1], h("div", { class: "change" })];
     // A comparison can be large, so it is made when the entry is opened.
     const compare = () => body.firstChild
-      || fill(body, before ? differences(before, revision) : whole(key, revision), downloadButton(key, revision));
-    const isOpen = index === 0 && Boolean(before);
+      || fill(body, before ? differences(before, revision, view) : whole(revision, view), downloadButton(key, revision));
+    const isOpen = opened[index] ?? (index === 0 && Boolean(before));
     if (isOpen) compare();
     const lease = before && before.lease !== revision.lease && (revision.lease ? ", new lease" : ", lease removed");
     return h("details", { open: isOpen, ontoggle: compare },

@@ -46,8 +46,11 @@ function align(a, b) {
   return lines;
 }
 
-/** @param {import("./detail.js").Revision} before @param {import("./detail.js").Revision} after */
-export function differences(before, after) {
+/**
+ * @param {import("./detail.js").Revision} before @param {import("./detail.js").Revision} after
+ * @param {import("./value.js").View} view
+ */
+export function differences(before, after, view) {
   const isCut = before.cut || after.cut;
   const remark = (/** @type {string} */ text) => h("p", { class: "quiet" }, text);
   if (before.text === after.text && before.escaped === after.escaped) {
@@ -55,9 +58,12 @@ export function differences(before, after) {
       : "The same value was written again.");
   }
   const split = (/** @type {string} */ text) => (text ? text.split("\n") : []);
-  let lines = compare(split(readable(before).text), split(readable(after).text));
+  const [old, next] = [readable(before, view), readable(after, view)];
+  const omission = old.hides || next.hides ? "The hidden data is not compared."
+    : !view.showsManaged && (old.hasManaged || next.hasManaged) && "The folded managedFields are not compared.";
+  if (old.text === next.text && omission) return remark(`The visible parts are equal. ${omission}`);
   // Indentation hides a change of the spaces in JSON.
-  if (lines.every(({ sign }) => sign === " ")) lines = compare(split(before.text), split(after.text));
+  const lines = old.text === next.text ? compare(split(before.text), split(after.text)) : compare(split(old.text), split(next.text));
   /** @type {(HTMLElement | false)[]} */
   const rows = [];
   let skipped = 0;
@@ -73,8 +79,9 @@ export function differences(before, after) {
     if (rows.length >= LINES_MAX) break;
   }
   return [
-    h("pre", { class: `code difference${after.escaped ? " dump" : ""}`, tabindex: 0, role: "group",
+    h("pre", { class: `code difference${next.isDump ? " dump" : ""}`, tabindex: 0, role: "group",
       "aria-label": "Differences" }, rows, gap()),
     (isCut || rows.length >= LINES_MAX) && remark("Only the beginnings of the two values are compared here."),
+    omission && remark(omission),
   ];
 }

@@ -2,6 +2,7 @@
 
 import { ApiError, explain, get, isCancelled } from "../lib/api.js";
 import { $, fill, h } from "../lib/dom.js";
+import { wrapped } from "../lib/long.js";
 import { ready, shell } from "../lib/shell.js";
 import { count, number } from "../lib/words.js";
 import { account } from "../login/account.js";
@@ -59,9 +60,8 @@ async function search(prefix, after) {
 
 /** @param {Row} found @param {string} prefix */
 function row({ key, revision, lease }, prefix) {
-  const known = key.startsWith(prefix) && key !== prefix ? prefix : "";
   return h("li", {}, h("a", { href: link(prefix, key), "data-key": key },
-    h("code", { title: key }, h("span", {}, known), key.slice(known.length)),
+    wrapped(key, prefix),
     lease && h("span", { class: "tag" }, "lease"),
       h("small", { title: "The revision of its last change" }, `rev. ${number(revision)}`)));
 }
@@ -85,7 +85,7 @@ async function suggest(signal) {
   if (!ranges.length) return;
   $("#found").append(h("p", {}, "Your roles may read:"));
   fill($("#list"), ranges.map(({ key, prefix }) => h("li", {},
-    h("a", { href: prefix ? link(key) : link(field.value, key) }, h("code", {}, key),
+    h("a", { href: prefix ? link(key) : link(field.value, key) }, wrapped(key),
       prefix && h("span", { class: "tag" }, "prefix")))));
 }
 

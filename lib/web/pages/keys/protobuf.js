@@ -1,37 +1,69 @@
-// Shows protobuf as an indented tree without its schema. Kubernetes' objects also get the names of
-// the fields that all of them have. This module uses no part of the browser.
+// Shows protobuf as an indented tree. Kubernetes' objects get the names of their fields, and other
+// fields keep their numbers. This module uses no part of the browser.
 
-/** @typedef {{ number: number, value: bigint | Uint8Array }} Field */
+import { bytes as size } from "../lib/words.js";
+import { SCHEMA } from "./kubernetes.js";
+
 /**
- * The names of fields by their numbers, with those of their own fields.
- * @typedef {{ [number: number]: [string, Names?] }} Names
+ * `missing` counts the bytes of the field that were cut off with the end of the value.
+ * @typedef {{ number: number, value: bigint | Uint8Array, missing: number }} Field
+ * @typedef {{ kind: string, hides: boolean }} Subject
  */
 
 const DEPTH_MAX = 24;
 /** The bytes with which Kubernetes begins a value in protobuf. */
 const MAGIC = [0x6b, 0x38, 0x73, 0x00];
 
-/** @type {Names} */
-const PAIR = { 1: ["key"], 2: ["value"] };
-/** @type {Names} */
-const TIME = { 1: ["seconds"], 2: ["nanos"] };
-/** @type {Names} */
-const METADATA = {
-  1: ["name"], 2: ["generateName"], 3: ["namespace"], 4: ["selfLink"], 5: ["uid"], 6: ["resourceVersion"], 7: ["generation"],
-  8: ["creationTimestamp", TIME], 9: ["deletionTimestamp", TIME], 10: ["deletionGracePeriodSeconds"], 11: ["labels", PAIR],
-  12: ["annotations", PAIR], 13: ["ownerReferences", { 1: ["kind"], 3: ["name"], 4: ["uid"], 5: ["apiVersion"] }], 14: ["finalizers"],
-  17: ["managedFields", { 1: ["manager"], 2: ["operation"], 3: ["apiVersion"], 4: ["time", TIME], 6: ["fieldsType"], 7: ["fieldsV1"] }],
-};
-/** @type {Names} */
-const ENVELOPE = {
-  1: ["type", { 1: ["apiVersion"], 2: ["kind"] }], 2: ["object", { 1: ["metadata", METADATA] }], 3: ["contentEncoding"], 4: ["contentType"],
-};
+/**
+ * The tree of a value of Kubernetes, or of another value that is surely protobuf.
+ * @param {Uint8Array} bytes @param {number} missing @param {boolean} hides a Secret's data
+ * @returns {{ text: string, remark: string } | null}
+ */
+export function protobufTree(bytes, missing, hides) {
+  const isKubernetes = MAGIC.every((byte, index) => bytes[index] === byte);
+  const fields = fieldsOf({ value: isKubernetes ? bytes.subarray(MAGIC.length) : bytes, missing });
+  if (!fields) return null;
+  if (isKubernetes) {
+    const kind = (fieldsOf(numbered(fields, 1)) ?? []).map(stringOf).join(" ");
+    return { text: linesOf(fields, "Envelope", { kind, hides }, 0).join("\n"),
+      remark: "The value is an object of Kubernetes. Empty texts are left out, and unknown fields are shown by their numbers." };
+  }
+  // Random bytes often happen to parse, if they are few or their end is not known.
+  const isLikely = bytes.length >= 16 && fields.some(({ value }) => typeof value !== "bigint" && value.length > 3)
+    && fields.every((field) => !field.missing || stringOf(field) || fieldsOf(field));
+  return !isLikely ? null : { text: linesOf(fields, "?", { kind: "", hides }, 0).join("\n"),
+    remark: "The value looks like protobuf, so its fields are shown by their numbers." };
+}
+
+/**
+ * The bytes as text, if they have no control characters but tabs and the ends of lines.
+ * @param {Uint8Array} bytes @param {boolean} isCut whether the last character may be incomplete
+ */
+export function textOf(bytes, isCut) {
+  try {
+    const text = new TextDecoder("utf-8", { ignoreBOM: true, fatal: true }).decode(bytes, { stream: isCut });
+    return /[^\t\n\r\P{Cc}]/u.test(text) ? null : text;
+  } catch {
+    return null;
+  }
+}
+
+/** @param {Field} field */
+function stringOf({ value, missing }) {
+  return typeof value === "bigint" ? null : textOf(value, missing > 0);
+}
+
+/** A field that is left out counts as empty. @param {Field[]} fields @param {number} number */
+function numbered(fields, number) {
+  return fields.find((field) => field.number === number) ?? { number, value: new Uint8Array(), missing: 0 };
+}
 
 /**
  * The fields of a message, or null if the bytes are none.
- * @param {Uint8Array} bytes @returns {Field[] | null}
+ * @param {Omit<Field, "number">} message @returns {Field[] | null}
  */
-function fieldsOf(bytes) {
+function fieldsOf({ value: bytes, missing }) {
+  if (typeof bytes === "bigint") return null;
   let at = 0;
   const varint = () => {
     for (let [value, shift] = [0n, 0n]; at < bytes.length && shift < 70n; shift += 7n) {
@@ -44,43 +76,69 @@ function fieldsOf(bytes) {
   while (at < bytes.length) {
     const tag = varint() ?? 0n, [number, type] = [Number(tag >> 3n), Number(tag & 7n)];
     const first = type === 0 || type === 2 ? varint() : type === 1 ? 8n : type === 5 ? 4n : null;
-    if (number < 1 || number > 1 << 16 || first === null || (type !== 0 && (first < 0n || first > bytes.length - at))) return null;
-    fields.push({ number, value: type === 0 ? first : bytes.subarray(at, (at += Number(first))) });
+    if (first === null) return missing > 0 && at === bytes.length ? fields : null;
+    if (number < 1 || number > 1 << 16 || (type !== 0 && (first < 0n || first > bytes.length + missing - at))) return null;
+    const value = type === 0 ? first : bytes.subarray(at, (at += Number(first)));
+    fields.push({ number, value, missing: Math.max(0, at - bytes.length) });
   }
   return fields;
 }
 
-/** The bytes as text, if every character is visible. @param {Uint8Array} bytes */
-function textOf(bytes) {
-  const text = new TextDecoder("utf-8", { ignoreBOM: true }).decode(bytes);
-  // A line break at the start is the tag of the first field of a message.
-  return /^[\n\t]|[^\n\t\P{C}]|\ufffd/u.test(text) ? null : text;
-}
-
-/** @param {Field[]} fields @param {Names} names @param {number} depth @returns {string[]} */
-function linesOf(fields, names, depth) {
-  const indent = "  ".repeat(depth);
-  return fields.flatMap(({ number, value }) => {
-    const [name, inner] = names[number] ?? [String(number)];
-    if (typeof value === "bigint") return `${indent}${name}: ${value}`;
-    const text = inner && value.length > 0 ? null : textOf(value);
-    const nested = text === null && depth < DEPTH_MAX ? fieldsOf(value) : null;
-    if (nested) return [`${indent}${name}:`, ...linesOf(nested, inner ?? {}, depth + 1)];
-    return `${indent}${name}: ${text === null ? `0x${[...value].map((byte) => byte.toString(16).padStart(2, "0")).join("")}` : JSON.stringify(text)}`;
+/**
+ * @param {Field[]} fields @param {string} message @param {Subject} subject @param {number} depth
+ * @returns {string[]}
+ */
+function linesOf(fields, message, subject, depth) {
+  const meanings = SCHEMA.get(message === "Object" && subject.kind.includes(" ") && SCHEMA.has(subject.kind) ? subject.kind : message);
+  return fields.flatMap((field, index) => {
+    const meaning = meanings?.[field.number], { name = String(field.number), type = "?" } = meaning ?? {};
+    const [follows, precedes] = [-1, 1].map((side) => fields[index + side]?.number === field.number);
+    const isHidden = subject.hides && (meaning?.isSecret ?? true);
+    const pair = meaning?.isMap && fieldsOf(field), key = pair && stringOf(numbered(pair, 1));
+    if (pair && key) {
+      const entry = lines(/^[\w./-]+$/.test(key) ? key : JSON.stringify(key), numbered(pair, 2), type, isHidden, subject, depth + 1);
+      return follows ? entry : [`${"  ".repeat(depth)}${name}:`, ...entry];
+    }
+    // Kubernetes stores a text that is not set as an empty one.
+    const isUnset = ["", "Time"].includes(type) && stringOf(field) === "" && !follows && !precedes;
+    return isUnset ? [] : lines(name, field, type, isHidden, subject, depth);
   });
 }
 
 /**
- * The tree of a value of Kubernetes, or of another value that is surely protobuf.
- * @param {Uint8Array} bytes @returns {{ text: string, remark: string } | null}
+ * The lines of one field. Its type is "" for a text or a number, and "?" if it is not known.
+ * @param {string} name @param {Field} field @param {string} type @param {boolean} isHidden
+ * @param {Subject} subject @param {number} depth @returns {string[]}
  */
-export function protobufTree(bytes) {
-  const isKubernetes = MAGIC.every((byte, index) => bytes[index] === byte);
-  const fields = fieldsOf(isKubernetes ? bytes.subarray(MAGIC.length) : bytes);
-  // Short random bytes often happen to parse.
-  const isLikely = fields?.some(({ value }) => typeof value !== "bigint" && value.length > 3) && bytes.length >= 16;
-  if (!fields || !(isKubernetes || isLikely)) return null;
-  const remark = isKubernetes ? "The value is an object of Kubernetes. Fields that depend on its kind are shown by their numbers."
-    : "The value looks like protobuf, so its fields are shown by their numbers.";
-  return { text: linesOf(fields, isKubernetes ? ENVELOPE : {}, 0).join("\n"), remark };
+function lines(name, field, type, isHidden, subject, depth) {
+  const { value, missing } = field, indent = "  ".repeat(depth), head = `${indent}${name}:`;
+  if (typeof value === "bigint") return [`${head} ${type === "bool" ? value !== 0n : value}`];
+  const hidden = [`${head} (${size(value.length + missing)} hidden)`], cut = missing > 0 ? "…" : "";
+  if (isHidden) return hidden;
+  const text = stringOf(field);
+  // A tab or the end of a line at the start is the tag of the first field of a message.
+  if (text !== null && (type === "" || (type === "?" && /^[^\t\n\r]/.test(text)))) {
+    if (!text.includes("\n")) return [`${head} ${JSON.stringify(text)}${cut}`];
+    return [head, ...(text + cut).split("\n").map((line) => `${indent}  | ${line.replaceAll("\r", "␍")}`)];
+  }
+  const inner = depth < DEPTH_MAX ? fieldsOf(field) : null;
+  const brief = inner && !missing && inOneLine(type, inner);
+  if (brief) return [`${head} ${brief}`];
+  const nested = inner && linesOf(inner, type, subject, depth + 1);
+  if (nested) return nested.length ? [head, ...nested] : [`${head} ${cut || (type === "?" && !inner.length ? '""' : "{}")}`];
+  return subject.hides ? hidden : [`${head} 0x${[...value].map((byte) => byte.toString(16).padStart(2, "0")).join("")}${cut}`];
+}
+
+/** A message that stands for one value. @param {string} type @param {Field[]} fields */
+function inOneLine(type, fields) {
+  const [first, second, third] = [1, 2, 3].map((number) => numbered(fields, number));
+  const plain = (/** @type {Field} */ field) =>
+    (typeof field.value === "bigint" ? String(field.value) : stringOf(field) && JSON.stringify(stringOf(field)));
+  if (type === "Wrapped") return plain(first);
+  if (type === "IntOrString") return plain(first.value === 1n ? third : second);
+  if (type !== "Time" || typeof first.value !== "bigint") return null;
+  const nanoseconds = typeof second.value === "bigint" ? Number(second.value) : 0;
+  const fraction = nanoseconds > 0 ? (nanoseconds / 1e9).toFixed(6).slice(1) : "";
+  // A time beyond the calendar has no JSON.
+  return new Date(Number(first.value) * 1000).toJSON()?.replace(".000", fraction);
 }

@@ -29,6 +29,11 @@ export function svg(tag, attributes = {}, ...children) {
   return fill(assign(document.createElementNS("http://www.w3.org/2000/svg", tag), attributes), ...children);
 }
 
+/** A sentence of the server, with what it puts between backticks as code. @param {string} text */
+export function withCode(text) {
+  return text.split(/`([^`]+)`/).map((part, index) => (index % 2 ? h("code", {}, part) : part));
+}
+
 /**
  * Replaces the children of an element.
  * @template {Element} E

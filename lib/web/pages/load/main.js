@@ -4,6 +4,7 @@ import { drawChart } from "../cluster/chart.js";
 import { headline, update, watch } from "../cluster/live.js";
 import { sign } from "../cluster/parts.js";
 import { $, h } from "../lib/dom.js";
+import { wrapped } from "../lib/long.js";
 import { shell } from "../lib/shell.js";
 import { bytes, duration, number } from "../lib/words.js";
 import { account } from "../login/account.js";
@@ -50,7 +51,7 @@ function show({ seconds, prefixes, clients, requests_per_second: rates, sizes_ag
   update($("#back"), prefix && h("a", { href: "/load" }, "← All keys"));
   table($("#prefixes"), ["Prefix"], prefixes, (row) => [h("td", { class: "name", style: { "--depth": String(row.depth) } },
     row.depth === 0 ? row.prefix || "All keys"
-      : h("a", { href: `/load?prefix=${encodeURIComponent(row.prefix)}` }, h("code", {}, row.prefix)))]);
+      : h("a", { href: `/load?prefix=${encodeURIComponent(row.prefix)}` }, wrapped(row.prefix)))]);
   table($("#clients"), ["Address", "User"], clients, (row) => [h("td", {}, row.address), h("td", { class: "name" }, row.user || "–")]);
 }
 

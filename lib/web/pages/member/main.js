@@ -2,7 +2,7 @@
 
 import { ONLY_ROOT, lastKnown, pageOf, roleIcon, sign, silentFor, time } from "../cluster/parts.js";
 import { headline, update, watch } from "../cluster/live.js";
-import { $, h } from "../lib/dom.js";
+import { $, h, withCode } from "../lib/dom.js";
 import { shell } from "../lib/shell.js";
 import { account } from "../login/account.js";
 import { cards } from "./cards.js";
@@ -39,7 +39,7 @@ function show(answer) {
       follower: leader && !errors.some((error) => error.endsWith("no leader")) ? `follows ${leader} in term ${term}`
         : "knows no leader",
     };
-    const complaints = errors.filter((error) => !error.endsWith("no leader")).map((error) => [" ", h("b", {}, complaint(error))]);
+    const complaints = errors.filter((error) => !error.endsWith("no leader")).map((error) => [" ", h("b", {}, withCode(complaint(error)))]);
     const version = details && `It runs Synod ${details.version}, and started ${time(details.uptime_ms)} ago. `;
     headline(errors.length ? sign("degraded") : roleIcon(member.role), `${member.name} ${doings[member.role]}`,
       version, `Its id is ${member.id}.`, complaints);
