@@ -160,8 +160,6 @@ fn an_announced_absence_is_awaited() {
     }
 }
 
-// Guarantee (shards): The planner keeps the boundaries and the places that an operator has chosen,
-// until a member is nearly full.
 #[test]
 fn a_shard_without_a_source_splits_no_other() {
     let mut model = Model::new(7, &[("", [1, 2, 3]), ("m", [4, 5, 6])]).in_mode(AutoMode::Repair);
@@ -181,6 +179,8 @@ fn the_parts_of_a_pinned_shard_stay_pinned_unless_they_move() {
     assert_eq!(model.intents.pinned, ["m", "p"].map(Bytes::from).into());
 }
 
+// Guarantee (shards): The planner keeps the boundaries and the places that an operator has chosen,
+// until a member is nearly full.
 #[test]
 fn pins_hold() {
     let mut model = Model::new(6, &[("", [1, 2, 3]), ("m", [1, 2, 3])]);
