@@ -1,9 +1,9 @@
-// Checks the pictures: every kind on every mechanism, the course, and the studies.
+// Checks the pictures: every kind on every mechanism, and the studies.
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { before, test } from "node:test";
-import { api, laboratory, open, ready, review } from "./support.js";
+import { api, laboratory, open, review } from "./support.js";
 
 let origin;
 before(async () => ({ origin } = await laboratory()));
@@ -61,7 +61,28 @@ test("a blocked run says who waits, and two branches stand side by side", async 
   await page.getByRole("button", { name: "Compare", exact: true }).click();
   await page.locator("#picture .sheet").nth(1).waitFor();
   assert.deepEqual(await page.locator("#picture h2").allTextContents(), ["crash n1", "The original run"]);
+  await page.setViewportSize({ width: 1280, height: 720 });
+  const [own, other] = await page.locator("#picture .picture").all();
+  await page.keyboard.press("End");
+  await other.locator("text", { hasText: "commits" }).nth(2).waitFor();
+  assert.equal(await own.locator("text", { hasText: "commits" }).count(), 0);
+  assert.ok((await other.boundingBox()).width > 440);
+  const at = await other.getAttribute("data-at");
+  await page.getByRole("button", { name: "Go on" }).click();
+  await other.and(page.locator(`:not([data-at=${at}])`)).waitFor();
   await review(page, "pair");
+});
+
+test("a violation is explained in words, and its steps do not look like a success", async (t) => {
+  const page = await open(t, `${origin}/lab/run#m=two-generals&f=at+0s+drop+m2`);
+  await page.locator(".promise", { hasText: /^coordination: \w/ }).waitFor();
+  assert.equal(await page.locator("#picture text", { hasText: "attacks" }).getAttribute("data-tone"), "violation");
+  assert.doesNotMatch(await page.locator("#summary").innerText(), /`/);
+});
+
+test("the cursor's time stands at the cursor, also at the beginning of a long axis", async (t) => {
+  const page = await open(t, `${origin}/lab/run#m=rumor&set=anti-entropy%3Dnone&at=e28`);
+  assert.ok(Number(await page.locator("#picture text.inverse").getAttribute("x")) < 100);
 });
 
 test("a rumor among a thousand nodes is a grid, and a click on its curve moves the cursor", async (t) => {
@@ -72,35 +93,13 @@ test("a rumor among a thousand nodes is a grid, and a click on its curve moves t
   await page.locator("#picture text", { hasText: /^informed: (9\d\d|1,000)$/ }).waitFor();
 });
 
-test("every chapter has its pictures at their telling moments, three questions and something to break", async (t) => {
-  const page = await open(t, `${origin}/lab/learn`);
-  assert.equal(await page.locator(".syllabus li").count(), 15);
-  await review(page, "course");
-  for (let number = 1; number <= 15; number++) {
-    await page.goto(`${origin}/lab/learn#chapter=${number}`);
-    await page.waitForSelector(`[data-chapter="${number}"]`);
-    await ready(page);
-    const count = (selector) => page.locator(selector).count();
-    assert.equal(await count(".idea[data-found=true] .sheet"), await count(".idea"), `chapter ${number}`);
-    assert.deepEqual([await count("fieldset"), await count(".breaks b:empty")], [3, 0], `chapter ${number}`);
-    if (number !== 8) continue;
-    const sentence = page.locator(".sentence").first(), before = await sentence.innerText();
-    await page.getByRole("button", { name: "Next" }).first().click();
-    await sentence.filter({ hasNotText: before }).waitFor();
-    await page.getByRole("button", { name: "A lookup would take more hops." }).click();
-    assert.match(await page.locator(".feedback").first().innerText(), /^Not quite/);
-    await page.getByRole("button", { name: /Nearly all keys would move/ }).click();
-    assert.match(await page.locator(".feedback").first().innerText(), /^Right/);
-    await review(page, "chapter");
-  }
-});
-
 test("a measurement stands beside its published figures, and an exploration gives its verdict", async (t) => {
   const { experiments, explorations } = await api(origin, "laboratory/mechanisms/two-generals");
   const page = await open(t, `${origin}/lab/measure#m=two-generals&experiment=${experiments[0].name}`);
   await page.getByRole("button", { name: "Measure" }).click();
   await page.waitForSelector("[data-study=done] .results td");
   assert.deepEqual([await page.locator(".violated").count(), await page.locator(".charts .sheet").count()], [0, 2]);
+  for (const heading of await page.locator(".charts .sheet text:last-of-type").allTextContents()) assert.match(heading, /^[A-Z]/);
   await review(page, "measurement");
   await page.goto(`${origin}/lab/measure#m=two-generals&world=${explorations[0].name}`);
   await page.getByRole("button", { name: "Explore" }).click();

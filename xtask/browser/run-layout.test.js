@@ -100,7 +100,7 @@ test("many nodes widen the diagram, so that each head can be hit", () => {
 });
 
 test("a link is read as it was written, and names a long recipe by the run's id", () => {
-  const text = "m=raft&f=at+1s+partition+n1+%7C+n2&b=1&at=e250&v=table,routine&sel=m22&q=term%3E2&h=01e5db7a";
+  const text = "m=raft&f=at+1s+partition+n1+%7C+n2&b=1&task=6&at=e250&v=table,routine&sel=m22&q=term%3E2&h=01e5db7a";
   assert.equal(writeLink(readLink(`#${text}`)), text);
   assert.equal(
     writeLink({ ...readLink("at=e3"), run: "7c1e", recipe: `scenario=${"x".repeat(2000)}` }),

@@ -1,13 +1,14 @@
 // The course: its list of chapters, and the page of one chapter.
 
-import { explain, get, send } from "../lib/api.js";
 import { fill, h } from "../lib/dom.js";
-import { picturePanel } from "../picture/panel.js";
 import { CHAPTERS } from "./course.js";
-import { chapterLink, lessonLink, mechanismLink, runLink } from "./links.js";
+import { ideaView } from "./idea.js";
+import { IDEAS } from "./ideas.js";
+import { chapterLink, lessonLink, mechanismLink, runLink, taskLink } from "./links.js";
 import { inline } from "./markdown.js";
+import { TASKS } from "./tasks.js";
 
-/** @import {Idea, Question} from "./course.js" */
+/** @import {Question} from "./course.js" */
 /** @import {Family} from "./types.js" */
 
 /** The mechanisms of a chapter. @param {number} number @param {Family[]} families */
@@ -23,46 +24,11 @@ const crumbs = (/** @type {boolean} */ isChapter) => h("nav", { class: "crumbs",
 /** @param {Family[]} families */
 export function syllabus(families) {
   return h("div", { class: "syllabus" }, crumbs(false), h("h1", {}, "The course"),
-    h("p", { class: "lead" }, "Fourteen chapters, and then the whole data flow. Each shows its idea in a picture, asks why, and gives",
-      " you something to break."),
+    h("p", { class: "lead" }, "Fourteen chapters, and then the whole data flow. Each shows its idea in a picture, gives you a task,",
+      " and asks why."),
     h("ol", { class: "rows" }, CHAPTERS.map(({ title, question }, index) => h("li", {}, h("a", { href: chapterLink(index + 1) },
       h("i", {}, index + 1), h("span", {}, h("b", {}, title), h("small", {}, question)),
       h("span", { class: "quiet" }, cardsOf(index + 1, families).map((card) => card.title).join(", ")))))));
-}
-
-/**
- * An idea beside its picture, which opens at its telling moment and can be stepped through.
- * @param {Idea} idea @param {AbortSignal} signal
- */
-async function ideaView({ title, text, recipe, moment }, signal) {
-  const [back, next] = ["Back", "Next"].map((word) => h("button", { class: "button" }, word));
-  const link = h("a", { class: "go", href: `/lab/run#${recipe}` }, "Open the whole run");
-  const panel = picturePanel({ go: (e) => show(e) });
-  const section = h("section", { class: "idea", "aria-label": title },
-    h("div", {}, h("h2", {}, title), text.map((paragraph) => h("p", { class: "paragraph" }, inline(paragraph)))),
-    h("div", {}, panel.element, h("div", { class: "controls" }, back, next, link)));
-  /** @type {(e: number) => Promise<void> | void} */
-  let show = () => {};
-  try {
-    const { run } = await send("POST", "runs", { recipe }, {}, signal);
-    const head = await get(`runs/${run}`, {}, signal);
-    /** @type {import("../run/types.js").Stretch} */
-    const { events } = await get(`runs/${run}/events`, { routine: "no" }, signal);
-    const shown = events.filter((step) => step.in !== "start");
-    show = (e) => {
-      const [before, after] = [shown.findLast((step) => step.e < e), shown.find((step) => step.e > e)];
-      Object.assign(back, { disabled: !before, onclick: () => before && show(before.e) });
-      Object.assign(next, { disabled: !after, onclick: () => after && show(after.e) });
-      link.href = `/lab/run#${recipe}&at=e${e}`;
-      return panel.show(head, e);
-    };
-    const telling = shown.filter((step) => step.text.includes(moment.words)).at(moment.last ? -1 : 0);
-    section.dataset.found = String(Boolean(telling));
-    await show(telling?.e ?? 0);
-  } catch (error) {
-    fill(panel.element, h("p", { class: "problem" }, explain(error)));
-  }
-  return section;
 }
 
 /**
@@ -83,19 +49,22 @@ function questionView({ ask, right, wrong }, turn) {
 
 /** @param {number} number @param {Family[]} families @param {AbortSignal} signal */
 export async function chapterView(number, families, signal) {
-  const { title, question, ideas, questions, breaks, live } = CHAPTERS[number - 1], cards = cardsOf(number, families);
+  const { title, question, questions, breaks, live } = CHAPTERS[number - 1], cards = cardsOf(number, families);
   const row = (/** @type {string} */ href, /** @type {string} */ text, /** @type {string} */ small, /** @type {string} */ go) =>
     h("li", {}, h("a", { href }, h("span", {}, h("b", {}, inline(text)), h("small", {}, small)), h("span", { class: "go" }, go)));
   const broken = breaks.map(([m, name]) => {
     const card = cards.find((card) => card.name === m);
     return row(runLink({ m, break: name }), card?.weaknesses.find((it) => it.name === name)?.sentence ?? "", card?.title ?? "", "Break it");
   });
+  const task = TASKS[number - 1];
   const examples = cards.flatMap((card) => card.lessons.map((lesson) => row(lessonLink(lesson.name), lesson.title, card.title, "Start")));
   const neighbour = (/** @type {number} */ other, /** @type {string} */ kind) => CHAPTERS[other - 1]
     ? h("a", { class: `button ${kind}`, href: chapterLink(other) }, `${other} · ${CHAPTERS[other - 1].title}`) : h("span");
   return h("div", { class: "chapter", "data-chapter": number }, crumbs(true),
     h("h1", {}, `${number} · ${title}`), h("p", { class: "lead" }, question),
-    await Promise.all(ideas.map((idea) => ideaView(idea, signal))),
+    await Promise.all(IDEAS[number - 1].map((idea) => ideaView(idea, signal))),
+    h("section", { class: "task", "aria-label": "Your turn" }, h("div", {}, h("h2", {}, "Your turn"), h("p", { class: "paragraph" }, task.ask)),
+      h("a", { class: "button primary", href: taskLink(number, task.recipe) }, "Try it")),
     h("section", { class: "questions", "aria-label": "Questions" }, h("h2", {}, "Why?"),
       questions.map((it, index) => questionView(it, it.ask.length + index))),
     h("div", { class: "further" },

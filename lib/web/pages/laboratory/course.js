@@ -1,14 +1,9 @@
-// The text of the course: fourteen chapters, and the whole data flow.
+// The chapters of the course, with their questions. ideas.js and tasks.js have the same order.
 
-/**
- * The picture of an idea opens at the first or the last step whose sentence has these words.
- * @typedef {{ title: string, text: string[], recipe: string,
- *   moment: { words: string, last?: boolean } }} Idea
- */
 /** @typedef {[answer: string, explanation: string]} Choice */
 /** @typedef {{ ask: string, right: Choice, wrong: Choice[] }} Question */
 /**
- * @typedef {{ title: string, question: string, ideas: Idea[], questions: Question[],
+ * @typedef {{ title: string, question: string, questions: Question[],
  *   breaks: [mechanism: string, weakness: string][],
  *   live: [command: string, sentence: string] }} Chapter
  */
@@ -18,26 +13,6 @@ export const CHAPTERS = [
   {
     title: "No shared clock, no shared memory",
     question: "What can nodes agree on, if messages can be lost or late?",
-    ideas: [{
-      title: "Two generals",
-      text: [
-        "Two generals win only if they attack together, and every messenger may be caught. Whoever sends the last message "
-          + "cannot know whether it arrived. So the sender acts in the same way in both cases, while the receiver sees a difference.",
-        "Here the last messenger is caught. n1 has seen exactly what it sees in a good run, and attacks alone.",
-      ],
-      recipe: "m=two-generals&break=caught-messenger",
-      moment: { words: "It is dawn", last: true },
-    }, {
-      title: "Slow, or dead?",
-      text: [
-        "Even if no message is lost, a node cannot tell a dead peer from a slow one. Fischer, Lynch and Paterson showed that "
-          + "one such crash is enough: no deterministic protocol can always decide.",
-        "This protocol copes with nodes that are dead from the start. Here n2 dies between its two messages, and the others "
-          + "wait for it for ever.",
-      ],
-      recipe: "m=flp&f=at+0.012s+crash+n2",
-      moment: { words: "learns that", last: true },
-    }],
     questions: [{
       ask: "Why does one more acknowledgement not solve the generals' problem?",
       right: ["It becomes the last message, and its sender is in the same doubt.",
@@ -77,18 +52,6 @@ export const CHAPTERS = [
   {
     title: "Logical time",
     question: "Which event came first, if no two clocks agree?",
-    ideas: [{
-      title: "A counter for each process",
-      text: [
-        "An event can influence another only through a chain of messages. A vector clock counts the events of each process "
-          + "that lie in an event's past.",
-        "So one vector is smaller than another exactly if its event happened before. Events outside both shaded cones are "
-          + "concurrent: each vector is ahead somewhere. The second tab has Lamport's single counter, which respects that order "
-          + "but cannot reveal it.",
-      ],
-      recipe: "figure=clocks-vector-clocks",
-      moment: { words: "sends m2" },
-    }],
     questions: [{
       ask: "Why does a smaller Lamport time not prove that an event came first?",
       right: ["Concurrent events also get numbers, and one of them may be smaller.",
@@ -127,18 +90,6 @@ export const CHAPTERS = [
   {
     title: "Global state",
     question: "How can one record a system that never stands still?",
-    ideas: [{
-      title: "A consistent cut",
-      text: [
-        "Each process records its balance at another moment. The line through those moments is a cut. It is consistent if no "
-          + "message arrives before the cut that left after it.",
-        "Markers make it so: a process records before it reads anything that follows a marker. Money that crosses the cut is "
-          + "in transit, and is recorded with its channel. So the sum is right, though the system may never have been in this "
-          + "state.",
-      ],
-      recipe: "m=chandy-lamport",
-      moment: { words: "has all parts" },
-    }],
     questions: [{
       ask: "Why must the channels keep their order?",
       right: ["The marker separates the messages before the cut from those after it.",
@@ -175,28 +126,6 @@ export const CHAPTERS = [
   {
     title: "Consensus",
     question: "How do nodes agree on a value, although some of them fail?",
-    ideas: [{
-      title: "Paxos: any two majorities meet",
-      text: [
-        "A proposer first asks a majority to promise that it will accept no lower ballot. Each promise reports what its "
-          + "acceptor has accepted so far.",
-        "If a value may already be chosen, at least one promise reports it. The proposer must propose the reported value with "
-          + "the highest ballot instead of its own. So a chosen value stays chosen.",
-      ],
-      recipe: "figure=paxos",
-      moment: { words: "accepts", last: true },
-    }, {
-      title: "Raft: one leader, one log",
-      text: [
-        "Raft elects a leader for a term, and only the leader appends to the log. An entry of its term is committed when a "
-          + "majority has it.",
-        "Here a partition cuts off the leader n2. The others elect a new one, and nothing that was committed is lost, because"
-          + " only a node with an up-to-date log can win.",
-      ],
-      recipe: "m=raft&n=5&s=4&set=timeout-least%3D40ms&set=timeout-most%3D80ms&set=check-quorum%3Dno&set=leases%3Dn"
-        + "o&d=0.2s&f=at+0.092s+partition+n1+n2+%7C+n3+n4+n5+for+0.07s",
-      moment: { words: "leads term 2" },
-    }],
     questions: [{
       ask: "Why must a proposer adopt the reported value with the highest ballot?",
       right: ["That value may be chosen already, and the proposer cannot tell.",
@@ -235,24 +164,6 @@ export const CHAPTERS = [
   {
     title: "Mutual exclusion",
     question: "How do processes take turns without a shared lock?",
-    ideas: [{
-      title: "One token",
-      text: [
-        "Only the holder of the token may enter. That is simple and fair, but the order is that of the ring, not that of the "
-          + "requests. And a lost token is hard to tell from a slow holder.",
-      ],
-      recipe: "m=token-ring",
-      moment: { words: "holds a token" },
-    }, {
-      title: "Sets that meet",
-      text: [
-        "Ricart and Agrawala ask everybody. Maekawa asks only a set of about √N arbiters, each of which has one grant to "
-          + "give.",
-        "Any two sets share an arbiter, so two processes can never both have all their grants.",
-      ],
-      recipe: "m=maekawa",
-      moment: { words: "has the grants of its whole set" },
-    }],
     questions: [{
       ask: "Why is it dangerous to make a new token after a timeout?",
       right: ["The holder may only be slow, and then there are two.", "A timeout cannot tell a crash from a delay."],
@@ -289,24 +200,6 @@ export const CHAPTERS = [
   {
     title: "Transactions",
     question: "How do several stores commit together, or not at all?",
-    ideas: [{
-      title: "The price of a yes",
-      text: [
-        "In two-phase commit, a participant that has voted yes gives up its right to decide. It holds its locks until it "
-          + "learns the outcome.",
-        "Here the coordinator dies after both votes. Either outcome is possible, so both participants can only wait.",
-      ],
-      recipe: "m=two-phase-commit&f=at+0.0127s+crash+n1",
-      moment: { words: "has logged its yes", last: true },
-    }, {
-      title: "A third phase",
-      text: [
-        "Three-phase commit tells everybody that all voted yes, before anybody commits. The survivors can then decide without"
-          + " the coordinator, but only if silence really means a crash.",
-      ],
-      recipe: "m=three-phase-commit",
-      moment: { words: "now knows that all voted yes", last: true },
-    }],
     questions: [{
       ask: "Why may a participant that has voted yes not abort after a timeout?",
       right: ["The coordinator may have decided to commit, and told others.",
@@ -345,23 +238,6 @@ export const CHAPTERS = [
   {
     title: "Replication",
     question: "How do copies stay in step?",
-    ideas: [{
-      title: "Quorums",
-      text: [
-        "A write waits for W of the N copies, and a read for R. If W + R > N, every read meets at least one copy with the "
-          + "latest write, and its tag shows which one that is.",
-      ],
-      recipe: "figure=quorum",
-      moment: { words: "writes the newest back" },
-    }, {
-      title: "A primary",
-      text: [
-        "One server numbers the updates, and the others apply them in that order. The client gets its answer when all copies "
-          + "have the update, so any of them can take over.",
-      ],
-      recipe: "figure=primary-backup",
-      moment: { words: "has update 42" },
-    }],
     questions: [{
       ask: "Why must W + R be greater than N?",
       right: ["Then no read can miss all copies of a finished write.", "Two sets that together exceed N must share a member."],
@@ -398,25 +274,6 @@ export const CHAPTERS = [
   {
     title: "Hash rings",
     question: "How does one find a key among many nodes?",
-    ideas: [{
-      title: "Chord",
-      text: [
-        "Nodes and keys have places on one circle, and a key belongs to the next node after it. Each node knows its "
-          + "successor, and has fingers at distances of 1, 2, 4 and so on.",
-        "Each hop to a finger covers at least half of the remaining way, so a lookup takes about log N hops.",
-      ],
-      recipe: "figure=chord-the-ring-8-14-21",
-      moment: { words: "The key lies between" },
-    }, {
-      title: "Virtual nodes",
-      text: [
-        "With one point each, the arcs are very uneven. Several points for each server even them out, and a larger server can"
-          + " take more.",
-        "When a server joins, only the keys before its points move.",
-      ],
-      recipe: "figure=chord-virtual-nodes",
-      moment: { words: "D joins" },
-    }],
     questions: [{
       ask: "Why not just take the hash modulo the number of nodes?",
       right: ["Nearly all keys would move whenever that number changes.",
@@ -454,24 +311,6 @@ export const CHAPTERS = [
   {
     title: "Failure detection",
     question: "Is it dead, or only slow?",
-    ideas: [{
-      title: "A level instead of a verdict",
-      text: [
-        "The φ accrual detector learns the usual gap between heartbeats. φ says how unlikely the present silence is for a "
-          + "live node: at 1 the chance is one in ten, and at 8 one in a hundred million.",
-        "Each application picks its own threshold, and so its own trade between speed and mistakes.",
-      ],
-      recipe: "figure=phi-accrual",
-      moment: { words: "raised φ to 8" },
-    }, {
-      title: "SWIM",
-      text: [
-        "Each node probes one other in each period, and asks helpers before it suspects it. News travels on the probes. So "
-          + "the load on a node does not grow with the group.",
-      ],
-      recipe: "m=swim",
-      moment: { words: "declares it failed" },
-    }],
     questions: [{
       ask: "Why can no detector be both quick and always right?",
       right: ["A late heartbeat and a crash look the same until the heartbeat comes.",
@@ -508,25 +347,6 @@ export const CHAPTERS = [
   {
     title: "Clock synchronization",
     question: "What time is it, and how sure can one be?",
-    ideas: [{
-      title: "Four timestamps",
-      text: [
-        "The client notes when it asks and when the answer comes. The server notes when the request comes and when it "
-          + "answers. That gives the round trip exactly.",
-        "The offset is only an estimate, because it assumes that both ways take equally long. Here they do not, and the "
-          + "estimate is 8 ms off. It is never off by more than half the round trip.",
-      ],
-      recipe: "figure=ntp-offset-and-delay",
-      moment: { words: "The estimate is 58" },
-    }, {
-      title: "Strata",
-      text: [
-        "Servers with a reference clock have stratum 1, and each step away adds one. A clock that is far off is stepped."
-          + " A small error is steered away instead, so that the clock does not run backwards.",
-      ],
-      recipe: "m=ntp",
-      moment: { words: "takes its time from", last: true },
-    }],
     questions: [{
       ask: "Why can NTP not detect that one way is slower than the other?",
       right: ["An offset and an uneven delay give the same four stamps.", "There are three unknowns, and only two equations."],
@@ -563,24 +383,6 @@ export const CHAPTERS = [
   {
     title: "Remote calls",
     question: "What hides behind a call to another process?",
-    ideas: [{
-      title: "Stubs",
-      text: [
-        "A stub packs the arguments into a message, and its twin unpacks them and calls the procedure. The result takes the "
-          + "same way back.",
-        "Unlike a local call, this one can fail halfway, and the caller cannot tell whether the procedure ran.",
-      ],
-      recipe: "m=rpc",
-      moment: { words: "unpacks the result" },
-    }, {
-      title: "Fewer copies on one machine",
-      text: [
-        "Most calls never leave their machine. By messages, such a call copies its data seven times. LRPC maps one argument "
-          + "stack into both processes, and needs two copies.",
-      ],
-      recipe: "figure=lrpc-one-copy-instead-of-four",
-      moment: { words: "has taken 2 copies" },
-    }],
     questions: [{
       ask: "Why can a client not know whether a call without an answer has run?",
       right: ["A lost request and a lost answer look the same.",
@@ -619,16 +421,6 @@ export const CHAPTERS = [
   {
     title: "Security",
     question: "How does one prove who one is, on a network that everybody can read?",
-    ideas: [{
-      title: "Tickets",
-      text: [
-        "The key distribution centre shares a key with each user and each service. It makes a session key, and seals it "
-          + "twice: once for the client, and once in a ticket that only the service can open.",
-        "The spy n4 sees every message, and can open none of them.",
-      ],
-      recipe: "m=kerberos",
-      moment: { words: "sends the ticket" },
-    }],
     questions: [{
       ask: "Why does a stolen ticket not let a thief in?",
       right: ["The thief also needs the session key, to make an authenticator.",
@@ -666,16 +458,6 @@ export const CHAPTERS = [
   {
     title: "CAP",
     question: "What must a store give up in a partition?",
-    ideas: [{
-      title: "Refuse, or disagree",
-      text: [
-        "Two stores run side by side on the same two nodes, with the same requests and the same partition.",
-        "The linearizable one keeps a single order, so n2 must refuse its clients. The eventual one answers everybody, so its"
-          + " copies differ until the partition ends.",
-      ],
-      recipe: "m=cap",
-      moment: { words: "cannot reach the sequencer" },
-    }],
     questions: [{
       ask: "Why can the cut-off node not answer a read correctly?",
       right: ["The other side may have changed the value, and it cannot hear of that.",
@@ -713,16 +495,6 @@ export const CHAPTERS = [
   {
     title: "Gossip",
     question: "How does news reach everybody, with nobody in charge?",
-    ideas: [{
-      title: "An epidemic",
-      text: [
-        "Each node that has a rumor tells it to a random other. The number of informed nodes nearly doubles in each round, "
-          + "until most contacts know it already.",
-        "Nodes then lose interest, and a few never hear it. Anti-entropy, the slow comparison of whole copies, reaches those.",
-      ],
-      recipe: "m=rumor&n=200",
-      moment: { words: "stops spreading" },
-    }],
     questions: [{
       ask: "Why does a rumor need only about log N rounds?",
       right: ["Each informed node tells another, so their number multiplies.",
@@ -760,17 +532,6 @@ export const CHAPTERS = [
   {
     title: "The whole data flow",
     question: "How do the parts make a database?",
-    ideas: [{
-      title: "One put",
-      text: [
-        "Any member takes a request, and passes it to the leader. The leader gives it a place in the log, and commits it when"
-          + " a majority has it on disk. The members that hold its shard apply it, and the client gets its answer.",
-        "In this run the leader has just died. The failure detector and an election repair that on the way, and the client "
-          + "notices only a delay.",
-      ],
-      recipe: "figure=database",
-      moment: { words: "answers the client" },
-    }],
     questions: [{
       ask: "Why does the leader wait for a majority of disks, and not for all?",
       right: ["Every later leader is elected by a majority, which includes one of those disks.",

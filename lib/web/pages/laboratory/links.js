@@ -14,6 +14,9 @@ export const lessonLink = (name) => `/lab/learn#${new URLSearchParams({ figure: 
 /** @param {number} number */
 export const chapterLink = (number) => `/lab/learn#chapter=${number}`;
 
+/** @param {number} chapter @param {string} recipe */
+export const taskLink = (chapter, recipe) => `/lab/run#${recipe}&task=${chapter}`;
+
 /** @param {Keys} keys */
 export const studyLink = (keys) => `/lab/measure#${new URLSearchParams(keys)}`;
 

@@ -25,6 +25,9 @@ const LABELS_MAX = 8;
 const shown = (value) => (value === null || value === undefined ? "–"
   : Math.abs(value) >= 1000 ? number(Math.round(value)) : String(Number(value.toPrecision(4))));
 
+/** "messages an entry" follows a number well, but cannot stand alone. @param {string} name */
+const headingOf = (name) => name.replace(/^(\w+s) an? (?=\w+($|:))/, "$1 per ").replace(/^[a-z](?=[a-z]+\b)/, (letter) => letter.toUpperCase());
+
 /**
  * Measured values beside the expected ones. They are joined if they form a series.
  * @param {string} title @param {Point[]} points @param {string} axis @param {boolean} isSeries
@@ -48,7 +51,7 @@ function chart(title, points, axis, isSeries) {
   const every = Math.ceil(points.length / LABELS_MAX), room = Math.min(140, ((right - left) * every) / points.length);
   points.forEach(({ label }, index) => index % every === 0 && sheet.label(label, [[x(index), bottom + 17]], { tone: "quiet", size: 11, most: room }));
   sheet.text(axis, (left + right) / 2, HEIGHT - 9, { tone: "quiet", size: 11.5, most: right - left });
-  sheet.text(title, 0, 9, { anchor: "start", bold: true, size: 13 });
+  sheet.text(headingOf(title), 0, 9, { anchor: "start", bold: true, size: 13 });
   return sheet.finish(`${title}${axis && `, by ${axis}`}: ${points.map(({ label, measured }) => `${label}: ${shown(measured)}`).join("; ")}`);
 }
 

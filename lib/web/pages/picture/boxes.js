@@ -1,5 +1,6 @@
 // The kind `boxes`: the sealed parts of messages, or the places through which a call passes.
 
+import { count } from "../lib/words.js";
 import { chainOf, nameIn } from "./film.js";
 import { filled, holds, listOf, match, slot, slots } from "./pattern.js";
 import { HEIGHT, WIDTH, widthOf } from "./sheet.js";
@@ -116,7 +117,9 @@ function drawStages(sheet, picture, scene) {
     else sheet.label("in place", [[middle[0], middle[1] + (isOut ? -10 : 10)]], { tone: "quiet", size: 11, kind: "bare" });
   }
   const counted = (/** @type {boolean} */ isOut) => made.filter(({ move }) => move.isCopy && move.to > move.from === isOut).length;
-  const summary = made.length > 0 ? `${counted(true)} on the way there, ${counted(false)} on the way back` : "This step is not part of a call.";
+  // Only data can be used in place, so such a picture counts copies.
+  const there = slot(picture, "touch") ? count(counted(true), "copy", "copies") : count(counted(true), "step");
+  const summary = made.length > 0 ? `${there} on the way there, ${counted(false)} on the way back` : "This step is not part of a call.";
   if (made.length > 0 || !isWhole) sheet.text(summary, WIDTH / 2, HEIGHT - 16, { tone: "quiet" });
 }
 

@@ -72,7 +72,8 @@ function drawChart(sheet, scene, { lines, top, from, to, unit = "", isStepped = 
     sheet.label(`${short(tick)}${tick === 0 ? unit : ""}`, [[LEFT - 5, y(tick), "end"]], { tone: "quiet", size: 11 });
   }
   sheet.path(`M${x(step.t)} ${top}V${BOTTOM + 4}`, "line dotted", "ink");
-  sheet.label(duration(step.t), [[x(step.t), HEIGHT - 11], [WIDTH, HEIGHT - 11, "end"]], { box: "solid", tone: "ink", bold: true, size: 11 });
+  sheet.label(duration(step.t), [[x(step.t), HEIGHT - 11], [x(step.t), HEIGHT - 11, "start"], [WIDTH, HEIGHT - 11, "end"]],
+    { box: "solid", tone: "ink", bold: true, size: 11 });
   const gap = ticksTo(Math.max(1, to - from), 4)[1];
   for (const t of Array.from({ length: 12 }, (_, index) => (Math.ceil(from / gap) + index) * gap).filter((t) => t <= to))
     sheet.label(t >= 1e9 ? `${number(t / 1e9)} s` : `${number(t / 1e6)} ms`, [[x(t), HEIGHT - 11]], { tone: "quiet", size: 11 });

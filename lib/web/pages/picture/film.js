@@ -8,16 +8,15 @@ import { isClient } from "../run/phrases.js";
 /** @import {Head, Stretch} from "../run/types.js" */
 /** @import {Film, Member, Step} from "./types.js" */
 
-/** A film has the block of its event, and one on each side. */
+/** The film of a picture has the block of its event, and one on each side. */
 export const BLOCK = 400;
 /** The most steps of a chain of causes. */
 const CHAIN_MAX = 40;
 
-/** @param {Head} head @param {number} block @returns {Promise<Film>} */
-export async function fetchFilm(head, block) {
-  const range = { from: Math.max(0, (block - 1) * BLOCK), to: (block + 2) * BLOCK, routine: "yes" };
+/** @param {Head} head @param {number} from @param {number} to @returns {Promise<Film>} */
+export async function fetchFilm(head, from, to) {
   /** @type {Stretch} */
-  const { before, events, messages, world } = await get(`runs/${head.run}/events`, range);
+  const { before, events, messages, world } = await get(`runs/${head.run}/events`, { from, to, routine: "yes" });
   // Clients have no state to show, but they send messages.
   const hasOnlyMarks = head.pictures.length > 0 && head.pictures.every(({ kind }) => kind === "marks");
   const nodes = head.nodes.filter(({ id }) => hasOnlyMarks || !isClient(head, id));

@@ -23,7 +23,7 @@ const TOP = 30;
 const ROW_LEAST = 25, ROW_MOST = 44;
 /** The width of the words beside a span. */
 const SPAN_WORDS = 78;
-/** How many messages of one kind get a label, besides those of the step. */
+/** How many messages of one kind get a label, besides the step's own. A broadcast gets one. */
 const LABELS_OF_KIND = 2;
 
 /**
@@ -266,7 +266,9 @@ export function drawMarks(sheet, picture, scene) {
   for (const it of visible) {
     for (const [when, tone, text] of slots(picture, "chip")) {
       const names = it.e <= step.e && holds(when, it);
-      if (names) sheet.label(filled(text, names), beside(at(it), 11), { box: "cell", tone, bold: true, size: 11 });
+      // A step of a violation must not look like a success.
+      const style = { box: "cell", tone: scene.head.focus.includes(it.e) ? "violation" : tone, bold: true, size: 11 };
+      if (names) sheet.label(filled(text, names), beside(at(it), 11), style);
     }
     for (const [entry] of slots(picture, "label")) {
       const value = it.state[entry], tone = it === step ? "focus" : "plain";
@@ -276,7 +278,7 @@ export function drawMarks(sheet, picture, scene) {
     }
   }
   words.forEach((write) => write());
-  /** @type {string[]} */
+  /** @type {Message[]} */
   const labelled = [];
   const isShown = new Set(shown.map(({ e }) => e));
   const drawn = messages.filter(({ e, routine }) => (isShown.has(e) && (!routine || isToScale)) || e === step.e);
@@ -298,10 +300,10 @@ export function drawMarks(sheet, picture, scene) {
     if (isLost && last === 0.75) sheet.cross(along(last), ink(message.e));
     /** @type {(up: number) => Place[]} */
     const places = (up) => [0.5, 0.3, 0.7].map((share) => along(first + (last - first) * share)).map(([left, middle]) => [left, middle - up]);
-    const arrival = steps.find(({ e }) => e === end);
+    const arrival = steps.find(({ e }) => e === end), alike = labelled.filter(({ kind }) => kind === message.kind);
     if (crossing.has(message)) sheet.label(crossing.get(message)?.[1] ?? "", places(0), { box: "solid", tone, bold: true, size: 11 });
     else if (isToScale && arrival) sheet.label(duration(arrival.t - message.t), places(11), { tone, bold: true, kind: ink(message.e) });
-    else if (message.e <= step.e && !hasCones && labelled.filter((kind) => kind === message.kind).length < LABELS_OF_KIND + Number(isOwn))
-      if (sheet.label(message.kind, places(8), { tone, size: 11 })) labelled.push(message.kind);
+    else if (message.e <= step.e && !hasCones && alike.length < LABELS_OF_KIND + Number(isOwn) && !alike.some(({ e }) => e === message.e))
+      if (sheet.label(message.kind, places(8), { tone, size: 11 })) labelled.push(message);
   }
 }

@@ -54,7 +54,8 @@ export function picturePanel({ go = () => {}, chosen = () => {} } = {}, ...tools
   /** The steps around an event. @param {Head} head @param {number} e @returns {Promise<Film>} */
   function film(head, e) {
     if (version !== (version = `${head.run} ${head.events} ${head.end}`)) fetched.clear();
-    return once(`film ${Math.floor(e / BLOCK)}`, () => fetchFilm(head, Math.floor(e / BLOCK)));
+    const block = Math.floor(e / BLOCK);
+    return once(`film ${block}`, () => fetchFilm(head, Math.max(0, (block - 1) * BLOCK), (block + 2) * BLOCK));
   }
 
   /**

@@ -74,11 +74,10 @@ function textsOf(verb, step) {
 /**
  * The names that a condition finds in a step or a node, or null if it does not hold.
  * @param {string} when @param {Partial<Step> & Pick<Step, "state"|"roleName">} step
+ * @param {Names} names those that must keep their texts
  * @returns {Names|null}
  */
-export function holds(when, step) {
-  /** @type {Names} */
-  let names = {};
+export function holds(when, step, names = {}) {
   for (const term of when.split(" & ").filter(Boolean)) {
     const [, negated, verb, pattern = "*"] = /^(not )?(\S*)(?: (.*))?$/s.exec(term) ?? [];
     const found = textsOf(verb ?? "", step).map((text) => match(pattern, text, names)).find(Boolean);

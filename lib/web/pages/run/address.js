@@ -8,7 +8,7 @@ import { state, watch } from "./state.js";
 let opened = { given: "", own: "" };
 
 function ownFragment() {
-  const { head, recipe, cursor, following, table, routineChoice, picked, other, query } = state;
+  const { head, recipe, cursor, following, table, routineChoice, picked, other, query, task } = state;
   return writeLink({
     recipe,
     run: head.run,
@@ -19,6 +19,7 @@ function ownFragment() {
     message: picked,
     other,
     query,
+    task,
     fingerprint: head.filling ? null : head.fingerprint,
   });
 }

@@ -3,13 +3,13 @@
 
 /**
  * `depth` is the number of changes at the end of the recipe that were made by hand. `routine` is
- * null if the page decides whether to show routine.
+ * null if the page decides whether to show routine. `task` is the number of a chapter.
  * @typedef {{recipe: string|null, run: string|null, depth: number, at: number|null, table: boolean,
  *   routine: boolean|null, message: number|null, other: number|null, query: string,
- *   fingerprint: string|null}} Link
+ *   fingerprint: string|null, task: number|null}} Link
  */
 
-const PAGE_KEYS = ["r", "b", "at", "v", "sel", "q", "h"];
+const PAGE_KEYS = ["r", "b", "at", "v", "sel", "q", "h", "task"];
 
 /** Leaves room for the origin and the path in an address of 2 kB. */
 const LONGEST = 1900;
@@ -51,6 +51,7 @@ export function readLink(fragment) {
     other: idOf(values.get("sel"), "e"),
     query: values.get("q") ?? "",
     fingerprint: values.get("h"),
+    task: idOf(values.get("task"), ""),
   };
 }
 
@@ -62,6 +63,7 @@ export function writeLink(link) {
   const views = [link.table && "table", link.routine !== null && (link.routine ? "routine" : "folded")];
   const view = views.filter(Boolean).join(",");
   const rest = [
+    link.task && `task=${link.task}`,
     link.at !== null && `at=e${link.at}`,
     view && `v=${view}`,
     link.other !== null ? `sel=e${link.other}` : link.message !== null && `sel=m${link.message}`,

@@ -21,6 +21,7 @@ import { state, update } from "./state.js";
 import { startStory } from "./story.js";
 import { startSummary } from "./summary.js";
 import { startTable } from "./table.js";
+import { startTask } from "./task.js";
 import { startTransport } from "./transport.js";
 
 /** The run of an address without a recipe: a leader loses a message and is then cut off. */
@@ -122,6 +123,7 @@ async function openFile(trace) {
 readInk();
 addEventListener("theme", readInk);
 for (const start of [
+  startTask,
   startStage,
   startPictures,
   startHeads,

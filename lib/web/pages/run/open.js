@@ -116,6 +116,7 @@ async function present(run, link, { time, request = ++latest } = {}) {
     table: link.table,
     picked: link.message,
     query: link.query,
+    task: link.task,
     playing: false,
     way: null,
     reveal: state.reveal + 1,
@@ -223,7 +224,10 @@ export async function openTrace(file) {
 }
 
 /** The present view, to be kept in another run. @returns {Link} */
-const sameView = () => ({ ...readLink(""), table: state.table, routine: state.routineChoice, query: state.query });
+function sameView() {
+  const { table, routineChoice: routine, query, task } = state;
+  return { ...readLink(""), table, routine, query, task };
+}
 
 /** Opens another run of the family at the same moment. @param {string} run */
 export async function openBranch(run) {

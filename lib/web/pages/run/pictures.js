@@ -7,7 +7,7 @@ import { goTo } from "./moves.js";
 import { state, update, watch } from "./state.js";
 import { attempt } from "./widgets.js";
 
-/** @import {Head} from "./types.js" */
+/** @import {Head, Step} from "./types.js" */
 
 /** With more nodes than this, the picture takes the place of the diagram. */
 const DIAGRAM_NODES_MAX = 64;
@@ -22,7 +22,8 @@ const nameOf = (/** @type {Head["branches"][0]|undefined} */ branch) => branch?.
 export function startPictures() {
   const toggle = (/** @type {"large"|"pair"} */ size) => () => update({ size: state.size === size ? "small" : size });
   const [pair, large] = [h("button", { class: "button plain", onclick: toggle("pair") }), h("button", { class: "button plain wide-only", onclick: toggle("large") })];
-  const [names, other] = [[h("h2"), h("h2")], picturePanel()];
+  const onward = h("button", { class: "button plain", title: "The next step of this branch, after the end of the other" }, "Go on");
+  const [names, other] = [[h("h2"), h("h2")], picturePanel({}, onward)];
   const own = picturePanel({ go: (e) => goTo(e, { cones: false }), chosen: (tab) => update({ tab }) }, pair, large);
   const second = h("div", {}, names[1], other.element);
   fill($("#picture"), h("div", {}, names[0], own.element), second);
@@ -30,13 +31,22 @@ export function startPictures() {
   let beside;
   let mechanism = "";
 
-  /** Shows the other branch at the time of the cursor. */
+  /** Shows the other branch at the time of the cursor. A last step lasts until its run ends. */
   async function showOther() {
-    const { head, moment } = state, branch = otherOf(head);
+    const { head, moment, stretch } = state, branch = otherOf(head);
     if (!branch || !moment) return;
     const [its, { e }] = await Promise.all([beside?.run === branch.run ? beside : get(`runs/${branch.run}`), get(`runs/${branch.run}/event`, { t: moment.step.t })]);
     const sameTo = (branch.parent === head.run ? branch : head.branches.find(({ run }) => run === head.run))?.same_to ?? 0;
-    if (moment === state.moment) await other.show((beside = its), moment.step.e < sameTo ? moment.step.e : e, state.tab);
+    const same = moment.step.e < sameTo ? moment.step.e : e;
+    const isLast = stretch.next === null && !stretch.events.some((step) => step.e > moment.step.e);
+    /** @type {{events: Step[]}} */
+    const { events } = isLast ? await get(`runs/${branch.run}/events`, { from: same, routine: state.routine ? "yes" : "no" }) : { events: [] };
+    const show = (/** @type {number} */ e) => {
+      const next = events.find((step) => step.e > e);
+      Object.assign(onward, { hidden: !next, onclick: () => next && show(next.e) });
+      return other.show((beside = its), e, state.tab);
+    };
+    if (moment === state.moment) await show(events.findLast(({ t }) => t <= head.end)?.e ?? same);
   }
 
   watch(["head", "moment", "size", "tab"], () => {

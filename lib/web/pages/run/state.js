@@ -43,6 +43,8 @@ export const state = {
   visible: /** @type {[number, number]|null} */ (null),
   /** A sentence on a difference between the link and the run that it opened. */
   warning: "",
+  /** The chapter whose task the reader tries. */
+  task: /** @type {number|null} */ (null),
 };
 
 /** Whether faults can be added to the run: it has a scenario, which figures and traces lack. */

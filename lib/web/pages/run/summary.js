@@ -1,5 +1,6 @@
 // The top of the left side: the name of the run, its seed and size, and the verdict.
 
+import { get } from "../lib/api.js";
 import { $, h } from "../lib/dom.js";
 import { count, duration, list } from "../lib/words.js";
 import { keyOf, partsOf, valueOf } from "./link.js";
@@ -70,6 +71,25 @@ function origin({ recipe }) {
   return mechanism && h("a", { class: "linkish", href: `/lab#m=${encodeURIComponent(mechanism)}` }, "About");
 }
 
+/** The server's sentences quote with backticks, as in a terminal. @param {string} text */
+const quoted = (text) => text.replace(/`([^`]*)`/g, "“$1”");
+
+/**
+ * The name of a property. A name such as AC1 tells little, so the laboratory's sentence follows.
+ * @param {Head} head
+ * @param {string} property
+ */
+function promise({ recipe }, property) {
+  const line = h("p", { class: "promise" }, h("b", {}, property));
+  const mechanism = new URLSearchParams(recipe ?? "").get("m");
+  const add = (/** @type {import("../laboratory/types.js").Mechanism} */ { properties }) => {
+    const sentence = properties.find(({ name }) => name === property)?.sentence;
+    if (sentence) line.append(`: ${quoted(sentence)}`);
+  };
+  if (mechanism) get(`laboratory/mechanisms/${encodeURIComponent(mechanism)}`).then(add, () => {});
+  return line;
+}
+
 /**
  * A violated property with its nodes and its moment.
  * @param {Head} head
@@ -85,7 +105,8 @@ function finding(head, { property, text }) {
   return h(
     "div",
     { class: "finding" },
-    h("h2", {}, icon("flag"), property ? `Violated: ${property}` : "A property is violated"),
+    h("h2", {}, icon("flag"), "A property is violated"),
+    property && promise(head, property),
     h("p", {}, text),
     e !== undefined &&
       h(
@@ -147,7 +168,7 @@ function show() {
     form,
     head.blocked && h("div", { class: "finding blocked" }, h("h2", {}, icon("blocked"), "The run ends blocked"), h("p", {}, head.blocked)),
     verdict(head),
-    head.remarks.map((remark) => h("p", { class: "note" }, remark)),
+    head.remarks.map((remark) => h("p", { class: "note" }, quoted(remark))),
   );
 }
 
