@@ -1,14 +1,9 @@
-// The text of the course: fourteen chapters, and the whole data flow.
+// The chapters of the course, with their questions. ideas.js and tasks.js have the same order.
 
-/**
- * The picture of an idea opens at the first or the last step whose sentence has these words.
- * @typedef {{ title: string, text: string[], recipe: string,
- *   moment: { words: string, last?: boolean } }} Idea
- */
 /** @typedef {[answer: string, explanation: string]} Choice */
 /** @typedef {{ ask: string, right: Choice, wrong: Choice[] }} Question */
 /**
- * @typedef {{ title: string, question: string, ideas: Idea[], questions: Question[],
+ * @typedef {{ title: string, question: string, questions: Question[],
  *   breaks: [mechanism: string, weakness: string][],
  *   live: [command: string, sentence: string] }} Chapter
  */
@@ -18,44 +13,24 @@ export const CHAPTERS = [
   {
     title: "No shared clock, no shared memory",
     question: "What can nodes agree on, if messages can be lost or late?",
-    ideas: [{
-      title: "Two generals",
-      text: [
-        "Two generals win only if they attack together, and every messenger may be caught. Whoever sends the last message "
-          + "cannot know whether it arrived. So the sender acts in the same way in both cases, while the receiver sees a difference.",
-        "Here the last messenger is caught. n1 has seen exactly what it sees in a good run, and attacks alone.",
-      ],
-      recipe: "m=two-generals&break=caught-messenger",
-      moment: { words: "It is dawn", last: true },
-    }, {
-      title: "Slow, or dead?",
-      text: [
-        "Even if no message is lost, a node cannot tell a dead peer from a slow one. Fischer, Lynch and Paterson showed that "
-          + "one such crash is enough: no deterministic protocol can always decide.",
-        "This protocol copes with nodes that are dead from the start. Here n2 dies between its two messages, and the others "
-          + "wait for it for ever.",
-      ],
-      recipe: "m=flp&f=at+0.012s+crash+n2",
-      moment: { words: "learns that", last: true },
-    }],
     questions: [{
       ask: "Why does one more acknowledgement not solve the generals' problem?",
       right: ["It becomes the last message, and its sender is in the same doubt.",
         "Any finite protocol has a last message. If it may be lost, it cannot matter; and then the one before it is the last."],
       wrong: [
-        ["It would arrive after dawn.",
-          "Time is not the problem. With a dawn that is as late as you like, the last message can still be lost."],
-        ["Acknowledgements are lost more often than orders.",
-          "The argument needs no probabilities. It is enough that each message can be lost."],
+        ["It could arrive after dawn, when the decision has been made.",
+          "Time is not the problem. However late the dawn is, the last message can still be lost."],
+        ["One is too few: it takes three messages, as in the handshake of TCP.",
+          "No number is enough. TCP's handshake also ends with a message whose sender does not know that it has arrived."],
       ],
     }, {
       ask: "Why can a node not simply decide without a peer that has been silent for long?",
       right: ["The peer may only be slow, and may decide something else.",
         "Without a bound on delays, silence proves nothing. Going on alone trades safety for progress."],
       wrong: [
-        ["It needs the peer's input to compute any result.",
-          "It could choose its own input. The danger is that the peer chooses another."],
-        ["A timeout needs synchronized clocks.",
+        ["A valid decision must take the inputs of all nodes into account.",
+          "Any one input is a valid decision. The danger is that the peer chooses another."],
+        ["A timeout means nothing unless the two clocks are synchronized.",
           "A timeout needs only a local clock. What it cannot tell is why nothing came."],
       ],
     }, {
@@ -64,9 +39,9 @@ export const CHAPTERS = [
         "FLP only says that some schedule delays the decision for ever. Timeouts and randomness make such a schedule "
           + "unlikely."],
       wrong: [
-        ["They use a majority, which the theorem does not cover.",
-          "The theorem covers every deterministic protocol, and needs only one crash."],
-        ["They write to disk, so a crash loses nothing.",
+        ["They need only a majority, while the theorem is about unanimous votes.",
+          "The theorem covers every deterministic protocol, with or without majorities, and needs only one crash."],
+        ["They keep their state on disk, so a node that crashes can return.",
           "A disk helps a node that returns. It does not help the others to know whether it will."],
       ],
     }],
@@ -77,41 +52,35 @@ export const CHAPTERS = [
   {
     title: "Logical time",
     question: "Which event came first, if no two clocks agree?",
-    ideas: [{
-      title: "A counter for each process",
-      text: [
-        "An event can influence another only through a chain of messages. A vector clock counts the events of each process "
-          + "that lie in an event's past.",
-        "So one vector is smaller than another exactly if its event happened before. Events outside both shaded cones are "
-          + "concurrent: each vector is ahead somewhere. The second tab has Lamport's single counter, which respects that order "
-          + "but cannot reveal it.",
-      ],
-      recipe: "figure=clocks-vector-clocks",
-      moment: { words: "sends m2" },
-    }],
     questions: [{
       ask: "Why does a smaller Lamport time not prove that an event came first?",
       right: ["Concurrent events also get numbers, and one of them may be smaller.",
         "The clock promises only one direction: what happened before has the smaller number."],
       wrong: [
-        ["Counters can overflow.", "The converse fails with three events already."],
-        ["Messages can overtake each other.", "It also fails on ordered channels, and even without any message."],
+        ["The counters of two processes drift apart, as real clocks do.",
+          "A counter has no rate that could be wrong. Along every chain of messages it grows, however fast each process counts."],
+        ["A message may be overtaken by a later one with a larger number.",
+          "The converse also fails on ordered channels, and even without any message."],
       ],
     }, {
       ask: "Why does a receiver take the larger of each counter?",
       right: ["Its past now includes the whole past of the message.",
         "Each component says how much of one process is known, and knowledge only grows."],
       wrong: [
-        ["To keep the clocks close to real time.", "Logical clocks know nothing of real time. Hybrid clocks add that."],
-        ["To notice lost messages.", "A gap in a counter may come from events that sent nothing."],
+        ["The clocks of all processes must stay as close as possible.",
+          "They may be far apart. A counter rises only as far as the receiver has really heard of that process's events."],
+        ["The larger counter belongs to the event that happened last in real time.",
+          "A vector says nothing about real time. The maximum only joins what the receiver and the message know."],
       ],
     }, {
       ask: "Why does a vector need one counter for each process?",
       right: ["Each process can be ahead independently of all others.",
         "With fewer components, some concurrent events would look ordered."],
       wrong: [
-        ["Each process needs to know the others' speeds.", "The counters count events. They say nothing about speed."],
-        ["A single counter would make messages too long.", "A single counter is shorter. It just tells less."],
+        ["A process must know the present counter of every other process.",
+          "It never does. Each counter says only how many events of that process lie in its own past."],
+        ["The vector must put all events into one total order.",
+          "A single counter and the process's name do that. A vector is needed to leave concurrent events unordered."],
       ],
     }],
     breaks: [["clocks", "lamport-converse"], ["clocks", "wall-clock-jump"]],
@@ -121,42 +90,34 @@ export const CHAPTERS = [
   {
     title: "Global state",
     question: "How can one record a system that never stands still?",
-    ideas: [{
-      title: "A consistent cut",
-      text: [
-        "Each process records its balance at another moment. The line through those moments is a cut. It is consistent if no "
-          + "message arrives before the cut that left after it.",
-        "Markers make it so: a process records before it reads anything that follows a marker. Money that crosses the cut is "
-          + "in transit, and is recorded with its channel. So the sum is right, though the system may never have been in this "
-          + "state.",
-      ],
-      recipe: "m=chandy-lamport",
-      moment: { words: "has all parts" },
-    }],
     questions: [{
       ask: "Why must the channels keep their order?",
       right: ["The marker separates the messages before the cut from those after it.",
         "If money overtook the marker, both its sender and its receiver would count it."],
       wrong: [
-        ["Otherwise markers would get lost.", "Order and loss are separate assumptions. The algorithm needs both."],
-        ["All processes must record at the same time.", "They never do. That is the point of a cut."],
+        ["All processes must record at the same moment, which the markers announce.",
+          "They record at different moments. That is the point of a cut."],
+        ["Payments that arrive in another order would give another balance.",
+          "A sum does not depend on its order. What matters is on which side of the marker a payment arrives."],
       ],
     }, {
       ask: "Why are the balances alone not enough?",
       right: ["Some money has left one account, and has not reached the other.", "The state of a system includes its channels."],
       wrong: [
-        ["A balance may change while it is being recorded.", "A process records in one step of its own."],
-        ["The collector may miss a process.", "It waits for all parts. The missing money is in no process at all."],
+        ["A balance may be out of date when the collector finally receives it.",
+          "It may, and that does no harm. The sum is about the cut, not about the present."],
+        ["The processes have no common clock that tells them when to record.",
+          "Even balances from one and the same instant would miss the money that is on its way."],
       ],
     }, {
       ask: "The recorded state may never have existed. Why is it useful?",
       right: ["It could have existed, so a lasting property that holds in it holds now.",
         "A deadlock or the end of all work cannot go away. The present state is reachable from the recorded one."],
       wrong: [
-        ["It is within a few milliseconds of a real state.",
+        ["It differs from a real state by at most the delay of one message.",
           "There is no such bound. The guarantee is about order, not about time."],
-        ["It is the average of all real states.",
-          "Nothing is averaged. It is a state of a run in which concurrent events are reordered."],
+        ["It is the state that the system had when the first marker was sent.",
+          "The other processes go on until a marker reaches them. The state belongs to a run in which concurrent events are reordered."],
       ],
     }],
     breaks: [["chandy-lamport", "no-fifo"]],
@@ -165,54 +126,36 @@ export const CHAPTERS = [
   {
     title: "Consensus",
     question: "How do nodes agree on a value, although some of them fail?",
-    ideas: [{
-      title: "Paxos: any two majorities meet",
-      text: [
-        "A proposer first asks a majority to promise that it will accept no lower ballot. Each promise reports what its "
-          + "acceptor has accepted so far.",
-        "If a value may already be chosen, at least one promise reports it. The proposer must propose the reported value with "
-          + "the highest ballot instead of its own. So a chosen value stays chosen.",
-      ],
-      recipe: "figure=paxos",
-      moment: { words: "accepts", last: true },
-    }, {
-      title: "Raft: one leader, one log",
-      text: [
-        "Raft elects a leader for a term, and only the leader appends to the log. An entry of its term is committed when a "
-          + "majority has it.",
-        "Here a partition cuts off the leader n2. The others elect a new one, and nothing that was committed is lost, because"
-          + " only a node with an up-to-date log can win.",
-      ],
-      recipe: "m=raft&n=5&s=4&set=timeout-least%3D40ms&set=timeout-most%3D80ms&set=check-quorum%3Dno&set=leases%3Dn"
-        + "o&d=0.2s&f=at+0.092s+partition+n1+n2+%7C+n3+n4+n5+for+0.07s",
-      moment: { words: "leads term 2" },
-    }],
     questions: [{
       ask: "Why must a proposer adopt the reported value with the highest ballot?",
       right: ["That value may be chosen already, and the proposer cannot tell.",
         "It sees only a majority. The others may have accepted the same value."],
       wrong: [
-        ["The earlier proposer has priority.",
-          "Proposers have no rank. A higher ballot may take over at any time, but not change a chosen value."],
-        ["It saves a round of messages.", "The number of messages is the same."],
+        ["That value is certainly chosen, because an acceptor has accepted it.",
+          "One acceptance chooses nothing: that takes a majority. The proposer just cannot rule it out."],
+        ["The acceptors would reject any value other than the one they hold.",
+          "An acceptor compares only ballots, and would accept the other value. The rule rests on the proposer alone."],
       ],
     }, {
       ask: "Why must an acceptor write its promise to disk before it answers?",
       right: ["After a crash it could otherwise accept a lower ballot.",
         "The proposer relies on the promise. If it is forgotten, two values can be chosen."],
       wrong: [
-        ["So that the proposer can read it later.", "Only the acceptor reads its disk."],
-        ["To slow down competing proposers.", "Random pauses do that. The disk is for safety."],
+        ["A promise is a vote for the value, and votes must last.",
+          "A promise is given before the ballot has a value. It only rules out lower ballots."],
+        ["After a crash it could otherwise promise a higher ballot.",
+          "It may promise a higher ballot at any time. It must never go back to a lower one."],
       ],
     }, {
       ask: "Why does a Raft node refuse its vote to a candidate with an older log?",
-      right: ["The winner must have every committed entry.",
+      right: ["The winner of the election must have every committed entry.",
         "A committed entry is on a majority, and the winner needs a majority. So one voter has the entry, and refuses anybody"
           + " who lacks it."],
       wrong: [
-        ["Copying entries to the new leader would be slow.",
-          "Raft never copies entries to a leader. Without the rule they would be lost."],
-        ["To avoid split votes.", "Random timeouts avoid those."],
+        ["The winner must have every entry that any node has stored.",
+          "An entry that is not committed may be lost, and the new leader overwrites it."],
+        ["The winner would need too long to fetch the missing entries.",
+          "Raft never copies entries to a leader. Without the rule they would be lost, not late."],
       ],
     }],
     breaks: [["paxos", "ignore-accepted"], ["raft", "forget-vote"]],
@@ -221,47 +164,34 @@ export const CHAPTERS = [
   {
     title: "Mutual exclusion",
     question: "How do processes take turns without a shared lock?",
-    ideas: [{
-      title: "One token",
-      text: [
-        "Only the holder of the token may enter. That is simple and fair, but the order is that of the ring, not that of the "
-          + "requests. And a lost token is hard to tell from a slow holder.",
-      ],
-      recipe: "m=token-ring",
-      moment: { words: "holds a token" },
-    }, {
-      title: "Sets that meet",
-      text: [
-        "Ricart and Agrawala ask everybody. Maekawa asks only a set of about √N arbiters, each of which has one grant to "
-          + "give.",
-        "Any two sets share an arbiter, so two processes can never both have all their grants.",
-      ],
-      recipe: "m=maekawa",
-      moment: { words: "has the grants of its whole set" },
-    }],
     questions: [{
       ask: "Why is it dangerous to make a new token after a timeout?",
       right: ["The holder may only be slow, and then there are two.", "A timeout cannot tell a crash from a delay."],
       wrong: [
-        ["The new token would have no number.",
-          "It can have one. That helps to discard the old token, but not to stop a process that is inside."],
-        ["The ring would have to change its direction.", "The direction does not matter."],
+        ["The processes that were waiting lose their places in the queue.",
+          "A ring has no queue. A process simply waits until a token comes by."],
+        ["Two tokens would sooner or later meet, and block the ring.",
+          "Nothing would block. Two processes would be inside at the same time."],
       ],
     }, {
       ask: "Why do Ricart and Agrawala's requests carry timestamps?",
       right: ["Two competitors must agree on which of them waits.",
         "Both compare the same two stamps, so exactly one holds back its reply."],
       wrong: [
-        ["To expire old requests.", "The stamps are logical, and never expire."],
-        ["To detect crashed processes.", "A crashed process blocks everybody. That needs a failure detector."],
+        ["A request that is too old must expire, or it blocks all.",
+          "The stamps are logical, and never expire. A crashed process does block all others."],
+        ["The process with the later stamp must hold back its reply.",
+          "It is the other way round: the earlier request holds back its reply, and the later one gives way."],
       ],
     }, {
       ask: "Why can Maekawa's simple algorithm deadlock?",
       right: ["Several processes can each hold some grants, and wait for the others.",
         "Arbiters see requests in different orders. So a younger request must be made to yield."],
       wrong: [
-        ["Two sets may have no arbiter in common.", "That would break exclusion, and the sets are built to avoid it."],
-        ["An arbiter may give its grant twice.", "It has only one, and waits until it is returned."],
+        ["Two sets may have no arbiter in common that could decide between them.",
+          "Any two sets share an arbiter. Without one, both processes would enter, and neither would wait."],
+        ["A grant may be lost on its way, and its arbiter has no second one.",
+          "The deadlock needs no fault at all. It is enough that requests arrive in different orders."],
       ],
     }],
     breaks: [["token-ring", "slow-holder"], ["maekawa", "no-handling"]],
@@ -270,39 +200,25 @@ export const CHAPTERS = [
   {
     title: "Transactions",
     question: "How do several stores commit together, or not at all?",
-    ideas: [{
-      title: "The price of a yes",
-      text: [
-        "In two-phase commit, a participant that has voted yes gives up its right to decide. It holds its locks until it "
-          + "learns the outcome.",
-        "Here the coordinator dies after both votes. Either outcome is possible, so both participants can only wait.",
-      ],
-      recipe: "m=two-phase-commit&f=at+0.0127s+crash+n1",
-      moment: { words: "has logged its yes", last: true },
-    }, {
-      title: "A third phase",
-      text: [
-        "Three-phase commit tells everybody that all voted yes, before anybody commits. The survivors can then decide without"
-          + " the coordinator, but only if silence really means a crash.",
-      ],
-      recipe: "m=three-phase-commit",
-      moment: { words: "now knows that all voted yes", last: true },
-    }],
     questions: [{
       ask: "Why may a participant that has voted yes not abort after a timeout?",
       right: ["The coordinator may have decided to commit, and told others.",
         "From the participant's side, a lost commit and a lost abort look the same."],
       wrong: [
-        ["Its locks cannot be released by a timer.", "They could. It would just be wrong."],
-        ["It must first ask the client.", "The client knows no more than the participant does."],
+        ["Its yes is already a commit, which can no longer be undone.",
+          "A yes is only a promise. The transaction still aborts if another participant votes no."],
+        ["It must first get the consent of a majority of the participants.",
+          "No majority helps. If all of them are in doubt, the coordinator may still have decided either way."],
       ],
     }, {
       ask: "Why does the coordinator log its decision before it sends it?",
       right: ["After a crash it must give the same answer as before.",
         "Otherwise one participant could hear commit, and a later one abort."],
       wrong: [
-        ["The participants read the coordinator's log.", "They only get messages."],
-        ["To free its locks earlier.", "The locks are at the participants."],
+        ["The participants read that log if the coordinator crashes.",
+          "They cannot reach the disk of a dead node. They wait until it returns."],
+        ["The log keeps the participants from blocking after a crash.",
+          "They block all the same while the coordinator is down. The log only keeps the answers consistent."],
       ],
     }, {
       ask: "Why does three-phase commit fail in a partition?",
@@ -310,8 +226,10 @@ export const CHAPTERS = [
         "One side has seen the pre-commit and commits. The other has not, and aborts. Paxos Commit avoids that with "
           + "majorities."],
       wrong: [
-        ["The extra phase makes its timeouts too short.", "No timeout is long enough for every partition."],
-        ["It has no log.", "It has one. The two sides just cannot compare theirs."],
+        ["Both sides block, because neither has the votes of all participants.",
+          "That is what two-phase commit does, and it is safe. Three-phase commit goes on, on both sides."],
+        ["The side without the coordinator must abort, whatever it has seen.",
+          "That side elects a coordinator of its own, and commits if it has seen the pre-commit."],
       ],
     }],
     breaks: [["two-phase-commit", "blocking"], ["three-phase-commit", "split-decision"]],
@@ -320,45 +238,34 @@ export const CHAPTERS = [
   {
     title: "Replication",
     question: "How do copies stay in step?",
-    ideas: [{
-      title: "Quorums",
-      text: [
-        "A write waits for W of the N copies, and a read for R. If W + R > N, every read meets at least one copy with the "
-          + "latest write, and its tag shows which one that is.",
-      ],
-      recipe: "figure=quorum",
-      moment: { words: "writes the newest back" },
-    }, {
-      title: "A primary",
-      text: [
-        "One server numbers the updates, and the others apply them in that order. The client gets its answer when all copies "
-          + "have the update, so any of them can take over.",
-      ],
-      recipe: "figure=primary-backup",
-      moment: { words: "has update 42" },
-    }],
     questions: [{
       ask: "Why must W + R be greater than N?",
       right: ["Then no read can miss all copies of a finished write.", "Two sets that together exceed N must share a member."],
       wrong: [
-        ["Then all copies get every write.", "Some copies may stay old for long. The read only needs one new one."],
-        ["Then two writes cannot happen at once.", "They can. Tags or version vectors decide between them."],
+        ["Then every write has reached all copies before a read begins.",
+          "Some copies may stay old for long. The read needs only one new one."],
+        ["Then most of the copies in a read have the newest value.",
+          "One is enough. The read does not count votes: it takes the value with the highest tag."],
       ],
     }, {
       ask: "Why does a linearizable read write its result back?",
       right: ["It may have seen an unfinished write, which a later read could miss.",
         "Once a value has been returned, a quorum must have it."],
       wrong: [
-        ["To prove that the reader is alive.", "Copies do not track readers."],
-        ["To raise the tag.", "It writes the same tag that it has read."],
+        ["It may have met a stale copy, which would otherwise stay stale for ever.",
+          "A stale copy does no harm while a quorum has the value. The danger is a value that no quorum has yet."],
+        ["It must raise the tag, so that later writes are ordered after it.",
+          "It writes the same tag that it has read. A writer finds the highest tag by itself."],
       ],
     }, {
       ask: "Why does a primary need a lease to answer reads alone?",
       right: ["It may have been replaced without knowing it.",
         "A lease makes the others wait until the old primary has stopped answering."],
       wrong: [
-        ["To lock the key against writers.", "The primary orders the writes itself."],
-        ["Its backups may be ahead of it.", "In its own view they never are."],
+        ["A write may change the key while it is reading.",
+          "The primary orders its own reads and writes. The danger is a write at another primary."],
+        ["Its backups may have updates that it still lacks.",
+          "As long as it is the primary, every update passes through it first."],
       ],
     }],
     breaks: [["quorum", "quorums-that-miss"], ["primary-backup", "no-lease"]],
@@ -367,48 +274,35 @@ export const CHAPTERS = [
   {
     title: "Hash rings",
     question: "How does one find a key among many nodes?",
-    ideas: [{
-      title: "Chord",
-      text: [
-        "Nodes and keys have places on one circle, and a key belongs to the next node after it. Each node knows its "
-          + "successor, and has fingers at distances of 1, 2, 4 and so on.",
-        "Each hop to a finger covers at least half of the remaining way, so a lookup takes about log N hops.",
-      ],
-      recipe: "figure=chord-the-ring-8-14-21",
-      moment: { words: "The key lies between" },
-    }, {
-      title: "Virtual nodes",
-      text: [
-        "With one point each, the arcs are very uneven. Several points for each server even them out, and a larger server can"
-          + " take more.",
-        "When a server joins, only the keys before its points move.",
-      ],
-      recipe: "figure=chord-virtual-nodes",
-      moment: { words: "D joins" },
-    }],
     questions: [{
       ask: "Why not just take the hash modulo the number of nodes?",
       right: ["Nearly all keys would move whenever that number changes.",
         "On a ring, a new node takes only about 1/N of the keys."],
       wrong: [
-        ["The keys would be spread unevenly.", "They would be spread very evenly, as long as nothing changes."],
-        ["A lookup would take more hops.", "It would take one."],
+        ["Some nodes would get far more keys than the others.",
+          "The keys would be spread very evenly, better than on a ring, as long as nothing changes."],
+        ["A lookup would have to visit the nodes one after the other.",
+          "It would take one hop, because everybody can compute the owner."],
       ],
     }, {
       ask: "Why do wrong fingers not make a lookup wrong?",
       right: ["The answer rests on successors, and fingers only shorten the way.",
         "A bad finger costs hops. A bad successor costs correctness."],
       wrong: [
-        ["Fingers are checked before each use.", "They are refreshed only now and then."],
-        ["Each key is stored at all its fingers.", "A key is stored at its successor."],
+        ["A node checks each finger with a ping before it relies on it.",
+          "Fingers are refreshed only now and then. A ping would not tell whether a nearer node has joined."],
+        ["Each key has copies at all the fingers of the node that owns it.",
+          "A key is stored at its successor. Fingers hold no data."],
       ],
     }, {
       ask: "Why does a node keep a list of successors?",
       right: ["If its only successor failed, the ring would break.",
         "The ring survives as long as one node of each list is alive."],
       wrong: [
-        ["To balance the load.", "Virtual nodes do that."],
-        ["To find keys that lie behind it.", "A lookup always goes clockwise."],
+        ["A lookup can then skip nodes, and needs only log N hops.",
+          "The fingers do that. A few successors shorten only the end of the way."],
+        ["Its keys can then be spread evenly over several nodes.",
+          "Virtual nodes even out the load. The list is for the day when the successor fails."],
       ],
     }],
     breaks: [["chord", "original-join"], ["chord", "serve-at-once"]],
@@ -417,46 +311,34 @@ export const CHAPTERS = [
   {
     title: "Failure detection",
     question: "Is it dead, or only slow?",
-    ideas: [{
-      title: "A level instead of a verdict",
-      text: [
-        "The φ accrual detector learns the usual gap between heartbeats. φ says how unlikely the present silence is for a "
-          + "live node: at 1 the chance is one in ten, and at 8 one in a hundred million.",
-        "Each application picks its own threshold, and so its own trade between speed and mistakes.",
-      ],
-      recipe: "figure=phi-accrual",
-      moment: { words: "raised φ to 8" },
-    }, {
-      title: "SWIM",
-      text: [
-        "Each node probes one other in each period, and asks helpers before it suspects it. News travels on the probes. So "
-          + "the load on a node does not grow with the group.",
-      ],
-      recipe: "m=swim",
-      moment: { words: "declares it failed" },
-    }],
     questions: [{
       ask: "Why can no detector be both quick and always right?",
       right: ["A late heartbeat and a crash look the same until the heartbeat comes.",
         "A shorter timeout finds crashes sooner, and accuses more live nodes."],
       wrong: [
-        ["Clocks drift.", "Drift matters little here. Delays have no bound."],
-        ["Heartbeats use too much bandwidth.", "Even endless heartbeats can all be late."],
+        ["The clocks of two nodes drift, so their timeouts never quite agree.",
+          "Only the observer's clock matters. Even with perfect clocks, delays have no bound."],
+        ["Heartbeats get lost, which only a reliable transport would prevent.",
+          "A reliable transport turns a loss into a delay, and a delay still looks like a crash."],
       ],
     }, {
       ask: "Why does SWIM ask other nodes to ping the suspect?",
       right: ["The fault may be in the path, not in the node.", "A helper has another path, and gives the target more time."],
       wrong: [
-        ["To get a majority for the verdict.", "One answer is enough, and no vote is taken."],
-        ["To spread the load.", "It adds messages, but only when a ping has failed."],
+        ["A majority must agree before a node counts as dead.",
+          "No vote is taken. One answer clears the node, and one prober can suspect it."],
+        ["The helpers must learn of the failure as well.",
+          "News travels on the ordinary probes. The helpers only try another path."],
       ],
     }, {
       ask: "Why does a refutation need an incarnation number?",
       right: ["Others must know that it is newer than the suspicion.",
         "Rumors arrive in any order. Only the node itself raises its number."],
       wrong: [
-        ["To count its crashes.", "The number also rises without a crash."],
-        ["To authenticate the node.", "It is no secret, and proves nothing."],
+        ["Others must know how often the node has crashed.",
+          "The number also rises without a crash, whenever the node refutes a suspicion."],
+        ["Others must know that the node itself has sent it.",
+          "The number is no secret, and proves nothing. Any node may pass a refutation on."],
       ],
     }],
     breaks: [["heartbeat", "hasty"], ["swim", "no-incarnations"]],
@@ -465,47 +347,34 @@ export const CHAPTERS = [
   {
     title: "Clock synchronization",
     question: "What time is it, and how sure can one be?",
-    ideas: [{
-      title: "Four timestamps",
-      text: [
-        "The client notes when it asks and when the answer comes. The server notes when the request comes and when it "
-          + "answers. That gives the round trip exactly.",
-        "The offset is only an estimate, because it assumes that both ways take equally long. Here they do not, and the "
-          + "estimate is 8 ms off. It is never off by more than half the round trip.",
-      ],
-      recipe: "figure=ntp-offset-and-delay",
-      moment: { words: "The estimate is 58" },
-    }, {
-      title: "Strata",
-      text: [
-        "Servers with a reference clock have stratum 1, and each step away adds one. A clock that is far off is stepped."
-          + " A small error is steered away instead, so that the clock does not run backwards.",
-      ],
-      recipe: "m=ntp",
-      moment: { words: "takes its time from", last: true },
-    }],
     questions: [{
       ask: "Why can NTP not detect that one way is slower than the other?",
       right: ["An offset and an uneven delay give the same four stamps.", "There are three unknowns, and only two equations."],
       wrong: [
-        ["Its stamps are too coarse.", "They are far finer than the error."],
-        ["The server does not report its own delay.", "It does, as T3 − T2, and that part cancels."],
+        ["It takes too few samples to average the difference out.",
+          "An average removes noise. A way that is always slower shifts every sample by the same amount."],
+        ["The server's time to answer is hidden in the round trip.",
+          "The server reports that time, as T3 − T2, and it is subtracted."],
       ],
     }, {
       ask: "Why does NTP prefer the sample with the shortest round trip?",
-      right: ["Half the round trip bounds the error.",
+      right: ["The error of a sample is at most half its round trip.",
         "A quick exchange has met few queues, so it had little room to be uneven."],
       wrong: [
-        ["It is the most recent one.", "It may be the oldest of the eight."],
-        ["It comes from the nearest server.", "The filter compares samples of one server."],
+        ["A short round trip proves that both ways were equal.",
+          "They may still be uneven. A short trip only leaves less room for that."],
+        ["The nearest server has the most accurate clock.",
+          "The filter compares samples of one server. A near server can have the wrong time."],
       ],
     }, {
       ask: "Why should a client ask at least three servers?",
       right: ["With two that disagree, it cannot tell which is wrong.",
         "The client keeps the largest group whose intervals overlap."],
       wrong: [
-        ["To cancel uneven delays.", "All paths may share the same slow uplink."],
-        ["Each server gives only one of the stamps.", "Each exchange gives all four."],
+        ["The average of three cancels the error of a wrong one.",
+          "One wrong clock would spoil an average. The client first discards the server that disagrees."],
+        ["Three different paths cancel each other's uneven delays.",
+          "All paths may share the same slow uplink, and then all are off in the same way."],
       ],
     }],
     breaks: [["ntp", "asymmetric-path"], ["ntp", "falsetickers-in-majority"]],
@@ -514,47 +383,35 @@ export const CHAPTERS = [
   {
     title: "Remote calls",
     question: "What hides behind a call to another process?",
-    ideas: [{
-      title: "Stubs",
-      text: [
-        "A stub packs the arguments into a message, and its twin unpacks them and calls the procedure. The result takes the "
-          + "same way back.",
-        "Unlike a local call, this one can fail halfway, and the caller cannot tell whether the procedure ran.",
-      ],
-      recipe: "m=rpc",
-      moment: { words: "unpacks the result" },
-    }, {
-      title: "Fewer copies on one machine",
-      text: [
-        "Most calls never leave their machine. By messages, such a call copies its data seven times. LRPC maps one argument "
-          + "stack into both processes, and needs two copies.",
-      ],
-      recipe: "figure=lrpc-one-copy-instead-of-four",
-      moment: { words: "has taken 2 copies" },
-    }],
     questions: [{
       ask: "Why can a client not know whether a call without an answer has run?",
       right: ["A lost request and a lost answer look the same.",
         "So it must choose between perhaps never and perhaps twice, unless the server remembers its calls."],
       wrong: [
-        ["The stub discards the error code.", "There is no error code. Nothing came."],
-        ["The server's clock may be wrong.", "No clock could tell it."],
+        ["Only TCP would tell it, and most calls are sent over UDP.",
+          "TCP says at most that the bytes have arrived. The server may crash before or after it runs the procedure."],
+        ["Its timeout may be shorter than the procedure.",
+          "A longer timeout helps with a slow procedure. After a loss or a crash, no answer comes however long it waits."],
       ],
     }, {
       ask: "Why does “at most once” need a table at the server?",
       right: ["The server must recognize a repeated request, and repeat its answer.",
         "The table must also outlive every duplicate, and a crash."],
       wrong: [
-        ["To queue calls while it is busy.", "A queue would run a duplicate like any other call."],
-        ["To find the client's address.", "That comes with each request."],
+        ["The server must lock each procedure, so that two calls never overlap.",
+          "A lock would run a duplicate after the original, and that is still twice."],
+        ["The server must undo a call whose answer has not reached the client.",
+          "Nothing is undone. The server keeps the answer, and sends it again if it is asked again."],
       ],
     }, {
       ask: "Why does LRPC sometimes make a second copy on purpose?",
       right: ["The client could change an argument after the server has checked it.",
         "Shared memory saves the copy, and also the protection that the copy gave."],
       wrong: [
-        ["The stack may be too small.", "A larger stack would be mapped for that."],
-        ["The kernel must inspect the arguments.", "The kernel checks only the binding."],
+        ["The kernel must inspect the arguments before it lets the call through.",
+          "The kernel checks only the binding, and never reads the arguments."],
+        ["The server cannot read memory that belongs to the client's process.",
+          "The argument stack is mapped into both processes. That is how LRPC saves its copies."],
       ],
     }],
     breaks: [["rpc", "at-least-once-repeats"], ["lrpc", "mutable-arguments"]],
@@ -564,39 +421,35 @@ export const CHAPTERS = [
   {
     title: "Security",
     question: "How does one prove who one is, on a network that everybody can read?",
-    ideas: [{
-      title: "Tickets",
-      text: [
-        "The key distribution centre shares a key with each user and each service. It makes a session key, and seals it "
-          + "twice: once for the client, and once in a ticket that only the service can open.",
-        "The spy n4 sees every message, and can open none of them.",
-      ],
-      recipe: "m=kerberos",
-      moment: { words: "sends the ticket" },
-    }],
     questions: [{
       ask: "Why does a stolen ticket not let a thief in?",
       right: ["The thief also needs the session key, to make an authenticator.",
         "The ticket says who has the key. The authenticator proves that the sender has it."],
       wrong: [
-        ["The ticket is deleted after its first use.", "A ticket is used again and again, for hours."],
-        ["The service asks the centre about each ticket.", "The service never talks to the centre."],
+        ["The ticket is sealed with the client's key, which the thief lacks.",
+          "It is sealed with the service's key. The client cannot open it either, and only passes it on."],
+        ["The ticket is valid only once, and its owner has used it.",
+          "A ticket is used again and again, for hours. It is the authenticator that is valid only once."],
       ],
     }, {
       ask: "Why does Kerberos need roughly synchronized clocks?",
       right: ["A service must refuse old authenticators, and can remember only recent ones.",
         "The time limits how long a recorded message is worth replaying. The replay cache covers the rest."],
       wrong: [
-        ["The keys are derived from the time.", "They are random, or derived from passwords."],
-        ["To order the requests of different users.", "Their order does not matter."],
+        ["The session keys are derived from the time, so both sides must agree on it.",
+          "Session keys are random, and travel in sealed parts."],
+        ["A service must handle the requests in the order in which they were made.",
+          "Their order does not matter. The time only shows that an authenticator is fresh."],
       ],
     }, {
       ask: "Why is there a first ticket, only for getting other tickets?",
-      right: ["The password is then needed only once.",
+      right: ["The password is then needed only once, at the login.",
         "The machine keeps a session key that expires, instead of a secret that lasts."],
       wrong: [
-        ["Services cannot open long tickets.", "All tickets have the same form."],
-        ["It hides which services a user visits.", "The name of the service travels in the clear."],
+        ["The password then crosses the network only once a day.",
+          "The password never crosses the network. It only opens the first answer, on the user's machine."],
+        ["The services can then ask the centre whether a user is known.",
+          "A service never talks to the centre. It trusts what it finds in the ticket."],
       ],
     }],
     breaks: [["kerberos", "no-replay-cache"], ["kerberos", "service-key-known"]],
@@ -605,39 +458,34 @@ export const CHAPTERS = [
   {
     title: "CAP",
     question: "What must a store give up in a partition?",
-    ideas: [{
-      title: "Refuse, or disagree",
-      text: [
-        "Two stores run side by side on the same two nodes, with the same requests and the same partition.",
-        "The linearizable one keeps a single order, so n2 must refuse its clients. The eventual one answers everybody, so its"
-          + " copies differ until the partition ends.",
-      ],
-      recipe: "m=cap",
-      moment: { words: "cannot reach the sequencer" },
-    }],
     questions: [{
       ask: "Why can the cut-off node not answer a read correctly?",
       right: ["The other side may have changed the value, and it cannot hear of that.",
         "Whatever it answers is wrong in one of two runs that look the same to it."],
       wrong: [
-        ["Its copy is erased by the partition.", "The copy is intact. It may just be old."],
-        ["Reads need a lock on every copy.", "They need only a way to learn of the latest write."],
+        ["Its copy is stale from the moment at which the partition begins.",
+          "The copy may well be up to date. The node just cannot know whether it is."],
+        ["A read must lock every copy, and it cannot reach the other ones.",
+          "A read needs no lock, only a way to learn of the latest write."],
       ],
     }, {
       ask: "Why is “choose two of three” misleading?",
       right: ["Partitions are not chosen. The choice is what to do during one.",
         "Without a partition, a store can be both consistent and available."],
       wrong: [
-        ["One can have all three with enough replicas.", "More replicas can still be divided."],
-        ["Consistency and availability are the same thing.",
-          "One is about which answers are given, the other about whether any is."],
+        ["With enough replicas, a store can have all three at the same time.",
+          "More replicas can still be divided, and the smaller side has the same choice."],
+        ["A store that repairs its copies afterwards has given up nothing.",
+          "The copies converge, but the stale answers were given, and one of two conflicting writes may be lost."],
       ],
     }, {
       ask: "Why does consistency also cost something without a partition?",
-      right: ["An answer must wait for other nodes.", "That is the second half of PACELC: else, latency or consistency."],
+      right: ["An answer must wait for a message from another node.", "That is the second half of PACELC: else, latency or consistency."],
       wrong: [
-        ["It needs more disk space.", "The copies are equally large."],
-        ["It loses writes under load.", "It delays them, and loses none."],
+        ["The store must refuse some requests, just in case.",
+          "While all nodes can talk, it answers every request. It only takes longer."],
+        ["Every write must be on all copies before any read.",
+          "A quorum or a sequencer is enough. Even that takes a round trip."],
       ],
     }],
     breaks: [["cap", "available-and-consistent"], ["cap", "consistent-and-available"]],
@@ -647,39 +495,35 @@ export const CHAPTERS = [
   {
     title: "Gossip",
     question: "How does news reach everybody, with nobody in charge?",
-    ideas: [{
-      title: "An epidemic",
-      text: [
-        "Each node that has a rumor tells it to a random other. The number of informed nodes nearly doubles in each round, "
-          + "until most contacts know it already.",
-        "Nodes then lose interest, and a few never hear it. Anti-entropy, the slow comparison of whole copies, reaches those.",
-      ],
-      recipe: "m=rumor&n=200",
-      moment: { words: "stops spreading" },
-    }],
     questions: [{
       ask: "Why does a rumor need only about log N rounds?",
       right: ["Each informed node tells another, so their number multiplies.",
         "A thousand times as many nodes take only about ten more doublings."],
       wrong: [
-        ["The nodes form a balanced tree.", "There is no structure. Partners are random."],
-        ["The first node tells everybody.", "It tells one node in each round, like any other."],
+        ["The nodes form a balanced tree, and the rumor runs down it.",
+          "There is no structure. Partners are random, and many nodes hear the rumor twice."],
+        ["Each node tells log N others, so that nobody is left out.",
+          "A node tells one other in each round, and some may well be left out."],
       ],
     }, {
       ask: "Why does a rumor alone leave some nodes uninformed?",
       right: ["Nodes stop when they meet those who know it, and the last few are hard to hit.",
         "Stopping later shrinks the rest, but costs more messages."],
       wrong: [
-        ["Those nodes were down.", "It happens without any fault."],
-        ["A rumor gets damaged on its way.", "Each copy is exact."],
+        ["Some messages get lost, and a rumor is never sent to the same node a second time.",
+          "It happens without any loss. Partners are random, so some nodes are never chosen."],
+        ["Some nodes are down while it spreads, and nobody tells them when they return.",
+          "That can happen too, but a few are missed even if all nodes are up."],
       ],
     }, {
       ask: "Why does a deletion need a death certificate?",
       right: ["Otherwise a node with the old value would spread it again.",
         "An absent key looks like one that has not arrived yet."],
       wrong: [
-        ["To free the key's space.", "The certificate takes space of its own, for a time."],
-        ["To tell the client who deleted it.", "Clients never see it."],
+        ["Otherwise a node could not tell when it may free the key's space.",
+          "It could free the space at once. The certificate takes space of its own, for a time."],
+        ["Otherwise the key could never be written again by another node.",
+          "A newer write wins with or without a certificate. The certificate is there to beat older ones."],
       ],
     }],
     breaks: [["rumor", "rumors-alone"], ["rumor", "short-certificates"]],
@@ -688,40 +532,35 @@ export const CHAPTERS = [
   {
     title: "The whole data flow",
     question: "How do the parts make a database?",
-    ideas: [{
-      title: "One put",
-      text: [
-        "Any member takes a request, and passes it to the leader. The leader gives it a place in the log, and commits it when"
-          + " a majority has it on disk. The members that hold its shard apply it, and the client gets its answer.",
-        "In this run the leader has just died. The failure detector and an election repair that on the way, and the client "
-          + "notices only a delay.",
-      ],
-      recipe: "figure=database",
-      moment: { words: "answers the client" },
-    }],
     questions: [{
       ask: "Why does the leader wait for a majority of disks, and not for all?",
       right: ["Every later leader is elected by a majority, which includes one of those disks.",
         "So a majority is enough to keep the write. If the leader waited for all, one dead member would stop every write."],
       wrong: [
-        ["The other members are only caches.", "They get every entry too, just later."],
-        ["A majority is faster to count.", "The point is which failures it survives."],
+        ["The other members are only caches, which need not have the entry on disk.",
+          "Every voter stores every entry. Any majority will do, and the rest get it later."],
+        ["An entry that a majority has stored can never be overwritten, whatever its term is.",
+          "An entry of an older term can be, until one of the leader's own term is committed after it."],
       ],
     }, {
       ask: "Why can a member safely send a put again to a new leader?",
       right: ["The put has an identity, and replicas apply each identity once.",
         "The old leader may have logged it already. The table of sessions drops the second copy."],
       wrong: [
-        ["The old leader's entries are always discarded.", "They may survive, and be committed."],
-        ["A put has the same effect twice.", "It would make a second revision, and could undo another client's write."],
+        ["A new leader discards all entries that the old one has not committed.",
+          "It keeps all that are in its own log, and commits them. So the first put may survive."],
+        ["A put is idempotent, so applying it a second time changes nothing.",
+          "It would make a second revision, and could undo another client's write."],
       ],
     }, {
       ask: "Why must even the leader ask a majority before it answers a read?",
       right: ["It may have been replaced, and the new leader may have committed more.",
         "A majority that still follows it proves that no such leader existed when the read began."],
       wrong: [
-        ["To find the member that holds the key.", "The shard map tells it that."],
-        ["To write the read into the log.", "Reads never enter the log."],
+        ["A follower may have newer entries, which the leader must fetch first.",
+          "A follower of this leader has nothing committed that the leader lacks. The answers carry no data."],
+        ["A read is an entry of the log, and must be committed like a write.",
+          "Reads never enter the log. One round of heartbeats is enough."],
       ],
     }],
     breaks: [["database", "read-of-deposed-leader"]],
