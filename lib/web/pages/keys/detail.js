@@ -83,7 +83,7 @@ export async function showKey(key, context) {
         h("button", { class: "button", onclick: () => context.changed(key) }, "Read again"),
         context.mayWrite && h("button", { class: "button danger", onclick: () => confirmDeletion(written, newest, context) },
           "Delete")));
-      showRevisions(past, view, history);
+      showRevisions(past, view, history, show);
     };
     frame(context, title,
       h("p", { class: "quiet" },
@@ -126,14 +126,15 @@ function whole(revision, view, { text, remark, isDump } = readable(revision, vie
 /**
  * Lists the revisions that were read so far. Those that are open stay open.
  * @param {HTMLElement} place @param {View} view
- * @param {{ revisions: Revision[], end: string }} history
+ * @param {{ revisions: Revision[], end: string }} history @param {() => void} redraw
  */
-function showRevisions(place, view, history) {
+function showRevisions(place, view, history, redraw) {
   const [{ key }, { revisions, end }] = [view, history];
   const opened = [...place.querySelectorAll("details")].map(({ open }) => open);
   const more = async () => {
     const older = await get("key", { key, before: revisions[revisions.length - 1].revision });
-    showRevisions(place, view, Object.assign(history, { revisions: [...revisions, ...older.revisions], end: older.end }));
+    Object.assign(history, { revisions: [...revisions, ...older.revisions], end: older.end });
+    redraw();
   };
   const entry = (/** @type {Revision} */ revision, /** @type {number} */ index) => {
     const [before, body] = [revisions[index + 1], h("div", { class: "change" })];

@@ -9,7 +9,7 @@ const DEPTH_MAX = 32;
 /** Characters that are invisible, or change how their neighbours are shown. */
 const HIDDEN = /[\r\u00ad\u200b\u200e\u200f\u2028-\u202e\u2060-\u2069\ufeff]/g;
 /** The start of a Secret of Kubernetes, in protobuf as the server escapes it, or in JSON. */
-const SECRET = /^k8s\\x00.{0,24}\\x12\\x06Secret|^\s*\{\s*("apiVersion":\s*"v1",\s*)?"kind":\s*"Secret"/;
+const SECRET = /^k8s\\x00.{0,24}\\x12\\x06Secret|^\s*\{\s*("apiVersion":\s*"v1",\s*("data":\s*\{[^{}]*\},\s*)?("immutable":\s*\w+,\s*)?)?"kind":\s*"Secret"/;
 /** The lines of `managedFields` in a tree and in indented JSON. */
 const MANAGED = /^( {4}"?managedFields"?:)(?: \[\n(?: {6}.*\n?)*(?: {4}\])?|(?:\n {6}.*|\n {4}managedFields:)+)/m;
 

@@ -18,8 +18,8 @@ export const CHAPTERS = [
       right: ["It becomes the last message, and its sender is in the same doubt.",
         "Any finite protocol has a last message. If it may be lost, it cannot matter; and then the one before it is the last."],
       wrong: [
-        ["It could arrive after dawn, when the decision has been made.",
-          "Time is not the problem. However late the dawn is, the last message can still be lost."],
+        ["It would need a number, or it looks like the previous one.",
+          "The messages have numbers already. However they are marked, the last one can still be lost."],
         ["One is too few: it takes three messages, as in the handshake of TCP.",
           "No number is enough. TCP's handshake also ends with a message whose sender does not know that it has arrived."],
       ],
@@ -227,7 +227,7 @@ export const CHAPTERS = [
           + "majorities."],
       wrong: [
         ["Both sides block, because neither has the votes of all participants.",
-          "That is what two-phase commit does, and it is safe. Three-phase commit goes on, on both sides."],
+          "In two-phase commit, a side that is in doubt blocks, and that is safe. Three-phase commit goes on, on both sides."],
         ["The side without the coordinator must abort, whatever it has seen.",
           "That side elects a coordinator of its own, and commits if it has seen the pre-commit."],
       ],
@@ -264,8 +264,8 @@ export const CHAPTERS = [
       wrong: [
         ["A write may change the key while it is reading.",
           "The primary orders its own reads and writes. The danger is a write at another primary."],
-        ["Its backups may have updates that it still lacks.",
-          "As long as it is the primary, every update passes through it first."],
+        ["A read must otherwise wait for the primary's disk.",
+          "A lease has nothing to do with disks. It only keeps a second primary from starting."],
       ],
     }],
     breaks: [["quorum", "quorums-that-miss"], ["primary-backup", "no-lease"]],
@@ -390,8 +390,8 @@ export const CHAPTERS = [
       wrong: [
         ["Only TCP would tell it, and most calls are sent over UDP.",
           "TCP says at most that the bytes have arrived. The server may crash before or after it runs the procedure."],
-        ["Its timeout may be shorter than the procedure.",
-          "A longer timeout helps with a slow procedure. After a loss or a crash, no answer comes however long it waits."],
+        ["Its clock may differ from that of the server.",
+          "A timeout needs only the client's clock. It still cannot tell why no answer came."],
       ],
     }, {
       ask: "Why does “at most once” need a table at the server?",
@@ -512,8 +512,8 @@ export const CHAPTERS = [
       wrong: [
         ["Some messages get lost, and a rumor is never sent to the same node a second time.",
           "It happens without any loss. Partners are random, so some nodes are never chosen."],
-        ["Some nodes are down while it spreads, and nobody tells them when they return.",
-          "That can happen too, but a few are missed even if all nodes are up."],
+        ["Each node tells only its neighbours, and some nodes have no informed one.",
+          "There are no neighbours. Any node may be chosen, and by chance a few never are."],
       ],
     }, {
       ask: "Why does a deletion need a death certificate?",

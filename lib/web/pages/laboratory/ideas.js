@@ -75,7 +75,7 @@ export const IDEAS = [
       "An event can influence another only through a chain of messages. A vector clock counts the events of each process "
         + "that lie in an event's past.",
       "So one vector is smaller than another exactly if its event happened before. Events outside both shaded cones are "
-        + "concurrent: each vector is ahead somewhere. The second tab has Lamport's single counter, which respects that order "
+        + "concurrent with it: each vector is ahead somewhere. The second tab has Lamport's single counter, which respects that order "
         + "but cannot reveal it.",
     ],
     views: [{ recipe: "figure=clocks-vector-clocks", shows: ["n2: sends m2"] }],
@@ -206,7 +206,7 @@ export const IDEAS = [
     title: "Quorums",
     text: [
       "A write waits for W of the N copies, and a read for R. If W + R > N, every read meets at least one copy with the "
-        + "latest write, and its tag shows which one that is.",
+        + "latest finished write, and its tag shows which one that is.",
     ],
     views: [{ recipe: "figure=quorum", shows: ["n3: gets fetched 8 * & sends store k1 10 *"] }],
   }, {

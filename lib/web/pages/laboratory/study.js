@@ -119,7 +119,7 @@ function exploration(states, report) {
   const remarks = report ? [...(report.cut > 0 ? [`a bound has cut off the run in ${count(report.cut, "state")}`] : []), ...report.remarks] : [];
   return [
     verdict && h("p", { class: "paragraph" }, verdict),
-    remarks.map((remark) => h("p", { class: "quiet" }, `Note: ${remark}.`)),
+    remarks.map((remark) => h("p", { class: "quiet" }, inline(`Note: ${remark}.`))),
     h("div", { class: "charts" }, points.length > 1 && chart("States found", points, "steps from the start", true)),
     report?.violation && [h("h2", {}, "A shortest way there"),
       h("pre", { class: "script code", tabindex: 0, role: "group", "aria-label": "The steps" }, report.violation.steps.join("\n"))],

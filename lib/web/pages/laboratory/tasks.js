@@ -35,7 +35,7 @@ export const TASKS = [{
   kinds: ["crash"],
   shows: ["n2: sends accept *: 1"],
   hint: "Crash n1 after an acceptor has accepted its value, and before n1 hears of that.",
-  moral: "n2 could not know whether 1 was chosen. A promise reported it, and that was enough to keep it.",
+  moral: "A promise reported 1, so it might have been chosen. That was enough to make n2 keep it.",
 }, {
   ask: "This ring replaces a token that seems lost. Pause one node so that two are inside at the same time.",
   recipe: "m=token-ring&d=0.2s",
