@@ -11,7 +11,7 @@ use synod_web::{Recipe, Runs, Simulator as _, Site};
 use super::simulator::Laboratory;
 use super::tests::ask;
 
-async fn open(runs: &Arc<Runs>, recipe: &str) -> (Value, Vec<Value>) {
+pub(super) async fn open(runs: &Arc<Runs>, recipe: &str) -> (Value, Vec<Value>) {
     let id = runs.simulate(&Recipe::parse(recipe)).expect(recipe);
     let events = ask(runs.clone(), &format!("/api/runs/{id}/events"), None).await;
     (
@@ -66,7 +66,8 @@ async fn sentences_stay_true_when_a_parameter_changes_the_mechanism() {
     let runs = super::mount(Site::new()).runs();
     for (recipe, right, wrong) in [
         ("m=quorum&set=read=1&set=write=1", "is on 1 of the copies", "1 copies"),
-        ("m=quorum&set=read=1&set=write=1", "concurrent values: 3, 5", "newest value: 3, 5"),
+        ("m=quorum&set=read=1&set=write=1", "concurrent values: 3, 5", "that it saw: 3, 5"),
+        ("m=ricart-agrawala", "Both requests have the stamp 2", "The request of n2 is older"),
         ("m=primary-backup&set=acknowledge=at-once", "has logged update 1,", "All copies"),
         ("m=chain", "All copies have update 1,", "has logged update"),
     ] {

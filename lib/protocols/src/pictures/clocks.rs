@@ -110,9 +110,12 @@ pub const NTP: &[Picture] = &[
 pub const NTP_SAYS: &[Sentence] = &[
     Sentence::turning(
         "reports follows {server} & reports steps by {by}",
-        "{node} takes its time from {server}. Its clock is far off, so it steps by {by}.",
+        "{node} takes its time from {server}. Their clocks are far apart, so it steps by {by}.",
     ),
-    Sentence::turning("reports steps by {by}", "The clock of {node} is far off, so it steps by {by}."),
+    Sentence::turning(
+        "reports steps by {by}",
+        "The clock of {node} is far from its source, so it steps by {by}.",
+    ),
     Sentence::turning(
         "reports follows {server}",
         "{node} takes its time from {server}, and has stratum {stratum}.",

@@ -30,15 +30,17 @@ macro_rules! with_common {
             Sentence::new("sends prepare {id} *", "{node} coordinates {id}, and asks {to} to prepare."),
             Sentence::turning("reports votes yes on {id}", "{node} has logged its yes on {id}. It can no longer abort by itself."),
             Sentence::turning("reports votes no on {id}", "{node} cannot do its part of {id}, and votes no."),
-            Sentence::new("gets prepare {id} *", "{node} locks its accounts for {id}. Its vote leaves once it is on disk."),
+            Sentence::new("gets prepare {id} * & sets *", "{node} locks its accounts for {id}. Its vote leaves once it is on disk."),
             Sentence::turning("gets inquire {id} & sends commit {id}", "{node} tells {from} that {id} has committed."),
             Sentence::turning("gets inquire {id} & sends abort {id}", "{node} tells {from} that {id} has aborted."),
             Sentence::new("timer * & sends commit {id}", "{node} tells {to} that {id} commits."),
             Sentence::turning("timer * & sends abort {id}", "{node} has waited long enough, and tells {to} that {id} aborts."),
             Sentence::turning("sends commit {id}", "{node} decides that {id} commits, and tells {to}."),
             Sentence::turning("sends abort {id}", "{node} decides that {id} aborts, and tells {to}."),
-            Sentence::new("gets commit {id}", "{node} learns that {id} commits, and frees its locks."),
-            Sentence::new("gets abort {id}", "{node} learns that {id} aborts, and frees its locks."),
+            Sentence::new("gets commit {id} & sets *", "{node} learns that {id} commits, and frees its locks."),
+            Sentence::new("gets abort {id} & sets *", "{node} learns that {id} aborts, and frees its locks."),
+            Sentence::new("gets commit {id}", "The commit of {id} changes nothing at {node}."),
+            Sentence::new("gets abort {id}", "The abort of {id} changes nothing at {node}."),
             Sentence::new("reports commits {id}", "The commit of {id} is final at {node}."),
             Sentence::new("reports aborts {id}", "The abort of {id} is final at {node}."),
             Sentence::turning("starts & reports in doubt about {id}", "{node} finds its yes on {id} in its log, and is still in doubt."),
@@ -65,7 +67,7 @@ pub const THREE_PHASE_SAYS: &[Sentence] = with_common![
         "All have voted yes on {id}. {node} tells them so, before anybody commits."
     ),
     Sentence::new(
-        "gets pre-commit {id}",
+        "gets pre-commit {id} & sets *",
         "{node} now knows that all voted yes on {id}, and could commit without {from}."
     ),
     Sentence::new("gets ack {id} & not sends commit *", "{from} has the pre-commit of {id}."),
@@ -87,7 +89,7 @@ pub const PAXOS_COMMIT_SAYS: &[Sentence] = with_common![
     Sentence::new("gets 1a {id} *", "The acceptor {node} reports the votes on {id} that it has."),
     Sentence::new("gets 1b {id} *", "{node} learns which votes on {id} the acceptor {from} has."),
     Sentence::new(
-        "gets 2a {id} {votes} & not sends commit * & not sends abort *",
+        "gets 2a {id} {votes} & sets * & not sends commit * & not sends abort *",
         "The acceptor {node} stores {votes} for {id}."
     ),
     Sentence::new(

@@ -12,6 +12,10 @@ pub const GENERALS_SAY: &[Sentence] = &[
     Sentence::turning("reports stays", "It is dawn. {node} is not sure of the other, and stays."),
     Sentence::turning("command *", "{node} wants to attack at dawn, and sends a messenger."),
     Sentence::new("gets * & sends *", "{node} confirms. It cannot know whether this messenger arrives."),
+    Sentence::turning(
+        "gets * & has at dawn=stays",
+        "The messenger reaches {node} after dawn, too late to matter.",
+    ),
     Sentence::turning("gets *", "The last messenger reaches {node}, but {from} never learns that."),
 ];
 
@@ -86,6 +90,14 @@ pub const PAXOS_SAYS: &[Sentence] = &[
     ),
     Sentence::new("reports learns {value}", "{node} learns that {value} is chosen."),
     Sentence::turning("sends prepare {ballot}", "{node} asks the acceptors to promise ballot {ballot}."),
+    Sentence::turning(
+        "has _bug=ignore-accepted & gets promise * (accepted *: {other}) & sends accept * & not has wanted={other}",
+        "The promise of {from} reports {other}, but {node} ignores that and proposes {wanted}. This is the bug.",
+    ),
+    Sentence::turning(
+        "has _bug=ignore-accepted & sends accept *",
+        "{node} proposes its own value {wanted}, whatever the promises have reported.",
+    ),
     Sentence::turning(
         "sends accept {ballot}: {value} & has wanted={own} & not has wanted={value}",
         "A promise has reported {value}, so {node} gives up {own} and proposes {value}.",

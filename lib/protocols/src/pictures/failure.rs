@@ -28,7 +28,7 @@ pub const HEARTBEAT_SAYS: &[Sentence] = &[
     ),
     Sentence::turning("reports trusts {other}", "{node} hears {other} again, and withdraws its suspicion."),
     Sentence::new("gets heartbeat *, suspects {others}", "{node} hears that {from} suspects {others}."),
-    Sentence::new("gets heartbeat *", "{node} hears {from}, and restarts its timeout."),
+    Sentence::new("gets heartbeat *", "{node} hears a heartbeat of {from}."),
     Sentence::new("sends heartbeat *", "{node} sends a heartbeat to {to}."),
 ];
 
@@ -57,6 +57,10 @@ pub const SWIM: &[Picture] = &[
 
 pub const SWIM_SAYS: &[Sentence] = &[
     Sentence::turning(
+        "has _bug=no-incarnations & timer suspicion * & reports considers {other} failed",
+        "Without incarnations no refutation counts, so {node} declares {other} failed.",
+    ),
+    Sentence::turning(
         "timer suspicion * & reports considers {other} failed",
         "{other} has not refuted the suspicion in time, so {node} declares it failed.",
     ),
@@ -76,8 +80,11 @@ pub const SWIM_SAYS: &[Sentence] = &[
     Sentence::new("reports sees {other} join", "{node} learns that {other} has joined."),
     Sentence::new("reports sees {other} leave", "{node} learns that {other} has left."),
     Sentence::turning("sends ping-req *", "{node} has no answer to its ping, and asks {to} to try."),
-    Sentence::new("gets ping-req *", "{node} pings on behalf of {from}."),
-    Sentence::new("gets ping*", "{node} answers the ping of {from}. Both messages carry the latest news."),
+    Sentence::new("gets ping-req * & sends ping*", "{node} pings on behalf of {from}."),
+    Sentence::new(
+        "gets ping* & sends ack*",
+        "{node} answers the ping of {from}. Both messages carry the latest news.",
+    ),
     Sentence::new("sends ping*", "{node} probes {to}, the next in its random order."),
     Sentence::new("gets ack*", "{node} has the answer of {from}."),
     Sentence::new("gets nack", "{from} has not reached the target either."),
@@ -115,14 +122,23 @@ pub const GOSSIP_SAYS: &[Sentence] = &[
         "gets rumor * & reports news of *",
         "{node} hears the rumor from {from}, and will spread it too.",
     ),
-    Sentence::turning("reports news of *", "Anti-entropy brings {node} what the rumor did not."),
-    Sentence::new("gets rumor *", "{node} knew it already, and tells {from} so."),
+    Sentence::turning(
+        "gets entries {entries} & reports news of *",
+        "Anti-entropy brings {node} what it lacks of the entries of {from}: {entries}.",
+    ),
+    Sentence::turning(
+        "timer expire & sets keys=*",
+        "{node} drops a death certificate, and so forgets that its key was deleted.",
+    ),
+    Sentence::new("gets rumor * & sends heard *", "{node} knew it already, and tells {from} so."),
+    Sentence::new("gets rumor *", "{node} knew it already."),
     Sentence::new("sends rumor *", "{node} tells the rumor to {to}, chosen at random."),
+    Sentence::new("timer rumor & has hot=none & not sends *", "{node} has no rumor left to spread."),
     Sentence::new("gets heard needed *", "It was news to {from}, so {node} goes on."),
     Sentence::new("gets heard knew *", "{from} knew it already, so {node} may lose interest."),
     Sentence::new("gets digests *", "{node} compares the digests of {from} with its own."),
     Sentence::new("sends digests *", "{node} begins anti-entropy with {to}."),
     Sentence::new("gets versions*", "{node} compares the versions of {from} with its own."),
-    Sentence::new("gets want *", "{node} sends {from} the entries that it lacks."),
+    Sentence::new("gets want * & sends entries *", "{node} sends {from} the entries that it lacks."),
     Sentence::new("gets entries *", "{node} has these entries already."),
 ];

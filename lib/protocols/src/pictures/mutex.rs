@@ -8,6 +8,9 @@ const TURNS: Picture = Picture::marks("The turns").span("is inside", Tone::Focus
     "waits",
 );
 
+const REFUSED: Sentence =
+    Sentence::new("command {what} & answers refused", "{node} cannot {what} now, and refuses its client.");
+
 const fn queue(title: &'static str) -> Picture {
     Picture::table(title).pairs("_queue").tone("first=*", Tone::Focus, "may enter")
 }
@@ -15,9 +18,10 @@ const fn queue(title: &'static str) -> Picture {
 pub const CENTRAL: &[Picture] = &[TURNS.label("queue"), queue("The queue")];
 
 pub const CENTRAL_SAYS: &[Sentence] = &[
+    REFUSED,
     Sentence::turning("becomes inside", "{node} has the grant, and enters."),
-    Sentence::new("command enter", "{node} asks the coordinator for its turn."),
-    Sentence::new("command leave", "{node} leaves, and gives the grant back."),
+    Sentence::new("command enter & sends request", "{node} asks the coordinator for its turn."),
+    Sentence::new("command leave & sends release", "{node} leaves, and gives the grant back."),
     Sentence::new("gets request & sends grant", "Nobody is inside, so {node} grants the request of {from}."),
     Sentence::new("gets request", "{holder} is inside, so {node} puts {from} into the queue."),
     Sentence::new(
@@ -30,6 +34,7 @@ pub const CENTRAL_SAYS: &[Sentence] = &[
 pub const LAMPORT: &[Picture] = &[queue("Each node's queue").column("clock", "clock"), TURNS];
 
 pub const LAMPORT_SAYS: &[Sentence] = &[
+    REFUSED,
     Sentence::turning(
         "becomes inside",
         "The request of {node} is the oldest, and all others have sent something later, so it enters.",
@@ -55,6 +60,7 @@ pub const RICART_AGRAWALA: &[Picture] = &[
 ];
 
 pub const RICART_AGRAWALA_SAYS: &[Sentence] = &[
+    REFUSED,
     Sentence::turning("becomes inside", "{node} has the permission of all others, and enters."),
     Sentence::new(
         "command enter & sends request {stamp}",
@@ -66,13 +72,24 @@ pub const RICART_AGRAWALA_SAYS: &[Sentence] = &[
     ),
     Sentence::new("command leave", "{node} leaves. Nobody waits for its reply."),
     Sentence::new(
+        "gets request {stamp} & has request={stamp} & is waiting & sends reply *",
+        "Both requests have the stamp {stamp}. The lower id goes first, so {node} permits {from}.",
+    ),
+    Sentence::turning(
+        "gets request {stamp} & has request={stamp} & is waiting & sets deferred=*",
+        "Both requests have the stamp {stamp}. The lower id goes first, so {node} holds back its reply to {from}.",
+    ),
+    Sentence::new(
         "gets request * & sends reply * & is waiting",
         "The request of {from} is older than that of {node}, so {node} permits it.",
     ),
     Sentence::new("gets request * & sends reply *", "{node} does not want to enter, and permits {from}."),
-    Sentence::new("gets request * & is inside", "{node} is inside, and holds back its reply to {from}."),
+    Sentence::new(
+        "gets request * & is inside & sets deferred=*",
+        "{node} is inside, and holds back its reply to {from}.",
+    ),
     Sentence::turning(
-        "gets request *",
+        "gets request * & is waiting & sets deferred=*",
         "The request of {node} is older, so it holds back its reply to {from}.",
     ),
     Sentence::new("gets reply *", "{node} has the permission of {from}."),
@@ -88,11 +105,12 @@ pub const MAEKAWA: &[Picture] = &[
 ];
 
 pub const MAEKAWA_SAYS: &[Sentence] = &[
+    REFUSED,
     Sentence::turning(
         "becomes inside",
         "{node} has the grants of its whole set, and enters. Every other set lacks one of them.",
     ),
-    Sentence::new("command enter", "{node} asks the arbiters of its set for their grants."),
+    Sentence::new("command enter & sends request *", "{node} asks the arbiters of its set for their grants."),
     Sentence::new("reports leaves by *", "{node} leaves, and gives all grants back."),
     Sentence::turning(
         "sends yield *",
@@ -100,15 +118,18 @@ pub const MAEKAWA_SAYS: &[Sentence] = &[
     ),
     Sentence::new("sends inquire *", "An older request has come, so {node} asks {to} to yield its grant."),
     Sentence::new("gets request * & sends grant *", "{node} gives its only grant to {to}."),
-    Sentence::new("gets request *", "The grant of {node} is taken, so the request of {from} waits."),
-    Sentence::new("gets grant *", "{node} has the grant of {from}."),
+    Sentence::new(
+        "gets request * & sets queue=*",
+        "The grant of {node} is taken, so the request of {from} waits.",
+    ),
+    Sentence::new("gets grant * & sets *", "{node} has the grant of {from}."),
     Sentence::new("gets failed *", "{node} learns that an older request is ahead of it at {from}."),
     Sentence::new(
         "gets inquire *",
         "{node} keeps the grant of {from}, as long as it may still get all others.",
     ),
     Sentence::new("gets * & sends grant *", "{node} has its grant back, and gives it to {to}."),
-    Sentence::new("gets *", "{node} has its grant back."),
+    Sentence::new("gets * & sets granted to=*", "{node} has its grant back."),
 ];
 
 pub const TOKEN_RING: &[Picture] = &[
@@ -120,14 +141,15 @@ pub const TOKEN_RING: &[Picture] = &[
 ];
 
 pub const TOKEN_RING_SAYS: &[Sentence] = &[
+    REFUSED,
     Sentence::turning("becomes inside", "{node} holds a token, and enters."),
     Sentence::new("command enter", "{node} wants to enter, and waits for the token to come round."),
-    Sentence::new("command leave", "{node} leaves, and passes the token on."),
+    Sentence::new("command leave & sends token *", "{node} leaves, and passes the token on."),
     Sentence::new(
         "gets token * & not sends token * & not sets token=*",
         "{node} discards the token, which may be outdated.",
     ),
-    Sentence::new("gets token *", "{node} does not want to enter, so the token goes on."),
+    Sentence::new("gets token * & sends token *", "{node} does not want to enter, so the token goes on."),
     Sentence::turning(
         "sends inquiry *",
         "{node} misses the token, and asks all whether it may make a new one.",
@@ -135,6 +157,10 @@ pub const TOKEN_RING_SAYS: &[Sentence] = &[
     Sentence::turning(
         "gets consent * & sends token *",
         "All have consented, so {node} makes a token, and sends it to {to}.",
+    ),
+    Sentence::turning(
+        "timer retry & sends token *",
+        "{node} takes the silent processes for dead, makes a new token, and sends it to {to}.",
     ),
     Sentence::new("sends token *", "{node} passes the token to {to}."),
     Sentence::new("sends consent *", "{node} has no token, and consents."),

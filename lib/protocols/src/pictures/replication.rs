@@ -17,7 +17,7 @@ pub const QUORUM_SAYS: &[Sentence] = &[
     ),
     Sentence::turning(
         "answers value {value}",
-        "{node} has read {_R} of the copies, and returns the newest value: {value}.",
+        "{node} has read {_R} of the copies, and returns the newest value that it saw: {value}.",
     ),
     Sentence::new("answers no value", "{node} has read {_R} of the copies, and finds no value."),
     Sentence::turning("answers unavailable", "Too few copies have answered, so {node} gives up."),
@@ -44,8 +44,11 @@ pub const QUORUM_SAYS: &[Sentence] = &[
         "{owner} is silent, so {to} keeps the write of {key} for it.",
     ),
     Sentence::new("gets fetch {key}", "{node} sends its copy of {key}."),
-    Sentence::new("gets store {key} *", "{node} stores the write of {key}."),
-    Sentence::new("gets repair {key} *", "{node} takes the newer copy of {key}."),
+    Sentence::new(
+        "gets store {key} *",
+        "{node} gets the write of {key}, and keeps it unless its copy is newer.",
+    ),
+    Sentence::new("gets repair {key} * & sets *", "{node} takes the newer copy of {key}."),
     Sentence::new("gets fetched {copy}", "{from} has answered with {copy}."),
     Sentence::new("gets stored", "{from} has stored the write."),
 ];
@@ -68,22 +71,22 @@ pub const MEMORY_SAYS: &[Sentence] = &[
     ),
     Sentence::new("command {request}", "{node} is asked to {request}, and must wait for the sequencer."),
     Sentence::new(
-        "gets request *",
+        "gets request * & sends order *",
         "The sequencer {node} gives the request of {from} its place in the order.",
     ),
     Sentence::new(
         "gets order * & answers {answer}",
         "{node} finds its own request in the order, and answers: {answer}.",
     ),
-    Sentence::new("gets order *", "{node} applies the next request of the order."),
+    Sentence::new("gets order *", "{node} learns the place of a request in the order."),
     Sentence::new(
         "gets update *",
         "{node} applies the write of {from} once it has all writes that came before.",
     ),
     Sentence::new("gets mail *", "{node} keeps the write of {from} if its stamp is the latest."),
     Sentence::new("gets copies *", "{node} merges the copies of {from}: the latest stamp wins."),
-    Sentence::new("gets received *", "{node} learns what {from} has received, and repeats the rest."),
-    Sentence::new("timer exchange*", "{node} tells the others what it has."),
+    Sentence::new("gets received *", "{node} learns what {from} has received."),
+    Sentence::new("timer exchange* & sends *", "{node} tells the others what it has."),
 ];
 
 pub const VIEWS: &[Picture] = &[Picture::table("The copies")
@@ -112,16 +115,25 @@ pub const VIEWS_SAY: &[Sentence] = &[
         "gets replicate * & sends replicate *",
         "{node} logs the update, and passes it on to {to}.",
     ),
-    Sentence::new("gets replicate *", "{node} logs the update, and acknowledges it once it is on disk."),
+    Sentence::new(
+        "gets replicate * & sets *",
+        "{node} logs the update, and acknowledges it once it is on disk.",
+    ),
     Sentence::new("gets ack lsn {lsn}", "{node} learns that {from} has update {lsn}."),
     Sentence::new("reports commit {update} lsn *", "{node} commits {update}."),
     Sentence::new("answers ask {other}", "{node} does not serve this request, and names {other}."),
     Sentence::new("answers not now", "{node} is not sure of its place in the view, and refuses."),
+    Sentence::new(
+        "has _bug=no-lease & is primary & command read {key} & answers {answer}",
+        "{node} has no lease, so it may have been replaced. It reads {key} all the same: {answer}.",
+    ),
     Sentence::new("command read {key} & answers {answer}", "{node} reads {key} from its own copy: {answer}."),
     Sentence::new("becomes {role}", "{node} takes the place of the {role}."),
     Sentence::new("timer tick & sends follow *", "{node} is not in step yet, and asks {to} again."),
-    Sentence::new("gets follow *", "{node} sends {from} the updates that it lacks."),
-    Sentence::new("gets transfer *", "{node} is now in step with {from}."),
+    Sentence::new("gets follow * & sends transfer *", "{node} sends {from} the updates that it lacks."),
+    Sentence::new("gets follow *", "{from} asks {node} for the updates that it lacks."),
+    Sentence::new("gets transfer * & sets in step=yes", "{node} is now in step with {from}."),
     Sentence::new("gets view {view}", "{node} learns of view {view}."),
+    Sentence::new("timer tick & sends alive*", "{node} tells the view service that it is alive."),
     Sentence::new("gets alive*", "The view service hears that {from} is alive."),
 ];

@@ -15,6 +15,14 @@ pub const CHORD: &[Picture] = &[Picture::ring("The ring")
     .state("is joined", Tone::Waiting, "awaits keys")];
 
 pub const CHORD_SAYS: &[Sentence] = &[
+    Sentence::turning(
+        "has _bug=original-join & gets * & reports joined",
+        "{node} is on the ring, but knows only its successor. If that one fails, it has none.",
+    ),
+    Sentence::turning(
+        "has _bug=serve-at-once & gets * & reports joined",
+        "{node} is on the ring, and serves its range before it has the keys. This is the bug.",
+    ),
     Sentence::turning("reports joined", "{node} has found its successor, and is on the ring."),
     Sentence::turning("reports left", "{node} has handed its keys over, and leaves."),
     Sentence::turning("reports isolated", "All successors of {node} are gone."),
@@ -44,7 +52,8 @@ pub const CHORD_SAYS: &[Sentence] = &[
     Sentence::new("gets answer *: nearer * & sends *", "{node} asks {to}, which is nearer to the key."),
     Sentence::new("sends answer *: stored", "{node} owns the key, and stores the value."),
     Sentence::new("sends answer *: ask {other}", "{node} has handed the key over, and names {other}."),
-    Sentence::new("gets get *", "{node} owns the key, and sends the value."),
+    Sentence::new("sends answer *: no such key", "{node} serves the key, but has no value for it."),
+    Sentence::new("gets get * & sends answer *", "{node} owns the key, and sends the value."),
     Sentence::new("sends put *", "{node} knows the owner, and sends the value to {to}."),
     Sentence::new("sends get *", "{node} asks the owner {to} for the value."),
     Sentence::turning("answers {answer}", "{node} answers its client: {answer}."),
@@ -55,8 +64,8 @@ pub const CHORD_SAYS: &[Sentence] = &[
     ),
     Sentence::new("gets notify *", "{node} hears that {from} may be its predecessor."),
     Sentence::new("sends notify *", "{node} tells {to} that it may be its predecessor."),
-    Sentence::new("gets answer *: taken", "{from} has the keys, so {node} drops them."),
-    Sentence::new("gets answer *: succ *", "{node} has found the owner, and updates its finger."),
+    Sentence::new("gets answer *: taken", "{from} has the keys, so {node} no longer needs them."),
+    Sentence::new("gets answer *: succ *", "{node} has found the owner for one of its fingers."),
     Sentence::new("gets neighbours *", "{node} tells {from} its neighbours."),
     Sentence::new("sends neighbours *", "{node} asks its successor whether a node has joined between them."),
 ];

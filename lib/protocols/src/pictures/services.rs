@@ -49,7 +49,10 @@ pub const RPC_SAYS: &[Sentence] = &[
     ),
     Sentence::new("gets request {call}: * & sends working *", "{node} is still working on {call}."),
     Sentence::new("gets request {call}: * & sends refused *: {why}", "{node} refuses {call}: {why}."),
-    Sentence::new("gets request {call}: *", "The stub of {node} unpacks {call}, and starts the procedure."),
+    Sentence::new(
+        "gets request {call}: * & sets *",
+        "The stub of {node} unpacks {call}, and starts the procedure.",
+    ),
     Sentence::new("gets import *", "The binder tells {from} which server has the interface."),
     Sentence::new("gets export *", "The binder notes that {from} serves the interface."),
     Sentence::new("gets exported *", "{node} is registered, and ready for calls."),
@@ -98,15 +101,22 @@ pub const LRPC_SAYS: &[Sentence] = &[
         "{node} copies the argument to its own stack, and checks it.",
     ),
     Sentence::new(
-        "gets upcall *",
+        "gets upcall * & reports checks *",
         "{node} checks the argument where it lies. The client can still change it.",
+    ),
+    Sentence::new(
+        "command overwrite {value} & sends store *",
+        "The client sets another thread to overwrite the argument with {value}.",
     ),
     Sentence::new("reports uses {value}", "The procedure uses {value}, and writes its result in place."),
     Sentence::new(
         "gets return * & reports copies *",
         "The kernel copies the result from the server to the client.",
     ),
-    Sentence::new("gets return *", "The kernel takes the thread back to the client, without a copy."),
+    Sentence::new(
+        "gets return * & sends resume *",
+        "The kernel takes the thread back to the client, without a copy.",
+    ),
     Sentence::turning("reports maps *", "The kernel maps the argument stacks into both domains."),
     Sentence::new("sends import", "{node} has no binding yet, and asks the kernel for one."),
     Sentence::new("gets import", "The kernel asks the server whether it takes {from} as a client."),
@@ -136,7 +146,7 @@ pub const KERBEROS_SAYS: &[Sentence] = &[
         "The adversary has opened a message, and learns the key {key}.",
     ),
     Sentence::new(
-        "is adversary & gets {message} & sends {message}",
+        "is adversary & sends {message} & gets {message}",
         "The adversary sees the message pass, and keeps a copy.",
     ),
     Sentence::turning("is adversary & sends *", "The adversary sends a message of its own choice to {to}."),
@@ -158,6 +168,10 @@ pub const KERBEROS_SAYS: &[Sentence] = &[
     Sentence::turning(
         "sends ap-req *",
         "{node} sends the ticket, with an authenticator that proves it has the session key.",
+    ),
+    Sentence::turning(
+        "gets ap-req * & reports accepts {client} at *",
+        "{node} accepts {client}. It keeps no authenticators on disk, so this may be a replay.",
     ),
     Sentence::new(
         "gets ap-req *",

@@ -38,9 +38,12 @@ impl Term {
             role.and_then(|role| run.header.roles.get(&role))
                 .is_some_and(|name| self.pattern.matches(name, names))
         };
-        let (before, after) = (node.role(step).filter(|role| *role != DOWN), Some(run.steps[step].role));
+        // The roles show a crash only from the next step on, which may be the restart itself.
+        let starts = line["in"]["k"] == "start";
+        let before = node.role(step).filter(|role| *role != DOWN && !starts);
+        let after = Some(run.steps[step].role);
         match self.verb.as_str() {
-            "starts" => line["in"]["k"] == "start",
+            "starts" => starts,
             "gets" => fits(&line["in"], "receive", names),
             "command" => fits(&line["in"], "command", names),
             "timer" => fits(&line["in"], "fire", names),

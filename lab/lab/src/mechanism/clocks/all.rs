@@ -62,6 +62,10 @@ impl LogicalClock for AllClocks {
     ];
     const SENTENCES: &'static [Sentence] = &[
         Sentence::new(
+            "gets * & sets _ahead={time}",
+            "The message drags the hybrid clock of {node} {time} ahead of its wall clock.",
+        ),
+        Sentence::new(
             "gets *",
             "{node} takes the larger of each counter, its own or the message's, and counts the event.",
         ),
@@ -75,6 +79,11 @@ impl LogicalClock for AllClocks {
         view.show("Lamport", stamps.lamport);
         view.pairs("vector", stamps.vector.iter());
         view.text("hybrid", stamps.hybrid_text());
+        let ahead = stamps.hybrid.logical().saturating_sub(self.wall).as_millis();
+        // The usual offsets of wall clocks are not worth a sentence.
+        if ahead >= 100 {
+            view.text("_ahead", format_args!("{ahead} ms"));
+        }
     }
 
     fn local(&mut self, wall: Wall) {
@@ -156,8 +165,10 @@ impl Claims for AllClocks {
         let ahead = logical.saturating_sub(reading.wall);
         if behind || ahead > claims.epsilon {
             let sentence = format!(
-                "l is {logical:?} when the wall clock shows {:?}; expected at most {:?} ahead, and not behind",
-                reading.wall, claims.epsilon
+                "l is {:?} {} the wall clock; expected at most {:?} ahead, and not behind",
+                logical.abs_diff(reading.wall),
+                if behind { "behind" } else { "ahead of" },
+                claims.epsilon
             );
             return Err(("hybrid bound", sentence));
         }

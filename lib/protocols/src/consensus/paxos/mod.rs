@@ -382,6 +382,9 @@ impl<V: Value> Machine for Paxos<V> {
         view.pairs("_ballots", promise.into_iter().chain(vote));
         view.show("_promises needed", self.config.prepare_quorum);
         view.show("_votes needed", self.config.accept_quorum);
+        if self.config.flaws.ignore_accepted {
+            view.text("_bug", "ignore-accepted");
+        }
         view.waits_for(self.unanswered());
     }
 }

@@ -377,6 +377,9 @@ impl Machine for Swim {
         view.list("suspicions", self.suspicions.keys().take(LISTED_MAX));
         view.show("rumours", self.rumours.len());
         view.show("local health", self.health.score());
+        if self.config.flaws.refute_without_incarnation {
+            view.text("_bug", "no-incarnations");
+        }
         let beliefs = if self.table.known() <= BELIEFS_MAX {
             self.table.members().map(belief).collect()
         } else {

@@ -338,6 +338,11 @@ impl<K: RingKey> Machine for Chord<K> {
         /// The most keys that a picture gets.
         const SHOWN_MAX: usize = 16;
 
+        if self.config.flaws.original_join {
+            view.text("_bug", "original-join");
+        } else if self.config.flaws.serve_at_once {
+            view.text("_bug", "serve-at-once");
+        }
         let standing = match self.membership {
             Membership::Outside { left: false } => "outside",
             Membership::Outside { left: true } => "has left",

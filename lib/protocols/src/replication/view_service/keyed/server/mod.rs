@@ -95,6 +95,9 @@ impl<K: Datum, V: Datum> Server<K, V> {
         for (key, value) in self.log.registers() {
             view.show(&alloc::format!("{key:?}"), value);
         }
+        if self.config.lease.is_none() {
+            view.text("_bug", "no-lease");
+        }
         view.show("_last", self.log.last());
         view.show("_committed", self.log.committed());
         let copies = self.log.registers().iter().take(4);
