@@ -148,12 +148,20 @@ pub struct EnsembleSubject<E: Ensemble> {
     writes: TypedWrites<<E::Machine as Machine>::Write>,
     checks: u64,
     codec: Option<Codec<E::Machine, NoWorker>>,
+    /// The properties that no step is checked for, each with the reason.
+    overlooked: Vec<(&'static str, &'static str)>,
 }
 
 impl<E: Ensemble> EnsembleSubject<E> {
     /// The subject of an ensemble.
     pub fn new(ensemble: E) -> Self {
-        EnsembleSubject { ensemble, writes: TypedWrites::new(), checks: 0, codec: None }
+        EnsembleSubject {
+            ensemble,
+            writes: TypedWrites::new(),
+            checks: 0,
+            codec: None,
+            overlooked: Vec::new(),
+        }
     }
 
     /// The subject of an ensemble whose machine can also run in real processes, because its
@@ -163,6 +171,12 @@ impl<E: Ensemble> EnsembleSubject<E> {
         E::Machine: Portable,
     {
         EnsembleSubject { codec: Some(Codec::derived()), ..Self::new(ensemble) }
+    }
+
+    /// Lets a run go on after a step that violates one of these properties, so that it can show
+    /// what follows. They count as [not judged](Subject::unjudged), each for the given reason.
+    pub fn overlooking(self, overlooked: Vec<(&'static str, &'static str)>) -> Self {
+        EnsembleSubject { overlooked, ..self }
     }
 
     /// The ensemble.
@@ -224,10 +238,14 @@ impl<E: Ensemble> Subject for EnsembleSubject<E> {
     }
 
     fn check(&mut self, nodes: &Nodes<'_, E>, step: &Step<'_, E::Machine>) -> Result<(), Violation> {
-        self.ensemble.observe(nodes, step)?;
+        let judge = |checked: Result<(), Violation>| match checked {
+            Err(violation) if self.overlooked.iter().any(|(name, _)| *name == violation.property) => Ok(()),
+            checked => checked,
+        };
+        judge(self.ensemble.observe(nodes, step))?;
         self.checks += 1;
-        self.ensemble.check_step(nodes, step)?;
-        E::INVARIANTS.iter().try_for_each(|invariant| (invariant.holds)(&self.ensemble, nodes))
+        judge(self.ensemble.check_step(nodes, step))?;
+        E::INVARIANTS.iter().try_for_each(|invariant| judge((invariant.holds)(&self.ensemble, nodes)))
     }
 
     fn heal(
@@ -254,7 +272,7 @@ impl<E: Ensemble> Subject for EnsembleSubject<E> {
     }
 
     fn unjudged(&self) -> Vec<(&'static str, &'static str)> {
-        self.ensemble.unjudged()
+        [self.ensemble.unjudged(), self.overlooked.clone()].concat()
     }
 
     fn message_bytes(&self, message: &<E::Machine as Machine>::Message) -> usize {

@@ -1,11 +1,11 @@
 //! `synod lab break`: searches for each weakness of a mechanism, shrinks the run that shows it, and
-//! explains it with the events that prove it.
+//! explains it with the events that prove it. A weakness of the course has a stored run instead.
 
 use std::path::PathBuf;
 
 use synod_cli_support::{Exit, Failure};
 use synod_lab::entry::{Entry, Origin, Weakness};
-use synod_lab::recipe::{BREAK_RUNS, find_weakness};
+use synod_lab::recipe::{BREAK_RUNS, find_weakness, stored_run};
 use synod_lab::report;
 use synod_lab::scenario::Scenario;
 use synod_sim::{Hunt, Run};
@@ -34,9 +34,10 @@ pub struct Arguments {
     /// The number of seeds to try for each weakness
     #[arg(long, value_name = "N", default_value_t = BREAK_RUNS, value_parser = clap::value_parser!(u64).range(1..))]
     runs: u64,
-    /// The first seed
-    #[arg(long, value_name = "S", default_value_t = 1)]
-    seed: u64,
+    /// The first seed [default: 1]. Without it, a weakness of the course is explained by a run that
+    /// is written by hand
+    #[arg(long, value_name = "S")]
+    seed: Option<u64>,
     /// Do not shrink or explain the runs. A planted bug is shrunk only if you name it
     #[arg(long)]
     no_shrink: bool,
@@ -51,6 +52,13 @@ pub struct Arguments {
     json: bool,
     #[command(flatten)]
     out: Terminal,
+}
+
+impl Arguments {
+    /// The run that the pages open for a weakness. A seed asks for the search's own.
+    fn stored(&self, entry: &dyn Entry, weakness: &Weakness) -> Option<Scenario> {
+        stored_run(entry, weakness.name).filter(|_| self.seed.is_none())
+    }
 }
 
 pub fn run(arguments: &Arguments) -> Result<Exit, Failure> {
@@ -76,6 +84,9 @@ pub fn run(arguments: &Arguments) -> Result<Exit, Failure> {
             missed => format!("✗ {missed} not found in {} runs\n", arguments.runs),
         };
         let open = match (&chosen[..], seed) {
+            ([weakness], _) if arguments.stored(entry, weakness).is_some() => {
+                serve::hint(&format!("'m={}&break={}'", entry.name(), weakness.name))
+            }
             ([weakness], Some(seed)) => {
                 serve::hint_for_finding(entry, &entry.settings().showing(weakness), seed, &[])
             }
@@ -101,7 +112,7 @@ impl Search {
         weakness: &'static Weakness,
         interrupt: &Interrupt,
     ) -> Result<Self, Failure> {
-        let hunt = Hunt { seed: arguments.seed, runs: arguments.runs, ..Hunt::default() };
+        let hunt = Hunt { seed: arguments.seed.unwrap_or(1), runs: arguments.runs, ..Hunt::default() };
         let mut progress = Progress::new(weakness.name, arguments.runs, None);
         let searched = find_weakness(entry, weakness, hunt, &mut |report| {
             progress.show(report.runs, "");
@@ -163,11 +174,17 @@ impl Search {
         run: &Run,
         interrupt: &Interrupt,
     ) -> Result<Option<(String, Scenario)>, Failure> {
+        let diagram = arguments.out.diagram(arguments.lines);
+        if let Some(stored) = arguments.stored(self.entry, self.weakness) {
+            let (text, stored) =
+                shrink::describe(&stored, stored.plan.faults.faults.len(), "faults", diagram)?;
+            return Ok(Some((format!("a run that is written by hand shows the harm\n{text}"), stored)));
+        }
         let settings = self.entry.settings().showing(self.weakness);
         let plan = self.entry.plan(run.seed, &settings);
         let scenario = Scenario::new(self.entry, settings, plan);
         let Some((shrunk, small)) = shrink::shrunk(&scenario, interrupt)? else { return Ok(None) };
-        shrink::explain(&small, &shrunk, arguments.out.diagram(arguments.lines)).map(Some)
+        shrink::explain(&small, &shrunk, diagram).map(Some)
     }
 
     fn print_json(&self, small: Option<&Scenario>) -> Result<(), Failure> {

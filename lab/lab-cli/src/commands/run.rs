@@ -178,15 +178,20 @@ impl RunOptions {
             }
             self.out.print(&text)?;
         }
-        Ok(match &run.found {
+        Ok(self.exit(scenario, replayed))
+    }
+
+    fn exit(&self, scenario: &Scenario, replayed: &Replayed) -> Exit {
+        let run = &replayed.run;
+        match &run.found {
             _ if !replayed.same => Exit::Internal,
             Some(found) if scenario.judges(&found.violation.property) => Exit::Bad,
             // The run ended early, at a violation of a property that was not selected.
             Some(_) => Exit::Partial,
-            None if run.vacuous.is_some() || scenario.unjudged(run).next().is_some() => Exit::Partial,
-            None if idle.iter().any(|fault| self.faults.contains(fault)) => Exit::Partial,
+            None if !scenario.is_judged(run) => Exit::Partial,
+            None if scenario.idle_faults(run).any(|fault| self.faults.contains(fault)) => Exit::Partial,
             None => Exit::Fine,
-        })
+        }
     }
 }
 
@@ -212,4 +217,23 @@ fn document(scenario: &Scenario, replayed: &Replayed) -> serde_json::Value {
         "exercised": run.exercised.iter().collect::<std::collections::BTreeMap<_, _>>(),
         "violation": run.found.as_ref().map(output::violation),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::{Args as _, FromArgMatches as _};
+
+    use super::*;
+
+    #[test]
+    fn the_default_run_of_every_mechanism_exits_with_0() {
+        let is_fine = |name: &&str| {
+            let matches = Arguments::augment_args(clap::Command::new("run")).get_matches_from(["run", name]);
+            let options = Arguments::from_arg_matches(&matches).expect(name).run;
+            let simulated = options.scenario().and_then(|scenario| simulate(&options, scenario));
+            simulated.is_ok_and(|(scenario, replayed)| options.exit(&scenario, &replayed) == Exit::Fine)
+        };
+        let names = synod_lab::catalogue::ENTRIES.iter().map(|entry| entry.name());
+        assert_eq!(Vec::from_iter(names.filter(|name| !is_fine(name))), [""; 0]);
+    }
 }

@@ -69,13 +69,25 @@ pub fn shrunk(scenario: &Scenario, interrupt: &Interrupt) -> Result<Option<(Shru
 /// Describes a shrunk run: the savings, the diagram and the proof. Also returns the scenario with
 /// its result.
 pub fn explain(small: &Scenario, shrunk: &Shrunk, diagram: Diagram) -> Result<(String, Scenario), Failure> {
+    let (text, small) = describe(small, shrunk.after.faults, "remaining faults", diagram)?;
+    Ok((report::run::shrunk(shrunk) + &text, small))
+}
+
+/// The faults of a short run under a heading, its diagram and its proof, and the scenario with its
+/// result. The number of `faults` includes the messages that are lost at random.
+pub fn describe(
+    small: &Scenario,
+    faults: usize,
+    heading: &str,
+    diagram: Diagram,
+) -> Result<(String, Scenario), Failure> {
     let replayed = common::replay(small, &ReplayOptions { diagram, ..ReplayOptions::whole() })?;
-    let mut text = report::run::shrunk(shrunk);
-    if shrunk.after.faults > 0 {
-        text += "\nremaining faults\n";
+    let mut text = String::new();
+    if faults > 0 {
+        text += &format!("\n{heading}\n");
         small.plan.faults.faults.iter().for_each(|fault| text += &report::fold(&format!("  {fault}"), 6));
     }
-    match shrunk.after.faults - small.plan.faults.faults.len() {
+    match faults - small.plan.faults.faults.len() {
         0 => {}
         1 => text += "  1 message that is lost at random\n",
         lost => text += &format!("  {lost} messages that are lost at random\n"),

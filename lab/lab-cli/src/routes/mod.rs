@@ -2,6 +2,8 @@
 
 mod bounded;
 mod catalogue;
+#[cfg(test)]
+mod course_tests;
 mod hunts;
 #[cfg(test)]
 mod picture_tests;

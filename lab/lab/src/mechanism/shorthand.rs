@@ -37,6 +37,16 @@ pub fn config_in_full<M: synod_machine::Describe>(
     config
 }
 
+/// The values of the parameter `stop-at`.
+pub(crate) const RULE_OR_HARM: &[&str] = &["rule", "harm"];
+
+/// The `rules` that a run may break on its way to the harm, each with the reason why it is not
+/// judged. A hunt stops at a broken rule, because the harm may never follow.
+pub(crate) fn overlooked(settings: &Settings, rules: &[&'static str]) -> Vec<(&'static str, &'static str)> {
+    let rules = rules.iter().filter(|_| settings.word("stop-at") == "harm");
+    rules.map(|rule| (*rule, "it is claimed only with stop-at=rule")).collect()
+}
+
 /// Checks that an integer parameter is at most `most`, if it was set. `limit` names that bound.
 ///
 /// # Errors

@@ -6,7 +6,7 @@
 //! | `set`, `w` | a parameter as `name=value`, a weakness | `--set`, `--weakness` |
 //! | `hunt` | the plan that a hunt draws for this seed | `synod lab replay` |
 //! | `faults` | the kinds of faults that the hunt draws | `synod lab hunt --faults` |
-//! | `break` | the shrunk run that shows this weakness | `synod lab break` |
+//! | `break` | the [stored](stored_run) or shrunk run of this weakness | `synod lab break` |
 //! | `scenario` | the text of a scenario file | `synod lab run FILE` |
 //! | `shrink` | `1` shrinks the run | `synod lab shrink` |
 //! | `f`, `x` | adds a fault, removes the fault with this number | `--fault` |
@@ -16,6 +16,7 @@
 //! quick. So the branches of a run can share their base.
 
 mod forms;
+mod stored;
 
 use std::time::Duration;
 
@@ -25,6 +26,8 @@ use crate::entry::{Entry, Settings, Weakness};
 use crate::hunt::{Campaign, CampaignError};
 use crate::scenario::Scenario;
 use crate::{catalogue, suggest};
+
+pub use stored::stored_run;
 
 /// The number of seeds that are tried to show a weakness.
 pub const BREAK_RUNS: u64 = 500;
@@ -166,7 +169,13 @@ impl Base {
 
     /// Whether the run is shrunk, which takes many runs.
     pub fn shrinks(&self) -> bool {
-        self.shrinks || matches!(self.start, Start::Break(_))
+        self.shrinks || (matches!(self.start, Start::Break(_)) && self.stored().is_none())
+    }
+
+    /// The stored run that the key `break` names. A seed asks for a search instead.
+    fn stored(&self) -> Option<Scenario> {
+        let (Start::Break(weakness), None) = (&self.start, self.seed) else { return None };
+        stored_run(self.settings().ok()?.0, weakness)
     }
 
     /// Whether the plan may have any length, because it comes from a scenario or has parameters.
@@ -196,6 +205,9 @@ impl Base {
             }
             Start::Break(name) => {
                 self.refuse_with("break", &[("n", self.nodes.is_some())])?;
+                if let Some(stored) = self.stored() {
+                    return Ok(stored);
+                }
                 let entry = self.settings()?.0;
                 let weakness = weakness_of(entry, name)?;
                 let hunt = Hunt { seed: self.seed.unwrap_or(1), runs: BREAK_RUNS, ..Hunt::default() };

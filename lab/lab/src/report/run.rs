@@ -3,7 +3,7 @@
 use synod_sim::{Found, Run};
 
 use super::{exercised, fold, number, time, violation};
-use crate::scenario::{Parting, Scenario};
+use crate::scenario::{Parting, Scenario, is_unclaimed};
 use crate::shrink::{Shrunk, Size};
 
 /// The head of a run, with the assumptions that its world breaks.
@@ -41,13 +41,14 @@ pub fn verdicts(scenario: &Scenario, run: &Run) -> String {
         let Some(property) = scenario.entry.about().property(name) else { continue };
         let mark = match violated {
             Some(violated) if violated == name => "✗",
+            _ if run.exercised.unjudged(name).is_some_and(is_unclaimed) => "-",
             // The run ended at the first violation, so the others are unknown.
             Some(_) => "?",
             None if run.exercised.unjudged(name).is_some() => "?",
             None if run.exercised.is_judged_later(name) => "~",
             None => "✓",
         };
-        let unjudged = run.exercised.unjudged(name).filter(|_| violated.is_none());
+        let unjudged = run.exercised.unjudged(name).filter(|why| violated.is_none() || is_unclaimed(why));
         let unjudged = match unjudged {
             Some(reason) => format!(" Not judged: {reason}."),
             None if run.exercised.is_judged_later(name) => {

@@ -84,6 +84,12 @@ fn shortened(line: &str) -> String {
     format!("{}…{}", &line[..head], &line[tail..])
 }
 
+/// Whether a property is not judged because the settings do not claim it. A mechanism says so by
+/// the first words of its reason.
+pub(crate) fn is_unclaimed(reason: &str) -> bool {
+    reason.starts_with("it is claimed only with ")
+}
+
 /// The version of this build, for saved runs and exports.
 pub fn build() -> String {
     env!("CARGO_PKG_VERSION").to_owned()
@@ -170,6 +176,11 @@ impl Scenario {
     /// The selected properties that a run did not judge, each with the reason.
     pub fn unjudged<'a>(&'a self, run: &'a Run) -> impl Iterator<Item = (&'a str, &'a str)> {
         self.properties.iter().filter_map(|name| Some((name.as_str(), run.exercised.unjudged(name)?)))
+    }
+
+    /// Whether a run judged every selected property that its settings claim.
+    pub fn is_judged(&self, run: &Run) -> bool {
+        run.vacuous.is_none() && self.unjudged(run).all(|(_, reason)| is_unclaimed(reason))
     }
 
     /// The faults that never took effect in its run, unless a violation ended the run early.

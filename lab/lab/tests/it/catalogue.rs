@@ -91,15 +91,6 @@ fn every_need_has_a_weakness_that_breaks_it() {
     }
 }
 
-/// Properties that the default settings do not claim, or that only some runs are about.
-const UNCLAIMED: &[(&str, &str)] = &[
-    ("clocks", "converse"),
-    ("matrix-clock", "bounded log"),
-    ("quorum", "linearizability"),
-    ("quorum", "no stale read"),
-    ("quorum", "no lost write"),
-];
-
 /// Replays each story with its continuation, and checks that something happened in the story
 /// itself.
 #[test]
@@ -114,7 +105,7 @@ fn every_story_runs_the_same_twice_and_is_judged() {
         let longer = story.continued().map_or(story.plan.clone(), |longer| longer.plan);
         let judged = entry.run(longer, &settings).expect(name);
         let unjudged: Vec<(&str, &str)> = story.unjudged(&judged).collect();
-        let is_judged = unjudged.iter().all(|(property, _)| UNCLAIMED.contains(&(name, property)));
+        let is_judged = story.is_judged(&judged);
         let fine = replayed.same && run.vacuous.is_none() && judged.found.is_none() && shown && is_judged;
         (!fine).then(|| {
             format!(

@@ -33,6 +33,7 @@ impl Mechanism for SingleDecree {
         let mut config = Arc::new(if is_apart { separate(2, nodes - 1, nodes) } else { colocated(nodes) });
         settings.apply::<Node>(&mut config);
         EnsembleSubject::portable(Group::new(Arc::unwrap_or_clone(config), settings.duration("within")))
+            .overlooking(overlooked(settings, &["P2b", "P2c"]))
     }
 
     fn client_history(subject: &mut Self::Subject) -> Result<&mut ClientHistory, &'static str> {
@@ -148,6 +149,8 @@ static ABOUT: About = About {
         integer("prepare-quorum", 2, 1..=64),
         /// A known bug to switch on.
         word("bug", Flaws::NAMES),
+        /// A run ends when it breaks P2b or P2c, or goes on until two nodes disagree.
+        word("stop-at", RULE_OR_HARM),
     ],
     properties: properties![
         /// No two nodes ever learn different values.

@@ -35,13 +35,15 @@ impl Worker<Raft> for NoSnapshots {
 pub struct Group {
     group: synod_machine::Group<Raft>,
     clients: LogClients,
+    /// The properties whose violation does not end the run, each with the reason.
+    pub(super) overlooked: Vec<(&'static str, &'static str)>,
 }
 
 impl Group {
     /// `nodes` nodes with this configuration.
     pub fn new(nodes: u64, config: Config) -> Self {
         let group = synod_machine::Group::new(GroupConfig::new(config, (1..=nodes).map(NodeId)));
-        Group { group, clients: LogClients::new(PAUSE) }
+        Group { group, clients: LogClients::new(PAUSE), overlooked: Vec::new() }
     }
 
     /// The clients' history: a register, to which each command of the log writes.
@@ -97,7 +99,14 @@ impl Subject for Group {
 
     fn check(&mut self, view: &ClusterView<'_, Self>, step: &Step<'_, Raft>) -> Result<(), Violation> {
         self.clients.check_reads(&mut self.group.history.log, step)?;
-        described::check_step(&mut self.group, view, step)
+        match described::check_step(&mut self.group, view, step) {
+            Err(violation) if self.overlooked.iter().any(|(name, _)| *name == violation.property) => {
+                // Otherwise every later step of this node would fail the same check, and no other.
+                self.group.history.own.lost_data(step.node);
+                described::check_step(&mut self.group, view, step)
+            }
+            checked => checked,
+        }
     }
 
     fn heal(
@@ -116,6 +125,10 @@ impl Subject for Group {
 
     fn exercised(&self) -> Vec<(&'static str, u64)> {
         self.clients.exercised(&self.group.history.log, ["raft.reads served", "raft.committed"])
+    }
+
+    fn unjudged(&self) -> Vec<(&'static str, &'static str)> {
+        self.overlooked.clone()
     }
 
     fn message_kind(&self, message: &Message) -> &'static str {

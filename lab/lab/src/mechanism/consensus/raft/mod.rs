@@ -9,6 +9,7 @@ use synod_sim::{Delay, Fault, FaultKind, Plan, Standalone, Stream, Swarm};
 use super::shared::{self, ANY_YES_NO, has_option};
 use crate::client_history::ClientHistory;
 use crate::entry::*;
+use crate::mechanism::shorthand::{RULE_OR_HARM, overlooked};
 use crate::planted;
 
 mod elections;
@@ -31,7 +32,9 @@ impl Mechanism for PlainRaft {
     const CARD: &'static Card = &CARD;
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> Group {
-        Group::new(plan.nodes, config(plan, settings))
+        let mut group = Group::new(plan.nodes, config(plan, settings));
+        group.overlooked = overlooked(settings, &[guarantees::DURABLE_VOTES.name]);
+        group
     }
 
     fn client_history(subject: &mut Self::Subject) -> Result<&mut ClientHistory, &'static str> {
@@ -139,6 +142,8 @@ static ABOUT: About = About {
         word("leases", ANY_YES_NO),
         /// A known bug to switch on. Runs here have no transfers or changes of members.
         word("bug", Flaws::NAMES),
+        /// A run ends when a node has forgotten its vote, or goes on until that does harm.
+        word("stop-at", RULE_OR_HARM),
     ],
     properties: properties![
         guarantees::ELECTION_SAFETY,

@@ -25,6 +25,7 @@ impl Mechanism for Exchanges {
     fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
         let parties = Parties::new(settings, plan.nodes, Workload::Drawn(settings.duration("think")));
         EnsembleSubject::portable(if has_scene(plan) { parties.with_scene() } else { parties })
+            .overlooking(overlooked(settings, &["secrecy"]))
     }
 
     fn space(&self, settings: &Settings) -> Swarm {
@@ -145,6 +146,8 @@ const PARAMETERS: &[Parameter] = parameters![
     duration("hold-back", secs(2), ms(1)..=secs(86_400)),
     /// How long a client pauses between accesses, at most.
     duration("think", ms(500), ms(0)..=secs(60)),
+    /// A run ends when the adversary learns a key, or goes on until it deceives somebody.
+    word("stop-at", RULE_OR_HARM),
 ];
 
 const PROPERTIES: &[Property] = properties![

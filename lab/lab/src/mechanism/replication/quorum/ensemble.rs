@@ -203,14 +203,14 @@ impl Ensemble for Replicas {
     }
 
     fn unjudged(&self) -> Vec<(&'static str, &'static str)> {
-        const VECTORS: &str = "copies have vectors; --set versions=tags makes registers";
-        const TAGS: &str = "copies are registers; --set versions=vectors makes siblings";
-        match (self.has_tags(), self.registers.read) {
-            (true, 0) => vec![("linearizability", "nothing was read")],
-            (true, _) => vec![("no stale read", TAGS), ("no lost write", TAGS)],
-            (false, 0) => vec![("no stale read", "nothing was read"), ("no lost write", "nothing was read")],
-            (false, _) => vec![("linearizability", VECTORS)],
-        }
+        let (registers, siblings) = (&["linearizability"][..], &["no stale read", "no lost write"][..]);
+        let (claimed, unclaimed, reason) = match self.has_tags() {
+            true => (registers, siblings, "it is claimed only with versions=vectors"),
+            false => (siblings, registers, "it is claimed only with versions=tags"),
+        };
+        let unread =
+            claimed.iter().filter(|_| self.registers.read == 0).map(|name| (*name, "nothing was read"));
+        unread.chain(unclaimed.iter().map(|name| (*name, reason))).collect()
     }
 
     fn write_bytes(&self, record: &Record) -> usize {

@@ -38,6 +38,7 @@ impl Mechanism for ChordMechanism {
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> Self::Subject {
         EnsembleSubject::portable(ChordNodes::of(plan, settings))
+            .overlooking(overlooked(settings, &["one owner"]))
     }
 
     fn space(&self, settings: &Settings) -> Swarm {
@@ -144,6 +145,8 @@ static ABOUT: About = About {
         switch("original-join", false),
         /// Whether a joining node serves its keys before it has received them.
         switch("serve-at-once", false),
+        /// A run ends when a key has two owners, or goes on until a read misses a value.
+        word("stop-at", RULE_OR_HARM),
     ],
     properties: properties![
         /// Every member has a live successor in its list.
