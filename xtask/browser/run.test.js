@@ -261,7 +261,7 @@ test("a finding opens on its violation, and a figure on its first paragraph", as
 
 test("a shrunk run has the same finding in fewer events", async () => {
   const head = async (recipe) => api(origin, `runs/${(await api(origin, "runs", { recipe })).run}`);
-  const shrunk = await head("m=raft&break=forget-vote"),
+  const shrunk = await head("m=raft&break=forget-vote&s=1"),
     whole = await head(`m=raft&w=forget-vote&hunt=${shrunk.seed}`);
   assert.equal(whole.verdict.violated[0].property, shrunk.verdict.violated[0].property);
   assert.ok(shrunk.events < whole.events);

@@ -68,17 +68,12 @@ impl Live {
 
 fn passes(program: &Path, name: &str, faults: &[&str], is_timed: bool) -> bool {
     let label = if faults.is_empty() { name.to_owned() } else { format!("{name} with faults") };
-    let lab = |verb| {
-        let faults = faults.iter().flat_map(|fault| ["--fault", fault]);
-        Command::new(program).args(["lab", verb, name]).args(faults).output()
-    };
-    // Some mechanisms have a property that the default settings do not claim.
-    let unjudged = Some(if lab("run").is_ok_and(|output| output.status.code() == Some(2)) { 2 } else { 0 });
     let mut said = String::new();
     for _ in 0..TRIES_MAX {
         let begin = Instant::now();
-        let output = lab("live");
-        if output.as_ref().is_ok_and(|output| [Some(0), unjudged].contains(&output.status.code())) {
+        let flags = faults.iter().flat_map(|fault| ["--fault", fault]);
+        let output = Command::new(program).args(["lab", "live", name]).args(flags).output();
+        if output.as_ref().is_ok_and(|output| output.status.success()) {
             println!("ok      {label}, {:.1} s", begin.elapsed().as_secs_f64());
             return true;
         }
