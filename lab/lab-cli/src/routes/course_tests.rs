@@ -120,7 +120,8 @@ async fn every_stored_run_ends_in_its_harm() {
 #[test]
 fn the_harm_of_a_stored_run_comes_from_its_weakness_and_lasts() {
     let is_sound = |(mechanism, weakness): &(&str, &str)| {
-        let Scenario { entry, settings, plan, .. } = stored(mechanism, weakness);
+        let scenario = stored(mechanism, weakness);
+        let Scenario { entry, settings, plan, .. } = scenario.continued().unwrap_or(scenario);
         // A run that is stuck is cut short, but must still be stuck a minute later.
         let plan = if plan.heal.is_zero() { plan } else { Plan { heal: Duration::from_secs(60), ..plan } };
         let run = entry.run(plan.clone(), &settings).expect("it can be run");
@@ -160,7 +161,6 @@ const CHANGES: &[&str] = &[
     " logs ",
     " stores ",
     " drops ",
-    " updates ",
     " is now ",
     " wants to enter, and waits",
     " holds back",
