@@ -78,7 +78,7 @@ pub fn create(folder: &Path, crates: &Crates) -> io::Result<Vec<PathBuf>> {
     let files = [
         ("Cargo.toml", manifest.as_str()),
         ("src/main.rs", synod_sim::TEMPLATE),
-        (".gitignore", "/target\n"),
+        (".gitignore", "/target\n/failure.jsonl\n"),
     ];
     files
         .into_iter()

@@ -15,7 +15,7 @@
 //!   is deterministic.
 //! - [`shrink`]: makes a run with a violation as small as it can be. [`Timeline::proof`]: the
 //!   events behind a violation.
-//! - [`Diagram`]: the last events of a run as text. [`World::trace_to`]: all of them as JSON lines.
+//! - [`Diagram`]: the last events of a run as text. [`trace()`]: all of them as JSON lines.
 //!   [`Timeline`]: a run without the types of its machine, for exports and comparisons.
 //! - [`explore`]: a model checker, which tries every order of events in small worlds.
 //! - [`live`]: a world whose nodes are real processes. [`Codec`]: the encoding that they need.
@@ -88,7 +88,7 @@ pub use outcome::{Found, Phase, Run};
 pub use plan::{ClockShape, NODES_MAX, NetworkShape, Plan, PlanError, Sabotage, Tolerance};
 pub use program::{Codec, Encoded, Portable, Program};
 pub use released::*;
-pub use run::{run, run_twice};
+pub use run::{run, run_twice, trace};
 pub use shrink::{PlanRunner, Shrunk, Size, TRIES_MAX, shrink};
 pub use standalone::Standalone;
 pub use stream::{Odds, Stream};

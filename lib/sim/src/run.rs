@@ -1,4 +1,8 @@
-//! Runs a plan to its end, once, or twice to check that it is deterministic.
+//! Runs a plan to its end: once, with a trace, or twice to check that it is deterministic.
+
+use std::cell::RefCell;
+use std::fmt;
+use std::rc::Rc;
 
 use synod_machine::Mono;
 
@@ -12,6 +16,33 @@ use crate::{Found, Phase, Run, Subject, Violation, World};
 pub fn run<S: Subject>(plan: Plan, make: impl FnOnce(&Plan) -> S) -> Result<Run, PlanError> {
     let subject = make(&plan);
     Ok(World::new(plan, subject)?.run())
+}
+
+/// Runs a plan, and returns its trace, which `synod lab serve FILE` opens in a browser. `machine` is
+/// the name in its title.
+///
+/// # Errors
+/// When the plan cannot be run.
+pub fn trace<S: Subject>(
+    machine: &str,
+    plan: Plan,
+    make: impl FnOnce(&Plan) -> S,
+) -> Result<String, PlanError> {
+    struct Shared(Rc<RefCell<String>>);
+
+    impl fmt::Write for Shared {
+        fn write_str(&mut self, text: &str) -> fmt::Result {
+            self.0.borrow_mut().write_str(text)
+        }
+    }
+
+    let (subject, text) = (make(&plan), Rc::<RefCell<String>>::default());
+    let mut world = World::new(plan, subject)?;
+    // The steps of a violation are searched among the kept events.
+    world.keep(usize::MAX);
+    world.trace_to(machine, Box::new(Shared(text.clone()))).expect("a string takes every write");
+    world.run();
+    Ok(text.take())
 }
 
 /// Runs a plan twice, side by side, and compares the hashes of all records after every event. If

@@ -138,5 +138,10 @@ fn main() -> ExitCode {
     let result = hunt_and_explain(&Hunt::default(), |seed| worlds.plan(seed), subject);
     let result = result.expect("drawn worlds can be run");
     println!("{}", result.told);
+    if let Some(shrunk) = result.shrunk {
+        let trace = synod_sim::trace("counter", shrunk.plan, subject).expect("it has run before");
+        std::fs::write("failure.jsonl", trace).expect("the directory can be written");
+        println!("in a browser: synod lab serve failure.jsonl");
+    }
     if result.is_clean { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }

@@ -11,7 +11,7 @@ use synod_lab::{catalogue, suggest};
 use synod_sim::{Finding, PlanError};
 
 /// Options for the settings of a mechanism.
-#[derive(Debug, clap::Args)]
+#[derive(Debug, clap::Args, serde::Serialize, serde::Deserialize)]
 pub struct MechanismOptions {
     /// Set a parameter; `synod lab describe NAME` lists them
     #[arg(long, value_name = "NAME=VALUE")]

@@ -1,9 +1,11 @@
 //! `synod lab hunt`: simulates many seeds of a mechanism. Seeds of earlier findings run first, and
 //! new findings are saved.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
 use serde_json::json;
 use synod_cli_support::{Exit, Failure};
 use synod_lab::entry::{Entry, Settings};
@@ -11,9 +13,10 @@ use synod_lab::hunt::{Campaign, Outcome, Speed, Verdict};
 use synod_lab::replay::ReplayOptions;
 use synod_lab::report;
 use synod_lab::scenario::Scenario;
-use synod_sim::{Hunt, Run};
+use synod_sim::{Coverage, Hunt, Report, Run};
 
 use super::progress::{Interrupt, Progress};
+use super::share::{Share, Shares};
 use super::{common, output, serve};
 
 const EXAMPLES: &str = "\
@@ -30,9 +33,9 @@ too little to be conclusive.
 ";
 
 /// The default folder for findings.
-const FOLDER: &str = "sim-findings";
+pub const FOLDER: &str = "sim-findings";
 
-#[derive(Debug, clap::Args)]
+#[derive(Debug, clap::Args, Serialize, Deserialize)]
 #[command(before_help = EXAMPLES)]
 pub struct Arguments {
     /// The mechanism; `synod lab list` lists them
@@ -50,10 +53,11 @@ pub struct Arguments {
     #[arg(long, value_name = "S", default_value_t = 1)]
     seed: u64,
     /// Stop after this many minutes
-    #[arg(long, value_name = "M", value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
+    #[arg(long, value_name = "M", conflicts_with = "shares", value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
     minutes: Option<u64>,
     /// The number of threads, which does not affect the result [default: one per core]
     #[arg(long, value_name = "T", value_parser = clap::value_parser!(u32).range(1..=1_024))]
+    #[serde(skip)]
     threads: Option<u32>,
     /// Stop after this many violations
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
@@ -70,9 +74,108 @@ pub struct Arguments {
     /// Print JSON (schema synod-lab-hunt/2)
     #[arg(long)]
     json: bool,
+    #[command(flatten)]
+    #[serde(skip)]
+    shares: Shares,
+}
+
+/// The result of a share. One machine would have stopped at some violation, so the runs between two
+/// violations are counted apart.
+#[derive(Default, Serialize, Deserialize)]
+pub struct Part {
+    stretches: Vec<Stretch>,
+    took: Duration,
+}
+
+/// Consecutive seeds without a violation, and the seed with one that has ended them.
+#[derive(Default, Serialize, Deserialize)]
+struct Stretch {
+    runs: u64,
+    records: u64,
+    simulated: Duration,
+    vacuous: u64,
+    exercised: BTreeMap<String, u64>,
+    violating_seed: Option<String>,
 }
 
 pub fn run(arguments: &Arguments) -> Result<Exit, Failure> {
+    let campaign = campaign(arguments)?;
+    if let Some(share) = arguments.shares.chosen()? {
+        return run_share(arguments, campaign, share);
+    }
+    let deadline = arguments.minutes.map(|minutes| Duration::from_secs(60 * minutes));
+    let interrupt = Interrupt::listen();
+    let (outcome, took) = go(&campaign, deadline, &mut |_| !interrupt.came())?;
+    conclude(arguments, &campaign, &outcome, took)
+}
+
+/// Ctrl-C ends a share without a report, because a part of it would look like the whole.
+fn run_share(arguments: &Arguments, mut campaign: Campaign, share: Share) -> Result<Exit, Failure> {
+    let seeds = share.of(campaign.hunt.runs);
+    (campaign.hunt.seed, campaign.hunt.runs) =
+        (arguments.seed.wrapping_add(seeds.start), seeds.end - seeds.start);
+    // The machine that merges tries the saved findings, and saves the new ones.
+    campaign.findings = None;
+    let (mut stretches, mut open, mut exercised) = (Vec::new(), Stretch::default(), Coverage::default());
+    let counts =
+        |exercised: Coverage| exercised.iter().map(|(name, count)| (name.to_owned(), count)).collect();
+    let (outcome, took) = go(&campaign, None, &mut |run| {
+        if run.found.is_some() {
+            let (exercised, violating_seed) =
+                (counts(std::mem::take(&mut exercised)), Some(run.seed.to_string()));
+            stretches.push(Stretch { exercised, violating_seed, ..std::mem::take(&mut open) });
+        } else {
+            (open.runs, open.records, open.simulated) =
+                (open.runs + 1, open.records + run.records, open.simulated + run.simulated);
+            open.vacuous += u64::from(run.vacuous.is_some());
+            exercised.merge(&run.exercised);
+        }
+        true
+    })?;
+    // The run that ends a hunt is not passed on.
+    let violating_seed = outcome.report.violations.get(stretches.len()).map(|run| run.seed.to_string());
+    stretches.push(Stretch { exercised: counts(exercised), violating_seed, ..open });
+    share.print("hunt", json!(arguments), json!(Part { stretches, took }))
+}
+
+/// Repeats the runs with violations, and adds the counts of those that would have come before.
+pub fn merge(mut arguments: Arguments, parts: Vec<Part>, is_json: bool) -> Result<Exit, Failure> {
+    arguments.json |= is_json;
+    let mut campaign = campaign(&arguments)?;
+    let stretches = || parts.iter().flat_map(|part| &part.stretches);
+    let seeds = stretches().filter_map(|stretch| stretch.violating_seed.as_ref()?.parse().ok());
+    (campaign.hunt.first, campaign.hunt.runs) = (seeds.collect(), 0);
+    let (mut outcome, _) = go(&campaign, None, &mut |_| true)?;
+    let Outcome { report, saved, .. } = &mut outcome;
+    let (mut repeated, mut left) =
+        (campaign.hunt.first.iter(), report.runs.saturating_sub(saved.len() as u64));
+    let is_cut_short = report.violations.len() >= campaign.hunt.violations_max;
+    for stretch in stretches() {
+        if is_cut_short && left == 0 {
+            break;
+        }
+        add(report, stretch);
+        let Some(seed) = stretch.violating_seed.as_ref().and_then(|_| repeated.next()) else { continue };
+        left = left.saturating_sub(1);
+        if report.violations.iter().all(|run| run.seed != *seed) {
+            return Err(Failure::refused(format!(
+                "a share has found a violation with seed {seed}, but it does not repeat here"
+            )));
+        }
+    }
+    conclude(&arguments, &campaign, &outcome, parts.iter().map(|part| part.took).sum())
+}
+
+fn add(report: &mut Report, stretch: &Stretch) {
+    (report.runs, report.records) = (report.runs + stretch.runs, report.records + stretch.records);
+    (report.simulated, report.vacuous) =
+        (report.simulated + stretch.simulated, report.vacuous + stretch.vacuous);
+    let mut exercised = Coverage::default();
+    stretch.exercised.iter().for_each(|(name, count)| exercised.add(name, *count));
+    report.exercised.merge(&exercised);
+}
+
+fn campaign(arguments: &Arguments) -> Result<Campaign, Failure> {
     let entry = common::entry_of(&arguments.name)?;
     let mut settings = arguments.chosen.settings(entry)?;
     if !arguments.faults.is_empty() {
@@ -82,38 +185,49 @@ pub fn run(arguments: &Arguments) -> Result<Exit, Failure> {
     if arguments.history.is_some() && !entry.has_history() {
         return Err(output::no_history(entry, "its clients use no object that `synod check` knows"));
     }
-    let deadline = arguments.minutes.map(|minutes| Duration::from_secs(60 * minutes));
-    let runs = arguments.runs.unwrap_or(if deadline.is_some() { u64::MAX } else { 1_000 });
-    let folder = arguments.findings.clone().unwrap_or_else(|| PathBuf::from(FOLDER).join(entry.name()));
-    let campaign = Campaign {
-        entry,
-        settings: settings.clone(),
-        hunt: Hunt {
-            seed: arguments.seed,
-            runs,
-            violations_max: arguments.violations as usize,
-            threads: arguments.threads.unwrap_or(0) as usize,
-            twice: !arguments.once,
-            ..Hunt::default()
-        },
-        findings: Some(folder),
+    let hunt = Hunt {
+        seed: arguments.seed,
+        runs: arguments.runs.unwrap_or(if arguments.minutes.is_some() { u64::MAX } else { 1_000 }),
+        violations_max: arguments.violations as usize,
+        threads: arguments.threads.unwrap_or(0) as usize,
+        twice: !arguments.once,
+        ..Hunt::default()
     };
-    let interrupt = Interrupt::listen();
-    let mut progress = Progress::new(&format!("hunt {}", entry.name()), runs, deadline);
-    let outcome = campaign.go(&mut |report, _| {
+    let folder = arguments.findings.clone().unwrap_or_else(|| PathBuf::from(FOLDER).join(entry.name()));
+    Ok(Campaign { entry, settings, hunt, findings: Some(folder) })
+}
+
+/// Runs a campaign while `goes_on` agrees after each run. Returns its outcome and its time.
+fn go(
+    campaign: &Campaign,
+    deadline: Option<Duration>,
+    goes_on: &mut (dyn FnMut(&Run) -> bool + Send),
+) -> Result<(Outcome, Duration), Failure> {
+    let runs = campaign.hunt.runs.saturating_add(campaign.hunt.first.len() as u64);
+    let mut progress = Progress::new(&format!("hunt {}", campaign.entry.name()), runs, deadline);
+    let outcome = campaign.go(&mut |report, run| {
         progress.show(report.runs, &format!("violations {}", report.violations.len()));
-        !interrupt.came() && deadline.is_none_or(|deadline| progress.took() < deadline)
+        goes_on(run) && deadline.is_none_or(|deadline| progress.took() < deadline)
     });
     progress.clear();
-    let outcome = outcome.map_err(|error| Failure::internal(error.to_string()))?;
+    Ok((outcome.map_err(|error| Failure::internal(error.to_string()))?, progress.took()))
+}
+
+fn conclude(
+    arguments: &Arguments,
+    campaign: &Campaign,
+    outcome: &Outcome,
+    took: Duration,
+) -> Result<Exit, Failure> {
+    let (entry, settings) = (campaign.entry, &campaign.settings);
     if let Some(file) = &arguments.history {
         let bad = outcome.report.violations.first();
-        let plan = entry.plan(bad.map_or(arguments.seed, |run| run.seed), &settings);
+        let plan = entry.plan(bad.map_or(arguments.seed, |run| run.seed), settings);
         let scenario = Scenario::new(entry, settings.clone(), plan);
         let options = ReplayOptions { history: true, moments_max: 0, ..ReplayOptions::default() };
         output::write_history(file, &scenario, &common::replay(&scenario, &options)?)?;
     }
-    let summary = Summary { arguments, entry, settings: &settings, outcome: &outcome, took: progress.took() };
+    let summary = Summary { arguments, entry, settings, outcome, took };
     if arguments.json {
         output::print_json(&summary.document())?;
     } else {
@@ -237,7 +351,7 @@ impl Summary<'_> {
             "runs_per_second": speed.runs,
             "records_per_second": speed.records,
             "client_operations_per_second": speed.operations,
-            "exercised": report.exercised.iter().collect::<std::collections::BTreeMap<_, _>>(),
+            "exercised": report.exercised.iter().collect::<BTreeMap<_, _>>(),
             "violations": violations.collect::<Vec<_>>(),
         })
     }

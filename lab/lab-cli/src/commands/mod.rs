@@ -3,23 +3,29 @@
 //!
 //! The logic is in `synod_lab`. Reports go to standard output, progress to standard error.
 
+mod assignment;
 mod break_it;
 mod common;
 mod describe;
 mod diff;
 pub(crate) mod explore;
+mod external;
 mod figure;
+mod grade;
 mod hunt;
 mod list;
 mod live;
 mod measure;
+mod merge;
 mod new;
 mod output;
 mod progress;
 mod replay;
 mod run;
 mod serve;
+mod share;
 mod shrink;
+mod test;
 
 use clap::Subcommand;
 use synod_cli_support::{Exit, Failure};
@@ -36,6 +42,8 @@ Examples:
   synod lab break lamport-mutex           show how a mechanism can fail
   synod lab explore lamport-mutex         check every order of events
   synod lab measure --all                 reproduce the numbers in the papers
+  synod lab test broadcast ./my-node      test your own node, in any language
+  synod lab assignment clocks             begin the first assignment
 ";
 
 /// One of the laboratory's commands.
@@ -80,6 +88,14 @@ enum Command {
     Measure(measure::Arguments),
     /// Create a project with a state machine, a client and a bug to find
     New(new::Arguments),
+    /// Test a node in any language under one of Maelstrom's workloads
+    Test(Box<test::Arguments>),
+    /// List the assignments, or write the page and the skeleton of one
+    Assignment(assignment::Arguments),
+    /// Mark solutions of an assignment
+    Grade(grade::Arguments),
+    /// Join the reports of a hunt or a grading that ran on several machines
+    Merge(merge::Arguments),
 }
 
 /// Runs the command. A report goes to standard output.
@@ -100,5 +116,9 @@ pub fn run(arguments: &Arguments) -> Result<Exit, Failure> {
         Command::Diff(arguments) => diff::run(arguments),
         Command::Measure(arguments) => measure::run(arguments),
         Command::New(arguments) => new::run(arguments),
+        Command::Test(arguments) => test::run(arguments),
+        Command::Assignment(arguments) => assignment::run(arguments),
+        Command::Grade(arguments) => grade::run(arguments),
+        Command::Merge(arguments) => merge::run(arguments),
     }
 }

@@ -4,13 +4,16 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use synod_cli_support::{Exit, Failure};
+use synod_external::Language;
 use synod_lab::template::{Crates, create};
 
-use super::output;
+use super::external::quoted;
+use super::{assignment, output};
 
 const EXAMPLES: &str = "\
-Example:
+Examples:
   synod lab new my-machine && cd my-machine && cargo run
+  synod lab new my-node --language python
 ";
 
 /// The files of the libraries, by their paths in a checkout.
@@ -26,9 +29,29 @@ pub struct Arguments {
     /// [default: the checkout you are in, or else a copy in the project]
     #[arg(long, value_name = "DIR")]
     crates: Option<PathBuf>,
+    /// The language. In Python and JavaScript the project is a node for `synod lab test`
+    #[arg(long, default_value = "rust", value_parser = ["rust", "python", "javascript"])]
+    language: String,
 }
 
 pub fn run(arguments: &Arguments) -> Result<Exit, Failure> {
+    match arguments.language.as_str() {
+        "python" => node(&arguments.folder, Language::Python),
+        "javascript" => node(&arguments.folder, Language::JavaScript),
+        _ => machine(arguments),
+    }
+}
+
+fn node(folder: &Path, language: Language) -> Result<Exit, Failure> {
+    let names = assignment::create(folder, &[language.example(), language.library()])?;
+    let (folder, (file, _)) = (quoted(&folder.display().to_string()), language.example());
+    output::print(&format!(
+        "{names}\nThe node gives out unique ids, and has a deliberate bug. Find it:\n  cd {folder} && synod lab test unique-ids {file}\n"
+    ))?;
+    Ok(Exit::Fine)
+}
+
+fn machine(arguments: &Arguments) -> Result<Exit, Failure> {
     let (folder, copy) = (&arguments.folder, arguments.folder.join("synod"));
     let found =
         arguments.crates.clone().map_or_else(Crates::found, |it| Crates::Checkout(renamed(it, folder)));

@@ -41,7 +41,7 @@ pub struct Arguments {
     listen: Option<SocketAddr>,
 }
 
-fn parse_address(text: &str) -> Result<SocketAddr, String> {
+pub fn parse_address(text: &str) -> Result<SocketAddr, String> {
     let address =
         text.trim_start_matches("http://").trim_end_matches('/').replacen("localhost", "127.0.0.1", 1);
     address.parse().map_err(|_| "expected an IP address and a port, such as 127.0.0.1:7070".to_owned())
@@ -50,15 +50,20 @@ fn parse_address(text: &str) -> Result<SocketAddr, String> {
 pub fn run(arguments: &Arguments) -> Result<Exit, Failure> {
     let site = synod_check_cli::mount(routes::mount(Site::new()));
     let page = arguments.run.as_deref().map_or(Ok("/lab".to_owned()), |run| page_of(run, &site.runs()))?;
+    host(arguments.listen, site, &[(String::new(), page)])
+}
+
+/// Serves a site until Ctrl-C. It first prints the address of each page after its label.
+pub fn host(listen: Option<SocketAddr>, site: Site, pages: &[(String, String)]) -> Result<Exit, Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| Failure::internal(format!("cannot start the server: {error}")))?;
-    let served = runtime.block_on(serve(arguments.listen, site, &page));
+    let served = runtime.block_on(serve(listen, site, pages));
     // A simulation that is still running has nobody to answer.
     runtime.shutdown_background();
     served
 }
 
-async fn serve(listen: Option<SocketAddr>, site: Site, page: &str) -> Result<Exit, Failure> {
+async fn serve(listen: Option<SocketAddr>, site: Site, pages: &[(String, String)]) -> Result<Exit, Failure> {
     let listener = match TcpListener::bind(listen.unwrap_or(ADDRESS)).await {
         Err(_) if listen.is_none() => TcpListener::bind((ADDRESS.ip(), 0)).await,
         bound => bound,
@@ -66,7 +71,9 @@ async fn serve(listen: Option<SocketAddr>, site: Site, page: &str) -> Result<Exi
     let listener = listener.map_err(common::invalid(format!("--listen {}", listen.unwrap_or(ADDRESS))))?;
     let address = listener.local_addr()?;
     let announce = async {
-        output::print(&format!("http://{address}{page}\n"))?;
+        pages
+            .iter()
+            .try_for_each(|(label, page)| output::print(&format!("{label}http://{address}{page}\n")))?;
         if !address.ip().is_loopback() {
             note!("Note: the pages have no login, so anyone who reaches {address} can run simulations here");
         }

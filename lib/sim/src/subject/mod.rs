@@ -331,6 +331,11 @@ impl<'a, S: Subject> ClusterView<'a, S> {
         self.node(node).map(|node| node.version)
     }
 
+    /// Whether a fault has paused a node.
+    pub fn is_paused(&self, node: NodeId) -> bool {
+        self.node(node).is_some_and(|node| node.paused_until.is_some())
+    }
+
     /// Whether a node has lost its disk and never returns.
     pub fn lost(&self, node: NodeId) -> bool {
         self.node(node).is_some_and(|node| node.lost)

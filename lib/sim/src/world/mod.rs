@@ -26,7 +26,7 @@ mod waiting;
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use synod_machine::{Effect, Machine, NodeId, RequestId, TraceHeader};
+use synod_machine::{Effect, Input, Machine, NodeId, RequestId, TraceHeader};
 
 use self::core::Core;
 use crate::event::Event;
@@ -157,7 +157,33 @@ impl<S: Subject> World<S> {
         if self.core.ended {
             return false;
         }
-        if let Err(violation) = self.next_event() {
+        let result = self.next_event();
+        self.conclude(result, witness)
+    }
+
+    /// The time of the next event, or of the end of the phase if that comes first. A driver that
+    /// keeps the world in step with a real clock waits until then.
+    pub fn next_time(&self) -> Duration {
+        let phase_ends = self.core.phase_ends();
+        self.core.events.next_time().map_or(phase_ends, |at| at.min(phase_ends)).duration()
+    }
+
+    /// Gives a node the result of work that was done outside the world. The step happens at `time`,
+    /// but not after the [next event](World::next_time). A node that is down takes no step.
+    pub fn complete(&mut self, time: Duration, node: NodeId, done: <S::Machine as Machine>::Done) {
+        let Some(index) = self.core.index(node).filter(|_| !self.core.ended) else { return };
+        self.core.now = self.core.now.max(SimTime::of(time.min(self.next_time())));
+        let result = self.step(index, Input::Done(done), None);
+        self.conclude(result, &mut |_, _| Vec::new());
+    }
+
+    /// Ends the run if an event has violated a property. Returns whether the run continues.
+    fn conclude(
+        &mut self,
+        result: Result<(), Violation>,
+        witness: &mut dyn FnMut(&mut S, &Violation) -> Vec<RequestId>,
+    ) -> bool {
+        if let Err(violation) = result {
             if self.core.tracer.active() {
                 let requests = witness(&mut self.subject, &violation);
                 if !requests.is_empty() {

@@ -17,10 +17,7 @@ impl<S: Subject> World<S> {
     /// Handles the next event, or ends the phase when its time is over.
     pub(super) fn next_event(&mut self) -> Result<(), Violation> {
         self.core.check_bounded_work()?;
-        let phase_ends = match self.core.phase {
-            Phase::Safety => SimTime::of(self.core.plan.safety),
-            Phase::Heal => self.core.heal_ends,
-        };
+        let phase_ends = self.core.phase_ends();
         if self.core.mirror.is_some() && self.follow(phase_ends)? {
             return if self.has_just_progressed(self.core.now) { self.finish() } else { Ok(()) };
         }
@@ -180,6 +177,13 @@ impl<S: Subject> World<S> {
 }
 
 impl Core {
+    pub(super) fn phase_ends(&self) -> SimTime {
+        match self.phase {
+            Phase::Safety => SimTime::of(self.plan.safety),
+            Phase::Heal => self.heal_ends,
+        }
+    }
+
     fn check_bounded_work(&self) -> Result<(), Violation> {
         if self.records >= self.plan.records_max {
             let sentence = format!(

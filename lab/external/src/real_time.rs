@@ -1,0 +1,88 @@
+//! Keeps a world in step with the clock, for nodes that have timers of their own.
+
+use std::cell::RefMut;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use synod_machine::NodeId;
+use synod_sim::{ALL_STARTED, Plan, PlanError, World};
+
+use crate::clients::Clients;
+use crate::node::Done;
+use crate::process::Process;
+use crate::recording::{Recorder, Recording};
+use crate::trial::Trial;
+
+/// The world's time stands still during an event that takes longer, such as the start of a process.
+/// The replies that wait meanwhile would otherwise be late.
+const EVENT_TIME_MAX: Duration = Duration::from_millis(20);
+/// The longest time between two reports of progress.
+const WAIT_MAX: Duration = Duration::from_millis(200);
+
+impl Trial {
+    /// Runs a plan in real time. The nodes' standard error goes to files in `logs`, and `progress`
+    /// gets the time since the start.
+    pub fn in_real_time(
+        &self,
+        plan: &Plan,
+        logs: &Path,
+        progress: &mut dyn FnMut(Duration),
+    ) -> Result<Recording, PlanError> {
+        let mut recorder = Recorder::new(self.world(plan, false, Some(logs))?, &self.setup);
+        // No message may leave before all nodes can take it.
+        let mut goes_on = true;
+        while goes_on && recorder.world.next_time() < ALL_STARTED {
+            goes_on = recorder.advance();
+        }
+        let mut origin = Instant::now();
+        while goes_on {
+            let due = recorder.world.next_time().saturating_sub(ALL_STARTED + origin.elapsed());
+            let printers = wait(&recorder.world, due.min(WAIT_MAX));
+            let now = ALL_STARTED + origin.elapsed();
+            printers.into_iter().for_each(|node| recorder.world.complete(now, node, Done::Printed));
+            goes_on = recorder.world.view().machines().all(|(_, node)| node.trouble.is_none()); //INTERIM
+            while goes_on && recorder.world.next_time() <= now {
+                let began = Instant::now();
+                goes_on = recorder.advance();
+                origin += Some(began.elapsed()).filter(|took| *took > EVENT_TIME_MAX).unwrap_or_default();
+            }
+            progress(now);
+        }
+        let silences = self.silences(&recorder.world);
+        let mut recording = recorder.finish(&self.setup);
+        recording.details += &silences;
+        Ok(recording)
+    }
+
+    /// Names the nodes that have stopped printing, because a verdict may not notice one of them.
+    fn silences(&self, world: &World<Clients>) -> String {
+        let mut text = String::new();
+        for (id, node) in world.view().machines().filter(|(_, node)| node.unanswered >= 2) {
+            let Some(process) = &mut *node.process.borrow_mut() else { continue };
+            let (name, last_lines) =
+                (self.names(world.plan()).of(id), process.trouble(String::new()).last_lines);
+            text += &format!(
+                "{name} has printed nothing during its last {} requests.\n{last_lines}",
+                node.unanswered
+            );
+        }
+        text
+    }
+}
+
+/// Serves the pipes of the nodes that run, and returns those that have printed something.
+fn wait(world: &World<Clients>, timeout: Duration) -> Vec<NodeId> {
+    let (view, mut nodes, mut held) = (world.view(), Vec::new(), Vec::new());
+    for (id, node) in view.machines() {
+        let Ok(mut process) = RefMut::filter_map(node.process.borrow_mut(), Option::as_mut) else { continue };
+        process.pause(view.is_paused(id));
+        if !view.is_paused(id) {
+            nodes.push(id);
+            held.push(process);
+        }
+    }
+    let mut processes: Vec<&mut Process> = held.iter_mut().map(|process| &mut **process).collect();
+    let has_news = processes.iter().any(|process| process.has_news());
+    Process::wait(&mut processes, if has_news { Duration::ZERO } else { timeout });
+    nodes.into_iter().zip(processes).filter(|(_, process)| process.has_news()).map(|(node, _)| node).collect()
+}
