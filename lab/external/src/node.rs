@@ -67,8 +67,8 @@ pub struct Node {
     pub trouble: Option<Trouble>,
     /// The message or request of the last step.
     pub input: Option<Message>,
-    /// In real time: the requests since the process has last printed.
-    pub unanswered: u64,
+    /// In real time: when the first request came that no output has followed.
+    pub silent_since: Option<Instant>,
     is_reusable: bool,
     outlet: Outlet,
 }
@@ -90,7 +90,7 @@ impl Node {
         let (name, held) = (cluster.names.of(me), VecDeque::new());
         let outlet = Outlet { cluster, name, written: None, synced: None, held, state: Vec::new() };
         let process = RefCell::new(None);
-        Node { process, trouble: None, input: None, unanswered: 0, is_reusable: false, outlet }
+        Node { process, trouble: None, input: None, silent_since: None, is_reusable: false, outlet }
     }
 
     /// The first letter of the state's entry `role`.
@@ -112,7 +112,7 @@ impl Node {
             Input::Start { saved } => return self.start(process, cx, &saved, fx),
             Input::Receive { message, .. } | Input::Done(Done::Answer(message)) => message,
             Input::Command { id, command } => {
-                self.unanswered += 1;
+                self.silent_since.get_or_insert_with(Instant::now);
                 command.numbered(id.0)
             }
             Input::Fire(Text(name)) => outlet.own(&json!({ "type": "timer", "name": name })),
@@ -125,7 +125,7 @@ impl Node {
                 return Ok(());
             }
             Input::Done(Done::Printed) => {
-                self.unanswered = 0;
+                self.silent_since = None;
                 while let Some((message, bytes)) = process.take()? {
                     outlet.route(message, bytes, fx)?;
                 }

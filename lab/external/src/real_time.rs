@@ -57,14 +57,15 @@ impl Trial {
     /// Names the nodes that have stopped printing, because a verdict may not notice one of them.
     fn silences(&self, world: &World<Clients>) -> String {
         let mut text = String::new();
-        for (id, node) in world.view().machines().filter(|(_, node)| node.unanswered >= 2) {
-            let Some(process) = &mut *node.process.borrow_mut() else { continue };
-            let (name, last_lines) =
-                (self.names(world.plan()).of(id), process.trouble(String::new()).last_lines);
-            text += &format!(
-                "{name} has printed nothing during its last {} requests.\n{last_lines}",
-                node.unanswered
-            );
+        for (id, node) in world.view().machines() {
+            let silence = node
+                .silent_since
+                .map(|since| since.elapsed())
+                .filter(|silence| *silence > self.setup.timeout / 2);
+            let (Some(silence), Some(process)) = (silence, &mut *node.process.borrow_mut()) else { continue };
+            let (name, seconds) = (self.names(world.plan()).of(id), silence.as_secs_f64());
+            text += &format!("{name} has printed nothing in the {seconds:.1} s since a request.\n");
+            text += &process.trouble(String::new()).last_lines;
         }
         text
     }

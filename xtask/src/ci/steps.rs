@@ -132,6 +132,9 @@ pub const STEPS: &[Step] = &[
             "lib/sim/src/",
             "xtask/src/live.rs",
         ]),
+    step(Processes, "nodes", 20, "the assignments and the workloads judge nodes in Python and JavaScript")
+        .runs("cargo test --workspace --test nodes -- --ignored")
+        .after_changes(&["lab/external/"]),
     step(Processes, "shards", 6, "etcdctl also works on ten shards")
         .runs("xtask interop --short --shards --suites none --program <synod>")
         .after_changes(&["shard", "xtask/src/interop/"]),

@@ -66,7 +66,8 @@ const MAY_USE: &[(&str, &[&str])] = &[
         "available-server",
         &["cli-support", "available", "machine", "run", "sim", "storage", "check", "transport", "trial"],
     ),
-    ("lab-cli", &["cli-support", "check-cli", "lab", "live", "sim", "web"]),
+    ("external", &["machine", "sim", "check"]),
+    ("lab-cli", &["cli-support", "check-cli", "external", "lab", "live", "sim", "web"]),
     ("test-servers", &["api", "grpc", "server", "trial"]),
     (
         "synod",

@@ -112,7 +112,7 @@ impl Judge for Clocks {
                 Some(_) => "happened after",
             };
             let clause = format!(
-                "{relation} {other}, but has the time {}, and that one {}",
+                "{relation} {other}, but their times are {} and {}",
                 self.show(&stamp),
                 self.show(other_stamp)
             );

@@ -24,7 +24,7 @@ pub struct History {
     /// No model stands for read uncommitted.
     models: Vec<Model>,
     /// The requests, in the order of their invocation.
-    requests: Vec<RequestId>,
+    requests: Vec<(RequestId, String)>,
     /// The process of each client. A client whose request may still take effect becomes a new one.
     processes: BTreeMap<usize, u64>,
     process_count: u64,
@@ -45,7 +45,7 @@ impl History {
 
     /// `line` has the operation's `f`, `key` and `value`.
     pub fn invoke(&mut self, call: &Call, line: Value) {
-        self.requests.push(call.id);
+        self.requests.push((call.id, call.words()));
         self.add(call, "invoke", call.sent, line);
     }
 
@@ -101,8 +101,15 @@ impl History {
                     let core = explained.core.iter().flat_map(|core| core.operations.clone());
                     let operations =
                         breach.witness.iter().map(|operation| operation.id.0 as usize).chain(core);
-                    let witness = operations.filter_map(|index| self.requests.get(index).copied()).collect();
-                    let violation = Violation::new(CONSISTENCY, [], breach.sentence.trim_end_matches('.'));
+                    let requests: Vec<_> = operations.filter_map(|index| self.requests.get(index)).collect();
+                    let culprit = requests.first().map_or("the history", |(_, words)| words);
+                    let anomaly =
+                        breach.anomaly.as_ref().map_or(String::new(), |name| format!(" ({})", name.class));
+                    let sentence = format!("{culprit} breaks {}{anomaly}", explained.judgement.model.title());
+                    let (violation, witness) = (
+                        Violation::new(CONSISTENCY, [], sentence),
+                        requests.iter().map(|(id, _)| *id).collect(),
+                    );
                     return Err(Box::new(Explained {
                         violation,
                         details: report(&log, &answer, COLUMNS),

@@ -42,6 +42,13 @@ impl Progress {
         }
     }
 
+    /// Shows a stage whose length is not known.
+    pub fn show_stage(&mut self, what: &str) {
+        if self.line.is_due() {
+            self.line.show(&format!("{}  {what}", self.title));
+        }
+    }
+
     /// Shows the progress of an exploration.
     pub fn show_counts(&mut self, counts: &Counts) {
         if self.line.is_due() {

@@ -22,5 +22,7 @@ mod released;
 mod serving;
 mod setups;
 mod shards;
+#[cfg(feature = "lab")]
+mod shares;
 mod standby;
 mod take_over;

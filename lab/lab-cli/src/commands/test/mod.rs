@@ -8,7 +8,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::json;
-use synod_cli_support::progress::ProgressLine;
 use synod_cli_support::{Exit, Failure};
 use synod_external::{MAELSTROM, Program, Recording, Trial};
 use synod_lab::report::{self, fold, number};
@@ -146,10 +145,11 @@ fn simulate(trial: &Trial, arguments: &Arguments) -> Result<Tested, Failure> {
     let hunted = trial
         .hunt(arguments.seed, runs, &mut |hunted| progress.show(hunted.runs, ""))
         .map_err(common::invalid_plan)?;
-    let steps_per_second = Some(hunted.steps as f64 / progress.took().as_secs_f64());
+    let steps_per_second =
+        hunted.failure.is_none().then(|| hunted.steps as f64 / progress.took().as_secs_f64());
     let recording = match &hunted.failure {
         Some((seed, violation)) => {
-            trial.explain(*seed, violation, &mut || progress.show(hunted.runs, "shrinking"))
+            trial.explain(*seed, violation, &mut || progress.show_stage("shrinking a failed run"))
         }
         None => trial.record(&trial.setup.plan(arguments.seed)),
     };
@@ -167,19 +167,13 @@ fn in_real_time(trial: &Trial, arguments: &Arguments, folder: &Path) -> Result<T
     // The nodes append to their logs, also after a restart.
     (0..=synod_external::NODES_MAX)
         .for_each(|node| drop(std::fs::remove_file(folder.join(format!("n{node}.log")))));
-    let (mut line, length) = (ProgressLine::new(), trial.setup.length);
-    let mut progress = |now: Duration| {
-        if line.is_due() {
-            let stage = if now < length {
-                format!("{} of {} s", now.as_secs(), length.as_secs())
-            } else {
-                "the nodes recover".to_owned()
-            };
-            line.show(&format!("test {}  {stage}", arguments.workload));
-        }
+    let mut progress = Progress::new(&format!("test {}", arguments.workload), 1, None);
+    let mut show = |now: Duration| match trial.setup.length.checked_sub(now) {
+        Some(left) => progress.show_stage(&format!("{} s of requests left", left.as_secs())),
+        None => progress.show_stage("the nodes recover"),
     };
-    let recording = trial.in_real_time(&trial.setup.plan(arguments.seed), folder, &mut progress);
-    line.clear();
+    let recording = trial.in_real_time(&trial.setup.plan(arguments.seed), folder, &mut show);
+    progress.clear();
     Ok(Tested {
         recording: recording.map_err(common::invalid_plan)?,
         seed: None,
@@ -192,6 +186,7 @@ fn text(trial: &Trial, tested: &Tested, failed: Option<&Failed>, folder: &Path) 
     let (setup, recording) = (&trial.setup, &tested.recording);
     let how = match tested.steps_per_second {
         Some(speed) => format!("in simulated time, {} steps a second", report::rate(speed)),
+        None if setup.is_simulated => "in simulated time".to_owned(),
         None => format!("for {} in real time", report::time(setup.length)),
     };
     let faults = if setup.faults.is_empty() {
