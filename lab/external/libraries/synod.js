@@ -110,7 +110,7 @@ function step({ src, body, now, wall, inspect: isInspected }) {
   const handler = Reflect.get(node, `on_${body.type}`);
   if (own === "stop" && require.main) {
     for (const file of Object.keys(require.cache)) if (file !== __filename) delete require.cache[file];
-    require(require.main.filename);
+    require("node:module").runMain(require.main.filename);
   } else if (own === "start") {
     Math.random = generator(body.seed);
     node.start(body.saved);

@@ -2,8 +2,8 @@
 
 use crate::setup::Setup;
 use crate::workload::{
-    BROADCAST, COMMIT, COMMIT_WITHOUT_FAULTS, ELECTION, FAILOVER, LAMPORT, LIN_KV, REPLICATION, VECTOR,
-    Workload,
+    BROADCAST_TO_ALL, COMMIT, COMMIT_WITHOUT_FAULTS, ELECTION, FAILOVER, LAMPORT, LIN_KV, REPLICATION,
+    VECTOR, Workload,
 };
 
 /// An assignment.
@@ -84,15 +84,15 @@ pub const ASSIGNMENTS: &[Assignment] = &[
         test("vector-faults", 25, 8, &VECTOR, 4, "slow duplicate lose jump"),
     },
     assignment! { "broadcast":
-        test("calm", 20, 4, &BROADCAST, 5, ""),
-        test("loss", 20, 8, &BROADCAST, 5, "lose duplicate"),
-        test("partitions", 20, 8, &BROADCAST, 5, "partition"),
-        test("crashes", 25, 16, &BROADCAST, 3, "crash partition"),
-        test("rest", 15, 4, &BROADCAST, 5, "lose").with(|setup| setup.must_rest = true),
+        test("calm", 20, 4, &BROADCAST_TO_ALL, 5, ""),
+        test("loss", 20, 8, &BROADCAST_TO_ALL, 5, "lose duplicate"),
+        test("partitions", 20, 8, &BROADCAST_TO_ALL, 5, "partition"),
+        test("crashes", 25, 16, &BROADCAST_TO_ALL, 3, "crash partition"),
+        test("rest", 15, 4, &BROADCAST_TO_ALL, 5, "lose").with(|setup| setup.must_rest = true),
     },
     assignment! { "primary-backup":
         test("calm", 20, 4, &REPLICATION, 2, ""),
-        test("loss", 20, 8, &REPLICATION, 2, "lose duplicate slow"),
+        test("loss", 20, 16, &FAILOVER, 2, "lose duplicate slow"),
         test("failover", 30, 32, &FAILOVER, 2, "partition lose slow pause"),
         test("crashes", 30, 32, &FAILOVER, 2, "crash duplicate"),
     },

@@ -39,9 +39,11 @@ pub struct Clients {
     /// The node of each client. The first clients have one node each, and send the last reads.
     homes: Vec<NodeId>,
     pending: BTreeMap<RequestId, Call>,
-    /// Whether a request of each kind has succeeded. In simulated time, only those count that were
-    /// sent after the faults.
+    /// Whether a request of each kind has succeeded. In simulated time, the count begins anew when
+    /// the faults end.
     has_succeeded: BTreeMap<&'static str, bool>,
+    /// A kind of request that had not succeeded by then.
+    untried: Option<&'static str>,
     /// The nodes that run after the faults, and the time at which those ended.
     healed: Option<(Vec<NodeId>, Duration)>,
     quiet_since: Option<Duration>,
@@ -80,6 +82,7 @@ impl Clients {
             services: Services::new(plan.seed),
             pending: BTreeMap::new(),
             has_succeeded: BTreeMap::new(),
+            untried: None,
             healed: None,
             quiet_since: None,
             last_failure: String::new(),
@@ -133,7 +136,7 @@ impl Clients {
         };
         let message = Message::new(&format!("c{}", client + 1), &names.of(node), &request);
         let (kind, id) = (message.kind(), clients.send(client as u64, node, message));
-        if !self.setup.is_simulated {
+        if !self.setup.is_simulated || self.healed.is_none() {
             self.has_succeeded.entry(kind).or_default();
         }
         let call = Call { id, client, node, name: names.of(node), kind, request, sent: now, is_last };
@@ -161,7 +164,7 @@ impl Clients {
             return Err(call.violation("availability", &self.last_failure));
         }
         let counts =
-            !self.setup.is_simulated || self.healed.as_ref().is_some_and(|(_, since)| call.sent >= *since);
+            !self.setup.is_simulated || self.healed.as_ref().is_none_or(|(_, since)| call.sent >= *since);
         self.has_succeeded.entry(call.kind).and_modify(|has_succeeded| *has_succeeded |= is_answer && counts);
         self.judge.end(call, outcome, now)?;
         // A run that ends soon after its violation is easier to shrink. Real nodes would not wait.
@@ -182,8 +185,15 @@ impl Clients {
 
     /// A clause about a kind of request that has not succeeded.
     fn unproven(&self) -> Option<String> {
-        let (kind, _) = self.has_succeeded.iter().find(|(_, has_succeeded)| !**has_succeeded)?;
-        Some(format!("no request `{kind}` has succeeded"))
+        let kind = self.has_succeeded.iter().find(|(_, has_succeeded)| !**has_succeeded);
+        kind.map(|(kind, _)| format!("no request `{kind}` has succeeded")).or_else(|| self.judge.unproven())
+    }
+
+    /// Why the run proves nothing, if so.
+    pub fn doubt(&self) -> Option<String> {
+        let untried =
+            self.untried.map(|kind| format!("no request `{kind}` has succeeded before the faults ended"));
+        untried.or_else(|| self.judge.doubt())
     }
 
     fn has_recovered(&self, now: Duration) -> bool {
@@ -317,7 +327,9 @@ impl Subject for Clients {
     ) -> Result<(), Violation> {
         self.healed = Some((survivors.to_vec(), clients.now().since_start()));
         if self.setup.is_simulated {
-            self.has_succeeded = self.setup.workload.requests.iter().map(|kind| (*kind, false)).collect();
+            let kinds = self.setup.workload.requests.iter().copied();
+            self.untried = kinds.clone().find(|kind| self.has_succeeded.get(kind) != Some(&true));
+            self.has_succeeded = kinds.map(|kind| (kind, false)).collect();
         }
         self.judge.heal();
         self.tick(clients)

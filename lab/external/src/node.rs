@@ -25,6 +25,8 @@ use crate::services::SERVICES;
 const SIMULATOR: &str = "synod";
 /// The most that all nodes print in a simulated run. It bounds the messages in flight and the disks.
 const RUN_BYTES_MAX: usize = 64 << 20;
+/// The mean time of the steps of a simulated run, once they have taken as long as a single one may.
+const MEAN_STEP_TIME_MAX: Duration = Duration::from_millis(10);
 /// The longest timer, in milliseconds.
 const TIMER_MILLIS_MAX: f64 = 1e9;
 
@@ -41,6 +43,8 @@ pub struct Cluster {
     pub logs: Option<PathBuf>,
     pub delivered: Cell<u64>,
     pub printed_bytes: Cell<usize>,
+    /// The real time of all steps.
+    pub spent: Cell<Duration>,
 }
 
 /// The news of a node that no other node has sent.
@@ -187,11 +191,18 @@ impl Outlet {
             [cx.now.since_start(), cx.wall.since_epoch].map(|time| time.as_micros() as f64 / 1e3);
         let inspect = if self.cluster.is_inspected { r#","inspect":true"# } else { "" };
         process.send(&message.line(id, format_args!(r#","now":{now},"wall":{wall}{inspect}"#)))?;
-        let (deadline, seconds) = (Instant::now() + ANSWER_TIME_MAX, ANSWER_TIME_MAX.as_secs());
+        let (began, seconds, spent) = (Instant::now(), ANSWER_TIME_MAX.as_secs(), &self.cluster.spent);
+        if spent.get() > ANSWER_TIME_MAX + MEAN_STEP_TIME_MAX * id as u32 {
+            let millis = spent.get().as_millis() / u128::from(id);
+            return Err(format!(
+                "is too slow: a step takes {millis} ms on average; does it sleep instead of setting a timer?"
+            ));
+        }
         let late = || format!("has not printed `done` within {seconds} s after `{message:?}`");
         loop {
-            match process.take_by(deadline)?.ok_or_else(late)? {
+            match process.take_by(began + ANSWER_TIME_MAX)?.ok_or_else(late)? {
                 (done, _) if done.dest() == SIMULATOR && done.kind() == "done" => {
+                    self.cluster.spent.update(|spent| spent + began.elapsed());
                     if self.cluster.is_inspected {
                         self.keep_state(&done, process.fresh_log());
                     }

@@ -78,6 +78,11 @@ impl Program {
         self.is_simulated
     }
 
+    /// Ends the processes that wait for another life.
+    pub fn end_idle_processes(&self) {
+        self.idle.lock().unwrap_or_else(PoisonError::into_inner).clear();
+    }
+
     /// A process that waits for `init`.
     pub(crate) fn process(&self) -> Result<Process, Trouble> {
         let idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner).pop();

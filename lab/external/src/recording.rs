@@ -96,7 +96,7 @@ impl Recorder {
         Recording {
             plan: world.plan().clone(),
             violation: run.found.map(|found| found.violation),
-            doubt: clients.judge.doubt().or(run.vacuous),
+            doubt: clients.doubt().or(run.vacuous),
             details: clients.details.clone(),
             diagram: if setup.is_simulated { world.draw(&diagram) } else { String::new() },
             figures,

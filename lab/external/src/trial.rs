@@ -5,9 +5,7 @@ use std::cell::Cell;
 use std::path::Path;
 use std::sync::Arc;
 
-use synod_sim::{
-    Found, Plan, PlanError, PlanRunner, Run, Shown, Timeline, TimelineEvent, Violation, World, shrink,
-};
+use synod_sim::{Plan, PlanError, PlanRunner, Run, Shown, Timeline, TimelineEvent, Violation, World, shrink};
 
 use crate::clients::Clients;
 use crate::message::Names;
@@ -68,7 +66,7 @@ impl Trial {
             let (plan, is_repeated) = (self.setup.plan(seed), seed % TWICE_EVERY == 1);
             let mut world = self.world(&plan, false, None)?;
             let run = world.run();
-            let doubt = world.into_subject().judge.doubt().or(run.vacuous.clone());
+            let doubt = world.into_subject().doubt().or(run.vacuous.clone());
             let mut violation = run.found.as_ref().map(|found| found.violation.clone());
             // A node that hangs would cost its time limit again.
             if violation.as_ref().map_or(is_repeated, |violation| violation.property != PROTOCOL) {
@@ -138,6 +136,7 @@ impl Trial {
             logs: logs.map(Path::to_owned),
             delivered: Cell::new(0),
             printed_bytes: Cell::new(0),
+            spent: Cell::default(),
         };
         World::new(plan.clone(), Clients::new(&self.setup, plan, cluster))
     }
@@ -183,10 +182,14 @@ impl PlanRunner for Shrinker<'_> {
             return Err(PlanError::Needs(Vec::new()));
         }
         let run = self.trial.world(plan, false, None)?.run();
+        let property = run.found.as_ref().map(|found| found.violation.property.as_str());
         // A node that breaks the protocol may also hang, so the shrinking ends here.
-        let is_broken = matches!(&run.found, Some(Found { violation, .. }) if violation.property == PROTOCOL);
-        self.steps.set(self.steps.get() + if is_broken { SHRINK_STEPS_MAX } else { run.records });
-        Ok(run)
+        self.steps
+            .set(self.steps.get() + if property == Some(PROTOCOL) { SHRINK_STEPS_MAX } else { run.records });
+        // No node can make progress with requests that it never gets.
+        let is_unfair =
+            matches!(property, Some("liveness" | "availability")) && !plan.commands_lost.is_empty();
+        if is_unfair { Err(PlanError::Needs(Vec::new())) } else { Ok(run) }
     }
 
     fn timeline(&self, plan: &Plan) -> Result<Timeline, PlanError> {

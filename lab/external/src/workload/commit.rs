@@ -31,6 +31,8 @@ const COORDINATOR: NodeId = NodeId(1);
 struct Commit {
     nodes: u64,
     must_commit: bool,
+    /// The first transaction after the faults.
+    first_late: usize,
     /// The ids are the indices.
     transactions: Vec<Transaction>,
     /// The requests that each client has yet to send for its transaction, the next one last.
@@ -105,6 +107,17 @@ impl Judge for Commit {
             (first, source) if *first != said => says("agreement", format!("{source} said {first}")),
             _ => Ok(()),
         }
+    }
+
+    fn heal(&mut self) {
+        self.first_late = self.transactions.len();
+    }
+
+    fn unproven(&self) -> Option<String> {
+        let mut outcomes = self.transactions[self.first_late..].iter().flat_map(|it| &it.outcome);
+        outcomes
+            .all(|(outcome, _)| outcome != "committed")
+            .then(|| "no new transaction has committed".to_owned())
     }
 
     fn missing(&self, survivors: &[NodeId], _: Names) -> Option<String> {

@@ -80,7 +80,7 @@ pub use commit::{COMMIT, COMMIT_WITHOUT_FAULTS};
 pub use election::ELECTION;
 pub use failover::{FAILOVER, REPLICATION};
 pub use registers::LIN_KV;
-pub use set::BROADCAST;
+pub use set::BROADCAST_TO_ALL;
 
 /// The clients of one run. It makes their requests, and checks the properties.
 #[allow(unused_variables, reason = "the defaults do nothing")]
@@ -110,6 +110,11 @@ pub trait Judge {
 
     /// All faults have ended.
     fn heal(&mut self) {}
+
+    /// What further requests must still achieve after the faults, as a clause.
+    fn unproven(&self) -> Option<String> {
+        None
+    }
 
     /// What has yet to happen after the faults, as a clause.
     fn missing(&self, survivors: &[NodeId], names: Names) -> Option<String> {

@@ -17,6 +17,7 @@ pub const BROADCAST: Workload = Workload {
     judge: |_, _| Set::boxed(["broadcast", "message", "messages"]),
     ..G_SET
 };
+pub const BROADCAST_TO_ALL: Workload = Workload { has_topology: false, ..BROADCAST };
 pub const G_SET: Workload = Workload {
     name: "g-set",
     properties: &["convergence", "integrity"],

@@ -191,6 +191,7 @@ fn two_phase_commit() {
                 "self.decide(int(name), \"aborted\")",
                 "self.decide(int(name), \"committed\")",
             ),
+            ("loss", "liveness", "self.decide(txn, \"committed\")", "self.decide(txn, \"aborted\")"),
             ("calm", "validity", "self.decide(txn, \"committed\")", "self.decide(txn, \"aborted\")"),
             (
                 "partitions",

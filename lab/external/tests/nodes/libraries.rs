@@ -6,6 +6,7 @@ use crate::{Node, changed, hunt};
 
 fn check(language: Language, (fix_before, fix): (&str, &str), [count, impure, global]: [&str; 3]) {
     let (file, text) = language.example();
+    let text = &text.replace("\nrun(Ids);", "\nif (require.main === module) run(Ids);");
     let trial = |text: &str| {
         let node = Node::start(file, text, &[]).unwrap();
         (node.under("unique-ids"), node)

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use synod_external::{MAELSTROM, Trial, transaction_models};
 
-use crate::{Node, hunt};
+use crate::{Node, changed, hunt};
 
 /// The violated property, if any, of `store.py` with these arguments.
 fn verdict(arguments: [&str; 3], adjust: impl Fn(&mut Trial)) -> Option<String> {
@@ -60,4 +60,42 @@ fn a_weaker_model_allows_stale_reads() {
             |trial: &mut Trial| trial.setup.models = transaction_models(&[model.to_owned()]).unwrap();
         assert_eq!(verdict(["txn-list-append", "seq-kv", ""], adjust).as_deref(), property, "{model}");
     }
+}
+
+#[test]
+#[ignore = "slow"]
+fn shrinking_blames_the_request_that_fails() {
+    let text = changed(
+        include_str!("store.py"),
+        "    if kind == \"echo\":",
+        "    if kind == \"write\":\n        return 11\n    if kind == \"echo\":",
+    );
+    let node = Node::start("store.py", &text, &["lin-kv", "lin-kv", ""]).unwrap();
+    let trial = node.under("lin-kv");
+    let (seed, violation) = trial.hunt(1, 1, &mut |_| {}).unwrap().failure.unwrap();
+    let shown = trial.explain(seed, &violation, &mut || {}).unwrap().violation.unwrap();
+    assert!(shown.sentence.ends_with("no request `write` has succeeded"), "{shown}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_node_that_sleeps_or_waits_for_the_end_of_the_faults_does_not_pass() {
+    let hunted = |before: &str| {
+        let text = changed(
+            include_str!("store.py"),
+            "        def answer(result):",
+            &format!("        {before}\n        def answer(result):"),
+        );
+        let node = Node::start("store.py", &text, &["g-set", "lin-kv", ""]).unwrap();
+        let mut trial = node.under("g-set");
+        calm(&mut trial);
+        trial.hunt(2, 1, &mut |_| {}).unwrap()
+    };
+    assert!(hunted("__import__('time').sleep(0.5)").failure.unwrap().1.sentence.contains("is too slow"));
+    assert!(
+        hunted("if self.now < 2000: return self.refuse(request)")
+            .doubt()
+            .unwrap()
+            .contains("before the faults ended")
+    );
 }

@@ -151,7 +151,10 @@ impl Simulator for Served {
                 }
             }
         }
-        Ok(trial.record(&plan).map_err(|error| Error::bad(error.to_string()))?.trace)
+        let recording = trial.record(&plan);
+        // The processes of a whole class would use up the file descriptors.
+        trial.program.end_idle_processes();
+        Ok(recording.map_err(|error| Error::bad(error.to_string()))?.trace)
     }
 
     fn forms(&self, _: Option<&Recipe>) -> Vec<&'static str> {

@@ -105,11 +105,14 @@ pub fn run(arguments: &Arguments) -> Result<Exit, Failure> {
     let marks = programs.iter().map(|path| grader.grade(path, &tests)).collect::<Result<Vec<_>, _>>();
     grader.progress.clear();
     let names: Vec<_> = arguments.programs.iter().map(|path| path.display().to_string()).collect();
-    let given = json!({ "assignment": assignment.name, "seed": arguments.seed.to_string(), "test": arguments.test, "programs": names });
+    let given = json!({
+        "assignment": assignment.name, "seed": arguments.seed.to_string(), "test": arguments.test,
+        "programs": names, "json": arguments.json,
+    });
     if let Some(share) = share {
         return share.print("grade", given, json!(marks?));
     }
-    let exit = merge(&given, vec![marks?], arguments.json)?;
+    let exit = merge(&given, vec![marks?], false)?;
     if !grader.served.0.is_empty() {
         grader.served.serve(&arguments.pages)?;
     }
@@ -145,6 +148,7 @@ impl Grader<'_> {
                 failure,
             });
         }
+        program.iter().for_each(|program| program.end_idle_processes());
         Ok(marks)
     }
 
@@ -186,7 +190,7 @@ pub fn merge(given: &Value, shares: Vec<Vec<Marks>>, is_json: bool) -> Result<Ex
     let all: Vec<Marks> = shares.into_iter().flatten().collect();
     let (assignment, seed) =
         (given["assignment"].as_str().unwrap_or_default(), given["seed"].as_str().unwrap_or_default());
-    if is_json {
+    if is_json || given["json"] == true {
         output::print_json(
             &json!({ "schema": "synod-lab-grade/1", "assignment": assignment, "seed": seed, "programs": all }),
         )?;

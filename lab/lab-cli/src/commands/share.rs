@@ -133,7 +133,7 @@ pub fn read(files: &[PathBuf]) -> Result<(String, Value, Vec<Value>), Failure> {
         (0..count).filter(|index| !reports.contains_key(index)).take(20).map(|it| it.to_string()).collect();
     if !missing.is_empty() {
         return Err(Failure::usage(format!(
-            "expected all {count} shares, but these are missing: {}",
+            "expected all {count} shares, but these are missing: {}; run each with --share I",
             missing.join(", ")
         )));
     }
