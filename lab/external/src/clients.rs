@@ -8,14 +8,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
-use synod_machine::{Effect, NodeId, RequestId};
+use synod_machine::{Effect, NoWorker, NodeId, RequestId};
 use synod_sim::{
     ALL_STARTED, Boot, CONNECTIONS_MAX, ClusterView, Crash, Plan, RoleNames, Step, Stream, Subject, Violation,
 };
 
 use crate::message::{Message, Text};
-use crate::node::{Cluster, Node};
-use crate::services::Services;
+use crate::node::{Cluster, Node, Timer};
 use crate::setup::Setup;
 use crate::workload::{Call, Explained, Judge, Outcome, PROTOCOL, Turn};
 
@@ -25,6 +24,8 @@ const TICK: u64 = 0;
 const LATE_TICK: u64 = 1;
 /// The time between two requests once the faults have ended.
 const LATE_GAP: Duration = Duration::from_millis(10);
+/// The most requests that the clients send late, to keep their rate.
+const OVERDUE_MAX: u64 = 100;
 /// The errors which say that a request had no effect.
 const DEFINITE: [u64; 9] = [1, 10, 11, 12, 14, 20, 21, 22, 30];
 
@@ -34,7 +35,6 @@ pub struct Clients {
     setup: Setup,
     plan: Plan,
     cluster: Rc<Cluster>,
-    services: Services,
     pub judge: Box<dyn Judge>,
     /// The node of each client. The first clients have one node each, and send the last reads.
     homes: Vec<NodeId>,
@@ -49,6 +49,10 @@ pub struct Clients {
     quiet_since: Option<Duration>,
     /// The latest failure of a request, in words.
     last_failure: String,
+    /// The latest reply that no client has understood, in brackets.
+    ignored: String,
+    /// In real time: the requests that were due while all clients were busy.
+    overdue: u64,
     /// The number of ended requests at which the history is judged again.
     next_judgement: u64,
     /// More about the violation, and the requests that show it.
@@ -79,13 +83,14 @@ impl Clients {
             setup,
             plan: plan.clone(),
             cluster: Rc::new(cluster),
-            services: Services::new(plan.seed),
             pending: BTreeMap::new(),
             has_succeeded: BTreeMap::new(),
             untried: None,
             healed: None,
             quiet_since: None,
             last_failure: String::new(),
+            ignored: String::new(),
+            overdue: 0,
             next_judgement: 0,
             details: String::new(),
             witness: Vec::new(),
@@ -120,6 +125,8 @@ impl Clients {
             free.retain(|client| *client < self.setup.clients as usize);
             clients.draw.shuffle(&mut free);
             free.truncate(1);
+            self.overdue =
+                OVERDUE_MAX.min(self.overdue + u64::from(free.is_empty() && !self.setup.is_simulated));
         } else {
             self.quiet_since = self.quiet_since.or(busy.is_empty().then_some(now));
             return Ok(());
@@ -226,17 +233,17 @@ impl Counts {
 
 impl Subject for Clients {
     type Machine = Node;
-    type Worker = Services;
+    type Worker = NoWorker;
     type Persisted = ();
 
     const ROLES: RoleNames =
         &[('L', "leader"), ('C', "candidate"), ('F', "follower"), ('P', "primary"), ('B', "backup")];
 
-    fn boot(&mut self, boot: Boot<()>) -> (Node, Services) {
-        (Node::new(self.cluster.clone(), boot.node), self.services.clone())
+    fn boot(&mut self, boot: Boot<()>) -> (Node, NoWorker) {
+        (Node::new(self.cluster.clone(), boot.node), NoWorker)
     }
 
-    fn crash_worker(&mut self, _: NodeId, _: Services, _: Crash, _: &mut Stream) {}
+    fn crash_worker(&mut self, _: NodeId, _: NoWorker, _: Crash, _: &mut Stream) {}
 
     fn encode(&self, write: &Text, out: &mut Vec<u8>) {
         out.extend(write.0.as_bytes());
@@ -277,7 +284,12 @@ impl Subject for Clients {
                 call.violation(PROTOCOL, &format!("got `{reply:?}`; expected `{}_ok` or `error`", call.kind))
             );
         };
-        self.end(&call, &outcome, clients.now().since_start())
+        self.end(&call, &outcome, clients.now().since_start())?;
+        if self.overdue == 0 || self.healed.is_some() {
+            return Ok(());
+        }
+        self.overdue -= 1;
+        self.send(call.client, false, clients)
     }
 
     fn on_timer(&mut self, token: u64, clients: &mut Sender) -> Result<(), Violation> {
@@ -285,7 +297,8 @@ impl Subject for Clients {
             return self.tick(clients);
         }
         let Some(call) = self.pending.remove(&RequestId(token)) else { return Ok(()) };
-        self.last_failure = format!("got no reply within {} s", self.setup.timeout.as_secs_f64());
+        self.last_failure =
+            format!("got no reply within {} s{}", self.setup.timeout.as_secs_f64(), self.ignored);
         self.end(&call, &Outcome::Unknown, clients.now().since_start())
     }
 
@@ -312,7 +325,8 @@ impl Subject for Clients {
                     ));
                 }
                 Effect::Send { .. } => self.counts.messages += 1,
-                Effect::Work(_) => self.counts.messages += 2,
+                Effect::Arm { timer: Timer::Answer(..), .. } => self.counts.messages += 2,
+                Effect::Emit(Text(ignored)) => self.ignored = format!(" ({ignored})"),
                 _ => {}
             }
         }

@@ -1,5 +1,6 @@
 //! [`Message`]: one line of the protocol, and the [`Names`] in its addresses.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::hash::{Hash, Hasher};
@@ -17,6 +18,15 @@ const SHOWN_CHARS_MAX: usize = 300;
 /// The most kinds of messages that have a name of their own in traces.
 const KINDS_MAX: usize = 10_000;
 
+thread_local! {
+    static HELD_BYTES: Cell<usize> = const { Cell::new(0) };
+}
+
+/// The memory of all messages of this thread's runs, wherever the world keeps them.
+pub fn held_bytes() -> usize {
+    HELD_BYTES.get()
+}
+
 /// A message. Its body keeps the sender's text, because numbers of any size must arrive unchanged.
 #[derive(Clone)]
 pub struct Message(Rc<Parts>);
@@ -28,12 +38,21 @@ struct Parts {
     body: Box<RawValue>,
     #[serde(skip)]
     kind: &'static str,
+    /// Its part of [`held_bytes`].
+    #[serde(skip)]
+    bytes: usize,
+}
+
+impl Drop for Parts {
+    fn drop(&mut self) {
+        HELD_BYTES.set(HELD_BYTES.get() - self.bytes);
+    }
 }
 
 impl Message {
     pub fn new(src: &str, dest: &str, body: &impl serde::Serialize) -> Message {
         let body = to_raw_value(body).expect("a body is JSON");
-        Message::of(Parts { src: src.to_owned(), dest: dest.to_owned(), body, kind: "" })
+        Message::of(Parts { src: src.to_owned(), dest: dest.to_owned(), body, kind: "", bytes: 0 })
     }
 
     /// Parses a line. The error is a clause that says what is wrong with it.
@@ -56,6 +75,8 @@ impl Message {
             r#type: &'a str,
         }
         parts.kind = kind(serde_json::from_str::<Head<'_>>(parts.body.get()).map_or("", |head| head.r#type));
+        parts.bytes = size_of::<Parts>() + parts.src.len() + parts.dest.len() + parts.body.get().len();
+        HELD_BYTES.set(HELD_BYTES.get() + parts.bytes);
         Message(Rc::new(parts))
     }
 

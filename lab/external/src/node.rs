@@ -4,8 +4,7 @@
 //! sends the input, and whatever the process prints becomes a step of its own.
 
 use std::cell::{Cell, RefCell};
-use std::collections::VecDeque;
-use std::fmt;
+use std::collections::{BTreeMap, VecDeque};
 use std::fs::File;
 use std::path::PathBuf;
 use std::rc::Rc;
@@ -14,17 +13,20 @@ use std::time::{Duration, Instant};
 
 use serde_json::value::RawValue;
 use serde_json::{Map, Value, json};
-use synod_machine::{Context, Effects, Input, Machine, Needs, NodeId, RequestId, Ticket, View};
+use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, RequestId, Ticket, View, words};
+use synod_sim::Delay;
 
-use crate::message::{Message, Names, Text, cut};
+use crate::message::{Message, Names, Text, cut, held_bytes};
 use crate::process::{Process, Trouble};
 use crate::program::{ANSWER_TIME_MAX, GREETER, Program, greet, init};
-use crate::services::SERVICES;
+use crate::services::{SERVICES, Services};
 
 /// The address of the simulator.
 const SIMULATOR: &str = "synod";
 /// The most that all nodes print in a simulated run. It bounds the messages in flight and the disks.
 const RUN_BYTES_MAX: usize = 64 << 20;
+/// The most that the messages on their way may take in real time.
+pub const HELD_BYTES_MAX: usize = 256 << 20;
 /// The mean time of the steps of a simulated run, once they have taken as long as a single one may.
 const MEAN_STEP_TIME_MAX: Duration = Duration::from_millis(10);
 /// The longest timer, in milliseconds.
@@ -37,6 +39,9 @@ pub struct Cluster {
     /// The neighbours of each node, if the workload tells them.
     pub topology: Option<Value>,
     pub has_services: bool,
+    pub services: RefCell<Services>,
+    /// The delay between a node and a service, in each direction.
+    pub latency: Delay,
     /// Whether somebody reads the states of the nodes.
     pub is_inspected: bool,
     /// The directory for the nodes' standard error.
@@ -47,21 +52,23 @@ pub struct Cluster {
     pub spent: Cell<Duration>,
 }
 
-/// The news of a node that no other node has sent.
+/// In real time: the process has printed something, or has ended.
 #[derive(Clone, Hash)]
-pub enum Done {
-    /// The reply of a service.
-    Answer(Message),
-    /// In real time: the process has printed something, or has ended.
-    Printed,
+pub struct Printed;
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Timer {
+    Own(Text),
+    /// The reply of a service arrives. It has a number, and its text for traces.
+    Answer(u64, Text),
 }
 
-impl fmt::Debug for Done {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Done::Answer(message) => write!(f, "{} answers {message:?}", message.src()),
-            Done::Printed => f.write_str("output"),
-        }
+words! {
+    Printed {
+        Self => "output";
+    }
+    Timer {
+        Self::Own(text) | Self::Answer(_, text) => "{text:?}";
     }
 }
 
@@ -86,13 +93,23 @@ struct Outlet {
     synced: Option<Ticket>,
     /// Requests for services that wait for a `sync`, as messages do.
     held: VecDeque<(Ticket, Message)>,
+    /// The replies of services that are on their way.
+    answers: BTreeMap<u64, Message>,
     state: Vec<(String, String)>,
 }
 
 impl Node {
     pub fn new(cluster: Rc<Cluster>, me: NodeId) -> Node {
         let (name, held) = (cluster.names.of(me), VecDeque::new());
-        let outlet = Outlet { cluster, name, written: None, synced: None, held, state: Vec::new() };
+        let outlet = Outlet {
+            cluster,
+            name,
+            written: None,
+            synced: None,
+            held,
+            answers: BTreeMap::new(),
+            state: Vec::new(),
+        };
         let process = RefCell::new(None);
         Node { process, trouble: None, input: None, silent_since: None, is_reusable: false, outlet }
     }
@@ -114,21 +131,24 @@ impl Node {
         let outlet = &mut self.outlet;
         let message = match input {
             Input::Start { saved } => return self.start(process, cx, &saved, fx),
-            Input::Receive { message, .. } | Input::Done(Done::Answer(message)) => message,
+            Input::Receive { message, .. } => message,
+            Input::Fire(Timer::Answer(number, _)) => {
+                outlet.answers.remove(&number).expect("its timer was set")
+            }
             Input::Command { id, command } => {
                 self.silent_since.get_or_insert_with(Instant::now);
                 command.numbered(id.0)
             }
-            Input::Fire(Text(name)) => outlet.own(&json!({ "type": "timer", "name": name })),
+            Input::Fire(Timer::Own(Text(name))) => outlet.own(&json!({ "type": "timer", "name": name })),
             Input::Durable(ticket) => {
                 outlet.written.take_if(|written| *written <= ticket);
                 outlet.synced.take_if(|synced| *synced <= ticket);
                 while let Some((_, request)) = outlet.held.pop_front_if(|(held, _)| *held <= ticket) {
-                    fx.work(request);
+                    outlet.call(&request, fx);
                 }
                 return Ok(());
             }
-            Input::Done(Done::Printed) => {
+            Input::Done(Printed) => {
                 self.silent_since = None;
                 while let Some((message, bytes)) = process.take()? {
                     outlet.route(message, bytes, fx)?;
@@ -158,9 +178,11 @@ impl Node {
             )
         });
         let mut route = |message, bytes| outlet.route(message, bytes, fx);
-        let reply = greet(process, &init(cluster.names, cx.me), &mut route)?;
+        let reply = greet(process, &init(cluster.names, cx.me), &cluster.services, &mut route)?;
         if !cluster.program.is_simulated() {
-            return topology.map_or(Ok(()), |topology| greet(process, &topology, &mut route).map(drop));
+            return topology.map_or(Ok(()), |topology| {
+                greet(process, &topology, &cluster.services, &mut route).map(drop)
+            });
         }
         self.is_reusable = reply.get("reusable") == Some(true);
         let saved: Vec<&str> = saved.iter().map(|write| write.0.as_str()).collect();
@@ -228,6 +250,12 @@ impl Outlet {
         if program.is_simulated() && printed_bytes.get() > RUN_BYTES_MAX {
             return Err(format!("floods the run: all nodes together may print {} MiB", RUN_BYTES_MAX >> 20));
         }
+        if held_bytes() > HELD_BYTES_MAX {
+            return Err(format!(
+                "floods the network: the messages on their way may take {} MiB",
+                HELD_BYTES_MAX >> 20
+            ));
+        }
         let mut after_sync = |act: &mut dyn FnMut(&mut Effects<'_, Node>)| match self.synced {
             Some(ticket) => fx.hold(ticket, act),
             None => act(fx),
@@ -238,12 +266,14 @@ impl Outlet {
             match message.get("in_reply_to") {
                 _ if dest == GREETER => {}
                 Some(id) => after_sync(&mut |fx| fx.reply(RequestId(id), message.clone())),
-                None => fx.emit(Text(format!("{dest} ignores {message:?}, which has no in_reply_to"))),
+                None => fx.emit(Text(format!(
+                    "{dest} ignores `{message:?}`, which has no integer as `in_reply_to`"
+                ))),
             }
         } else if *has_services && SERVICES.contains(&dest) {
             match self.synced {
                 Some(ticket) => self.held.push_back((ticket, message)),
-                None => fx.work(message),
+                None => self.call(&message, fx),
             }
         } else if dest == SIMULATOR && program.is_simulated() {
             return self.ask(&message, fx);
@@ -258,10 +288,21 @@ impl Outlet {
         Ok(())
     }
 
+    /// Lets a service answer a request. The reply arrives after the time of both directions.
+    fn call(&mut self, request: &Message, fx: &mut Effects<'_, Node>) {
+        let answer = self.cluster.services.borrow_mut().answer(request);
+        let delay = self.cluster.latency.draw(fx.entropy()) + self.cluster.latency.draw(fx.entropy());
+        let number = self.answers.last_key_value().map_or(0, |(last, _)| last + 1);
+        let text = Text(format!("{} answers {answer:?} to {request:?}", request.dest()));
+        fx.arm(Timer::Answer(number, text), delay..=delay);
+        self.answers.insert(number, answer);
+    }
+
     /// Carries out a message to the simulator.
     fn ask(&mut self, message: &Message, fx: &mut Effects<'_, Node>) -> Result<(), String> {
         let lacks = |what: &str| format!("has sent `{}` without {what}", message.kind());
-        let name = || message.get("name").map(Text).ok_or_else(|| lacks("a string as its `name`"));
+        let name =
+            || message.get("name").map(Text).map(Timer::Own).ok_or_else(|| lacks("a string as its `name`"));
         match message.kind() {
             "set_timer" => {
                 let range =
@@ -290,13 +331,13 @@ impl Outlet {
 
 impl Machine for Node {
     type Message = Message;
-    type Timer = Text;
+    type Timer = Timer;
     type Command = Message;
     type Reply = Message;
     type Event = Text;
     type Write = Text;
-    type Job = Message;
-    type Done = Done;
+    type Job = Never;
+    type Done = Printed;
     const NEEDS: Needs = Needs::NONE;
 
     fn step(&mut self, cx: &Context<'_>, input: Input<Self>, fx: &mut Effects<'_, Self>) {

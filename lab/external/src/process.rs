@@ -10,7 +10,7 @@ use std::process::{Child, ChildStderr, ChildStdin, ChildStdout, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustix::process::{Pid, Signal, kill_process_group};
+use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 
 use crate::message::{Message, cut};
 
@@ -166,10 +166,11 @@ impl Process {
         }
     }
 
-    /// Stops or continues the process and its children.
+    /// Stops or continues the process and its children. The guard must stay awake.
     pub fn pause(&mut self, is_paused: bool) {
         if std::mem::replace(&mut self.is_paused, is_paused) != is_paused {
             self.signal(if is_paused { Signal::STOP } else { Signal::CONT });
+            let _ = kill_process(Pid::from_child(&self.guard), Signal::CONT);
         }
     }
 
@@ -217,7 +218,7 @@ impl Process {
             let (status, logged) = (self.child.try_wait(), self.logged);
             Process::wait(&mut [self], Duration::from_millis(2));
             if let (Ok(Some(status)), true) = (status, logged == self.logged) {
-                return format!("has ended by itself ({status})");
+                return format!("has ended by itself, with {}", status.to_string().replace(':', ""));
             }
         }
         "has closed its standard output".to_owned()

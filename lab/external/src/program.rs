@@ -1,18 +1,21 @@
 //! [`Program`]: the command that starts a node, and the processes that wait for another life.
 
+use std::cell::RefCell;
 use std::ffi::OsString;
 use std::fs::File;
-use std::io::Read as _;
+use std::io::{BufRead as _, BufReader, Read as _};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use rustix::io::Errno;
 use serde_json::json;
 use synod_machine::NodeId;
 
 use crate::message::{Message, Names};
 use crate::process::{Process, Trouble};
+use crate::services::{SERVICES, Services};
 
 /// The longest wait for the reply to `init`, and for the end of a step in simulated time.
 pub const ANSWER_TIME_MAX: Duration = Duration::from_secs(10);
@@ -39,9 +42,10 @@ impl Program {
             std::env::split_paths(&folders).any(|folder| folder.join(name).is_file())
         };
         let mut words = if file.is_file() {
-            let mut head = [0; 2];
-            let has_shebang =
-                File::open(file).and_then(|mut it| it.read_exact(&mut head)).is_ok() && &head == b"#!";
+            let mut line = Vec::new();
+            let _ = File::open(file).and_then(|it| BufReader::new(it.take(256)).read_until(b'\n', &mut line));
+            // With a line end of Windows, the system would not find the interpreter.
+            let has_shebang = line.starts_with(b"#!") && !line.ends_with(b"\r\n");
             let may_run = file.metadata().is_ok_and(|it| it.permissions().mode() & 0o111 != 0);
             let known =
                 INTERPRETERS.iter().find(|(ending, _)| file.extension().is_some_and(|it| it == *ending));
@@ -67,7 +71,8 @@ impl Program {
     pub fn probe(words: Vec<OsString>, nodes: u64, has_zero: bool) -> Result<Program, Trouble> {
         let mut program = Program { words, is_simulated: false, idle: Mutex::default() };
         let (mut process, names) = (program.process()?, Names { count: nodes, has_zero });
-        let reply = greet(&mut process, &init(names, NodeId(1)), &mut |_, _| Ok(()));
+        let reply =
+            greet(&mut process, &init(names, NodeId(1)), &RefCell::new(Services::new(0)), &mut |_, _| Ok(()));
         program.is_simulated =
             reply.map_err(|clause| process.trouble(clause))?.get("simulated") == Some(true);
         Ok(program)
@@ -86,10 +91,15 @@ impl Program {
     /// A process that waits for `init`.
     pub(crate) fn process(&self) -> Result<Process, Trouble> {
         let idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner).pop();
-        let failed = |error| Trouble {
-            clause: format!("cannot be started: {error}"),
-            last_lines: "If it is a script, check its first line, and save it with Unix line ends.\n"
-                .to_owned(),
+        let failed = |error: std::io::Error| {
+            let advice = match Errno::from_io_error(&error) {
+                Some(Errno::MFILE) => "The fault is not the node's: raise `ulimit -n`, or use fewer nodes.\n",
+                Some(Errno::NOENT | Errno::NOEXEC) => {
+                    "If it is a script, check its first line, and save it with Unix line ends.\n"
+                }
+                _ => "",
+            };
+            Trouble { clause: format!("cannot be started: {error}"), last_lines: advice.to_owned() }
         };
         idle.map_or_else(|| Process::spawn(&self.words).map_err(failed), Ok)
     }
@@ -107,10 +117,12 @@ pub fn init(names: Names, node: NodeId) -> Message {
     Message::new(GREETER, &names.of(node), &body)
 }
 
-/// Sends a request of the [`GREETER`], and waits for its reply. `other` gets the other messages.
+/// Sends a request of the [`GREETER`], and waits for its reply. The node may need a service for that,
+/// which answers at once. `other` gets the other messages.
 pub fn greet(
     process: &mut Process,
     request: &Message,
+    services: &RefCell<Services>,
     other: &mut dyn FnMut(Message, usize) -> Result<(), String>,
 ) -> Result<Message, String> {
     let (deadline, kind) = (Instant::now() + ANSWER_TIME_MAX, request.kind());
@@ -121,12 +133,16 @@ pub fn greet(
             format!("has not answered `{kind}` within {seconds} s; does it flush its output after each line?")
         };
         match process.take_by(deadline)?.ok_or_else(late)? {
-            (reply, _) if reply.dest() == GREETER => {
+            // Some nodes answer `init` twice.
+            (reply, _) if reply.dest() == GREETER && (kind == "init" || reply.kind() != "init_ok") => {
                 let id = request.get::<u64>("msg_id").unwrap_or_default();
                 let fits =
                     reply.kind().strip_suffix("_ok") == Some(kind) && reply.get("in_reply_to") == Some(id);
                 let wrong = format!("must answer `{kind}` with the type `{kind}_ok` and `in_reply_to` {id}");
                 return fits.then_some(reply).ok_or(wrong);
+            }
+            (call, _) if SERVICES.contains(&call.dest()) && Instant::now() < deadline => {
+                process.send(&services.borrow_mut().answer(&call).line(0, format_args!("")))?;
             }
             (message, bytes) => other(message, bytes)?,
         }

@@ -8,20 +8,21 @@ use synod_machine::NodeId;
 use synod_sim::{ALL_STARTED, Plan, PlanError, World};
 
 use crate::clients::Clients;
-use crate::node::Done;
+use crate::message::held_bytes;
+use crate::node::{HELD_BYTES_MAX, Printed};
 use crate::process::Process;
 use crate::recording::{Recorder, Recording};
 use crate::trial::Trial;
 
-/// The world's time stands still during an event that takes longer, such as the start of a process.
-/// The replies that wait meanwhile would otherwise be late.
-const EVENT_TIME_MAX: Duration = Duration::from_millis(20);
+/// The most time of the world that passes beside a planned wait. If a process starts, or this one is
+/// stopped, the replies that wait meanwhile would otherwise be late.
+const LAG_MAX: Duration = Duration::from_millis(20);
 /// The longest time between two reports of progress.
 const WAIT_MAX: Duration = Duration::from_millis(200);
 
 impl Trial {
     /// Runs a plan in real time. The nodes' standard error goes to files in `logs`, and `progress`
-    /// gets the time since the start.
+    /// gets the time since all nodes have started.
     pub fn in_real_time(
         &self,
         plan: &Plan,
@@ -29,22 +30,26 @@ impl Trial {
         progress: &mut dyn FnMut(Duration),
     ) -> Result<Recording, PlanError> {
         let mut recorder = Recorder::new(self.world(plan, false, Some(logs))?, &self.setup);
+        let (mut goes_on, mut now) = (true, ALL_STARTED);
         // No message may leave before all nodes can take it.
-        let mut goes_on = true;
         while goes_on && recorder.world.next_time() < ALL_STARTED {
             goes_on = recorder.advance();
+            progress(Duration::ZERO);
         }
-        let mut origin = Instant::now();
+        let mut last = Instant::now();
         while goes_on {
-            let due = recorder.world.next_time().saturating_sub(ALL_STARTED + origin.elapsed());
-            let printers = wait(&recorder.world, due.min(WAIT_MAX));
-            let now = ALL_STARTED + origin.elapsed();
-            printers.into_iter().for_each(|node| recorder.world.complete(now, node, Done::Printed));
+            let timeout = recorder.world.next_time().saturating_sub(now + last.elapsed()).min(WAIT_MAX);
+            let printers = wait(&recorder.world, timeout);
+            let before = std::mem::replace(&mut last, Instant::now());
+            now += (last - before).min(timeout + LAG_MAX);
+            // Large messages must not stay in memory for the sake of the pages.
+            if held_bytes() > HELD_BYTES_MAX / 4 {
+                recorder.world.keep(0);
+            }
+            printers.into_iter().for_each(|node| recorder.world.complete(now, node, Printed));
             goes_on = recorder.world.view().machines().all(|(_, node)| node.trouble.is_none()); //INTERIM
             while goes_on && recorder.world.next_time() <= now {
-                let began = Instant::now();
                 goes_on = recorder.advance();
-                origin += Some(began.elapsed()).filter(|took| *took > EVENT_TIME_MAX).unwrap_or_default();
             }
             progress(now);
         }

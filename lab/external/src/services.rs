@@ -1,18 +1,14 @@
 //! Maelstrom's services: three key-value stores and a source of timestamps.
 //!
-//! They are the worker of every node, so no partition or loss keeps a node from them.
+//! They are no nodes of the world, so no partition or loss keeps a node from them.
 
-use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::rc::Rc;
 
 use serde_json::Value;
 use serde_json::value::{RawValue, to_raw_value};
-use synod_machine::{Mono, Output, Worker};
 use synod_sim::Stream;
 
 use crate::message::Message;
-use crate::node::{Done, Node};
 
 pub const SERVICES: [&str; 4] = ["lin-kv", "seq-kv", "lww-kv", "lin-tso"];
 /// The most changes by which a client of `seq-kv` is behind.
@@ -23,10 +19,7 @@ type Version = (u64, Box<RawValue>);
 /// The fields of a reply, and the key's new value if it changes.
 type Served = (Vec<(&'static str, Box<RawValue>)>, Option<Box<RawValue>>);
 
-#[derive(Clone)]
-pub struct Services(Rc<RefCell<State>>);
-
-struct State {
+pub struct Services {
     draw: Stream,
     linearizable: BTreeMap<String, Box<RawValue>>,
     sequential: Sequential,
@@ -48,30 +41,16 @@ impl Services {
     pub fn new(seed: u64) -> Services {
         let (linearizable, sequential, replicas) = Default::default();
         let draw = Stream::named(seed, "services");
-        Services(Rc::new(RefCell::new(State {
-            draw,
-            linearizable,
-            sequential,
-            replicas,
-            clocks: [0; 2],
-            timestamp: 0,
-        })))
+        Services { draw, linearizable, sequential, replicas, clocks: [0; 2], timestamp: 0 }
     }
-}
 
-impl Worker<Node> for Services {
-    fn work(&mut self, _: Mono, request: Message, out: &mut Output<Node>) {
-        let mut fields = BTreeMap::from_iter(self.0.borrow_mut().serve(&request));
+    /// Carries out a request to one of the [`SERVICES`].
+    pub fn answer(&mut self, request: &Message) -> Message {
+        let mut fields = BTreeMap::from_iter(self.serve(request));
         fields.insert("in_reply_to", request.fields().get("msg_id").map_or(raw(()), |id| (*id).to_owned()));
-        out.done(Done::Answer(Message::new(request.dest(), request.src(), &fields)));
+        Message::new(request.dest(), request.src(), &fields)
     }
 
-    fn idle(&mut self, _: Mono, _: &mut Output<Node>) -> bool {
-        false
-    }
-}
-
-impl State {
     fn serve(&mut self, request: &Message) -> Vec<(&'static str, Box<RawValue>)> {
         let key = request.get::<Value>("key").unwrap_or_default().to_string();
         match (request.dest(), request.kind()) {
@@ -172,9 +151,7 @@ mod tests {
     use super::*;
 
     fn ask(services: &mut Services, src: &str, dest: &str, body: Value) -> Message {
-        let mut out = Output::default();
-        services.work(Mono::ZERO, Message::new(src, dest, &body).numbered(7), &mut out);
-        let Some(Done::Answer(reply)) = out.done.pop() else { panic!("expected a reply") };
+        let reply = services.answer(&Message::new(src, dest, &body).numbered(7));
         assert_eq!((reply.dest(), reply.get("in_reply_to")), (src, Some(7)));
         reply
     }

@@ -119,8 +119,6 @@ impl Setup {
     pub fn plan(&self, seed: u64) -> Plan {
         let (mut plan, mut draw) = (Plan::calm(seed, self.nodes), Stream::named(seed, "faults"));
         plan.network.delay = self.latency.clone();
-        // A service is as far away as a node. The world draws this delay for each direction.
-        plan.work = self.latency.clone();
         plan.network.link_notice = None;
         plan.disk.sync = Delay::micros(1_000, 5_000);
         plan.safety = self.length;

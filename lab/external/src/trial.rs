@@ -1,7 +1,7 @@
 //! [`Trial`]: a program under a workload. In simulated time it tries seeds, checks that runs
 //! repeat, and shrinks the first one that fails.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -12,6 +12,7 @@ use crate::message::Names;
 use crate::node::Cluster;
 use crate::program::Program;
 use crate::recording::{Recorder, Recording};
+use crate::services::Services;
 use crate::setup::Setup;
 use crate::workload::PROTOCOL;
 
@@ -132,6 +133,8 @@ impl Trial {
             names,
             topology: self.setup.workload.has_topology.then(|| self.setup.neighbours(names)),
             has_services: self.setup.has_services,
+            services: RefCell::new(Services::new(plan.seed)),
+            latency: plan.network.delay.clone(),
             is_inspected,
             logs: logs.map(Path::to_owned),
             delivered: Cell::new(0),

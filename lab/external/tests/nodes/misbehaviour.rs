@@ -43,6 +43,13 @@ fn a_sound_node_passes_and_starts_again_after_a_crash() {
     assert_eq!(std::fs::read_to_string(node.folder.path().join("n2.log")).unwrap(), "started\n");
 }
 
+#[test]
+fn a_node_can_wait_for_a_service_before_it_answers_init() {
+    let ask = r#"echo '{"src":"n1","dest":"lin-tso","body":{"type":"ts"}}'; read -r reply; echo "$reply" | grep -q ts_ok"#;
+    let ok = r#"echo '{"src":"n1","dest":"c0","body":{"type":"init_ok","in_reply_to":1}}'"#;
+    Node::start("node.sh", &format!("read -r _; {ask} && {ok}; cat"), &[]).unwrap();
+}
+
 // Guarantee (simulator): A node that prints nonsense, floods or dies is named with its last lines.
 #[test]
 fn each_misbehaviour_is_named_with_the_last_lines() {
@@ -52,7 +59,7 @@ fn each_misbehaviour_is_named_with_the_last_lines() {
         ("echo '{}'; cat >/dev/null".to_owned(), "is no message", "  {}\n"),
         (
             "echo out of luck >&2; exit 3".to_owned(),
-            "ended by itself (exit status: 3)",
+            "ended by itself, with exit status 3",
             "error:\n  out of luck\n",
         ),
         ("exec cat >/dev/null".to_owned(), "closed its standard output", ""),

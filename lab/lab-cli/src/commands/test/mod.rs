@@ -3,6 +3,7 @@
 mod settings;
 
 use std::ffi::OsString;
+use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -104,7 +105,9 @@ pub fn run(arguments: &Arguments) -> Result<Exit, Failure> {
     let folder = arguments.out.clone().unwrap_or_else(|| Path::new(super::hunt::FOLDER).join(workload.name));
     let file = folder.join("trace.jsonl");
     // A directory that cannot be written is reported before the work.
-    save(&file, "")?;
+    let opened =
+        std::fs::create_dir_all(&folder).and_then(|()| File::options().create(true).append(true).open(&file));
+    opened.map_err(common::invalid(format!("--out: cannot write {}", file.display())))?;
     let tested = if trial.setup.is_simulated {
         simulate(&trial, arguments)?
     } else {
@@ -169,6 +172,7 @@ fn in_real_time(trial: &Trial, arguments: &Arguments, folder: &Path) -> Result<T
         .for_each(|node| drop(std::fs::remove_file(folder.join(format!("n{node}.log")))));
     let mut progress = Progress::new(&format!("test {}", arguments.workload), 1, None);
     let mut show = |now: Duration| match trial.setup.length.checked_sub(now) {
+        Some(_) if now.is_zero() => progress.show_stage("the nodes start"),
         Some(left) => progress.show_stage(&format!("{} s of requests left", left.as_secs())),
         None => progress.show_stage("the nodes recover"),
     };

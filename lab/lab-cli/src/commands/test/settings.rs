@@ -49,7 +49,7 @@ pub struct Settings {
     fault_interval: Option<Duration>,
     /// Add a fault, such as "at 1s partition n1 | n2 n3 for 0.5s"
     #[arg(long, value_name = "LINE")]
-    fault: Vec<Fault>,
+    fault: Vec<String>,
     /// The seconds between the end of the faults and the last reads [default: 10; 2]
     #[arg(long, value_name = "TIME", value_parser = seconds)]
     recovery: Option<Duration>,
@@ -80,8 +80,8 @@ fn seconds(text: &str) -> Result<Duration, String> {
 }
 
 fn rate(text: &str) -> Result<f64, String> {
-    let rate = text.parse().ok().filter(|rate| (0.001..=RATE_MAX).contains(rate));
-    rate.ok_or(format!("expected a number from 0.001 to {RATE_MAX}"))
+    let rate = text.parse().ok().filter(|rate| *rate == 0.0 || (0.001..=RATE_MAX).contains(rate));
+    rate.ok_or(format!("expected 0, or a number from 0.001 to {RATE_MAX}"))
 }
 
 fn share(text: &str) -> Result<f64, &'static str> {
@@ -98,11 +98,18 @@ impl Settings {
     pub fn setup(&self, workload: &'static Workload, is_simulated: bool) -> Result<Setup, Failure> {
         let (nodes, has_zero) = self.nodes();
         let usual = Setup::new(workload, is_simulated, nodes);
+        let parse_fault = |line: &String| {
+            let line = if has_zero { line.replace("n0", &format!("n{nodes}")) } else { line.clone() };
+            line.parse::<Fault>().map_err(invalid("--fault"))
+        };
         let mut setup = Setup {
             has_zero,
-            gap: self.rate.map_or(usual.gap, |rate| Duration::from_secs_f64(1.0 / rate)),
+            gap: self
+                .rate
+                .filter(|rate| *rate > 0.0)
+                .map_or(usual.gap, |rate| Duration::from_secs_f64(1.0 / rate)),
             length: self.time_limit.unwrap_or(usual.length),
-            script: self.fault.clone(),
+            script: self.fault.iter().map(parse_fault).collect::<Result<_, _>>()?,
             interval: self.fault_interval.unwrap_or(usual.interval),
             recovery: self.recovery.unwrap_or(usual.recovery),
             availability: self.availability.unwrap_or_default(),
@@ -127,6 +134,9 @@ impl Settings {
             };
             setup.clients =
                 clients.filter(|clients| (1..=CLIENTS_MAX).contains(clients)).ok_or_else(wrong)?;
+        }
+        if self.rate == Some(0.0) {
+            setup.clients = 0;
         }
         if let Some(mean) = self.latency.map(Duration::from_millis) {
             setup.timeout = setup.timeout.max(10 * mean);
