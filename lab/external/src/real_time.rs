@@ -46,8 +46,7 @@ impl Trial {
             if held_bytes() > HELD_BYTES_MAX / 4 {
                 recorder.world.keep(0);
             }
-            printers.into_iter().for_each(|node| recorder.world.complete(now, node, Printed));
-            goes_on = recorder.world.view().machines().all(|(_, node)| node.trouble.is_none()); //INTERIM
+            goes_on = printers.into_iter().all(|node| recorder.world.complete(now, node, Printed));
             while goes_on && recorder.world.next_time() <= now {
                 goes_on = recorder.advance();
             }

@@ -55,7 +55,9 @@ impl fmt::Write for Sink {
 impl Recorder {
     pub fn new(mut world: World<Clients>, setup: &Setup) -> Recorder {
         let (text, workload) = (Sink::default(), setup.workload);
-        let options = TraceOptions { machine: workload.name, title: None, properties: workload.properties };
+        let title = format!("Your node under {}", workload.name);
+        let options =
+            TraceOptions { machine: workload.name, title: Some(&title), properties: workload.properties };
         world.keep(KEPT_EVENTS_MAX);
         world.trace_with(&options, Box::new(text.clone())).expect("a string takes every write");
         Recorder { world, text }
@@ -71,6 +73,10 @@ impl Recorder {
         let (run, clients) = (world.report(), world.subject());
         let (header, steps) = text.split_once('\n').expect("a trace has a header");
         let mut trace = format!("{header}\n");
+        if !steps.contains(r#""role":"L""#) {
+            // The page would keep saying that no node leads.
+            trace = trace.replacen(r#""L":"leader","#, "", 1);
+        }
         if setup.has_zero {
             let names = format!(r#""names":{{"{}":"n0"}},"nodes":"#, world.plan().nodes);
             trace = trace.replacen(r#""nodes":"#, &names, 1);

@@ -170,11 +170,12 @@ impl<S: Subject> World<S> {
 
     /// Gives a node the result of work that was done outside the world. The step happens at `time`,
     /// but not after the [next event](World::next_time). A node that is down takes no step.
-    pub fn complete(&mut self, time: Duration, node: NodeId, done: <S::Machine as Machine>::Done) {
-        let Some(index) = self.core.index(node).filter(|_| !self.core.ended) else { return };
+    /// Returns whether the run continues.
+    pub fn complete(&mut self, time: Duration, node: NodeId, done: <S::Machine as Machine>::Done) -> bool {
+        let Some(index) = self.core.index(node).filter(|_| !self.core.ended) else { return !self.core.ended };
         self.core.now = self.core.now.max(SimTime::of(time.min(self.next_time())));
         let result = self.step(index, Input::Done(done), None);
-        self.conclude(result, &mut |_, _| Vec::new());
+        self.conclude(result, &mut |_, _| Vec::new())
     }
 
     /// Ends the run if an event has violated a property. Returns whether the run continues.

@@ -47,8 +47,8 @@ export const state = {
   task: /** @type {number|null} */ (null),
 };
 
-/** Whether faults can be added to the run: it has a scenario, which figures and traces lack. */
-export const canBranch = () => state.head.exports.includes("scenario");
+/** Whether faults can be added to the run: it has a recipe, and follows no figure's script. */
+export const canBranch = () => Boolean(state.head.recipe) && !new URLSearchParams(state.head.recipe ?? "").has("figure");
 
 /** @typedef {keyof typeof state} Key */
 
