@@ -118,6 +118,8 @@ pub(crate) fn too_new(found: &str, needed: Level) -> String {
 /// Stops the member with a message. The driver reports it like that of a panic, but there is no
 /// backtrace, because this is not a bug.
 pub(crate) fn exit_with(sentence: String) -> ! {
+    // WebAssembly does not unwind, so only the panic hook can pass the message on.
+    assert!(!cfg!(target_family = "wasm"), "{sentence}");
     std::panic::resume_unwind(Box::new(sentence))
 }
 

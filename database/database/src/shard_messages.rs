@@ -343,5 +343,5 @@ impl Response {
 
 /// The memory that a key takes in a page.
 pub(crate) fn bytes_of(kv: &KeyValue) -> usize {
-    kv.key.len() + kv.value.len() + size_of::<KeyValue>()
+    kv.key.len() + kv.value.len() + KeyValue::OWN_BYTES
 }

@@ -118,7 +118,8 @@ impl Hasher for Fingerprint {
     }
 
     fn write_usize(&mut self, value: usize) {
-        self.write_u64(value as u64);
+        // The largest value stands for "no limit", also where it has only 32 bits.
+        self.write_u64(if value == usize::MAX { u64::MAX } else { value as u64 });
     }
 
     fn write_isize(&mut self, value: isize) {

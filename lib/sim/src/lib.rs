@@ -85,6 +85,8 @@ pub use hunt::{Hunt, Report};
 pub use intervention::{Intervention, LogSource, SavedLog};
 pub use node::CONNECTIONS_MAX;
 pub use outcome::{Found, Phase, Run};
+#[cfg(target_family = "wasm")]
+pub use panics::catch_traps_with;
 pub use plan::{ClockShape, NODES_MAX, NetworkShape, Plan, PlanError, Sabotage, Tolerance};
 pub use program::{Codec, Encoded, Portable, Program};
 pub use released::*;

@@ -68,14 +68,15 @@ impl Explore {
     /// Explores `model`, and calls `progress` after each round, at least every few hundred thousand
     /// states.
     pub fn run_with<M: Model>(&self, model: &M, progress: &mut dyn FnMut(&Counts)) -> Report {
-        let begin = Instant::now();
+        // WebAssembly has no clock.
+        let begin = (!cfg!(target_family = "wasm")).then(Instant::now);
         let threads = match self.threads {
             0 => std::thread::available_parallelism().map_or(1, usize::from),
             threads => threads,
         };
         let mut search = Search::new(model, threads, self);
         let bound = search.begin().or_else(|| search.levels(progress));
-        Report { elapsed: begin.elapsed(), ..search.report(bound) }
+        Report { elapsed: begin.map(|begin| begin.elapsed()).unwrap_or_default(), ..search.report(bound) }
     }
 }
 

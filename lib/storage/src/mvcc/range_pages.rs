@@ -171,11 +171,8 @@ fn fill_page(
         if request.keys_only {
             kv.value = Bytes::new();
         }
-        bytes += kv.key.len() + kv.value.len() + KEY_VALUE_BYTES;
+        bytes += kv.key.len() + kv.value.len() + KeyValue::OWN_BYTES;
         kvs.push(kv);
     }
     Ok(RangePage { kvs, next: None })
 }
-
-/// Approximate size of a key and its value in memory, without their own bytes.
-const KEY_VALUE_BYTES: usize = 2 * size_of::<Bytes>() + 4 * size_of::<Revision>();

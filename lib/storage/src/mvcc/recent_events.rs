@@ -43,7 +43,7 @@ impl RecentEvents {
         self.whole.1 += 1;
         for (sub, event) in events {
             let bytes =
-                size_of::<Event>() + event.kv.key.len() + event.kv.value.len() + event.previous_value().len();
+                Event::OWN_BYTES + event.kv.key.len() + event.kv.value.len() + event.previous_value().len();
             self.events.push_back((sub, event.detached(), bytes));
             self.bytes += bytes;
             while let Some((_, oldest, bytes)) = self.events.pop_front_if(|_| self.bytes > BYTES_MAX) {

@@ -30,6 +30,12 @@ pub struct KeyValue {
     pub lease: LeaseId,
 }
 
+impl KeyValue {
+    /// The bytes that it takes beside its key and value, with 64-bit pointers. Sizes of pages use
+    /// this on every target, so that a simulated run is the same in a browser.
+    pub const OWN_BYTES: usize = 96;
+}
+
 /// etcd's pair of `key` and `range_end`: an empty end means the one key, an end of `"\0"` every key
 /// from `key` on.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -402,3 +408,11 @@ pub struct Event {
     /// The previous version, unless there was none or it has been compacted.
     pub prev_kv: Option<KeyValue>,
 }
+
+impl Event {
+    /// The bytes that it takes beside its keys and values, like [`KeyValue::OWN_BYTES`].
+    pub const OWN_BYTES: usize = 200;
+}
+
+#[cfg(target_pointer_width = "64")]
+const _: () = assert!(size_of::<KeyValue>() == KeyValue::OWN_BYTES && size_of::<Event>() == Event::OWN_BYTES);

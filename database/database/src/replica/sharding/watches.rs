@@ -95,7 +95,7 @@ impl Part {
     /// `from` is the first revision that its fetch has not let out.
     fn needs_page(&self, from: Revision) -> bool {
         let EventsRequest { from: next, to, bytes_max, .. } = &self.request;
-        let bytes = |(_, event): &(u32, Event)| size_of::<Event>() + bytes_of(std::slice::from_ref(event));
+        let bytes = |(_, event): &(u32, Event)| Event::OWN_BYTES + bytes_of(std::slice::from_ref(event));
         let has_room = || (self.events.iter().map(bytes).sum::<usize>() as u64) < *bytes_max;
         !self.is_asked && (next.revision <= from || (self.reads_ahead && next.revision <= *to && has_room()))
     }
@@ -368,7 +368,8 @@ impl Watches {
 fn take_page<'e>(events: &mut &'e [Event], bytes_max: usize) -> &'e [Event] {
     let (mut taken, mut bytes) = (0, 0);
     for revision in events.chunk_by(|one, next| one.kv.mod_revision == next.kv.mod_revision) {
-        (taken, bytes) = (taken + revision.len(), bytes + size_of_val(revision) + bytes_of(revision));
+        taken += revision.len();
+        bytes += revision.len() * Event::OWN_BYTES + bytes_of(revision);
         if bytes >= bytes_max {
             break;
         }

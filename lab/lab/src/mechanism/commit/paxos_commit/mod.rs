@@ -80,7 +80,7 @@ fn config(plan: &Plan, settings: &Settings) -> Config {
         },
         votes_within: settings.duration("votes-within"),
         retry: settings.duration("retry"),
-        records_max: [3, 20, 4_096][(plan.workload >> 8) as usize % 3],
+        records_max: [3, 20, 4_096][((plan.workload >> 8) % 3) as usize],
         ..Config::new((1..=acceptors).map(NodeId))
     };
     config.flaws.set(&settings.word("bug")).expect("the parameter lists the known bugs");
