@@ -34,7 +34,7 @@ const marked = (page, mark) => page.waitForSelector(`#task [data-mark${mark ? `=
 /** Chooses the event, adds the fault through the dialog, and returns the mark of the branch. */
 async function attempt(page, text) {
   const [, e, line] = /^(?:e(\d+): )?(.*)$/.exec(text);
-  if (e) await page.evaluate(async (e) => (await import("/static/run/moves.js")).goTo(e), Number(e));
+  if (e) await page.evaluate(async (e) => (await load("run/moves")).goTo(e), Number(e));
   await page.getByRole("button", { name: "Add the fault" }).click();
   await page.getByLabel("Line of the scenario").fill(line);
   await page.getByRole("button", { name: "Make the branch" }).click();
@@ -95,7 +95,7 @@ test("a claim is false if any of its lines is", async (t) => {
     ["violates AC1"],
   ];
   const found = await (await open(t, `${origin}/lab/learn`)).evaluate(async (claims) => {
-    const [{ witness }, { get, send }] = await Promise.all(["picture/claim", "lib/api"].map((name) => import(`/static/${name}.js`)));
+    const [{ witness }, { get, send }] = await Promise.all(["picture/claim", "lib/api"].map(load));
     const head = await get(`runs/${(await send("POST", "runs", { recipe: "m=two-phase-commit&f=at+0.0127s+crash+n1" })).run}`);
     return Promise.all(claims.map(async (claim) => Boolean(await witness(head, claim))));
   }, claims);
@@ -110,7 +110,7 @@ test("every task begins with a sound run that does not pass, and only the right 
     await marked(page, "open");
     assert.equal(await page.locator(".finding").count(), 0, ask);
     const found = await page.evaluate(async (shows) => {
-      const [{ witness }, { state }] = await Promise.all(["picture/claim", "run/state"].map((name) => import(`/static/${name}.js`)));
+      const [{ witness }, { state }] = await Promise.all(["picture/claim", "run/state"].map(load));
       return witness(state.head, shows);
     }, shows);
     assert.ok(!found || where?.(found.names) === false, ask);

@@ -39,7 +39,7 @@ test("the gallery has every mechanism, and finds one by its textbook name", asyn
 test("every essay is rendered without remains of its Markdown", async (t) => {
   const page = await open(t, `${origin}/lab/learn`);
   const remains = await page.evaluate(async () => {
-    const { markdown } = await import("/static/laboratory/markdown.js");
+    const { markdown } = await load("laboratory/markdown");
     const get = async (path) => (await fetch(`/api/laboratory${path}`)).json();
     const essays = [["markup", ["<img src=x> [a](javascript:alert(1) **<b>**"]]];
     for (const { name } of (await get("")).families.flatMap((family) => family.mechanisms)) {

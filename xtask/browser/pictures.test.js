@@ -10,7 +10,7 @@ before(async () => ({ origin } = await laboratory()));
 
 /** Runs in the page. Draws some moments of each run in each picture, and lists what is wrong. */
 async function flaws(recipes) {
-  const [{ picturePanel, picturesOf }, { get, send }] = await Promise.all(["picture/panel", "lib/api"].map((name) => import(`/static/${name}.js`)));
+  const [{ picturePanel, picturesOf }, { get, send }] = await Promise.all(["picture/panel", "lib/api"].map(load));
   const [found, kinds] = [new Set(), new Set()];
   for (const recipe of recipes) {
     const head = await get(`runs/${(await send("POST", "runs", { recipe })).run}`), panel = picturePanel();
@@ -47,7 +47,7 @@ test("every picture keeps its labels apart, and depends only on the cursor", asy
 test("patterns match as they do in the server", async (t) => {
   const table = JSON.parse(readFileSync("lib/web/tests/patterns.json", "utf8"));
   const found = await (await open(t, `${origin}/lab/learn`)).evaluate(async (table) => {
-    const { match } = await import("/static/picture/pattern.js");
+    const { match } = await load("picture/pattern");
     return table.map(([pattern, text]) => [pattern, text, match(pattern, text) && Object.entries(match(pattern, text))]);
   }, table);
   assert.deepEqual(found, table);

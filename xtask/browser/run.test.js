@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
+import { deflateRawSync } from "node:zlib";
 
 import { api, folder, laboratory, open, ready, review, start } from "./support.js";
 
@@ -354,4 +355,25 @@ test("a run of a million events opens at once and needs little memory", async (t
   await page.waitForFunction((old) => document.querySelector("#legend").textContent !== old, part);
   assert.ok((await page.getByRole("row").count()) < 400);
   assert.ok((await page.evaluate(() => performance.memory.usedJSHeapSize)) < 50e6);
+});
+
+test("a link carries a whole trace, keeps it beside the view, and is refused if it is cut or too large", async (t) => {
+  const page = await open(t, address(CALM));
+  const trace = await exported(page, "trace"), pack = (text) => deflateRawSync(text).toString("base64url");
+  const link = `z=${pack(trace)}`;
+  const served = await start(["lab", "serve", `${link}&at=e20`, "--listen", "127.0.0.1:0"], /http\S+(?=\n)/);
+  const linked = await open(t, served.origin);
+  assert.equal((await facts(linked)).cursor, "e20");
+  const { cursor } = await press(linked, "ArrowRight", "cursor");
+  await linked.waitForURL((url) => url.hash.startsWith(`#${link}&at=${cursor}&`));
+  await linked.reload();
+  await ready(linked);
+  assert.equal((await facts(linked)).cursor, cursor);
+  assert.equal(await exported(linked, "trace"), trace);
+  assert.match(await exported(linked, "svg"), /#r=\w+&amp;at=e/);
+  for (const [fragment, problem] of [[link.slice(0, -40), /damaged or cut off/], [`z=${pack("a".repeat(48e6 + 1))}`, /more than 48/],
+    ["z=%21", /damaged or cut off/], [`z=${pack("hello")}`, /line 1/i], ["z=", /damaged or cut off/]]) {
+    await page.goto(address(fragment));
+    await page.getByRole("alert").filter({ hasText: problem }).waitFor();
+  }
 });

@@ -1,5 +1,6 @@
 // Starts the program and Chromium for the checks of the pages, and has the checks that every page
-// must pass. `cargo xtask browser` sets SYNOD, CHROMIUM, SCREENSHOTS and NODE_PATH.
+// must pass. `cargo xtask browser` sets SYNOD, CHROMIUM, SCREENSHOTS and NODE_PATH, and with
+// `--site` also SITE, the folder of the static site.
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
@@ -9,7 +10,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { createRequire } from "node:module";
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { basename, dirname, join } from "node:path";
 import { after } from "node:test";
 
 // Only `require` looks in NODE_PATH.
@@ -59,8 +60,8 @@ export async function freePorts(count) {
  * Starts the program, and waits until its output matches `pattern`. `origin` is the first match,
  * which by default is the first address.
  */
-export async function start(args, pattern = /https?:\/\/[\d.]+:\d+/) {
-  const child = spawn(process.env.SYNOD, args, { stdio: ["ignore", "pipe", "pipe"] });
+export async function start(args, pattern = /https?:\/\/[\d.]+:\d+/, program = process.env.SYNOD) {
+  const child = spawn(program, args, { stdio: ["ignore", "pipe", "pipe"] });
   const exited = once(child, "exit");
   const stop = (signal = "SIGKILL") => (child.kill(signal), exited);
   cleanups.push(stop);
@@ -72,15 +73,21 @@ export async function start(args, pattern = /https?:\/\/[\d.]+:\d+/) {
     };
     child.stdout.on("data", read);
     child.stderr.on("data", read);
-    exited.then(() => reject(new Error(`synod ${args.join(" ")} ended: ${output}`)), reject);
+    exited.then(() => reject(new Error(`${program} ${args.join(" ")} ended: ${output}`)), reject);
     setTimeout(() => reject(new Error(`expected ${pattern}, found: ${output}`)), PATIENCE_MS).unref();
   });
   return { origin, child, stop, output: () => output };
 }
 
-/** Starts `synod lab serve` on a free port. */
-export function laboratory() {
-  return start(["lab", "serve", "--listen", "127.0.0.1:0"]);
+/** The path below which the pages are. */
+const ROOT = process.env.SITE ? `/${basename(process.env.SITE)}` : "";
+
+/** Starts `synod lab serve` on a free port, or a plain web server for the static site. */
+export async function laboratory() {
+  if (!process.env.SITE) return start(["lab", "serve", "--listen", "127.0.0.1:0"]);
+  const flags = ["-u", "-m", "http.server", "0", "--bind", "127.0.0.1", "--directory", dirname(process.env.SITE)];
+  const server = await start(flags, /http:\/\/[\d.]+:\d+/, "python3");
+  return { ...server, origin: server.origin + ROOT };
 }
 
 /** Calls the API as a page would. Returns the JSON, also that of an error. */
@@ -91,8 +98,9 @@ export async function api(origin, path, body, method = "POST") {
 
 /**
  * Opens an address in a fresh profile, and waits until the page is ready. The test `t` fails if the
- * page logs an error or requests anything from another origin. `options` are those of a Playwright
- * context; `phone: true` gives a small touch screen.
+ * page logs an error or requests anything from outside its site. `options` are those of a Playwright
+ * context; `phone: true` gives a small touch screen. In the page, `load("lib/api")` imports one of
+ * its modules.
  */
 export async function open(t, address, { phone = false, ...options } = {}) {
   browser ??= chromium.launch({ executablePath: process.env.CHROMIUM, args: ["--disable-gpu", "--disable-quic"] });
@@ -102,6 +110,8 @@ export async function open(t, address, { phone = false, ...options } = {}) {
     viewport: phone ? PHONE : WIDE, hasTouch: phone, permissions: ["clipboard-read", "clipboard-write"], ...options,
   });
   context.setDefaultTimeout(PATIENCE_MS);
+  const root = new URL(address).pathname.startsWith(`${ROOT}/`) ? ROOT : "";
+  await context.addInitScript((root) => (globalThis.load = (name) => import(`${root}/static/${name}.js`)), root);
   const page = await context.newPage();
   const [problems, origin] = [[], new URL(address).origin];
   page.on("pageerror", (error) => problems.push(error.stack));
@@ -111,7 +121,7 @@ export async function open(t, address, { phone = false, ...options } = {}) {
     if (message.type() === "error" && !isRefusal) problems.push(`${message.text()} (${message.location().url})`);
   });
   context.on("request", (request) => {
-    if (![origin, "data:", `blob:${origin}`].some((start) => request.url().startsWith(start))) problems.push(request.url());
+    if (![origin + root, "data:", `blob:${origin}`].some((start) => request.url().startsWith(start))) problems.push(request.url());
   });
   t.after(async () => {
     await context.close();

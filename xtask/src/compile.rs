@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::Path;
+use std::process::Command;
 
 use anyhow::Context as _;
 use synod_test_cluster::command::{cargo, find, output, run, words};
@@ -76,21 +77,35 @@ fn check_target(target: &str, libraries: &[&str]) -> anyhow::Result<()> {
     for library in libraries {
         check.args(["--config", &format!("target.{target}.{library}.rustc-link-lib=[]")]);
     }
-    let own = output(&mut words(&format!("rustc --print target-libdir --target {target}")))?;
-    if !Path::new(own.trim()).exists() {
-        let toolchain = folder.join("toolchain");
-        if !toolchain.join("lib/rustlib").join(target).exists() {
-            find("micromamba")
-                .with_context(|| format!("run `rustup target add {target}`, or install micromamba"))?;
-            let mut install = words("micromamba create --yes --quiet --channel conda-forge --prefix");
-            run(install
-                .arg(&toolchain)
-                .arg(format!("rust={CONDA_RUST}"))
-                .args(TARGETS.map(|target| format!("rust-std-{target}={CONDA_RUST}"))))?;
-        }
-        check.env("RUSTC", toolchain.join("bin/rustc"));
-    }
-    run(check.env("CARGO_TARGET_DIR", &folder))?;
+    use_toolchain(&mut check, target, &folder, (CONDA_RUST, &TARGETS))?;
+    run(&mut check)?;
     println!("The program compiles for {target}.");
+    Ok(())
+}
+
+/// Lets a command of cargo compile for `target`, and keep its files in `folder`. If the usual
+/// toolchain lacks the target, this version of Rust with these targets is installed there.
+pub fn use_toolchain(
+    cargo: &mut Command,
+    target: &str,
+    folder: &Path,
+    (version, targets): (&str, &[&str]),
+) -> anyhow::Result<()> {
+    cargo.env("CARGO_TARGET_DIR", folder);
+    let own = output(&mut words(&format!("rustc --print target-libdir --target {target}")))?;
+    if Path::new(own.trim()).exists() {
+        return Ok(());
+    }
+    let toolchain = folder.join("toolchain");
+    if !toolchain.join("lib/rustlib").join(target).exists() {
+        find("micromamba")
+            .with_context(|| format!("run `rustup target add {target}`, or install micromamba"))?;
+        let mut install = words("micromamba create --yes --quiet --channel conda-forge --prefix");
+        run(install
+            .arg(&toolchain)
+            .arg(format!("rust={version}"))
+            .args(targets.iter().map(|target| format!("rust-std-{target}={version}"))))?;
+    }
+    cargo.env("RUSTC", toolchain.join("bin/rustc"));
     Ok(())
 }

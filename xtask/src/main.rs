@@ -26,6 +26,7 @@ mod model_tests;
 mod new_cluster;
 mod released;
 mod services;
+mod site;
 
 /// Commands for the developers of Synod
 #[derive(Parser)]
@@ -58,6 +59,7 @@ enum Command {
     /// Measure how many more puts and gets six and nine members can take than three
     Scale(Forwarded),
     Services(services::Services),
+    Site(site::Site),
     /// Inject faults into a real cluster under load, and check what its clients saw
     Torture(Forwarded),
     /// Upgrade a released cluster under load, one member at a time
@@ -92,6 +94,7 @@ fn main() -> anyhow::Result<()> {
         Command::Picture(command) => command.run(),
         Command::Released(command) => command.run(),
         Command::Services(command) => command.run(),
+        Command::Site(command) => command.run(),
         // A client that is not optimized would limit the rate, and take the cores from the servers.
         Command::BackupCost(_) | Command::CompareEtcd(_) | Command::Scale(_) => forward("--release"),
         Command::CompareFaults(_) | Command::Move(_) | Command::Torture(_) | Command::Upgrade(_) => {

@@ -1,13 +1,11 @@
-//! The checker's user interfaces: the command `synod check` and the routes of the Check page. This
-//! crate only serves the program `synod`, and offers no API.
+//! The command `synod check`, which checks whether a history is consistent, and explains why not.
+//! This crate only serves the program `synod`, and offers no API.
 //!
-//! Both check whether a history is consistent, and explain why not. `synod_check` parses, checks
-//! and draws. This crate adds files, the clock, threads, the terminal and HTTP.
+//! `synod_check` parses, checks and draws. This crate adds files, the clock, threads and the
+//! terminal.
 
 mod files;
-mod json;
 mod models;
-mod routes;
 
 use std::io::{self, IsTerminal as _, Write as _};
 use std::num::NonZeroUsize;
@@ -15,16 +13,17 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use clap::builder::PossibleValuesParser;
-use synod_check::format::{Datum, Log, Object};
+use synod_check::format::{Log, Object};
 use synod_check::judge::{Answer, Models, Question, Worst, judge, report};
 use synod_check::linearizability::{Effort, Limits, TimeLimit};
 use synod_check::page::{self, Picture};
+use synod_check_pages::{document, initial_value, summary};
 use synod_cli_support::go_syntax::duration;
 use synod_cli_support::progress::show_time;
 use synod_cli_support::{Exit, Failure, note, printable};
 
 use models::{ModelArgument, ModelParser};
-pub use routes::mount;
+pub use synod_check_pages::mount;
 
 /// Width of a report.
 const COLUMNS: usize = 80;
@@ -96,7 +95,7 @@ pub fn run(arguments: &Arguments) -> Result<Exit, Failure> {
     draw(arguments, &name, &log, &answer, &text)?;
     if arguments.json {
         let mut out = io::stdout().lock();
-        writeln!(out, "{}", printable(&json::document(&name, &log, &answer, took).to_string()))?;
+        writeln!(out, "{}", printable(&document(&name, &log, &answer, took).to_string()))?;
     } else {
         print(&log, &answer, &text, took)?;
     }
@@ -122,14 +121,6 @@ fn models(asked: &[ModelArgument]) -> Models {
     Models::These(models)
 }
 
-/// The value that the argument of `--initial` stands for.
-fn initial_value(text: &str) -> Datum {
-    match text {
-        "nil" | "null" => Datum::Nil,
-        text => text.parse().map_or_else(|_| Datum::text(text), Datum::Integer),
-    }
-}
-
 /// Writes the requested page and picture.
 fn draw(arguments: &Arguments, name: &str, log: &Log, answer: &Answer, text: &str) -> Result<(), Failure> {
     if arguments.html.is_none() && arguments.svg.is_none() {
@@ -147,20 +138,6 @@ fn draw(arguments: &Arguments, name: &str, log: &Log, answer: &Answer, text: &st
         note!("Wrote {}", target.display());
     }
     Ok(())
-}
-
-/// The object, and the numbers of operations and processes.
-fn summary(log: &Log, answer: &Answer) -> String {
-    let clients: std::collections::BTreeSet<_> =
-        log.operations.iter().map(|operation| operation.client).collect();
-    let counted = |count: usize, what: &str| match count {
-        1 => format!("1 {what}"),
-        _ if what.ends_with('s') => format!("{count} {what}es"),
-        _ => format!("{count} {what}s"),
-    };
-    let (operations, processes) =
-        (counted(log.operations.len(), "operation"), counted(clients.len(), "process"));
-    format!("{}, {operations} of {processes}", answer.object)
 }
 
 fn print(log: &Log, answer: &Answer, text: &str, took: Duration) -> Result<(), Failure> {

@@ -1,11 +1,9 @@
-//! The laboratory's user interfaces: the commands `synod lab` and `synod node`, and the routes of
-//! the Laboratory page. This crate only serves the program `synod`, and offers no API.
+//! The laboratory's commands, `synod lab` and `synod node`. This crate only serves the program
+//! `synod`, and offers no API.
 
 mod commands;
-mod exploration;
 mod node;
-mod routes;
 
 pub use commands::{Arguments, run};
 pub use node::{NodeArguments, run_node};
-pub use routes::mount;
+pub use synod_lab_pages::mount;

@@ -62,7 +62,7 @@ mod tests {
     fn all_pages_together_are_small() {
         let bytes: usize =
             FILES.iter().filter_map(|(name, _)| find(name)).map(|asset| asset.gzip.len()).sum();
-        assert!(bytes < 250_000, "expected less than 250 kB on the wire, found {bytes} bytes");
+        assert!(bytes < 270_000, "expected less than 270 kB on the wire, found {bytes} bytes");
     }
 
     #[test]

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::Method;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::sync::mpsc;
 
 /// The future reply to a request.
@@ -119,11 +119,20 @@ pub struct File {
     pub content: Bytes,
 }
 
+impl File {
+    /// The value of the header `Content-Disposition`.
+    pub(crate) fn disposition(&self) -> String {
+        let is_plain = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
+        format!("attachment; filename=\"{}\"", self.name.replace(|c| !is_plain(c), "-"))
+    }
+}
+
 /// A successful reply.
 #[derive(Debug)]
 pub struct Reply {
     pub(crate) content: Content,
     /// The change of the cookie; `Some(None)` removes it.
+    #[cfg_attr(target_family = "wasm", expect(dead_code, reason = "a worker has no cookies"))]
     pub(crate) token: Option<Option<String>>,
 }
 
@@ -194,6 +203,15 @@ impl Error {
         self.fields.push((name, value.into()));
         self
     }
+
+    /// The body of the response.
+    pub(crate) fn body(self) -> Value {
+        let mut body = json!({ "error": self.message });
+        for (name, value) in self.fields {
+            body[name] = value;
+        }
+        body
+    }
 }
 
 impl fmt::Display for Error {
@@ -204,13 +222,12 @@ impl fmt::Display for Error {
 
 impl std::error::Error for Error {}
 
-/// Runs a computation on a thread where it delays no other request.
-///
-/// # Errors
-/// The computation's error, or 500 if it panics.
-pub async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, Error> + Send + 'static,
-) -> Result<T, Error> {
-    let failed = |error| Err(Error::new(500, format!("the server has a bug: {error}")));
-    tokio::task::spawn_blocking(work).await.unwrap_or_else(failed)
+/// The refusal of a body with more than `bytes_max` bytes.
+pub(crate) fn too_large(bytes_max: usize) -> Error {
+    Error::new(413, format!("expected at most {} MiB, found more", bytes_max >> 20))
+}
+
+/// A value as a server-sent event.
+pub(crate) fn event(value: &Value) -> String {
+    format!("data: {value}\n\n")
 }

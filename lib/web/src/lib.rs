@@ -19,18 +19,33 @@
 //! // `serve(listener, site, Options::default())` shows it at `/lab/run#r=mine`.
 //! # Ok::<(), synod_web::Error>(())
 //! ```
+//!
+//! Compiled to WebAssembly, the crate has neither the server nor the pages. Its module `worker`
+//! then answers the requests of a page within the browser.
 
+#[cfg(not(target_family = "wasm"))]
 mod assets;
 mod exchange;
+#[cfg(not(target_family = "wasm"))]
 mod guard;
 mod recipe;
 mod run;
+#[cfg(not(target_family = "wasm"))]
 mod serve;
 mod site;
+#[cfg(not(target_family = "wasm"))]
+mod threads;
+#[cfg(target_family = "wasm")]
+pub mod worker;
 
-pub use exchange::{Admission, Answer, Error, File, Reply, Request, Routes, blocking};
+pub use exchange::{Admission, Answer, Error, File, Reply, Request, Routes};
 pub use http::Method;
 pub use recipe::{Recipe, Simulator};
 pub use run::store::{Runs, Source};
+#[cfg(not(target_family = "wasm"))]
 pub use serve::{Options, serve};
 pub use site::{Section, Site};
+#[cfg(not(target_family = "wasm"))]
+pub use threads::{Reports, Stopwatch, blocking};
+#[cfg(target_family = "wasm")]
+pub use worker::{Reports, Stopwatch, blocking};

@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use sha2::{Digest as _, Sha256};
+
 use crate::{Error, File};
 
 /// The description of a simulated run as an ordered list of pairs, such as `m=raft&n=5&s=4`. It is
@@ -47,8 +49,7 @@ impl fmt::Display for Recipe {
 
 /// Twelve hexadecimal digits of the SHA-256 hash.
 pub(crate) fn digest(bytes: &[u8]) -> String {
-    let hash = ring::digest::digest(&ring::digest::SHA256, bytes);
-    hash.as_ref()[..6].iter().map(|byte| format!("{byte:02x}")).collect()
+    Sha256::digest(bytes)[..6].iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// The laboratory, as far as the Run page needs it. The methods run on a thread that may block.

@@ -14,14 +14,14 @@ use http_body_util::{BodyExt as _, Full, LengthLimitError, Limited, StreamBody};
 use hyper::body::{Frame, Incoming};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use rustls::ServerConfig;
-use serde_json::{Value, json};
+use serde_json::Value;
 use synod_transport::Reloadable;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
 
-use crate::exchange::Content;
+use crate::exchange::{Content, event, too_large};
 use crate::guard::{self, Guard};
 use crate::{Error, Reply, Request, Site, assets};
 
@@ -152,8 +152,7 @@ impl Server {
             }
             false => self.guard.token(&head.headers),
         };
-        let routes = request.path.first().and_then(|name| self.site.routes_at(name));
-        let routes = routes.ok_or_else(|| request.unknown())?;
+        let routes = self.site.routes_for(&request)?;
         let (bytes_max, time_max) = (routes.body_bytes_max(), routes.time_max());
         let answer = async {
             let turn = self.requests.acquire().await;
@@ -162,7 +161,7 @@ impl Server {
             }
             let read = Limited::new(body, bytes_max).collect().await.map_err(|error| {
                 if error.is::<LengthLimitError>() {
-                    Error::new(413, format!("expected at most {} MiB, found more", bytes_max >> 20))
+                    too_large(bytes_max)
                 } else {
                     Error::bad(format!("cannot read the request: {error}"))
                 }
@@ -180,10 +179,8 @@ impl Server {
             Content::Json(value) => json(&value),
             Content::Events(values) => self.stream(values)?,
             Content::File(file) => {
-                let is_plain = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
-                let name = file.name.replace(|c| !is_plain(c), "-");
+                let disposition = ascii(&file.disposition());
                 let mut response = whole(StatusCode::OK, file.media_type, file.content);
-                let disposition = ascii(&format!("attachment; filename=\"{name}\""));
                 response.headers_mut().insert(header::CONTENT_DISPOSITION, disposition);
                 response
             }
@@ -199,7 +196,7 @@ impl Server {
         let permit = self.streams.clone().try_acquire_owned().map_err(full)?;
         let frames = futures_util::stream::poll_fn(move |context| {
             let _held_until_the_end = &permit;
-            let frame = |value| Ok(Frame::data(Bytes::from(format!("data: {value}\n\n"))));
+            let frame = |value| Ok(Frame::data(Bytes::from(event(&value))));
             values.poll_recv(context).map(|value| value.map(frame))
         });
         let mut response = Response::new(StreamBody::new(frames).boxed_unsync());
@@ -231,15 +228,12 @@ fn file(head: &Parts, name: &str) -> Option<Response> {
 }
 
 fn failure(error: Error) -> Response {
-    let mut body = json!({ "error": error.message });
+    let status = StatusCode::from_u16(error.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     let challenge = error.fields.iter().find(|(name, _)| *name == CHALLENGE);
     let challenge = challenge.and_then(|(_, value)| HeaderValue::from_str(value.as_str()?).ok());
-    for (name, value) in error.fields {
-        body[name] = value;
-    }
-    let mut response = json(&body);
+    let mut response = json(&error.body());
     response.headers_mut().extend(challenge.map(|challenge| (header::WWW_AUTHENTICATE, challenge)));
-    *response.status_mut() = StatusCode::from_u16(error.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+    *response.status_mut() = status;
     response
 }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use crate::{Routes, Runs, Simulator};
+use crate::{Error, Request, Routes, Runs, Simulator};
 
 /// An entry of the menu.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -94,18 +94,26 @@ impl Site {
         self.runs.clone()
     }
 
-    pub(crate) fn routes_at(&self, name: &str) -> Option<Arc<dyn Routes>> {
-        self.routes.iter().find(|(names, _)| names.contains(&name)).map(|(_, routes)| routes.clone())
+    /// The routes that answer a request.
+    pub(crate) fn routes_for(&self, request: &Request) -> Result<Arc<dyn Routes>, Error> {
+        request.path.first().and_then(|name| self.routes_at(name)).ok_or_else(|| request.unknown())
     }
 
-    pub(crate) fn all_routes(&self) -> Vec<Arc<dyn Routes>> {
-        self.routes.iter().map(|(_, routes)| routes.clone()).collect()
+    fn routes_at(&self, name: &str) -> Option<Arc<dyn Routes>> {
+        self.routes.iter().find(|(names, _)| names.contains(&name)).map(|(_, routes)| routes.clone())
     }
 
     /// The answer of `/api/site`.
     pub(crate) fn describe(&self) -> Value {
         let sections: Vec<_> = self.sections.iter().map(|section| section.name()).collect();
         json!({ "sections": sections, "flags": self.flags, "version": env!("CARGO_PKG_VERSION") })
+    }
+}
+
+#[cfg(not(target_family = "wasm"))]
+impl Site {
+    pub(crate) fn all_routes(&self) -> Vec<Arc<dyn Routes>> {
+        self.routes.iter().map(|(_, routes)| routes.clone()).collect()
     }
 
     /// The path that `/` leads to.

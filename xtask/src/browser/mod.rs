@@ -14,6 +14,9 @@ use std::process::Command;
 use anyhow::ensure;
 use synod_test_cluster::{Program, ServerKind, command, repository};
 
+/// The files that can check the static site. The others call the API of a server.
+const SITE_CHECKS: [&str; 2] = ["course", "site"];
+
 /// Check the web pages in headless Chromium
 #[derive(clap::Args)]
 pub struct Arguments {
@@ -21,8 +24,11 @@ pub struct Arguments {
     #[arg(value_name = "PAGE")]
     pages: Vec<String>,
     /// Only check the types of the scripts, which needs no program
-    #[arg(long, conflicts_with_all = ["pages", "program"])]
+    #[arg(long, conflicts_with_all = ["pages", "program", "site"])]
     types: bool,
+    /// Check the static site instead, by default with the files `course` and `site`
+    #[arg(long)]
+    site: bool,
     /// The program; by default it is built from this tree
     #[arg(long, value_name = "PROGRAM")]
     program: Option<PathBuf>,
@@ -51,6 +57,7 @@ impl Arguments {
         for entry in fs::read_dir(repository::root().join("xtask/browser"))? {
             known.extend(entry?.file_name().to_string_lossy().strip_suffix(".test.js").map(str::to_owned));
         }
+        known.retain(|page| if self.site { SITE_CHECKS.contains(&page.as_str()) } else { page != "site" });
         known.sort();
         for page in &self.pages {
             ensure!(known.contains(page), "expected one of {}, found `{page}`", known.join(", "));
@@ -67,8 +74,16 @@ impl Arguments {
         let tools = Tools::install(self.program.clone())?;
         let pages = if self.pages.is_empty() { &known } else { &self.pages };
         let files = pages.iter().map(|page| format!("xtask/browser/{page}.test.js"));
-        command::run(tools.node().args(["--test", "--test-reporter=spec"]).args(files))?;
-        if self.pages.is_empty() {
+        let mut node = tools.node();
+        if self.site {
+            command::install("python3", "python3")?;
+            let site = tools.folder.join("site");
+            crate::site::write(&site)?;
+            // One file at a time, because the checks of the site measure its time to load.
+            node.env("SITE", site).arg("--test-concurrency=1");
+        }
+        command::run(node.args(["--test", "--test-reporter=spec"]).args(files))?;
+        if self.pages.is_empty() && !self.site {
             report::check_all(&tools.chromium, &tools.synod, &tools.folder)?;
         }
         println!("All checks pass. Screenshots: {}", tools.folder.display());

@@ -64,7 +64,7 @@ pub const STEPS: &[Step] = &[
             "lib/run/",
             "lib/live/",
             "lib/trial/",
-            "lab/check-cli/",
+            "lab/check-",
             "available",
             "database/database/",
             "database/datadir/",
@@ -172,14 +172,15 @@ pub const STEPS: &[Step] = &[
         .after_changes(&["src/moving/", "engine/source/", "/move_state.rs", "/mirror.rs", "/standby.rs"]),
     step(Last, "browser", 8, "the web pages work in a browser")
         .runs("xtask browser --program <synod>")
+        .after_changes(&["lib/web/", "pictures", "lab/lab/src/", "-pages/", "browser/", "check/src/page"]),
+    step(Last, "site", 45, "the static site runs the course, with the program's fingerprints")
+        .runs("xtask browser --site --program <synod>")
         .after_changes(&[
-            "lib/web/",
-            "pictures",
-            "lab/lab/src/",
-            "/src/routes",
-            "cluster-pages/",
-            "browser/",
-            "check/src/page",
+            "lab/site/",
+            "pages/local/",
+            "web/src/worker.rs",
+            "xtask/src/site.rs",
+            "/site.test.js",
         ]),
     step(Last, "upgrade", 90, "every release can be upgraded under load")
         .runs("torture upgrade --slowdown 4 --program <synod>")

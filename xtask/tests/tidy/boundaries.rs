@@ -61,12 +61,15 @@ const MAY_USE: &[(&str, &[&str])] = &[
         "cluster-pages",
         &["cli-support", "client", "startup", "api", "transport", "server", "web", "machine", "raft"],
     ),
-    ("check-cli", &["cli-support", "check", "web"]),
+    ("check-pages", &["check", "web"]),
+    ("check-cli", &["cli-support", "check", "check-pages"]),
+    ("lab-pages", &["lab", "sim", "web"]),
+    ("site", &["check-pages", "lab-pages", "sim", "web"]),
     (
         "available-server",
         &["cli-support", "available", "machine", "run", "sim", "storage", "check", "transport", "trial"],
     ),
-    ("lab-cli", &["cli-support", "check-cli", "lab", "live", "sim", "web"]),
+    ("lab-cli", &["cli-support", "check-cli", "lab", "lab-pages", "live", "sim", "web"]),
     ("test-servers", &["api", "grpc", "server", "trial"]),
     (
         "synod",
@@ -94,9 +97,10 @@ const MAY_USE: &[(&str, &[&str])] = &[
 /// clock, disk or network.
 const WITHOUT_STD: &[&str] = &["machine", "raft", "estimators", "kerberos", "protocols"];
 /// The crates that cannot take the workspace's lints, because they forbid `unsafe`.
-const WITH_OWN_LINTS: &[&str] = &["lrpc", "synod"];
+const WITH_OWN_LINTS: &[&str] = &["lrpc", "site", "synod"];
 /// The only files that may have `unsafe`.
-const WITH_UNSAFE: &[&str] = &["lib/lrpc/src/stack.rs", "program/synod/src/allocator.rs"];
+const WITH_UNSAFE: &[&str] =
+    &["lib/lrpc/src/stack.rs", "program/synod/src/allocator.rs", "lab/site/src/lib.rs"];
 
 /// Finds dependencies that break the map. Those of tests and examples are free, since they do not
 /// ship.
@@ -144,7 +148,7 @@ pub fn missing_lints(source: &Source) -> Vec<Finding> {
 /// Finds `unsafe` outside the files that may have it.
 pub fn stray_unsafe(source: &Source) -> Vec<Finding> {
     let found = source.words("unsafe").filter(|_| !WITH_UNSAFE.contains(&source.path.as_str()));
-    let files = WITH_UNSAFE.join(" and ");
+    let files = WITH_UNSAFE.join(", ");
     found.map(|at| source.finding(at, format!("only {files} may have this: use safe code"))).collect()
 }
 

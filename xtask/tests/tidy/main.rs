@@ -87,7 +87,7 @@ fn crates_keep_to_their_boundaries() {
 }
 
 #[test]
-fn two_modules_have_all_unsafe_code() {
+fn three_modules_have_all_unsafe_code() {
     apply(&[boundaries::stray_unsafe]);
 }
 

@@ -5,11 +5,11 @@ use synod_cli_support::{Exit, Failure};
 use synod_lab::entry::{Entry, Exploration, Settings};
 use synod_lab::report::exploration;
 use synod_lab::{catalogue, suggest};
+use synod_lab_pages::exploration::document;
 use synod_sim::explore::Explore;
 
 use super::progress::Progress;
 use super::{common, output};
-use crate::exploration::document;
 
 const EXAMPLES: &str = "\
 Examples:

@@ -12,7 +12,6 @@ use synod_web::{Options, Recipe, Runs, Site};
 use tokio::net::TcpListener;
 
 use super::{common, output};
-use crate::routes;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -29,6 +28,8 @@ Ctrl-C ends the server.
 const ADDRESS: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 7070);
 /// The size of the largest trace that the pages take.
 const TRACE_BYTES_MAX: u64 = 1 << 30;
+/// The keys of a run's link that are not part of its recipe.
+const VIEW_KEYS: [&str; 8] = ["r", "b", "at", "v", "sel", "h", "q", "task"];
 
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES)]
@@ -48,7 +49,7 @@ fn parse_address(text: &str) -> Result<SocketAddr, String> {
 }
 
 pub fn run(arguments: &Arguments) -> Result<Exit, Failure> {
-    let site = synod_check_cli::mount(routes::mount(Site::new()));
+    let site = synod_check_cli::mount(synod_lab_pages::mount(Site::new()));
     let page = arguments.run.as_deref().map_or(Ok("/lab".to_owned()), |run| page_of(run, &site.runs()))?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| Failure::internal(format!("cannot start the server: {error}")))?;
@@ -86,12 +87,7 @@ fn page_of(run: &str, runs: &Runs) -> Result<String, Failure> {
     let file = Path::new(run);
     let is_link = run.contains('=') && !file.exists();
     if is_link {
-        let keys = run.rsplit_once('#').map_or(run, |(_, keys)| keys);
-        let pairs = Recipe::parse(keys);
-        let of_run = pairs.pairs().filter(|(key, _)| !["r", "at", "v", "sel", "h", "q"].contains(key));
-        let recipe = of_run.fold(Recipe::default(), |recipe, (key, value)| recipe.with(key, value));
-        routes::check(&recipe).map_err(Failure::usage)?;
-        return Ok(format!("/lab/run#{pairs}"));
+        return page_of_link(run).map_err(Failure::usage);
     }
     if !common::is_file(run) && !file.is_file() && file.extension().is_none() {
         return Ok(format!("/lab#m={}", common::entry_of(run)?.name()));
@@ -103,6 +99,27 @@ fn page_of(run: &str, runs: &Runs) -> Result<String, Failure> {
         runs.simulate(&Recipe::default().with("scenario", common::parse(file, &text)?))
     };
     Ok(format!("/lab/run#r={}", id.map_err(common::invalid(run))?))
+}
+
+/// The path for a link from any server, or for the part of a run's link after `#`.
+fn page_of_link(link: &str) -> Result<String, String> {
+    let (page, keys) = link.rsplit_once('#').unwrap_or(("", link));
+    let pairs = Recipe::parse(keys);
+    let is_page = |path: &&str| page.trim_end_matches('/').ends_with(path);
+    if let Some(path) = ["/lab", "/lab/learn", "/lab/measure"].into_iter().find(is_page) {
+        return Ok(format!("{path}#{pairs}"));
+    }
+    let is_base64 = |c: char| c.is_ascii_alphanumeric() || "-_".contains(c);
+    match pairs.get("z") {
+        Some(trace) if !trace.is_empty() && trace.chars().all(is_base64) => {}
+        Some(_) => return Err("the link is damaged: expected a trace in base64url after z=".to_owned()),
+        None => {
+            let of_run = pairs.pairs().filter(|(key, _)| !VIEW_KEYS.contains(key));
+            let recipe = of_run.fold(Recipe::default(), |recipe, (key, value)| recipe.with(key, value));
+            synod_lab_pages::check(&recipe)?;
+        }
+    }
+    Ok(format!("/lab/run#{pairs}"))
 }
 
 /// Reads a trace or a scenario. The beginning of the file decides which limit applies.
@@ -148,6 +165,18 @@ pub fn hint_for_finding(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_link_from_another_server_opens_the_same_page() {
+        for (link, page) in [
+            ("z=q1Yq-_&at=e3", "/lab/run#z=q1Yq-_&at=e3"),
+            ("https://example.org/ds/lab/run/#m=raft&b=1&task=8", "/lab/run#m=raft&b=1&task=8"),
+            ("https://example.org/ds/lab/learn/#figure=paxos&step=2", "/lab/learn#figure=paxos&step=2"),
+        ] {
+            assert_eq!(page_of_link(link).as_deref(), Ok(page));
+        }
+        assert!(["z=", "z=a+b", "m=ramft"].iter().all(|link| page_of_link(link).is_err()));
+    }
 
     #[test]
     fn an_endless_file_is_refused_with_its_name_and_the_limit() {

@@ -3,6 +3,7 @@
 import { ApiError, explain, get, isCancelled, send } from "../lib/api.js";
 import { $, fill, h } from "../lib/dom.js";
 import { shortcuts } from "../lib/keys.js";
+import { isStatic } from "../lib/place.js";
 import { ready, shell, toast } from "../lib/shell.js";
 import { bytes } from "../lib/words.js";
 import { EXAMPLES } from "./examples.js";
@@ -186,6 +187,7 @@ function listen() {
   shortcuts(Object.fromEntries([..."pcf+=-?"].map((key) => [key, () => timeline?.letters[key]()])));
 }
 
+if (isStatic) fill($("#privacy"), "The history is checked in your browser, and never leaves it.");
 offerChoices();
 listen();
 await followLink();

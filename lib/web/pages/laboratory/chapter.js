@@ -1,6 +1,7 @@
 // The course: its list of chapters, and the page of one chapter.
 
 import { fill, h } from "../lib/dom.js";
+import { pageLink } from "../lib/place.js";
 import { CHAPTERS } from "./course.js";
 import { ideaView } from "./idea.js";
 import { IDEAS } from "./ideas.js";
@@ -19,7 +20,7 @@ export function cardsOf(number, families) {
 }
 
 const crumbs = (/** @type {boolean} */ isChapter) => h("nav", { class: "crumbs", "aria-label": "Breadcrumb" },
-  h("a", { href: "/lab" }, "Laboratory"), isChapter && h("a", { href: "/lab/learn" }, "Course"));
+  h("a", { href: pageLink("lab") }, "Laboratory"), isChapter && h("a", { href: pageLink("lab/learn") }, "Course"));
 
 /** @param {Family[]} families */
 export function syllabus(families) {

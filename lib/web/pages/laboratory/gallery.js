@@ -3,6 +3,7 @@
 import { explain } from "../lib/api.js";
 import { fill, h } from "../lib/dom.js";
 import { lettersAreOn } from "../lib/keys.js";
+import { pageLink } from "../lib/place.js";
 import { count } from "../lib/words.js";
 import { cardsOf } from "./chapter.js";
 import { CHAPTERS } from "./course.js";
@@ -56,7 +57,7 @@ export function gallery(families, signal) {
       h("div", {}, h("h1", {}, "Laboratory"),
         h("p", { class: "lead" }, `${cards.filter((card) => card.family !== "database").length} mechanisms and a whole database, as real code on a simulated network.`,
           " Watch one, predict it, break it.")),
-      h("div", { class: "tools" }, search, h("a", { class: "button", href: "/lab/learn" }, "The course"),
+      h("div", { class: "tools" }, search, h("a", { class: "button", href: pageLink("lab/learn") }, "The course"),
         h("button", { class: "button", onclick: () => surprise(cards) }, "Show me a bug"), fileButton(problem, signal))),
     problem, status, results);
 }

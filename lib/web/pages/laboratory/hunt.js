@@ -2,6 +2,7 @@
 
 import { explain, isCancelled, send, stream } from "../lib/api.js";
 import { fill, h } from "../lib/dom.js";
+import { pageLink } from "../lib/place.js";
 import { count, duration, number } from "../lib/words.js";
 
 /** @typedef {import("./types.js").Progress} Progress */
@@ -23,24 +24,28 @@ export function huntPanel(mechanism, settings, signal) {
     h("div", { class: "controls" }, button, mechanism.weaknesses.length > 0 && h("label", {}, "Weakness", weakness),
       h("label", {}, "Runs", runs)),
     figures, verdict, findings);
-  /** The number of the running hunt. @type {Promise<{ hunt: number }> | null} */
+  /** Stops the running hunt, which ends when nobody reads its progress. @type {AbortController | null} */
   let running = null;
+  /** @type {Progress | null} */
+  let latest = null;
 
   /** @param {Event} event */
   async function onsubmit(event) {
     event.preventDefault();
-    if (running) return void send("DELETE", `hunts/${(await running).hunt}`);
+    if (running) return running.abort();
     const keys = [["m", mechanism.name], ...settings(), ...(weakness.value ? [["w", weakness.value]] : [])];
     const total = Number(runs.value);
     [figures, verdict, findings].forEach((element) => fill(element));
     [button.textContent, panel.dataset.hunt] = ["Stop the hunt", "running"];
+    [running, latest] = [new AbortController(), null];
+    const ending = AbortSignal.any([signal, running.signal]);
     try {
-      running = send("POST", "hunts", { recipe: String(new URLSearchParams(keys)), runs: total }, {}, signal);
-      await stream(`hunts/${(await running).hunt}`, (progress) => show(progress, total), signal);
+      const { hunt } = await send("POST", "hunts", { recipe: String(new URLSearchParams(keys)), runs: total }, {}, ending);
+      await stream(`hunts/${hunt}`, (progress) => show(progress, total), ending);
       if (panel.dataset.hunt === "running") throw new Error("the hunt ended without a result");
     } catch (error) {
-      if (!isCancelled(error)) fill(verdict, explain(error));
-      panel.dataset.hunt = "failed";
+      if (isCancelled(error)) conclude();
+      else [verdict.textContent, panel.dataset.hunt] = [explain(error), "failed"];
     }
     [running, button.textContent] = [null, "Start the hunt"];
   }
@@ -51,9 +56,13 @@ export function huntPanel(mechanism, settings, signal) {
     fill(figures, h("progress", { max: total, value: progress.runs, "aria-label": "Runs" }), statistics(progress));
     // Findings are only added, so that a link keeps the focus.
     findings.append(...progress.findings.slice(findings.children.length).map(finding));
-    if (!progress.verdict) return;
-    fill(verdict, conclusion(progress));
-    panel.dataset.hunt = progress.verdict;
+    latest = progress;
+    if (progress.end) conclude();
+  }
+
+  function conclude() {
+    fill(verdict, latest ? conclusion(latest) : "The hunt was stopped before its first run had ended.");
+    panel.dataset.hunt = latest?.verdict ?? "inconclusive";
   }
   return panel;
 }
@@ -77,7 +86,7 @@ function conclusion({ verdict, runs, findings, reason, faults }) {
 
 /** @param {import("./types.js").Finding} finding */
 function finding({ seed, property, sentence, events, recipe }) {
-  return h("li", {}, h("a", { href: `/lab/run#${recipe}&shrink=1`, "data-property": property },
+  return h("li", {}, h("a", { href: pageLink("lab/run", `${recipe}&shrink=1`), "data-property": property },
     h("span", {}, h("b", {}, h("span", { class: "violated" }, `⚑ ${property}`), `: ${sentence}`),
       h("small", {}, `Seed ${seed} · ${count(events, "event")} before shrinking`)),
     h("span", { class: "go" }, "Shrink and open")));

@@ -2,6 +2,7 @@
 
 import { explain, get, send } from "../lib/api.js";
 import { fill, h } from "../lib/dom.js";
+import { pageLink } from "../lib/place.js";
 import { witness } from "../picture/claim.js";
 import { picturePanel, picturesOf } from "../picture/panel.js";
 import { inline } from "./markdown.js";
@@ -19,7 +20,7 @@ const KEYS = { ArrowLeft: "back", ArrowRight: "next", PageUp: "back", PageDown: 
 async function figureOf({ recipe, shows, caption, picture, tab = 0 }, enlarge, signal) {
   const [back, next] = /** @type {const} */ ([["back", "Back"], ["next", "Next"]])
     .map(([way, word]) => h("button", { class: "button", onclick: () => move(way) }, word));
-  const link = h("a", { class: "go", href: `/lab/run#${recipe}` }, "Open the whole run");
+  const link = h("a", { class: "go", href: pageLink("lab/run", recipe) }, "Open the whole run");
   const panel = picturePanel({ go: (e) => show(e) });
   const element = h("figure", {}, caption && h("figcaption", {}, caption), panel.element,
     h("div", { class: "controls" }, back, next, h("button", { class: "button enlarge", onclick: enlarge }, "Enlarge"), link));
@@ -38,7 +39,7 @@ async function figureOf({ recipe, shows, caption, picture, tab = 0 }, enlarge, s
     show = (e, tab) => {
       targets = { back: shown.findLast((it) => it < e), next: shown.find((it) => it > e), first: shown[0], last: shown.at(-1) };
       [back.disabled, next.disabled] = [targets.back === undefined, targets.next === undefined];
-      link.href = `/lab/run#${recipe}&at=e${e}`;
+      link.href = pageLink("lab/run", `${recipe}&at=e${e}`);
       return panel.show(head, e, tab);
     };
     element.dataset.found = String(Boolean(found));

@@ -3,6 +3,7 @@
 
 import { get, send } from "../lib/api.js";
 import { fill, h } from "../lib/dom.js";
+import { pageLink } from "../lib/place.js";
 import { picturePanel } from "../picture/panel.js";
 import { keysOfPage, lessonLink, mechanismLink, runLink } from "./links.js";
 import { inline } from "./markdown.js";
@@ -48,8 +49,8 @@ export function lessonView(lesson, signal) {
     .map(([verb, gloss]) => [commands.find(({ text }) => text.split(" ")[0] === verb), gloss]));
   const hasPicture = stages.some(({ before, after }) => [...before, ...after].some((line) => line.fate));
   const root = h("div", { class: "lesson", "data-figure": lesson.name, "data-steps": stages.length },
-    h("nav", { class: "crumbs", "aria-label": "Breadcrumb" }, h("a", { href: "/lab" }, "Laboratory"),
-      h("a", { href: "/lab/learn" }, "Course"),
+    h("nav", { class: "crumbs", "aria-label": "Breadcrumb" }, h("a", { href: pageLink("lab") }, "Laboratory"),
+      h("a", { href: pageLink("lab/learn") }, "Course"),
       h("a", { href: mechanismLink(lesson.mechanism.name) }, lesson.mechanism.title)),
     h("h1", {}, lesson.title), h("div", { class: "text" }, past, present, spoken), h("div", { class: "drawings" }, panel.element, hasPicture && figure(lesson, paper)));
 

@@ -3,6 +3,7 @@
 
 import { explain, get, isCancelled } from "../lib/api.js";
 import { $, fill, h } from "../lib/dom.js";
+import { isPage, pageLink } from "../lib/place.js";
 import { ready, shell } from "../lib/shell.js";
 import { chapterView, syllabus } from "./chapter.js";
 import { CHAPTERS } from "./course.js";
@@ -26,13 +27,13 @@ async function view(signal) {
   }
   if (name) {
     const mechanism = await get(`laboratory/mechanisms/${encodeURIComponent(name)}`, {}, signal);
-    if (location.pathname.startsWith("/lab/measure")) return ["study", mechanism.title, studyView(mechanism, keys, signal)];
+    if (isPage("lab/measure")) return ["study", mechanism.title, studyView(mechanism, keys, signal)];
     return ["mechanism", mechanism.title, mechanismView(mechanism, signal)];
   }
   const { families } = await get("laboratory", {}, signal);
   const number = Number(keys.get("chapter"));
   if (CHAPTERS[number - 1]) return ["chapter", CHAPTERS[number - 1].title, await chapterView(number, families, signal)];
-  if (location.pathname.startsWith("/lab/learn")) return ["course", "The course", syllabus(families)];
+  if (isPage("lab/learn")) return ["course", "The course", syllabus(families)];
   return ["gallery", "Laboratory", gallery(families, signal)];
 }
 
@@ -47,7 +48,7 @@ async function show() {
   } catch (error) {
     if (isCancelled(error)) return;
     fill(main, h("h1", {}, "Laboratory"), h("p", { class: "problem", role: "alert" }, explain(error)),
-      h("a", { class: "button", href: "/lab" }, "All mechanisms")).dataset.view = "error";
+      h("a", { class: "button", href: pageLink("lab") }, "All mechanisms")).dataset.view = "error";
   }
   ready();
 }

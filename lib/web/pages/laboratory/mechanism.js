@@ -2,6 +2,7 @@
 
 import { explain, send } from "../lib/api.js";
 import { fill, h } from "../lib/dom.js";
+import { pageLink } from "../lib/place.js";
 import { huntPanel } from "./hunt.js";
 import { lessonLink, runLink, studyLink } from "./links.js";
 import { inline, markdown } from "./markdown.js";
@@ -18,8 +19,8 @@ export function mechanismView(mechanism, signal) {
   const { form, settings } = storyForm(mechanism, signal);
   const { lessons, weaknesses, properties, survives, costs, papers, essay, notation } = mechanism;
   return h("div", { class: "mechanism", "data-mechanism": mechanism.name },
-    h("nav", { class: "crumbs", "aria-label": "Breadcrumb" }, h("a", { href: "/lab" }, "Laboratory"),
-      h("a", { href: `/lab#${new URLSearchParams({ q: mechanism.subject })}` }, mechanism.subject)),
+    h("nav", { class: "crumbs", "aria-label": "Breadcrumb" }, h("a", { href: pageLink("lab") }, "Laboratory"),
+      h("a", { href: pageLink("lab", new URLSearchParams({ q: mechanism.subject })) }, mechanism.subject)),
     h("header", {}, h("div", {}, h("h1", {}, mechanism.title), h("p", { class: "lead" }, mechanism.question)),
       thumbnail(mechanism.thumbnail)),
     h("div", { class: "doing" },

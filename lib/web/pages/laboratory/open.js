@@ -1,11 +1,9 @@
 // Sends a trace or a scenario file to the server, and finds the address of its run.
 
-import { send } from "../lib/api.js";
+import { FILE_BYTES_MAX, send } from "../lib/api.js";
 import { bytes } from "../lib/words.js";
 import { runLink } from "./links.js";
 
-/** The server takes 64 MiB, and JSON adds a backslash to each quote. */
-const FILE_BYTES_MAX = 48e6;
 const LINK_CHARS_MAX = 2000;
 
 /** @param {File} file @param {AbortSignal} signal */

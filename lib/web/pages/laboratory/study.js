@@ -2,6 +2,7 @@
 
 import { explain, isCancelled, send, stream } from "../lib/api.js";
 import { fill, h } from "../lib/dom.js";
+import { pageLink } from "../lib/place.js";
 import { count, number } from "../lib/words.js";
 import { ticksTo } from "../picture/curve.js";
 import { HEIGHT, Sheet, WIDTH } from "../picture/sheet.js";
@@ -138,7 +139,7 @@ export function studyView(mechanism, keys, signal) {
   const button = h("button", { class: "button primary", onclick: run }, experiment ? "Measure" : "Explore");
   const command = experiment ? `synod lab measure ${experiment}` : `synod lab explore ${mechanism.name} ${world}`;
   const root = h("div", { class: "study", "data-study": "idle" },
-    h("nav", { class: "crumbs", "aria-label": "Breadcrumb" }, h("a", { href: "/lab" }, "Laboratory"),
+    h("nav", { class: "crumbs", "aria-label": "Breadcrumb" }, h("a", { href: pageLink("lab") }, "Laboratory"),
       h("a", { href: mechanismLink(mechanism.name) }, mechanism.title)),
     h("h1", {}, study.name), h("p", { class: "lead" }, inline(study.sentence)),
     h("div", { class: "controls" }, button, h("code", {}, command), status), results);

@@ -38,8 +38,8 @@
 /**
  * @typedef {{ runs: number, seconds: number, events: number, simulated_seconds: number,
  *   faults: Record<string, number>,
- *   findings: Finding[], verdict?: "clean" | "violated" | "inconclusive", reason?: string,
- *   error?: string }} Progress
+ *   findings: Finding[], verdict: "clean" | "violated" | "inconclusive", reason: string | null,
+ *   end?: true, error?: string }} Progress
  */
 
 export {};

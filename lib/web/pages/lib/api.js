@@ -1,5 +1,10 @@
 // Calls the server's API, and turns every failure into a sentence.
 
+import { isStatic } from "./place.js";
+
+/** The largest file that the pages open. The API takes 64 MiB, and JSON adds a backslash to each quote. */
+export const FILE_BYTES_MAX = 48e6;
+
 /** A refusal of the server, or its silence (status 0). `body` has the further fields. */
 export class ApiError extends Error {
   /** @param {string} message @param {number} status @param {Record<string, any>} body */
@@ -87,7 +92,8 @@ export function explain(error) {
 
 /** @param {string} address @param {RequestInit} options */
 async function request(address, options) {
-  const response = await fetch(address, options).catch(silence);
+  const ask = isStatic ? (await import("../local/host.js")).answer : fetch;
+  const response = await ask(address, options).catch(silence);
   if (response.ok) return response;
   const body = await response.json().catch(() => ({}));
   if (response.status === 401 && location.pathname !== "/login") {

@@ -2,6 +2,7 @@
 
 import { explain, get, isCancelled } from "./api.js";
 import { $, fill, h, svg } from "./dom.js";
+import { pageLink } from "./place.js";
 import { toggleTheme } from "./theme.js";
 
 /** @typedef {{ sections: string[], flags: string[], version: string }} Site */
@@ -28,14 +29,14 @@ export async function shell(current, ...tools) {
   const logo = svg("svg", { viewBox: "0 0 20 20", "aria-hidden": "true", fill: "currentColor" },
     svg("path", { d: "M10 4 4 15h12z", fill: "none", stroke: "currentColor", "stroke-width": 1.6 }),
     [[10, 4], [4, 15], [16, 15]].map(([cx, cy]) => svg("circle", { cx, cy, r: 3 })));
-  const brand = h("a", { class: "brand", href: "/", "aria-label": "Synod" }, logo, h("span", {}, "Synod"));
+  const brand = h("a", { class: "brand", href: pageLink(""), "aria-label": "Synod" }, logo, h("span", {}, "Synod"));
   fill($("header.top"), brand, menu, h("div", { class: "end" }, tools, theme));
   document.body.append(notice);
   addEventListener("unhandledrejection", ({ reason }) => isCancelled(reason) || toast(explain(reason)));
   /** @type {Site} */
   const site = await get("site");
   const pages = site.sections.flatMap((name) => (name === "keys" && site.flags.includes("load") ? [name, "load"] : name));
-  fill(menu, pages.map((name) => h("a", { href: `/${name}`, "aria-current": name === current && "page" }, TITLES[name])));
+  fill(menu, pages.map((name) => h("a", { href: pageLink(name), "aria-current": name === current && "page" }, TITLES[name])));
   return site;
 }
 

@@ -7,10 +7,11 @@ import { state, watch } from "./state.js";
 /** A link that was opened stays as it was written until the state changes. */
 let opened = { given: "", own: "" };
 
-function ownFragment() {
+function ownFragment(packed = state.packed) {
   const { head, recipe, cursor, following, table, routineChoice, picked, other, query, task } = state;
   return writeLink({
     recipe,
+    packed,
     run: head.run,
     depth: depthOf(head, head.run),
     at: following || head.events === 0 ? null : cursor,
@@ -29,6 +30,9 @@ export function momentLink() {
   const own = ownFragment();
   return `${location.origin}${location.pathname}#${own === opened.own ? opened.given : own}`;
 }
+
+/** The same without a trace, which is too long for a request and for the legend of a picture. */
+export const shortLink = () => (state.packed ? `${location.origin}${location.pathname}#${ownFragment(null)}` : momentLink());
 
 function write() {
   if (state.playing || location.href === momentLink()) return;

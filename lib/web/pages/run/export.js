@@ -2,7 +2,7 @@
 
 import { download, explain } from "../lib/api.js";
 import { fill, h } from "../lib/dom.js";
-import { momentLink } from "./address.js";
+import { shortLink } from "./address.js";
 import { state } from "./state.js";
 import { showDialog } from "./widgets.js";
 
@@ -24,7 +24,7 @@ export function openExportDialog() {
     problem = h("p", { class: "problem", role: "alert", hidden: true });
   const save = async (/** @type {string} */ form) => {
     try {
-      await download(`runs/${run}/export`, { form, link: momentLink() });
+      await download(`runs/${run}/export`, { form, link: shortLink() });
       dialog.close();
     } catch (error) {
       fill(problem, explain(error)).hidden = false;

@@ -4,12 +4,13 @@
 /**
  * `depth` is the number of changes at the end of the recipe that were made by hand. `routine` is
  * null if the page decides whether to show routine. `task` is the number of a chapter.
+ * `packed` is a whole trace, which takes the place of a recipe.
  * @typedef {{recipe: string|null, run: string|null, depth: number, at: number|null, table: boolean,
  *   routine: boolean|null, message: number|null, other: number|null, query: string,
- *   fingerprint: string|null, task: number|null}} Link
+ *   fingerprint: string|null, task: number|null, packed: string|null}} Link
  */
 
-const PAGE_KEYS = ["r", "b", "at", "v", "sel", "q", "h", "task"];
+const PAGE_KEYS = ["r", "b", "at", "v", "sel", "q", "h", "task", "z"];
 
 /** Leaves room for the origin and the path in an address of 2 kB. */
 const LONGEST = 1900;
@@ -37,11 +38,10 @@ export function readLink(fragment) {
   const text = fragment.replace(/^#/, "");
   const values = new URLSearchParams(text);
   const views = (values.get("v") ?? "").split(",");
+  const recipe = partsOf(text).filter((part) => !PAGE_KEYS.includes(keyOf(part)));
   return {
-    recipe:
-      partsOf(text)
-        .filter((part) => !PAGE_KEYS.includes(keyOf(part)))
-        .join("&") || null,
+    recipe: values.has("z") ? null : recipe.join("&") || null,
+    packed: values.get("z"),
     run: values.get("r"),
     depth: idOf(values.get("b"), "") ?? 0,
     at: idOf(values.get("at"), "e?"),
@@ -70,6 +70,7 @@ export function writeLink(link) {
     link.query && `q=${encodeURIComponent(link.query.slice(0, 150))}`,
     link.fingerprint && `h=${link.fingerprint.slice(0, 8)}`,
   ];
+  if (link.packed) return [`z=${link.packed}`, ...rest].filter(Boolean).join("&");
   // Chat programs end a link at a space or a bar.
   const recipe = link.recipe?.replace(/ /g, "+").replace(/[^\x21-\x7e]+|["<>`|]/g, encodeURIComponent);
   const whole = [recipe, link.depth > 0 && `b=${link.depth}`, ...rest].filter(Boolean).join("&");

@@ -2,6 +2,7 @@
 
 import { explain } from "../lib/api.js";
 import { $, fill, h } from "../lib/dom.js";
+import { pageLink } from "../lib/place.js";
 import { ready, shell } from "../lib/shell.js";
 import { keepLink, startAddress } from "./address.js";
 import { startBranches } from "./branches.js";
@@ -65,7 +66,7 @@ async function showBlank(title, problem) {
       "div",
       {},
       h("button", { class: "button primary", onclick: () => file.click() }, "Open a trace"),
-      hasLaboratory && h("a", { class: "button", href: "/lab" }, "Choose a mechanism"),
+      hasLaboratory && h("a", { class: "button", href: pageLink("lab") }, "Choose a mechanism"),
     ),
   );
 }
@@ -79,7 +80,7 @@ async function opening(action) {
   await action();
   // A recording belongs to the cluster. The menu stays empty if the server does not answer.
   await site.catch(() => {});
-  const section = state.open && state.head.source === "recorded" ? "/cluster" : "/lab";
+  const section = pageLink(state.open && state.head.source === "recorded" ? "cluster" : "lab");
   for (const link of document.querySelectorAll(".top nav a"))
     link.ariaCurrent = link.getAttribute("href") === section ? "page" : null;
   ready();
@@ -87,7 +88,8 @@ async function opening(action) {
 
 async function openAddress() {
   const { hash } = location,
-    link = readLink(hash);
+    link = readLink(hash),
+    namesRun = Boolean(link.recipe || link.run) || link.packed !== null;
   if (!state.open && /(^|&)(break|shrink)=/.test(link.recipe ?? "")) {
     fill(
       $("#blank"),
@@ -100,9 +102,9 @@ async function openAddress() {
     );
   }
   try {
-    if (!link.recipe && !link.run && !(await site).sections.includes("lab")) return await showBlank("Open a trace");
-    if (!(await openLink(link.recipe || link.run ? link : { ...link, recipe: FIRST_RUN }))) return;
-    keepLink(link.recipe || link.run ? hash : "");
+    if (!namesRun && !(await site).sections.includes("lab")) return await showBlank("Open a trace");
+    if (!(await openLink(namesRun ? link : { ...link, recipe: FIRST_RUN }))) return;
+    keepLink(namesRun ? hash : "");
   } catch (error) {
     await showBlank("This run cannot be opened", explain(error));
   }

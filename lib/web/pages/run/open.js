@@ -8,6 +8,7 @@ import { eventNear, fetchMoment, fetchStretch, fetchSummary, nearestTo } from ".
 import { silenceOf } from "./layout.js";
 import { keyOf, partsOf, readLink, valueOf } from "./link.js";
 import { settle } from "./moves.js";
+import { unpack } from "./packed.js";
 import { state, update } from "./state.js";
 
 /** @import {Head, Stretch} from "./types.js" */
@@ -111,6 +112,7 @@ async function present(run, link, { time, request = ++latest } = {}) {
     moment,
     other,
     recipe: link.recipe ?? head.recipe,
+    packed: link.packed,
     silence: silenceIn(head, stretch),
     routineChoice: link.routine,
     table: link.table,
@@ -207,7 +209,9 @@ export async function openLink(link) {
   opening.abort();
   const { signal } = (opening = new AbortController());
   try {
-    const run = link.recipe ? await simulate(link.recipe, link.depth, link.at === null, signal) : link.run;
+    let { run } = link;
+    if (link.packed !== null) ({ run } = await send("POST", "runs", { trace: await unpack(link.packed) }, {}, signal));
+    else if (link.recipe) run = await simulate(link.recipe, link.depth, link.at === null, signal);
     await present(run ?? "", link, { request });
   } catch (error) {
     if (!signal.aborted) throw error;

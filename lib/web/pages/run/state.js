@@ -11,6 +11,8 @@ export const state = {
   open: false,
   /** The recipe as the link gave it. */
   recipe: /** @type {string|null} */ (null),
+  /** The trace as the link gave it. */
+  packed: /** @type {string|null} */ (null),
   /** A silence of more nanoseconds than this is folded. */
   silence: Infinity,
   /** The chosen event. `moment` follows it as soon as the server has answered. */

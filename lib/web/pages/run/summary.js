@@ -2,6 +2,7 @@
 
 import { get } from "../lib/api.js";
 import { $, h } from "../lib/dom.js";
+import { pageLink } from "../lib/place.js";
 import { count, duration, list } from "../lib/words.js";
 import { keyOf, partsOf, valueOf } from "./link.js";
 import { goTo } from "./moves.js";
@@ -67,8 +68,8 @@ function origin({ recipe }) {
   const keys = new URLSearchParams(recipe ?? ""),
     figure = keys.get("figure"),
     mechanism = keys.get("m");
-  if (figure) return h("a", { class: "linkish", href: `/lab/learn#figure=${encodeURIComponent(figure)}` }, "Lesson");
-  return mechanism && h("a", { class: "linkish", href: `/lab#m=${encodeURIComponent(mechanism)}` }, "About");
+  if (figure) return h("a", { class: "linkish", href: pageLink("lab/learn", `figure=${encodeURIComponent(figure)}`) }, "Lesson");
+  return mechanism && h("a", { class: "linkish", href: pageLink("lab", `m=${encodeURIComponent(mechanism)}`) }, "About");
 }
 
 /** The server's sentences quote with backticks, as in a terminal. @param {string} text */

@@ -69,6 +69,8 @@ impl Runs {
     fn create(self: &Arc<Self>, mut body: Value, visitor: &Visitor) -> Result<String, Error> {
         match (body.get_mut("trace").map(Value::take), body["recipe"].as_str()) {
             (Some(Value::String(trace)), None) => self.import(trace),
+            // A worker has no second thread that could go on behind the preview.
+            #[cfg(not(target_family = "wasm"))]
             (None, Some(recipe)) if body["preview"] == true => self.start(Recipe::parse(recipe), visitor),
             (None, Some(recipe)) => self.make(&Recipe::parse(recipe), visitor).map(|open| open.id),
             _ => Err(Error::bad("expected either `recipe` or `trace`, as a string")),

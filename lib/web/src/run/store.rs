@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, mpsc};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -104,12 +104,13 @@ impl Runs {
     }
 
     /// Like [`Runs::simulate`], but returns as soon as the beginning of a long run can be shown.
+    #[cfg(not(target_family = "wasm"))]
     pub(super) fn start(self: &Arc<Self>, recipe: Recipe, visitor: &Visitor) -> Result<String, Error> {
         let id = recipe.id();
         if self.lock().touch(&id).is_some() {
             return Ok(id);
         }
-        let (runs, visitor, (sender, receiver)) = (self.clone(), visitor.clone(), mpsc::channel());
+        let (runs, visitor, (sender, receiver)) = (self.clone(), visitor.clone(), std::sync::mpsc::channel());
         tokio::task::spawn_blocking(move || {
             let preview = |lines: &str| {
                 let Ok(run) = Run::read(lines.to_owned()) else { return };

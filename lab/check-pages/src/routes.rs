@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde_json::{Value, json};
 use synod_check::format::{self, Datum, Fault, Object};
@@ -14,7 +14,7 @@ use synod_check::judge::{Models, Question, QuestionError, judge, report};
 use synod_check::linearizability::{Effort, Limits, TimeLimit};
 use synod_check::model::{Family, Model, Summary};
 use synod_check::page::{self, Picture};
-use synod_web::{Answer, Error, Reply, Request, Routes, Section, Site, blocking};
+use synod_web::{Answer, Error, Reply, Request, Routes, Section, Site, Stopwatch, blocking};
 use tokio::sync::Semaphore;
 
 use crate::json::document;
@@ -138,7 +138,7 @@ fn check(file: &[u8], settings: Settings, is_over: &AtomicBool) -> Result<Value,
     let Settings { models, object, initial, time_max } = settings;
     let mut log = format::read(file, |_| {}).map_err(|error| refusal(&error, error.fault()))?;
     log.header.initial = initial.or(log.header.initial);
-    let began = Instant::now();
+    let began = Stopwatch::start();
     let elapsed =
         || if is_over.load(Ordering::Relaxed) { time_max + began.elapsed() } else { began.elapsed() };
     let effort = Effort {

@@ -8,6 +8,7 @@ use synod_check::history::OperationId;
 use synod_check::judge::{Anomalous, Answer, Explained, Worst, describe};
 use synod_check::model::{Finding, Model, Summary};
 
+/// The document for the history in `file`.
 pub fn document(file: &str, log: &Log, answer: &Answer, took: Duration) -> Value {
     let judgements = answer.findings.iter().map(|explained| explained.judgement.clone()).collect();
     let summary = Summary::new(judgements);

@@ -5,15 +5,18 @@ use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::Rc;
 use std::sync::{Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde_json::{Value, json};
 use synod_lab::report::number;
 use synod_lab::scenario::Scenario;
 use synod_sim::Run;
+use synod_web::Stopwatch;
 
 /// The most nodes.
 const NODES_MAX: u64 = 1_024;
+/// The largest trace. A browser gives a module 4 GiB at most, and a growing text is copied.
+const BYTES_MAX: usize = if cfg!(target_family = "wasm") { 192 << 20 } else { 768 << 20 };
 /// A trace above this size waits until it is the only such trace in the making.
 const LARGE_BYTES: usize = 16 << 20;
 /// The part of such a trace that a page shows meanwhile.
@@ -39,7 +42,7 @@ pub struct Bounds {
 
 impl Default for Bounds {
     fn default() -> Self {
-        Bounds { records: 1_500_000, events: 20_000_000, bytes: 768 << 20, time: Duration::from_secs(120) }
+        Bounds { records: 1_500_000, events: 20_000_000, bytes: BYTES_MAX, time: Duration::from_secs(120) }
     }
 }
 
@@ -78,7 +81,7 @@ pub fn trace(
 ) -> Result<Traced, String> {
     check_size(scenario)?;
     let Scenario { entry, settings, plan, .. } = scenario;
-    let (sink, mut began) = (Sink::default(), Instant::now());
+    let (sink, mut began) = (Sink::default(), Stopwatch::start());
     let (mut events, mut turn, mut reached) = (0, None, None);
     let mut goes_on = |records| {
         let bytes = sink.0.borrow().len();
@@ -89,7 +92,7 @@ pub fn trace(
                     [..text.as_bytes()[..PREVIEW_BYTES].iter().rposition(|byte| *byte == b'\n').unwrap_or(0)],
             );
             turn = Some(LARGE.lock().unwrap_or_else(PoisonError::into_inner));
-            began = Instant::now();
+            began = Stopwatch::start();
         }
         events += 1;
         let bound = if records >= bounds.records || events >= bounds.events {

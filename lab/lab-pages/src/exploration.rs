@@ -4,7 +4,8 @@ use serde_json::{Value, json};
 use synod_lab::entry::{Exploration, Settings};
 use synod_sim::explore::{Report, Verdict};
 
-pub(crate) fn document(world: &Exploration, settings: &Settings, report: &Report) -> Value {
+/// The document of `synod lab explore --json`.
+pub fn document(world: &Exploration, settings: &Settings, report: &Report) -> Value {
     let (verdict, reason) = match &report.verdict {
         Verdict::Holds => ("holds", None),
         Verdict::Violated(_) => ("violated", None),

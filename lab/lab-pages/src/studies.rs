@@ -6,15 +6,15 @@ use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde_json::{Value, json};
 use synod_lab::entry::{Experiment, Exploration};
 use synod_lab::measure::{Measure, rows};
 use synod_lab::{catalogue, report, suggest};
 use synod_sim::explore::Explore;
-use synod_web::{Answer, Error, Reply, Request, Routes};
-use tokio::sync::{Semaphore, mpsc};
+use synod_web::{Answer, Error, Reply, Reports, Request, Routes, Stopwatch};
+use tokio::sync::Semaphore;
 
 use crate::exploration::document;
 
@@ -86,23 +86,19 @@ impl Studies {
         let busy =
             |_| Error::new(503, format!("{RUNNING_MAX} other studies are running; try again in a minute"));
         let turn = self.running.clone().try_acquire_owned().map_err(busy)?;
-        let (reports, receiver) = mpsc::channel(64);
-        let run = move || {
-            let last = study.run(&reports).unwrap_or_else(|error| json!({ "error": error }));
+        Reply::reports("study", move |reports| {
+            let last = study.run(reports).unwrap_or_else(|error| json!({ "error": error }));
             drop(turn);
-            let _ = reports.blocking_send(last);
-        };
-        let thread = std::thread::Builder::new().name("study".to_owned()).spawn(run);
-        thread.map_err(|error| Error::new(503, format!("cannot start the study: {error}")))?;
-        Ok(Reply::events(receiver))
+            reports.send(last);
+        })
     }
 }
 
 impl Study {
     /// Sends each result as it comes, and returns the last report.
-    fn run(self, reports: &mpsc::Sender<Value>) -> Result<Value, String> {
-        let began = Instant::now();
-        let goes_on = || !reports.is_closed() && began.elapsed() < TIME_MAX;
+    fn run(self, reports: &Reports) -> Result<Value, String> {
+        let began = Stopwatch::start();
+        let goes_on = || reports.is_wanted() && began.elapsed() < TIME_MAX;
         let late =
             || format!("a page studies for at most {} minutes; use the command", TIME_MAX.as_secs() / 60);
         // One core stays free for the pages, and for the members of `synod dev`.
@@ -112,11 +108,11 @@ impl Study {
                 let all: Vec<_> = rows(experiment).collect();
                 let measure = Measure { runs: None, seed: 1, threads, progress: &|_, _| goes_on() };
                 for (done, settings) in all.iter().enumerate() {
-                    let _ = reports.try_send(json!({ "done": done, "of": all.len() }));
+                    reports.offer(json!({ "done": done, "of": all.len() }));
                     let measured = measure.go(experiment, settings);
                     let measured =
                         measured.map_err(|error| if goes_on() { error.to_string() } else { late() })?;
-                    let _ = reports.blocking_send(json!({ "row": report::measure::json(&measured) }));
+                    reports.send(json!({ "row": report::measure::json(&measured) }));
                 }
                 Ok(json!({ "end": true }))
             }
@@ -125,15 +121,22 @@ impl Study {
                 let explore = Explore { threads, bytes_max, ..Explore::default() };
                 let report = catch_unwind(AssertUnwindSafe(|| {
                     (world.run)(&settings, &explore, &mut |counts| {
-                        let _ = reports.try_send(json!({ "depth": counts.depth, "states": counts.states }));
+                        reports.offer(json!({ "depth": counts.depth, "states": counts.states }));
                         // The explorer has no other way out. This is no panic, and prints nothing.
                         if !goes_on() {
+                            // In a browser it ends the module, so the page has to hear of it first.
+                            if cfg!(target_family = "wasm") {
+                                reports.send(json!({ "error": late() }));
+                            }
                             resume_unwind(Box::new(()));
                         }
                     })
                 }));
                 let failed = |_| if goes_on() { "the exploration has panicked".to_owned() } else { late() };
-                Ok(json!({ "end": true, "report": document(world, &settings, &report.map_err(failed)?) }))
+                let mut report = report.map_err(failed)?;
+                // In a browser, the explorer has no clock of its own.
+                report.elapsed = began.elapsed();
+                Ok(json!({ "end": true, "report": document(world, &settings, &report) }))
             }
         }
     }

@@ -5,15 +5,14 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde_json::{Value, json};
-use synod_lab::hunt::{Campaign, Verdict};
+use synod_lab::hunt::{Campaign, Outcome, Verdict};
 use synod_lab::recipe::Recipe;
 use synod_lab::scenario::Scenario;
 use synod_sim::{Hunt, Report};
-use synod_web::{Answer, Error, Reply, Request, Routes};
-use tokio::sync::mpsc;
+use synod_web::{Answer, Error, Reply, Reports, Request, Routes, Stopwatch};
 
 use super::bounded;
 
@@ -93,44 +92,35 @@ impl Hunts {
         drop(prepared);
         let (number, hunt) =
             hunt.ok_or_else(|| Error::new(404, format!("the hunt {number} is over; start another one")))?;
-        let (reports, receiver) = mpsc::channel(4);
-        let run = move || hunt.run(&reports, &|| self.latest.load(Ordering::Relaxed) == number);
-        let thread = std::thread::Builder::new().name("hunt".to_owned()).spawn(run);
-        thread.map_err(|error| Error::new(503, format!("cannot start the hunt: {error}")))?;
-        Ok(Reply::events(receiver))
+        Reply::reports("hunt", move |reports| {
+            hunt.run(reports, &|| self.latest.load(Ordering::Relaxed) == number);
+        })
     }
 }
 
 impl Prepared {
-    fn run(&self, reports: &mpsc::Sender<Value>, is_wanted: &(dyn Fn() -> bool + Sync)) {
-        let (began, mut due) = (Instant::now(), Duration::ZERO);
+    fn run(&self, reports: &Reports, is_wanted: &(dyn Fn() -> bool + Sync)) {
+        let (began, mut due) = (Stopwatch::start(), Duration::ZERO);
         let outcome = self.campaign.go(&mut |report, _| {
             let took = began.elapsed();
             if took >= due {
                 due = took + REPORT_EVERY;
                 // Each report is complete, so a slow reader may miss some.
-                let _ = reports.try_send(self.progress(report, took));
+                reports.offer(self.progress(report, took));
             }
-            is_wanted() && !reports.is_closed() && took < TIME_MAX
+            is_wanted() && reports.is_wanted() && took < TIME_MAX
         });
-        let last = match outcome {
+        reports.send(match outcome {
             Ok(outcome) => {
                 let mut last = self.progress(&outcome.report, began.elapsed());
-                last["verdict"] = match outcome.verdict(self.campaign.entry.about()) {
-                    Verdict::Clean => json!("clean"),
-                    Verdict::Violated => json!("violated"),
-                    Verdict::Inconclusive(reason) => {
-                        last["reason"] = json!(reason);
-                        json!("inconclusive")
-                    }
-                };
+                last["end"] = json!(true);
                 last
             }
             Err(error) => json!({ "error": error.to_string() }),
-        };
-        let _ = reports.blocking_send(last);
+        });
     }
 
+    /// Each report has the verdict so far, because a page stops a hunt by leaving it.
     fn progress(&self, report: &Report, took: Duration) -> Value {
         let findings = report.violations.iter().filter_map(|run| {
             let violation = &run.found.as_ref()?.violation;
@@ -141,7 +131,14 @@ impl Prepared {
         });
         let faults =
             report.exercised.iter().filter_map(|(name, count)| Some((name.strip_prefix("fault.")?, count)));
+        let outcome = Outcome { report: report.clone(), saved: Vec::new(), files: Vec::new() };
+        let (verdict, reason) = match outcome.verdict(self.campaign.entry.about()) {
+            Verdict::Clean => ("clean", None),
+            Verdict::Violated => ("violated", None),
+            Verdict::Inconclusive(reason) => ("inconclusive", Some(reason)),
+        };
         json!({
+            "verdict": verdict, "reason": reason,
             "runs": report.runs, "seconds": took.as_secs_f64(), "events": report.records,
             "simulated_seconds": report.simulated.as_secs_f64(),
             "faults": faults.collect::<std::collections::BTreeMap<_, _>>(),

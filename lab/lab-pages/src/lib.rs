@@ -1,9 +1,13 @@
 //! The laboratory behind the pages: its catalogue, its hunts, and the simulator of the Run page.
+//!
+//! This crate also compiles to WebAssembly, so it takes clocks and threads only from `synod_web`.
+//! It only serves the program `synod` and the static site, and offers no API.
 
 mod bounded;
 mod catalogue;
 #[cfg(test)]
 mod course_tests;
+pub mod exploration;
 mod hunts;
 #[cfg(test)]
 mod picture_tests;

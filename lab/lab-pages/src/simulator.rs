@@ -3,7 +3,6 @@
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::Instant;
 
 use serde_json::Value;
 use synod_lab::export::{Form, export_trace};
@@ -11,7 +10,7 @@ use synod_lab::lesson::Lesson;
 use synod_lab::recipe::{Base, Recipe};
 use synod_lab::scenario::Scenario;
 use synod_lab::{report, shrink, suggest};
-use synod_web::{Error, File, Simulator};
+use synod_web::{Error, File, Simulator, Stopwatch};
 
 use super::bounded::{self, Bounds, IsWanted, Traced};
 
@@ -92,7 +91,7 @@ impl Laboratory {
         if search.others >= SEARCHES_MAX {
             return Err(format!("{SEARCHES_MAX} other searches are running; try again in a minute"));
         }
-        let began = Instant::now();
+        let began = Stopwatch::start();
         let has_time = || began.elapsed() < self.bounds.time && is_wanted();
         let scenario = base.scenario(&has_time)?;
         // The runs of the shrinker have no bounds, but none is much longer than the first. The
