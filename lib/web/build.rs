@@ -4,6 +4,11 @@ use std::path::Path;
 use std::{env, fs, io};
 
 fn main() -> io::Result<()> {
+    // A WebAssembly module embeds no page, so a changed page does not build it again.
+    if env::var("CARGO_CFG_TARGET_FAMILY").is_ok_and(|family| family == "wasm") {
+        println!("cargo::rerun-if-changed=build.rs");
+        return Ok(());
+    }
     println!("cargo::rerun-if-changed=pages");
     let mut names = Vec::new();
     collect(Path::new("pages"), "", &mut names)?;

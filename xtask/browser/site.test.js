@@ -165,3 +165,10 @@ test("a history is checked without a request that could carry it", async (t) => 
   assert.deepEqual(requests, []);
   await page.getByText("never leaves it").waitFor();
 });
+
+test("a module that arrives damaged is explained", async (t) => {
+  const page = await open(t, `${origin}/lab/`);
+  await page.route("**/module.bin", (route) => route.fulfill({ body: "<!doctype html>" }));
+  await page.goto(`${origin}/lab/run/#m=raft`);
+  assert.match(await page.getByRole("alert").innerText(), /^The laboratory cannot be loaded .* reload the page/);
+});

@@ -48,7 +48,7 @@ const site = shell(
 
 /** Shows a text in place of a run. @param {string} title @param {string} [problem] */
 async function showBlank(title, problem) {
-  const hasLaboratory = (await site).sections.includes("lab");
+  const hasLaboratory = await site.then(({ sections }) => sections.includes("lab"), () => false);
   update({ open: false, playing: false });
   document.body.dataset.open = "false";
   fill(
