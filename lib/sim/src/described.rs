@@ -6,17 +6,21 @@ use crate::{Boot, BootKind, ClusterView, Step, Subject, Violation};
 
 /// Implements the items of an [`Ensemble`](crate::Ensemble) that follow from the machine's
 /// [description](Describe): boots, roles, kinds of messages and invariants. The argument is the
-/// ensemble's field of the type [`Group`]. The ensemble itself adds the clients.
+/// ensemble's field of the type [`Group`]. The ensemble itself adds the clients, and after
+/// `group, without boot` also the method `boot`.
 #[macro_export]
 macro_rules! described {
     ($group:ident) => {
-        const ROLES: $crate::RoleNames = <Self::Machine as $crate::machine::Describe>::ROLES;
-        const MESSAGE_KINDS: &'static [&'static str] =
-            <<Self::Machine as $crate::machine::Machine>::Message as $crate::machine::Kinds>::KINDS;
+        $crate::described!($group, without boot);
 
         fn boot(&mut self, boot: &$crate::Boot<()>) -> Self::Machine {
             $crate::described::boot(&mut self.$group, boot)
         }
+    };
+    ($group:ident, without boot) => {
+        const ROLES: $crate::RoleNames = <Self::Machine as $crate::machine::Describe>::ROLES;
+        const MESSAGE_KINDS: &'static [&'static str] =
+            <<Self::Machine as $crate::machine::Machine>::Message as $crate::machine::Kinds>::KINDS;
 
         fn check_step(
             &mut self,

@@ -34,7 +34,10 @@ impl History {
     pub fn observe(&mut self, member: &Swim) -> Result<(), (&'static str, String)> {
         self.one_metadata(member).map_err(|sentence| (ONE_METADATA, sentence))?;
         let changed = member.table().changed_since(self.past.get(&member.id()));
-        self.owners_alone(member, &changed).map_err(|sentence| (OWNERS_ALONE, sentence))?;
+        // The table with which a member starts is given to it, and may name members that start later.
+        if member.phase() != Phase::Starting || self.past.contains_key(&member.id()) {
+            self.owners_alone(member, &changed).map_err(|sentence| (OWNERS_ALONE, sentence))?;
+        }
         self.never_back(member, &changed).map_err(|sentence| (NEVER_BACK, sentence))?;
         self.past.insert(member.id(), member.table().clone());
         suspects_have_a_deadline(member).map_err(|sentence| (SUSPECTS_HAVE_A_DEADLINE, sentence))?;

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use synod_machine::{Effect, Group, NodeId};
-use synod_protocols::failure::swim::{Command, Event, Phase, Setup, State, Swim};
-use synod_sim::{Clients, Fault, FaultKind, InputKind, Plan, Step, Violation};
+use synod_protocols::failure::swim::{Command, Event, Incarnation, Member, Phase, Setup, State, Swim, Table};
+use synod_sim::{Boot, BootKind, Clients, Fault, FaultKind, InputKind, Plan, Step, Violation};
 
 use crate::entry::*;
 use crate::mechanism::shorthand::*;
@@ -24,6 +24,12 @@ pub(super) fn scene_periods(nodes: u64) -> u32 {
     }
 }
 
+/// Whether the plan is the story of a large group. Its members know each other from the start, and
+/// compare no tables, because both would take time in proportion to the square of their number.
+pub(super) fn is_crowd(plan: &Plan) -> bool {
+    has_scene(plan) && plan.nodes > 64
+}
+
 /// The tokens of client timers.
 const SAY_TOKEN: u64 = 0;
 const LEAVE_TOKEN: u64 = 1;
@@ -32,6 +38,8 @@ const LEAVE_TOKEN: u64 = 1;
 #[derive(Debug)]
 pub struct Members {
     group: Group<Swim>,
+    /// The table with which the members of a crowd begin.
+    acquainted: Option<Table>,
     /// The only faults are lost messages and final crashes, so no running member may be reported as
     /// failed.
     is_calm: bool,
@@ -54,9 +62,16 @@ impl Members {
         let (is_calm, leaves) = (plan.faults.faults.iter().all(is_final), plan.workload.is_multiple_of(4));
         let first_update =
             if has_scene(plan) { setup.config.period * scene_periods(plan.nodes) } else { SAY };
-        let group = Group::new(Setup { metadata: "life 1".into(), ..setup });
+        let group = Group::<Swim>::new(Setup { metadata: "life 1".into(), ..setup });
+        let first = |node: &NodeId| Member {
+            incarnation: Incarnation(1),
+            metadata: group.config.metadata.clone(),
+            ..Member::new(*node)
+        };
+        let acquainted = is_crowd(plan).then(|| Table::new(group.config.members.iter().map(first).collect()));
         Members {
             group,
+            acquainted,
             is_calm,
             first_update,
             leaves,
@@ -71,7 +86,18 @@ impl Members {
 impl Ensemble for Members {
     type Machine = Swim;
 
-    synod_sim::described!(group);
+    synod_sim::described!(group, without boot);
+
+    fn boot(&mut self, boot: &Boot<()>) -> Swim {
+        let Setup { config, metadata, .. } = &self.group.config;
+        match &self.acquainted {
+            Some(table) if boot.kind == BootKind::First => {
+                Swim::new(boot.node, config.clone(), table.clone(), Vec::new())
+                    .with_metadata(metadata.clone())
+            }
+            _ => synod_sim::described::boot(&mut self.group, boot),
+        }
+    }
 
     fn begin(&mut self, clients: &mut Clients<Swim>) {
         clients.after(self.first_update, SAY_TOKEN);

@@ -35,6 +35,7 @@ impl Mechanism for SwimEntry {
             config.lifeguard = Lifeguard { probe: is_on(0), suspicion: is_on(1), buddy: is_on(2) };
         }
         config.gossip = config.gossip.filter(|_| is_on(3));
+        config.sync_interval.take_if(|_| ensemble::is_crowd(plan) && !settings.is_given("sync"));
         // The reservation is small, so that reserved incarnations run out.
         config.reservation = 4;
         setup.seeds = setup.members.iter().copied().take(3).collect();
