@@ -71,6 +71,8 @@ test("every chapter has true claims about its runs, three questions and somethin
     untrue.push(...IDEAS[number - 1].flatMap(({ views }) => views).filter((_, index) => !found[index]));
     assert.deepEqual([await count("fieldset"), await count(".breaks b:empty")], [3, 0], `chapter ${number}`);
     if (number !== 8) continue;
+    const shares = await page.locator("figure").last().locator("text", { hasText: "%" }).allTextContents();
+    assert.deepEqual(shares.map((share) => Math.abs(parseInt(share) - 25) <= 3), [true, true, true, true]);
     const sentence = page.locator(".sentence").first(), before = await sentence.innerText();
     await page.getByRole("button", { name: "Next" }).first().click();
     await sentence.filter({ hasNotText: before }).waitFor();

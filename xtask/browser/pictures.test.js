@@ -80,6 +80,28 @@ test("a violation is explained in words, and its steps do not look like a succes
   assert.doesNotMatch(await page.locator("#summary").innerText(), /`/);
 });
 
+test("the picture at the end of a weakness agrees with its violation", async (t) => {
+  const page = await open(t, `${origin}/lab/learn`);
+  const cases = [
+    ["m=chandy-lamport&break=no-fifo", /= 2900, which is wrong/, /in transit/],
+    ["m=quorum&break=quorums-that-miss", /2 of 3.*1 of 1/, /same/],
+    ["m=paxos&break=ignore-accepted", /chosen.*chosen/, /partition/],
+    ["m=clocks&break=lamport-converse", /\|1\|.*\|2\|/, /\u2003/],
+    ["m=cap&break=consistent-and-available", /refuses/, /waiting/],
+    ["m=kerberos&break=service-key-known", /K\(Files\)\|Ticket of Alice\|session 3/, /S\w{4}\||\|n\d/],
+  ];
+  for (const [recipe, right, wrong] of cases) {
+    const words = await page.evaluate(async (recipe) => {
+      const [{ picturePanel }, { get, send }] = await Promise.all(["picture/panel", "lib/api"].map((name) => import(`/static/${name}.js`)));
+      const head = await get(`runs/${(await send("POST", "runs", { recipe })).run}`), panel = picturePanel();
+      await panel.show(head, head.events - 1);
+      return `|${[...panel.element.querySelectorAll("text")].map((text) => text.textContent).join("|")}|`;
+    }, recipe);
+    assert.match(words, right);
+    assert.doesNotMatch(words, wrong);
+  }
+});
+
 test("the cursor's time stands at the cursor, also at the beginning of a long axis", async (t) => {
   const page = await open(t, `${origin}/lab/run#m=rumor&set=anti-entropy%3Dnone&at=e28`);
   assert.ok(Number(await page.locator("#picture text.inverse").getAttribute("x")) < 100);

@@ -1,9 +1,15 @@
 //! The pictures and sentences of Raft. `docs/teach/pictures.md` explains both.
 
-use synod_machine::{Picture, Sentence};
+use synod_machine::{Picture, Sentence, Tone};
 
-pub(crate) const PICTURES: &[Picture] =
-    &[Picture::table("The logs").log("log", "commit"), Picture::curve("Committed entries").value("commit")];
+pub(crate) const PICTURES: &[Picture] = &[
+    Picture::table("The logs").log("log", "commit"),
+    Picture::curve("Committed entries").value("commit"),
+    Picture::marks("The votes")
+        .chip("sends voted yes*", Tone::Focus, "yes")
+        .chip("becomes leader", Tone::Settled, "leads")
+        .chip("becomes candidate", Tone::Waiting, "stands"),
+];
 
 pub(crate) const SENTENCES: &[Sentence] = &[
     Sentence::turning("becomes leader", "{node} leads term {term}."),
@@ -19,7 +25,7 @@ pub(crate) const SENTENCES: &[Sentence] = &[
         "sends pre-voted no*",
         "{node} hears a leader or has a newer log, and would not vote for {from}.",
     ),
-    Sentence::new("sends voted yes*", "{node} gives its one vote of term {term} to {from}."),
+    Sentence::new("sends voted yes*", "{node} gives its vote of term {term} to {from}."),
     Sentence::new("sends voted no*", "{node} refuses {from}: it has voted, or its log is newer."),
     Sentence::new("sends outdated*", "{node} is in the later term {term}, and refuses {from}."),
     Sentence::new("gets *voted {answer}, *", "{from} has answered {answer}."),
@@ -35,17 +41,25 @@ pub(crate) const SENTENCES: &[Sentence] = &[
         "sends rejected {index}, *",
         "The log of {node} does not match at entry {index}, so it rejects the append.",
     ),
-    Sentence::new("gets rejected *", "{node} goes back to where the log of {from} may match."),
+    Sentence::new("gets rejected * & sends *", "{node} goes back to where the log of {from} may match."),
     Sentence::new("gets append nothing *", "{node} checks that its log matches that of {from}."),
     Sentence::new(
-        "gets append {first}..{last}, *",
+        "gets append {first}..{last}, * & sets last=*",
         "{node} logs entries {first} to {last}, and answers once they are on disk.",
     ),
-    Sentence::new("gets append {index}, *", "{node} logs entry {index}, and answers once it is on disk."),
+    Sentence::new(
+        "gets append {index}, * & sets last=*",
+        "{node} logs entry {index}, and answers once it is on disk.",
+    ),
+    Sentence::new("gets append *", "The append of {from} does not lengthen the log of {node}."),
     Sentence::new("gets committed {index}, *", "{node} learns that entry {index} is committed."),
     Sentence::new(
+        "command propose {value} & is leader & not answers refused* & sends append *",
+        "{node} appends {value} to its log, and sends it to {to}.",
+    ),
+    Sentence::new(
         "command propose {value} & is leader & not answers refused*",
-        "{node} appends {value} to its log, and sends it to the followers.",
+        "{node} appends {value} to its log.",
     ),
     Sentence::new("answers refused, *lead*", "{node} does not lead, and refuses the client."),
     Sentence::new("answers read at {index}", "The leader is confirmed, so the read may see entry {index}."),
@@ -55,7 +69,7 @@ pub(crate) const SENTENCES: &[Sentence] = &[
     Sentence::new("gets forward *", "{node} takes the proposals that {from} has passed on."),
     Sentence::new("gets heartbeat *", "{node} hears its leader, and restarts its election timeout."),
     Sentence::new("gets alive *", "{node} hears that {from} still follows it."),
-    Sentence::new("timer heartbeat", "{node} tells its followers that it still leads."),
+    Sentence::new("timer heartbeat & sends *", "{node} tells its followers that it still leads."),
     Sentence::new("gets snapshot progress *", "{node} learns how much of the snapshot {from} has."),
     Sentence::new(
         "gets snapshot *",

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 use synod_lab::catalogue;
+use synod_lab::entry::Origin;
 use synod_lab::recipe::{Recipe, stored_run};
 use synod_lab::scenario::Scenario;
 use synod_sim::Plan;
@@ -17,17 +18,17 @@ use super::picture_tests::open;
 const HARMS: &[(&str, &str, usize, &str, &[&str])] = &[
     ("flp", "one-crash", 3, "liveness", &["n1 send hello", "n2 waits for=n1", "n3 waits for=n1"]),
     ("two-generals", "late-messenger", 2, "coordination", &["n1 event attacks", "n2 event stays"]),
-    ("clocks", "lamport-converse", 3, "converse", &["n1 Lamport=1", "n3 clock=C 3, V {n3:3}"]),
+    ("clocks", "lamport-converse", 3, "converse", &["n1 Lamport=1", "n3 Lamport=2"]),
     ("clocks", "wall-clock-jump", 3, "hybrid bound", &["n1 send word", "n2 _ahead=99"]),
     ("chandy-lamport", "no-fifo", 3, "channel state",
         &["n3 send money", "n3 send marker", "n1 receive marker", "n1 receive money", "n1 event completed"]),
     ("paxos", "ignore-accepted", 3, "agreement", &["n3 chosen=1", "n1 says: The promise of n2 reports 1", "n1 chosen=2"]),
     ("raft", "forget-vote", 3, "election safety",
-        &["n1 send voted yes, term 1", "n2 role=leader", "n1 start", "n1 send voted yes, term 1", "n3 role=leader"]),
+        &["n1 send voted yes, term 1", "n2 role=leader", "n1 says: n1 starts. This step has the bug", "n1 send voted yes, term 1", "n3 role=leader"]),
     ("token-ring", "slow-holder", 3, "exclusion", &["n1 part=inside", "n2 says: n2 takes the silent", "n3 part=inside"]),
     ("maekawa", "no-handling", 3, "liveness", &["n1 waits for=n2", "n3 waits for=n1", "n2 waits for=n3"]),
     ("two-phase-commit", "blocking", 3, "liveness",
-        &["n1 event votes yes", "n3 event votes yes", "n2 event votes yes", "n3 send inquire", "n2 send inquire"]),
+        &["n1 event votes yes", "n3 event votes yes", "n2 event votes yes", "n1 send commit", "n3 send inquire", "n2 send inquire"]),
     ("three-phase-commit", "split-decision", 3, "AC1", &["n2 event commits n1.1", "n3 event aborts n1.1"]),
     ("quorum", "quorums-that-miss", 3, "no stale read", &["n1 reply written", "n3 reply no value"]),
     ("primary-backup", "no-lease", 3, "one primary", &["n3 reply written", "n2 says: n2 has no lease", "n2 reply no value"]),
@@ -48,11 +49,15 @@ const HARMS: &[(&str, &str, usize, &str, &[&str])] = &[
     ("rumor", "short-certificates", 3, "no resurrection",
         &["n3 _copies=key 7=deleted", "n3 says: n3 drops a death certificate", "n3 _copies=key 7=938"]),
     ("database", "read-of-deposed-leader", 3, "linearizability",
-        &["n3 role=leader", "n2 role=leader", "n2 command put a/03", "n3 command get a/03"]),
+        &["n3 role=leader", "n2 role=leader", "n2 command put a/03", "n3 says: n3 gets the command “get a/03”. This step has the bug"]),
 ];
 
 /// The most steps of a stored run.
 const STEPS_MAX: usize = 150;
+
+/// The words before the sentence of a weakness, at a faulty step and at the violation.
+const BUG: &str = "This step has the bug: ";
+const HARM: &str = "The weakness shows here: ";
 
 fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
@@ -109,6 +114,10 @@ async fn every_stored_run_ends_in_its_harm() {
         let mut all = steps.iter().flat_map(facts);
         let missing = wanted.iter().find(|wanted| !all.any(|fact| fact.starts_with(**wanted)));
         faults.extend(missing.map(|fact| format!("{recipe} lacks “{fact}” in its place")));
+        let sentence = stored(mechanism, weakness).settings.weakness().expect(weakness).sentence;
+        if !steps.iter().any(|step| text(&step["text"]).ends_with(sentence)) {
+            faults.push(format!("{recipe} never tells its weakness"));
+        }
         let (harm, last) = (wanted[wanted.len() - 1], facts(&steps[steps.len() - 1]));
         if *property != "liveness" && !last.iter().any(|fact| fact.starts_with(harm)) {
             faults.push(format!("{recipe} ends with {last:?}"));
@@ -133,6 +142,25 @@ fn the_harm_of_a_stored_run_comes_from_its_weakness_and_lasts() {
 }
 
 #[tokio::test]
+async fn every_planted_bug_is_told_at_a_step_that_has_it() {
+    let (runs, mut untold) = (super::mount(Site::new()).runs(), Vec::new());
+    // Most bugs of these two are in parts without sentences, and are told only at the violation.
+    for entry in catalogue::ENTRIES.iter().filter(|entry| !["database", "move"].contains(&entry.name())) {
+        'bugs: for bug in entry.about().weaknesses.iter().filter(|it| it.origin == Origin::Planted) {
+            for seed in 1..=20 {
+                let (_, steps) = open(&runs, &format!("m={}&w={}&hunt={seed}", entry.name(), bug.name)).await;
+                let marks = [BUG, "This is the bug"];
+                if steps.iter().any(|step| marks.iter().any(|mark| text(&step["text"]).contains(mark))) {
+                    continue 'bugs;
+                }
+            }
+            untold.push((entry.name(), bug.name));
+        }
+    }
+    assert_eq!(untold, []);
+}
+
+#[tokio::test]
 async fn a_rumor_leaves_a_residue_without_any_fault() {
     let (head, steps) = open(&super::mount(Site::new()).runs(), "m=rumor&break=rumors-alone").await;
     let informed = steps.iter().filter(|step| step["set"]["keys"] == "1").count();
@@ -145,6 +173,7 @@ const SENDS: &[&str] = &[
     " asks the ",
     " sends ",
     " tells ",
+    " will tell ",
     " passes ",
     " permits ",
     " repeats ",
@@ -185,13 +214,13 @@ async fn a_sentence_claims_only_what_its_step_does() {
         for step in open(&runs, &recipe).await.1 {
             let has = |kind: &str| effects(&step).iter().any(|effect| effect["k"] == kind);
             let changes = step["set"].as_object().is_some_and(|entries| !entries.is_empty());
-            let claim = |words: &[&'static str]| {
-                words.iter().copied().find(|words| text(&step["text"]).contains(words))
-            };
+            // The sentence of a weakness is about the whole run.
+            let told = [BUG, HARM]
+                .iter()
+                .fold(text(&step["text"]), |told, mark| told.split(mark).next().unwrap_or(told));
+            let claim = |words: &[&'static str]| words.iter().copied().find(|words| told.contains(words));
             let is_idle = !changes && !["send", "write", "event"].into_iter().any(has);
-            // Raft says this of every proposal, also if the append has to wait.
-            let is_exempt = text(&step["text"]).ends_with("sends it to the followers");
-            let wrong = (claim(SENDS).filter(|_| !has("send") && !is_exempt))
+            let wrong = (claim(SENDS).filter(|_| !has("send")))
                 .or(claim(CHANGES).filter(|_| is_idle))
                 .or(claim(&[" steps down", " follows in"]).filter(|_| step["in"] == "start"));
             if let Some(words) = wrong {

@@ -69,6 +69,10 @@ async fn sentences_stay_true_when_a_parameter_changes_the_mechanism() {
         ("m=quorum&set=read=1&set=write=1", "concurrent values: 3, 5", "that it saw: 3, 5"),
         ("m=ricart-agrawala", "Both requests have the stamp 2", "The request of n2 is older"),
         ("m=primary-backup&set=acknowledge=at-once", "has logged update 1,", "All copies"),
+        ("m=two-phase-commit&f=at 0.0138s crash n1", "But it goes down before", "and tells"),
+        ("m=ricart-agrawala&w=later-defers", "This step has the bug", " is older"),
+        ("m=raft&set=bug=reply-before-durable", "This step has the bug", "once it is on disk"),
+        ("m=kerberos", "accepts Alice", "n5"),
         ("m=chain", "All copies have update 1,", "has logged update"),
     ] {
         let (_, events) = open(&runs, recipe).await;
@@ -84,6 +88,7 @@ async fn the_story_of_a_larger_group_lasts_until_all_have_the_news() {
     let runs = super::mount(Site::new()).runs();
     for (recipe, when, all) in [
         ("m=swim&n=32", "has%20not%20alive%3D*failed*", "31"),
+        ("m=swim&n=200", "has%20not%20alive%3D*failed*", "199"),
         ("m=rumor&n=32", "not%20has%20keys%3D0", "32"),
     ] {
         let id = runs.simulate(&Recipe::parse(recipe)).expect(recipe);
@@ -91,6 +96,23 @@ async fn the_story_of_a_larger_group_lasts_until_all_have_the_news() {
         let last = counts["series"][0]["points"].as_array().and_then(|points| points.last());
         assert_eq!(last.expect("a point")[2], all, "{recipe}");
     }
+}
+
+#[tokio::test]
+async fn the_story_of_a_crowd_sends_no_whole_tables() {
+    let (head, _) = open(&super::mount(Site::new()).runs(), "m=swim&n=65").await;
+    let kinds = head["kinds"].as_array().expect("kinds");
+    assert!(kinds.contains(&"ping".into()) && !kinds.contains(&"sync".into()), "{kinds:?}");
+}
+
+#[tokio::test]
+async fn a_flag_begins_with_what_has_happened_and_a_weakness_opens_on_its_picture() {
+    let runs = super::mount(Site::new()).runs();
+    let (head, _) = open(&runs, "m=three-phase-commit&break=split-decision").await;
+    let flag = head["story"].as_array().and_then(|story| story.last()?["text"].as_str()).expect("a flag");
+    assert!(flag.starts_with("n1 decided") && flag.ends_with("(violates AC1)"), "{flag}");
+    let (head, _) = open(&runs, "m=clocks&break=lamport-converse").await;
+    assert_eq!(head["pictures"][0]["title"], "Lamport");
 }
 
 #[tokio::test]

@@ -13,7 +13,7 @@ use crate::entry::Step;
 use crate::mechanism::clocks::MATRIX_PICTURES;
 
 /// The positions of the ring of virtual nodes, and the number of keys on it.
-const POSITIONS: u64 = 1_000;
+const POSITIONS: u64 = 1_000_000;
 const KEYS: u32 = 60;
 
 const LAMPORT: Picture = Picture::marks("Lamport's clock").label("Lamport").cones();
@@ -50,8 +50,12 @@ const CLOCKS: &[Picture] = &[Picture::table("The clocks").column("clock", "clock
 const VIRTUAL_NODES: &[Picture] = &[Picture::ring("The ring").size("_size").place("points").keys("_keys")];
 const VIRTUAL_NODES_SAY: &[Sentence] = &[
     Sentence::new(
+        "command insert * weight={weight} & not command * weight=1",
+        "{node} has {weight} points, and takes the arc before each. No other key moves.",
+    ),
+    Sentence::new(
         "command insert *",
-        "{node} joins, and takes the arc before each of its points. No other key moves.",
+        "{node} has one point, and takes the arc before it. No other key moves.",
     ),
     Sentence::new("command remove *", "{node} leaves, and each of its arcs goes to the next point."),
 ];

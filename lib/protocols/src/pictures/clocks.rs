@@ -11,7 +11,7 @@ pub const MARKERS_SAY: &[Sentence] = &[
     Sentence::turning("reports detected {id}", "Snapshot {id} shows that all work has ended."),
     Sentence::turning(
         "reports completed {id} of *",
-        "{node} has all parts of snapshot {id}: the balances, and the money in transit.",
+        "{node} has all parts of snapshot {id}: the balances, and what the channels have recorded.",
     ),
     Sentence::turning(
         "gets marker * & reports recorded *",
@@ -57,7 +57,7 @@ pub const COLOURS_SAY: &[Sentence] = &[
     Sentence::new("sends money *", "{node} pays {to}, and keeps {balance}."),
 ];
 
-const OFFSETS: Picture = Picture::curve("The error of each clock").value("_clock").clocks();
+const OFFSETS: Picture = Picture::curve("Each clock beside the majority").value("_clock").clocks();
 
 pub const CRISTIAN: &[Picture] = &[
     OFFSETS,

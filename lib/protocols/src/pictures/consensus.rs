@@ -19,12 +19,19 @@ pub const GENERALS_SAY: &[Sentence] = &[
     Sentence::turning("gets *", "The last messenger reaches {node}, but {from} never learns that."),
 ];
 
-pub const FLP: &[Picture] = &[Picture::table("Who knows whom")
-    .pairs("_knows")
-    .column("decided", "decided")
-    .tone("decided=*", Tone::Settled, "decided")
-    .tone("*=?", Tone::Waiting, "awaited: slow, or dead?")
-    .agreement("decided")];
+pub const FLP: &[Picture] = &[
+    Picture::marks("The wait").span("is in stage 2", Tone::Waiting, "waits").chip(
+        "answers decided {value}",
+        Tone::Settled,
+        "decides {value}",
+    ),
+    Picture::table("Who knows which input")
+        .pairs("_knows")
+        .column("decided", "decided")
+        .tone("decided=*", Tone::Settled, "decided")
+        .tone("*=?", Tone::Waiting, "waits for that node, which may be slow or dead")
+        .agreement("decided"),
+];
 
 pub const FLP_SAYS: &[Sentence] = &[
     Sentence::turning(
@@ -80,7 +87,7 @@ pub const PAXOS: &[Picture] = &[Picture::table("The acceptors")
     .pairs("_ballots")
     .remember()
     .tone("*/accepted=*", Tone::Settled, "accepted")
-    .enough("*/promised", "_promises needed", "a quorum")
+    .enough("*/promised", "_promises needed", "quorum")
     .enough("*/accepted", "_votes needed", "chosen")];
 
 pub const PAXOS_SAYS: &[Sentence] = &[

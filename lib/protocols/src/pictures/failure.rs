@@ -124,7 +124,7 @@ pub const GOSSIP_SAYS: &[Sentence] = &[
     ),
     Sentence::turning(
         "gets entries {entries} & reports news of *",
-        "Anti-entropy brings {node} what it lacks of the entries of {from}: {entries}.",
+        "By anti-entropy, {node} takes entries from {from}: {entries}.",
     ),
     Sentence::turning(
         "timer expire & sets keys=*",

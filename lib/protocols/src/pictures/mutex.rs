@@ -22,13 +22,16 @@ pub const CENTRAL_SAYS: &[Sentence] = &[
     Sentence::turning("becomes inside", "{node} has the grant, and enters."),
     Sentence::new("command enter & sends request", "{node} asks the coordinator for its turn."),
     Sentence::new("command leave & sends release", "{node} leaves, and gives the grant back."),
-    Sentence::new("gets request & sends grant", "Nobody is inside, so {node} grants the request of {from}."),
-    Sentence::new("gets request", "{holder} is inside, so {node} puts {from} into the queue."),
+    Sentence::new("gets request & sends grant", "The grant is free, so {node} grants the request of {from}."),
+    Sentence::new(
+        "gets request & sets queue=*",
+        "{holder} has the grant, so {node} puts {from} into the queue.",
+    ),
     Sentence::new(
         "gets release & sends grant",
         "{from} has left, so {node} grants the oldest request, that of {to}.",
     ),
-    Sentence::new("gets release", "{from} has left, and nobody waits."),
+    Sentence::new("gets release & sets holder=none", "{from} has left, and nobody waits."),
 ];
 
 pub const LAMPORT: &[Picture] = &[queue("Each node's queue").column("clock", "clock"), TURNS];
@@ -37,16 +40,19 @@ pub const LAMPORT_SAYS: &[Sentence] = &[
     REFUSED,
     Sentence::turning(
         "becomes inside",
-        "The request of {node} is the oldest, and all others have sent something later, so it enters.",
+        "The request of {node} is the oldest in its queue, and all others have sent something later, so it enters.",
     ),
     Sentence::new("sends request {stamp}", "{node} stamps its request with {stamp}, and sends it to all."),
     Sentence::new("sends release *", "{node} leaves, and tells all to drop its request."),
     Sentence::new(
-        "gets request {stamp}",
+        "gets request {stamp} & sets queue=*",
         "{node} sorts the request of {from} into its queue, by the stamp {stamp}.",
     ),
-    Sentence::new("gets acknowledge *", "{node} now knows that no older request of {from} is on its way."),
-    Sentence::new("gets release *", "{node} drops the request of {from} from its queue."),
+    Sentence::new(
+        "gets acknowledge *",
+        "{node} hears from {from}. If the channel keeps its order, no older request can follow.",
+    ),
+    Sentence::new("gets release * & sets queue=*", "{node} drops the request of {from} from its queue."),
 ];
 
 pub const RICART_AGRAWALA: &[Picture] = &[
@@ -61,6 +67,10 @@ pub const RICART_AGRAWALA: &[Picture] = &[
 
 pub const RICART_AGRAWALA_SAYS: &[Sentence] = &[
     REFUSED,
+    Sentence::turning(
+        "becomes inside & has suspected={dead} & not has suspected=none",
+        "{node} takes {dead} for dead, and enters without that permission.",
+    ),
     Sentence::turning("becomes inside", "{node} has the permission of all others, and enters."),
     Sentence::new(
         "command enter & sends request {stamp}",
@@ -92,7 +102,7 @@ pub const RICART_AGRAWALA_SAYS: &[Sentence] = &[
         "gets request * & is waiting & sets deferred=*",
         "The request of {node} is older, so it holds back its reply to {from}.",
     ),
-    Sentence::new("gets reply *", "{node} has the permission of {from}."),
+    Sentence::new("gets reply * & sets permissions=*", "{node} has the permission of {from}."),
 ];
 
 pub const MAEKAWA: &[Picture] = &[
@@ -108,7 +118,7 @@ pub const MAEKAWA_SAYS: &[Sentence] = &[
     REFUSED,
     Sentence::turning(
         "becomes inside",
-        "{node} has the grants of its whole set, and enters. Every other set lacks one of them.",
+        "{node} has the grants of its whole set, and enters. Every set that meets it lacks one of them.",
     ),
     Sentence::new("command enter & sends request *", "{node} asks the arbiters of its set for their grants."),
     Sentence::new("reports leaves by *", "{node} leaves, and gives all grants back."),
@@ -122,12 +132,17 @@ pub const MAEKAWA_SAYS: &[Sentence] = &[
         "gets request * & sets queue=*",
         "The grant of {node} is taken, so the request of {from} waits.",
     ),
-    Sentence::new("gets grant * & sets *", "{node} has the grant of {from}."),
-    Sentence::new("gets failed *", "{node} learns that an older request is ahead of it at {from}."),
+    Sentence::new("gets grant * & sets grants=*", "{node} has the grant of {from}."),
     Sentence::new(
-        "gets inquire *",
+        "gets failed * & sets failed=*",
+        "{node} learns that an older request is ahead of it at {from}.",
+    ),
+    Sentence::new(
+        "gets inquire * & sets inquiries=*",
         "{node} keeps the grant of {from}, as long as it may still get all others.",
     ),
+    Sentence::new("gets inquire * & is inside", "{node} is inside, so {from} must wait until it leaves."),
+    Sentence::new("gets inquire *", "{node} has no grant of {from} to yield."),
     Sentence::new("gets * & sends grant *", "{node} has its grant back, and gives it to {to}."),
     Sentence::new("gets * & sets granted to=*", "{node} has its grant back."),
 ];
@@ -151,6 +166,10 @@ pub const TOKEN_RING_SAYS: &[Sentence] = &[
     ),
     Sentence::new("gets token * & sends token *", "{node} does not want to enter, so the token goes on."),
     Sentence::turning(
+        "timer missing & sends token *",
+        "{node} misses the token, and makes a new one without asking anybody.",
+    ),
+    Sentence::turning(
         "sends inquiry *",
         "{node} misses the token, and asks all whether it may make a new one.",
     ),
@@ -163,7 +182,8 @@ pub const TOKEN_RING_SAYS: &[Sentence] = &[
         "{node} takes the silent processes for dead, makes a new token, and sends it to {to}.",
     ),
     Sentence::new("sends token *", "{node} passes the token to {to}."),
+    Sentence::new("sends consent * & sets token=none", "{node} gives its token up, and consents."),
     Sentence::new("sends consent *", "{node} has no token, and consents."),
     Sentence::new("sends refusal *", "{node} knows of a token or a later inquiry, and refuses."),
-    Sentence::new("gets consent *", "{node} has the consent of {from}."),
+    Sentence::new("gets consent * & sets consents=*", "{node} has the consent of {from}."),
 ];

@@ -53,12 +53,27 @@ pub const QUORUM_SAYS: &[Sentence] = &[
     Sentence::new("gets stored", "{from} has stored the write."),
 ];
 
-pub const MEMORY: &[Picture] = &[Picture::table("The copies")
-    .pairs("_copies")
-    .tone("*waiting=*", Tone::Waiting, "requests without an answer")
-    .agreement("*x")
-    .agreement("*y")
-    .agreement("*z")];
+pub const MEMORY: &[Picture] = &[
+    Picture::table("The copies")
+        .pairs("_copies")
+        .tone("*waiting=*", Tone::Waiting, "requests without an answer")
+        .agreement("*x")
+        .agreement("*y")
+        .agreement("*z"),
+    Picture::marks("The answers")
+        .chip("answers *unavailable*", Tone::Fault, "refuses")
+        .chip("command {request} & not answers *", Tone::Waiting, "{request}?")
+        .chip(
+            "command {request} & answers {answer} & not answers *unavailable*",
+            Tone::Settled,
+            "{request}: {answer}",
+        )
+        .chip(
+            "not command * & answers {answer} & not answers *unavailable*",
+            Tone::Settled,
+            "answers {answer}",
+        ),
+];
 
 pub const MEMORY_SAYS: &[Sentence] = &[
     Sentence::turning(

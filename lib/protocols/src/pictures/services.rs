@@ -134,16 +134,16 @@ pub const KERBEROS: &[Picture] = &[Picture::boxes("Who can open what")
     .part("as-req * {{t}}{key}", "{key}", "The time", "")
     .part("*-rep {{T{client}}}{server} {{{session}}}{key}", "{key}", "Session key", "{session}")
     .part("*-rep {{T{client}}}{server} {{{session}}}{key}", "{server}", "Ticket of p{client}", "{session}")
-    .part("*-req *{{T{client}}}{server} {{A*}}{key} one-way", "{server}", "Ticket of p{client}", "")
+    .part("*-req *{{T{client}}}{server} {{A*}}{key} one-way", "{server}", "Ticket of p{client}", "{key}")
     .part("*-req *{{T{client}}}{server} {{A*}}{key} one-way", "{key}", "Authenticator: name, time", "")
-    .part("*-req *{{T{client}}}{server} {{A*}}{key}", "{server}", "Ticket of p{client}", "")
+    .part("*-req *{{T{client}}}{server} {{A*}}{key}", "{server}", "Ticket of p{client}", "{key}")
     .part("*-req *{{T{client}}}{server} {{A*}}{key}", "{key}", "Authenticator: name, time", "")
     .part("ap-rep {{*}}{key}", "{key}", "The client's time", "")];
 
 pub const KERBEROS_SAYS: &[Sentence] = &[
     Sentence::turning(
-        "is adversary & reports learns {key}",
-        "The adversary has opened a message, and learns the key {key}.",
+        "is adversary & reports learns *",
+        "The adversary has opened a message, and learns the session key in it.",
     ),
     Sentence::new(
         "is adversary & sends {message} & gets {message}",
@@ -152,14 +152,14 @@ pub const KERBEROS_SAYS: &[Sentence] = &[
     Sentence::turning("is adversary & sends *", "The adversary sends a message of its own choice to {to}."),
     Sentence::turning("is adversary & gets *", "The adversary does not pass the message on."),
     Sentence::turning("reports refuses with {why}", "{node} refuses, with the error {why}."),
-    Sentence::turning("sends as-req *", "{node} asks for its first ticket. Its password stays where it is."),
+    Sentence::turning("sends as-req *", "{node} asks for a first ticket. The password stays where it is."),
     Sentence::new(
         "sends as-rep *",
         "The centre seals a new session key twice: for the client, and inside a ticket.",
     ),
     Sentence::turning(
-        "sends tgs-req {service} *",
-        "{node} shows the ticket, which it cannot open, and asks for one for {service}.",
+        "sends tgs-req p{service} *",
+        "{node} shows the ticket without being able to open it, and asks for one for {@service}.",
     ),
     Sentence::new(
         "sends tgs-rep *",
@@ -167,19 +167,19 @@ pub const KERBEROS_SAYS: &[Sentence] = &[
     ),
     Sentence::turning(
         "sends ap-req *",
-        "{node} sends the ticket, with an authenticator that proves it has the session key.",
+        "{node} sends the ticket, with an authenticator as proof of having the session key.",
     ),
     Sentence::turning(
-        "gets ap-req * & reports accepts {client} at *",
-        "{node} accepts {client}. It keeps no authenticators on disk, so this may be a replay.",
+        "gets ap-req * & reports accepts p{client} at *",
+        "{node} accepts {@client}. It keeps no authenticators on disk, so this may be a replay.",
     ),
     Sentence::new(
         "gets ap-req *",
         "{node} opens the ticket, and checks the authenticator with the session key inside.",
     ),
     Sentence::turning(
-        "reports accepts {client} at *",
-        "{node} has logged the authenticator against replays, and accepts {client}.",
+        "reports accepts p{client} at *",
+        "{node} has logged the authenticator against replays, and accepts {@client}.",
     ),
     Sentence::turning(
         "answers authenticated *",

@@ -13,8 +13,6 @@
 /** @param {string} title @param {...string[]} slots @returns {Picture} */
 const marks = (title, ...slots) => ({ kind: "marks", title, slots });
 
-const WAITING = marks("The wait", ["span", "is in stage 2", "waiting", "waits"],
-  ["chip", "answers decided {value}", "settled", "decides {value}"]);
 const ONE_KEY = marks("The requests for x", ["chip", "command write x={value}", "focus", "writes x={value}"],
   ["chip", "command read x & answers {value}", "settled", "reads x={value}"],
   ["chip", "command read x & sends request *", "waiting", "asks for x"], ["chip", "gets * & answers 1", "settled", "reads x=1"]);
@@ -59,13 +57,11 @@ export const IDEAS = [
       caption: "n2 is slow",
       recipe: "m=flp&f=at+0.012s+pause+n2+for+20ms",
       shows: ["n1: gets hello & sends heard n2, *", "n2: sends heard *", "n1: answers decided *"],
-      picture: WAITING,
     }, {
       caption: "n2 is dead",
       recipe: "m=flp&f=at+0.012s+crash+n2",
       shows: ["n2: sends hello", "n2: crashes", "n1: gets hello & sends heard n2, *", "never n1: answers decided *",
         "n3: gets heard *", "blocked n1 waits for n2*"],
-      picture: WAITING,
     }],
   }],
   // Logical time
@@ -128,8 +124,7 @@ export const IDEAS = [
       recipe: NEW_LEADER,
       shows: ["n2: becomes leader", "n2: loses *", "n4: sends voted yes, term 2", "n5: sends voted yes, term 2",
         "n3: becomes leader"],
-      picture: marks("The votes", ["chip", "sends voted yes, term *", "focus", "yes"],
-        ["chip", "becomes leader", "settled", "leads"], ["chip", "becomes candidate", "waiting", "stands"]),
+      tab: 2,
     }, {
       recipe: NEW_LEADER,
       shows: ["n3: becomes leader", "holds leader completeness"],
@@ -277,12 +272,17 @@ export const IDEAS = [
     text: [
       "A server can have several points, and a larger server takes more. When a server joins, only the keys before its points "
         + "move.",
-      "Here A has three points, B has two, and C and D have one each. With so few, the shares depend on luck. It takes about a "
-        + "hundred points for each server to bring them within a tenth or so of their aim.",
+      "With few points, the shares depend on luck: C and D have one point each, but D gets five times as much. With a hundred "
+        + "points each, all four servers get about a quarter.",
     ],
     views: [{
+      caption: "Seven points in all",
       recipe: "figure=chord-virtual-nodes",
       shows: ["*: command insert A weight=3", "*: command insert B weight=2", "*: command insert C weight=1", "*: command insert D"],
+    }, {
+      caption: "A hundred points for each server",
+      recipe: "figure=chord-virtual-nodes",
+      shows: [..."ABCD"].map((server) => `*: command insert ${server} weight=100`),
     }],
   }],
   // Failure detection
@@ -353,8 +353,8 @@ export const IDEAS = [
     text: [
       "The key distribution centre (KDC) shares a key with each user and each service. It makes a session key, and seals it "
         + "twice: once for the client, and once in a ticket that only the service can open.",
-      "Here the user p5 visits the service p2. K(p2) is the key that p2 shares with the centre, and a name that begins with S "
-        + "is a session key. The spy n4 sees every message, and can open none of them.",
+      "Here Alice visits the server Files. K(Files) is the key that this server shares with the centre. Alice uses session key 1 "
+        + "with the centre, and session key 2 with the server. The spy sees every message, and can open none of them.",
     ],
     views: [{
       recipe: "m=kerberos",

@@ -27,7 +27,7 @@ export function mechanismView(mechanism, signal) {
       lessons.length > 0 && part("Predict it", "A worked example that asks before it shows.", h("ul", { class: "rows" },
         lessons.map((lesson) => h("li", {}, h("a", { href: lessonLink(lesson.name) }, h("b", {}, lesson.title),
           h("span", { class: "go" }, "Start the example")))))),
-      weaknesses.length > 0 && part("Break it", "Each weakness opens the smallest run that was found to show it.",
+      weaknesses.length > 0 && part("Break it", "Each weakness opens a short run that shows it.",
         weaknessList(mechanism)),
       part("Hunt for a bug", "Random runs with random faults, each checked against all properties.",
         huntPanel(mechanism, settings, signal)),

@@ -92,7 +92,7 @@ function measurements(rows) {
   const varied = Object.keys(rows[0].params).filter((name) => new Set(rows.map(({ params }) => params[name])).size > 1);
   const labelOf = (/** @type {Row} */ { params }) => varied.map((name) => params[name]).join(", ");
   const line = (/** @type {Row} */ row, /** @type {Figure} */ figure) => h("tr", {},
-    varied.length > 0 && h("td", {}, labelOf(row)), h("td", {}, figure.name),
+    varied.length > 0 && h("td", {}, labelOf(row)), h("td", {}, headingOf(figure.name)),
     h("td", { class: "number" }, figure.at_least === null ? shown(figure.measured) : `≥ ${shown(figure.at_least)}`),
     h("td", { class: "number" }, shown(figure.expected)), h("td", {}, figure.tolerance),
     h("td", { class: figure.ok === false ? "violated" : "" },

@@ -87,7 +87,7 @@ export const TASKS = [{
   hint: "A lost request is repeated too, but then the call runs only once.",
   moral: "The client cannot tell a lost answer from a lost request. Only a table at the server can.",
 }, {
-  ask: "The user at n5 is honest, and has a valid ticket. Set one clock so that the service n2 refuses it.",
+  ask: "Alice is honest, and has a valid ticket. Set one clock so that the server Files refuses it.",
   recipe: "m=kerberos&d=0.08s",
   kinds: ["jump"],
   shows: ["n2: gets ap-req * & reports refuses with * (clock skew)"],

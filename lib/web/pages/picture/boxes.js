@@ -28,10 +28,20 @@ function partsOf(picture, message) {
  */
 function drawSealed(sheet, picture, scene) {
   const { members, step } = scene, [[keys], [caption]] = ["keys", "caption"].map((name) => slot(picture, name) ?? [""]);
+  // A name such as "Alice (p5)" gives the word by which messages mean its node.
+  const short = (/** @type {string} */ name) => name.split(" (")[0];
   const sent = scene.messages.filter(({ e }) => e <= step.e).map((message) => ({ message, parts: partsOf(picture, message) }))
     .filter(({ parts }) => parts.length > 0);
   // A message that is only passed on keeps its first sender, and gets its last receiver.
   const distinct = [...Map.groupBy(sent, ({ message }) => message.b).values()];
+  /** The keys that travel in messages, in their order. A part shows one only in its first message. */
+  const sessions = /** @type {string[]} */ ([]);
+  for (const [{ parts }] of distinct) {
+    for (const part of parts) if (sessions.includes(part.inner)) part.inner = "";
+    sessions.push(...new Set(parts.flatMap(({ inner }) => inner || [])));
+  }
+  const named = (/** @type {string} */ text) => (sessions.includes(text) ? `session ${sessions.indexOf(text) + 1}`
+    : text.replace(/\w+/g, (word) => short(members.find(({ name }) => name.endsWith(` (${word})`))?.name ?? word)));
   const carriers = distinct.flatMap(([{ parts }]) => parts.filter(({ inner }) => inner));
   const holders = members.filter(({ id }, index) => index < HOLDERS_MAX - 1 || id === step.n || members.length <= HOLDERS_MAX).map((member) => {
     const held = listOf(member.state[keys]), opens = (/** @type {string} */ key) => held.some((pattern) => match(pattern, key));
@@ -40,11 +50,11 @@ function drawSealed(sheet, picture, scene) {
   });
   const right = WIDTH - 30 * holders.length - 4, x = (/** @type {number} */ index) => right + 19 + 30 * index;
   const own = holders.find(({ id }) => id === step.n);
-  sheet.text(own ? `Dashed parts are closed to ${own.name}.` : "", 2, 20, { anchor: "start", tone: "quiet", size: 11.5, most: right - 4 });
+  sheet.text(own ? `Dashed parts are closed to ${short(own.name)}.` : "", 2, 20, { anchor: "start", tone: "quiet", size: 11.5, most: right - 4 });
   holders.forEach(({ id, name, state }, index) => {
     if (id === step.n) sheet.box(x(index) - 15, 0, 30, HEIGHT, "wash", "focus", 0);
-    sheet.text(name, x(index), 10, { bold: true, size: 11.5, most: 29, tone: id === step.n ? "focus" : undefined });
-    sheet.text(state[caption] ?? "", x(index), 25, { tone: "quiet", size: 10.5, most: 29 });
+    sheet.text(short(name), x(index), 10, { bold: true, size: 11.5, most: 29, tone: id === step.n ? "focus" : undefined });
+    if (state[caption]?.toLowerCase() !== name.toLowerCase()) sheet.text(state[caption] ?? "", x(index), 25, { tone: "quiet", size: 10.5, most: 29 });
   });
   const current = distinct.findLastIndex((all) => all.some(({ message }) => message.e === step.e));
   const focus = current >= 0 ? current : distinct.findLastIndex(([{ message }]) => message.b === step.b);
@@ -54,16 +64,16 @@ function drawSealed(sheet, picture, scene) {
   for (const [{ message, parts }] of distinct.slice(end - MESSAGES_MAX, end)) {
     const height = 26 + 28 * parts.length, isCurrent = message.b === distinct[focus]?.[0].message.b;
     sheet.box(1, y, right - 2, height, isCurrent ? "line strong" : "rule", isCurrent ? "ink" : undefined);
-    sheet.text(`${message.kind}, from ${nameIn(scene, message.from)}`, 9, y + 13, { anchor: "start", size: 11.5, bold: isCurrent, most: right - 20 });
+    sheet.text(`${message.kind}, from ${short(nameIn(scene, message.from))}`, 9, y + 13, { anchor: "start", size: 11.5, bold: isCurrent, most: right - 20 });
     parts.forEach(({ key, content, inner }, row) => {
       const top = y + 24 + 28 * row, isOpen = own?.opens(key), tone = isOpen ? "focus" : "quiet";
       sheet.box(7, top, right - 14, 24, isOpen ? "cell" : "cell dashed", tone);
       sheet.path(`M13 ${top + 11}h8v7h-8zm1.5 0v-2.5a2.5 2.5 0 0 1 5 0${isOpen ? "" : "v2.5"}`, "line", tone);
-      sheet.text(key, 25, top + 12, { anchor: "start", bold: true, size: 11, tone, most: 58 });
+      sheet.text(named(key), 25, top + 12, { anchor: "start", bold: true, size: 11, tone, most: 58 });
       sheet.path(`M85 ${top}v24`, "line thin", tone);
-      const room = inner ? widthOf(inner, { size: 11, bold: true }) + 18 : 0;
-      sheet.text(content, 91, top + 12, { anchor: "start", size: 11.5, tone: isOpen ? undefined : tone, most: right - 102 - room });
-      if (inner) sheet.label(inner, [[right - 10, top + 12, "end"]], { box: "cell", tone: "plain", bold: true, size: 11 });
+      const room = inner ? widthOf(named(inner), { size: 11, bold: true }) + 18 : 0;
+      sheet.text(named(content), 91, top + 12, { anchor: "start", size: 11.5, tone: isOpen ? undefined : tone, most: right - 102 - room });
+      if (inner) sheet.label(named(inner), [[right - 10, top + 12, "end"]], { box: "cell", tone: "plain", bold: true, size: 11 });
       holders.forEach(({ id, opens }, index) =>
         opens(key) ? sheet.dot([x(index), top + 12], 4.5, "solid", id === step.n ? "focus" : "ink") : sheet.path(`M${x(index) - 4} ${top + 12}h8`, "line", "quiet"));
     });

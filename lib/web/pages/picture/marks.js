@@ -53,7 +53,7 @@ function inRows(scene, bottom, hasWords) {
   const { steps, step, world } = scene;
   const crashed = world.filter(({ w, n }) => (w === "crash" || w === "lost") && n !== null);
   const matters = (/** @type {Step} */ { e, n, weight, in: input }) =>
-    input === "start" ? crashed.some((crash) => crash.n === n && crash.e <= e) : weight !== "routine";
+    weight === "focus" || (input === "start" ? crashed.some((crash) => crash.n === n && crash.e <= e) : weight !== "routine");
   const shown = steps.some(matters) ? steps.filter(matters) : steps;
   /** @type {Map<number, number>[]} */
   const [rows, lastOf] = [new Map(), new Map()];
@@ -201,12 +201,17 @@ function drawCut(sheet, picture, { past, messages, members, step }, { columns, x
     const [sender, receiver] = [cuts.get(message.from), cuts.get(message.to)];
     if (!amount || !sender || !receiver) continue;
     const [leftBefore, cameBefore] = [message.e < sender.e, (message.received[0] ?? Infinity) < receiver.e];
-    if (leftBefore !== cameBefore) crossing.set(message, [leftBefore ? "focus" : "violation", String(parseFloat(amount))]);
+    // A channel is recorded only up to its marker.
+    const marker = messages.find(({ e, to, kind }) => e === sender.e && to === message.to && kind === "marker")?.received[0] ?? Infinity;
+    const isMissed = marker <= step.e && marker < (message.received[0] ?? Infinity);
+    if (leftBefore !== cameBefore) crossing.set(message, [leftBefore && !isMissed ? "focus" : "violation", String(parseFloat(amount))]);
   }
   if (cuts.size === members.length) {
     const parts = [...members.map(({ id }) => cuts.get(id)?.before[entry] ?? ""), ...[...crossing.values()].flatMap(([tone, text]) => (tone === "focus" ? [text] : []))];
     const sum = parts.reduce((total, part) => total + Number(part), 0), transit = parts.length > members.length ? " in transit" : "";
-    sheet.text(parts.length > 7 ? `The cut has ${sum} in all` : `${parts.join(" + ")}${transit} = ${sum}`, WIDTH / 2, HEIGHT - 12, { bold: true, size: 13 });
+    const isWrong = [...crossing.values()].some(([tone]) => tone === "violation");
+    const text = parts.length > 7 ? `The cut has ${sum} in all` : `${parts.join(" + ")}${transit} = ${sum}`;
+    sheet.text(isWrong ? `${text}, which is wrong` : text, WIDTH / 2, HEIGHT - 12, { bold: true, size: 13, tone: isWrong ? "violation" : undefined });
   }
   return crossing;
 }

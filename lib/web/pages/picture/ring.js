@@ -216,8 +216,9 @@ function drawShares(sheet, picture, { members, step }, size) {
   points.forEach(({ member, turn }, index) => {
     const from = points.at(index - 1)?.turn ?? 0, isOwn = member.id === step.n;
     shares.set(member.id, (shares.get(member.id) ?? 0) + (wrapped(turn - from) || Number(points.length === 1)));
-    const gap = Math.min(0.003, wrapped(turn - from) / 3);
+    const gap = points.length > NAMED_MAX ? 0 : Math.min(0.003, wrapped(turn - from) / 3);
     sheet.path(arcOf(circle, from + gap, turn - gap), `arc ${isOwn ? "" : "faint"}`, isOwn ? "focus" : "quiet");
+    if (points.length > NAMED_MAX) return;
     sheet.path(`M${circle.at(turn, -6)} L${circle.at(turn, 14)}`, "line", "quiet");
     const places = [0, 0.018, -0.018].map((along) => circle.at(turn + along, 26));
     sheet.label(member.name, places, { box: isOwn ? "solid" : "cell", tone: isOwn ? "focus" : "plain", bold: true, size: 11 });

@@ -117,14 +117,17 @@ function setsOf(picture, { past, members, head }) {
   const latest = new Map();
   let column = "";
   const idsOf = (/** @type {string|undefined} */ list) => listOf(list).map((name) => Number(name.slice(1)));
-  for (const step of past)
-    for (const [entry, value] of Object.entries(step.set)) {
+  for (const step of past) {
+    // A command such as "read k0" that is answered at once has only its own node in its set.
+    const isLocal = step.in === "command" && step.b?.split(" ").length === 2 && step.out.some(({ k }) => k === "reply");
+    for (const [entry, value] of Object.entries(isLocal ? { [`_${step.b}`]: `n${step.n}`, ...step.set } : step.set)) {
       const names = declared.map(([, pattern]) => match(pattern, entry)).find(Boolean);
       if (!names) continue;
       const answers = step.in !== "fire";
       latest.set(entry, value === null ? [...idsOf(step.before[entry]), ...(answers ? [step.cause?.from ?? step.n] : [])] : idsOf(value));
       column = names.column ?? "";
     }
+  }
   const number = (/** @type {string} */ entry) => Number(members.find(({ state }) => state[entry])?.state[entry]);
   const sets = declared.map(([title, pattern, enough]) =>
     ({ title, enough: number(enough), ids: new Set(latest.get(filled(pattern, { column }))) }));
@@ -145,7 +148,9 @@ function footOf(picture, { members }, { name, cells }, rows) {
   if (cells.size === 0 || !slots(picture, "agreement").some(([pattern]) => match(pattern, name))) return [];
   const values = new Set([...cells.values()].map(({ text }) => text)).size;
   if (values > 1) return [{ text: "differ", tone: "waiting" }];
-  return [cells.size < rows.length ? { text: `${cells.size} of ${rows.length}`, tone: "quiet" } : { text: "same", tone: "settled" }];
+  // A node that has never had a copy still lacks it.
+  const keepers = members.filter((member) => rows.includes(member) || slots(picture, "pairs").some(([entry]) => entry in member.state)).length;
+  return [cells.size < keepers ? { text: `${cells.size} of ${keepers}`, tone: "quiet" } : { text: "same", tone: "settled" }];
 }
 
 /**
@@ -198,11 +203,12 @@ function drawBand(sheet, { step, faults }, { columns, rows, overlap, margin, lef
     sheet.path(`M${x + 4} ${top - 23}H${x + span - 4}`, "rule");
   });
   if (hasFoot) sheet.path(`M${left} ${bottom + 2}H${end}`, "rule");
-  const sideOf = (/** @type {number} */ n) => faults.map(({ groups }) => groups.findIndex((group) => group.includes(n))).join();
+  // A node that a partition does not name reaches both sides.
+  const areApart = (/** @type {number[]} */ pair) => faults.some(({ groups }) => groups.filter((group) => pair.some((n) => group.includes(n))).length > 1);
   rows.forEach(({ id, name, roleName, down }, index) => {
     const y = top + row * (index + 0.5), height = Math.min(32, row - 5), fade = down ? "faint" : "";
     if (overlap.includes(id)) sheet.box(0, y - row / 2 + 1, WIDTH, row - 2, "wash", "focus", 0);
-    if (index > 0 && sideOf(id) !== sideOf(rows[index - 1].id)) {
+    if (index > 0 && areApart([id, rows[index - 1].id])) {
       sheet.path(`M0 ${y - row / 2}H${WIDTH}`, "wall", "fault");
       if (row > 40) sheet.label("partition", [[WIDTH - 1, y - row / 2, "end"]], { box: "cell", tone: "fault", bold: true, size: 11 });
     }

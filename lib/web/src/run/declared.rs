@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::line::Header;
 use super::pattern::Pattern;
 
 /// The most pictures of a trace, the most slots of a picture, and the most sentences.
@@ -17,6 +18,7 @@ const TEXT_BYTES_MAX: usize = 400;
 pub(super) struct Declared {
     pub pictures: Vec<Picture>,
     pub sentences: Vec<Sentence>,
+    pub weakness: Option<Weakness>,
     /// The number of declarations that are malformed or beyond a limit.
     pub omitted: usize,
 }
@@ -34,8 +36,17 @@ pub(super) struct Sentence {
     pub is_turning_point: bool,
 }
 
+/// The weakness that a run is meant to show.
+pub(super) struct Weakness {
+    pub text: String,
+    /// The properties that it can violate.
+    pub violates: Vec<String>,
+    /// The steps that have the bug, if it is one.
+    pub when: Vec<Condition>,
+}
+
 impl Declared {
-    pub(super) fn read(pictures: &Value, says: &Value) -> Declared {
+    pub(super) fn read(Header { pictures, says, weakness, .. }: &Header) -> Declared {
         let is_short = |text: &str| text.len() <= TEXT_BYTES_MAX;
         let fits = |Picture { kind, title, slots }: &Picture| {
             slots.len() <= SLOTS_MAX
@@ -50,9 +61,20 @@ impl Declared {
         let [pictures, says] = [pictures, says].map(|list| list.as_array().map_or(&[][..], Vec::as_slice));
         let given = pictures.len() + says.len();
         let pictures = pictures.iter().filter_map(|it| Picture::deserialize(it).ok());
-        let pictures: Vec<_> = pictures.filter(fits).take(PICTURES_MAX).collect();
+        let mut pictures: Vec<_> = pictures.filter(fits).take(PICTURES_MAX).collect();
         let sentences: Vec<_> = says.iter().filter_map(sentence).take(SENTENCES_MAX).collect();
-        Declared { omitted: given - pictures.len() - sentences.len(), pictures, sentences }
+        let omitted = given - pictures.len() - sentences.len();
+        let texts = |field: &str| {
+            let texts = weakness[field].as_array().into_iter().flatten().filter_map(Value::as_str);
+            texts.filter(|text| is_short(text)).take(SENTENCES_MAX)
+        };
+        pictures.sort_by_key(|picture| weakness["picture"] != picture.title);
+        let weakness = weakness["text"].as_str().filter(|text| is_short(text)).map(|text| Weakness {
+            text: text.to_owned(),
+            violates: texts("violates").map(str::to_owned).collect(),
+            when: texts("when").map(Condition::parse).collect(),
+        });
+        Declared { pictures, sentences, weakness, omitted }
     }
 
     /// Whether the sentences choose the moments of the story.

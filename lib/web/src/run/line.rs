@@ -20,6 +20,7 @@ pub(super) struct Header {
     pub roles: BTreeMap<char, String>,
     pub pictures: Value,
     pub says: Value,
+    pub weakness: Value,
 }
 
 /// Any later line. The fields that are present determine its kind.

@@ -18,14 +18,18 @@ impl Run {
     pub(super) fn declared_sentence(&self, step: usize, line: &Value) -> Option<(String, bool)> {
         self.declared.sentences.iter().find_map(|sentence| {
             let Found { names, to } = sentence.when.test(self, step, line)?;
+            let value = |name: &str| {
+                let named = names.iter().find(|(other, _)| other == name).map(|(_, text)| text.as_str());
+                named.or_else(|| self.node(step).value(name, step + 1))
+            };
             let mut text = sentence.text.fill(|name| match name {
                 "node" => Some(self.node(step).name.as_str().into()),
                 "from" => line["in"]["from"].as_u64().map(|id| self.name(id).into()),
                 "to" => self.receivers(&to).map(Into::into),
-                _ => {
-                    let named = names.iter().find(|(other, _)| other == name).map(|(_, text)| text.as_str());
-                    named.or_else(|| self.node(step).value(name, step + 1)).map(Into::into)
-                }
+                _ => match name.strip_prefix('@') {
+                    Some(name) => Some(self.name(value(name)?.parse().ok()?).into()),
+                    None => value(name).map(Into::into),
+                },
             })?;
             // A single sentence stands as a heading, like those that no machine has declared.
             if text.ends_with('.') && !text.contains(". ") {

@@ -111,7 +111,7 @@ impl Reader {
                     .to_owned());
             }
         }
-        let (ids, declared) = (header.nodes.clone(), Declared::read(&header.pictures, &header.says));
+        let (ids, declared) = (header.nodes.clone(), Declared::read(&header));
         let omitted = format!(
             "Pictures or sentences that are malformed or beyond the limits are left out: {}.",
             declared.omitted
@@ -294,7 +294,12 @@ impl Reader {
             ("heal", _) => faults.iter_mut().for_each(|fault| fault.to = fault.to.or(Some(line.t))),
             _ => {}
         }
-        self.run.world.push(WorldEvent { w: kind, t: line.t, n: line.n, what: line.what, e: next, fault });
+        // A flag has room only for the beginning of its text, and a name such as AC1 tells little.
+        let what = match line.what.split_once(" violated: ").filter(|_| kind == "violation") {
+            Some((property, sentence)) => format!("{sentence} (violates {property})"),
+            None => line.what,
+        };
+        self.run.world.push(WorldEvent { w: kind, t: line.t, n: line.n, what, e: next, fault });
         Ok(())
     }
 

@@ -3,6 +3,7 @@
 use serde::Serialize;
 use serde_json::Value;
 
+use super::declared::Weakness;
 use super::index::{DOWN, NO_ROLE, Run, Weight};
 
 /// The most moments in a story.
@@ -26,12 +27,42 @@ pub(super) struct Moment {
 }
 
 impl Run {
-    /// One sentence about a step, whose parsed line is `line`.
+    /// The words about a step, whose parsed line is `line`.
     pub(super) fn sentence(&self, step: usize, line: &Value) -> String {
-        let declared = self.declared_sentence(step, line).map(|(sentence, _)| sentence);
-        if let Some(sentence) = declared.or_else(|| self.role_sentence(step)) {
-            return sentence;
-        }
+        let is_faulty = self.is_faulty(step, line);
+        // The machine's sentences tell the rules, which a faulty step does not follow.
+        let declared = || self.declared_sentence(step, line).map(|(text, _)| text);
+        let told = if is_faulty { None } else { declared().or_else(|| self.role_sentence(step)) };
+        let told = told.unwrap_or_else(|| self.input_sentence(step, line));
+        let is_harm = |weakness: &Weakness| {
+            let violated = &self.verdict["violated"][0]["property"];
+            self.focus.last() == Some(&step) && weakness.violates.iter().any(|name| violated == name)
+        };
+        let more = match &self.declared.weakness {
+            Some(weakness) if is_faulty => format!("This step has the bug: {}", weakness.text),
+            Some(weakness) if is_harm(weakness) => format!("The weakness shows here: {}", weakness.text),
+            _ if self.is_silenced(step) => "But it goes down before anything has left.".to_owned(),
+            _ => return told,
+        };
+        format!("{}. {more}", told.trim_end_matches('.'))
+    }
+
+    fn is_faulty(&self, step: usize, line: &Value) -> bool {
+        self.declared
+            .weakness
+            .iter()
+            .flat_map(|it| &it.when)
+            .any(|when| when.test(self, step, line).is_some())
+    }
+
+    /// Whether the messages of a step wait for the disk, and a crash loses all of them.
+    fn is_silenced(&self, step: usize) -> bool {
+        let sent = &self.messages[self.sent(step)];
+        let never_left = |reason: u32| self.reasons[reason as usize] == "never left";
+        !sent.is_empty() && sent.iter().all(|message| message.reason.is_some_and(never_left))
+    }
+
+    fn input_sentence(&self, step: usize, line: &Value) -> String {
         let (name, input) = (&self.node(step).name, &line["in"]);
         let body = input["b"].as_str().unwrap_or_default();
         let other = |field: &str| self.name(input[field].as_u64().unwrap_or_default());
@@ -95,7 +126,9 @@ impl Run {
         for (e, kind) in steps.into_iter().filter(|(e, _)| self.focus.binary_search(e).is_err()) {
             let text = match has_turning_points {
                 true => {
-                    self.declared_sentence(e, &self.parse(e)).and_then(|(text, turns)| turns.then_some(text))
+                    let line = self.parse(e);
+                    let turns = self.declared_sentence(e, &line).is_some_and(|(_, turns)| turns);
+                    (turns || self.is_faulty(e, &line)).then(|| self.sentence(e, &line))
                 }
                 false => self.role_sentence(e),
             };

@@ -30,6 +30,21 @@ fn the_first_sentence_that_fits_tells_a_step_and_turning_points_make_the_story()
 }
 
 #[test]
+fn a_step_with_a_bug_is_not_told_by_the_rule() {
+    let api = declaring(&json!({
+        "says": [{"when": "gets *", "text": "{node} follows the rule."}],
+        "weakness": {"text": "A node votes twice.", "when": ["sets vote=* & gets vote, *", 7]},
+    }));
+    let texts = column(&api.get("runs/r/events?from=3&to=5")["events"], "text");
+    let faulty = texts[0].as_str().expect("a text");
+    assert!(
+        faulty.ends_with("This step has the bug: A node votes twice.") && !faulty.contains("rule"),
+        "{faulty}"
+    );
+    assert_eq!(texts[1], "n1 follows the rule");
+}
+
+#[test]
 fn declarations_beyond_the_limits_are_left_out_with_a_remark() {
     let picture =
         |title: &str| json!({"kind": "table", "title": title, "slots": [["column", "term", "term"]]});

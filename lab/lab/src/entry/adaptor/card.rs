@@ -18,6 +18,8 @@ pub struct Card {
     pub parts: &'static [(&'static str, &'static str)],
     /// The signs in its messages, for legends. Each is a clause without a full stop.
     pub notation: &'static [&'static str],
+    /// The names of its first nodes, if they play different parts.
+    pub cast: &'static [&'static str],
     /// Its small picture, in the notation of `lib/web/pages/laboratory/thumbnails.js`.
     pub thumbnail: &'static str,
     /// The sentences for the commands of its scripts. They come before those of the machine.
@@ -36,6 +38,7 @@ impl Card {
         aliases: "",
         parts: &[],
         notation: &[],
+        cast: &[],
         thumbnail: "ring 3 0>1 1>2 2>0",
         script_sentences: &[],
         is_timed: false,

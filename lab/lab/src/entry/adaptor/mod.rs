@@ -2,6 +2,7 @@
 //! catalogue.
 
 mod card;
+mod header;
 
 use std::fmt;
 use std::time::Duration;
@@ -355,6 +356,7 @@ impl<M: Mechanism> Entry for M {
         trace: Option<Box<dyn fmt::Write>>,
     ) -> Result<Replayed, PlanError> {
         let make = |plan: &Plan| self.subject(plan, settings);
+        let trace = trace.map(|out| header::extended(out, self, settings));
         with_heading(self, settings, |heading| {
             replay::replay_as(plan, make, heading, options, trace, M::client_history)
         })
@@ -367,7 +369,7 @@ impl<M: Mechanism> Entry for M {
         out: Box<dyn fmt::Write>,
         goes_on: &mut dyn FnMut(u64) -> bool,
     ) -> Result<Option<Run>, PlanError> {
-        let subject = self.subject(&plan, settings);
+        let (subject, out) = (self.subject(&plan, settings), header::extended(out, self, settings));
         with_heading(self, settings, |heading| {
             replay::trace(plan, (subject, M::client_history), heading, out, goes_on)
         })
@@ -382,6 +384,7 @@ impl<M: Mechanism> Entry for M {
         host: (Box<dyn Host>, f64),
     ) -> Result<Replayed, live::Error> {
         let subject = (self.subject(&plan, settings), M::client_history as _);
+        let trace = trace.map(|out| header::extended(out, self, settings));
         with_heading(self, settings, |heading| replay::live(plan, subject, heading, options, trace, host))
     }
 

@@ -70,6 +70,7 @@ impl LogicalClock for AllClocks {
             "{node} takes the larger of each counter, its own or the message's, and counts the event.",
         ),
         Sentence::new("sends *", "{node} counts the event, and sends its clocks to {to}."),
+        Sentence::new("starts", "{node} starts, and counts that as its first event."),
         Sentence::new("timer *", "{node} counts an event of its own."),
     ];
 

@@ -311,8 +311,12 @@ impl Machine for Replica {
             view.text("applied", &self.applied);
             view.show("delayed", self.delayed.values().map(VecDeque::len).sum::<usize>());
         }
-        let waiting =
-            (!self.waiting.is_empty()).then(|| ("waiting".into(), alloc::format!("{}", self.waiting.len())));
+        // A bare number would look like the value beside it.
+        let waiting = match self.waiting.len() {
+            0 => None,
+            1 => Some(("waiting".into(), "1 request".into())),
+            count => Some(("waiting".into(), alloc::format!("{count} requests"))),
+        };
         let copies = self.copies().map(|(key, value)| (alloc::format!("{key}"), alloc::format!("{value:?}")));
         let level = self.config.level;
         view.pairs(

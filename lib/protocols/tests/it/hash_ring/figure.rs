@@ -37,6 +37,11 @@ impl goldenscript::Runner for Script {
                     writeln!(out, "{:>5.1} %  Server{}", percent(position), letter(node))?;
                 }
             }
+            "shares" => {
+                for (node, share) in self.ring.shares() {
+                    writeln!(out, "{:.1} %  Server{}", 100.0 * share, letter(node))?;
+                }
+            }
             "find" => {
                 let key = args.next_pos().ok_or("expected a key")?;
                 let count = args.take_key("copies").unwrap_or("1").parse()?;

@@ -129,7 +129,7 @@ static ABOUT: About = About {
             .sentence("The last message is lost. Its sender cannot know that, and attacks alone.")
             .plan(|plan| plan.network.loss = Odds::percent(30)),
         Weakness::need("late-messenger", "bounded_delay", &["coordination"])
-            .sentence("A message arrives after dawn, which has the same effect as its loss.")
+            .sentence("A message is still on its way at dawn, which has the same effect as its loss.")
             .plan(|plan| plan.network.delay = Delay::micros(1_000, 50_000)),
     ],
     explorations: &explore::EXPLORATIONS,

@@ -78,6 +78,7 @@ const CARD: Card = Card {
         "as, tgs and ap are the exchanges with the authentication server, the ticket-granting \
              service and the application; every packet passes the adversary",
     ],
+    cast: &["KDC", "Files (p2)", "Mail (p3)", "Spy", "Alice (p5)", "Bob (p6)", "Carol (p7)"],
     thumbnail: "time 3 1>0@0+1.6 0<1@1.9+1.6 1>0@4+1.6 0<1@5.9+1.6 1>2@8+1.6 2<1@9.9+1.6",
     standalone: Some(|entry| {
         Standalone::of::<Party>(entry.name()).examples(
