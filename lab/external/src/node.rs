@@ -177,12 +177,12 @@ impl Node {
                 &json!({ "type": "topology", "msg_id": 2, "topology": topology }),
             )
         });
+        let services = cluster.has_services.then_some(&cluster.services);
         let mut route = |message, bytes| outlet.route(message, bytes, fx);
-        let reply = greet(process, &init(cluster.names, cx.me), &cluster.services, &mut route)?;
+        let reply = greet(process, &init(cluster.names, cx.me), services, &mut route)?;
         if !cluster.program.is_simulated() {
-            return topology.map_or(Ok(()), |topology| {
-                greet(process, &topology, &cluster.services, &mut route).map(drop)
-            });
+            return topology
+                .map_or(Ok(()), |topology| greet(process, &topology, services, &mut route).map(drop));
         }
         self.is_reusable = reply.get("reusable") == Some(true);
         let saved: Vec<&str> = saved.iter().map(|write| write.0.as_str()).collect();
@@ -217,7 +217,7 @@ impl Outlet {
         if spent.get() > ANSWER_TIME_MAX + MEAN_STEP_TIME_MAX * id as u32 {
             let millis = spent.get().as_millis() / u128::from(id);
             return Err(format!(
-                "is too slow: a step takes {millis} ms on average; does it sleep instead of setting a timer?"
+                "is too slow: a step takes {millis} ms on average; does it sleep, or is the machine overloaded?"
             ));
         }
         let late = || format!("has not printed `done` within {seconds} s after `{message:?}`");

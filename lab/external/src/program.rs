@@ -71,8 +71,12 @@ impl Program {
     pub fn probe(words: Vec<OsString>, nodes: u64, has_zero: bool) -> Result<Program, Trouble> {
         let mut program = Program { words, is_simulated: false, idle: Mutex::default() };
         let (mut process, names) = (program.process()?, Names { count: nodes, has_zero });
-        let reply =
-            greet(&mut process, &init(names, NodeId(1)), &RefCell::new(Services::new(0)), &mut |_, _| Ok(()));
+        let reply = greet(
+            &mut process,
+            &init(names, NodeId(1)),
+            Some(&RefCell::new(Services::new(0))),
+            &mut |_, _| Ok(()),
+        );
         program.is_simulated =
             reply.map_err(|clause| process.trouble(clause))?.get("simulated") == Some(true);
         Ok(program)
@@ -122,7 +126,7 @@ pub fn init(names: Names, node: NodeId) -> Message {
 pub fn greet(
     process: &mut Process,
     request: &Message,
-    services: &RefCell<Services>,
+    services: Option<&RefCell<Services>>,
     other: &mut dyn FnMut(Message, usize) -> Result<(), String>,
 ) -> Result<Message, String> {
     let (deadline, kind) = (Instant::now() + ANSWER_TIME_MAX, request.kind());
@@ -141,7 +145,11 @@ pub fn greet(
                 let wrong = format!("must answer `{kind}` with the type `{kind}_ok` and `in_reply_to` {id}");
                 return fits.then_some(reply).ok_or(wrong);
             }
-            (call, _) if SERVICES.contains(&call.dest()) && Instant::now() < deadline => {
+            (call, _)
+                if let Some(services) = services
+                    && SERVICES.contains(&call.dest())
+                    && Instant::now() < deadline =>
+            {
                 process.send(&services.borrow_mut().answer(&call).line(0, format_args!("")))?;
             }
             (message, bytes) => other(message, bytes)?,

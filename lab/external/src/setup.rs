@@ -103,8 +103,11 @@ impl Setup {
         }
     }
 
-    /// Refuses faults that need simulated time, if it is real.
+    /// Refuses what does not fit the kind of time.
     pub fn check(&self) -> Result<(), String> {
+        if self.is_simulated && self.clients == 0 {
+            return Err("a test in simulated time needs requests; give a rate above 0".to_owned());
+        }
         let needs_simulation =
             ["jump", "drift", "crash-at-sync", "fail-sync", "fill", "stall", "rot", "wipe"];
         let mut kinds =

@@ -24,7 +24,7 @@ const HARMS: &[(&str, &str, usize, &str, &[&str])] = &[
         &["n3 send money", "n3 send marker", "n1 receive marker", "n1 receive money", "n1 event completed"]),
     ("paxos", "ignore-accepted", 3, "agreement", &["n3 chosen=1", "n1 says: The promise of n2 reports 1", "n1 chosen=2"]),
     ("raft", "forget-vote", 3, "election safety",
-        &["n1 send voted yes, term 1", "n2 role=leader", "n1 says: n1 starts. This step has the bug", "n1 send voted yes, term 1", "n3 role=leader"]),
+        &["n1 send voted yes, term 1", "n2 role=leader", "n1 says: n1 starts. This step runs the faulty code", "n1 send voted yes, term 1", "n3 role=leader"]),
     ("token-ring", "slow-holder", 3, "exclusion", &["n1 part=inside", "n2 says: n2 takes the silent", "n3 part=inside"]),
     ("maekawa", "no-handling", 3, "liveness", &["n1 waits for=n2", "n3 waits for=n1", "n2 waits for=n3"]),
     ("two-phase-commit", "blocking", 3, "liveness",
@@ -49,14 +49,14 @@ const HARMS: &[(&str, &str, usize, &str, &[&str])] = &[
     ("rumor", "short-certificates", 3, "no resurrection",
         &["n3 _copies=key 7=deleted", "n3 says: n3 drops a death certificate", "n3 _copies=key 7=938"]),
     ("database", "read-of-deposed-leader", 3, "linearizability",
-        &["n3 role=leader", "n2 role=leader", "n2 command put a/03", "n3 says: n3 gets the command “get a/03”. This step has the bug"]),
+        &["n3 role=leader", "n2 role=leader", "n2 command put a/03", "n3 says: n3 gets the command “get a/03”. This step runs the faulty code"]),
 ];
 
 /// The most steps of a stored run.
 const STEPS_MAX: usize = 150;
 
 /// The words before the sentence of a weakness, at a faulty step and at the violation.
-const BUG: &str = "This step has the bug: ";
+const BUG: &str = "This step runs the faulty code: ";
 const HARM: &str = "The weakness shows here: ";
 
 fn text(value: &Value) -> &str {

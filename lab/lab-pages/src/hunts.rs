@@ -113,7 +113,7 @@ impl Prepared {
         reports.send(match outcome {
             Ok(outcome) => {
                 let mut last = self.progress(&outcome.report, began.elapsed());
-                last["end"] = json!(true);
+                last["verdict"] = last["so_far"].clone();
                 last
             }
             Err(error) => json!({ "error": error.to_string() }),
@@ -138,7 +138,7 @@ impl Prepared {
             Verdict::Inconclusive(reason) => ("inconclusive", Some(reason)),
         };
         json!({
-            "verdict": verdict, "reason": reason,
+            "so_far": verdict, "reason": reason,
             "runs": report.runs, "seconds": took.as_secs_f64(), "events": report.records,
             "simulated_seconds": report.simulated.as_secs_f64(),
             "faults": faults.collect::<std::collections::BTreeMap<_, _>>(),

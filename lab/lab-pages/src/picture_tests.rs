@@ -70,8 +70,8 @@ async fn sentences_stay_true_when_a_parameter_changes_the_mechanism() {
         ("m=ricart-agrawala", "Both requests have the stamp 2", "The request of n2 is older"),
         ("m=primary-backup&set=acknowledge=at-once", "has logged update 1,", "All copies"),
         ("m=two-phase-commit&f=at 0.0138s crash n1", "But it goes down before", "and tells"),
-        ("m=ricart-agrawala&w=later-defers", "This step has the bug", " is older"),
-        ("m=raft&set=bug=reply-before-durable", "This step has the bug", "once it is on disk"),
+        ("m=ricart-agrawala&w=later-defers", "This step runs the faulty code", " is older"),
+        ("m=raft&set=bug=reply-before-durable", "This step runs the faulty code", "once it is on disk"),
         ("m=kerberos", "accepts Alice", "n5"),
         ("m=chain", "All copies have update 1,", "has logged update"),
     ] {

@@ -28,6 +28,8 @@ static SITE: LazyLock<Site> = LazyLock::new(|| {
         let message = panic.payload_as_str().unwrap_or("no message");
         complain(message.as_ptr(), message.len());
     }));
+    // A trap leaves the stack pointer where it was; this closure's own frame restores it. A trap
+    // also skips every destructor, which is safe only because the run then ends.
     synod_sim::catch_traps_with(|mut act| attempt((&raw mut act).cast()));
     worker::connect(|| Duration::from_secs_f64(now() / 1e3), |bytes| post(bytes.as_ptr(), bytes.len()));
     synod_check_pages::mount(synod_lab_pages::mount(Site::new()))

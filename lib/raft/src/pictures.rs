@@ -44,11 +44,11 @@ pub(crate) const SENTENCES: &[Sentence] = &[
     Sentence::new("gets rejected * & sends *", "{node} goes back to where the log of {from} may match."),
     Sentence::new("gets append nothing *", "{node} checks that its log matches that of {from}."),
     Sentence::new(
-        "gets append {first}..{last}, * & sets last=*",
+        "gets append {first}..{last}, * & sets log=*",
         "{node} logs entries {first} to {last}, and answers once they are on disk.",
     ),
     Sentence::new(
-        "gets append {index}, * & sets last=*",
+        "gets append {index}, * & sets log=*",
         "{node} logs entry {index}, and answers once it is on disk.",
     ),
     Sentence::new("gets append *", "The append of {from} does not lengthen the log of {node}."),

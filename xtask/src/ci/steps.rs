@@ -180,8 +180,12 @@ pub const STEPS: &[Step] = &[
         .runs("xtask browser --site --program <synod>")
         .after_changes(&[
             "lab/site/",
+            "lab/lab-pages/",
+            "lab/check-pages/",
+            "lib/web/src/",
+            "sim/src/panics.rs",
+            "pages/lib/",
             "pages/local/",
-            "web/src/worker.rs",
             "xtask/src/site.rs",
             "/site.test.js",
         ]),

@@ -34,7 +34,7 @@ const VIEW_KEYS: [&str; 8] = ["r", "b", "at", "v", "sel", "h", "q", "task"];
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES)]
 pub struct Arguments {
-    /// A saved run, a scenario, a trace, a mechanism, or the part of a run's link after `#`
+    /// A saved run, a scenario, a trace, a mechanism, a link, or the part of a run's link after `#`
     #[arg(value_name = "FILE|RUN")]
     run: Option<String>,
     /// The address of the pages [default: 127.0.0.1:7070, or a free port if that is taken]
@@ -92,7 +92,7 @@ async fn serve(listen: Option<SocketAddr>, site: Site, pages: &[(String, String)
 /// The path of the page that shows a file, a mechanism or a recipe. A mistake is reported at once.
 fn page_of(run: &str, runs: &Runs) -> Result<String, Failure> {
     let file = Path::new(run);
-    let is_link = run.contains('=') && !file.exists();
+    let is_link = (run.contains('=') || run.contains("://")) && !file.exists();
     if is_link {
         return page_of_link(run).map_err(Failure::usage);
     }
@@ -110,11 +110,12 @@ fn page_of(run: &str, runs: &Runs) -> Result<String, Failure> {
 
 /// The path for a link from any server, or for the part of a run's link after `#`.
 fn page_of_link(link: &str) -> Result<String, String> {
-    let (page, keys) = link.rsplit_once('#').unwrap_or(("", link));
+    let (page, keys) =
+        link.rsplit_once('#').unwrap_or(if link.contains("://") { (link, "") } else { ("", link) });
     let pairs = Recipe::parse(keys);
     let is_page = |path: &&str| page.trim_end_matches('/').ends_with(path);
-    if let Some(path) = ["/lab", "/lab/learn", "/lab/measure"].into_iter().find(is_page) {
-        return Ok(format!("{path}#{pairs}"));
+    if let Some(path) = ["/lab", "/lab/learn", "/lab/measure", "/check"].into_iter().find(is_page) {
+        return Ok(format!("{path}#{keys}"));
     }
     let is_base64 = |c: char| c.is_ascii_alphanumeric() || "-_".contains(c);
     match pairs.get("z") {

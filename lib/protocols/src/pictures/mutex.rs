@@ -69,7 +69,7 @@ pub const RICART_AGRAWALA_SAYS: &[Sentence] = &[
     REFUSED,
     Sentence::turning(
         "becomes inside & has suspected={dead} & not has suspected=none",
-        "{node} takes {dead} for dead, and enters without that permission.",
+        "{node} takes {dead} for dead, and has all other permissions, so it enters.",
     ),
     Sentence::turning("becomes inside", "{node} has the permission of all others, and enters."),
     Sentence::new(

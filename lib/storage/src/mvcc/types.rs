@@ -414,5 +414,12 @@ impl Event {
     pub const OWN_BYTES: usize = 200;
 }
 
-#[cfg(target_pointer_width = "64")]
-const _: () = assert!(size_of::<KeyValue>() == KeyValue::OWN_BYTES && size_of::<Event>() == Event::OWN_BYTES);
+#[cfg(all(test, target_pointer_width = "64"))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_stated_sizes_are_the_true_ones() {
+        assert_eq!([size_of::<KeyValue>(), size_of::<Event>()], [KeyValue::OWN_BYTES, Event::OWN_BYTES]);
+    }
+}

@@ -31,7 +31,12 @@ let file = null;
 let timeline = null;
 let request = new AbortController();
 
-const [, choices] = await Promise.all([shell("check"), get("histories")]);
+if (isStatic) fill($("#privacy"), "The history is checked in your browser, and never leaves it.");
+const [, choices] = await Promise.all([shell("check"), get("histories")]).catch((error) => {
+  announce("error", "The checker cannot be loaded", [explain(error)]);
+  ready();
+  throw error;
+});
 /** @type {{ name: string, title: string, transactions: boolean }[]} */
 const models = choices.models;
 /** @param {string} name */
@@ -187,7 +192,6 @@ function listen() {
   shortcuts(Object.fromEntries([..."pcf+=-?"].map((key) => [key, () => timeline?.letters[key]()])));
 }
 
-if (isStatic) fill($("#privacy"), "The history is checked in your browser, and never leaves it.");
 offerChoices();
 listen();
 await followLink();

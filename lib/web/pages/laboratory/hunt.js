@@ -56,8 +56,8 @@ export function huntPanel(mechanism, settings, signal) {
     fill(figures, h("progress", { max: total, value: progress.runs, "aria-label": "Runs" }), statistics(progress));
     // Findings are only added, so that a link keeps the focus.
     findings.append(...progress.findings.slice(findings.children.length).map(finding));
-    latest = progress;
-    if (progress.end) conclude();
+    latest = { ...progress, verdict: progress.so_far };
+    if (progress.verdict) conclude();
   }
 
   function conclude() {

@@ -38,8 +38,8 @@
 /**
  * @typedef {{ runs: number, seconds: number, events: number, simulated_seconds: number,
  *   faults: Record<string, number>,
- *   findings: Finding[], verdict: "clean" | "violated" | "inconclusive", reason: string | null,
- *   end?: true, error?: string }} Progress
+ *   findings: Finding[], so_far: "clean" | "violated" | "inconclusive", reason: string | null,
+ *   verdict?: "clean" | "violated" | "inconclusive", error?: string }} Progress
  */
 
 export {};

@@ -1,6 +1,7 @@
 // Calls the server's API, and turns every failure into a sentence.
 
 import { isStatic } from "./place.js";
+import { quoted } from "./words.js";
 
 /** The largest file that the pages open. The API takes 64 MiB, and JSON adds a backslash to each quote. */
 export const FILE_BYTES_MAX = 48e6;
@@ -87,7 +88,7 @@ export function isCancelled(error) {
 export function explain(error) {
   const text = error instanceof Error ? error.message : String(error);
   // Ids such as n3 and f0 keep their small letter.
-  return text.replace(/`([^`]*)`/g, "“$1”").replace(/^[a-z](?=[a-z]*[ :,])/, (letter) => letter.toUpperCase()).replace(/(?<![.?!])$/, ".");
+  return quoted(text).replace(/^[a-z](?=[a-z]*[ :,])/, (letter) => letter.toUpperCase()).replace(/(?<![.?!])$/, ".");
 }
 
 /** @param {string} address @param {RequestInit} options */

@@ -43,3 +43,6 @@ export function shortened(names) {
   const common = beginnings.findLast((start) => long.every((name) => name.startsWith(start) && name !== start));
   return common ? names.map((name) => (long.includes(name) ? `…${name.slice(common.length)}` : name)) : names;
 }
+
+/** The server's sentences quote with backticks, as in a terminal. @param {string} text */
+export const quoted = (text) => text.replace(/`([^`]*)`/g, "“$1”");

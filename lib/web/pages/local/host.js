@@ -27,9 +27,10 @@ export async function answer(address, { method = "GET", body, signal }) {
   if (response.status === 404 && ["runs", "compare"].includes(route)) {
     for (const run of id ? [id] : searchParams.values()) {
       const kept = origins.has(run) ? undefined : await shelved(run), origin = kept ? ["/api/runs", kept] : origins.get(run);
-      const gone = `this browser has no run ${run}: a link with an id works only where its file was opened, and only for the latest files`;
+      const gone = `this browser has no run ${run}: a link with an id works only where it was made, for the latest runs, and if the browser lets the page store them`;
       if (!origin) return Response.json({ error: gone }, { status: 404 });
-      await answer(origin[0], { method: "POST", body: origin[1], signal });
+      const remade = await answer(origin[0], { method: "POST", body: origin[1], signal });
+      if (!remade.ok) return remade;
     }
     response = await ask();
   }

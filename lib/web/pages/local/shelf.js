@@ -12,6 +12,8 @@ const transact = (act) => new Promise((resolve, reject) => {
   opening.onerror = reject;
   opening.onupgradeneeded = () => opening.result.createObjectStore("runs").createIndex("at", "at");
   opening.onsuccess = () => {
+    // Another site of this origin may have a database of the same name.
+    if (!opening.result.objectStoreNames.contains("runs")) return reject(opening.result.close());
     const transaction = opening.result.transaction("runs", "readwrite"), request = act(transaction.objectStore("runs"));
     [transaction.oncomplete, transaction.onabort] = [() => resolve(request.result), reject];
     opening.result.close();

@@ -2,6 +2,7 @@
 // does not grow with the run.
 
 import { get } from "../lib/api.js";
+import { quoted } from "../lib/words.js";
 import { firstIndex } from "./layout.js";
 import { LASTING, TOLD_BY_EFFECT } from "./scene.js";
 import { state, update } from "./state.js";
@@ -35,6 +36,8 @@ function completed(fault) {
 /** @param {string} run @returns {Promise<[Head, Overview]>} */
 export async function fetchSummary(run) {
   const [head, overview] = await Promise.all([get(`runs/${run}`), get(`runs/${run}/overview`, { buckets: BUCKETS })]);
+  const violations = head.story.filter((/** @type {{kind: string}} */ { kind }) => kind === "violation");
+  for (const violation of [...violations, ...(head.verdict?.violated ?? [])]) violation.text = quoted(violation.text);
   return [{ ...head, faults: head.faults.map(completed) }, overview];
 }
 

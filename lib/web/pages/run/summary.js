@@ -3,7 +3,7 @@
 import { get } from "../lib/api.js";
 import { $, h } from "../lib/dom.js";
 import { pageLink } from "../lib/place.js";
-import { count, duration, list } from "../lib/words.js";
+import { count, duration, list, quoted } from "../lib/words.js";
 import { keyOf, partsOf, valueOf } from "./link.js";
 import { goTo } from "./moves.js";
 import { capital, instant, nameOf } from "./phrases.js";
@@ -71,9 +71,6 @@ function origin({ recipe }) {
   if (figure) return h("a", { class: "linkish", href: pageLink("lab/learn", `figure=${encodeURIComponent(figure)}`) }, "Lesson");
   return mechanism && h("a", { class: "linkish", href: pageLink("lab", `m=${encodeURIComponent(mechanism)}`) }, "About");
 }
-
-/** The server's sentences quote with backticks, as in a terminal. @param {string} text */
-const quoted = (text) => text.replace(/`([^`]*)`/g, "“$1”");
 
 /**
  * The name of a property. A name such as AC1 tells little, so the laboratory's sentence follows.

@@ -39,9 +39,11 @@ impl Run {
             self.focus.last() == Some(&step) && weakness.violates.iter().any(|name| violated == name)
         };
         let more = match &self.declared.weakness {
-            Some(weakness) if is_faulty => format!("This step has the bug: {}", weakness.text),
+            Some(weakness) if is_faulty => format!("This step runs the faulty code: {}", weakness.text),
             Some(weakness) if is_harm(weakness) => format!("The weakness shows here: {}", weakness.text),
-            _ if self.is_silenced(step) => "But it goes down before anything has left.".to_owned(),
+            _ if self.is_silenced(step) => {
+                format!("But {} goes down before these messages have left.", self.node(step).name)
+            }
             _ => return told,
         };
         format!("{}. {more}", told.trim_end_matches('.'))

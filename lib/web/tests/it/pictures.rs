@@ -38,7 +38,7 @@ fn a_step_with_a_bug_is_not_told_by_the_rule() {
     let texts = column(&api.get("runs/r/events?from=3&to=5")["events"], "text");
     let faulty = texts[0].as_str().expect("a text");
     assert!(
-        faulty.ends_with("This step has the bug: A node votes twice.") && !faulty.contains("rule"),
+        faulty.ends_with("This step runs the faulty code: A node votes twice.") && !faulty.contains("rule"),
         "{faulty}"
     );
     assert_eq!(texts[1], "n1 follows the rule");

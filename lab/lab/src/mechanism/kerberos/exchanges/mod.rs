@@ -71,7 +71,7 @@ const CARD: Card = Card {
     aliases: "kerberos-authentication kerberos-authentication-flow authentication kdc security \
              security-in-distributed-systems",
     notation: &[
-        "p5 is the principal at n5, and krbtgt is the ticket-granting service",
+        "p5 is the fifth node, Alice, and krbtgt is the ticket-granting service",
         "{x}k is x encrypted with k; K(p5) is the long-term key of p5, and S with four digits a \
              session key",
         "T5 is a ticket for p5, A5 an authenticator of p5, and t a timestamp",
