@@ -19,7 +19,7 @@ const HARMS: &[(&str, &str, usize, &str, &[&str])] = &[
     ("flp", "one-crash", 3, "liveness", &["n1 send hello", "n2 waits for=n1", "n3 waits for=n1"]),
     ("two-generals", "late-messenger", 2, "coordination", &["n1 event attacks", "n2 event stays"]),
     ("clocks", "lamport-converse", 3, "converse", &["n1 Lamport=1", "n3 Lamport=2"]),
-    ("clocks", "wall-clock-jump", 3, "hybrid bound", &["n1 send word", "n2 _ahead=99"]),
+    ("clocks", "wall-clock-jump", 3, "hybrid bound", &["n1 send word", "n2 _ahead=49"]),
     ("chandy-lamport", "no-fifo", 3, "channel state",
         &["n3 send money", "n3 send marker", "n1 receive marker", "n1 receive money", "n1 event completed"]),
     ("paxos", "ignore-accepted", 3, "agreement", &["n3 chosen=1", "n1 says: The promise of n2 reports 1", "n1 chosen=2"]),

@@ -53,7 +53,7 @@ function drawSealed(sheet, picture, scene) {
   sheet.text(own ? `Dashed parts are closed to ${short(own.name)}.` : "", 2, 20, { anchor: "start", tone: "quiet", size: 11.5, most: right - 4 });
   holders.forEach(({ id, name, state }, index) => {
     if (id === step.n) sheet.box(x(index) - 15, 0, 30, HEIGHT, "wash", "focus", 0);
-    sheet.text(short(name), x(index), 10, { bold: true, size: 11.5, most: 29, tone: id === step.n ? "focus" : undefined });
+    sheet.text(short(name), x(index), 10, { bold: true, size: 10, most: 32, tone: id === step.n ? "focus" : undefined });
     if (state[caption]?.toLowerCase() !== name.toLowerCase()) sheet.text(state[caption] ?? "", x(index), 25, { tone: "quiet", size: 10.5, most: 29 });
   });
   const current = distinct.findLastIndex((all) => all.some(({ message }) => message.e === step.e));
