@@ -86,7 +86,7 @@ test("the picture at the end of a weakness agrees with its violation", async (t)
     ["m=chandy-lamport&break=no-fifo", /= 2900, which is wrong/, /in transit/],
     ["m=quorum&break=quorums-that-miss", /2 of 3.*1 of 1/, /same/],
     ["m=paxos&break=ignore-accepted", /chosen.*chosen/, /partition/],
-    ["m=clocks&break=lamport-converse", /\|1\|.*\|2\|/, /\u2003/],
+    ["m=clocks&break=lamport-converse", /\|2\|1\|Concurrent/, /\u2003/],
     ["m=cap&break=consistent-and-available", /refuses/, /waiting/],
     ["m=kerberos&break=service-key-known", /K\(Files\)\|Ticket of Alice\|session 3/, /S\w{4}\||\|n\d/],
   ];
