@@ -119,5 +119,5 @@ export function worldSentence(head, { w, n, what, fault }) {
   if (w === "resume") return `${name} continues`;
   if (w === "start") return `${name} starts`;
   if (w === "heal") return "All faults end";
-  return what;
+  return w === "violation" ? quoted(what) : what;
 }
