@@ -119,7 +119,9 @@ pub(crate) fn too_new(found: &str, needed: Level) -> String {
 /// backtrace, because this is not a bug.
 pub(crate) fn exit_with(sentence: String) -> ! {
     // WebAssembly does not unwind, so only the panic hook can pass the message on.
-    assert!(!cfg!(target_family = "wasm"), "{sentence}");
+    if cfg!(target_family = "wasm") {
+        std::panic::panic_any(sentence);
+    }
     std::panic::resume_unwind(Box::new(sentence))
 }
 

@@ -79,7 +79,7 @@ fn stored(mechanism: &str, weakness: &str) -> Scenario {
 
 #[test]
 fn every_link_of_the_course_has_a_stored_run_and_a_harm() {
-    let course = include_str!("../../../../lib/web/pages/laboratory/course.js");
+    let course = include_str!("../../../lib/web/pages/laboratory/course.js");
     let lists = course.split("breaks: [[").skip(1).filter_map(|rest| rest.split_once("]]"));
     let names: Vec<&str> = lists.flat_map(|(list, _)| list.split('"').skip(1).step_by(2)).collect();
     assert_eq!(
