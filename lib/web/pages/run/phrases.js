@@ -1,5 +1,7 @@
 // Words for the things of a run. This module uses no part of the browser.
 
+import { quoted } from "../lib/words.js";
+
 /** @import {Fault, Head, Message, NodeState, WorldEvent} from "./types.js" */
 
 /** @param {Head} head @param {number} n */
