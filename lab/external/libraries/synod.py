@@ -16,7 +16,10 @@ import sys
 # The codes of errors that clients understand.
 NOT_SUPPORTED, UNAVAILABLE, NO_SUCH_KEY, PRECONDITION_FAILED = 10, 11, 20, 22
 
-_encode = json.JSONEncoder(separators=(",", ":"), allow_nan=False).encode
+_encode = json.JSONEncoder(separators=(",", ":"), allow_nan=False, check_circular=False).encode
+_decode = json.JSONDecoder().raw_decode
+# The lines of a step leave together, whatever the buffering of sys.stdout.
+_output = open(1, "w", buffering=1 << 16, closefd=False)
 _STOPPED = 75
 
 
@@ -41,7 +44,8 @@ class Node:
 
     def send(self, dest, type, /, **fields):
         """Sends a message. It may be lost, late or delivered twice."""
-        self._output.write(_encode({"src": self.id, "dest": dest, "body": {**fields, "type": type}}) + "\n")
+        fields["type"] = type
+        _output.write(f'{{"src":"{self.id}","dest":{_encode(dest)},"body":{_encode(fields)}}}\n')
 
     def reply(self, request, /, **fields):
         """Answers a client's request with success."""
@@ -53,49 +57,54 @@ class Node:
 
     def set_timer(self, name, least, most=None):
         """Calls on_timer(name) once, after `least` to `most` milliseconds. It replaces a timer of that name."""
-        self.send("synod", "set_timer", name=name, after=[least, least if most is None else most])
+        self._ask("set_timer", f',"name":{_encode(name)},"after":[{least},{least if most is None else most}]')
 
     def cancel_timer(self, name):
-        self.send("synod", "cancel_timer", name=name)
+        self._ask("cancel_timer", f',"name":{_encode(name)}')
 
     def write(self, value):
         """Appends a value to the disk. A crash soon afterwards may lose it, with all later ones."""
-        self.send("synod", "write", value=value)
+        self._ask("write", f',"value":{_encode(value)}')
 
     def sync(self):
         """Holds back all later messages and replies until the writes so far are safe, as fsync would."""
-        self.send("synod", "sync")
+        self._ask("sync")
+
+    def _ask(self, type, fields=""):
+        _output.write(f'{{"src":"{self.id}","dest":"synod","body":{{"type":"{type}"{fields}}}}}\n')
 
 
 def run(node_class):
     """Runs the node. Each life is a forked process, so a crash also resets global variables."""
     if sys.stdin.isatty():
         sys.exit("This program is a node. Run it with `synod lab test` or `synod lab grade`.")
-    output, sys.stdout = sys.stdout, sys.stderr
+    sys.stdout = sys.stderr
     while child := os.fork():
         status = os.waitpid(child, 0)[1]
         code = os.WEXITSTATUS(status) if os.WIFEXITED(status) else 128 + os.WTERMSIG(status)
         if code != _STOPPED:
             sys.exit(code)
     node = node_class()
-    node._output = output
     for line in sys.stdin:
-        envelope = json.loads(line)
-        message = {**envelope["body"], "src": envelope["src"]}
+        envelope = _decode(line)[0]
+        message = envelope["body"]
+        message["src"] = envelope["src"]
         if message["type"] == "init":
             node.id, node.nodes = message["node_id"], message["node_ids"]
             node.peers = [other for other in node.nodes if other != node.id]
             node.reply(message, simulated=True, reusable=True)
         elif message["type"] == "stop" and message["src"] == "synod":
-            node.send("synod", "done")
-            output.flush()
+            node._ask("done")
+            _output.flush()
             os._exit(_STOPPED)
         else:
             node.now, node.wall = envelope["now"], envelope["wall"]
             _handle(node, message)
-            state = node.state().items() if envelope.get("inspect") else ()
-            node.send("synod", "done", state={str(name): str(value) for name, value in state})
-        output.flush()
+            if "inspect" in envelope:
+                node.send("synod", "done", state={str(name): str(value) for name, value in node.state().items()})
+            else:
+                node._ask("done")
+        _output.flush()
 
 
 def _handle(node, message):

@@ -50,7 +50,9 @@ pub struct Process {
     unsent: VecDeque<u8>,
     lines: VecDeque<Vec<u8>>,
     partial: Vec<u8>,
-    last_line: String,
+    last_line: Vec<u8>,
+    /// The buffer of a read.
+    chunk: Vec<u8>,
     /// The lines and the bytes since the last input.
     burst: (usize, usize),
     tail: Vec<u8>,
@@ -86,7 +88,8 @@ impl Process {
             unsent: VecDeque::new(),
             lines: VecDeque::new(),
             partial: Vec::new(),
-            last_line: String::new(),
+            last_line: Vec::new(),
+            chunk: vec![0; 16 << 10],
             burst: (0, 0),
             tail: Vec::new(),
             logged: (0, 0),
@@ -124,11 +127,10 @@ impl Process {
         let Some(line) = self.lines.pop_front() else {
             return if self.stdout.is_some() { Ok(None) } else { Err(self.ending()) };
         };
-        let text = String::from_utf8_lossy(&line);
-        let text = text.trim_start_matches('\u{feff}').trim();
-        self.last_line = cut(text);
-        let message = Message::parse(text).map_err(|clause| format!("has printed a line that {clause}"))?;
-        Ok(Some((message, line.len())))
+        self.last_line = line;
+        let text = String::from_utf8_lossy(&self.last_line);
+        let message = Message::parse(text.trim_start_matches('\u{feff}').trim());
+        Ok(Some((message.map_err(|clause| format!("has printed a line that {clause}"))?, text.len())))
     }
 
     /// Waits for the next message until `deadline`.
@@ -195,7 +197,7 @@ impl Process {
         let unfinished = String::from_utf8_lossy(&self.partial[..self.partial.len().min(TAIL_BYTES_MAX)]);
         let mut last_lines = String::new();
         for (heading, lines) in [
-            ("Its last line of output", vec![self.last_line.clone()]),
+            ("Its last line of output", vec![cut(String::from_utf8_lossy(&self.last_line).trim())]),
             ("Its output ends without a line break", vec![cut(&unfinished)]),
             ("Its last lines on standard error", errors),
         ] {
@@ -225,7 +227,7 @@ impl Process {
     }
 
     fn serve(&mut self, pipe: Pipe) {
-        let mut chunk = [0; 16 << 10];
+        let mut chunk = std::mem::take(&mut self.chunk);
         match pipe {
             Pipe::Input => match self.stdin.write(self.unsent.make_contiguous()) {
                 Ok(written) => drop(self.unsent.drain(..written)),
@@ -248,6 +250,7 @@ impl Process {
                 _ => self.stderr = None,
             },
         }
+        self.chunk = chunk;
     }
 
     fn split(&mut self, bytes: &[u8]) {
