@@ -16,7 +16,7 @@ use synod_sim::{
 use crate::message::{Message, Text};
 use crate::node::{Cluster, Node, Timer};
 use crate::setup::Setup;
-use crate::workload::{Call, Explained, Judge, Outcome, PROTOCOL, Turn};
+use crate::workload::{Call, Explained, Judge, Outcome, PROTOCOL, Parameters, Turn};
 
 /// The tokens of the timers that send requests, during the faults and after them. Any other token
 /// is the id of a request that times out.
@@ -77,8 +77,17 @@ impl Clients {
             setup.availability = 1.0;
         }
         let homes = cluster.names.nodes().into_iter().cycle().take(setup.clients.max(plan.nodes) as usize);
+        let Setup { nodes, length, keys, writes_per_key, transaction_length, .. } = setup;
+        let given = Parameters {
+            nodes,
+            length,
+            models: setup.models.clone(),
+            keys,
+            writes_per_key,
+            transaction_length,
+        };
         Clients {
-            judge: (setup.workload.judge)(&setup, &mut Stream::named(plan.workload, "judge")),
+            judge: (setup.workload.judge)(&given, &mut Stream::named(plan.workload, "judge")),
             homes: homes.collect(),
             setup,
             plan: plan.clone(),

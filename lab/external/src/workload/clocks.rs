@@ -18,11 +18,11 @@ pub const LAMPORT: Workload = Workload {
     properties: &["clock condition"],
     requests: &["tick", "tell"],
     is_total: true,
-    judge: |setup, _| Clocks::boxed(setup.nodes, false),
+    judge: |given, _| Clocks::boxed(given.nodes, false),
     ..USUAL
 };
 pub const VECTOR: Workload =
-    Workload { name: "vector-clocks", judge: |setup, _| Clocks::boxed(setup.nodes, true), ..LAMPORT };
+    Workload { name: "vector-clocks", judge: |given, _| Clocks::boxed(given.nodes, true), ..LAMPORT };
 
 /// A timestamp. Lamport's has one entry.
 type Stamp = BTreeMap<String, u64>;

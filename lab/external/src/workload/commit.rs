@@ -17,12 +17,12 @@ pub const COMMIT: Workload = Workload {
     name: "two-phase-commit",
     properties: &["agreement", "validity"],
     requests: &["commit"],
-    judge: |setup, _| Box::new(Commit { nodes: setup.nodes, ..Commit::default() }),
+    judge: |given, _| Box::new(Commit { nodes: given.nodes, ..Commit::default() }),
     ..USUAL
 };
 /// Without faults, a transaction that all participants can do must commit.
 pub const COMMIT_WITHOUT_FAULTS: Workload = Workload {
-    judge: |setup, _| Box::new(Commit { nodes: setup.nodes, must_commit: true, ..Commit::default() }),
+    judge: |given, _| Box::new(Commit { nodes: given.nodes, must_commit: true, ..Commit::default() }),
     ..COMMIT
 };
 const COORDINATOR: NodeId = NodeId(1);

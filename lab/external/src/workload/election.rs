@@ -17,7 +17,7 @@ use crate::node::Node;
 pub const ELECTION: Workload = Workload {
     name: "raft-election",
     properties: &["one vote", "majority", "newer term"],
-    judge: |setup, _| Box::new(Election { nodes: setup.nodes, ..Election::default() }),
+    judge: |given, _| Box::new(Election { nodes: given.nodes, ..Election::default() }),
     ..USUAL
 };
 /// The time for which all nodes must get the heartbeats of one term, after the faults.

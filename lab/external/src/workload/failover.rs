@@ -15,9 +15,9 @@ use crate::node::Node;
 pub const REPLICATION: Workload =
     Workload { name: "primary-backup", judge: |_, _| Box::<Failover>::default(), ..LIN_KV };
 pub const FAILOVER: Workload = Workload {
-    judge: |setup, draw| {
+    judge: |given, draw| {
         let order =
-            (*draw.pick(&[PRIMARY, BACKUP, BACKUP]), draw.duration(setup.length / 4, setup.length * 3 / 4));
+            (*draw.pick(&[PRIMARY, BACKUP, BACKUP]), draw.duration(given.length / 4, given.length * 3 / 4));
         Box::new(Failover { order: Some(order), ..Failover::default() })
     },
     ..REPLICATION

@@ -18,8 +18,8 @@ pub const KAFKA: Workload = Workload {
     properties: &["integrity", "order", "completeness"],
     requests: &["send", "poll"],
     converges: true,
-    judge: |setup, _| {
-        Box::new(Kafka { keys: Keys::new(setup), logs: BTreeMap::new(), clients: BTreeMap::new() })
+    judge: |given, _| {
+        Box::new(Kafka { keys: Keys::new(given), logs: BTreeMap::new(), clients: BTreeMap::new() })
     },
     ..USUAL
 };

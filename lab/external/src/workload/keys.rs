@@ -2,7 +2,7 @@
 
 use synod_sim::Stream;
 
-use crate::setup::Setup;
+use super::Parameters;
 
 pub struct Keys {
     /// Each key, with the number of its writes.
@@ -12,9 +12,9 @@ pub struct Keys {
 }
 
 impl Keys {
-    pub fn new(setup: &Setup) -> Keys {
-        let active = (0..setup.keys).map(|key| (key, 0)).collect();
-        Keys { active, count: setup.keys, writes_max: setup.writes_per_key }
+    pub fn new(given: &Parameters) -> Keys {
+        let active = (0..given.keys).map(|key| (key, 0)).collect();
+        Keys { active, count: given.keys, writes_max: given.writes_per_key }
     }
 
     pub fn for_read(&self, draw: &mut Stream) -> u64 {

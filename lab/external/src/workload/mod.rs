@@ -17,12 +17,12 @@ use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use synod_check::model::Model;
 use synod_machine::{NodeId, RequestId};
 use synod_sim::{Step, Stream, Violation};
 
 use crate::message::{Message, Names};
 use crate::node::Node;
-use crate::setup::Setup;
 
 /// The property that a node violates by breaking the protocol or a limit.
 pub const PROTOCOL: &str = "protocol";
@@ -45,7 +45,17 @@ pub struct Workload {
     /// Whether every request must succeed as long as no node stops.
     pub(crate) is_total: bool,
     pub(crate) has_topology: bool,
-    pub(crate) judge: fn(&Setup, &mut Stream) -> Box<dyn Judge>,
+    pub(crate) judge: fn(&Parameters, &mut Stream) -> Box<dyn Judge>,
+}
+
+/// The settings that judges need. `Setup` describes them.
+pub struct Parameters {
+    pub nodes: u64,
+    pub length: Duration,
+    pub models: Vec<Model>,
+    pub keys: u64,
+    pub writes_per_key: u64,
+    pub transaction_length: u64,
 }
 
 const USUAL: Workload = Workload {

@@ -6,21 +6,21 @@ use serde_json::{Value, json};
 use synod_machine::NodeId;
 use synod_sim::Violation;
 
+use super::Parameters;
 use super::history::{CONSISTENCY, History};
 use super::keys::Keys;
 use super::{Call, Explained, Judge, Outcome, PROTOCOL, Turn, USUAL, Workload};
-use crate::setup::Setup;
 
 pub const LIST_APPEND: Workload = Workload {
     name: "txn-list-append",
     properties: &[CONSISTENCY],
     requests: &["txn"],
-    judge: |setup, _| Transactions::boxed(setup, "list-append", "append"),
+    judge: |given, _| Transactions::boxed(given, "list-append", "append"),
     ..USUAL
 };
 pub const RW_REGISTER: Workload = Workload {
     name: "txn-rw-register",
-    judge: |setup, _| Transactions::boxed(setup, "rw-register", "w"),
+    judge: |given, _| Transactions::boxed(given, "rw-register", "w"),
     ..LIST_APPEND
 };
 
@@ -33,13 +33,13 @@ struct Transactions {
 }
 
 impl Transactions {
-    fn boxed(setup: &Setup, object: &str, write: &'static str) -> Box<dyn Judge> {
-        let history = History::new(object, setup.models.clone());
+    fn boxed(given: &Parameters, object: &str, write: &'static str) -> Box<dyn Judge> {
+        let history = History::new(object, given.models.clone());
         Box::new(Transactions {
             history,
-            keys: Keys::new(setup),
+            keys: Keys::new(given),
             write,
-            length_max: setup.transaction_length,
+            length_max: given.transaction_length,
         })
     }
 }
