@@ -69,7 +69,7 @@ async fn sentences_stay_true_when_a_parameter_changes_the_mechanism() {
         ("m=quorum&set=read=1&set=write=1", "concurrent values: 3, 5", "that it saw: 3, 5"),
         ("m=ricart-agrawala", "Both requests have the stamp 2", "The request of n2 is older"),
         ("m=primary-backup&set=acknowledge=at-once", "has logged update 1,", "All copies"),
-        ("m=two-phase-commit&f=at 0.0138s crash n1", "But it goes down before", "and tells"),
+        ("m=two-phase-commit&f=at 0.0138s crash n1", "But n1 goes down before", "and tells"),
         ("m=ricart-agrawala&w=later-defers", "This step runs the faulty code", " is older"),
         ("m=raft&set=bug=reply-before-durable", "This step runs the faulty code", "once it is on disk"),
         ("m=kerberos", "accepts Alice", "n5"),

@@ -10,7 +10,9 @@ fn whole_and_merged(machine: &Machine, command: &str) -> [(i32, String); 2] {
     [format!("synod lab {command}"), format!("{shares}; synod lab merge log")].map(|script| {
         let (code, output, errors) = machine.run(&script);
         assert!(!output.is_empty(), "{errors}");
-        let lines = output.lines().filter(|line| !line.contains("/s") && !line.contains(" runs from seed "));
+        let lines = output
+            .lines()
+            .filter(|line| !["/s", " runs from seed ", "real time"].iter().any(|it| line.contains(it)));
         (code, lines.collect::<Vec<_>>().join("\n"))
     })
 }
