@@ -1,9 +1,8 @@
 //! A replicated counter: `counter ID DATA ADDRESS...` adds each number that it reads.
 
-use std::{error::Error, io::stdin, time::Duration};
+use std::{error::Error, io::stdin};
 
-use synod_machine::NodeId;
-use synod_protocols::consensus::replicated::{Replicated, StateMachine};
+use synod_replicated::{Config, StateMachine};
 
 #[derive(serde::Serialize, serde::Deserialize)]
 struct Counter(u64);
@@ -20,18 +19,16 @@ impl StateMachine for Counter {
 
 pub(crate) fn run(arguments: Vec<String>) -> Result<(), Box<dyn Error>> {
     let [me, data, addresses @ ..] = &arguments[..] else { Err("usage: counter ID DATA ADDRESS...")? };
-    let (me, members) = (NodeId(me.parse()?), (1..=addresses.len() as u64).map(NodeId));
-    let mut config = synod_run::Config::new("counter", me).data(data);
-    for (id, address) in members.clone().zip(addresses) {
-        config = if id == me { config.listen(address.parse()?) } else { config.peer(id, address.parse()?) };
-    }
-    let node = config.start(Replicated::raft(me, members, Counter(0)))?;
+    let me: u32 = me.parse()?;
+    let own = (1..).zip(addresses).find(|(id, _)| *id == me).ok_or("expected an address for each ID")?.1;
+    let config = Config::new("counter", me, data).listen(own.parse()?).seeds(addresses);
+    let node = config.found(addresses.len() as u32).start(Counter(0))?;
     for line in stdin().lines() {
-        println!("sum {}", node.call(line?.parse()?, Duration::from_secs(60))??);
+        println!("sum {}", node.call(line?.parse()?)?);
     }
     Ok(())
 }
 
-fn main() -> Result<(), Box<dyn Error>> {
-    run(std::env::args().skip(1).collect())
+fn main() -> Result<(), String> {
+    run(std::env::args().skip(1).collect()).map_err(|error| error.to_string())
 }

@@ -1,10 +1,11 @@
 //! [`Config`]: the settings of a node, and the start of its threads.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
+use std::pin::pin;
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
@@ -18,9 +19,11 @@ use crate::disk;
 use crate::driver::{Driver, Inputs, Notice, Outputs};
 use crate::encoding::Portable;
 use crate::error::Error;
-use crate::links::Links;
+use crate::gate::Gate;
+use crate::links::{Links, State, Style};
+use crate::names::{self, Names};
 use crate::node::Node;
-use crate::packet::Cipher;
+use crate::packet::{Cipher, Life, random};
 use crate::receiver::{Ending, Receiver};
 use crate::streams::{self, Dialer};
 
@@ -40,7 +43,12 @@ pub struct Config {
     data: Option<PathBuf>,
     secret: Option<Vec<u8>>,
     wall_error: Duration,
-    is_reliable: bool,
+    style: Style,
+    names: Names,
+    guard: synod_guard::Options,
+    is_guarded: bool,
+    /// Whether the id is new at each start.
+    is_anonymous: bool,
 }
 
 impl Config {
@@ -57,8 +65,24 @@ impl Config {
             data: None,
             secret: None,
             wall_error,
-            is_reliable: false,
+            style: Style::default(),
+            names: Names::default(),
+            guard: synod_guard::Options::default(),
+            is_guarded: false,
+            is_anonymous: false,
         }
+    }
+
+    /// A node that draws a new id, and [discovers](Config::discover) the others through these
+    /// seeds. It has no past, so it needs no data directory.
+    pub fn anonymous(group: &str, seeds: impl IntoIterator<Item = impl ToString>) -> Config {
+        let me = NodeId(u64::from_le_bytes(random()) >> 1);
+        Config { is_anonymous: true, ..Config::new(group, me) }.discover(seeds)
+    }
+
+    /// The id of the node.
+    pub fn id(&self) -> NodeId {
+        self.me
     }
 
     /// Sets the address for UDP and TCP. Any other than a loopback address needs a secret.
@@ -79,6 +103,64 @@ impl Config {
         self
     }
 
+    /// Adds the address of another node as `HOST:PORT`. The name is resolved again every few
+    /// seconds, and need not exist yet.
+    pub fn peer_host(mut self, peer: NodeId, address: impl ToString) -> Config {
+        self.names.peers.insert(peer, address.to_string());
+        self
+    }
+
+    /// Adds addresses of the form `HOST:PORT` at which other nodes may run, whatever their ids. For
+    /// as long as this node runs, it asks every address of each name, and gives its machine an
+    /// `Input::Link` for each answer. All nodes of a group must call this, if only without seeds.
+    pub fn discover(mut self, seeds: impl IntoIterator<Item = impl ToString>) -> Config {
+        self.names.seeds.extend(seeds.into_iter().map(|seed| seed.to_string()));
+        self.style.discovers = true;
+        self
+    }
+
+    /// Sets the `HOST:PORT` at which the others reach this node, if that is not the source of its
+    /// packets, as behind a mapped port.
+    pub fn advertise(mut self, address: impl ToString) -> Config {
+        self.names.advertised = Some(address.to_string());
+        self
+    }
+
+    /// Sets the version of the machine's messages, and the oldest one that it reads. Both are 0 by
+    /// default. An older message is dropped with a warning. [`Node::versions`] shows when all peers
+    /// have a version, so that its new messages can be used.
+    pub fn version(mut self, version: u32, oldest: u32) -> Config {
+        (self.style.version, self.style.oldest_version) = (version, oldest);
+        self
+    }
+
+    /// Gives the node a guard, which stops it on an empty, old or foreign disk. A node with a data
+    /// directory has one anyway if its machine needs stable storage.
+    pub fn guarded(self) -> Config {
+        Config { is_guarded: true, ..self }
+    }
+
+    /// Names the members of a group that never changes. The guard refuses another list, at a later
+    /// start or at a peer. The default is the machine's `fixed_members`.
+    pub fn members(mut self, members: impl IntoIterator<Item = NodeId>) -> Config {
+        self.guard.members = Some(members.into_iter().collect::<BTreeSet<_>>());
+        self.guarded()
+    }
+
+    /// Makes a node on an empty directory wait until it has met all [members](Config::members).
+    /// Without this, it can begin a second group together with members that have never met it.
+    pub fn found_unanimously(mut self) -> Config {
+        self.guard.is_unanimous = true;
+        self.guarded()
+    }
+
+    /// Lets the node take over its id on an empty or old disk. The node that it replaces stops.
+    /// This is only for a machine that mends a loss of its data: Paxos and Raft do not.
+    pub fn takes_over(mut self) -> Config {
+        self.guard.takes_over = true;
+        self.guarded()
+    }
+
     /// Sets the directory of the log. Without one, writes count as durable and are discarded.
     pub fn data(self, folder: impl Into<PathBuf>) -> Config {
         Config { data: Some(folder.into()), ..self }
@@ -96,8 +178,15 @@ impl Config {
 
     /// Sends all messages in order and without loss, even if the machine does not need that. A
     /// replicated log is faster so. All nodes of a group must have the same setting.
-    pub fn reliable_links(self) -> Config {
-        Config { is_reliable: true, ..self }
+    pub fn reliable_links(mut self) -> Config {
+        self.style.is_reliable = true;
+        self
+    }
+
+    /// As [`Config::reliable_links`], but drops the messages for a node that cannot be reached.
+    pub fn ordered_links(mut self) -> Config {
+        self.style.is_ordered = true;
+        self
     }
 
     /// Starts a machine that has no jobs.
@@ -113,11 +202,15 @@ impl Config {
     /// # Errors
     /// As for [`Config::start`].
     pub fn start_with_worker<M: Portable>(
-        self,
+        mut self,
         machine: M,
         worker: impl Worker<M> + Send + 'static,
     ) -> Result<Node<M>, Error> {
-        self.check(M::NEEDS.stable_storage)?;
+        self.is_guarded |= M::NEEDS.stable_storage && !self.is_anonymous;
+        self.guard.members = self.guard.members.take().or_else(|| machine.fixed_members());
+        self.style.is_reliable |= M::NEEDS.reliable || M::NEEDS.fifo;
+        self.style.is_ordered |= self.style.is_reliable;
+        self.check()?;
         let (listener, socket) = bind(self.listen).map_err(|error| Error::Listen(self.listen, error))?;
         let (log, saved, durable) = match &self.data {
             Some(folder) => disk::open(folder, &self.group, self.me)
@@ -132,11 +225,19 @@ impl Config {
         let socket = (tokio::net::UdpSocket::from_std(socket)?, address);
         drop(entered);
         let cipher = Cipher::new(self.me, &self.group, self.secret.as_deref());
-        let is_reliable = self.is_reliable || M::NEEDS.reliable || M::NEEDS.fifo;
-        let mut learned = self.data.as_deref().map(disk::addresses).unwrap_or_default();
-        learned.extend(self.seeds);
+        let life = Life::from_le_bytes(random());
+        let gate = self.data.as_ref().filter(|_| self.is_guarded).map(|folder| {
+            let gate = Gate::open(folder, self.me, &self.guard, (life, durable));
+            gate.map_err(|problem| Error::Data(folder.clone(), problem))
+        });
+        let mut state = State::default();
+        state.learned = self.data.as_deref().map(disk::addresses).unwrap_or_default();
+        state.learned.extend(&self.seeds);
+        state.has_learned = !state.learned.is_empty();
+        (state.configured, state.seeds) = (self.peers, self.seeds);
+        state.advertised = self.names.advertised(address).map_err(Error::Config)?;
         let (links, arrivals, dials) =
-            Links::new((self.me, cipher, is_reliable), socket, self.peers, learned);
+            Links::new((self.me, life, cipher), socket, (self.style, gate.transpose()?), state);
 
         let ((notices, noticed), (commands, submitted)) =
             (mpsc::unbounded_channel(), mpsc::channel(COMMANDS_MAX));
@@ -162,22 +263,31 @@ impl Config {
         let out = Outputs { links: Arc::clone(&links), disk, jobs, events: emitted };
         let mut inputs = Inputs { notices: noticed, commands: submitted, arrivals };
         let (serving, reason, wall_error) = (Arc::clone(&links), Arc::clone(&ending), self.wall_error);
+        let names = self.names;
         let core = thread::Builder::new().name("run-core".to_owned()).spawn(move || {
             // The driver outlives the guard, so that its clients learn why it has ended.
             let mut driver = Driver::new(machine, durable, out, (start, wall_error));
             let run = async {
                 tokio::select! {
                     ended = driver.run(saved, &mut inputs) => ended,
-                    reason = serve(serving, listener, dials) => Err(reason),
+                    reason = serve(Arc::clone(&serving), listener, dials, names) => Err(reason),
                 }
             };
             guard(&reason, || runtime.block_on(run));
+            runtime.block_on(async {
+                if let Some(gate) = &serving.gate {
+                    gate.save().await;
+                }
+            });
+            // A name server that does not answer must not hold up the end.
+            runtime.shutdown_background();
         })?;
         let threads = vec![core, disk_thread, worker_thread];
         Ok(Node { address, links, notices, commands, events, ending, threads })
     }
 
-    fn check(&self, needs_disk: bool) -> Result<(), Error> {
+    fn check(&self) -> Result<(), Error> {
+        self.names.check().map_err(Error::Config)?;
         let problem = match self.secret.as_ref().map(Vec::len) {
             Some(found) if found < SECRET_BYTES_MIN => {
                 format!("expected a secret of at least {SECRET_BYTES_MIN} bytes, found {found}")
@@ -185,8 +295,14 @@ impl Config {
             None if !self.listen.ip().is_loopback() => {
                 format!("other hosts can reach {}; give all nodes of the group the same secret", self.listen)
             }
-            _ if needs_disk && self.data.is_none() => {
+            _ if self.is_guarded && self.data.is_none() => {
                 "this machine needs stable storage; give the node a data directory".to_owned()
+            }
+            _ if self.is_anonymous && self.data.is_some() => {
+                "an anonymous node cannot use its data again; give it no data directory".to_owned()
+            }
+            _ if self.guard.is_unanimous && self.guard.members.is_none() => {
+                "a unanimous founding needs the list of members".to_owned()
             }
             _ => return Ok(()),
         };
@@ -207,17 +323,31 @@ fn bind(address: SocketAddr) -> io::Result<(TcpListener, UdpSocket)> {
     (0..retries).fold(once(), |bound, _| bound.or_else(|_: io::Error| once()))
 }
 
-/// Runs the tasks of the links. Returns only if one of them has panicked.
+/// Runs the tasks of the links. Returns only if the guard stops the node, or a task has panicked.
 async fn serve(
     links: Arc<Links>,
     listener: tokio::net::TcpListener,
     mut dials: mpsc::UnboundedReceiver<NodeId>,
+    names: Names,
 ) -> String {
     let mut tasks = JoinSet::new();
     tasks.spawn(Arc::clone(&links).receive_datagrams());
     tasks.spawn(streams::accept(Arc::clone(&links), listener));
+    tasks.spawn(names::follow(Arc::clone(&links), names));
+    let known: Vec<NodeId> = {
+        let state = links.state();
+        state.configured.keys().chain(state.learned.keys()).copied().collect()
+    };
+    known.into_iter().for_each(|peer| links.greet(peer));
+    let mut refusal = pin!(async {
+        match &links.gate {
+            Some(gate) => gate.watch().await,
+            None => std::future::pending().await,
+        }
+    });
     loop {
         tokio::select! {
+            reason = &mut refusal => return reason,
             Some(peer) = dials.recv() => drop(tasks.spawn(Dialer::run(Arc::clone(&links), peer))),
             ended = tasks.join_next() => if let Some(Err(panic)) = ended {
                 return panic.to_string();

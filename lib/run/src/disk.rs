@@ -36,6 +36,23 @@ fn save_addresses(folder: &Path, addresses: &BTreeMap<NodeId, SocketAddr>) -> st
     fs::rename(folder.join("addresses.new"), folder.join("addresses"))
 }
 
+/// Replaces a small file durably.
+pub(crate) fn replace(folder: &Path, name: &str, content: &[u8]) -> std::io::Result<()> {
+    let temporary = folder.join(format!("{name}.new"));
+    let mut new = File::create(&temporary)?;
+    new.write_all(content)?;
+    new.sync_all()?;
+    fs::rename(temporary, folder.join(name))?;
+    File::open(folder)?.sync_all()
+}
+
+/// The node that a data directory belongs to, or `None` for a new one. A program that draws the id
+/// of a node at its first start finds it again here.
+pub fn saved_id(folder: &Path) -> Option<NodeId> {
+    let owner = fs::read_to_string(folder.join("owner")).ok()?;
+    NodeId::from_text(owner.strip_prefix("format 1, node ")?.split(' ').next()?)
+}
+
 /// Opens the log, and reads its writes. Returns them with the ticket of the last one.
 pub(crate) fn open<W: DeserializeOwned>(
     folder: &Path,
@@ -68,12 +85,7 @@ pub(crate) fn open<W: DeserializeOwned>(
         return Err("the log has writes, but the file `owner` is missing; restore it".into());
     }
     if is_new {
-        let temporary = folder.join("owner.new");
-        let mut new = File::create(&temporary)?;
-        writeln!(new, "{owner}")?;
-        new.sync_all()?;
-        fs::rename(temporary, file)?;
-        File::open(folder)?.sync_all()?;
+        replace(folder, "owner", format!("{owner}\n").as_bytes())?;
         File::open(folder.join(".."))?.sync_all()?;
     }
     let mut saved = Vec::new();

@@ -156,6 +156,7 @@ impl<M: Portable> Driver<M> {
     }
 
     fn receive(&mut self, (from, bytes, _room): Arrival) {
+        let Some(bytes) = bytes else { return self.step(Input::Link { peer: from, up: true }) };
         match decode(&bytes) {
             Some(message) => self.step(Input::Receive { from, message }),
             None => self.out.links.monitor.warn("messages not understood", Warning::NotUnderstood(from)),
@@ -164,6 +165,7 @@ impl<M: Portable> Driver<M> {
 
     fn synced(&mut self, ticket: Ticket, bytes: usize) {
         self.unsynced_bytes -= bytes;
+        self.out.links.gate.iter().for_each(|gate| gate.set_records(ticket));
         let released = self.runner.synced(ticket);
         self.step_after(released, Input::Durable(ticket));
     }

@@ -5,20 +5,16 @@
 //!
 //! ```
 //! use std::time::Duration;
-//! use synod_machine::NodeId;
-//! use synod_protocols::failure::swim::{self, Swim, Table};
+//! use synod_protocols::failure::swim::Swim;
 //!
-//! let folder = tempfile::tempdir()?;
-//! let start = |id: NodeId, seed: Option<std::net::SocketAddr>| {
-//!     let mut config = synod_run::Config::new("demo", id).data(folder.path().join(id.to_string()));
-//!     if let Some(address) = seed {
-//!         config = config.seed(NodeId(1), address);
-//!     }
-//!     config.start(Swim::new(id, swim::Config::default(), Table::new([].into()), vec![NodeId(1)]))
+//! let start = |seeds: &[std::net::SocketAddr]| {
+//!     let config = synod_run::Config::anonymous("demo", seeds);
+//!     let swim = Swim::unacquainted(config.id());
+//!     config.start(swim)
 //! };
-//! let first = start(NodeId(1), None)?;
-//! let _second = start(NodeId(2), Some(first.address()))?;
-//! while first.inspect(|swim| swim.table().get(NodeId(2)).is_none())? {
+//! let first = start(&[])?;
+//! let _second = start(&[first.address()])?;
+//! while first.inspect(|swim| swim.table().present() < 2)? {
 //!     println!("{:?}", first.events().wait(Duration::from_secs(60))?);
 //! }
 //! # Ok::<(), Box<dyn std::error::Error>>(())
@@ -40,6 +36,12 @@
 //! lacks. It saves learned addresses in its data directory. They never replace configured ones, and
 //! it asks again for one that has not answered for two seconds.
 //!
+//! # The guard
+//!
+//! A machine that needs stable storage gets the guard of the crate `synod-guard`. It stops a node
+//! whose peers know it by another disk, or have seen more than its disk holds. Two guards greet each
+//! other on a stream before their nodes exchange messages.
+//!
 //! # The protocols of others
 //!
 //! A machine that speaks a standard protocol has other programs as its peers, so it cannot use these
@@ -49,8 +51,8 @@
 //! # What is left out
 //!
 //! No real network has a bound on its delay, so a machine that needs one keeps its guarantees only
-//! while the delays happen to be short. Machines get no `Input::Link`. The wall clock is the
-//! system's, with the error bound that [`Config::wall_error`] states.
+//! while the delays happen to be short. Machines get an `Input::Link` only when a seed answers.
+//! The wall clock is the system's, with the error bound that [`Config::wall_error`] states.
 
 mod config;
 mod datagrams;
@@ -59,8 +61,10 @@ mod draw;
 mod driver;
 mod encoding;
 mod error;
+mod gate;
 mod links;
 mod monitor;
+mod names;
 mod node;
 mod packet;
 mod receiver;
@@ -70,6 +74,7 @@ mod streams;
 
 pub use config::Config;
 pub use datagrams::{BlockingDatagrams, Datagram, Datagrams};
+pub use disk::saved_id;
 pub use encoding::Portable;
 pub use error::Error;
 pub use monitor::Warning;

@@ -10,8 +10,9 @@ use tokio::net::UdpSocket;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc};
 
 use crate::encoding::VALUE_BYTES_MAX;
+use crate::gate::Gate;
 use crate::monitor::{Monitor, Warning};
-use crate::packet::{Cipher, Header, Life, OVERHEAD_BYTES_MAX, random};
+use crate::packet::{Cipher, ENVELOPE_BYTES_MAX, Envelope, Header, Life, OVERHEAD_BYTES_MAX, Packet};
 
 /// The largest message in a datagram, so that common networks need not split the packet.
 const DATAGRAM_BYTES_MAX: usize = 1200;
@@ -22,8 +23,22 @@ const ASKED_MAX: usize = 3;
 /// A learned address is asked for again when its node has not answered for this long.
 const DOUBT_AFTER: Duration = Duration::from_secs(2);
 
-/// A message for the machine. It holds its room in the queue until it is dropped.
-pub(crate) type Arrival = (NodeId, Vec<u8>, Option<OwnedSemaphorePermit>);
+/// A message for the machine, or none if a seed has answered. It holds its room in the queue until
+/// it is dropped.
+pub(crate) type Arrival = (NodeId, Option<Vec<u8>>, Option<OwnedSemaphorePermit>);
+
+/// The settings of a node's links.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Style {
+    /// Whether the machine needs reliable or FIFO links.
+    pub is_reliable: bool,
+    /// Whether all messages travel on streams.
+    pub is_ordered: bool,
+    /// Whether all nodes of the group find each other through seeds, and so read envelopes.
+    pub discovers: bool,
+    pub version: u32,
+    pub oldest_version: u32,
+}
 
 pub(crate) struct Links {
     pub me: NodeId,
@@ -31,8 +46,8 @@ pub(crate) struct Links {
     pub listen: SocketAddr,
     pub cipher: Cipher,
     pub monitor: Monitor,
-    /// Whether the machine needs reliable or FIFO links.
-    pub is_reliable: bool,
+    pub style: Style,
+    pub gate: Option<Gate>,
     socket: UdpSocket,
     arrivals: mpsc::UnboundedSender<Arrival>,
     room: Arc<Semaphore>,
@@ -49,11 +64,19 @@ pub(crate) struct State {
     pub expected: BTreeMap<(NodeId, Life), u64>,
     pub configured: BTreeMap<NodeId, SocketAddr>,
     pub learned: BTreeMap<NodeId, SocketAddr>,
-    has_learned: bool,
+    /// The learned addresses that the configuration has given, to be tried again.
+    pub seeds: BTreeMap<NodeId, SocketAddr>,
+    pub advertised: Option<SocketAddr>,
+    /// Whether each peer reads envelopes, as far as a stream has shown.
+    pub reads_envelopes: BTreeMap<NodeId, bool>,
+    pub versions: BTreeMap<NodeId, u32>,
+    /// When another node was last heard.
+    pub heard_at: Option<Instant>,
+    pub has_learned: bool,
     /// Since when each learned address has been tried without an answer, and whether peers were
     /// asked for a better one.
     pub doubts: BTreeMap<NodeId, (Instant, bool)>,
-    last_heard: Option<NodeId>,
+    pub last_heard: Option<NodeId>,
 }
 
 /// The messages for a peer that it has not acknowledged.
@@ -62,6 +85,8 @@ pub(crate) struct Queue {
     pub messages: VecDeque<Vec<u8>>,
     pub bytes: usize,
     pub filled: Arc<Notify>,
+    /// Whether a stream is to be opened for the greetings of the guards, even without a message.
+    pub is_greeting_due: bool,
 }
 
 impl Queue {
@@ -78,17 +103,14 @@ fn weight(message: &[u8]) -> usize {
 
 impl Links {
     pub(crate) fn new(
-        (me, cipher, is_reliable): (NodeId, Cipher, bool),
+        (me, life, cipher): (NodeId, Life, Cipher),
         (socket, listen): (UdpSocket, SocketAddr),
-        configured: BTreeMap<NodeId, SocketAddr>,
-        learned: BTreeMap<NodeId, SocketAddr>,
+        (style, gate): (Style, Option<Gate>),
+        state: State,
     ) -> (Arc<Links>, mpsc::UnboundedReceiver<Arrival>, mpsc::UnboundedReceiver<NodeId>) {
         let ((arrivals, arrived), (dials, dialed)) = (mpsc::unbounded_channel(), mpsc::unbounded_channel());
-        let (life, room) = (Life::from_le_bytes(random()), Arc::new(Semaphore::new(QUEUE_BYTES_MAX)));
-        let (has_learned, monitor) = (!learned.is_empty(), Monitor::default());
-        let state = Mutex::new(State { configured, learned, has_learned, ..State::default() });
-        let links =
-            Links { me, life, listen, cipher, monitor, is_reliable, socket, arrivals, room, dials, state };
+        let (room, state, monitor) = (Arc::new(Semaphore::new(QUEUE_BYTES_MAX)), state.into(), Monitor::default());
+        let links = Links { me, life, listen, cipher, monitor, style, gate, socket, arrivals, room, dials, state };
         (Arc::new(links), arrived, dialed)
     }
 
@@ -107,13 +129,67 @@ impl Links {
         std::mem::take(&mut state.has_learned).then(|| state.learned.clone())
     }
 
-    pub(crate) fn heard(&self, peer: NodeId, address: SocketAddr) {
-        let mut state = self.state();
-        if !state.configured.contains_key(&peer) {
-            state.has_learned |= state.learned.insert(peer, address) != Some(address);
+    /// Notes a sign of life. `source` is the peer's address, unless it advertises another.
+    pub(crate) fn heard(&self, peer: NodeId, source: SocketAddr, envelope: Option<Envelope>) {
+        let (mut state, address) = (self.state(), envelope.and_then(|it| it.advertised).unwrap_or(source));
+        if !state.configured.contains_key(&peer) && state.learned.insert(peer, address) != Some(address) {
+            state.has_learned = true;
+            if self.style.discovers {
+                // An earlier node had this address, and would be remembered for ever.
+                state.learned.retain(|other, known| *other == peer || *known != address);
+            }
         }
         state.doubts.remove(&peer);
-        state.last_heard = Some(peer);
+        (state.last_heard, state.heard_at) = (Some(peer), Some(Instant::now()));
+    }
+
+    /// Takes an address that may be old, so it replaces only one that does not answer.
+    fn hear_of(&self, node: NodeId, address: SocketAddr) {
+        let mut state = self.state();
+        let is_doubted = state.doubts.get(&node).is_some_and(|(_, was_asked)| *was_asked);
+        if is_doubted || !state.learned.contains_key(&node) {
+            state.has_learned |= state.learned.insert(node, address) != Some(address);
+        }
+        state.queues.get(&node).inspect(|queue| queue.filled.notify_one());
+    }
+
+    /// The envelope of a packet that is sent now.
+    pub(crate) fn envelope(&self, to: Option<NodeId>) -> Envelope {
+        let stamp = self.gate.as_ref().map(|gate| (self.life, gate.records()));
+        Envelope { to, version: self.style.version, advertised: self.state().advertised, stamp }
+    }
+
+    /// Whether the guard admits the sender of a message. One without a guard cannot be judged.
+    pub(crate) fn admits(&self, peer: NodeId, envelope: Option<Envelope>) -> bool {
+        let stamp = envelope.and_then(|envelope| envelope.stamp);
+        self.gate.as_ref().zip(stamp).is_none_or(|(gate, stamp)| gate.admits(peer, stamp))
+    }
+
+    /// Notes the version of a message, and returns whether the machine can read it.
+    pub(crate) fn reads(&self, peer: NodeId, envelope: Option<Envelope>) -> bool {
+        let version = envelope.map_or(0, |envelope| envelope.version);
+        self.state().versions.insert(peer, version);
+        if version < self.style.oldest_version {
+            self.monitor.warn("messages of an old version", Warning::OldVersion(peer, version));
+        }
+        version >= self.style.oldest_version
+    }
+
+    /// Makes the guards of this node and a peer greet each other, if they have not done so.
+    pub(crate) fn greet(&self, peer: NodeId) {
+        if peer != self.me && self.gate.as_ref().is_some_and(|gate| !gate.has_met(peer)) {
+            let mut state = self.state();
+            let queue = self.queue(&mut state, peer);
+            queue.is_greeting_due = true;
+            queue.filled.notify_one();
+        }
+    }
+
+    fn queue<'a>(&self, state: &'a mut State, peer: NodeId) -> &'a mut Queue {
+        state.queues.entry(peer).or_insert_with(|| {
+            let _ = self.dials.send(peer);
+            Queue::default()
+        })
     }
 
     /// Notes a try of a peer's address. A learned one may be that of an earlier process.
@@ -125,6 +201,10 @@ impl Links {
         let doubt = state.doubts.entry(peer).or_insert_with(|| (Instant::now(), false));
         if doubt.0.elapsed() >= DOUBT_AFTER {
             *doubt = (Instant::now(), true);
+            // Hearsay may have replaced the right address of a seed that was not up yet.
+            if let Some(seed) = state.seeds.get(&peer).copied() {
+                state.learned.insert(peer, seed);
+            }
             drop(state);
             self.ask_for(peer);
         }
@@ -143,7 +223,7 @@ impl Links {
         };
         for peer in asked {
             if let Some(address) = self.address(peer) {
-                self.send_datagram(peer, address, Header::Where(wanted), &[]);
+                self.send_control(peer, address, Header::Where(wanted));
             }
         }
     }
@@ -155,19 +235,17 @@ impl Links {
         }
         if to == self.me {
             // The driver is the receiver, and is running.
-            let _ = self.arrivals.send((to, message, None));
+            let _ = self.arrivals.send((to, Some(message), None));
             return;
         }
-        let fits = !self.is_reliable && message.len() <= DATAGRAM_BYTES_MAX;
-        if let Some(address) = self.address(to).filter(|_| fits) {
+        let fits = !self.style.is_ordered && message.len() <= DATAGRAM_BYTES_MAX;
+        if let Some((address, is_enveloped)) = fits.then(|| self.address(to).zip(self.form(to))).flatten() {
             self.tried(to);
-            return self.send_datagram(to, address, Header::Datagram, &message);
+            let envelope = is_enveloped.then(|| self.envelope(Some(to)));
+            return self.send_datagram(address, &self.cipher.seal(to, Header::Datagram, envelope, &message));
         }
         let mut state = self.state();
-        let queue = state.queues.entry(to).or_insert_with(|| {
-            let _ = self.dials.send(to);
-            Queue::default()
-        });
+        let queue = self.queue(&mut state, to);
         if queue.bytes + weight(&message) > QUEUE_BYTES_MAX {
             drop(state);
             return self.monitor.warn("messages dropped at a full link", Warning::FullLink(to));
@@ -177,8 +255,28 @@ impl Links {
         queue.filled.notify_one();
     }
 
-    fn send_datagram(&self, to: NodeId, address: SocketAddr, header: Header, payload: &[u8]) {
-        match self.socket.try_send_to(&self.cipher.seal(to, header, payload), address) {
+    /// Whether a datagram for a peer has an envelope. `None` if a stream has to be opened first.
+    fn form(&self, peer: NodeId) -> Option<bool> {
+        let state = self.state();
+        match (&self.gate, self.style) {
+            (None, Style { discovers: true, .. }) => Some(true),
+            (None, Style { version: 0, .. }) if state.advertised.is_none() => Some(false),
+            _ => state.reads_envelopes.get(&peer).copied(),
+        }
+    }
+
+    fn send_control(&self, to: NodeId, address: SocketAddr, header: Header) {
+        let envelope = self.style.discovers.then(|| self.envelope(Some(to)));
+        self.send_datagram(address, &self.cipher.seal(to, header, envelope, &[]));
+    }
+
+    /// Sends a packet to whichever node has this address.
+    pub(crate) fn call_out(&self, address: SocketAddr, header: Header) {
+        self.send_datagram(address, &self.cipher.seal(self.me, header, Some(self.envelope(None)), &[]));
+    }
+
+    fn send_datagram(&self, address: SocketAddr, packet: &[u8]) {
+        match self.socket.try_send_to(packet, address) {
             Ok(bytes) => self.monitor.count("bytes sent in datagrams", bytes as u64),
             Err(_) => self.monitor.count("datagrams not sent", 1),
         }
@@ -200,36 +298,70 @@ impl Links {
     }
 
     pub(crate) async fn receive_datagrams(self: Arc<Self>) {
-        let mut buffer = [0; DATAGRAM_BYTES_MAX + OVERHEAD_BYTES_MAX];
+        let mut buffer = [0; DATAGRAM_BYTES_MAX + OVERHEAD_BYTES_MAX + ENVELOPE_BYTES_MAX];
         loop {
             // Some systems report here that an earlier datagram has found no receiver.
             let Ok((length, source)) = self.socket.recv_from(&mut buffer).await else { continue };
-            let Some((from, header, payload)) = self.cipher.open(&mut buffer[..length]) else {
-                self.monitor.refuse(source.ip());
-                continue;
-            };
-            match header {
-                Header::Datagram if !self.is_reliable => {
-                    self.heard(from, source);
-                    self.deliver((from, payload.to_vec(), self.reserve(payload).await));
-                }
-                Header::Where(node) => {
-                    if let Some(address) = self.address(node) {
-                        self.send_datagram(from, source, Header::At(node, address), &[]);
-                    }
-                }
-                Header::At(node, address) => {
-                    let mut state = self.state();
-                    // Hearsay may be old, so it replaces only an address that does not answer.
-                    let is_doubted = state.doubts.get(&node).is_some_and(|(_, was_asked)| *was_asked);
-                    if is_doubted || !state.learned.contains_key(&node) {
-                        state.has_learned |= state.learned.insert(node, address) != Some(address);
-                    }
-                    state.queues.get(&node).inspect(|queue| queue.filled.notify_one());
-                }
-                _ => self.monitor.refuse(source.ip()),
+            match self.cipher.open(&mut buffer[..length]) {
+                Some(packet) => self.on_datagram(packet, source).await,
+                None => self.monitor.refuse(source.ip()),
             }
         }
+    }
+
+    async fn on_datagram(&self, packet: Packet<&[u8]>, source: SocketAddr) {
+        let Packet { from, header, envelope, payload } = packet;
+        if self.is_misdirected(envelope, source) {
+            return;
+        }
+        match header {
+            Header::Datagram if self.style.is_ordered => self.monitor.refuse(source.ip()),
+            Header::Datagram if !self.admits(from, envelope) => self.call_out(source, Header::Ungreeted),
+            Header::Datagram => {
+                self.heard(from, source, envelope);
+                if envelope.is_none() && self.form(from) == Some(true) {
+                    // The peer may have gone back to the first release.
+                    self.state().reads_envelopes.remove(&from);
+                }
+                if self.reads(from, envelope) {
+                    self.deliver((from, Some(payload.to_vec()), self.reserve(payload).await));
+                }
+            }
+            Header::Where(node) => {
+                if let Some(address) = self.address(node) {
+                    self.send_control(from, source, Header::At(node, address));
+                }
+            }
+            Header::At(node, address) => self.hear_of(node, address),
+            Header::Ungreeted => drop(self.state().reads_envelopes.remove(&from)),
+            // A node is often among its own seeds.
+            Header::Who | Header::Here if from == self.me => self.state().heard_at = Some(Instant::now()),
+            Header::Who | Header::Here => {
+                // A copy of a node that runs must not get its address before the guards have met.
+                if self.admits(from, envelope) || self.gate.as_ref().is_some_and(|it| !it.has_met(from)) {
+                    self.heard(from, source, envelope);
+                } else {
+                    self.hear_of(from, envelope.and_then(|it| it.advertised).unwrap_or(source));
+                }
+                if matches!(header, Header::Who) {
+                    self.call_out(source, Header::Here);
+                } else {
+                    self.deliver((from, None, self.reserve(&[]).await));
+                }
+                self.greet(from);
+            }
+            _ => self.monitor.refuse(source.ip()),
+        }
+    }
+
+    /// Whether a packet is for another node. Its sender is then told who has this address now.
+    pub(crate) fn is_misdirected(&self, envelope: Option<Envelope>, sender: SocketAddr) -> bool {
+        let Some(envelope) = envelope.filter(|it| it.to.is_some_and(|to| to != self.me)) else { return false };
+        match self.style.discovers {
+            true => self.call_out(envelope.advertised.unwrap_or(sender), Header::Here),
+            false => self.monitor.refuse(sender.ip()),
+        }
+        true
     }
 }
 

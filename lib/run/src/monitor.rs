@@ -34,6 +34,22 @@ pub enum Warning {
     TooLarge(NodeId),
     /// A message from this node could not be decoded.
     NotUnderstood(NodeId),
+    /// This node has an empty or old disk, or was replaced. It is told so, and gets no messages.
+    Outdated(NodeId),
+    /// This node and the own one know each other by other disks, so their link is closed.
+    OtherDisk(NodeId),
+    /// This node has another list of members, so the link to it is closed.
+    OtherMembers(NodeId),
+    /// A unanimous founding waits for this member.
+    Awaited(NodeId),
+    /// The own disk has lost data that a peer has seen, and the machine has to mend that.
+    DataLost,
+    /// The messages of this node are dropped, because they have this older version.
+    OldVersion(NodeId, u32),
+    /// The host name of this node has no address.
+    Unresolved(NodeId),
+    /// No seed answers, and no other node does.
+    NoSeedAnswers,
 }
 
 impl fmt::Display for Warning {
@@ -60,6 +76,25 @@ impl fmt::Display for Warning {
             Self::NotUnderstood(peer) => {
                 write!(f, "cannot decode a message from {peer}; check that it runs the same program")
             }
+            Self::Outdated(peer) => write!(f, "{peer} is refused: it has lost data, or was replaced"),
+            Self::OtherDisk(peer) => write!(
+                f,
+                "the link to {peer} is closed, because one of the two has changed its data directory; \
+                 check both"
+            ),
+            Self::OtherMembers(peer) => write!(
+                f,
+                "the link to {peer} is closed, because it has other members; give all nodes the same list"
+            ),
+            Self::Awaited(peer) => write!(f, "the group begins when all members have met; start {peer}"),
+            Self::DataLost => f.write_str("the data directory is an old copy; the node catches up"),
+            Self::OldVersion(peer, version) => {
+                write!(f, "{peer} sends messages of version {version}, which is too old; upgrade it")
+            }
+            Self::Unresolved(peer) => write!(f, "the host name of {peer} has no address; check the name"),
+            Self::NoSeedAnswers => f.write_str(
+                "no seed answers; check the addresses, the name of the group and the secret, and that UDP passes",
+            ),
         }
     }
 }

@@ -48,6 +48,11 @@ impl<M: Portable> Node<M> {
         self.links.state().configured.insert(peer, address);
     }
 
+    /// The [version](crate::Config::version) of the latest message from each peer.
+    pub fn versions(&self) -> BTreeMap<NodeId, u32> {
+        self.links.state().versions.clone()
+    }
+
     /// Gives the machine a command, without waiting. A command may get several replies, or none.
     ///
     /// # Errors
@@ -95,7 +100,9 @@ impl<M: Portable> Node<M> {
     /// The problems of the last 15 seconds, for a log or a health check. The runtime prints nothing
     /// itself. This call never waits for the machine or the disk.
     pub fn warnings(&self) -> BTreeSet<Warning> {
-        self.links.monitor.warnings(Instant::now())
+        let mut warnings = self.links.monitor.warnings(Instant::now());
+        warnings.extend(self.links.gate.iter().flat_map(|gate| gate.awaited()).map(Warning::Awaited));
+        warnings
     }
 
     /// Stops the node, and closes its log.

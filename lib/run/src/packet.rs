@@ -5,6 +5,9 @@
 //! with a secret      1, nonce, encrypted body, tag
 //! without a secret   2, body, checksum
 //! ```
+//!
+//! The forms 3 and 4 are the same with an [`Envelope`] after the header. It names the receiver in
+//! place of the tag or checksum. The first release reads only the forms 1 and 2.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -19,9 +22,15 @@ use crate::encoding::encode;
 
 const ENCRYPTED: u8 = 1;
 const PLAIN: u8 = 2;
+/// Added to the form of a packet that has an envelope.
+const ENVELOPED: u8 = 2;
+/// Stands for the receiver in the tag or checksum of such a packet.
+const ANYBODY: NodeId = NodeId(u64::MAX);
 const CLEAR_BYTES: usize = 1 + NONCE_LEN;
 /// The most that a packet has besides its payload.
 pub(crate) const OVERHEAD_BYTES_MAX: usize = 128;
+/// The most that an envelope adds.
+pub(crate) const ENVELOPE_BYTES_MAX: usize = 64;
 
 /// A random number that tells the processes of a node apart.
 pub(crate) type Life = u64;
@@ -40,6 +49,33 @@ pub(crate) enum Header {
     Numbered { lives: (Life, Life), number: u64 },
     /// All earlier messages between the two processes have arrived.
     Ack { lives: (Life, Life), next: u64 },
+    /// The payload is the greeting of the sender's guard.
+    Greeting,
+    /// A datagram was dropped, because its sender must first be greeted on a stream.
+    Ungreeted,
+    /// Asks who listens at the address of a seed.
+    Who,
+    /// Answers that question, or a packet for a node that no longer has this address.
+    Here,
+}
+
+/// The version of a message, and what else its receiver should know of the sender.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct Envelope {
+    /// `None`: whoever has the address.
+    pub to: Option<NodeId>,
+    pub version: u32,
+    pub advertised: Option<SocketAddr>,
+    /// The life of a sender with a guard, and the number of its durable records.
+    pub stamp: Option<(Life, u64)>,
+}
+
+/// An intact packet of this group.
+pub(crate) struct Packet<P> {
+    pub from: NodeId,
+    pub header: Header,
+    pub envelope: Option<Envelope>,
+    pub payload: P,
 }
 
 /// Seals and opens the packets of one node.
@@ -65,19 +101,25 @@ impl Cipher {
         Cipher { me, key, group, nonce_prefix: random(), nonce_count: u64::from_le_bytes(random()).into() }
     }
 
-    pub(crate) fn seal(&self, to: NodeId, header: Header, payload: &[u8]) -> Vec<u8> {
+    pub(crate) fn seal(&self, to: NodeId, header: Header, envelope: Option<Envelope>, payload: &[u8]) -> Vec<u8> {
+        let (form, to) = if envelope.is_some() { (ENVELOPED, ANYBODY) } else { (0, to) };
+        let with_body = |start| {
+            let start = encode(&(self.me, header), start);
+            let mut packet = envelope.iter().fold(start, |start, envelope| encode(envelope, start));
+            packet.extend_from_slice(payload);
+            packet
+        };
         let mut packet = Vec::with_capacity(OVERHEAD_BYTES_MAX + payload.len());
         let Some(key) = &self.key else {
-            let mut packet = encode(&(PLAIN, self.me, header), packet);
-            packet.extend_from_slice(payload);
+            packet.push(PLAIN + form);
+            let mut packet = with_body(packet);
             packet.extend(self.checksum(to, &packet[1..]));
             return packet;
         };
-        packet.push(ENCRYPTED);
+        packet.push(ENCRYPTED + form);
         packet.extend(self.nonce_prefix);
         packet.extend(self.nonce_count.fetch_add(1, Ordering::Relaxed).to_le_bytes());
-        let mut packet = encode(&(self.me, header), packet);
-        packet.extend_from_slice(payload);
+        let mut packet = with_body(packet);
         let (clear, body) = packet.split_at_mut(CLEAR_BYTES);
         let nonce = Nonce::try_assume_unique_for_key(&clear[1..]).expect("a nonce has this length");
         let tag = key.seal_in_place_separate_tag(nonce, Aad::from(to.0.to_le_bytes()), body);
@@ -85,18 +127,24 @@ impl Cipher {
         packet
     }
 
-    /// The sender, header and payload of an intact packet of this group for this node.
-    pub(crate) fn open<'a>(&self, packet: &'a mut [u8]) -> Option<(NodeId, Header, &'a [u8])> {
+    /// Opens an intact packet of this group. One with an envelope may be for another node.
+    pub(crate) fn open<'a>(&self, packet: &'a mut [u8]) -> Option<Packet<&'a [u8]>> {
+        let has_envelope = *packet.first()? > PLAIN;
+        let (form, to) = if has_envelope { (ENVELOPED, ANYBODY) } else { (0, self.me) };
         let body = if let Some(key) = &self.key {
             let (clear, body) = packet.split_at_mut_checked(CLEAR_BYTES)?;
-            let nonce = Nonce::try_assume_unique_for_key(clear.strip_prefix(&[ENCRYPTED])?).ok()?;
-            &*key.open_in_place(nonce, Aad::from(self.me.0.to_le_bytes()), body).ok()?
+            let nonce = Nonce::try_assume_unique_for_key(clear.strip_prefix(&[ENCRYPTED + form])?).ok()?;
+            &*key.open_in_place(nonce, Aad::from(to.0.to_le_bytes()), body).ok()?
         } else {
-            let (body, checksum) = packet.strip_prefix(&[PLAIN])?.split_last_chunk()?;
-            (*checksum == self.checksum(self.me, body)).then_some(body)?
+            let (body, checksum) = packet.strip_prefix(&[PLAIN + form])?.split_last_chunk()?;
+            (*checksum == self.checksum(to, body)).then_some(body)?
         };
-        let ((from, header), payload) = postcard::take_from_bytes(body).ok()?;
-        Some((from, header, payload))
+        let ((from, header), mut payload) = postcard::take_from_bytes(body).ok()?;
+        let mut envelope = None;
+        if has_envelope {
+            (envelope, payload) = postcard::take_from_bytes(payload).ok().map(|(it, rest)| (Some(it), rest))?;
+        }
+        Some(Packet { from, header, envelope, payload })
     }
 
     fn checksum(&self, to: NodeId, body: &[u8]) -> [u8; 4] {
@@ -125,10 +173,13 @@ mod tests {
         let opens = |id, group, secret, packet: &[u8]| {
             let mut packet = packet.to_vec();
             let opened = Cipher::new(NodeId(id), group, secret).open(&mut packet);
-            opened.map(|(from, _, payload)| (from, payload.to_vec()))
+            let is_mine = |it: &Packet<_>| it.envelope.is_none_or(|envelope| envelope.to == Some(NodeId(id)));
+            opened.filter(is_mine).map(|packet| (packet.from, packet.payload.to_vec()))
         };
-        for secret in secrets {
-            let packet = Cipher::new(NodeId(1), "a", secret).seal(NodeId(2), Header::Datagram, b"some text");
+        let envelope = Envelope { to: Some(NodeId(2)), version: 1, advertised: None, stamp: None };
+        for (secret, envelope) in secrets.into_iter().flat_map(|it| [(it, None), (it, Some(envelope))]) {
+            let cipher = Cipher::new(NodeId(1), "a", secret);
+            let packet = cipher.seal(NodeId(2), Header::Datagram, envelope, b"some text");
             assert_eq!(packet.windows(9).any(|bytes| bytes == b"some text"), secret.is_none());
             for own in secrets {
                 let expected = (own == secret).then(|| (NodeId(1), b"some text".to_vec()));

@@ -2,6 +2,10 @@
 //!
 //! The numbers belong to a pair of processes and not to a connection, so a message that is resent
 //! after a broken connection arrives only once.
+//!
+//! A connection begins with `Hello` and `Ack`, which have one byte of payload that the first release
+//! neither sends nor reads. If both ends send it, later packets have envelopes. If both have guards,
+//! each then sends its greeting.
 
 use std::convert::Infallible;
 use std::io::{self, ErrorKind};
@@ -17,10 +21,10 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::{Notify, Semaphore};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use crate::encoding::VALUE_BYTES_MAX;
+use crate::encoding::{VALUE_BYTES_MAX, decode, encode};
 use crate::links::{Links, Queue};
 use crate::monitor::Warning;
-use crate::packet::{Header, Life, OVERHEAD_BYTES_MAX};
+use crate::packet::{ENVELOPE_BYTES_MAX, Header, Life, OVERHEAD_BYTES_MAX, Packet};
 
 const CONNECTIONS_MAX: usize = 1024;
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -34,15 +38,19 @@ const ACCEPTOR_SILENCE_MAX: Duration = Duration::from_secs(900);
 /// Nothing but room in a queue depends on an acknowledgement, so one can cover many messages.
 const ACK_DELAY: Duration = Duration::from_millis(20);
 const WRITE_BYTES: usize = 256 << 10;
+const GREETING_BYTES_MAX: usize = 64 << 10;
+/// The pause between tries to greet a peer for which no message waits. It greets this node itself
+/// when it starts.
+const GREETING_RETRY: Duration = Duration::from_secs(5);
 
 fn put_frame(out: &mut Vec<u8>, packet: &[u8]) {
     out.extend((packet.len() as u32).to_be_bytes());
     out.extend_from_slice(packet);
 }
 
-fn frame(links: &Links, to: NodeId, header: Header) -> Vec<u8> {
-    let mut out = Vec::new();
-    put_frame(&mut out, &links.cipher.seal(to, header, &[]));
+fn frame(links: &Links, (to, is_enveloped): (NodeId, bool), header: Header, payload: &[u8]) -> Vec<u8> {
+    let (mut out, envelope) = (Vec::new(), is_enveloped.then(|| links.envelope(Some(to))));
+    put_frame(&mut out, &links.cipher.seal(to, header, envelope, payload));
     out
 }
 
@@ -50,15 +58,42 @@ async fn read_frame(
     links: &Links,
     stream: &mut (impl AsyncRead + Unpin),
     payload_bytes_max: usize,
-) -> io::Result<(NodeId, Header, Vec<u8>)> {
+) -> io::Result<Packet<Vec<u8>>> {
     let length = stream.read_u32().await? as usize;
-    if length > payload_bytes_max + OVERHEAD_BYTES_MAX {
+    if length > payload_bytes_max + OVERHEAD_BYTES_MAX + ENVELOPE_BYTES_MAX {
         return Err(refused());
     }
     let mut packet = vec![0; length];
     stream.read_exact(&mut packet).await?;
-    let (from, header, payload) = links.cipher.open(&mut packet).ok_or_else(refused)?;
-    Ok((from, header, payload.to_vec()))
+    let Packet { from, header, envelope, payload } = links.cipher.open(&mut packet).ok_or_else(refused)?;
+    Ok(Packet { from, header, envelope, payload: payload.to_vec() })
+}
+
+/// The payload of a connection's first packets.
+fn opening(links: &Links) -> [u8; 1] {
+    [u8::from(links.gate.is_some())]
+}
+
+/// Exchanges the greetings, if both ends have guards, and notes whether the peer reads envelopes.
+/// `theirs` is the payload of its first packet.
+async fn greet(
+    links: &Links,
+    peer: NodeId,
+    theirs: &[u8],
+    stream: &mut (impl AsyncRead + AsyncWriteExt + Unpin),
+) -> io::Result<()> {
+    if let Some(gate) = links.gate.as_ref().filter(|_| theirs == [1]) {
+        let own = encode(&gate.greeting(peer), Vec::new());
+        stream.write_all(&frame(links, (peer, true), Header::Greeting, &own)).await?;
+        let packet = timeout(HANDSHAKE_TIMEOUT, read_frame(links, stream, GREETING_BYTES_MAX)).await??;
+        let is_greeting = matches!(packet.header, Header::Greeting) && packet.from == peer;
+        let greeting = decode(&packet.payload).filter(|_| is_greeting).ok_or_else(refused)?;
+        if !gate.meet(peer, &greeting, &links.monitor).await {
+            return Err(ErrorKind::PermissionDenied.into());
+        }
+    }
+    links.state().reads_envelopes.insert(peer, !theirs.is_empty());
+    Ok(())
 }
 
 fn refused() -> io::Error {
@@ -95,37 +130,58 @@ async fn receive(links: &Links, stream: &mut TcpStream, source: SocketAddr) -> i
     stream.set_nodelay(true)?;
     let mut stream = BufReader::with_capacity(64 << 10, stream);
     let hello = timeout(HANDSHAKE_TIMEOUT, read_frame(links, &mut stream, 0)).await??;
-    let (peer, Header::Hello { life, port }, _) = hello else { return Err(refused()) };
-    links.heard(peer, SocketAddr::new(source.ip(), port));
-    let (lives, mut unacknowledged, mut ack_due) = ((life, links.life), 0, Instant::now());
+    let (peer, Header::Hello { life, port }) = (hello.from, hello.header) else { return Err(refused()) };
+    let (source, lives, to) = (SocketAddr::new(source.ip(), port), (life, links.life), (peer, false));
+    if links.is_misdirected(hello.envelope, source) {
+        return Err(ErrorKind::NotFound.into());
+    }
+    let ack = |payload: &[u8]| {
+        let next = *links.state().expected.entry((peer, life)).or_default();
+        frame(links, to, Header::Ack { lives, next }, payload)
+    };
+    stream.write_all(&ack(&opening(links))).await?;
+    greet(links, peer, &hello.payload, &mut stream).await?;
+    if !hello.payload.is_empty() {
+        // This packet has the envelope that `Hello` may lack.
+        let here = timeout(ACCEPTOR_SILENCE_MAX, read_frame(links, &mut stream, 0)).await??;
+        links.heard(peer, source, here.envelope);
+        links.reads(peer, here.envelope);
+    } else {
+        links.heard(peer, source, None);
+    }
+    let (mut unacknowledged, mut ack_due) = (0, Instant::now());
     loop {
         // Under a steady load there is always more to read, so the timeout alone would never pass.
         let is_due = unacknowledged >= WRITE_BYTES || Instant::now() >= ack_due;
-        if is_due || timeout_at(ack_due, stream.fill_buf()).await.is_err() {
+        if unacknowledged > 0 && (is_due || timeout_at(ack_due, stream.fill_buf()).await.is_err()) {
             unacknowledged = 0;
-            let next = *links.state().expected.entry((peer, life)).or_default();
-            stream.write_all(&frame(links, peer, Header::Ack { lives, next })).await?;
+            stream.write_all(&ack(&[])).await?;
         }
         let read = timeout(ACCEPTOR_SILENCE_MAX, read_frame(links, &mut stream, VALUE_BYTES_MAX));
-        let (number, message) = match read.await?? {
-            (from, Header::Numbered { lives: between, number }, message)
-                if (from, between) == (peer, lives) =>
-            {
-                (number, message)
-            }
+        let Packet { from, header, envelope, payload: message } = read.await??;
+        let number = match header {
+            Header::Numbered { lives: between, number } if (from, between) == (peer, lives) => number,
             _ => return Err(refused()),
         };
+        if !links.admits(peer, envelope) {
+            // A founding still waits, or another life has greeted since. The dialer resends.
+            sleep(RETRY_MIN * 10).await;
+            return Err(ErrorKind::PermissionDenied.into());
+        }
         if unacknowledged == 0 {
             ack_due = Instant::now() + ACK_DELAY;
         }
         unacknowledged += message.len() + OVERHEAD_BYTES_MAX;
-        let room = links.reserve(&message).await;
+        let (room, is_readable) = (links.reserve(&message).await, links.reads(peer, envelope));
         // An older connection may still carry the same messages.
         let mut state = links.state();
         let expected = state.expected.entry((peer, life)).or_default();
         if number == *expected {
             *expected += 1;
-            links.deliver((peer, message, room));
+            state.heard_at = Some(std::time::Instant::now());
+            if is_readable {
+                links.deliver((peer, Some(message), room));
+            }
         }
     }
 }
@@ -138,14 +194,16 @@ pub(crate) struct Dialer {
     position: Option<(Life, u64)>,
     /// How many messages of the queue have been written to that process.
     written: AtomicUsize,
+    /// Whether that process reads envelopes.
+    is_enveloped: bool,
 }
 
 impl Dialer {
     pub(crate) async fn run(links: Arc<Links>, peer: NodeId) {
-        let mut dialer = Dialer { links, peer, position: None, written: AtomicUsize::new(0) };
+        let mut dialer = Dialer { links, peer, position: None, written: AtomicUsize::new(0), is_enveloped: false };
         let (filled, mut pause) = (dialer.queue(|queue| Arc::clone(&queue.filled)), RETRY_MIN);
         loop {
-            while dialer.queue(|queue| queue.messages.is_empty()) {
+            while dialer.queue(|queue| queue.messages.is_empty() && !queue.is_greeting_due) {
                 filled.notified().await;
             }
             if dialer.links.address(peer).is_none() {
@@ -155,10 +213,17 @@ impl Dialer {
             if dialer.dial(&filled).await {
                 pause = RETRY_MIN;
             }
+            if pause == RETRY_MAX && dialer.queue(|queue| queue.messages.is_empty()) {
+                // A node whose address was only learned may have left for good.
+                let is_configured = dialer.links.state().configured.contains_key(&peer);
+                dialer.queue(|queue| queue.is_greeting_due &= is_configured);
+                let _ = timeout(GREETING_RETRY, filled.notified()).await;
+                continue;
+            }
             if pause == RETRY_MAX {
                 dialer.links.monitor.warn("connections not opened", Warning::Unreachable(peer));
             }
-            if pause == RETRY_MAX && !dialer.links.is_reliable {
+            if pause == RETRY_MAX && !dialer.links.style.is_reliable {
                 // The messages would be outdated when the peer returns. A new task asks the peer
                 // for its position.
                 let lost = dialer.links.state().queues.remove(&peer).map_or(0, |queue| queue.messages.len());
@@ -176,10 +241,11 @@ impl Dialer {
     /// Uses one connection until it ends. Returns whether it could be opened.
     async fn dial(&mut self, filled: &Notify) -> bool {
         let Some(address) = self.links.address(self.peer) else { return false };
-        let Ok(opened) = timeout(HANDSHAKE_TIMEOUT, self.connect(address)).await else { return false };
+        let opened = self.connect(address).await;
         let Ok(stream) = opened.inspect_err(|error| note_end(&self.links, address, error)) else {
             return false;
         };
+        self.queue(|queue| queue.is_greeting_due = false);
         self.links.monitor.clear(Warning::Unreachable(self.peer));
         let Err(error) = self.converse(stream, filled).await;
         note_end(&self.links, address, &error);
@@ -194,12 +260,16 @@ impl Dialer {
         if !links.listen.ip().is_unspecified() && links.listen.is_ipv4() == address.is_ipv4() {
             socket.bind(SocketAddr::new(links.listen.ip(), 0))?;
         }
-        let mut stream = socket.connect(address).await?;
+        let mut stream = timeout(HANDSHAKE_TIMEOUT, socket.connect(address)).await??;
         stream.set_nodelay(true)?;
-        stream
-            .write_all(&frame(links, peer, Header::Hello { life: links.life, port: links.listen.port() }))
-            .await?;
-        let (life, next) = self.read_ack(&mut stream).await?;
+        let hello = Header::Hello { life: links.life, port: links.listen.port() };
+        stream.write_all(&frame(links, (peer, links.style.discovers), hello, &opening(links))).await?;
+        let (life, next, theirs) = timeout(HANDSHAKE_TIMEOUT, self.read_ack(&mut stream)).await??;
+        greet(links, peer, &theirs, &mut stream).await?;
+        self.is_enveloped = !theirs.is_empty();
+        if self.is_enveloped {
+            stream.write_all(&frame(links, (peer, true), Header::Here, &[])).await?;
+        }
         links.state().doubts.remove(&peer);
         let written = self.written.load(Relaxed);
         let done = match self.position {
@@ -213,10 +283,11 @@ impl Dialer {
         Ok(stream)
     }
 
-    async fn read_ack(&self, stream: &mut (impl AsyncRead + Unpin)) -> io::Result<(Life, u64)> {
-        match read_frame(&self.links, stream, 0).await? {
-            (from, Header::Ack { lives, next }, _) if (from, lives.0) == (self.peer, self.links.life) => {
-                Ok((lives.1, next))
+    async fn read_ack(&self, stream: &mut (impl AsyncRead + Unpin)) -> io::Result<(Life, u64, Vec<u8>)> {
+        let Packet { from, header, payload, .. } = read_frame(&self.links, stream, 0).await?;
+        match header {
+            Header::Ack { lives, next } if (from, lives.0) == (self.peer, self.links.life) => {
+                Ok((lives.1, next, payload))
             }
             _ => Err(refused()),
         }
@@ -231,11 +302,12 @@ impl Dialer {
         let send = async {
             loop {
                 let (mut out, lives) = (Vec::new(), (self.links.life, life));
+                let envelope = self.is_enveloped.then(|| self.links.envelope(Some(self.peer)));
                 self.queue(|queue| {
                     for message in queue.messages.range(sent.load(Relaxed) - acknowledged.load(Relaxed)..) {
                         let number = first + sent.fetch_add(1, Relaxed) as u64;
                         let header = Header::Numbered { lives, number };
-                        put_frame(&mut out, &self.links.cipher.seal(self.peer, header, message));
+                        put_frame(&mut out, &self.links.cipher.seal(self.peer, header, envelope, message));
                         if out.len() >= WRITE_BYTES {
                             break;
                         }
@@ -253,7 +325,7 @@ impl Dialer {
             loop {
                 let slowest = self.queue(|queue| queue.bytes) / BYTES_PER_SECOND_MIN;
                 let limit = SILENCE_MAX + Duration::from_secs(slowest as u64);
-                let (acker, next) = timeout(limit, self.read_ack(&mut reader)).await??;
+                let (acker, next, _) = timeout(limit, self.read_ack(&mut reader)).await??;
                 if acker != life {
                     return Err(refused());
                 }
@@ -262,6 +334,8 @@ impl Dialer {
                 let new = count.saturating_sub(acknowledged.fetch_max(count, Relaxed));
                 self.written.fetch_sub(new, Relaxed);
                 self.queue(|queue| queue.remove(new));
+                // The peer admits this life, so datagrams may be used again.
+                self.links.state().reads_envelopes.insert(self.peer, self.is_enveloped);
             }
         };
         let ended = tokio::select! { ended = send => ended, ended = listen => ended };

@@ -16,7 +16,9 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("kerberos", &["machine"]),
     ("protocols", &["machine", "raft", "estimators", "kerberos"]),
     ("sim", &["machine"]),
-    ("run", &["machine", "storage"]),
+    ("guard", &["machine"]),
+    ("run", &["machine", "guard", "storage"]),
+    ("replicated", &["machine", "raft", "protocols", "run"]),
     ("live", &["machine", "sim", "run", "trial"]),
     ("template", &["machine", "sim", "live"]),
     ("check", &[]),
@@ -48,7 +50,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "kerberos",
         ],
     ),
-    ("lab", &["machine", "raft", "estimators", "protocols", "sim", "check", "storage", "database"]),
+    ("lab", &["machine", "guard", "raft", "estimators", "protocols", "sim", "check", "storage", "database"]),
     ("cli-support", &[]),
     ("client", &["cli-support", "api", "grpc", "transport", "kerberos"]),
     ("ntp", &["cli-support", "machine", "protocols", "run"]),
@@ -96,7 +98,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
 ];
 /// Crates that also build without the standard library. The compiler then proves that they reach no
 /// clock, disk or network.
-const WITHOUT_STD: &[&str] = &["machine", "raft", "estimators", "kerberos", "protocols"];
+const WITHOUT_STD: &[&str] = &["machine", "raft", "estimators", "kerberos", "protocols", "guard"];
 /// The crates that cannot take the workspace's lints, because they forbid `unsafe`.
 const WITH_OWN_LINTS: &[&str] = &["lrpc", "site", "synod"];
 /// The only files that may have `unsafe`.

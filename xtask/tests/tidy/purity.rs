@@ -13,6 +13,8 @@ const PURE: &[&str] = &[
     "lib/estimators/src/",
     "lib/protocols/src/",
     "lib/kerberos/src/",
+    "lib/guard/src/",
+    "lib/replicated/src/member/",
     "lab/ntp/src/machine/",
     "database/database/src/",
     "lab/available/src/",

@@ -2,6 +2,7 @@
 
 mod effects;
 
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::fmt::Debug;
 use core::hash::Hash;
@@ -58,6 +59,12 @@ pub trait Machine {
 
     /// Shows the state to people: names and values, the most important first.
     fn inspect(&self, view: &mut View);
+
+    /// The members of the group, if they must be the same at every node and every start. A driver
+    /// can then refuse another list.
+    fn fixed_members(&self) -> Option<BTreeSet<NodeId>> {
+        None
+    }
 
     /// Whether a message only keeps things running, as a heartbeat and its answer do. Diagrams fold
     /// such messages first; see [`Weight`](crate::Weight).

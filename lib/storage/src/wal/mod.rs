@@ -122,35 +122,35 @@ pub mod exercise;
 pub mod format;
 pub mod scan;
 
-#[cfg(feature = "disk")]
+#[cfg(feature = "log")]
 mod buffer;
-#[cfg(feature = "disk")]
+#[cfg(feature = "log")]
 pub mod directory;
-#[cfg(feature = "disk")]
+#[cfg(feature = "log")]
 mod error;
-#[cfg(feature = "disk")]
+#[cfg(feature = "log")]
 mod extent;
-#[cfg(feature = "disk")]
+#[cfg(feature = "log")]
 mod log;
-#[cfg(feature = "disk")]
+#[cfg(feature = "log")]
 mod recovery;
-#[cfg(feature = "disk")]
+#[cfg(feature = "log")]
 mod remains;
-#[cfg(feature = "disk")]
+#[cfg(feature = "log")]
 mod segment_pool;
 
 pub use format::{LogId, RecordNumber};
 
-#[cfg(feature = "disk")]
+#[cfg(feature = "log")]
 pub use error::LogError;
-#[cfg(feature = "disk")]
+#[cfg(feature = "log")]
 #[doc(hidden)]
 pub use error::is_bad_sector;
-#[cfg(feature = "disk")]
+#[cfg(feature = "log")]
 pub use log::{CheckedLog, Log, LogOptions};
-#[cfg(feature = "disk")]
+#[cfg(feature = "log")]
 pub use recovery::{Recovered, TornTail};
-#[cfg(feature = "disk")]
+#[cfg(feature = "log")]
 pub use remains::{Remains, replace_damaged};
 
 pub use crate::Progress;

@@ -47,7 +47,7 @@
 //! # What is left out
 //!
 //! Changes of the members. Reads that bypass the log: a read is a command, or a look at
-//! [`Replicated::state`], which may be behind.
+//! [`Replicated::state`], which may be behind. The crate `synod-replicated` has both, on Raft.
 //!
 //! # Example
 //!
@@ -81,7 +81,8 @@
 
 mod consensus;
 mod describe;
-mod session;
+#[doc(hidden)]
+pub mod session;
 mod snapshots;
 mod types;
 
@@ -380,6 +381,10 @@ impl<L: Consensus, S: StateMachine> Machine for Replicated<L, S> {
         view.show("applied", self.replica.applied);
         view.show("waiting bytes", self.session.bytes());
         view.scope("log", |view| self.log.inspect(view));
+    }
+
+    fn fixed_members(&self) -> Option<BTreeSet<NodeId>> {
+        Some(self.members.clone())
     }
 
     fn is_routine_message(message: &Self::Message) -> bool {

@@ -1,4 +1,6 @@
-//! The commands that one run of a node has taken, until they are applied.
+//! The commands that one run of a node has taken, until they are applied. The crate
+//! `synod-replicated` shares this module, which is no part of the API.
+#![allow(missing_docs)]
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -21,7 +23,8 @@ const OPEN_MAX: usize = 2;
 const PAUSE_TICKS_MAX: u64 = 16;
 
 /// The value of a slot.
-pub(super) struct Batch<C> {
+#[derive(Debug)]
+pub struct Batch<C> {
     pub origin: NodeId,
     pub session: u64,
     /// Counts the batches of the session, from 0.
@@ -47,7 +50,7 @@ impl<C: DeserializeOwned> Batch<C> {
 }
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct Session {
+pub struct Session {
     origin: NodeId,
     id: u64,
     /// The encoded commands that are in no batch yet.

@@ -111,21 +111,33 @@ impl Assembly {
     }
 }
 
+/// The last snapshot that is complete among these pieces.
+fn assemble(pieces: Vec<Piece>) -> Option<Snapshot> {
+    let (mut assembly, mut latest) = (Assembly::default(), None);
+    for piece in pieces {
+        // A crash may have interrupted an earlier attempt to save the same snapshot.
+        if piece.offset == 0 {
+            assembly = Assembly::default();
+        }
+        if assembly.add(&piece) {
+            latest = assembly.finish(piece.total).or(latest);
+        }
+    }
+    latest
+}
+
+impl Piece {
+    /// The bytes of the last complete snapshot, for the migration to `synod-replicated`.
+    #[doc(hidden)]
+    pub fn assemble(pieces: Vec<Piece>) -> Option<Bytes> {
+        assemble(pieces).map(|snapshot| snapshot.bytes)
+    }
+}
+
 impl<L: Consensus, S: StateMachine> Replicated<L, S> {
     /// Adopts the last saved snapshot that is complete.
     pub(super) fn restore(&mut self, pieces: Vec<Piece>) {
-        let mut assembly = Assembly::default();
-        for piece in pieces {
-            // A crash may have interrupted an earlier attempt to save the same snapshot.
-            if piece.offset == 0 {
-                assembly = Assembly::default();
-            }
-            if assembly.add(&piece)
-                && let Some(snapshot) = assembly.finish(piece.total)
-            {
-                self.snapshots.latest = Some(snapshot);
-            }
-        }
+        self.snapshots.latest = assemble(pieces);
         if let Some(snapshot) = &self.snapshots.latest {
             self.replica =
                 snapshot.decode().expect("expected a saved state of this program; run the one that wrote it");

@@ -31,8 +31,8 @@
 //!   (LHA-Suspicion): `suspicion.rs`. A ping to a suspect carries the suspicion (Buddy System):
 //!   `probe.rs`. Each part can be switched off in [`Lifeguard`].
 //! - **Compare tables**: members exchange their whole tables when they join, and from time to time,
-//!   also with failed members. This repairs lost rumours and reunites a group after a partition. A
-//!   member that **leaves** announces it: `sync.rs`.
+//!   also with failed members and with a stranger that pings them. This repairs lost rumours and
+//!   reunites a group after a partition. A member that **leaves** announces it: `sync.rs`.
 //!
 //! `table.rs` is the list of members, `invariants.rs` the properties that must hold, `cost.rs` the
 //! formulas.
@@ -55,7 +55,8 @@
 //! Messages may be lost, delayed, duplicated and reordered at any rate. Clocks may drift as long as
 //! timeouts are still meaningful. The reserved incarnation is on stable storage. Without it a
 //! restarted member could announce something else under an old incarnation, and members would
-//! disagree for ever. Nodes are not malicious.
+//! disagree for ever. A member that draws a new id at each start needs no storage. Nodes are not
+//! malicious.
 //!
 //! # What it costs
 //!
@@ -172,6 +173,8 @@ pub struct Swim {
     gossiping: bool,
     /// No other member has sent its table yet.
     alone: bool,
+    /// Whether the table was sent to a stranger in this period.
+    has_met: bool,
     health: LocalHealth,
 }
 
@@ -215,8 +218,15 @@ impl Swim {
             rumours: Rumours::default(),
             gossiping: false,
             alone: true,
+            has_met: false,
             health,
         }
+    }
+
+    /// The member `me` with the default options, which knows nobody. It compares tables with each
+    /// stranger that pings it, or that its driver reports by `Input::Link`.
+    pub fn unacquainted(me: NodeId) -> Self {
+        Swim::new(me, Config::default(), Table::new([].into()), Vec::new())
     }
 
     /// Sets the metadata that the member announces first.
@@ -353,7 +363,9 @@ impl Machine for Swim {
             Input::Receive { from, message } if from != self.me => self.receive(from, message, cx, fx),
             Input::Fire(timer) => self.fire(timer, cx, fx),
             Input::Command { id, command } => self.command(id, command, fx),
-            // Connections do not matter here: pings may be datagrams.
+            // A member without seeds is told by its driver whom it has found.
+            Input::Link { peer, up: true } if self.seeds.is_empty() => self.meet(peer, fx),
+            // Otherwise connections do not matter: pings may be datagrams.
             Input::Receive { .. } | Input::Link { .. } => {}
             Input::Done(done) => match done {},
         }
@@ -408,6 +420,7 @@ impl Swim {
         match message {
             Message::Ping { probe, rumours } => {
                 self.on_rumours(rumours, cx, fx);
+                self.meet(from, fx);
                 let rumours = self.rumours_for(from, false);
                 fx.send(from, Message::Ack { probe, rumours });
             }
@@ -427,7 +440,10 @@ impl Swim {
 
     fn fire(&mut self, timer: Timer, cx: &Context<'_>, fx: &mut Fx) {
         match timer {
-            Timer::Period => self.begin_period(cx, fx),
+            Timer::Period => {
+                self.has_met = false;
+                self.begin_period(cx, fx);
+            }
             Timer::Direct => self.send_ping_requests(fx),
             Timer::Nack(relay) => self.on_nack_timer(relay, fx),
             Timer::Suspicion(node) => self.claim_failed(node, cx, fx),

@@ -39,6 +39,15 @@ impl Swim {
         }
     }
 
+    /// Compares tables with a node that this one does not know, as after a restart without seeds.
+    /// One such exchange in a period is enough, since it brings all members.
+    pub(super) fn meet(&mut self, node: NodeId, fx: &mut Fx) {
+        if self.phase == Phase::Member && !self.has_met && self.table.get(node).is_none() {
+            self.has_met = true;
+            self.send_table(node, true, fx);
+        }
+    }
+
     fn choose_seed(&mut self, fx: &mut Fx) -> Option<NodeId> {
         let seeds = self.seeds.iter().filter(|seed| **seed != self.me).count() as u32;
         if seeds == 0 {

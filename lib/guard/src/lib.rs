@@ -1,0 +1,303 @@
+//! The guard: a node is known by its disk and its group, not only by its id.
+//!
+//! # The problem
+//!
+//! Paxos, Raft and two-phase commit assume that a node remembers what it wrote. A volume that was
+//! not mounted, a restored backup or a cloned machine breaks that assumption, and the node cannot
+//! see it in its own data. It then votes as if it had promised nothing (Chandra, Griesemer and
+//! Redstone, "Paxos Made Live", 2007, section 5.1). Its peers can see it, if they keep notes.
+//!
+//! # The rules
+//!
+//! - **A disk has a random number, and so has each *life***, which is one start on that disk. A
+//!   node saves both in its [`Ledger`] before it greets anybody.
+//! - **Two nodes greet each other first.** A [`Greeting`] has the sender's disk and latest lives,
+//!   and its *sighting* of the receiver: the disk, the life and the length of the log that it last
+//!   saw there.
+//! - **A node takes messages only from a life that continues its sighting**, and only after it has
+//!   saved the new sighting.
+//! - **A node stops if a sighting of it does not fit its own past**: its disk is empty or an old
+//!   copy, or another disk has replaced it. If it cannot tell which of the two is wrong, the link
+//!   stays closed, and it stops only when most of the group contradicts it.
+//! - **Founding can be unanimous.** A node on an empty disk then takes no message until it has met
+//!   all members, so one intact member is enough to stop it.
+//! - **A machine that mends its own data can take over its id** on an empty or old disk. The disk
+//!   gets a higher *generation*, and a node with a lower one stops.
+//!
+//! # What is guaranteed
+//!
+//! A node never takes a message from a process that has lost what the node's saved sighting shows,
+//! unless that process has taken over. No node with its own, intact disk stops while most of its
+//! group has such disks. After a unanimous founding, no node takes a message from an empty disk.
+//!
+//! # What is assumed
+//!
+//! A peer that knows better is up and can be reached. Among peers that never saw what it has lost,
+//! an old copy passes. Nodes are not malicious.
+//!
+//! # What it costs
+//!
+//! One greeting each way and one write at each end, for each pair of lives that talk to each other.
+//! Each message carries its sender's life and the length of its log.
+//!
+//! # What is left out
+//!
+//! Sightings do not spread, so each node knows only the peers that it has met. A node that is
+//! refused does not recover by itself: how it can return depends on its machine.
+//!
+//! # Example
+//!
+//! ```
+//! use synod_guard::{Guard, Options, Refusal, Start};
+//! use synod_machine::NodeId;
+//!
+//! let [one, two] = [NodeId(1), NodeId(2)];
+//! let empty = |me, random| Guard::new(me, &Options::default(), None, Start::new(0, random, 0));
+//! let (mut first, second) = (empty(one, 11)?, empty(two, 22)?);
+//! first.meet(two, &second.greeting(one))?;
+//!
+//! let mut wiped = empty(two, 33)?;
+//! assert_eq!(wiped.meet(one, &first.greeting(two)), Err(Refusal::EmptyDisk(one)));
+//! # Ok::<(), Refusal>(())
+//! ```
+#![no_std]
+
+extern crate alloc;
+
+mod ledger;
+mod refusal;
+
+use alloc::collections::{BTreeMap, BTreeSet};
+
+use synod_machine::NodeId;
+
+pub use ledger::{Greeting, Ledger};
+pub use refusal::{Conflict, Refusal};
+
+use ledger::{Fit, Identity};
+
+/// This file, for programs that print the text above.
+pub const SOURCE: &str = include_str!("lib.rs");
+
+/// What a node's guard checks besides its disk.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Options {
+    /// The members, if they never change.
+    pub members: Option<BTreeSet<NodeId>>,
+    /// Whether a node on an empty disk must meet all `members` before it takes a message.
+    pub is_unanimous: bool,
+    /// Whether the machine mends a loss of its data, so that an empty or old disk may take over.
+    pub takes_over: bool,
+    /// Deliberate bugs, for tests only.
+    #[doc(hidden)]
+    pub flaws: Flaws,
+}
+
+synod_machine::flaws! {
+    /// Known bugs, which tests switch on to show that the checks find them.
+    #[doc(hidden)]
+    pub struct Flaws {
+        /// A node on an empty disk is taken for a new one, and votes as if it had promised nothing.
+        empty_disk_votes,
+        /// Only the disk is compared, so an old copy of it votes.
+        old_copy_votes,
+        /// A disk with data is trusted, even if it comes from another group.
+        foreign_disk_votes,
+        /// A node follows whoever spoke last, so a replaced node serves beside its replacement.
+        replaced_node_returns,
+        /// A node takes another list of members on its old data.
+        any_members,
+    }
+}
+
+/// The circumstances of a start.
+#[derive(Clone, Copy, Debug)]
+pub struct Start {
+    records: u64,
+    life: u64,
+    seconds: u64,
+}
+
+impl Start {
+    /// A start on a log with this many durable records, including forgotten ones. `life` is random.
+    /// `seconds` is the time since 1970, which orders replacements that do not know of each other.
+    pub fn new(records: u64, life: u64, seconds: u64) -> Start {
+        Start { records, life, seconds }
+    }
+}
+
+/// The result of a greeting.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Meeting {
+    /// The peer's life is admitted once the ledger is saved.
+    Accepted,
+    /// The peer has lost data or was replaced, which it learns from this node's greeting. An old
+    /// greeting that arrives late has this result too.
+    Outdated,
+    /// The two nodes contradict each other, and their link stays closed.
+    Conflict(Conflict),
+    /// This node has lost data, and has taken the next generation. It must greet the peer again.
+    TookOver,
+}
+
+/// The guard of one life of a node. Its driver saves [`Guard::unsaved`] after the start and after
+/// each meeting, and sends no greeting before the first of these is durable.
+#[derive(Clone, Debug)]
+pub struct Guard {
+    options: Options,
+    start: Start,
+    ledger: Ledger,
+    /// The revision of the ledger that is durable.
+    saved: u64,
+    /// The peers that this life has accepted, each with the revision that has their sighting.
+    met: BTreeMap<NodeId, u64>,
+    conflicts: BTreeMap<NodeId, Conflict>,
+    me: NodeId,
+}
+
+impl Guard {
+    /// The guard of the node `me`, with the ledger on its disk. A log without a ledger is trusted.
+    ///
+    /// # Errors
+    /// When the ledger has another list of members, or an earlier life was refused for good.
+    pub fn new(me: NodeId, options: &Options, ledger: Option<Ledger>, start: Start) -> Result<Guard, Refusal> {
+        let is_empty = start.records == 0;
+        let mut ledger = ledger.unwrap_or_else(|| {
+            let generation = if options.takes_over && is_empty { start.seconds } else { 0 };
+            Ledger::new(Identity::new(start.life, generation), is_empty)
+        });
+        if let Some(refusal) = ledger.refusal {
+            return Err(refusal);
+        }
+        if let (Some(saved), Some(given)) = (&ledger.own.members, &options.members)
+            && saved != given
+            && !ledger.is_new
+            && !options.flaws.any_members
+        {
+            return Err(Refusal::OtherMembers { saved: saved.clone(), given: given.clone() });
+        }
+        ledger.own.members = options.members.clone().or(ledger.own.members);
+        ledger.is_new &= options.members.as_ref().is_none_or(|members| members.len() > 1);
+        ledger.own.begin(start.life, start.records);
+        let (saved, (met, conflicts)) = (ledger.revision, Default::default());
+        ledger.revision += 1;
+        Ok(Guard { options: options.clone(), start, ledger, saved, met, conflicts, me })
+    }
+
+    /// The greeting for a peer.
+    pub fn greeting(&self, peer: NodeId) -> Greeting {
+        Greeting { sender: self.ledger.own.clone(), receiver: self.ledger.peers.get(&peer).copied() }
+    }
+
+    /// Takes the greeting of a peer.
+    ///
+    /// # Errors
+    /// When this node must stop. The driver saves the ledger first.
+    pub fn meet(&mut self, peer: NodeId, greeting: &Greeting) -> Result<Meeting, Refusal> {
+        let Greeting { sender, receiver } = greeting;
+        let Some(sighting) = sender.sighting() else { return Ok(Meeting::Outdated) };
+        let (own, flaws) = (&self.ledger.own, self.options.flaws);
+        let mine = receiver.map_or(Fit::Continues, |seen| own.fit(&seen, flaws));
+        let theirs = self.ledger.peers.get(&peer).map_or(Fit::Continues, |seen| sender.fit(seen, flaws));
+        let lists = own.members.as_ref().zip(sender.members.as_ref()).filter(|_| !flaws.any_members);
+        if let Some((_, list)) = lists.filter(|(own, list)| own != list) {
+            return self.conflict(peer, Conflict::Members(list.clone()));
+        }
+        match (mine, theirs) {
+            (Fit::Continues, Fit::Continues) => {}
+            // That peer stops when it gets this node's greeting, or this greeting is an old one.
+            (Fit::Continues, Fit::Old | Fit::Replaced) => return Ok(Meeting::Outdated),
+            (Fit::Continues, Fit::Other) => return self.conflict(peer, Conflict::TheirDisk),
+            // Each of the two knows the other by another disk, so they come from two groups.
+            (Fit::Other | Fit::Replaced, Fit::Other | Fit::Replaced) => {
+                return self.conflict(peer, Conflict::OwnDisk);
+            }
+            (Fit::Old | Fit::Replaced | Fit::Other, _) if self.may_take_over(peer, mine) => {
+                let generation = receiver.map_or(0, |seen| seen.generation).saturating_add(1);
+                self.ledger.own.take_over(self.start.life, generation.max(self.start.seconds));
+                self.ledger.revision += 1;
+                return Ok(Meeting::TookOver);
+            }
+            (Fit::Old, _) => return Err(self.refuse_for_good(Refusal::OldCopy(peer))),
+            (Fit::Replaced, _) => return Err(self.refuse_for_good(Refusal::Replaced(peer))),
+            (Fit::Other, _) if self.ledger.is_new => return Err(Refusal::EmptyDisk(peer)),
+            (Fit::Other, _) => return self.conflict(peer, Conflict::OwnDisk),
+        }
+        self.conflicts.remove(&peer);
+        if self.ledger.peers.get(&peer).is_none_or(|seen| !seen.is_of_life(&sighting)) {
+            self.ledger.peers.insert(peer, sighting);
+            self.ledger.revision += 1;
+            self.met.insert(peer, self.ledger.revision);
+        }
+        self.met.entry(peer).or_insert(self.saved);
+        if self.ledger.is_new && self.awaited().next().is_none() {
+            self.ledger.is_new = false;
+            self.ledger.revision += 1;
+            self.met.values_mut().for_each(|revision| *revision = self.ledger.revision);
+        }
+        Ok(Meeting::Accepted)
+    }
+
+    /// A node that the peer has accepted in this life was displaced by another, and must yield.
+    fn may_take_over(&self, peer: NodeId, fit: Fit) -> bool {
+        self.options.takes_over && !self.met.contains_key(&peer) && (fit == Fit::Old || self.ledger.is_new)
+    }
+
+    /// The next start fails too, even if the peer that knows is down by then.
+    fn refuse_for_good(&mut self, refusal: Refusal) -> Refusal {
+        self.ledger.refusal = Some(refusal.clone());
+        self.ledger.revision += 1;
+        self.met.clear();
+        refusal
+    }
+
+    fn conflict(&mut self, peer: NodeId, conflict: Conflict) -> Result<Meeting, Refusal> {
+        // Strangers with lists of their own have no say about this group.
+        if self.ledger.own.members.as_ref().is_none_or(|members| members.contains(&peer)) {
+            self.conflicts.insert(peer, conflict.clone());
+        }
+        let own = self.ledger.own.members.iter().flatten();
+        let group: BTreeSet<_> = own.chain(self.ledger.peers.keys()).chain(self.conflicts.keys()).collect();
+        let others = group.into_iter().filter(|node| **node != self.me).count();
+        let against = self.conflicts.values().filter(|conflict| **conflict != Conflict::TheirDisk).count();
+        // A node without a past has no reason to trust its own settings more than those of a peer.
+        if against * 2 > others + 1 || (self.ledger.is_new && self.ledger.peers.is_empty()) {
+            return Err(Refusal::Conflict(peer, conflict));
+        }
+        Ok(Meeting::Conflict(conflict))
+    }
+
+    /// Whether to take a message from this life of a peer.
+    pub fn admits(&self, peer: NodeId, life: u64) -> bool {
+        let is_saved = self.met.get(&peer).is_some_and(|revision| *revision <= self.saved);
+        is_saved && !self.ledger.is_new && self.ledger.peers.get(&peer).is_some_and(|seen| seen.life == life)
+    }
+
+    /// Notes the number of durable records that an admitted message states for its sender.
+    pub fn observe(&mut self, peer: NodeId, records: u64) {
+        if let Some(seen) = self.ledger.peers.get_mut(&peer).filter(|seen| seen.records < records) {
+            seen.records = records;
+            self.ledger.revision += 1;
+        }
+    }
+
+    /// The ledger, if it has changed since it was last saved. A change by [`Guard::observe`] may
+    /// wait for some seconds.
+    pub fn unsaved(&self) -> Option<&Ledger> {
+        (self.ledger.revision > self.saved).then_some(&self.ledger)
+    }
+
+    /// Notes that this ledger is durable.
+    pub fn saved(&mut self, ledger: &Ledger) {
+        self.saved = self.saved.max(ledger.revision);
+    }
+
+    /// The members that a unanimous founding still waits for.
+    pub fn awaited(&self) -> impl Iterator<Item = NodeId> {
+        let waits = self.options.is_unanimous && self.ledger.is_new && !self.options.flaws.empty_disk_votes;
+        let members = self.options.members.iter().flatten().copied();
+        members.filter(move |node| waits && *node != self.me && !self.ledger.peers.contains_key(node))
+    }
+}

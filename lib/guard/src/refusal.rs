@@ -1,0 +1,73 @@
+//! Why a node stops, or keeps a link closed.
+
+use alloc::collections::BTreeSet;
+use core::fmt;
+
+use serde::{Deserialize, Serialize};
+use synod_machine::NodeId;
+
+/// Why a node must stop. A node id is that of the peer that knows better.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Refusal {
+    /// The disk is empty, but the node has run before.
+    EmptyDisk(NodeId),
+    /// The disk lacks a part of what the node wrote, or a copy of it runs elsewhere.
+    OldCopy(NodeId),
+    /// Another disk has taken over the node's id.
+    Replaced(NodeId),
+    /// Most of the group contradicts the node, or the first peer that a new node meets does.
+    Conflict(NodeId, Conflict),
+    /// The data was written with another list of members.
+    OtherMembers {
+        /// The list in the data.
+        saved: BTreeSet<NodeId>,
+        /// The list of this start.
+        given: BTreeSet<NodeId>,
+    },
+}
+
+/// Why the link to a peer is closed.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Conflict {
+    /// The peer knows this node by another disk.
+    OwnDisk,
+    /// This node knows the peer by another disk.
+    TheirDisk,
+    /// The peer has this other list of members.
+    Members(BTreeSet<NodeId>),
+}
+
+impl fmt::Display for Refusal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::EmptyDisk(peer) => write!(
+                f,
+                "its data directory is empty, but {peer} has met this node with data; start it on that \
+                 directory, or replace it with a new member"
+            ),
+            Self::OldCopy(peer) => write!(
+                f,
+                "its data directory is an old copy, or a copy of it runs elsewhere: {peer} has seen newer \
+                 data; start it on the newest directory, or replace it with a new member"
+            ),
+            Self::Replaced(peer) => {
+                write!(f, "another node has replaced it, as {peer} reports; delete its data directory")
+            }
+            Self::Conflict(peer, Conflict::Members(list)) => {
+                write!(f, "{peer} has the members {list:?}; give all nodes the same list")
+            }
+            Self::Conflict(peer, _) => write!(
+                f,
+                "its data directory belongs to another group: {peer} knows this node by another one; start \
+                 it on its own directory"
+            ),
+            Self::OtherMembers { saved, given } => {
+                write!(f, "expected the members {saved:?}, found {given:?}; start it with the same list")
+            }
+        }
+    }
+}
+
+impl core::error::Error for Refusal {}

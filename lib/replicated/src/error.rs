@@ -1,0 +1,76 @@
+//! Why a request has failed, and what is wrong with a node.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use synod_protocols::consensus::replicated;
+
+/// Why a node has not started, or a request has no result.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, thiserror::Error)]
+#[non_exhaustive]
+pub enum Error {
+    /// The settings or the data directory cannot be used.
+    #[error("{0}")]
+    Start(String),
+    /// The request was not taken, or its output is lost.
+    #[error(transparent)]
+    Request(#[from] replicated::Error),
+    /// No result has arrived within this time. The request may still take effect.
+    #[error("no result within {0:?}{causes}", causes = causes(.1))]
+    TimedOut(Duration, Vec<Problem>),
+    /// The group has no member of this number, or it has no vote yet.
+    #[error("the group has no such member: {0}")]
+    NoSuchMember(u32),
+    /// The change has not happened in time. It may still happen.
+    #[error("the change was not made in time; it needs a leader, and a majority of the members that remain")]
+    NotChanged,
+    /// The node has ended for this reason. The request may have taken effect.
+    #[error("the node has stopped: {0}")]
+    Stopped(String),
+}
+
+fn causes(problems: &[Problem]) -> String {
+    problems.iter().map(|problem| format!("; {problem}")).collect()
+}
+
+/// Something that the operator of a node should know. Its text says what to check.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, thiserror::Error)]
+#[non_exhaustive]
+pub enum Problem {
+    /// The node has no data, and no member of a group has answered.
+    #[error("this node has no data, and no member of a group answers; check the seeds")]
+    NoGroup,
+    /// The node has no data, and these founders have not answered or disagree.
+    #[error(
+        "this node has no data and finds no group; a new one needs exactly one node for each of the \
+         founders {0:?}, with the same number of founders"
+    )]
+    Founding(BTreeSet<u32>),
+    /// The node has found its group, but has no vote yet.
+    #[error(
+        "this node is joining; that needs a majority of the members, and no other running node with its \
+         number"
+    )]
+    Joining,
+    /// The node knows of no leader.
+    #[error("there is no leader; check that a majority of the members runs")]
+    NoLeader,
+    /// The leader, which this node is, does not hear from this member.
+    #[error("member {0} does not answer")]
+    Silent(u32),
+    /// A node with this number has answered for another group of the same name.
+    #[error("a node with the number {0} belongs to another group; check its data directory")]
+    Foreign(u32),
+    /// After the same commands, these members have another state than this node.
+    #[error(
+        "the state differs from that of the members {0:?}: `apply` depends on more than the state and the \
+         command, or the nodes have different programs"
+    )]
+    Diverged(BTreeSet<u32>),
+    /// The last snapshot could not be written or received. The log grows meanwhile.
+    #[error("cannot save a snapshot: {0}")]
+    Snapshot(String),
+    /// A problem of the disk or the links. The leading digits of a node's id are its number.
+    #[error("{0}")]
+    Runtime(synod_run::Warning),
+}

@@ -1,0 +1,196 @@
+//! The jobs for the replica, and the reads that wait for it.
+//!
+//! The replica has few jobs at a time. The runtime takes no messages while many are open, so a long
+//! snapshot would otherwise cause an election.
+
+use std::collections::VecDeque;
+use std::mem::take;
+
+use synod_machine::{Input, RequestId};
+use synod_protocols::consensus::raft::{self, Entry, Index, Payload, SnapshotMeta};
+use synod_protocols::consensus::replicated;
+
+use super::{Done, Fx, Job, Member, Saved};
+use crate::{Error, StateMachine};
+
+const JOBS_MAX: usize = 2;
+const JOB_BYTES_MAX: usize = 4 << 20;
+/// A node takes no entries while more bytes wait for its replica.
+const BACKLOG_BYTES_MAX: usize = 32 << 20;
+/// What an entry takes in memory beside its bytes.
+const ENTRY_BYTES: u64 = 128;
+/// A snapshot is due when the log has grown by this part of the last one. The log is in memory.
+const LOG_SHARE: u64 = 4;
+const READS_MAX: usize = 65_536;
+
+/// The committed entries that the replica has not applied yet.
+#[derive(Default)]
+pub(super) struct Backlog {
+    entries: VecDeque<Entry>,
+    bytes: usize,
+    jobs: usize,
+    /// The last entry that was given to the replica, and the last that it has applied.
+    given: Index,
+    applied: Index,
+    /// The bytes that were given since the last snapshot began, and the size of that one.
+    logged_bytes: u64,
+    pub snapshot_bytes: u64,
+    is_saving: bool,
+    /// Why the last snapshot was not saved.
+    pub failure: Option<String>,
+}
+
+impl Backlog {
+    /// The state includes this index, which no entry in the backlog follows yet.
+    pub(super) fn begin_at(&mut self, index: Index) {
+        self.entries.clear();
+        (self.bytes, self.logged_bytes, self.given, self.applied) = (0, 0, index, index);
+    }
+
+    pub(super) fn take(&mut self, event: raft::Event) {
+        match event {
+            raft::Event::Committed(entries) => {
+                self.bytes += entries.iter().map(Entry::bytes).sum::<usize>();
+                self.entries.extend(entries);
+            }
+            raft::Event::Restored(point) => self.begin_at(point.index),
+            _ => {}
+        }
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.bytes > BACKLOG_BYTES_MAX
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.entries.is_empty() && !self.is_saving
+    }
+
+    fn next_job(&mut self) -> Vec<Entry> {
+        let (mut entries, mut bytes) = (Vec::new(), 0);
+        while let Some(entry) = self.entries.pop_front_if(|_| bytes < JOB_BYTES_MAX) {
+            (self.given, bytes) = (entry.index, bytes + entry.bytes());
+            entries.push(entry);
+        }
+        self.bytes -= bytes;
+        self.logged_bytes += bytes as u64 + entries.len() as u64 * ENTRY_BYTES;
+        self.jobs += 1;
+        entries
+    }
+}
+
+/// All reads that have gathered share one read index.
+#[derive(Default)]
+pub(super) struct Reads {
+    waiting: Vec<RequestId>,
+    /// The reads whose index Raft was asked for, and the number of such questions.
+    asked: Vec<RequestId>,
+    questions: u64,
+    indexed: VecDeque<(Index, Vec<RequestId>)>,
+    count: usize,
+    /// Whether Raft has refused a question, so that the next waits for a tick or a new leader.
+    pub is_paused: bool,
+}
+
+impl Reads {
+    pub(super) fn take(&mut self, id: RequestId) -> Result<(), Error> {
+        if self.count >= READS_MAX {
+            return Err(replicated::Error::Overloaded.into());
+        }
+        self.count += 1;
+        self.waiting.push(id);
+        Ok(())
+    }
+
+    /// The id of the next question, if one is due.
+    pub(super) fn due(&mut self) -> Option<RequestId> {
+        (self.asked.is_empty() && !self.waiting.is_empty() && !self.is_paused).then(|| {
+            (self.asked, self.questions) = (take(&mut self.waiting), self.questions + 1);
+            RequestId(self.questions)
+        })
+    }
+
+    pub(super) fn answered(&mut self, id: RequestId, reply: &raft::Reply) {
+        assert_eq!(id.0, self.questions, "expected the answer to the last question for a read index");
+        if let raft::Reply::ReadAt(index) = reply {
+            self.indexed.push_back((*index, take(&mut self.asked)));
+        } else {
+            self.waiting.append(&mut self.asked);
+            self.is_paused = true;
+        }
+    }
+
+    pub(super) fn drain(&mut self) -> Vec<RequestId> {
+        let Reads { waiting, asked, indexed, .. } = take(self);
+        waiting.into_iter().chain(asked).chain(indexed.into_iter().flat_map(|(_, ids)| ids)).collect()
+    }
+}
+
+/// Whether the replicas are compared after this entry.
+pub(super) fn is_mark(entry: &Entry) -> bool {
+    matches!(&entry.payload, Payload::Command(bytes) if bytes.is_empty())
+}
+
+impl<S: StateMachine> Member<S> {
+    /// Gives the replica its next jobs, and answers the reads that it has caught up with.
+    pub(super) fn give_jobs(&mut self, fx: &mut Fx<'_, S>) {
+        let (backlog, Some(raft)) = (&mut self.backlog, &self.raft) else { return };
+        while backlog.jobs < JOBS_MAX && !backlog.entries.is_empty() {
+            let entries = backlog.next_job();
+            // A digest takes long, and only the latest one is compared.
+            let mark = entries.iter().rfind(|entry| is_mark(entry));
+            let mark = mark.filter(|_| !backlog.entries.iter().any(is_mark)).map(|entry| entry.index);
+            self.comparison.is_due = !entries.last().is_some_and(is_mark);
+            fx.work(Job::Apply(entries, mark));
+        }
+        let least = self.settings.snapshot_after_bytes.max(backlog.snapshot_bytes / LOG_SHARE);
+        if backlog.logged_bytes > least && !backlog.is_saving {
+            let (index, log) = (backlog.given, raft.log());
+            let term = log.term(index).expect("expected that the log begins before the last applied entry");
+            (backlog.logged_bytes, backlog.is_saving) = (0, true);
+            fx.work(Job::Save(SnapshotMeta { index, term, configuration: log.configuration_at(index).clone() }));
+        }
+        while let Some((_, ids)) = self.reads.indexed.pop_front_if(|(index, _)| *index <= backlog.applied) {
+            self.reads.count -= ids.len();
+            ids.into_iter().for_each(|id| fx.reply(id, Ok(None)));
+        }
+    }
+
+    pub(super) fn on_done(&mut self, done: Done<S::Output>, fx: &mut Fx<'_, S>) {
+        let (backlog, session) = (&mut self.backlog, self.session.id());
+        match done {
+            Done::Loaded(Ok(saved)) => {
+                backlog.snapshot_bytes = saved.as_ref().map_or(0, |Saved(_, bytes)| *bytes);
+                self.loaded = Some(saved.map(|Saved(point, _)| point));
+                fx.emit(Ok(()));
+            }
+            Done::Loaded(Err(reason)) => {
+                self.end(&reason, fx);
+                fx.emit(Err(reason));
+            }
+            Done::Applied { index, outputs, digest } => {
+                (backlog.jobs, backlog.applied) = (backlog.jobs - 1, backlog.applied.max(index));
+                for (number, outputs) in outputs {
+                    let replies = self.session.finish(session, number).into_iter().zip(outputs);
+                    replies.for_each(|(id, output)| fx.reply(id, Ok(Some(output))));
+                }
+                digest.into_iter().for_each(|(index, digest)| self.comparison.note(None, index, digest));
+            }
+            Done::Saved(saved) => {
+                (backlog.is_saving, backlog.failure) = (false, saved.clone().err());
+                let Ok(Saved(point, bytes)) = saved else { return };
+                fx.note("replicated.snapshots_taken", 1);
+                backlog.snapshot_bytes = bytes;
+                self.command_raft(raft::Command::Compact(point));
+            }
+            Done::Received(Ok((Saved(_, bytes), batches))) => {
+                (backlog.snapshot_bytes, backlog.failure) = (bytes, None);
+                let lost = batches.checked_sub(1).map(|last| self.session.finish(session, last));
+                let error = Error::from(replicated::Error::OutputLost);
+                lost.into_iter().flatten().for_each(|id| fx.reply(id, Err(error.clone())));
+            }
+            Done::Received(Err(reason)) => backlog.failure = Some(reason),
+            Done::Raft(done) => self.inputs.push_back(Input::Done(done)),
+        }
+    }
+}

@@ -1,0 +1,185 @@
+//! Adding, replacing and removing members, and handing over the leadership.
+//!
+//! The leader adds a node that asks as a learner. When the learner has caught up, it becomes a voter
+//! in the place of any other with its number. All requests are repeated until their effect is seen.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use synod_machine::{Mono, NodeId, RequestId};
+use synod_protocols::consensus::raft::{self, Configuration, Index, Raft};
+use synod_protocols::consensus::replicated;
+
+use super::{Body, Change, Fx, Member, number};
+use crate::{Error, StateMachine};
+
+const REQUESTS_MAX: usize = 64;
+
+#[derive(Default)]
+pub(super) struct Changes {
+    requests: Vec<Request>,
+    /// The commit index at the last tick. A learner that has it has caught up.
+    commit: Index,
+    /// The members that did not answer this node at the last tick, if it led.
+    pub silent: BTreeSet<NodeId>,
+}
+
+struct Request {
+    id: RequestId,
+    change: Change,
+    number: u32,
+    /// The ids with that number. A later node with the number is not meant.
+    targets: Vec<NodeId>,
+    deadline: Mono,
+}
+
+impl Changes {
+    pub(super) fn drain(&mut self) -> impl Iterator<Item = RequestId> {
+        self.requests.drain(..).map(|request| request.id)
+    }
+}
+
+impl<S: StateMachine> Member<S> {
+    fn as_leader(&self) -> Option<&Raft> {
+        self.raft.as_ref().filter(|raft| raft.is_established())
+    }
+
+    /// Whether this node leads, and the member has answered lately.
+    fn is_up(&self, now: Mono, member: NodeId) -> bool {
+        let progress = self.as_leader().and_then(|raft| raft.progress()?.get(&member));
+        member == self.me || progress.is_some_and(|it| now.since(it.heard) < self.settings.election_timeout)
+    }
+
+    /// Whether another member with this node's number runs. It is not replaced then.
+    fn has_twin(&self, now: Mono, node: NodeId, members: &Configuration) -> bool {
+        members.members().any(|other| other != node && number(other) == number(node) && self.is_up(now, other))
+    }
+
+    /// A change that leaves no majority up would stop the group.
+    fn configure(&mut self, now: Mono, voters: BTreeSet<NodeId>, learners: BTreeSet<NodeId>) {
+        if voters.iter().filter(|voter| self.is_up(now, **voter)).count() * 2 > voters.len() {
+            self.command_raft(raft::Command::Configure { voters, learners });
+        }
+    }
+
+    pub(super) fn admit(&mut self, now: Mono, node: NodeId) {
+        let Some(mut members) = self.as_leader().map(|raft| raft.configuration().clone()) else { return };
+        if !members.members().any(|member| member == node) && !self.has_twin(now, node, &members) {
+            members.learners.retain(|learner| number(*learner) != number(node));
+            members.learners.insert(node);
+            self.configure(now, members.voters, members.learners);
+        }
+    }
+
+    fn promote(&mut self, now: Mono) {
+        let Some((raft, progress)) = self.as_leader().and_then(|raft| Some((raft, raft.progress()?))) else {
+            return;
+        };
+        let (mut members, least) = (raft.configuration().clone(), self.changes.commit.max(Index(1)));
+        let has_caught_up = |learner: &NodeId| {
+            let has_entries = progress.get(learner).is_some_and(|progress| progress.matched >= least);
+            has_entries && self.is_up(now, *learner) && !self.has_twin(now, *learner, &members)
+        };
+        let Some(learner) = members.learners.iter().copied().find(has_caught_up) else { return };
+        members.learners.remove(&learner);
+        members.voters.retain(|voter| number(*voter) != number(learner));
+        members.voters.insert(learner);
+        self.configure(now, members.voters, members.learners);
+    }
+
+    /// Carries out a request, if this node leads.
+    pub(super) fn make_change(&mut self, now: Mono, change: Change, target: NodeId) {
+        let Some(mut members) = self.as_leader().map(|raft| raft.configuration().clone()) else { return };
+        match change {
+            Change::Remove if members.voters.remove(&target) | members.learners.remove(&target) => {
+                self.configure(now, members.voters, members.learners);
+            }
+            // No command is taken during a transfer, so one that must fail is not begun.
+            Change::Lead if self.is_up(now, target) => self.command_raft(raft::Command::Transfer(target)),
+            _ => {}
+        }
+    }
+
+    pub(super) fn take_change(
+        &mut self,
+        now: Mono,
+        id: RequestId,
+        (change, number, limit): (Change, u32, Duration),
+        fx: &mut Fx<'_, S>,
+    ) -> Result<(), Error> {
+        let members = self.members().filter(|_| self.is_ready).ok_or(Error::NotChanged)?;
+        let is_meant = |id: &NodeId| super::number(*id) == number && (change != Change::Lead || members.is_voter(*id));
+        let targets: Vec<NodeId> = members.members().filter(is_meant).collect();
+        if targets.is_empty() {
+            return Err(Error::NoSuchMember(number));
+        }
+        if self.changes.requests.len() >= REQUESTS_MAX {
+            return Err(replicated::Error::Overloaded.into());
+        }
+        self.request(now, change, &targets, fx);
+        self.changes.requests.push(Request { id, change, number, targets, deadline: now + limit });
+        Ok(())
+    }
+
+    fn request(&mut self, now: Mono, change: Change, targets: &[NodeId], fx: &mut Fx<'_, S>) {
+        for target in targets {
+            match self.leader {
+                Some(leader) if leader == self.me => self.make_change(now, change, *target),
+                Some(leader) => self.send(leader, Body::Change(change, *target), fx),
+                None => {}
+            }
+        }
+    }
+
+    pub(super) fn tick_changes(&mut self, now: Mono, fx: &mut Fx<'_, S>) {
+        self.promote(now);
+        let led = self.as_leader().into_iter().flat_map(|raft| raft.configuration().members());
+        self.changes.silent = led.filter(|member| !self.is_up(now, *member)).collect();
+        self.changes.commit = self.raft.as_ref().map_or(Index(0), Raft::commit);
+        for request in std::mem::take(&mut self.changes.requests) {
+            if now > request.deadline {
+                fx.reply(request.id, Err(Error::NotChanged));
+            } else {
+                self.request(now, request.change, &request.targets, fx);
+                self.changes.requests.push(request);
+            }
+        }
+    }
+
+    /// Acts on the own committed configuration and leader.
+    pub(super) fn follow_members(&mut self, fx: &mut Fx<'_, S>) {
+        let (Some(raft), Some(charter)) = (&self.raft, &mut self.charter) else { return };
+        let (commit, members) = (raft.commit(), raft.log().configuration_at(raft.commit()));
+        let is_member = members.members().any(|member| member == self.me);
+        self.is_ready |= !members.is_joint() && members.is_voter(self.me);
+        if is_member && charter.joined.is_none() {
+            charter.joined = Some(commit);
+            return self.save_charter(fx);
+        }
+        let has_led = |request: &mut Request| {
+            request.change == Change::Lead && raft.leader().map(number) == Some(request.number)
+        };
+        self.changes.requests.extract_if(.., has_led).for_each(|request| fx.reply(request.id, Ok(None)));
+        if !is_member || !self.changes.requests.is_empty() {
+            self.check_membership(commit, &members.clone(), fx);
+        }
+    }
+
+    /// Acts on a configuration that is committed at this index, here or at a peer.
+    pub(super) fn check_membership(&mut self, commit: Index, members: &Configuration, fx: &mut Fx<'_, S>) {
+        // A peer that lags may not know of a member yet.
+        if self.raft.as_ref().is_none_or(|raft| commit < raft.commit()) {
+            return;
+        }
+        let is_done = |request: &mut Request| {
+            request.change == Change::Remove && !members.members().any(|id| request.targets.contains(&id))
+        };
+        self.changes.requests.extract_if(.., is_done).for_each(|request| fx.reply(request.id, Ok(None)));
+        let has_joined = self.charter.as_ref().and_then(|it| it.joined).is_some_and(|joined| joined <= commit);
+        if has_joined && !members.members().any(|member| member == self.me) {
+            let is_replaced = members.members().any(|member| number(member) == number(self.me));
+            let cause = if is_replaced { "another node has replaced it" } else { "it was removed from its group" };
+            self.end(&format!("{cause}; it can join again on an empty directory"), fx);
+        }
+    }
+}

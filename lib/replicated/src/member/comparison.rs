@@ -1,0 +1,71 @@
+//! The comparison of the replicas.
+//!
+//! The leader puts a *mark* into the log, which is an empty command. Each replica takes a digest of
+//! its state there, and the members send each other their latest one.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use bytes::Bytes;
+use synod_machine::{Mono, NodeId};
+use synod_protocols::consensus::raft::Index;
+
+use super::{Body, Fx, Member, number};
+use crate::{Problem, StateMachine};
+
+/// The time between two marks. A digest reads the whole state, so a large one gets more.
+const PAUSE_MIN: Duration = Duration::from_secs(5);
+const PAUSE_PER_BYTE: Duration = Duration::from_micros(1);
+const SEND_EVERY: Duration = Duration::from_secs(1);
+
+#[derive(Default)]
+pub(super) struct Comparison {
+    /// Whether entries follow the last mark.
+    pub is_due: bool,
+    marked: Mono,
+    sent: Mono,
+    own: Option<(Index, u64)>,
+    peers: BTreeMap<NodeId, (Index, u64)>,
+    /// The peers whose state differed at the last mark that both have reached.
+    differing: BTreeSet<NodeId>,
+}
+
+impl Comparison {
+    /// Notes the digest of a peer, or the own.
+    pub(super) fn note(&mut self, peer: Option<NodeId>, index: Index, digest: u64) {
+        match peer {
+            Some(peer) => drop(self.peers.insert(peer, (index, digest))),
+            None => self.own = Some((index, digest)),
+        }
+        let Some((index, own)) = self.own else { return };
+        for (peer, (_, digest)) in self.peers.iter().filter(|(_, (at, _))| *at == index) {
+            if *digest == own { self.differing.remove(peer) } else { self.differing.insert(*peer) };
+        }
+    }
+}
+
+impl<S: StateMachine> Member<S> {
+    pub(super) fn divergence(&self) -> Option<Problem> {
+        let differing: BTreeSet<u32> = self.comparison.differing.iter().copied().map(number).collect();
+        (!differing.is_empty()).then_some(Problem::Diverged(differing))
+    }
+
+    pub(super) fn tick_comparison(&mut self, now: Mono, fx: &mut Fx<'_, S>) {
+        let members: BTreeSet<NodeId> = self.members().into_iter().flat_map(|it| it.members()).collect();
+        let comparison = &mut self.comparison;
+        comparison.peers.retain(|peer, _| members.contains(peer));
+        comparison.differing.retain(|peer| members.contains(peer));
+        let pause = PAUSE_MIN.max(PAUSE_PER_BYTE.mul_f64(self.backlog.snapshot_bytes as f64));
+        if self.leader == Some(self.me) && comparison.is_due && now.since(comparison.marked) >= pause {
+            comparison.marked = now;
+            self.propose(Bytes::new());
+        }
+        if let Some((index, digest)) = self.comparison.own
+            && now.since(self.comparison.sent) >= SEND_EVERY
+        {
+            self.comparison.sent = now;
+            let others = members.into_iter().filter(|member| *member != self.me);
+            others.for_each(|member| self.send(member, Body::Digest(index, digest), fx));
+        }
+    }
+}

@@ -1,0 +1,190 @@
+//! How a node finds its group, and how a group begins.
+//!
+//! A node without data asks the nodes that its driver has found. If one of them has a group, the
+//! node adopts that group's founding. Only if all founders say that they have none does the first of
+//! them found one. So a founder that has lost its disk joins its old group again.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use synod_machine::{Mono, NodeId};
+use synod_protocols::consensus::raft::Index;
+
+use super::{Charter, Founding, Fx, Member, Message, View, Write, number};
+use crate::StateMachine;
+
+/// A contact is dropped after this silence. The runtime asks each seed every two seconds.
+const SILENCE_MAX: Duration = Duration::from_secs(5);
+/// A founder's word that it has no group counts for this long.
+const SEEKING_LASTS: Duration = Duration::from_secs(1);
+/// A node listens for this long before it founds a group alone, or believes that it is in the wrong
+/// one. Each node that has it as a seed has asked by then.
+const LISTENING: Duration = Duration::from_millis(2500);
+const CONTACTS_MAX: usize = 256;
+
+/// A node that was heard lately.
+pub(super) struct Contact {
+    first: Mono,
+    last: Mono,
+    /// Whether the driver has found it. Otherwise it has spoken first, or was asked as a member.
+    is_seed: bool,
+    standing: Option<(Mono, Standing)>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Standing {
+    Seeking { founders: u32 },
+    Within { origin: u64 },
+}
+
+impl<S: StateMachine> Member<S> {
+    fn contact(&mut self, now: Mono, node: NodeId) -> Option<&mut Contact> {
+        let has_room = self.contacts.len() < CONTACTS_MAX || self.contacts.contains_key(&node);
+        let new = Contact { first: now, last: now, is_seed: false, standing: None };
+        let contact = (has_room && node != self.me).then(|| self.contacts.entry(node).or_insert(new))?;
+        contact.last = now;
+        Some(contact)
+    }
+
+    pub(super) fn on_link(&mut self, now: Mono, peer: NodeId, fx: &mut Fx<'_, S>) {
+        if let Some(contact) = self.contact(now, peer) {
+            contact.is_seed = true;
+            self.introduce(peer, fx);
+        }
+    }
+
+    fn introduce(&self, to: NodeId, fx: &mut Fx<'_, S>) {
+        let message = match &self.charter {
+            None => Message::Seeking { founders: self.settings.founders },
+            Some(Charter { founding, joined }) => {
+                Message::Hello { origin: founding.origin, is_joining: joined.is_none() }
+            }
+        };
+        fx.hold(self.charter_ticket, |fx| fx.send(to, message));
+    }
+
+    pub(super) fn on_introduction(&mut self, now: Mono, from: NodeId, message: Message, fx: &mut Fx<'_, S>) {
+        let standing = match &message {
+            Message::Seeking { founders } => Standing::Seeking { founders: *founders },
+            Message::Hello { origin, .. }
+            | Message::Within(origin, _)
+            | Message::View(View { founding: Founding { origin, .. }, .. }) => {
+                Standing::Within { origin: *origin }
+            }
+        };
+        let Some(contact) = self.contact(now, from) else { return };
+        // A node never leaves its group, so a later `Seeking` is a message that was overtaken.
+        if !matches!(contact.standing, Some((_, Standing::Within { .. }))) {
+            contact.standing = Some((now, standing));
+        }
+        match message {
+            Message::View(view) => return self.on_view(now, view, fx),
+            Message::Hello { origin, is_joining: true } if self.origin() == Some(origin) => self.admit(now, from),
+            _ => {}
+        }
+        match (self.view(), standing) {
+            (Some(view), _) => fx.hold(self.charter_ticket, |fx| fx.send(from, Message::View(view))),
+            (None, Standing::Seeking { .. }) => self.try_to_found(now, fx),
+            (None, Standing::Within { .. }) => {}
+        }
+    }
+
+    fn view(&self) -> Option<View> {
+        let (founding, commit) = (self.charter.as_ref()?.founding.clone(), self.raft.as_ref()?.commit());
+        Some(View { founding, commit, members: self.members()?.clone(), leader: self.leader })
+    }
+
+    fn on_view(&mut self, now: Mono, view: View, fx: &mut Fx<'_, S>) {
+        if self.charter.is_none() {
+            self.adopt(view.founding.clone(), fx);
+        }
+        if self.origin() != Some(view.founding.origin) {
+            return;
+        }
+        if let Some(leader) = view.leader.filter(|_| !self.is_ready) {
+            self.contact(now, leader);
+        }
+        self.check_membership(view.commit, &view.members, fx);
+    }
+
+    pub(super) fn adopt(&mut self, founding: Founding, fx: &mut Fx<'_, S>) {
+        let joined = founding.founders.contains(&self.me).then_some(Index(0));
+        self.charter = Some(Charter { founding, joined });
+        self.save_charter(fx);
+    }
+
+    pub(super) fn save_charter(&mut self, fx: &mut Fx<'_, S>) {
+        if let Some(charter) = &self.charter {
+            self.charter_ticket = fx.write(Write::Charter(charter.clone()));
+        }
+    }
+
+    /// The nodes that would found the same group, by their numbers. This node is among them.
+    fn seekers(&self) -> BTreeMap<u32, Vec<(NodeId, Mono)>> {
+        let (wanted, mut seekers) = (self.settings.founders, BTreeMap::<_, Vec<_>>::new());
+        for (id, contact) in &self.contacts {
+            if let Some((at, Standing::Seeking { founders })) = contact.standing
+                && founders == wanted
+            {
+                seekers.entry(number(*id)).or_default().push((*id, at));
+            }
+        }
+        seekers
+    }
+
+    /// The other founders that are not there exactly once. `None` if this node is no founder.
+    pub(super) fn missing_founders(&self) -> Option<BTreeSet<u32>> {
+        let (seekers, own) = (self.seekers(), number(self.me));
+        let is_missing = |founder: &u32| seekers.get(founder).map_or(0, Vec::len) != usize::from(*founder != own);
+        (own <= self.settings.founders).then(|| (1..=self.settings.founders).filter(is_missing).collect())
+    }
+
+    fn try_to_found(&mut self, now: Mono, fx: &mut Fx<'_, S>) {
+        let has_listened = self.settings.founders > 1 || now.since_start() >= LISTENING;
+        let is_complete = self.missing_founders().is_some_and(|missing| missing.is_empty());
+        let is_first = self.charter.is_none() && number(self.me) == 1;
+        if !is_first || !has_listened || !is_complete || self.foreigners().next().is_some() {
+            return;
+        }
+        let mut others = self.seekers();
+        others.retain(|founder, _| *founder <= self.settings.founders);
+        if others.values().flatten().all(|(_, at)| now.since(*at) <= SEEKING_LASTS) {
+            let founders = others.into_values().flatten().map(|(id, _)| id).chain([self.me]).collect();
+            self.adopt(Founding { origin: fx.entropy(), founders }, fx);
+            fx.note("replicated.founded", 1);
+        }
+    }
+
+    /// The contacts that are in another group than this node, each with its origin.
+    pub(super) fn foreigners(&self) -> impl Iterator<Item = (NodeId, u64)> {
+        self.contacts.iter().filter_map(|(id, contact)| match contact.standing {
+            Some((_, Standing::Within { origin })) if self.origin() != Some(origin) => Some((*id, origin)),
+            _ => None,
+        })
+    }
+
+    /// Whether several nodes of one other group have been heard for a while, and fewer seeds are in
+    /// the own. A single foreign node may itself be the one that is wrong.
+    fn is_outnumbered(&self, now: Mono) -> bool {
+        let is_friend = |contact: &&Contact| match contact.standing {
+            Some((_, Standing::Within { origin })) => contact.is_seed && self.origin() == Some(origin),
+            _ => false,
+        };
+        let friends = self.contacts.values().filter(is_friend).count();
+        let lasting = || self.foreigners().filter(|(id, _)| now.since(self.contacts[id].first) >= LISTENING);
+        lasting().any(|(_, origin)| lasting().filter(|(_, other)| *other == origin).count() > friends + 1)
+    }
+
+    pub(super) fn tick_founding(&mut self, now: Mono, fx: &mut Fx<'_, S>) {
+        self.contacts.retain(|_, contact| now.since(contact.last) <= SILENCE_MAX);
+        self.try_to_found(now, fx);
+        if self.charter.is_some() && self.is_outnumbered(now) {
+            return self.end("its data belongs to another group than its peers; start it on its own directory", fx);
+        }
+        if !self.is_ready || self.leader.is_none() {
+            let members = self.members().into_iter().flat_map(|members| members.members());
+            let asked: BTreeSet<NodeId> = members.chain(self.contacts.keys().copied()).collect();
+            asked.into_iter().filter(|node| *node != self.me).for_each(|node| self.introduce(node, fx));
+        }
+    }
+}

@@ -1,0 +1,344 @@
+//! [`Member`]: one node of a group, as a pure state machine around Raft.
+
+mod applying;
+mod changes;
+mod comparison;
+mod founding;
+mod types;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::marker::PhantomData;
+use std::time::Duration;
+
+use bytes::Bytes;
+use synod_machine::{Context, Effects, Input, Machine, Needs, NodeId, RequestId, Scope, Ticket};
+use synod_protocols::consensus::raft::{self, Configuration, Raft, SnapshotMeta};
+use synod_protocols::consensus::replicated::session::{Batch, Session};
+
+use crate::{Error, Problem, StateMachine};
+use applying::{Backlog, Reads};
+use changes::Changes;
+use comparison::Comparison;
+use founding::Contact;
+
+pub(crate) use types::*;
+
+const TICK: Duration = Duration::from_millis(200);
+/// Raft's replies are not needed, except for reads: all else is repeated until it has happened.
+const UNANSWERED: RequestId = RequestId(0);
+
+pub(crate) struct Member<S> {
+    me: NodeId,
+    settings: Settings,
+    /// Raft's writes from the start until it is opened.
+    saved: Vec<raft::Write>,
+    /// The snapshot at the start, once the state is loaded.
+    loaded: Option<Option<SnapshotMeta>>,
+    charter: Option<Charter>,
+    charter_ticket: Ticket,
+    raft: Option<Raft>,
+    /// The inputs that Raft gets before this step ends.
+    inputs: VecDeque<Input<Raft>>,
+    leader: Option<NodeId>,
+    /// Whether this node has been a voter of a committed configuration. It serves only then, so
+    /// that its first answer shows that the next member may be replaced.
+    is_ready: bool,
+    /// Why the node has left its group for good.
+    ending: Option<String>,
+    session: Session,
+    contacts: BTreeMap<NodeId, Contact>,
+    backlog: Backlog,
+    reads: Reads,
+    changes: Changes,
+    comparison: Comparison,
+    state: PhantomData<fn(S)>,
+}
+
+type Fx<'a, S> = Effects<'a, Member<S>>;
+
+impl<S: StateMachine> Member<S> {
+    pub(crate) fn new(me: NodeId, settings: Settings) -> Self {
+        Member {
+            me,
+            settings,
+            saved: Vec::new(),
+            loaded: None,
+            charter: None,
+            charter_ticket: Ticket(0),
+            raft: None,
+            inputs: VecDeque::new(),
+            leader: None,
+            is_ready: false,
+            ending: None,
+            session: Session::default(),
+            contacts: BTreeMap::new(),
+            backlog: Backlog::default(),
+            reads: Reads::default(),
+            changes: Changes::default(),
+            comparison: Comparison::default(),
+            state: PhantomData,
+        }
+    }
+
+    pub(crate) fn leader(&self) -> Option<NodeId> {
+        self.leader
+    }
+
+    pub(crate) fn is_ready(&self) -> bool {
+        self.is_ready
+    }
+
+    pub(crate) fn ending(&self) -> Option<&String> {
+        self.ending.as_ref()
+    }
+
+    pub(crate) fn term(&self) -> u64 {
+        self.raft.as_ref().map_or(0, |raft| raft.term().0)
+    }
+
+    /// The latest configuration that this node knows to be committed.
+    pub(crate) fn members(&self) -> Option<&Configuration> {
+        self.raft.as_ref().map(|raft| raft.log().configuration_at(raft.commit()))
+    }
+
+    pub(crate) fn problems(&self) -> Vec<Problem> {
+        let standing = match (&self.raft, self.missing_founders()) {
+            (None, Some(missing)) => Some(Problem::Founding(missing)),
+            (None, None) => Some(Problem::NoGroup),
+            _ if !self.is_ready => Some(Problem::Joining),
+            _ => self.leader.is_none().then_some(Problem::NoLeader),
+        };
+        let silent = self.changes.silent.iter().map(|id| Problem::Silent(number(*id)));
+        let foreign = self.foreigners().map(|(id, _)| Problem::Foreign(number(id)));
+        let failure = self.backlog.failure.clone().map(Problem::Snapshot);
+        standing.into_iter().chain(silent).chain(foreign).chain(self.divergence()).chain(failure).collect()
+    }
+
+    fn start(&mut self, saved: Vec<Write>, fx: &mut Fx<'_, S>) {
+        let (mut pieces, mut base) = (Vec::new(), None);
+        for write in saved {
+            match write {
+                Write::Raft(write) => {
+                    if let raft::Write::Base(point) | raft::Write::Reset(point) = &write {
+                        base = Some(point.clone());
+                    }
+                    self.saved.push(write);
+                }
+                Write::Piece(piece) => pieces.push(piece),
+                Write::Charter(charter) => self.charter = Some(charter),
+            }
+        }
+        if let (None, Some(base)) = (&self.charter, &base) {
+            // The groups of the first release had no origin, and never changed their members.
+            self.adopt(Founding { origin: 0, founders: base.configuration.voters.clone() }, fx);
+        }
+        self.session = Session::new(self.me, fx.entropy());
+        fx.work(Job::Load { session: self.session.id(), base, pieces });
+        fx.arm(Timer::Tick, TICK..=TICK);
+    }
+
+    /// Starts Raft, once the state is loaded and the group is known.
+    fn open_raft(&mut self) {
+        let (None, Some(snapshot), Some(charter)) = (&self.raft, &self.loaded, &self.charter) else { return };
+        let configuration = Configuration::of(charter.founding.founders.clone());
+        let applied = snapshot.clone().unwrap_or(SnapshotMeta { configuration, ..SnapshotMeta::default() });
+        let timeout = self.settings.election_timeout;
+        let config = raft::Config {
+            election_least: timeout,
+            election_most: timeout * 2,
+            heartbeat: timeout / 10,
+            retained_entries_max: 100_000,
+            retained_bytes_max: (self.settings.snapshot_after_bytes as usize).min(16 << 20),
+            catch_up_bytes_max: 128 << 20,
+            ..raft::Config::default()
+        };
+        self.backlog.begin_at(applied.index);
+        self.raft = Some(Raft::new(self.me, config, applied));
+        self.inputs.push_front(Input::Start { saved: std::mem::take(&mut self.saved) });
+    }
+
+    fn origin(&self) -> Option<u64> {
+        self.charter.as_ref().map(|charter| charter.founding.origin)
+    }
+
+    fn send(&self, to: NodeId, body: Body, fx: &mut Fx<'_, S>) {
+        self.origin().into_iter().zip([body]).for_each(|(origin, it)| fx.send(to, Message::Within(origin, it)));
+    }
+
+    fn command_raft(&mut self, command: raft::Command) {
+        self.inputs.push_back(Input::Command { id: UNANSWERED, command });
+    }
+
+    /// A batch that is dropped here is repeated by its session.
+    fn propose(&mut self, batch: Bytes) {
+        if !self.backlog.is_full() {
+            self.command_raft(raft::Command::Propose(batch));
+        }
+    }
+
+    fn receive(&mut self, cx: &Context<'_>, from: NodeId, body: Body, fx: &mut Fx<'_, S>) {
+        match body {
+            // The leader sends the entries again, and its heartbeats still pass.
+            Body::Raft(raft::Message::Append { .. }) if self.backlog.is_full() => {}
+            Body::Raft(message) => self.inputs.push_back(Input::Receive { from, message }),
+            Body::Forward(batch) if Batch::<S::Command>::decode(&batch).is_some() => self.propose(batch),
+            Body::Forward(_) => fx.note("replicated.nonsense", 1),
+            Body::Change(change, target) => self.make_change(cx.now, change, target),
+            Body::Digest(index, digest) => self.comparison.note(Some(from), index, digest),
+        }
+    }
+
+    fn command(&mut self, cx: &Context<'_>, id: RequestId, command: Command<S::Command>, fx: &mut Fx<'_, S>) {
+        let taken = match command {
+            Command::Apply(command) => self.session.take(id, &command).map_err(Error::from),
+            Command::Read => self.reads.take(id),
+            Command::Change(change, number, limit) => self.take_change(cx.now, id, (change, number, limit), fx),
+        };
+        if let Err(error) = taken {
+            fx.reply(id, Err(error));
+        }
+    }
+
+    fn tick(&mut self, cx: &Context<'_>, fx: &mut Fx<'_, S>) {
+        fx.arm(Timer::Tick, TICK..=TICK);
+        // A batch that only waits for the own state need not be repeated.
+        if self.backlog.is_empty() {
+            self.session.tick();
+        }
+        self.reads.is_paused = false;
+        self.tick_founding(cx.now, fx);
+        self.tick_changes(cx.now, fx);
+        self.tick_comparison(cx.now, fx);
+    }
+
+    fn step_raft(&mut self, cx: &Context<'_>, input: Input<Raft>, fx: &mut Fx<'_, S>) {
+        let (Some(origin), Some(raft)) = (self.origin(), &mut self.raft) else { return };
+        let mut nest = Nest { origin, events: Vec::new(), reads: Vec::new(), begins: None };
+        fx.scope(&mut nest, |fx| raft.step(cx, input, fx));
+        nest.events.into_iter().for_each(|event| self.backlog.take(event));
+        nest.reads.into_iter().for_each(|(id, reply)| self.reads.answered(id, &reply));
+        if let Some(begins) = nest.begins {
+            if self.charter_ticket < begins {
+                self.save_charter(fx);
+            }
+            fx.forget(begins);
+        }
+    }
+
+    /// Sends the batches and reads that are due to the leader.
+    fn submit(&mut self, fx: &mut Fx<'_, S>) {
+        let leader = self.raft.as_ref().and_then(Raft::leader);
+        if std::mem::replace(&mut self.leader, leader) != leader {
+            self.session.repeat();
+            self.reads.is_paused = false;
+        }
+        let Some(leader) = leader.filter(|_| self.is_ready) else { return };
+        for batch in self.session.due(leader == self.me) {
+            if leader == self.me { self.propose(batch) } else { self.send(leader, Body::Forward(batch), fx) }
+        }
+        if let Some(id) = self.reads.due() {
+            self.inputs.push_back(Input::Command { id, command: raft::Command::ReadIndex });
+        }
+    }
+
+    /// Ends all requests. The node takes no part in its group any more.
+    fn end(&mut self, reason: &str, fx: &mut Fx<'_, S>) {
+        let mut requests = self.reads.drain();
+        requests.extend(self.changes.drain());
+        while self.session.bytes() > 0 {
+            self.session.due(true);
+            requests.extend(self.session.finish(self.session.id(), u64::MAX));
+        }
+        requests.into_iter().for_each(|id| fx.reply(id, Err(Error::Stopped(reason.to_owned()))));
+        (self.ending, self.is_ready, self.leader) = (Some(reason.to_owned()), false, None);
+    }
+}
+
+impl<S: StateMachine> Machine for Member<S> {
+    type Message = Message;
+    type Timer = Timer;
+    type Command = Command<S::Command>;
+    type Reply = Result<Option<S::Output>, Error>;
+    /// The state is loaded, or cannot be.
+    type Event = Result<(), String>;
+    type Write = Write;
+    type Job = Job;
+    type Done = Done<S::Output>;
+
+    const NEEDS: Needs = Raft::NEEDS;
+
+    fn step(&mut self, cx: &Context<'_>, input: Input<Self>, fx: &mut Effects<'_, Self>) {
+        match (input, &self.ending) {
+            (Input::Command { id, .. }, Some(reason)) => fx.reply(id, Err(Error::Stopped(reason.clone()))),
+            (_, Some(_)) | (Input::Link { up: false, .. }, _) => {}
+            (Input::Start { saved }, _) => self.start(saved, fx),
+            (Input::Receive { from, message: Message::Within(origin, body) }, _) => {
+                if self.origin() == Some(origin) {
+                    self.receive(cx, from, body, fx);
+                }
+            }
+            (Input::Receive { from, message }, _) => self.on_introduction(cx.now, from, message, fx),
+            (Input::Link { peer, .. }, _) => self.on_link(cx.now, peer, fx),
+            (Input::Fire(Timer::Raft(timer)), _) => self.inputs.push_back(Input::Fire(timer)),
+            (Input::Fire(Timer::Tick), _) => self.tick(cx, fx),
+            (Input::Command { id, command }, _) => self.command(cx, id, command, fx),
+            (Input::Durable(ticket), _) => self.inputs.push_back(Input::Durable(ticket)),
+            (Input::Done(done), _) => self.on_done(done, fx),
+        }
+        self.open_raft();
+        while self.ending.is_none() {
+            while let Some(input) = self.inputs.pop_front() {
+                self.step_raft(cx, input, fx);
+            }
+            self.follow_members(fx);
+            self.give_jobs(fx);
+            self.submit(fx);
+            if self.inputs.is_empty() {
+                break;
+            }
+        }
+    }
+
+    fn inspect(&self, view: &mut synod_machine::View) {
+        view.list("problems", self.problems());
+        self.raft.iter().for_each(|raft| view.scope("raft", |view| raft.inspect(view)));
+    }
+}
+
+/// Collects the effects of Raft that the member handles after the step.
+struct Nest {
+    origin: u64,
+    events: Vec<raft::Event>,
+    reads: Vec<(RequestId, raft::Reply)>,
+    begins: Option<Ticket>,
+}
+
+impl<S: StateMachine> Scope<Raft, Member<S>> for Nest {
+    fn message(&mut self, _: NodeId, message: raft::Message, _: Option<Ticket>) -> Message {
+        Message::Within(self.origin, Body::Raft(message))
+    }
+
+    fn timer(&mut self, timer: raft::Timer) -> Timer {
+        Timer::Raft(timer)
+    }
+
+    fn write(&mut self, write: raft::Write) -> Write {
+        Write::Raft(write)
+    }
+
+    fn work(&mut self, job: raft::Job, fx: &mut Fx<'_, S>) {
+        fx.work(Job::Raft(job));
+    }
+
+    fn reply(&mut self, id: RequestId, reply: raft::Reply, _: &mut Fx<'_, S>) {
+        self.reads.extend((id != UNANSWERED).then_some((id, reply)));
+    }
+
+    fn event(&mut self, event: raft::Event, _: &mut Fx<'_, S>) {
+        self.events.push(event);
+    }
+
+    fn forget(&mut self, before: Ticket, _: &mut Fx<'_, S>) {
+        self.begins = Some(before);
+    }
+}

@@ -1,0 +1,216 @@
+//! [`Replica`]: the worker that owns the state. It applies entries, and saves, sends and receives
+//! snapshots.
+
+use std::collections::BTreeMap;
+use std::io::{self, Write};
+use std::sync::{Arc, RwLock, RwLockReadGuard, RwLockWriteGuard};
+
+use bytes::Bytes;
+use synod_machine::{Mono, NodeId, Output, Worker};
+use synod_protocols::consensus::raft::{self, Chunk, Entry, Index, Payload, SnapshotMeta};
+use synod_protocols::consensus::replicated::Piece;
+use synod_protocols::consensus::replicated::session::Batch;
+
+use crate::StateMachine;
+use crate::digest::digest;
+use crate::member::{Done, Job, Member, Saved};
+use crate::snapshot::{self, Archive, Draft, Header};
+
+/// The names of the two drafts.
+const OWN: &str = "new";
+const RECEIVED: &str = "received";
+const CHUNK_BYTES: u64 = if cfg!(test) { 256 } else { 1 << 20 };
+/// A snapshot up to this size is decoded as a test, which takes the memory of a second state.
+const TESTED_BYTES_MAX: u64 = 16 << 20;
+
+/// The state, which readers share. It is absent only while a snapshot replaces it.
+pub(crate) type Shared<S> = Arc<RwLock<Option<S>>>;
+
+pub(crate) struct Replica<S, A: Archive> {
+    state: Shared<S>,
+    header: Header,
+    /// The session of this process.
+    session: u64,
+    pub archive: A,
+    saved: Option<Saved>,
+    /// The snapshot that each peer is reading, which a newer one must not interrupt.
+    served: BTreeMap<NodeId, (Saved, A::File)>,
+    receiving: Option<Draft<A>>,
+}
+
+impl<S: StateMachine, A: Archive> Replica<S, A> {
+    pub(crate) fn new(state: Shared<S>, archive: A) -> Self {
+        let (header, served) = Default::default();
+        Replica { state, header, session: 0, archive, saved: None, served, receiving: None }
+    }
+
+    fn load(&mut self, base: Option<SnapshotMeta>, pieces: Vec<Piece>) -> io::Result<Option<Saved>> {
+        [OWN, RECEIVED].into_iter().for_each(|draft| self.archive.discard(draft));
+        if let Some(mut file) = self.archive.open()? {
+            let bytes = snapshot::verify(&mut file)?;
+            self.replace_state(&mut file, bytes)?;
+        } else if let (Some(base), Some(bytes)) = (&base, Piece::assemble(pieces)) {
+            let unfit = |_| io::Error::other("the log has a state of another type; use the type that wrote it");
+            let (applied, sessions, state) = postcard::from_bytes(&bytes).map_err(unfit)?;
+            self.header = Header { applied, sessions, ..Header::default() };
+            *write(&self.state) = Some(state);
+            self.save(base.clone())?;
+        }
+        let (has_snapshot, index) = (self.saved.is_some(), self.header.point.index);
+        if base.map_or(has_snapshot, |base| index < base.index) {
+            let advice = "let the node join again on an empty directory";
+            return Err(io::Error::other(format!("it is missing, or does not belong to the log; {advice}")));
+        }
+        Ok(self.saved.clone())
+    }
+
+    /// The old state is dropped first, so that the two are never in memory together.
+    fn replace_state(&mut self, file: &mut A::File, bytes: u64) -> io::Result<Saved> {
+        let mut state = write(&self.state);
+        *state = None;
+        let (header, new) = snapshot::decode(file)?;
+        (self.header, *state) = (header, Some(new));
+        Ok(self.saved.insert(Saved(self.header.point.clone(), bytes)).clone())
+    }
+
+    fn apply(&mut self, entries: Vec<Entry>, mark: Option<Index>) -> Done<S::Output> {
+        let (mut outputs, mut taken) = (Vec::new(), None);
+        for Entry { index, payload, .. } in entries {
+            // A received snapshot may have overtaken these entries.
+            if index <= self.header.applied {
+                continue;
+            }
+            let expected = self.header.applied.next();
+            assert!(index == expected, "expected the entry at {expected}, found that at {index}");
+            self.header.applied = index;
+            match payload {
+                _ if mark == Some(index) => taken = digest(&*read(&self.state)).map(|digest| (index, digest)),
+                Payload::Command(batch) if !batch.is_empty() => outputs.extend(self.apply_batch(&batch)),
+                _ => {}
+            }
+        }
+        Done::Applied { index: self.header.applied, outputs, digest: taken }
+    }
+
+    /// Returns the number and the outputs of a batch of the own session.
+    fn apply_batch(&mut self, bytes: &[u8]) -> Option<(u64, Vec<S::Output>)> {
+        let Some(Batch { session, number, commands, .. }) = Batch::decode(bytes) else {
+            let index = self.header.applied;
+            panic!("expected commands of this program at {index}; run the program that wrote them");
+        };
+        let applied = self.header.sessions.entry(session).or_default();
+        if number != *applied {
+            return None;
+        }
+        *applied += 1;
+        let mut state = write(&self.state);
+        let state = state.as_mut().expect("the state is loaded before the first entry");
+        let outputs = commands.into_iter().map(|command| state.apply(command)).collect();
+        (session == self.session).then_some((number, outputs))
+    }
+
+    fn save(&mut self, point: SnapshotMeta) -> io::Result<Saved> {
+        if let Some(saved) = self.saved.as_ref().filter(|Saved(known, _)| known.index >= point.index) {
+            return Ok(saved.clone());
+        }
+        let mut draft = Draft::<A>::new(self.archive.create(OWN)?);
+        self.header.point = point.clone();
+        draft.encode(&self.header, read(&self.state).as_ref().expect("the state is loaded"))?;
+        // Whether a state can be decoded depends on its value, and a restart is too late to find out.
+        if draft.bytes <= TESTED_BYTES_MAX {
+            snapshot::decode::<S>(&mut draft.file)?;
+        }
+        self.archive.publish(OWN, draft.file)?;
+        Ok(self.saved.insert(Saved(point, draft.bytes)).clone())
+    }
+
+    /// A cursor is the offset in the file, and is empty for the first chunk.
+    fn read_chunk(&mut self, peer: NodeId, cursor: Bytes) -> Option<raft::Done> {
+        if cursor.is_empty() {
+            self.served.insert(peer, (self.saved.clone()?, self.archive.open().ok()??));
+        }
+        let (Saved(point, bytes), file) = self.served.get_mut(&peer)?;
+        let offset = offset(&cursor)?;
+        let data = snapshot::read_at(file, offset, CHUNK_BYTES).ok()?;
+        let end = offset.saturating_add(CHUNK_BYTES);
+        let next = (end < *bytes).then(|| Bytes::copy_from_slice(&end.to_be_bytes()));
+        Some(raft::Done::Read { peer, point: point.clone(), chunk: Chunk { cursor, next, data: data.into() } })
+    }
+
+    /// Returns the snapshot after its last chunk.
+    fn install(&mut self, Chunk { cursor, next, data }: &Chunk) -> io::Result<Option<Saved>> {
+        if cursor.is_empty() {
+            self.receiving = Some(Draft::new(self.archive.create(RECEIVED)?));
+        }
+        let draft = self.receiving.take().filter(|draft| offset(cursor) == Some(draft.bytes));
+        let mut draft = draft.ok_or_else(|| io::Error::other("a part of the leader's snapshot is missing"))?;
+        draft.write_all(data)?;
+        if next.is_some() {
+            self.receiving = Some(draft);
+            return Ok(None);
+        }
+        if !draft.is_intact() {
+            return Err(io::Error::other("the leader's snapshot is damaged; hand over the leadership"));
+        }
+        // From here on the state is gone, so a failure must stop the node.
+        let saved = self.replace_state(&mut draft.file, draft.bytes);
+        let published = saved.and_then(|saved| self.archive.publish(RECEIVED, draft.file).map(|()| saved));
+        Ok(Some(published.unwrap_or_else(|error| panic!("cannot use the leader's snapshot: {error}"))))
+    }
+
+    fn serve_raft(&mut self, job: raft::Job, out: &mut Output<Member<S>>) {
+        let done = match job {
+            raft::Job::Release { peer } => return drop(self.served.remove(&peer)),
+            raft::Job::Read { peer, cursor, .. } => {
+                self.read_chunk(peer, cursor).unwrap_or(raft::Done::Unreadable { peer })
+            }
+            raft::Job::Install { point, chunk, .. } => match self.install(&chunk) {
+                Ok(saved) => {
+                    let batches = self.header.sessions.get(&self.session).copied().unwrap_or(0);
+                    out.done.extend(saved.map(|saved| Done::Received(Ok((saved, batches)))));
+                    raft::Done::Installed { point, next: chunk.next }
+                }
+                Err(error) => {
+                    self.archive.discard(RECEIVED);
+                    out.done(Done::Received(Err(error.to_string())));
+                    raft::Done::Uninstallable { point }
+                }
+            },
+        };
+        out.done(Done::Raft(done));
+    }
+}
+
+fn offset(cursor: &[u8]) -> Option<u64> {
+    if cursor.is_empty() { Some(0) } else { cursor.try_into().ok().map(u64::from_be_bytes) }
+}
+
+fn read<S>(state: &Shared<S>) -> RwLockReadGuard<'_, Option<S>> {
+    state.read().expect("only this thread changes the state")
+}
+
+fn write<S>(state: &Shared<S>) -> RwLockWriteGuard<'_, Option<S>> {
+    state.write().expect("only this thread changes the state")
+}
+
+impl<S: StateMachine, A: Archive> Worker<Member<S>> for Replica<S, A> {
+    fn work(&mut self, _: Mono, job: Job, out: &mut Output<Member<S>>) {
+        match job {
+            Job::Load { session, base, pieces } => {
+                self.session = session;
+                let loaded = self.load(base, pieces);
+                out.done(Done::Loaded(loaded.map_err(|error| format!("cannot use the snapshot: {error}"))));
+            }
+            Job::Apply(entries, mark) => out.done(self.apply(entries, mark)),
+            Job::Save(point) => {
+                out.done(Done::Saved(self.save(point).map_err(|error| error.to_string())));
+                self.archive.discard(OWN);
+            }
+            Job::Raft(job) => self.serve_raft(job, out),
+        }
+    }
+
+    fn idle(&mut self, _: Mono, _: &mut Output<Member<S>>) -> bool {
+        false
+    }
+}

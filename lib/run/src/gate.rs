@@ -1,0 +1,154 @@
+//! [`Gate`]: a node's guard with its file, as the links use it.
+
+use std::collections::BTreeSet;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+use std::time::{Duration, SystemTime};
+
+use synod_guard::{Conflict, Greeting, Guard, Ledger, Meeting, Options, Start};
+use synod_machine::{NodeId, Ticket};
+use tokio::sync::Notify;
+
+use crate::disk;
+use crate::encoding::{decode, encode};
+use crate::monitor::{Monitor, Warning};
+use crate::packet::Life;
+
+const FILE: &str = "ledger";
+/// The first byte of the file. The ledger and a checksum follow.
+const FORMAT: u8 = 1;
+/// How often the progress of the peers is saved. A new life is saved at once.
+const SAVE_EVERY: Duration = Duration::from_secs(5);
+
+pub(crate) struct Gate {
+    guard: Mutex<(Guard, BTreeSet<NodeId>)>,
+    folder: PathBuf,
+    /// Held while the file is written. The writer keeps it, even if its task is dropped.
+    file: Arc<tokio::sync::Mutex<()>>,
+    records: AtomicU64,
+    /// Why the node must stop.
+    failure: OnceLock<String>,
+    failed: Notify,
+}
+
+impl Gate {
+    /// Begins a life, and saves it. The log of the directory must be open, since that locks it.
+    pub(crate) fn open(
+        folder: &Path,
+        me: NodeId,
+        options: &Options,
+        (life, Ticket(records)): (Life, Ticket),
+    ) -> Result<Gate, String> {
+        let seconds = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
+        let guard = Guard::new(me, options, read(folder)?, Start::new(records, life, seconds));
+        let mut guard = guard.map_err(|refusal| refusal.to_string())?;
+        let ledger = guard.unsaved().expect("a start changes the ledger").clone();
+        write(folder, &ledger)?;
+        guard.saved(&ledger);
+        let (guard, (file, failure, failed)) = (Mutex::new((guard, BTreeSet::new())), Default::default());
+        Ok(Gate { guard, folder: folder.to_owned(), file, records: records.into(), failure, failed })
+    }
+
+    /// The guard, and the peers that it has accepted in this life.
+    fn lock(&self) -> MutexGuard<'_, (Guard, BTreeSet<NodeId>)> {
+        self.guard.lock().expect("expected that no task of the links has panicked")
+    }
+
+    /// The number of this node's durable records.
+    pub(crate) fn records(&self) -> u64 {
+        self.records.load(Relaxed)
+    }
+
+    pub(crate) fn set_records(&self, Ticket(records): Ticket) {
+        self.records.store(records, Relaxed);
+    }
+
+    pub(crate) fn greeting(&self, peer: NodeId) -> Greeting {
+        self.lock().0.greeting(peer)
+    }
+
+    pub(crate) fn has_met(&self, peer: NodeId) -> bool {
+        self.lock().1.contains(&peer)
+    }
+
+    pub(crate) fn awaited(&self) -> Vec<NodeId> {
+        self.lock().0.awaited().collect()
+    }
+
+    pub(crate) fn admits(&self, peer: NodeId, (life, records): (Life, u64)) -> bool {
+        let guard = &mut self.lock().0;
+        let is_admitted = guard.admits(peer, life);
+        if is_admitted {
+            guard.observe(peer, records);
+        }
+        is_admitted
+    }
+
+    /// Takes a greeting, and saves what it has shown. Returns whether the peer is accepted.
+    pub(crate) async fn meet(&self, peer: NodeId, greeting: &Greeting, monitor: &Monitor) -> bool {
+        let meeting = self.lock().0.meet(peer, greeting);
+        self.save().await;
+        let warning = match meeting {
+            Ok(Meeting::Accepted) => {
+                self.lock().1.insert(peer);
+                return true;
+            }
+            Ok(Meeting::Conflict(Conflict::Members(_))) => Warning::OtherMembers(peer),
+            Ok(Meeting::Conflict(_)) => Warning::OtherDisk(peer),
+            Ok(Meeting::TookOver) => Warning::DataLost,
+            Ok(_) => Warning::Outdated(peer),
+            Err(refusal) => {
+                self.fail(refusal.to_string());
+                return false;
+            }
+        };
+        monitor.warn("greetings refused", warning);
+        false
+    }
+
+    pub(crate) async fn save(&self) {
+        let file = Arc::clone(&self.file).lock_owned().await;
+        let Some(ledger) = self.lock().0.unsaved().cloned() else { return };
+        let folder = self.folder.clone();
+        let written = tokio::task::spawn_blocking(move || (write(&folder, &ledger).map(|()| ledger), file));
+        match written.await {
+            Ok((Ok(ledger), _file)) => self.lock().0.saved(&ledger),
+            Ok((Err(problem), _)) => self.fail(problem),
+            Err(panic) => self.fail(panic.to_string()),
+        }
+    }
+
+    fn fail(&self, reason: String) {
+        let _ = self.failure.set(reason);
+        self.failed.notify_one();
+    }
+
+    /// Saves the ledger from time to time. Returns when the node must stop, with the reason.
+    pub(crate) async fn watch(&self) -> String {
+        while tokio::time::timeout(SAVE_EVERY, self.failed.notified()).await.is_err() {
+            self.save().await;
+        }
+        self.failure.get().cloned().unwrap_or_default()
+    }
+}
+
+fn read(folder: &Path) -> Result<Option<Ledger>, String> {
+    let bytes = match std::fs::read(folder.join(FILE)) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+        read => read.map_err(|error| format!("cannot read the file `{FILE}`: {error}"))?,
+    };
+    let intact = bytes.split_last_chunk().filter(|(body, sum)| crc32fast::hash(body).to_le_bytes() == **sum);
+    let ledger = intact.and_then(|(body, _)| decode(body.strip_prefix(&[FORMAT])?));
+    ledger.map(Some).ok_or_else(|| {
+        format!("the file `{FILE}` is damaged or of a newer version; replace this node with a new member")
+    })
+}
+
+fn write(folder: &Path, ledger: &Ledger) -> Result<(), String> {
+    let mut bytes = encode(ledger, vec![FORMAT]);
+    bytes.extend(crc32fast::hash(&bytes).to_le_bytes());
+    disk::replace(folder, FILE, &bytes).map_err(|error| format!("cannot write the file `{FILE}`: {error}"))
+}

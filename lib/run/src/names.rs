@@ -1,0 +1,89 @@
+//! Host names, and the seeds that a node keeps asking.
+
+use std::collections::BTreeMap;
+use std::net::{SocketAddr, ToSocketAddrs};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use synod_machine::NodeId;
+use tokio::task::JoinSet;
+
+use crate::links::Links;
+use crate::monitor::Warning;
+use crate::packet::Header;
+
+/// The pause between two lookups of a name doubles from the first value to the second.
+const PAUSE_MIN: Duration = Duration::from_millis(50);
+const PAUSE_MAX: Duration = Duration::from_secs(2);
+/// A node warns when it has heard nobody for this long.
+const SILENCE_MAX: Duration = Duration::from_secs(5);
+/// The most addresses of one name that are asked.
+const ADDRESSES_MAX: usize = 32;
+
+/// Addresses of the form `HOST:PORT`.
+#[derive(Clone, Default)]
+pub(crate) struct Names {
+    pub peers: BTreeMap<NodeId, String>,
+    pub seeds: Vec<String>,
+    pub advertised: Option<String>,
+}
+
+impl Names {
+    pub(crate) fn check(&self) -> Result<(), String> {
+        let has_port = |name: &&String| {
+            name.rsplit_once(':').is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok())
+        };
+        let wrong = self.peers.values().chain(&self.seeds).chain(&self.advertised).find(|name| !has_port(name));
+        wrong.map_or(Ok(()), |name| Err(format!("expected HOST:PORT, such as node1:7000, found `{name}`")))
+    }
+
+    pub(crate) fn advertised(&self, listen: SocketAddr) -> Result<Option<SocketAddr>, String> {
+        let Some(name) = &self.advertised else { return Ok(None) };
+        let found = name.to_socket_addrs().ok().and_then(|found| usable(found, listen).next());
+        let found = found.filter(|address| !address.ip().is_unspecified() && address.port() != 0);
+        found.map(Some).ok_or_else(|| format!("cannot advertise `{name}`: expected an address that others can reach"))
+    }
+}
+
+/// A node has one socket, so all addresses must be of its family.
+fn usable(found: impl Iterator<Item = SocketAddr>, listen: SocketAddr) -> impl Iterator<Item = SocketAddr> {
+    found.filter(move |address| address.is_ipv4() == listen.is_ipv4()).take(ADDRESSES_MAX)
+}
+
+/// Looks up all names again and again, each by itself, since a lookup can take long.
+pub(crate) async fn follow(links: Arc<Links>, names: Names) {
+    let peers = names.peers.into_iter().map(|(peer, name)| (Some(peer), name));
+    let all = peers.chain(names.seeds.into_iter().map(|name| (None, name)));
+    let tasks: JoinSet<()> = all.map(|(peer, name)| follow_one(Arc::clone(&links), peer, name)).collect();
+    tasks.join_all().await;
+}
+
+async fn follow_one(links: Arc<Links>, peer: Option<NodeId>, name: String) {
+    let (began, mut pause) = (Instant::now(), PAUSE_MIN);
+    // Until the socket is known to be writable, datagrams would be dropped.
+    let _ = links.ready().await;
+    loop {
+        let found = tokio::net::lookup_host(name.as_str()).await.into_iter().flatten();
+        let found: Vec<_> = usable(found, links.listen).collect();
+        match (peer, found.first()) {
+            (Some(peer), Some(address)) => {
+                // The order of a name's addresses may change with each lookup.
+                if links.address(peer).is_none_or(|known| !found.contains(&known)) {
+                    links.state().configured.insert(peer, *address);
+                }
+                links.greet(peer);
+            }
+            (Some(peer), None) => links.monitor.warn("names not resolved", Warning::Unresolved(peer)),
+            (None, _) => {
+                found.into_iter().for_each(|address| links.call_out(address, Header::Who));
+                if links.state().heard_at.unwrap_or(began).elapsed() > SILENCE_MAX {
+                    links.monitor.warn("seeds without an answer", Warning::NoSeedAnswers);
+                } else {
+                    links.monitor.clear(Warning::NoSeedAnswers);
+                }
+            }
+        }
+        tokio::time::sleep(pause).await;
+        pause = PAUSE_MAX.min(pause * 2);
+    }
+}
