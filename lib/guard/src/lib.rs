@@ -162,7 +162,12 @@ impl Guard {
     ///
     /// # Errors
     /// When the ledger has another list of members, or an earlier life was refused for good.
-    pub fn new(me: NodeId, options: &Options, ledger: Option<Ledger>, start: Start) -> Result<Guard, Refusal> {
+    pub fn new(
+        me: NodeId,
+        options: &Options,
+        ledger: Option<Ledger>,
+        start: Start,
+    ) -> Result<Guard, Refusal> {
         let is_empty = start.records == 0;
         let mut ledger = ledger.unwrap_or_else(|| {
             let generation = if options.takes_over && is_empty { start.seconds } else { 0 };

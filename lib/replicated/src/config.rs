@@ -104,7 +104,8 @@ impl Config {
         self.check().map_err(Error::Start)?;
         let (member, state) = (Member::new(self.run.id(), self.settings), Arc::new(RwLock::new(Some(state))));
         let replica = Replica::new(Arc::clone(&state), Directory(self.data.clone()));
-        let node = self.run.start_with_worker(member, replica).map_err(|error| Error::Start(error.to_string()))?;
+        let node =
+            self.run.start_with_worker(member, replica).map_err(|error| Error::Start(error.to_string()))?;
         let node = Replicated { node, state, timeout: self.timeout };
         let loaded = node.node.events().wait(Duration::MAX).map_err(|error| node.explain(error))?;
         loaded.map(|()| node).map_err(|reason| Error::Start(format!("{}: {reason}", self.data.display())))
@@ -115,7 +116,10 @@ impl Config {
         if !(1..=NUMBER_MAX).contains(&expected) {
             Err(format!("expected a member's number from 1 to {NUMBER_MAX}, found {expected}"))
         } else if expected != found {
-            Err(format!("expected the data of member {expected} in {}, found that of {found}", self.data.display()))
+            Err(format!(
+                "expected the data of member {expected} in {}, found that of {found}",
+                self.data.display()
+            ))
         } else if self.settings.founders > FOUNDERS_MAX {
             Err(format!("expected at most {FOUNDERS_MAX} founders, found {}", self.settings.founders))
         } else if !(Duration::from_millis(10)..=Duration::from_secs(3600)).contains(&timeout) {

@@ -132,7 +132,8 @@ impl<'a> ser::Serializer for &'a mut Digest {
         if name.ends_with("HashSet") || name.ends_with("BinaryHeap") {
             return self.unordered(items);
         }
-        let count = items.into_iter().try_fold(0, |count, item| item.serialize(&mut *self).map(|()| count + 1));
+        let count =
+            items.into_iter().try_fold(0, |count, item| item.serialize(&mut *self).map(|()| count + 1));
         self.word(count?)
     }
 
@@ -208,10 +209,12 @@ mod tests {
     #[test]
     fn the_order_counts_in_lists_but_not_in_maps_and_sets() {
         let of = |numbers: Vec<u32>| {
-            let map: HashMap<u32, HashSet<u32>> = numbers.iter().map(|it| (*it, (0..*it).collect())).collect();
+            let map: HashMap<u32, HashSet<u32>> =
+                numbers.iter().map(|it| (*it, (0..*it).collect())).collect();
             (digest(&map), digest(&numbers))
         };
-        let [rising, falling, other] = [(0..50).collect(), (0..50).rev().collect(), (1..51).collect()].map(of);
+        let [rising, falling, other] =
+            [(0..50).collect(), (0..50).rev().collect(), (1..51).collect()].map(of);
         assert_eq!(rising.0, falling.0);
         assert_ne!(rising.1, falling.1);
         assert_ne!(rising.0, other.0);

@@ -149,7 +149,10 @@ impl<S: StateMachine<Command: Send, Output: Send> + 'static> Replicated<S> {
         self.node.call(command, limit).map_err(|error| self.explain(error))?
     }
 
-    fn ask_async(&self, command: Command<S::Command>) -> impl Future<Output = Result<Option<S::Output>, Error>> {
+    fn ask_async(
+        &self,
+        command: Command<S::Command>,
+    ) -> impl Future<Output = Result<Option<S::Output>, Error>> {
         let replies = self.node.send(command).map_err(|error| self.explain(error));
         async { replies?.next().await.map_err(|error| self.explain(error))? }
     }

@@ -50,7 +50,8 @@ impl<S: StateMachine, A: Archive> Replica<S, A> {
             let bytes = snapshot::verify(&mut file)?;
             self.replace_state(&mut file, bytes)?;
         } else if let (Some(base), Some(bytes)) = (&base, Piece::assemble(pieces)) {
-            let unfit = |_| io::Error::other("the log has a state of another type; use the type that wrote it");
+            let unfit =
+                |_| io::Error::other("the log has a state of another type; use the type that wrote it");
             let (applied, sessions, state) = postcard::from_bytes(&bytes).map_err(unfit)?;
             self.header = Header { applied, sessions, ..Header::default() };
             *write(&self.state) = Some(state);
@@ -134,7 +135,11 @@ impl<S: StateMachine, A: Archive> Replica<S, A> {
         let data = snapshot::read_at(file, offset, CHUNK_BYTES).ok()?;
         let end = offset.saturating_add(CHUNK_BYTES);
         let next = (end < *bytes).then(|| Bytes::copy_from_slice(&end.to_be_bytes()));
-        Some(raft::Done::Read { peer, point: point.clone(), chunk: Chunk { cursor, next, data: data.into() } })
+        Some(raft::Done::Read {
+            peer,
+            point: point.clone(),
+            chunk: Chunk { cursor, next, data: data.into() },
+        })
     }
 
     /// Returns the snapshot after its last chunk.
@@ -143,7 +148,8 @@ impl<S: StateMachine, A: Archive> Replica<S, A> {
             self.receiving = Some(Draft::new(self.archive.create(RECEIVED)?));
         }
         let draft = self.receiving.take().filter(|draft| offset(cursor) == Some(draft.bytes));
-        let mut draft = draft.ok_or_else(|| io::Error::other("a part of the leader's snapshot is missing"))?;
+        let mut draft =
+            draft.ok_or_else(|| io::Error::other("a part of the leader's snapshot is missing"))?;
         draft.write_all(data)?;
         if next.is_some() {
             self.receiving = Some(draft);

@@ -154,7 +154,9 @@ pub(crate) fn decode<S: DeserializeOwned>(file: &mut (impl Read + Seek)) -> io::
         return Err(io::Error::other("it has another format; use the program that wrote it"));
     }
     rmp_serde::from_read(BufReader::with_capacity(BUFFER_BYTES, file)).map_err(|error| {
-        io::Error::other(format!("it does not fit the type of the state: {error}; a new field needs `#[serde(default)]`"))
+        io::Error::other(format!(
+            "it does not fit the type of the state: {error}; a new field needs `#[serde(default)]`"
+        ))
     })
 }
 

@@ -109,8 +109,10 @@ impl Links {
         state: State,
     ) -> (Arc<Links>, mpsc::UnboundedReceiver<Arrival>, mpsc::UnboundedReceiver<NodeId>) {
         let ((arrivals, arrived), (dials, dialed)) = (mpsc::unbounded_channel(), mpsc::unbounded_channel());
-        let (room, state, monitor) = (Arc::new(Semaphore::new(QUEUE_BYTES_MAX)), state.into(), Monitor::default());
-        let links = Links { me, life, listen, cipher, monitor, style, gate, socket, arrivals, room, dials, state };
+        let (room, state, monitor) =
+            (Arc::new(Semaphore::new(QUEUE_BYTES_MAX)), state.into(), Monitor::default());
+        let links =
+            Links { me, life, listen, cipher, monitor, style, gate, socket, arrivals, room, dials, state };
         (Arc::new(links), arrived, dialed)
     }
 
@@ -356,7 +358,9 @@ impl Links {
 
     /// Whether a packet is for another node. Its sender is then told who has this address now.
     pub(crate) fn is_misdirected(&self, envelope: Option<Envelope>, sender: SocketAddr) -> bool {
-        let Some(envelope) = envelope.filter(|it| it.to.is_some_and(|to| to != self.me)) else { return false };
+        let Some(envelope) = envelope.filter(|it| it.to.is_some_and(|to| to != self.me)) else {
+            return false;
+        };
         match self.style.discovers {
             true => self.call_out(envelope.advertised.unwrap_or(sender), Header::Here),
             false => self.monitor.refuse(sender.ip()),

@@ -33,7 +33,8 @@ impl Names {
         let has_port = |name: &&String| {
             name.rsplit_once(':').is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok())
         };
-        let wrong = self.peers.values().chain(&self.seeds).chain(&self.advertised).find(|name| !has_port(name));
+        let wrong =
+            self.peers.values().chain(&self.seeds).chain(&self.advertised).find(|name| !has_port(name));
         wrong.map_or(Ok(()), |name| Err(format!("expected HOST:PORT, such as node1:7000, found `{name}`")))
     }
 
@@ -41,7 +42,9 @@ impl Names {
         let Some(name) = &self.advertised else { return Ok(None) };
         let found = name.to_socket_addrs().ok().and_then(|found| usable(found, listen).next());
         let found = found.filter(|address| !address.ip().is_unspecified() && address.port() != 0);
-        found.map(Some).ok_or_else(|| format!("cannot advertise `{name}`: expected an address that others can reach"))
+        found
+            .map(Some)
+            .ok_or_else(|| format!("cannot advertise `{name}`: expected an address that others can reach"))
     }
 }
 

@@ -101,7 +101,13 @@ impl Cipher {
         Cipher { me, key, group, nonce_prefix: random(), nonce_count: u64::from_le_bytes(random()).into() }
     }
 
-    pub(crate) fn seal(&self, to: NodeId, header: Header, envelope: Option<Envelope>, payload: &[u8]) -> Vec<u8> {
+    pub(crate) fn seal(
+        &self,
+        to: NodeId,
+        header: Header,
+        envelope: Option<Envelope>,
+        payload: &[u8],
+    ) -> Vec<u8> {
         let (form, to) = if envelope.is_some() { (ENVELOPED, ANYBODY) } else { (0, to) };
         let with_body = |start| {
             let start = encode(&(self.me, header), start);
@@ -142,7 +148,8 @@ impl Cipher {
         let ((from, header), mut payload) = postcard::take_from_bytes(body).ok()?;
         let mut envelope = None;
         if has_envelope {
-            (envelope, payload) = postcard::take_from_bytes(payload).ok().map(|(it, rest)| (Some(it), rest))?;
+            (envelope, payload) =
+                postcard::take_from_bytes(payload).ok().map(|(it, rest)| (Some(it), rest))?;
         }
         Some(Packet { from, header, envelope, payload })
     }

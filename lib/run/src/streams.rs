@@ -200,7 +200,8 @@ pub(crate) struct Dialer {
 
 impl Dialer {
     pub(crate) async fn run(links: Arc<Links>, peer: NodeId) {
-        let mut dialer = Dialer { links, peer, position: None, written: AtomicUsize::new(0), is_enveloped: false };
+        let mut dialer =
+            Dialer { links, peer, position: None, written: AtomicUsize::new(0), is_enveloped: false };
         let (filled, mut pause) = (dialer.queue(|queue| Arc::clone(&queue.filled)), RETRY_MIN);
         loop {
             while dialer.queue(|queue| queue.messages.is_empty() && !queue.is_greeting_due) {

@@ -144,11 +144,16 @@ impl<S: StateMachine> Member<S> {
             fx.work(Job::Apply(entries, mark));
         }
         let least = self.settings.snapshot_after_bytes.max(backlog.snapshot_bytes / LOG_SHARE);
-        if backlog.logged_bytes > least && !backlog.is_saving {
+        // A start refuses a snapshot beside an empty log.
+        if backlog.logged_bytes > least && !backlog.is_saving && raft.durable_index() > Index(0) {
             let (index, log) = (backlog.given, raft.log());
             let term = log.term(index).expect("expected that the log begins before the last applied entry");
             (backlog.logged_bytes, backlog.is_saving) = (0, true);
-            fx.work(Job::Save(SnapshotMeta { index, term, configuration: log.configuration_at(index).clone() }));
+            fx.work(Job::Save(SnapshotMeta {
+                index,
+                term,
+                configuration: log.configuration_at(index).clone(),
+            }));
         }
         while let Some((_, ids)) = self.reads.indexed.pop_front_if(|(index, _)| *index <= backlog.applied) {
             self.reads.count -= ids.len();

@@ -52,7 +52,9 @@ impl<S: StateMachine> Member<S> {
 
     /// Whether another member with this node's number runs. It is not replaced then.
     fn has_twin(&self, now: Mono, node: NodeId, members: &Configuration) -> bool {
-        members.members().any(|other| other != node && number(other) == number(node) && self.is_up(now, other))
+        members
+            .members()
+            .any(|other| other != node && number(other) == number(node) && self.is_up(now, other))
     }
 
     /// A change that leaves no majority up would stop the group.
@@ -108,7 +110,8 @@ impl<S: StateMachine> Member<S> {
         fx: &mut Fx<'_, S>,
     ) -> Result<(), Error> {
         let members = self.members().filter(|_| self.is_ready).ok_or(Error::NotChanged)?;
-        let is_meant = |id: &NodeId| super::number(*id) == number && (change != Change::Lead || members.is_voter(*id));
+        let is_meant =
+            |id: &NodeId| super::number(*id) == number && (change != Change::Lead || members.is_voter(*id));
         let targets: Vec<NodeId> = members.members().filter(is_meant).collect();
         if targets.is_empty() {
             return Err(Error::NoSuchMember(number));
@@ -175,10 +178,12 @@ impl<S: StateMachine> Member<S> {
             request.change == Change::Remove && !members.members().any(|id| request.targets.contains(&id))
         };
         self.changes.requests.extract_if(.., is_done).for_each(|request| fx.reply(request.id, Ok(None)));
-        let has_joined = self.charter.as_ref().and_then(|it| it.joined).is_some_and(|joined| joined <= commit);
+        let has_joined =
+            self.charter.as_ref().and_then(|it| it.joined).is_some_and(|joined| joined <= commit);
         if has_joined && !members.members().any(|member| member == self.me) {
             let is_replaced = members.members().any(|member| number(member) == number(self.me));
-            let cause = if is_replaced { "another node has replaced it" } else { "it was removed from its group" };
+            let cause =
+                if is_replaced { "another node has replaced it" } else { "it was removed from its group" };
             self.end(&format!("{cause}; it can join again on an empty directory"), fx);
         }
     }

@@ -39,7 +39,11 @@ impl Comparison {
         }
         let Some((index, own)) = self.own else { return };
         for (peer, (_, digest)) in self.peers.iter().filter(|(_, (at, _))| *at == index) {
-            if *digest == own { self.differing.remove(peer) } else { self.differing.insert(*peer) };
+            if *digest == own {
+                self.differing.remove(peer)
+            } else {
+                self.differing.insert(*peer)
+            };
         }
     }
 }

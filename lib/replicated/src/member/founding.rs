@@ -79,7 +79,9 @@ impl<S: StateMachine> Member<S> {
         }
         match message {
             Message::View(view) => return self.on_view(now, view, fx),
-            Message::Hello { origin, is_joining: true } if self.origin() == Some(origin) => self.admit(now, from),
+            Message::Hello { origin, is_joining: true } if self.origin() == Some(origin) => {
+                self.admit(now, from)
+            }
             _ => {}
         }
         match (self.view(), standing) {
@@ -135,7 +137,8 @@ impl<S: StateMachine> Member<S> {
     /// The other founders that are not there exactly once. `None` if this node is no founder.
     pub(super) fn missing_founders(&self) -> Option<BTreeSet<u32>> {
         let (seekers, own) = (self.seekers(), number(self.me));
-        let is_missing = |founder: &u32| seekers.get(founder).map_or(0, Vec::len) != usize::from(*founder != own);
+        let is_missing =
+            |founder: &u32| seekers.get(founder).map_or(0, Vec::len) != usize::from(*founder != own);
         (own <= self.settings.founders).then(|| (1..=self.settings.founders).filter(is_missing).collect())
     }
 
@@ -179,7 +182,8 @@ impl<S: StateMachine> Member<S> {
         self.contacts.retain(|_, contact| now.since(contact.last) <= SILENCE_MAX);
         self.try_to_found(now, fx);
         if self.charter.is_some() && self.is_outnumbered(now) {
-            return self.end("its data belongs to another group than its peers; start it on its own directory", fx);
+            return self
+                .end("its data belongs to another group than its peers; start it on its own directory", fx);
         }
         if !self.is_ready || self.leader.is_none() {
             let members = self.members().into_iter().flat_map(|members| members.members());

@@ -162,7 +162,10 @@ impl<S: StateMachine> Member<S> {
     }
 
     fn send(&self, to: NodeId, body: Body, fx: &mut Fx<'_, S>) {
-        self.origin().into_iter().zip([body]).for_each(|(origin, it)| fx.send(to, Message::Within(origin, it)));
+        self.origin()
+            .into_iter()
+            .zip([body])
+            .for_each(|(origin, it)| fx.send(to, Message::Within(origin, it)));
     }
 
     fn command_raft(&mut self, command: raft::Command) {
@@ -192,7 +195,9 @@ impl<S: StateMachine> Member<S> {
         let taken = match command {
             Command::Apply(command) => self.session.take(id, &command).map_err(Error::from),
             Command::Read => self.reads.take(id),
-            Command::Change(change, number, limit) => self.take_change(cx.now, id, (change, number, limit), fx),
+            Command::Change(change, number, limit) => {
+                self.take_change(cx.now, id, (change, number, limit), fx)
+            }
         };
         if let Err(error) = taken {
             fx.reply(id, Err(error));

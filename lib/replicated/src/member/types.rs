@@ -43,9 +43,14 @@ pub(crate) struct Charter {
 #[derive(Clone, Debug, Hash, Serialize, Deserialize)]
 pub(crate) enum Message {
     /// From a node without a group, with the number of founders that it expects.
-    Seeking { founders: u32 },
+    Seeking {
+        founders: u32,
+    },
     /// From a node with a group. Both are answered with a `View`.
-    Hello { origin: u64, is_joining: bool },
+    Hello {
+        origin: u64,
+        is_joining: bool,
+    },
     View(View),
     /// A message within the group of this origin.
     Within(u64, Body),
@@ -104,7 +109,11 @@ pub(crate) enum Command<C> {
 #[derive(Clone, Debug, Hash)]
 pub(crate) enum Job {
     /// Loads the snapshot, which must include the base of the log.
-    Load { session: u64, base: Option<SnapshotMeta>, pieces: Vec<Piece> },
+    Load {
+        session: u64,
+        base: Option<SnapshotMeta>,
+        pieces: Vec<Piece>,
+    },
     /// Applies entries, and takes a digest after the one with this index.
     Apply(Vec<Entry>, Option<Index>),
     Save(SnapshotMeta),

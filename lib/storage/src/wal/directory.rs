@@ -219,6 +219,7 @@ fn sync_directory(path: &Path) -> io::Result<()> {
     fs::File::open(path)?.sync_all()
 }
 
+#[cfg(feature = "disk")]
 pub(crate) use self::direct::request as request_direct;
 
 /// Writes past the page cache, where the system and the file system support it.
