@@ -20,6 +20,7 @@ const SEEKING_LASTS: Duration = Duration::from_secs(1);
 /// A node listens for this long before it founds a group alone, or believes that it is in the wrong
 /// one. Each node that has it as a seed has asked by then.
 const LISTENING: Duration = Duration::from_millis(2500);
+const INTRODUCE_EVERY: Duration = Duration::from_secs(2);
 const CONTACTS_MAX: usize = 256;
 
 /// A node that was heard lately.
@@ -185,10 +186,19 @@ impl<S: StateMachine> Member<S> {
             return self
                 .end("its data belongs to another group than its peers; start it on its own directory", fx);
         }
-        if !self.is_ready || self.leader.is_none() {
-            let members = self.members().into_iter().flat_map(|members| members.members());
-            let asked: BTreeSet<NodeId> = members.chain(self.contacts.keys().copied()).collect();
-            asked.into_iter().filter(|node| *node != self.me).for_each(|node| self.introduce(node, fx));
+        if !self.is_ready || self.leader.is_none() || now.since(self.introduced) >= INTRODUCE_EVERY {
+            self.introduce_to_all(now, fx);
         }
+    }
+
+    /// Followers do this too. They then have each other's addresses before the leader fails, and
+    /// their guards notice an old copy without it.
+    pub(super) fn introduce_to_all(&mut self, now: Mono, fx: &mut Fx<'_, S>) {
+        self.introduced = now;
+        let members = self.raft.iter().flat_map(|raft| raft.configuration().members());
+        // A member that kept asking its contacts would never lose one.
+        let contacts = self.contacts.keys().copied().filter(|_| !self.is_ready || self.leader.is_none());
+        let asked: BTreeSet<NodeId> = members.chain(contacts).filter(|node| *node != self.me).collect();
+        asked.into_iter().for_each(|node| self.introduce(node, fx));
     }
 }

@@ -11,7 +11,7 @@ use std::marker::PhantomData;
 use std::time::Duration;
 
 use bytes::Bytes;
-use synod_machine::{Context, Effects, Input, Machine, Needs, NodeId, RequestId, Scope, Ticket};
+use synod_machine::{Context, Effects, Input, Machine, Mono, Needs, NodeId, RequestId, Scope, Ticket};
 use synod_protocols::consensus::raft::{self, Configuration, Raft, SnapshotMeta};
 use synod_protocols::consensus::replicated::session::{Batch, Session};
 
@@ -47,6 +47,8 @@ pub(crate) struct Member<S> {
     ending: Option<String>,
     session: Session,
     contacts: BTreeMap<NodeId, Contact>,
+    /// When this node last introduced itself to all members.
+    introduced: Mono,
     backlog: Backlog,
     reads: Reads,
     changes: Changes,
@@ -72,6 +74,7 @@ impl<S: StateMachine> Member<S> {
             ending: None,
             session: Session::default(),
             contacts: BTreeMap::new(),
+            introduced: Mono::ZERO,
             backlog: Backlog::default(),
             reads: Reads::default(),
             changes: Changes::default(),
@@ -220,6 +223,9 @@ impl<S: StateMachine> Member<S> {
         let (Some(origin), Some(raft)) = (self.origin(), &mut self.raft) else { return };
         let mut nest = Nest { origin, events: Vec::new(), reads: Vec::new(), begins: None };
         fx.scope(&mut nest, |fx| raft.step(cx, input, fx));
+        if nest.events.iter().any(|event| matches!(event, raft::Event::Configured(_))) {
+            self.introduce_to_all(cx.now, fx);
+        }
         nest.events.into_iter().for_each(|event| self.backlog.take(event));
         nest.reads.into_iter().for_each(|(id, reply)| self.reads.answered(id, &reply));
         if let Some(begins) = nest.begins {

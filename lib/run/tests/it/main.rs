@@ -1,5 +1,6 @@
 //! Machines on real sockets and disks.
 
+mod guard;
 mod stores;
 
 use std::io::{Read, Write};

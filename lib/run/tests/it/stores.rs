@@ -48,6 +48,9 @@ where
     for sum in 1..=100 {
         assert_eq!(add(&pair[sum as usize % 2], 1), Ok(sum));
     }
+    // No message for the third node waits after a restart.
+    drop(pair);
+    let pair = [0, 1].map(start);
     // The log is gone by now. The first command of a node that is far behind may lose its output.
     let late = start(2);
     assert!(matches!(add(&late, 1), Ok(101) | Err(Error::OutputLost)));
@@ -58,7 +61,7 @@ where
 }
 
 #[derive(serde::Serialize, serde::Deserialize)]
-struct Sum(u64);
+pub(crate) struct Sum(pub u64);
 
 impl synod_protocols::consensus::replicated::StateMachine for Sum {
     type Command = u64;
@@ -114,6 +117,10 @@ fn killed_processes_lose_nothing() {
     }
     let (folder, addresses) = (tempfile::tempdir().unwrap(), addresses());
     let mut acknowledged = 0;
+    for founder in &mut [1, 2, 3].map(|id| Process::start(folder.path(), &addresses, id)) {
+        founder.add("0\n");
+        assert_eq!(founder.sum(), Some(0));
+    }
     // In each round, two of the three run.
     for ids in [[1, 2], [3, 2], [1, 3]] {
         let [mut asked, other] = ids.map(|id| Process::start(folder.path(), &addresses, id));
