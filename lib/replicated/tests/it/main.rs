@@ -103,12 +103,12 @@ fn every_member_is_replaced_in_turn_and_an_old_one_stops() {
     let (mut group, mut count) = (Vec::from(site.group("old")), 0);
     for number in 1..=3 {
         drop(group.remove(0));
-        (0..40).for_each(|index| count = group[0].call(index).unwrap());
+        (0..100).for_each(|index| count = group[0].call(index).unwrap());
         group.push(site.start(number, &format!("new{number}"), &group));
         assert_eq!(total(&group[2]), count);
         assert!(group[2].counters()["raft.snapshot_installed"] > 0);
     }
-    assert_eq!((count, group[0].status().unwrap().learners), (120, BTreeSet::new()));
+    assert_eq!((count, group[0].status().unwrap().learners), (300, BTreeSet::new()));
     assert!(stops(&site.start(2, "old2", &group)).contains("another node has replaced it"));
 }
 
