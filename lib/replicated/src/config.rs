@@ -30,17 +30,16 @@ impl Config {
     /// The member with this number, from 1 on, in the group with this name. It keeps its log and
     /// its snapshot in the directory `data`, and listens on a free port of the loopback address.
     pub fn new(group: &str, number: u32, data: impl Into<PathBuf>) -> Config {
-        let (data, no_seeds) = (data.into(), [""; 0]);
-        let random = synod_run::Config::anonymous(group, no_seeds).id().0 % IDS_PER_NUMBER;
-        let me = synod_run::saved_id(&data).unwrap_or(NodeId(u64::from(number) * IDS_PER_NUMBER + random));
-        let run = synod_run::Config::new(group, me).data(&data).discover(no_seeds).ordered_links();
+        let data = data.into();
+        let run = synod_run::Config::new(group, NodeId(0)).data(&data).discover([""; 0]).ordered_links();
         let settings =
             Settings { founders: 0, election_timeout: Duration::from_secs(1), snapshot_after_bytes: 4 << 20 };
         Config { run, number, data, settings, timeout: Duration::from_secs(30) }
     }
 
     /// Lets the members 1 to `founders` found a group. They do so only when all of them run, have
-    /// this setting and have no data, and no node of a group answers. So it can stay in place.
+    /// this setting and have no data, and no node of a group is heard for 2.5 s. Remove the
+    /// setting when the founders are no longer a majority of the members.
     pub fn found(mut self, founders: u32) -> Config {
         self.settings.founders = founders;
         self
@@ -97,10 +96,13 @@ impl Config {
     ///
     /// # Errors
     /// [`Error::Start`], or [`Error::Stopped`] if the peers refuse the node meanwhile.
-    pub fn start<S>(self, state: S) -> Result<Replicated<S>, Error>
+    pub fn start<S>(mut self, state: S) -> Result<Replicated<S>, Error>
     where
         S: StateMachine<Command: Send, Output: Send> + Send + Sync + 'static,
     {
+        let random = synod_run::Config::anonymous("", [""; 0]).id().0 % IDS_PER_NUMBER;
+        let new = NodeId(u64::from(self.number) * IDS_PER_NUMBER + random);
+        self.run = self.run.with_id(synod_run::saved_id(&self.data).unwrap_or(new));
         self.check().map_err(Error::Start)?;
         let (member, state) = (Member::new(self.run.id(), self.settings), Arc::new(RwLock::new(Some(state))));
         let replica = Replica::new(Arc::clone(&state), Directory(self.data.clone()));

@@ -61,7 +61,7 @@ pub enum Problem {
     /// A node with this number has answered for another group of the same name.
     #[error("a node with the number {0} belongs to another group; check its data directory")]
     Foreign(u32),
-    /// After the same commands, these members have another state than this node.
+    /// After the same commands, these members have a different state.
     #[error(
         "the state differs from that of the members {0:?}: `apply` depends on more than the state and the \
          command, or the nodes have different programs"

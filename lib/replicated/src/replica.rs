@@ -93,7 +93,7 @@ impl<S: StateMachine, A: Archive> Replica<S, A> {
         Done::Applied { index: self.header.applied, outputs, digest: taken }
     }
 
-    /// Returns the number and the outputs of a batch of the own session.
+    /// Returns the number and the outputs of a batch of this process.
     fn apply_batch(&mut self, bytes: &[u8]) -> Option<(u64, Vec<S::Output>)> {
         let Some(Batch { session, number, commands, .. }) = Batch::decode(bytes) else {
             let index = self.header.applied;

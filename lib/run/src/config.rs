@@ -80,6 +80,11 @@ impl Config {
         Config { is_anonymous: true, ..Config::new(group, me) }.discover(seeds)
     }
 
+    /// Sets the id, for a program that finds it [in the data](crate::saved_id) or draws it.
+    pub fn with_id(self, me: NodeId) -> Config {
+        Config { me, ..self }
+    }
+
     /// The id of the node.
     pub fn id(&self) -> NodeId {
         self.me
@@ -120,7 +125,7 @@ impl Config {
     }
 
     /// Sets the `HOST:PORT` at which the others reach this node, if that is not the source of its
-    /// packets, as behind a mapped port.
+    /// packets, as behind a mapped port. A name is resolved again every few seconds.
     pub fn advertise(mut self, address: impl ToString) -> Config {
         self.names.advertised = Some(address.to_string());
         self
@@ -210,6 +215,7 @@ impl Config {
         self.guard.members = self.guard.members.take().or_else(|| machine.fixed_members());
         self.style.is_reliable |= M::NEEDS.reliable || M::NEEDS.fifo;
         self.style.is_ordered |= self.style.is_reliable;
+        self.names.forgets = self.is_anonymous;
         self.check()?;
         let (listener, socket) = bind(self.listen).map_err(|error| Error::Listen(self.listen, error))?;
         let (log, saved, durable) = match &self.data {
@@ -276,7 +282,7 @@ impl Config {
             guard(&reason, || runtime.block_on(run));
             runtime.block_on(async {
                 if let Some(gate) = &serving.gate {
-                    gate.save().await;
+                    gate.save(&serving.monitor).await;
                 }
             });
             // A name server that does not answer must not hold up the end.
@@ -341,7 +347,7 @@ async fn serve(
     known.into_iter().for_each(|peer| links.greet(peer));
     let mut refusal = pin!(async {
         match &links.gate {
-            Some(gate) => gate.watch().await,
+            Some(gate) => gate.watch(&links.monitor).await,
             None => std::future::pending().await,
         }
     });

@@ -90,7 +90,7 @@ impl Gate {
     /// Takes a greeting, and saves what it has shown. Returns whether the peer is accepted.
     pub(crate) async fn meet(&self, peer: NodeId, greeting: &Greeting, monitor: &Monitor) -> bool {
         let meeting = self.lock().0.meet(peer, greeting);
-        self.save().await;
+        self.save(monitor).await;
         let warning = match meeting {
             Ok(Meeting::Accepted) => {
                 self.lock().1.insert(peer);
@@ -109,14 +109,15 @@ impl Gate {
         false
     }
 
-    pub(crate) async fn save(&self) {
+    /// A save that fails is repeated. No new life is admitted until one succeeds.
+    pub(crate) async fn save(&self, monitor: &Monitor) {
         let file = Arc::clone(&self.file).lock_owned().await;
         let Some(ledger) = self.lock().0.unsaved().cloned() else { return };
         let folder = self.folder.clone();
         let written = tokio::task::spawn_blocking(move || (write(&folder, &ledger).map(|()| ledger), file));
         match written.await {
             Ok((Ok(ledger), _file)) => self.lock().0.saved(&ledger),
-            Ok((Err(problem), _)) => self.fail(problem),
+            Ok((Err(_), _)) => monitor.warn("ledgers not saved", Warning::LedgerNotSaved),
             Err(panic) => self.fail(panic.to_string()),
         }
     }
@@ -127,9 +128,9 @@ impl Gate {
     }
 
     /// Saves the ledger from time to time. Returns when the node must stop, with the reason.
-    pub(crate) async fn watch(&self) -> String {
+    pub(crate) async fn watch(&self, monitor: &Monitor) -> String {
         while tokio::time::timeout(SAVE_EVERY, self.failed.notified()).await.is_err() {
-            self.save().await;
+            self.save(monitor).await;
         }
         self.failure.get().cloned().unwrap_or_default()
     }

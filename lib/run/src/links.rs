@@ -1,6 +1,6 @@
 //! The links of a node: its address book, its datagrams, and the queues of its streams.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
@@ -72,6 +72,9 @@ pub(crate) struct State {
     pub versions: BTreeMap<NodeId, u32>,
     /// When another node was last heard.
     pub heard_at: Option<Instant>,
+    pub is_own_seed: bool,
+    /// The peers that were heard since silent ones were last forgotten.
+    recent: BTreeSet<NodeId>,
     pub has_learned: bool,
     /// Since when each learned address has been tried without an answer, and whether peers were
     /// asked for a better one.
@@ -142,7 +145,18 @@ impl Links {
             }
         }
         state.doubts.remove(&peer);
+        state.recent.insert(peer);
         (state.last_heard, state.heard_at) = (Some(peer), Some(Instant::now()));
+    }
+
+    /// Forgets the peers that were not heard since the last call. Their addresses can be asked for.
+    pub(crate) fn forget_silent(&self) {
+        let state = &mut *self.state();
+        let recent = std::mem::take(&mut state.recent);
+        state.learned.retain(|peer, _| recent.contains(peer));
+        state.doubts.retain(|peer, _| recent.contains(peer));
+        state.versions.retain(|peer, _| recent.contains(peer));
+        state.reads_envelopes.retain(|peer, _| recent.contains(peer));
     }
 
     /// Takes an address that may be old, so it replaces only one that does not answer.
@@ -337,7 +351,7 @@ impl Links {
             Header::At(node, address) => self.hear_of(node, address),
             Header::Ungreeted => drop(self.state().reads_envelopes.remove(&from)),
             // A node is often among its own seeds.
-            Header::Who | Header::Here if from == self.me => self.state().heard_at = Some(Instant::now()),
+            Header::Who | Header::Here if from == self.me => self.state().is_own_seed = true,
             Header::Who | Header::Here => {
                 // A copy of a node that runs must not get its address before the guards have met.
                 if self.admits(from, envelope) || self.gate.as_ref().is_some_and(|it| !it.has_met(from)) {

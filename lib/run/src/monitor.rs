@@ -36,13 +36,13 @@ pub enum Warning {
     NotUnderstood(NodeId),
     /// This node has an empty or old disk, or was replaced. It is told so, and gets no messages.
     Outdated(NodeId),
-    /// This node and the own one know each other by other disks, so their link is closed.
+    /// This peer and the local node know each other by other disks, so their link is closed.
     OtherDisk(NodeId),
     /// This node has another list of members, so the link to it is closed.
     OtherMembers(NodeId),
     /// A unanimous founding waits for this member.
     Awaited(NodeId),
-    /// The own disk has lost data that a peer has seen, and the machine has to mend that.
+    /// The local disk has lost data that a peer has seen, and the machine has to mend that.
     DataLost,
     /// The messages of this node are dropped, because they have this older version.
     OldVersion(NodeId, u32),
@@ -50,6 +50,8 @@ pub enum Warning {
     Unresolved(NodeId),
     /// No seed answers, and no other node does.
     NoSeedAnswers,
+    /// The guard's file could not be written. No peer that has restarted is admitted meanwhile.
+    LedgerNotSaved,
 }
 
 impl fmt::Display for Warning {
@@ -84,9 +86,10 @@ impl fmt::Display for Warning {
             ),
             Self::OtherMembers(peer) => write!(
                 f,
-                "the link to {peer} is closed, because it has other members; give all nodes the same list"
+                "the link to {peer} is closed, because it has different members; give all nodes the same list"
             ),
             Self::Awaited(peer) => write!(f, "the group begins when all members have met; start {peer}"),
+            Self::LedgerNotSaved => f.write_str("cannot write the file `ledger`; check the disk"),
             Self::DataLost => f.write_str("the data directory is an old copy; the node catches up"),
             Self::OldVersion(peer, version) => {
                 write!(f, "{peer} sends messages of version {version}, which is too old; upgrade it")

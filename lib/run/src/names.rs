@@ -17,6 +17,7 @@ const PAUSE_MIN: Duration = Duration::from_millis(50);
 const PAUSE_MAX: Duration = Duration::from_secs(2);
 /// A node warns when it has heard nobody for this long.
 const SILENCE_MAX: Duration = Duration::from_secs(5);
+const FORGET_EVERY: Duration = Duration::from_secs(3600);
 /// The most addresses of one name that are asked.
 const ADDRESSES_MAX: usize = 32;
 
@@ -26,6 +27,8 @@ pub(crate) struct Names {
     pub peers: BTreeMap<NodeId, String>,
     pub seeds: Vec<String>,
     pub advertised: Option<String>,
+    /// Whether the ids of nodes never return, so that silent ones can be forgotten.
+    pub forgets: bool,
 }
 
 impl Names {
@@ -38,13 +41,15 @@ impl Names {
         wrong.map_or(Ok(()), |name| Err(format!("expected HOST:PORT, such as node1:7000, found `{name}`")))
     }
 
+    /// The advertised address, if its name has one yet.
     pub(crate) fn advertised(&self, listen: SocketAddr) -> Result<Option<SocketAddr>, String> {
         let Some(name) = &self.advertised else { return Ok(None) };
-        let found = name.to_socket_addrs().ok().and_then(|found| usable(found, listen).next());
-        let found = found.filter(|address| !address.ip().is_unspecified() && address.port() != 0);
-        found
-            .map(Some)
-            .ok_or_else(|| format!("cannot advertise `{name}`: expected an address that others can reach"))
+        match name.to_socket_addrs().ok().and_then(|found| usable(found, listen).next()) {
+            Some(address) if address.ip().is_unspecified() || address.port() == 0 => {
+                Err(format!("cannot advertise `{name}`: expected an address that others can reach"))
+            }
+            found => Ok(found),
+        }
     }
 }
 
@@ -55,13 +60,26 @@ fn usable(found: impl Iterator<Item = SocketAddr>, listen: SocketAddr) -> impl I
 
 /// Looks up all names again and again, each by itself, since a lookup can take long.
 pub(crate) async fn follow(links: Arc<Links>, names: Names) {
-    let peers = names.peers.into_iter().map(|(peer, name)| (Some(peer), name));
-    let all = peers.chain(names.seeds.into_iter().map(|name| (None, name)));
-    let tasks: JoinSet<()> = all.map(|(peer, name)| follow_one(Arc::clone(&links), peer, name)).collect();
+    // A node that is its only seed expects no other answer.
+    let is_alone = names.seeds.len() == 1;
+    let peers = names.peers.into_iter().filter(|(peer, _)| *peer != links.me);
+    let named =
+        peers.chain(names.advertised.map(|name| (links.me, name))).map(|(peer, name)| (Some(peer), name));
+    let all = named.chain(names.seeds.into_iter().map(|name| (None, name)));
+    let mut tasks: JoinSet<()> =
+        all.map(|(peer, name)| follow_one(Arc::clone(&links), peer, name, is_alone)).collect();
+    if names.forgets {
+        tasks.spawn(async move {
+            loop {
+                tokio::time::sleep(FORGET_EVERY).await;
+                links.forget_silent();
+            }
+        });
+    }
     tasks.join_all().await;
 }
 
-async fn follow_one(links: Arc<Links>, peer: Option<NodeId>, name: String) {
+async fn follow_one(links: Arc<Links>, peer: Option<NodeId>, name: String, is_alone: bool) {
     let (began, mut pause) = (Instant::now(), PAUSE_MIN);
     // Until the socket is known to be writable, datagrams would be dropped.
     let _ = links.ready().await;
@@ -69,6 +87,10 @@ async fn follow_one(links: Arc<Links>, peer: Option<NodeId>, name: String) {
         let found = tokio::net::lookup_host(name.as_str()).await.into_iter().flatten();
         let found: Vec<_> = usable(found, links.listen).collect();
         match (peer, found.first()) {
+            (Some(peer), Some(address)) if peer == links.me => {
+                let mut state = links.state();
+                state.advertised = state.advertised.filter(|known| found.contains(known)).or(Some(*address));
+            }
             (Some(peer), Some(address)) => {
                 // The order of a name's addresses may change with each lookup.
                 if links.address(peer).is_none_or(|known| !found.contains(&known)) {
@@ -79,7 +101,8 @@ async fn follow_one(links: Arc<Links>, peer: Option<NodeId>, name: String) {
             (Some(peer), None) => links.monitor.warn("names not resolved", Warning::Unresolved(peer)),
             (None, _) => {
                 found.into_iter().for_each(|address| links.call_out(address, Header::Who));
-                if links.state().heard_at.unwrap_or(began).elapsed() > SILENCE_MAX {
+                let silence = links.state().heard_at.unwrap_or(began).elapsed();
+                if silence > SILENCE_MAX && !(is_alone && links.state().is_own_seed) {
                     links.monitor.warn("seeds without an answer", Warning::NoSeedAnswers);
                 } else {
                     links.monitor.clear(Warning::NoSeedAnswers);

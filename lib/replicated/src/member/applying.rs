@@ -169,10 +169,7 @@ impl<S: StateMachine> Member<S> {
                 self.loaded = Some(saved.map(|Saved(point, _)| point));
                 fx.emit(Ok(()));
             }
-            Done::Loaded(Err(reason)) => {
-                self.end(&reason, fx);
-                fx.emit(Err(reason));
-            }
+            Done::Loaded(Err(reason)) => self.end(&reason, fx),
             Done::Applied { index, outputs, digest } => {
                 (backlog.jobs, backlog.applied) = (backlog.jobs - 1, backlog.applied.max(index));
                 for (number, outputs) in outputs {

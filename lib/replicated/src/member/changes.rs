@@ -59,7 +59,14 @@ impl<S: StateMachine> Member<S> {
 
     /// A change that leaves no majority up would stop the group.
     fn configure(&mut self, now: Mono, voters: BTreeSet<NodeId>, learners: BTreeSet<NodeId>) {
-        if voters.iter().filter(|voter| self.is_up(now, **voter)).count() * 2 > voters.len() {
+        // A new leader counts every member as heard, so it must also have an acknowledgement.
+        let progress = self.as_leader().and_then(Raft::progress);
+        let has_answered =
+            |voter| progress.and_then(|it| it.get(voter)).is_some_and(|it| it.matched > Index(0));
+        let up = voters
+            .iter()
+            .filter(|voter| **voter == self.me || self.is_up(now, **voter) && has_answered(voter));
+        if up.count() * 2 > voters.len() {
             self.command_raft(raft::Command::Configure { voters, learners });
         }
     }
@@ -149,21 +156,17 @@ impl<S: StateMachine> Member<S> {
         }
     }
 
-    /// Acts on the own committed configuration and leader.
+    /// Acts on this node's committed configuration and leader.
     pub(super) fn follow_members(&mut self, fx: &mut Fx<'_, S>) {
-        let (Some(raft), Some(charter)) = (&self.raft, &mut self.charter) else { return };
+        let (Some(raft), Some(charter)) = (&self.raft, &self.charter) else { return };
         let (commit, members) = (raft.commit(), raft.log().configuration_at(raft.commit()));
-        let is_member = members.members().any(|member| member == self.me);
+        let is_settled = charter.joined.is_some() && members.members().any(|member| member == self.me);
         self.is_ready |= !members.is_joint() && members.is_voter(self.me);
-        if is_member && charter.joined.is_none() {
-            charter.joined = Some(commit);
-            return self.save_charter(fx);
-        }
         let has_led = |request: &mut Request| {
             request.change == Change::Lead && raft.leader().map(number) == Some(request.number)
         };
         self.changes.requests.extract_if(.., has_led).for_each(|request| fx.reply(request.id, Ok(None)));
-        if !is_member || !self.changes.requests.is_empty() {
+        if !is_settled || !self.changes.requests.is_empty() {
             self.check_membership(commit, &members.clone(), fx);
         }
     }
@@ -178,9 +181,12 @@ impl<S: StateMachine> Member<S> {
             request.change == Change::Remove && !members.members().any(|id| request.targets.contains(&id))
         };
         self.changes.requests.extract_if(.., is_done).for_each(|request| fx.reply(request.id, Ok(None)));
-        let has_joined =
-            self.charter.as_ref().and_then(|it| it.joined).is_some_and(|joined| joined <= commit);
-        if has_joined && !members.members().any(|member| member == self.me) {
+        let is_member = members.members().any(|member| member == self.me);
+        let Some(charter) = &mut self.charter else { return };
+        if is_member && charter.joined.is_none() {
+            charter.joined = Some(commit);
+            self.save_charter(fx);
+        } else if !is_member && charter.joined.is_some_and(|joined| joined <= commit) {
             let is_replaced = members.members().any(|member| number(member) == number(self.me));
             let cause =
                 if is_replaced { "another node has replaced it" } else { "it was removed from its group" };

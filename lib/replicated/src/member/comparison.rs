@@ -31,7 +31,7 @@ pub(super) struct Comparison {
 }
 
 impl Comparison {
-    /// Notes the digest of a peer, or the own.
+    /// Notes the digest of a peer, or that of this node.
     pub(super) fn note(&mut self, peer: Option<NodeId>, index: Index, digest: u64) {
         match peer {
             Some(peer) => drop(self.peers.insert(peer, (index, digest))),

@@ -17,8 +17,8 @@ use crate::StateMachine;
 const SILENCE_MAX: Duration = Duration::from_secs(5);
 /// A founder's word that it has no group counts for this long.
 const SEEKING_LASTS: Duration = Duration::from_secs(1);
-/// A node listens for this long before it founds a group alone, or believes that it is in the wrong
-/// one. Each node that has it as a seed has asked by then.
+/// A node listens for this long before it founds a group, or believes that it is in the wrong one.
+/// Each node that has it as a seed has asked by then.
 const LISTENING: Duration = Duration::from_millis(2500);
 const INTRODUCE_EVERY: Duration = Duration::from_secs(2);
 const CONTACTS_MAX: usize = 256;
@@ -27,8 +27,6 @@ const CONTACTS_MAX: usize = 256;
 pub(super) struct Contact {
     first: Mono,
     last: Mono,
-    /// Whether the driver has found it. Otherwise it has spoken first, or was asked as a member.
-    is_seed: bool,
     standing: Option<(Mono, Standing)>,
 }
 
@@ -41,15 +39,14 @@ enum Standing {
 impl<S: StateMachine> Member<S> {
     fn contact(&mut self, now: Mono, node: NodeId) -> Option<&mut Contact> {
         let has_room = self.contacts.len() < CONTACTS_MAX || self.contacts.contains_key(&node);
-        let new = Contact { first: now, last: now, is_seed: false, standing: None };
+        let new = Contact { first: now, last: now, standing: None };
         let contact = (has_room && node != self.me).then(|| self.contacts.entry(node).or_insert(new))?;
         contact.last = now;
         Some(contact)
     }
 
     pub(super) fn on_link(&mut self, now: Mono, peer: NodeId, fx: &mut Fx<'_, S>) {
-        if let Some(contact) = self.contact(now, peer) {
-            contact.is_seed = true;
+        if self.contact(now, peer).is_some() {
             self.introduce(peer, fx);
         }
     }
@@ -144,7 +141,7 @@ impl<S: StateMachine> Member<S> {
     }
 
     fn try_to_found(&mut self, now: Mono, fx: &mut Fx<'_, S>) {
-        let has_listened = self.settings.founders > 1 || now.since_start() >= LISTENING;
+        let has_listened = now.since_start() >= LISTENING;
         let is_complete = self.missing_founders().is_some_and(|missing| missing.is_empty());
         let is_first = self.charter.is_none() && number(self.me) == 1;
         if !is_first || !has_listened || !is_complete || self.foreigners().next().is_some() {
@@ -159,7 +156,7 @@ impl<S: StateMachine> Member<S> {
         }
     }
 
-    /// The contacts that are in another group than this node, each with its origin.
+    /// The contacts that are in a different group, each with its origin.
     pub(super) fn foreigners(&self) -> impl Iterator<Item = (NodeId, u64)> {
         self.contacts.iter().filter_map(|(id, contact)| match contact.standing {
             Some((_, Standing::Within { origin })) if self.origin() != Some(origin) => Some((*id, origin)),
@@ -167,14 +164,11 @@ impl<S: StateMachine> Member<S> {
         })
     }
 
-    /// Whether several nodes of one other group have been heard for a while, and fewer seeds are in
-    /// the own. A single foreign node may itself be the one that is wrong.
+    /// Whether more nodes of one other group have been heard for a while than of this node's, with
+    /// itself. A single foreign node may be the one that is wrong.
     fn is_outnumbered(&self, now: Mono) -> bool {
-        let is_friend = |contact: &&Contact| match contact.standing {
-            Some((_, Standing::Within { origin })) => contact.is_seed && self.origin() == Some(origin),
-            _ => false,
-        };
-        let friends = self.contacts.values().filter(is_friend).count();
+        let is_grouped = |contact: &&Contact| matches!(contact.standing, Some((_, Standing::Within { .. })));
+        let friends = self.contacts.values().filter(is_grouped).count() - self.foreigners().count();
         let lasting = || self.foreigners().filter(|(id, _)| now.since(self.contacts[id].first) >= LISTENING);
         lasting().any(|(_, origin)| lasting().filter(|(_, other)| *other == origin).count() > friends + 1)
     }
@@ -183,8 +177,10 @@ impl<S: StateMachine> Member<S> {
         self.contacts.retain(|_, contact| now.since(contact.last) <= SILENCE_MAX);
         self.try_to_found(now, fx);
         if self.charter.is_some() && self.is_outnumbered(now) {
-            return self
-                .end("its data belongs to another group than its peers; start it on its own directory", fx);
+            return self.end(
+                "its data belongs to another group, as its peers report; start it on its own directory",
+                fx,
+            );
         }
         if !self.is_ready || self.leader.is_none() || now.since(self.introduced) >= INTRODUCE_EVERY {
             self.introduce_to_all(now, fx);

@@ -209,7 +209,7 @@ impl<S: StateMachine> Member<S> {
 
     fn tick(&mut self, cx: &Context<'_>, fx: &mut Fx<'_, S>) {
         fx.arm(Timer::Tick, TICK..=TICK);
-        // A batch that only waits for the own state need not be repeated.
+        // A batch that only waits for this node's replica need not be repeated.
         if self.backlog.is_empty() {
             self.session.tick();
         }
@@ -254,6 +254,9 @@ impl<S: StateMachine> Member<S> {
 
     /// Ends all requests. The node takes no part in its group any more.
     fn end(&mut self, reason: &str, fx: &mut Fx<'_, S>) {
+        if self.loaded.is_none() {
+            fx.emit(Err(reason.to_owned()));
+        }
         let mut requests = self.reads.drain();
         requests.extend(self.changes.drain());
         while self.session.bytes() > 0 {

@@ -125,12 +125,12 @@ pub(crate) enum Done<O> {
     Loaded(Result<Option<Saved>, String>),
     Applied {
         index: Index,
-        /// The number of each batch of the own session, with its outputs.
+        /// The number of each batch of this process, with its outputs.
         outputs: Vec<(u64, Vec<O>)>,
         digest: Option<(Index, u64)>,
     },
     Saved(Result<Saved, String>),
-    /// A received snapshot has replaced the state. It has this many batches of the own session.
+    /// A received snapshot has replaced the state. It has this many batches of this process.
     Received(Result<(Saved, u64), String>),
     Raft(raft::Done),
 }

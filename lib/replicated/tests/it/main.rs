@@ -128,6 +128,24 @@ fn members_are_added_removed_and_made_the_leader() {
 }
 
 #[test]
+fn a_removal_that_would_leave_no_majority_is_refused() {
+    let site = Site::new();
+    let start = |number: u32, seeds: &[&Node]| {
+        let config = site.config(number, &number.to_string(), seeds.iter().copied());
+        config.timeout(Duration::from_secs(6)).start(Tally::default()).unwrap()
+    };
+    let first = start(1, &[]);
+    let [second, third] = [2, 3].map(|number| start(number, &[&first]));
+    until(&second, |status| status.unwrap().is_ready.then_some(()));
+    second.hand_over(2).unwrap();
+    drop(third);
+    // The new leader has not missed the third member yet.
+    first.hand_over(1).unwrap();
+    assert_eq!(first.remove(2), Err(Error::NotChanged));
+    assert_eq!(first.call(1), Ok(1));
+}
+
+#[test]
 fn a_node_does_not_replace_a_member_that_runs() {
     let site = Site::new();
     let group = site.group("");
@@ -177,7 +195,7 @@ fn an_impure_apply_is_named() {
     let first = site.start(1, "1", []);
     let _second = site.start(2, "2", [&first]);
     let third = site.config(3, "3", [&first]).start(Tally { step: 1, ..Tally::default() }).unwrap();
-    (0..5).for_each(|number| drop(first.call(number).unwrap()));
+    (0..5).for_each(|number| _ = first.call(number).unwrap());
     has(&first, Problem::Diverged([3].into()));
     has(&third, Problem::Diverged([1, 2].into()));
 }
@@ -203,7 +221,7 @@ fn a_state_gains_a_field_and_a_damaged_snapshot_is_refused() {
     let site = Site::new();
     let config = site.config(1, "1", []).found(1);
     let node = config.clone().start(Tally::default()).unwrap();
-    (0..100).for_each(|number| drop(node.call(number).unwrap()));
+    (0..100).for_each(|number| _ = node.call(number).unwrap());
     drop(node);
     let node = config.clone().start(Labelled::<String>::default()).unwrap();
     assert_eq!(node.read(|state| state.counts.len()), Ok(100));
@@ -227,11 +245,11 @@ fn the_data_of_the_released_machine_opens() {
     for node in &old {
         members.iter().zip(&old).for_each(|(id, peer)| node.set_peer(*id, peer.address()));
     }
-    (0..100).for_each(|number| drop(old[0].call(number, LIMIT).unwrap().unwrap()));
+    (0..100).for_each(|number| _ = old[0].call(number, LIMIT).unwrap().unwrap());
     drop(old);
     for expected in [100, 140] {
         let group = site.group("");
         assert_eq!(group.each_ref().map(total), [expected; 3]);
-        (0..40).for_each(|number| drop(group[1].call(number).unwrap()));
+        (0..40).for_each(|number| _ = group[1].call(number).unwrap());
     }
 }
