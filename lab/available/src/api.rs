@@ -5,7 +5,8 @@ use serde::{Deserialize, Serialize};
 use synod_machine::NodeId;
 
 use crate::config::{
-    ACTORS_MAX, KEY_BYTES_MAX, MEMBERS_MAX, SIBLINGS_BYTES_MAX, SIBLINGS_MAX, VALUE_BYTES_MAX,
+    ELEMENTS_MAX, KEY_BYTES_MAX, MEMBERS_MAX, NAME_BYTES_MAX, SIBLINGS_BYTES_MAX, SIBLINGS_MAX,
+    VALUE_BYTES_MAX,
 };
 
 /// A request to a node. A quorum of `None` is a majority of the key's owners.
@@ -48,10 +49,67 @@ pub enum Command {
     Status,
     /// Makes a node without a group join that of this member. A removed node cannot join again.
     Join(NodeId),
-    /// Makes a member hand over its records and leave.
+    /// Makes a member hand over its records and leave, if a majority of the members answers.
     Leave(NodeId),
-    /// Removes a member at once. Records that only it holds are lost.
+    /// Removes a member, if a majority of the members answers. Records that only it holds are
+    /// missing until it runs again, and hands them over.
     Remove(NodeId),
+    /// Removes a member without asking any other.
+    ForceRemove(NodeId),
+    /// Changes a counter or a set. [`Command::Get`] reads it.
+    Update {
+        /// Its key, from [`Kind::key`].
+        key: Bytes,
+        /// The change.
+        update: Update,
+        /// The number of nodes that must say what there is to remove.
+        r: Option<u8>,
+        /// The number of nodes that must have the change on disk.
+        w: Option<u8>,
+    },
+    /// Lists a page of names, in no useful order. A page may be empty and still not be the last.
+    List {
+        /// What to list.
+        kind: Kind,
+        /// The beginning of the names.
+        prefix: Bytes,
+        /// The `next` of the page before; empty for the first one.
+        after: Bytes,
+        /// The most names in the page. Zero counts as one.
+        limit: u16,
+        /// The number of nodes that must answer for each name.
+        r: Option<u8>,
+    },
+}
+
+/// What a key holds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Kind {
+    /// Bytes, whose siblings a client merges.
+    Value,
+    /// A number: the [`total`](crate::total) of the values that a read returns.
+    Counter,
+    /// The values that a read returns, where one may come more than once.
+    Set,
+}
+
+/// A change of a counter or a set.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Update {
+    /// Adds to a counter.
+    Add(i64),
+    /// Removes elements from a set, and then adds others.
+    Elements {
+        /// The elements to add.
+        add: Vec<Bytes>,
+        /// The elements to remove. A read must find them all.
+        remove: Vec<Bytes>,
+    },
+    /// Removes all that a read finds. An addition to a counter that has not seen this keeps what
+    /// its coordinator had counted before.
+    Clear,
 }
 
 /// The answer to a [`Command`].
@@ -82,6 +140,13 @@ pub enum Reply {
     TimedOut,
     /// The command had no effect.
     Refused(Refusal),
+    /// A page of a listing.
+    Keys {
+        /// The names.
+        names: Vec<Bytes>,
+        /// Where the next page begins; none after the last one.
+        next: Option<Bytes>,
+    },
 }
 
 /// Why a command was refused.
@@ -112,8 +177,8 @@ pub enum Refusal {
          read it, and write with the context"
     )]
     TooManySiblings,
-    /// The key's version vector is full.
-    #[error("the version vector of this key has reached its {ACTORS_MAX} entries; use another key")]
+    /// The key's version vector is full for a coordinator of an earlier version.
+    #[error("the version vector of this key is too long for one of its nodes; upgrade all nodes")]
     VectorFull,
     /// Too few of the nodes that the request needs are up.
     #[error("the request needs {needed} replicas, and found {found}")]
@@ -138,6 +203,32 @@ pub enum Refusal {
     /// The group has no room for this node.
     #[error("the group is full: it may have {MEMBERS_MAX} members")]
     GroupFull,
+    /// The node may be cut off, so the member that seems down may be serving.
+    #[error("expected answers from more than half of the {members} members, found {found}")]
+    NoMajority {
+        /// The members that answered, with this node.
+        found: u8,
+        /// All members.
+        members: u8,
+    },
+    /// The command does not fit the [`Kind`] of its key.
+    #[error("this key is reserved for another kind of data")]
+    WrongKind,
+    /// A name or an element is empty or too long.
+    #[error("an element, or the name of a counter or a set, must have 1 to {NAME_BYTES_MAX} bytes")]
+    BadName,
+    /// The set would be too large.
+    #[error("a set may have {ELEMENTS_MAX} elements of {SIBLINGS_BYTES_MAX} bytes in all; remove some")]
+    SetFull,
+    /// The counter would leave its range.
+    #[error("a counter must stay between {} and {}", i64::MIN, i64::MAX)]
+    Overflow,
+    /// A read has not found what was to be removed.
+    #[error("a read does not find what is to be removed")]
+    NotFound,
+    /// The request needs a member that runs an earlier version.
+    #[error("{0} runs an earlier version, which cannot answer this request; upgrade it")]
+    Outdated(NodeId),
 }
 
 /// The stages of a membership, in their order. A member never returns to an earlier one.
@@ -146,9 +237,9 @@ pub enum Refusal {
 pub enum Stage {
     /// It is on the ring.
     Active,
-    /// It is off the ring, and hands over its records.
+    /// It is off the ring, and hands over its records. It stays on it while no member is active.
     Leaving,
-    /// It is no longer a member.
+    /// It is no longer a member. If it still has records, it hands them over.
     Removed,
 }
 

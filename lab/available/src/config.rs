@@ -12,9 +12,11 @@ pub const VALUE_BYTES_MAX: usize = 1 << 20;
 pub const SIBLINGS_MAX: usize = 32;
 /// A write may leave siblings of this size in all, so that a merged record still fits a message.
 pub(crate) const SIBLINGS_BYTES_MAX: usize = 2 << 20;
-/// A write may leave this many entries in a key's version vector.
-pub(crate) const ACTORS_MAX: usize = 1024;
-/// The longest context. It has room for vectors that merging has taken beyond their limit.
+/// The longest name of a counter or a set, and the longest element.
+pub(crate) const NAME_BYTES_MAX: usize = 1000;
+/// An update may leave this many elements in a set. Each one rewrites them all.
+pub(crate) const ELEMENTS_MAX: usize = 10_000;
+/// The longest context. It has room for the whole vectors that earlier versions give to clients.
 pub const CONTEXT_BYTES_MAX: usize = 24 << 10;
 /// The most members of a group.
 pub const MEMBERS_MAX: usize = 64;
@@ -111,4 +113,12 @@ pub enum Flaw {
     EraseTombstones,
     /// A read believes any node that has no record.
     TrustEmptyReplicas,
+    /// A read does not ask the members from which the owners still await its key.
+    AskOnlyOwners,
+    /// A node dismisses a member without asking the others.
+    DismissAlone,
+    /// A removed node keeps its records to itself.
+    NoHandover,
+    /// An addition to a counter replaces the shares of all actors by their sum.
+    FoldShares,
 }

@@ -5,7 +5,8 @@ use synod_machine::{NodeId, Ticket};
 use synod_protocols::merkle::Digest;
 
 use crate::api::Refusal;
-use crate::messages::{Ask, Entry};
+use crate::merging::Edit;
+use crate::messages::{Ask, Entry, Piece, Scan};
 use crate::record::Change;
 
 #[derive(Clone, Hash)]
@@ -16,7 +17,7 @@ pub enum Job {
     },
     Write {
         request: u64,
-        change: Change,
+        task: Task,
     },
     Read {
         reader: Reader,
@@ -54,6 +55,34 @@ pub enum Job {
     },
     /// Syncs the engine, which then has all records of the log before this ticket.
     Persist(Ticket),
+    /// Reads a piece of a listing for `node`. `settled` comes back with it.
+    Scan {
+        node: NodeId,
+        request: u64,
+        scan: Scan,
+        settled: Vec<bool>,
+    },
+}
+
+/// What the coordinator of a write has to do.
+#[derive(Clone, Hash)]
+pub enum Task {
+    Change(Change),
+    Edit(Edit),
+}
+
+impl Task {
+    pub fn key(&self) -> &Bytes {
+        let (Task::Change(Change { key, .. }) | Task::Edit(Edit { key, .. })) = self;
+        key
+    }
+
+    pub fn bytes(&self) -> usize {
+        match self {
+            Task::Change(change) => change.bytes(),
+            Task::Edit(edit) => edit.bytes(),
+        }
+    }
 }
 
 /// The request for which a record is read.
@@ -111,6 +140,11 @@ pub enum Outcome {
         differing: Vec<u16>,
     },
     Persisted(Ticket),
+    Scanned {
+        node: NodeId,
+        request: u64,
+        piece: Piece,
+    },
 }
 
 /// What a replica holds of a partition.

@@ -14,7 +14,8 @@
 //! # The rules, and where they are
 //!
 //! - **Members** join and leave on command, and gossip the list. A failure moves no data (paper,
-//!   4.8): `roster.rs`, `node/membership.rs`. SWIM tells which members are up: `node/peers.rs`.
+//!   4.8), and a node dismisses a member only when a majority answers it: `roster.rs`,
+//!   `node/membership.rs`. SWIM tells which members are up: `node/peers.rs`.
 //! - **Placement**: keys are hashed into a fixed number of *partitions*. The next N members on a
 //!   ring with virtual nodes *own* a partition (6.2): `placement.rs`.
 //! - **Versions**: a key's *record* is a set of siblings with a dotted version vector. A read
@@ -26,7 +27,9 @@
 //!   answer (4.5, 4.6): `node/writes.rs`.
 //! - **Reads** merge the records of R nodes, and repair owners that are behind. That a node has no
 //!   record counts only if it is a *settled* owner: one to which every other member has handed what
-//!   it had of the partition: `node/reads.rs`.
+//!   it had of the partition. While too few owners are settled, all members are asked:
+//!   `node/reads.rs`. A listing merges the keys of the members in the same way: `node/listing.rs`.
+//! - **Counters and sets** are records whose siblings are shares or elements: `merging.rs`.
 //! - **Rounds**: each member regularly compares a hash tree with each other member, and sends what
 //!   that one owns and lacks (4.7). This one exchange is anti-entropy, hinted handoff and
 //!   rebalancing. A node drops a partition that it does not own once all owners have confirmed its
@@ -37,7 +40,7 @@
 //! # What is guaranteed
 //!
 //! - *Durability*: an acknowledged write is never lost while fewer than W disks are. A disk that is
-//!   replaced by an older copy, or whose member is removed by force, counts as lost.
+//!   replaced by an older copy, or whose member is removed and never runs again, counts as lost.
 //! - *Causality*: a value is replaced only by a write that saw it.
 //! - *Availability*: any W active members that reach each other take writes, once they have noticed
 //!   that the others are silent.
@@ -45,6 +48,8 @@
 //!   and other nodes hold none.
 //! - *Deletion*: once the owners have converged, none has a value that an acknowledged deletion
 //!   removed, even if a disk was replaced by an older copy.
+//! - *Merging*: once the owners have converged, a counter has each acknowledged addition exactly
+//!   once, and a set has each element with an addition that no removal saw.
 //!
 //! Reads are not linearizable. A read misses a write that only other nodes have taken.
 //!
@@ -65,9 +70,9 @@
 //! # What is left out
 //!
 //! Tombstones are kept for ever, and vectors are never pruned, since either could bring a value
-//! back. A key's vector gains an entry for each start of a node that writes it, and at 1024 entries
-//! the key refuses writes that would add one. There are no ranges of keys, transactions, expiry,
-//! zones or weights, and N is fixed when a group is founded.
+//! back. A key's record gains about 10 bytes for each start of a node that writes it, and a counter
+//! 30, but its context does not grow. There are no ranges of keys, transactions, expiry, zones or
+//! weights, and N is fixed when a group is founded.
 //!
 //! A write may leave 2 MiB of siblings, but merging the writes of four or more nodes that were cut
 //! off can give more than [`Config::record_bytes_max`]. Such a record stays where it is, and delays
@@ -76,6 +81,7 @@
 mod api;
 mod config;
 mod jobs;
+mod merging;
 mod messages;
 mod node;
 mod placement;
@@ -86,9 +92,10 @@ mod roster;
 pub mod sim;
 mod words;
 
-pub use api::{Command, MemberStatus, Refusal, Reply, Stage, Status};
+pub use api::{Command, Kind, MemberStatus, Refusal, Reply, Stage, Status, Update};
 pub use config::{
     CONTEXT_BYTES_MAX, Config, Flaw, KEY_BYTES_MAX, MEMBERS_MAX, SIBLINGS_MAX, VALUE_BYTES_MAX,
 };
+pub use merging::total;
 pub use node::Store;
 pub use replica::Replica;

@@ -1,16 +1,24 @@
 //! What nodes send to each other, and what they write to their logs.
+//!
+//! Nodes of different versions work together, so variants are only appended. A node that cannot
+//! decode an item loses its whole message, so it gets none that is newer than its [`MARK`].
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use synod_protocols::failure::swim;
 use synod_protocols::merkle::Digest;
 
-use crate::api::Reply;
+use crate::api::{Kind, Reply};
+use crate::merging::Edit;
 use crate::record::Change;
 use crate::roster::Roster;
 
 /// What an item costs in a queue beside its keys and values.
 pub const OVERHEAD_BYTES: usize = 128;
+/// The low bits of the life of a node that knows [`Item::ForwardEdit`] and [`Item::Scan`]. Those of
+/// earlier versions are random, and they have no other place in which to say what they know.
+pub const MARK: u64 = 0x5e_ed02;
+pub const MARK_MASK: u64 = 0xff_ffff;
 
 /// A message between nodes.
 #[derive(Clone, Hash, Serialize, Deserialize)]
@@ -72,6 +80,41 @@ pub enum Item {
         request: u64,
         reply: Reply,
     },
+    /// The same as `Forward`, for a counter or a set.
+    ForwardEdit {
+        request: u64,
+        life: u64,
+        edit: Edit,
+        quorum: u8,
+    },
+    Scan {
+        request: u64,
+        scan: Scan,
+    },
+    Scanned {
+        request: u64,
+        piece: Piece,
+    },
+}
+
+/// Asks for the keys that follow `after` in the order of their slots.
+#[derive(Clone, Debug, Hash, Serialize, Deserialize)]
+pub struct Scan {
+    pub kind: Kind,
+    pub prefix: Bytes,
+    pub after: Bytes,
+    pub limit: u16,
+}
+
+/// What a replica has found for a [`Scan`].
+#[derive(Clone, Hash, Serialize, Deserialize)]
+pub struct Piece {
+    /// The records without their values, also those of deleted keys.
+    pub outlines: Vec<Entry>,
+    /// The last key that it has looked at, if more may follow.
+    pub last: Option<Bytes>,
+    /// For each partition, whether the node was a settled owner.
+    pub settled: Vec<bool>,
 }
 
 impl Item {
@@ -84,6 +127,11 @@ impl Item {
                 OVERHEAD_BYTES + bytes.len()
             }
             Item::Forward { change, .. } => OVERHEAD_BYTES + change.bytes(),
+            Item::ForwardEdit { edit, .. } => OVERHEAD_BYTES + edit.bytes(),
+            Item::Scan { scan, .. } => OVERHEAD_BYTES + scan.prefix.len() + scan.after.len(),
+            Item::Scanned { piece, .. } => {
+                OVERHEAD_BYTES + piece.settled.len() + piece.outlines.iter().map(Entry::bytes).sum::<usize>()
+            }
             Item::Stored { .. } | Item::Forwarded { .. } => OVERHEAD_BYTES,
         }
     }

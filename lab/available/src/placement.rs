@@ -25,10 +25,10 @@ pub struct Placement {
 impl Placement {
     pub fn new(roster: &Roster, bits: u32) -> Placement {
         let mut ring = HashRing::new(hash_ring::Config { points_per_weight: POINTS, seed: 0 });
-        for node in roster.active() {
+        for node in roster.ring() {
             ring.insert(node, Member { weight: 1, zone: 0 });
         }
-        let active = roster.active().count();
+        let active = roster.ring().count();
         let preference = |partition: u64| ring.preference(partition << (64 - bits)).take(active).collect();
         let preferences = (0..1 << bits).map(preference).collect();
         Placement { bits, owners: active.min(roster.replicas.into()), preferences }

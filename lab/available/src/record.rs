@@ -3,19 +3,25 @@
 //! A record has one encoding, which the log, the engine and the messages share. Equal records have
 //! equal bytes, and no bytes stand for a key that was never written.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use synod_protocols::clocks::{Dot, Siblings, VersionVector};
 use synod_protocols::merkle::{Digest, digest_of};
 
 use crate::api::Refusal;
-use crate::config::{ACTORS_MAX, CONTEXT_BYTES_MAX, SIBLINGS_BYTES_MAX, SIBLINGS_MAX};
+use crate::config::{CONTEXT_BYTES_MAX, SIBLINGS_BYTES_MAX, SIBLINGS_MAX};
 
 /// The name under which a node counts its writes of a key. As an array it is encoded in 8 bytes.
 pub type Actor = [u8; 8];
 
 /// No actor writes a key this often, and counting on from here cannot overflow.
 const COUNTER_MAX: u64 = 1 << 48;
+/// A vector with more entries is not given to clients whole.
+const WHOLE_CONTEXT_MAX: usize = 3;
+
+type Values = BTreeMap<Dot<Actor>, Option<Bytes>>;
 
 /// A write as a client asks for it.
 #[derive(Clone, Debug, Hash, Serialize, Deserialize)]
@@ -67,9 +73,37 @@ impl Record {
         self.0.context()
     }
 
-    /// The vector as clients get it.
+    /// The vector as clients get it. A long one is cut down to the actors of the siblings, which is
+    /// all that a write needs to replace them. A coordinator that is behind then keeps an older
+    /// value as a sibling, until it merges with a replica that has the whole vector.
     pub fn context(&self) -> Bytes {
-        if self.is_unwritten() { Bytes::new() } else { encode(self.vector(), 20 * self.vector().len()) }
+        let vector = self.vector();
+        if self.is_unwritten() {
+            return Bytes::new();
+        }
+        if vector.len() <= WHOLE_CONTEXT_MAX || self.0.is_empty() {
+            return encode(vector, 20 * vector.len());
+        }
+        let short: VersionVector<Actor> =
+            self.0.iter().map(|(dot, _)| (dot.replica, vector.get(&dot.replica))).collect();
+        encode(&short, 20 * short.len())
+    }
+
+    pub fn to_parts(&self) -> (VersionVector<Actor>, Values) {
+        (self.vector().clone(), self.0.iter().map(|(dot, value)| (*dot, value.clone())).collect())
+    }
+
+    /// `Siblings` drops no single value, but it is encoded as these two parts.
+    pub fn from_parts(vector: &VersionVector<Actor>, values: &Values) -> Record {
+        let siblings = postcard::from_bytes(&encode(&(vector, values), 0));
+        Record(siblings.expect("expected a vector that includes the dots of all values"))
+    }
+
+    /// The record with empty values. It merges like the whole one, and shows if the key exists.
+    pub fn outline(&self) -> Record {
+        let (vector, mut values) = self.to_parts();
+        values.values_mut().flatten().for_each(Bytes::clear);
+        Record::from_parts(&vector, &values)
     }
 
     /// A dot stands for one value, so the values need not be hashed.
@@ -106,9 +140,6 @@ impl Record {
         }
         let (siblings, bytes) = (self.0.len(), self.value_bytes());
         self.0.put(actor, seen, value);
-        if self.vector().len() > ACTORS_MAX {
-            return Err(Refusal::VectorFull);
-        }
         // A record that merging has taken beyond the limits may still shrink.
         if self.0.len() > SIBLINGS_MAX.max(siblings) || self.value_bytes() > SIBLINGS_BYTES_MAX.max(bytes) {
             return Err(Refusal::TooManySiblings);
@@ -172,11 +203,22 @@ mod tests {
         }
     }
 
+    // Guarantee (available store): A key takes writes after any number of restarts, its context
+    // stays short, and a copy that has missed them all brings no old value back.
     #[test]
-    fn a_full_vector_takes_no_new_actor_and_fits_a_context() {
-        let seen = (0..ACTORS_MAX as u64).map(|actor| (actor.to_le_bytes(), COUNTER_MAX - 1)).collect();
-        assert_eq!(Record::default().written(ACTOR, &seen, None), Err(Refusal::VectorFull));
-        assert_eq!(decode_context(&encode(&seen, 0)), Ok(seen));
+    fn a_key_does_not_wear_out() {
+        let first = blind(Record::default(), ACTOR, 1).unwrap();
+        let mut record = first.clone();
+        for start in 0..2_000_u64 {
+            let context = record.context();
+            assert!(context.len() < 32, "{} bytes after {start} starts", context.len());
+            let seen = decode_context(&context).unwrap();
+            record = record.written(start.to_le_bytes(), &seen, Some("v".into())).unwrap();
+        }
+        let seen = decode_context(&record.context()).unwrap();
+        let mut behind = first.written([9; 8], &seen, Some("last".into())).unwrap();
+        behind.merge(record);
+        assert_eq!(behind.values().map(|(_, value)| value).collect::<Vec<_>>(), ["last"]);
     }
 
     #[test]

@@ -10,10 +10,10 @@ use synod_protocols::merkle::Digest;
 use synod_protocols::position;
 use synod_storage::kv::{Batch, Kv, KvError, Space, Span, successor};
 
-use crate::api::Refusal;
+use crate::api::{Kind, Refusal};
 use crate::config::{Config, Flaw, KEY_BYTES_MAX};
-use crate::jobs::{Done, Job, Outcome, Summary};
-use crate::messages::{Ask, Entry};
+use crate::jobs::{Done, Job, Outcome, Summary, Task};
+use crate::messages::{Ask, Entry, OVERHEAD_BYTES, Piece, Scan};
 use crate::placement::slot;
 use crate::record::{Actor, Change, Record, decode_context};
 
@@ -74,7 +74,7 @@ impl<K: Kv> Replica<K> {
                 self.persisting = Some((self.engine.begin_persist()?, ticket));
                 return Ok(None);
             }
-            Job::Write { request, change } => match self.write(change)? {
+            Job::Write { request, task } => match self.write(task)? {
                 Ok((entry, context)) => Outcome::Written { request, entry, context },
                 Err(refusal) => Outcome::Refused { request, refusal },
             },
@@ -90,29 +90,39 @@ impl<K: Kv> Replica<K> {
             Job::Compare { peer, number, view, ask } => {
                 Outcome::Compared { peer, number, view, differing: self.compare(ask)? }
             }
+            Job::Scan { node, request, scan, settled } => {
+                let (outlines, last) = self.scan(&scan)?;
+                Outcome::Scanned { node, request, piece: Piece { outlines, last, settled } }
+            }
         };
         Ok(Some(outcome))
     }
 
     /// Adds a version. Returns the new record, and its context unless the client would miss a
     /// sibling.
-    fn write(&mut self, change: Change) -> Result<Result<(Entry, Option<Bytes>), Refusal>, KvError> {
-        let Change { key, value, context } = change;
+    fn write(&mut self, task: Task) -> Result<Result<(Entry, Option<Bytes>), Refusal>, KvError> {
+        let key = task.key().clone();
         let place = place_of(&key);
         let old = decode_at(&place, &self.stored(&place)?)?;
-        let (before, own_values) = (old.digest(&key), usize::from(value.is_some()));
+        let before = old.digest(&key);
         let actor = self.actor(self.leaf_at(&place) >> self.config.partition_bits);
-        let written = decode_context(&context).and_then(|mut seen| {
-            if self.config.has(Flaw::LastWriteWins) {
-                seen.merge(old.vector());
+        let written = match task {
+            Task::Change(Change { value, context, .. }) => decode_context(&context).and_then(|mut seen| {
+                if self.config.has(Flaw::LastWriteWins) {
+                    seen.merge(old.vector());
+                }
+                let own_values = usize::from(value.is_some());
+                let new = old.written(actor, &seen, value)?;
+                Ok(((new.values().count() == own_values).then(|| new.context()), new))
+            }),
+            Task::Edit(edit) => {
+                edit.apply(old, actor, self.config.has(Flaw::FoldShares)).map(|new| (None, new))
             }
-            old.written(actor, &seen, value)
-        });
-        let new = match written {
-            Ok(new) => new,
+        };
+        let (context, new) = match written {
+            Ok(written) => written,
             Err(refusal) => return Ok(Err(refusal)),
         };
-        let context = (new.values().count() == own_values).then(|| new.context());
         let record = new.encode();
         if record.len() > self.config.record_bytes_max {
             return Ok(Err(Refusal::TooManySiblings));
@@ -208,6 +218,29 @@ impl<K: Kv> Replica<K> {
             }
         }
         Ok((records, None))
+    }
+
+    /// The outlines of the next records that a listing wants, and the key at which it has stopped.
+    /// It reads a few batches at most, so that other jobs do not wait long.
+    fn scan(&self, scan: &Scan) -> Result<(Vec<Entry>, Option<Bytes>), KvError> {
+        let start = if scan.after.is_empty() { Bytes::new() } else { successor(&place_of(&scan.after)) };
+        let (mut outlines, mut kept, mut read, batch) = (Vec::new(), 0, 0, self.config.batch_bytes);
+        for stored in self.engine.scan_uncached(RECORDS, Span { start, end: None }) {
+            let (place, record) = stored?;
+            let key = place.slice(SLOT_BYTES..);
+            let (kind, name) = Kind::of(&key);
+            read += OVERHEAD_BYTES + record.len();
+            if kind == scan.kind && name.starts_with(&scan.prefix) {
+                let entry =
+                    Entry { key: key.clone(), record: decode_at(&place, &record)?.outline().encode() };
+                kept += entry.bytes();
+                outlines.push(entry);
+            }
+            if outlines.len() > scan.limit.into() || kept >= batch / 2 || read >= 4 * batch {
+                return Ok((outlines, Some(key)));
+            }
+        }
+        Ok((outlines, None))
     }
 
     fn drop_batch(&mut self, partition: usize, version: u64) -> Result<(), KvError> {

@@ -47,8 +47,11 @@ impl Roster {
         self.stages.iter().map(|(node, stage)| (*node, *stage)).filter(|(_, stage)| *stage != Stage::Removed)
     }
 
-    pub fn active(&self) -> impl Iterator<Item = NodeId> {
-        self.members().filter(|(_, stage)| *stage == Stage::Active).map(|(node, _)| node)
+    /// The members on the ring: the active ones. Leaves that did not see each other may have left
+    /// none, and then those that leave stay until a node joins.
+    pub fn ring(&self) -> impl Iterator<Item = NodeId> {
+        let earliest = self.members().map(|(_, stage)| stage).min();
+        self.members().filter(move |(_, stage)| Some(*stage) == earliest).map(|(node, _)| node)
     }
 
     pub fn advance(&mut self, node: NodeId, stage: Stage) {

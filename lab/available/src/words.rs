@@ -5,7 +5,7 @@ use std::fmt::{self, Display};
 
 use synod_machine::{Picture, Sentence, Tone, words};
 
-use crate::api::{Command, Reply};
+use crate::api::{Command, Kind, Reply};
 use crate::jobs::{Done, Job, Outcome};
 use crate::messages::{Ask, Body, Item, Message, Write};
 
@@ -14,6 +14,7 @@ const KEY_BYTES_SHOWN: usize = 32;
 const ITEMS_SHOWN: usize = 3;
 
 fn shown(key: &[u8]) -> impl Display {
+    let key = Kind::of(key).1;
     let more = if key.len() > KEY_BYTES_SHOWN { "…" } else { "" };
     fmt::from_fn(move |f| write!(f, "{}{more}", key[..key.len().min(KEY_BYTES_SHOWN)].escape_ascii()))
 }
@@ -39,7 +40,9 @@ words! {
         Self::Status => "status";
         Self::Join(node) => "join {node}";
         Self::Leave(node) => "leave {node}";
-        Self::Remove(node) => "remove {node}";
+        Self::Remove(node) | Self::ForceRemove(node) => "remove {node}";
+        Self::Update { key, .. } => "update {}", shown(key);
+        Self::List { .. } => "list";
     }
     Reply {
         Self::Values { values, .. } if values.is_empty() => "no value";
@@ -48,6 +51,7 @@ words! {
         Self::Written { is_sloppy: false, .. } => "written";
         Self::Written { is_sloppy: true, .. } => "written with a stand-in";
         Self::Status(status) => "status, keys: {}", status.keys;
+        Self::Keys { names, .. } => "keys: {}", names.len();
         Self::Accepted => "accepted";
         Self::TimedOut => "timed out";
         Self::Refused(refusal) => "refused, {refusal}";
@@ -64,9 +68,13 @@ words! {
         Self::Store { request: Some(_), entry } => "store {}", shown(&entry.key);
         Self::Store { request: None, entry } => "repair {}", shown(&entry.key);
         Self::Stored { .. } => "stored";
+        Self::Fetch { key, .. } if key.is_empty() => "roll call";
         Self::Fetch { key, .. } => "fetch {}", shown(key);
         Self::Fetched { .. } => "copy";
         Self::Forward { change, .. } => "forward {}", shown(&change.key);
+        Self::ForwardEdit { edit, .. } => "forward {}", shown(&edit.key);
+        Self::Scan { .. } => "scan";
+        Self::Scanned { piece, .. } => "scanned keys: {}", piece.outlines.len();
         Self::Forwarded { reply, .. } => "forwarded, {reply:?}";
     }
     Ask {
@@ -83,7 +91,8 @@ words! {
     }
     Job {
         Self::Begin { .. } => "begin";
-        Self::Write { change, .. } => "write {}", shown(&change.key);
+        Self::Write { task, .. } => "write {}", shown(task.key());
+        Self::Scan { node, .. } => "scan for {node}";
         Self::Read { key, .. } => "read {}", shown(key);
         Self::Merge(entries) => "merge records: {}", entries.len();
         Self::Survey { .. } => "survey the partitions";
@@ -105,6 +114,7 @@ words! {
         Self::Leaves { partition, .. } => "hashed partition {partition}";
         Self::Page { peer, .. } => "listed records for {peer}";
         Self::Compared { peer, .. } => "compared with {peer}";
+        Self::Scanned { node, .. } => "scanned for {node}";
         Self::Persisted(_) => "synced";
     }
 }
@@ -137,7 +147,11 @@ pub(crate) const SENTENCES: &[Sentence] = &[
     ),
     Sentence::new("command join {other}", "{node} is told to join {other}, and has a group already."),
     Sentence::turning("command leave {other}", "{other} is to hand over its keys, and leave."),
-    Sentence::turning("command remove {other}", "{node} removes {other}, which will not return."),
+    Sentence::turning("command remove {other}", "{node} is told to remove {other}."),
+    Sentence::new("command list", "{node} asks all members for a page of their keys."),
+    Sentence::new("gets roll call*", "{node} is asked whether {from} still reaches it."),
+    Sentence::new("gets scanned *", "{node} has a page of the keys of {from}."),
+    Sentence::new("gets scan*", "{node} reads a page of its keys for {from}."),
     Sentence::new("command status", "{node} reports its view of the group."),
     Sentence::turning("answers timed out", "Too few replicas have answered {node} in time."),
     Sentence::turning(

@@ -31,7 +31,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("web", &["machine", "transport"]),
     ("load", &["api", "check"]),
     ("database", &["machine", "raft", "estimators", "storage"]),
-    ("available", &["machine", "protocols", "storage", "sim"]),
+    ("available", &["machine", "protocols", "storage", "sim", "check"]),
     ("datadir", &["machine", "storage", "transport", "api", "database"]),
     (
         "server",

@@ -1,5 +1,6 @@
 //! The machine of a node: it hands each input to the part that it is for.
 
+mod listing;
 mod log;
 mod membership;
 mod peers;
@@ -17,10 +18,10 @@ use synod_machine::{
 use synod_protocols::failure::swim::{self, Swim, Table};
 use synod_protocols::merkle::Digest;
 
-use crate::api::{Command, Reply, Stage};
+use crate::api::{Command, Kind, Refusal, Reply, Stage};
 use crate::config::{Config, Flaw};
-use crate::jobs::{Done, Job, Outcome, Summary};
-use crate::messages::{Body, Item, Message, OVERHEAD_BYTES, Write, batches};
+use crate::jobs::{Done, Job, Outcome, Summary, Task};
+use crate::messages::{Body, Item, MARK, MARK_MASK, Message, OVERHEAD_BYTES, Scan, Write, batches};
 use crate::placement::Placement;
 use crate::record::Change;
 use crate::roster::Roster;
@@ -52,6 +53,8 @@ pub struct Store {
     seed: Option<NodeId>,
     /// The nodes that get the roster at the next tick.
     uninformed: BTreeSet<NodeId>,
+    /// When the members that do not answer were last sent the roster.
+    called: Mono,
     swim: Swim,
     peers: BTreeMap<NodeId, Peer>,
     exchanges: BTreeMap<NodeId, Exchange>,
@@ -104,6 +107,7 @@ impl Store {
             roster,
             seed: None,
             uninformed: BTreeSet::new(),
+            called: Mono::ZERO,
             swim: Swim::new(me, config.swim.clone(), Table::new([].into()), Vec::new()),
             peers: BTreeMap::new(),
             exchanges: BTreeMap::new(),
@@ -120,9 +124,10 @@ impl Store {
     }
 
     fn start(&mut self, cx: &Context<'_>, saved: Vec<Write>, fx: &mut Fx) {
-        self.life = fx.entropy();
+        let drawn = fx.entropy();
+        self.life = drawn & !MARK_MASK | MARK;
         self.number = fx.entropy() >> 8;
-        let life = if self.config.has(Flaw::ReuseActor) { self.me.0 } else { self.life };
+        let life = if self.config.has(Flaw::ReuseActor) { self.me.0 } else { drawn };
         self.work(Job::Begin { life }, 0, fx);
         self.replay(saved, fx);
         self.step_swim(cx, Input::Start { saved: self.log.swim.into_iter().collect() }, fx);
@@ -132,6 +137,7 @@ impl Store {
 
     fn tick(&mut self, cx: &Context<'_>, fx: &mut Fx) {
         self.align_swim(cx, fx);
+        self.call_missing();
         self.spread_roster(fx);
         self.review_requests(cx, fx);
         self.repeat_asks(cx, fx);
@@ -142,18 +148,26 @@ impl Store {
 
     fn command(&mut self, id: RequestId, command: Command, fx: &mut Fx) {
         let begun = match command {
-            Command::Get { key, r } => self.get(id, key, r, fx),
+            Command::Get { key, r } => self.get(id, key, r, None, fx),
+            Command::Put { key, .. } | Command::Delete { key, .. } if Kind::of(&key).0 != Kind::Value => {
+                Err(Refusal::WrongKind)
+            }
             Command::Put { key, value, context, w } => {
-                self.change(id, Change { key, value: Some(value), context }, w, fx)
+                self.change(id, Task::Change(Change { key, value: Some(value), context }), w, fx)
             }
             Command::Delete { key, context, w } => {
-                self.change(id, Change { key, value: None, context }, w, fx)
+                self.change(id, Task::Change(Change { key, value: None, context }), w, fx)
+            }
+            Command::Update { key, update, r, w } => self.update(id, key, update, (r, w), fx),
+            Command::List { kind, prefix, after, limit, r } => {
+                self.list(id, Scan { kind, prefix, after, limit: limit.max(1) }, r, fx)
             }
             Command::Peek { key } => self.peek(id, key, fx),
             Command::Status => return fx.reply(id, Reply::Status(Box::new(self.status()))),
             Command::Join(seed) => self.join(id, seed, fx),
-            Command::Leave(node) => self.dismiss(id, node, Stage::Leaving, fx),
-            Command::Remove(node) => self.dismiss(id, node, Stage::Removed, fx),
+            Command::Leave(node) => self.call_roll(id, node, Stage::Leaving, fx),
+            Command::Remove(node) => self.call_roll(id, node, Stage::Removed, fx),
+            Command::ForceRemove(node) => self.dismiss(id, node, Stage::Removed, fx),
         };
         if let Err(refusal) = begun {
             fx.reply(id, Reply::Refused(refusal));
@@ -170,7 +184,17 @@ impl Store {
         if view != self.view {
             self.inform(from);
         }
-        if !self.roster.has(self.me) || !self.peers.contains_key(&from) {
+        let is_member = self.roster.has(self.me);
+        if is_member && self.roster.stage(from) == Some(Stage::Removed) {
+            // It may only hand over its records, for which it must know this node's life.
+            return match body {
+                Body::Ask { number, life, ask } if view == self.view && life == self.life => {
+                    self.on_ask(from, number, ask, fx);
+                }
+                _ => self.inform(from),
+            };
+        }
+        if self.roster.stage(self.me).is_none() || !self.peers.contains_key(&from) {
             return;
         }
         if self.hear(from, life) {
@@ -178,8 +202,9 @@ impl Store {
             self.inform(from);
         }
         match body {
+            Body::Swim(_) | Body::Items(_) if !is_member => {}
             Body::Swim(message) => self.step_swim(cx, Input::Receive { from, message }, fx),
-            Body::Items(items) => self.receive_items(from, items, fx),
+            Body::Items(items) => self.receive_items(from, view, items, fx),
             Body::Ask { number, life, ask } if view == self.view && life == self.life => {
                 self.on_ask(from, number, ask, fx);
             }
@@ -191,7 +216,7 @@ impl Store {
         }
     }
 
-    fn receive_items(&mut self, from: NodeId, items: Vec<Item>, fx: &mut Fx) {
+    fn receive_items(&mut self, from: NodeId, view: Digest, items: Vec<Item>, fx: &mut Fx) {
         let mut stores = Vec::new();
         for item in items {
             match item {
@@ -199,10 +224,19 @@ impl Store {
                 Item::Stored { request, is_settled } => self.on_stored(from, request, is_settled, fx),
                 Item::Fetch { request, key } => self.on_fetch(from, request, key, fx),
                 Item::Fetched { request, record, is_settled } => {
+                    self.requests.note_view(request, view);
                     self.on_fetched(from, request, record, is_settled, fx);
                 }
                 Item::Forward { request, life, change, quorum } => {
-                    self.on_forward(from, request, life, change, quorum, fx);
+                    self.on_forward(from, request, life, Task::Change(change), quorum, fx);
+                }
+                Item::ForwardEdit { request, life, edit, quorum } => {
+                    self.on_forward(from, request, life, Task::Edit(edit), quorum, fx);
+                }
+                Item::Scan { request, scan } => self.on_scan(from, request, scan, fx),
+                Item::Scanned { request, piece } => {
+                    self.requests.note_view(request, view);
+                    self.on_scanned(from, request, piece, fx);
                 }
                 Item::Forwarded { request, reply } => self.on_forwarded(from, request, reply, fx),
             }
@@ -228,6 +262,7 @@ impl Store {
                     self.send_durably(peer, Body::Answer { number, differing }, fx);
                 }
                 Outcome::Compared { .. } => {}
+                Outcome::Scanned { node, request, piece } => self.on_piece(node, request, piece, fx),
                 Outcome::Persisted(ticket) => self.on_persisted(ticket, fx),
             }
         }
@@ -267,8 +302,8 @@ impl Store {
         self.number
     }
 
-    fn is_active(&self) -> bool {
-        self.roster.stage(self.me) == Some(Stage::Active)
+    fn is_on_ring(&self) -> bool {
+        self.placement.preference(0).contains(&self.me)
     }
 
     fn post(&mut self, to: NodeId, item: Item) {

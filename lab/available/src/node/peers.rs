@@ -6,7 +6,7 @@ use synod_protocols::failure::swim::{self, Claim, Incarnation, Rumour, State, Sw
 
 use super::{Fx, Store, Timer};
 use crate::api::Stage;
-use crate::messages::{Body, Message, Write};
+use crate::messages::{Body, MARK, MARK_MASK, Message, Write};
 
 #[derive(Debug, Default)]
 pub struct Peer {
@@ -31,6 +31,11 @@ impl Store {
 
     pub(super) fn life_of(&self, node: NodeId) -> Option<u64> {
         Some(self.peers.get(&node)?.heard?.0)
+    }
+
+    /// Whether a node is known to understand all messages of this version.
+    pub(super) fn is_current(&self, node: NodeId) -> bool {
+        self.life_of(node).is_some_and(|life| life & MARK_MASK == MARK)
     }
 
     /// Whether a node is expected to answer promptly.

@@ -3,16 +3,21 @@
 //! A read is answered as soon as R settled owners have answered. Failing that, it waits for every
 //! node that may only be slow. Then other nodes count too, but only those that have a record: an
 //! empty fallback or a new owner knows nothing about the key.
+//!
+//! While members join or leave, too few owners may be settled. The read then asks all other members,
+//! among which are the former owners. If still too few have a record, it asks the owners again: a
+//! record moves only to them, and is dropped only after they have it. So the answers of all members
+//! under one roster, in this order, show every record, and show that a key has none.
 
 use bytes::Bytes;
 use synod_machine::{NodeId, RequestId};
 
-use super::requests::{Answer, Client, Phase, Request, unavailable};
+use super::requests::{Answer, Client, Phase, Request, Sweep, check_key, unavailable};
 use super::{Fx, Store};
-use crate::api::{Refusal, Reply};
+use crate::api::{Refusal, Reply, Update};
 use crate::config::{Flaw, KEY_BYTES_MAX};
-use crate::jobs::{Job, Reader};
-use crate::messages::Item;
+use crate::jobs::{Job, Reader, Task};
+use crate::messages::{Entry, Item};
 use crate::record::Record;
 
 /// A read counts for at least this fraction of the backlog, since its record may be of any size.
@@ -24,19 +29,24 @@ impl Store {
         id: RequestId,
         key: Bytes,
         r: Option<u8>,
+        update: Option<(Update, Option<u8>)>,
         fx: &mut Fx,
     ) -> Result<(), Refusal> {
         let (partition, quorum) = self.admit(&key, r, fx)?;
         let number = self.open(Client::Local(id), key.clone(), partition, quorum);
         // The answers of the other owners will need room, too.
-        self.requests.weigh(number, self.read_bytes);
+        self.requests.weigh(number, self.read_bytes + update.as_ref().map_or(0, |(it, _)| it.bytes()));
+        if let Some(request) = self.requests.get(number) {
+            request.update = update;
+        }
         self.read(self.me, number, key, fx);
         Ok(())
     }
 
+    /// It also works on a node that is no member, whose records may be the only ones.
     pub(super) fn peek(&mut self, id: RequestId, key: Bytes, fx: &mut Fx) -> Result<(), Refusal> {
-        let (partition, _) = self.admit(&key, Some(1), fx)?;
-        let number = self.open(Client::Local(id), key.clone(), partition, 0);
+        check_key(&key).and_then(|()| self.check_room(fx))?;
+        let number = self.open(Client::Local(id), key.clone(), 0, 0);
         self.read(self.me, number, key, fx);
         Ok(())
     }
@@ -84,38 +94,92 @@ impl Store {
         self.set_silent(node, false);
         self.observe_size(&record);
         let Some(request) = self.requests.get(number) else { return };
+        if matches!(request.phase, Phase::RollCall { .. }) {
+            return self.on_present(node, number, fx);
+        }
         if !matches!(request.phase, Phase::Reading) || !request.stop_awaiting(node) {
             return;
         }
         add_answer(request, node, record, is_settled);
-        let bytes = request.entry.bytes();
+        let bytes = request.entry.bytes() + request.update.as_ref().map_or(0, |(it, _)| it.bytes());
         if request.settled_answers() >= request.quorum
             && let Some(client) = request.client.take()
         {
-            let reply = values(&request.entry.record);
-            self.reply(client, reply, fx);
+            let (entry, update) = (request.entry.clone(), request.update.take());
+            self.answer_read(client, entry, update, fx);
         }
         self.requests.weigh(number, bytes);
-        let is_gone = |node: &NodeId| self.is_gone(*node);
-        if self.requests.view(number).is_some_and(|request| request.awaited.iter().all(is_gone)) {
-            self.end_read(number, fx);
+        self.continue_read(number, false, fx);
+    }
+
+    /// Begins the next sweep or ends the read, once no more answers are expected.
+    pub(super) fn continue_read(&mut self, number: u64, is_retry: bool, fx: &mut Fx) {
+        let Some(request) = self.requests.view(number).filter(|request| self.is_stalled(request)) else {
+            return;
+        };
+        if request.client.is_none() || self.config.has(Flaw::AskOnlyOwners) {
+            return self.end_read(number, fx);
+        }
+        let is_owner = |answer: &Answer| self.placement.owns(answer.node, request.partition);
+        let is_moving = request.answers.iter().any(|answer| is_owner(answer) && !answer.is_settled);
+        match request.sweep {
+            Sweep::Owners if is_moving => {
+                fx.note("available.reads of moving keys", 1);
+                let others = self.peers.keys().copied().filter(|peer| !request.has_asked(*peer)).collect();
+                self.ask_nodes(number, others);
+                if let Some(request) = self.requests.get(number) {
+                    request.sweep = Sweep::Others;
+                }
+                self.continue_read(number, false, fx);
+            }
+            _ if found(request) >= request.quorum => self.end_read(number, fx),
+            Sweep::Others if self.has_heard_all(request) => self.read_again(number, Sweep::Again, fx),
+            _ if request.view == Some(self.view) => self.end_read(number, fx),
+            // The rosters differ, and need a moment to spread.
+            _ if is_retry => self.read_again(number, Sweep::Owners, fx),
+            _ => {}
+        }
+    }
+
+    fn read_again(&mut self, number: u64, sweep: Sweep, fx: &mut Fx) {
+        let Some(request) = self.requests.get(number) else { return };
+        let (key, owners) = (request.entry.key.clone(), self.placement.owners(request.partition));
+        let stays = |node| sweep == Sweep::Again && node != self.me && !owners.contains(&node);
+        request.answers.retain(|answer| stays(answer.node));
+        request.phase = Phase::Local;
+        if let Some((number, _)) = self.renumber(number, sweep) {
+            self.read(self.me, number, key, fx);
+        }
+    }
+
+    fn answer_read(
+        &mut self,
+        client: Client,
+        entry: Entry,
+        update: Option<(Update, Option<u8>)>,
+        fx: &mut Fx,
+    ) {
+        let (Client::Local(id), Some((update, w))) = (client, update) else {
+            return self.reply(client, values(&entry.record), fx);
+        };
+        let edit = update.after(entry.key, &decoded(&entry.record));
+        if let Err(refusal) = edit.and_then(|edit| self.change(id, Task::Edit(edit), w, fx)) {
+            fx.reply(id, Reply::Refused(refusal));
         }
     }
 
     /// No more answers are expected.
     pub(super) fn end_read(&mut self, number: u64, fx: &mut Fx) {
-        let Some(request) = self.requests.remove(number) else { return };
+        let Some(mut request) = self.requests.remove(number) else { return };
         if let Some(client) = request.client {
-            let found =
-                request.answers.iter().filter(|answer| answer.is_settled || answer.has_record).count();
-            let reply = if found >= request.quorum {
-                values(&request.entry.record)
-            } else if request.awaited.iter().all(|node| self.is_gone(*node)) {
-                Reply::Refused(unavailable(request.quorum, found))
+            let found = found(&request);
+            if found >= request.quorum || request.sweep == Sweep::Again && self.has_heard_all(&request) {
+                self.answer_read(client, request.entry.clone(), request.update.take(), fx);
+            } else if self.is_stalled(&request) {
+                self.reply(client, Reply::Refused(unavailable(request.quorum, found)), fx);
             } else {
-                Reply::TimedOut
-            };
-            self.reply(client, reply, fx);
+                self.reply(client, Reply::TimedOut, fx);
+            }
         }
         if !self.fits(&request.entry.record, fx) {
             return;
@@ -139,6 +203,11 @@ impl Store {
     }
 }
 
+/// The answers that count towards R.
+fn found(request: &Request) -> usize {
+    request.answers.iter().filter(|answer| answer.is_settled || answer.has_record).count()
+}
+
 fn add_answer(request: &mut Request, node: NodeId, record: Bytes, is_settled: bool) {
     let merged = &mut request.entry.record;
     if record != *merged {
@@ -158,8 +227,12 @@ fn add_answer(request: &mut Request, node: NodeId, record: Bytes, is_settled: bo
     });
 }
 
+fn decoded(record: &[u8]) -> Record {
+    Record::decode(record).expect("only records that could be decoded are merged")
+}
+
 fn values(record: &[u8]) -> Reply {
-    let record = Record::decode(record).expect("only records that could be decoded are merged");
+    let record = decoded(record);
     Reply::Values {
         values: record.values().map(|(_, value)| value.clone()).collect(),
         context: record.context(),

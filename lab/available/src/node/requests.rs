@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use synod_machine::{Context, Mono, NodeId, RequestId};
+use synod_protocols::merkle::Digest;
 
 use super::{Fx, Store};
-use crate::api::{Refusal, Reply};
+use crate::api::{Refusal, Reply, Stage, Update};
 use crate::config::{Flaw, KEY_BYTES_MAX};
-use crate::messages::{Entry, Item, OVERHEAD_BYTES};
+use crate::messages::{Entry, Item, OVERHEAD_BYTES, Scan};
+use crate::record::Record;
 
 /// The unfinished requests by number, and their size.
 #[derive(Debug, Default)]
@@ -30,6 +32,11 @@ pub struct Request {
     /// The nodes that were asked and have not answered.
     pub awaited: Vec<NodeId>,
     pub answers: Vec<Answer>,
+    pub sweep: Sweep,
+    /// The roster of this node and of all that have answered, unless they differ.
+    pub view: Option<Digest>,
+    /// The update that waits for this read, and its W.
+    pub update: Option<(Update, Option<u8>)>,
     began: Mono,
     retries: u32,
     bytes: usize,
@@ -52,6 +59,33 @@ pub enum Phase {
         context: Option<Bytes>,
     },
     Reading,
+    Listing(Box<Listing>),
+    /// The members are asked whether they hear this node, which is to dismiss one of them.
+    RollCall {
+        node: NodeId,
+        stage: Stage,
+    },
+}
+
+/// Whom a read or a listing is asking.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Sweep {
+    Owners,
+    Others,
+    /// Every member has answered, and those to which a record may have moved are asked again.
+    Again,
+}
+
+/// A page of keys, as far as members have answered.
+#[derive(Debug)]
+pub struct Listing {
+    pub scan: Scan,
+    /// The merged outlines, by slot and key.
+    pub records: BTreeMap<(u16, Bytes), Record>,
+    /// The end of the shortest piece.
+    pub end: Option<(u16, Bytes)>,
+    /// The settled partitions of each member that has answered.
+    pub settled: Vec<Vec<bool>>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -63,7 +97,21 @@ pub struct Answer {
     pub is_current: bool,
 }
 
+impl Answer {
+    /// An answer that says nothing about a key.
+    pub fn of(node: NodeId) -> Answer {
+        Answer { node, is_settled: false, has_record: false, is_current: true }
+    }
+}
+
 impl Requests {
+    /// Notes the roster of a node that answers.
+    pub fn note_view(&mut self, number: u64, view: Digest) {
+        if let Some(request) = self.get(number) {
+            request.view = request.view.filter(|own| *own == view);
+        }
+    }
+
     pub fn get(&mut self, number: u64) -> Option<&mut Request> {
         self.open.get_mut(&number).map(Box::as_mut)
     }
@@ -105,13 +153,14 @@ impl Request {
         self.answers.iter().filter(|answer| answer.is_settled).count()
     }
 
-    fn has_asked(&self, node: NodeId) -> bool {
+    pub fn has_asked(&self, node: NodeId) -> bool {
         self.awaited.contains(&node) || self.answers.iter().any(|answer| answer.node == node)
     }
 
     fn item(&self, request: u64) -> Item {
-        match self.phase {
-            Phase::Reading => Item::Fetch { request, key: self.entry.key.clone() },
+        match &self.phase {
+            Phase::Reading | Phase::RollCall { .. } => Item::Fetch { request, key: self.entry.key.clone() },
+            Phase::Listing(listing) => Item::Scan { request, scan: listing.scan.clone() },
             _ => Item::Store { request: Some(request), entry: self.entry.clone() },
         }
     }
@@ -125,9 +174,7 @@ impl Store {
         quorum: Option<u8>,
         fx: &mut Fx,
     ) -> Result<(usize, usize), Refusal> {
-        if key.is_empty() || key.len() > KEY_BYTES_MAX {
-            return Err(Refusal::BadKey);
-        }
+        check_key(key)?;
         if !self.roster.has(self.me) {
             return Err(Refusal::NotMember);
         }
@@ -142,11 +189,15 @@ impl Store {
         if found < quorum {
             return Err(unavailable(quorum, found));
         }
+        self.check_room(fx).map(|()| (partition, quorum))
+    }
+
+    pub(super) fn check_room(&self, fx: &mut Fx) -> Result<(), Refusal> {
         if self.queued_bytes() + self.requests.bytes > self.config.backlog_bytes_max {
             fx.note("available.refused in overload", 1);
             return Err(Refusal::Overloaded);
         }
-        Ok((partition, quorum))
+        Ok(())
     }
 
     pub(super) fn open(&mut self, client: Client, key: Bytes, partition: usize, quorum: usize) -> u64 {
@@ -159,6 +210,9 @@ impl Store {
             quorum,
             awaited: vec![self.me],
             answers: Vec::new(),
+            sweep: Sweep::Owners,
+            view: Some(self.view),
+            update: None,
             began: self.now,
             retries: 0,
             bytes,
@@ -166,6 +220,32 @@ impl Store {
         self.requests.bytes += bytes;
         self.requests.open.insert(number, Box::new(request));
         number
+    }
+
+    /// Begins a sweep under a new number, so that no late answer to the last one counts for it.
+    pub(super) fn renumber(&mut self, old: u64, sweep: Sweep) -> Option<(u64, &mut Request)> {
+        let (number, mut request) = (self.next_number(), self.requests.open.remove(&old)?);
+        (request.sweep, request.awaited, request.view) = (sweep, vec![self.me], Some(self.view));
+        Some((number, self.requests.open.entry(number).or_insert(request)))
+    }
+
+    /// Whether no more answers are expected.
+    pub(super) fn is_stalled(&self, request: &Request) -> bool {
+        request.awaited.iter().all(|node| self.is_gone(*node))
+    }
+
+    /// Whether every member has answered, all with this node's roster.
+    pub(super) fn has_heard_all(&self, request: &Request) -> bool {
+        let has_answered = |(node, _)| request.answers.iter().any(|answer| answer.node == node);
+        request.view == Some(self.view) && self.roster.members().all(has_answered)
+    }
+
+    pub(super) fn ask_nodes(&mut self, number: u64, nodes: Vec<NodeId>) {
+        let Some(request) = self.requests.get(number) else { return };
+        for node in nodes {
+            request.awaited.push(node);
+            self.outbox.entry(node).or_default().push(request.item(number));
+        }
     }
 
     /// Asks all owners, since one that seems down may not be, and a fallback for each of those.
@@ -189,12 +269,8 @@ impl Store {
         let unasked =
             self.placement.fallbacks(request.partition).iter().filter(|node| !request.has_asked(**node));
         let chosen: Vec<NodeId> = unasked.copied().filter(|node| self.is_up(*node)).take(count).collect();
-        let Some(request) = self.requests.get(number) else { return };
-        for node in chosen {
-            fx.note("available.fallbacks", 1);
-            request.awaited.push(node);
-            self.outbox.entry(node).or_default().push(request.item(number));
-        }
+        chosen.iter().for_each(|_| fx.note("available.fallbacks", 1));
+        self.ask_nodes(number, chosen);
     }
 
     /// Ends the requests whose time is over, and repeats the others at growing intervals.
@@ -210,6 +286,10 @@ impl Store {
             request.retries += 1;
             match request.phase {
                 Phase::Reading if is_over || request.client.is_none() => self.end_read(number, fx),
+                Phase::RollCall { .. } if is_over => match self.lack_of_majority(number) {
+                    Some(refusal) => self.finish(number, Reply::Refused(refusal), fx),
+                    None => self.on_present(self.me, number, fx),
+                },
                 _ if is_over => self.finish(number, Reply::TimedOut, fx),
                 Phase::Local => {}
                 // Asking another owner could write the value twice, the second time after its
@@ -217,7 +297,15 @@ impl Store {
                 Phase::Forwarded => {
                     request.awaited.clone().into_iter().for_each(|owner| self.set_silent(owner, true))
                 }
-                Phase::Reading | Phase::Writing { .. } => self.repeat(cx, number, fx),
+                Phase::Writing { .. } | Phase::RollCall { .. } => self.repeat(cx, number, fx),
+                Phase::Reading => {
+                    self.repeat(cx, number, fx);
+                    self.continue_read(number, true, fx);
+                }
+                Phase::Listing(_) => {
+                    self.repeat(cx, number, fx);
+                    self.continue_listing(number, true, fx);
+                }
             }
         }
     }
@@ -231,7 +319,9 @@ impl Store {
                 self.outbox.entry(*node).or_default().push(item);
             }
         }
-        self.ask_fallbacks(number, request.awaited.len(), fx);
+        if matches!(request.phase, Phase::Reading | Phase::Writing { .. }) {
+            self.ask_fallbacks(number, request.awaited.len(), fx);
+        }
     }
 
     pub(super) fn finish(&mut self, number: u64, reply: Reply, fx: &mut Fx) {
@@ -246,6 +336,10 @@ impl Store {
             Client::Peer(node, request) => self.post(node, Item::Forwarded { request, reply }),
         }
     }
+}
+
+pub fn check_key(key: &[u8]) -> Result<(), Refusal> {
+    if (1..=KEY_BYTES_MAX).contains(&key.len()) { Ok(()) } else { Err(Refusal::BadKey) }
 }
 
 /// Quorums are at most N, which is a byte.

@@ -5,6 +5,9 @@
 //! that it has is durable. A finished round therefore tells the sender that it may drop what it
 //! held for the peer, and the peer that this sender has nothing more for it.
 //!
+//! A removed node goes on with its rounds until it holds nothing, so a removal by mistake loses no
+//! record.
+//!
 //! A round is valid for one roster and one life of the peer. Rosters only advance, so two nodes
 //! never both drop a record because each takes the other for its owner.
 
@@ -73,18 +76,21 @@ impl Store {
 
     pub(super) fn on_surveyed(&mut self, view: Digest, partitions: Vec<Summary>, fx: &mut Fx) {
         (self.is_surveying, self.partitions) = (false, partitions);
-        if view != self.view || !self.roster.has(self.me) {
+        let is_mute = !self.roster.has(self.me) && self.config.has(Flaw::NoHandover);
+        if view != self.view || self.roster.stage(self.me).is_none() || is_mute {
             return;
         }
         let is_held_for_others = |partition: &usize| {
             self.partitions[*partition].keys > 0 && !self.placement.owns(self.me, *partition)
         };
         let held: Vec<usize> = (0..self.partitions.len()).filter(is_held_for_others).collect();
-        if held.is_empty() && !self.is_active() {
-            fx.note("available.leaves", 1);
+        if held.is_empty() && !self.is_on_ring() {
+            if self.roster.has(self.me) {
+                fx.note("available.leaves", 1);
+            }
             return self.advance(self.me, Stage::Removed, fx);
         }
-        for peer in self.roster.active().filter(|peer| self.is_round_due(*peer, &held)).collect::<Vec<_>>() {
+        for peer in self.roster.ring().filter(|peer| self.is_round_due(*peer, &held)).collect::<Vec<_>>() {
             self.begin_round(peer, fx);
         }
         let droppable: Vec<usize> =
@@ -171,7 +177,10 @@ impl Store {
             }
         }
         for (peer, number, ask) in due {
-            if let Some(life) = self.life_of(peer).filter(|_| !self.is_gone(peer)) {
+            // A removed node no longer learns who is up.
+            if let Some(life) =
+                self.life_of(peer).filter(|_| !self.is_gone(peer) || !self.roster.has(self.me))
+            {
                 self.send_durably(peer, Body::Ask { number, life, ask }, fx);
             }
         }
@@ -267,7 +276,7 @@ impl Store {
     }
 
     pub(super) fn on_ask(&mut self, peer: NodeId, number: u64, ask: Ask, fx: &mut Fx) {
-        if !self.is_active() || !self.admits_peers(fx) {
+        if !self.is_on_ring() || !self.admits_peers(fx) {
             return;
         }
         match &ask {

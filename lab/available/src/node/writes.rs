@@ -7,11 +7,11 @@ use synod_machine::{NodeId, RequestId};
 
 use super::requests::{Answer, Client, Phase, unavailable};
 use super::{Fx, Store};
-use crate::api::{Refusal, Reply};
+use crate::api::{Refusal, Reply, Update};
 use crate::config::{Flaw, VALUE_BYTES_MAX};
-use crate::jobs::Job;
+use crate::jobs::{Job, Task};
 use crate::messages::{Body, Entry, Item};
-use crate::record::{Change, decode_context};
+use crate::record::{Record, decode_context};
 
 /// The number of forwarded writes whose duplicates are recognized.
 const FORWARDS_MAX: usize = 16_384;
@@ -39,38 +39,60 @@ impl Forwards {
 }
 
 impl Store {
+    pub(super) fn update(
+        &mut self,
+        id: RequestId,
+        key: Bytes,
+        update: Update,
+        (r, w): (Option<u8>, Option<u8>),
+        fx: &mut Fx,
+    ) -> Result<(), Refusal> {
+        update.check(&key)?;
+        if update.needs_read() {
+            return self.get(id, key, r, Some((update, w)), fx);
+        }
+        self.change(id, Task::Edit(update.after(key, &Record::default())?), w, fx)
+    }
+
     /// Takes a client's write. An owner coordinates it if one is up, which keeps vectors short.
     pub(super) fn change(
         &mut self,
         id: RequestId,
-        change: Change,
+        task: Task,
         w: Option<u8>,
         fx: &mut Fx,
     ) -> Result<(), Refusal> {
-        check(&change)?;
-        let (partition, quorum) = self.admit(&change.key, w, fx)?;
+        self.check_task(&task)?;
+        let (partition, quorum) = self.admit(task.key(), w, fx)?;
         let first_up = |nodes: &[NodeId]| {
             nodes
                 .iter()
-                .filter(|node| self.is_up(**node))
+                .filter(|node| {
+                    self.is_up(**node) && (matches!(task, Task::Change(_)) || self.is_current(**node))
+                })
                 .find_map(|node| Some((*node, self.life_of(*node)?)))
         };
         let other = if self.placement.owns(self.me, partition) {
             None
-        } else if self.is_active() {
+        } else if self.is_on_ring() {
             first_up(self.placement.owners(partition))
         } else {
             Some(first_up(self.placement.preference(partition)).ok_or(unavailable(quorum, 0))?)
         };
-        let number = self.open(Client::Local(id), change.key.clone(), partition, quorum);
+        let number = self.open(Client::Local(id), task.key().clone(), partition, quorum);
         match (other, self.requests.get(number)) {
             (Some((owner, life)), Some(request)) => {
                 (request.phase, request.awaited) = (Phase::Forwarded, vec![owner]);
-                self.requests.weigh(number, change.bytes());
+                self.requests.weigh(number, task.bytes());
                 fx.note("available.forwarded", 1);
-                self.post(owner, Item::Forward { request: number, life, change, quorum: quorum as u8 });
+                let (request, quorum) = (number, quorum as u8);
+                let item = match task {
+                    Task::Change(change) => Item::Forward { request, life, change, quorum },
+                    Task::Edit(edit) => Item::ForwardEdit { request, life, edit, quorum },
+                };
+                self.post(owner, item);
             }
-            _ => self.coordinate(number, change, fx),
+            _ => self.coordinate(number, task, fx),
         }
         Ok(())
     }
@@ -80,7 +102,7 @@ impl Store {
         from: NodeId,
         request: u64,
         life: u64,
-        change: Change,
+        task: Task,
         w: u8,
         fx: &mut Fx,
     ) {
@@ -92,11 +114,14 @@ impl Store {
         if !self.forwards.is_new((from, request)) {
             return;
         }
-        let is_active = self.is_active().then_some(()).ok_or(unavailable(w.into(), 0));
-        match is_active.and_then(|()| check(&change)).and_then(|()| self.admit(&change.key, Some(w), fx)) {
+        let is_active = self.is_on_ring().then_some(()).ok_or(unavailable(w.into(), 0));
+        match is_active
+            .and_then(|()| self.check_task(&task))
+            .and_then(|()| self.admit(task.key(), Some(w), fx))
+        {
             Ok((partition, quorum)) => {
-                let number = self.open(client, change.key.clone(), partition, quorum);
-                self.coordinate(number, change, fx);
+                let number = self.open(client, task.key().clone(), partition, quorum);
+                self.coordinate(number, task, fx);
             }
             Err(refusal) => self.reply(client, Reply::Refused(refusal), fx),
         }
@@ -109,9 +134,20 @@ impl Store {
         }
     }
 
-    fn coordinate(&mut self, request: u64, change: Change, fx: &mut Fx) {
-        let bytes = change.bytes();
-        self.work(Job::Write { request, change }, bytes, fx);
+    fn coordinate(&mut self, request: u64, task: Task, fx: &mut Fx) {
+        let bytes = task.bytes();
+        self.work(Job::Write { request, task }, bytes, fx);
+    }
+
+    fn check_task(&self, task: &Task) -> Result<(), Refusal> {
+        let Task::Change(change) = task else {
+            return (task.bytes() <= self.config.record_bytes_max).then_some(()).ok_or(Refusal::SetFull);
+        };
+        match &change.value {
+            Some(value) if value.len() > VALUE_BYTES_MAX => Err(Refusal::ValueTooLarge),
+            None if change.context.is_empty() => Err(Refusal::NoContext),
+            _ => decode_context(&change.context).map(drop),
+        }
     }
 
     /// The replica has added the version. The record leaves before it is durable here, which is
@@ -132,7 +168,7 @@ impl Store {
 
     pub(super) fn on_stores(&mut self, from: NodeId, stores: Vec<(Option<u64>, Entry)>, fx: &mut Fx) {
         // A leaving node takes nothing new, or it could leave with a record that it has confirmed.
-        if stores.is_empty() || !self.is_active() || !self.admits_peers(fx) {
+        if stores.is_empty() || !self.is_on_ring() || !self.admits_peers(fx) {
             return;
         }
         let (mut entries, mut confirmations) = (Vec::with_capacity(stores.len()), Vec::new());
@@ -165,13 +201,5 @@ impl Store {
             let is_sloppy = request.settled_answers() < request.quorum;
             self.finish(number, Reply::Written { context, is_sloppy }, fx);
         }
-    }
-}
-
-fn check(change: &Change) -> Result<(), Refusal> {
-    match &change.value {
-        Some(value) if value.len() > VALUE_BYTES_MAX => Err(Refusal::ValueTooLarge),
-        None if change.context.is_empty() => Err(Refusal::NoContext),
-        _ => decode_context(&change.context).map(drop),
     }
 }

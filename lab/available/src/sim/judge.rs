@@ -13,10 +13,11 @@ use synod_protocols::clocks::Dot;
 use synod_sim::Violation;
 use synod_storage::kv::MemoryKv;
 
+use super::ledger::Ledger;
 use crate::jobs::Summary;
 use crate::messages::Entry;
-use crate::record::{Actor, Record};
-use crate::{Replica, Reply, Store};
+use crate::record::{Actor, Record, decode_context};
+use crate::{Kind, Replica, Reply, Store, total};
 
 pub type Members<'a> = BTreeMap<NodeId, (&'a Store, &'a Replica<MemoryKv>)>;
 
@@ -24,6 +25,7 @@ pub type Members<'a> = BTreeMap<NodeId, (&'a Store, &'a Replica<MemoryKv>)>;
 pub struct Judge {
     /// Every write that begins in this time must be acknowledged.
     pub available: Range<Duration>,
+    pub ledger: Ledger,
     writes: Vec<Written>,
     numbers: BTreeMap<RequestId, usize>,
     /// For each key, the write that each dot stands for.
@@ -91,7 +93,48 @@ impl Judge {
         Err(Violation::new("absence", [node], sentence))
     }
 
+    /// The writes whose keys a listing that begins now must show, unless a writer reads them.
+    pub fn listable(&self) -> Vec<usize> {
+        let is_sure = |write: &Written| matches!(write.reply, Some(Reply::Written { is_sloppy: false, .. }));
+        (0..self.writes.len())
+            .filter(|it| is_sure(&self.writes[*it]) && !self.writes[*it].is_deletion)
+            .collect()
+    }
+
+    /// A listing has ended, at whose beginning these writes were listable.
+    pub fn on_listed(&self, node: NodeId, listable: &[usize], keys: &[Bytes]) -> Result<(), Violation> {
+        let replaced: BTreeSet<usize> =
+            self.writes.iter().flat_map(|write| write.seen.iter().copied()).collect();
+        let listed: BTreeSet<&Bytes> = keys.iter().collect();
+        let mut sure = listable.iter().filter(|it| !replaced.contains(it)).map(|it| &self.writes[*it].key);
+        let sentence = match sure.find(|key| !listed.contains(key)) {
+            Some(key) => format!("expected {} in a listing, found no such key", key.escape_ascii()),
+            None if listed.len() < keys.len() => {
+                "expected each key once in a listing, found one twice".into()
+            }
+            None => return Ok(()),
+        };
+        Err(Violation::new("listing", [node], sentence))
+    }
+
+    /// Checks the counters and sets of members that have converged.
+    pub fn check_merging(&self, members: &Members<'_>) -> Result<(), Violation> {
+        let mut last = BTreeMap::new();
+        for name in self.ledger.names() {
+            let record = |kind| final_record(members, &key_of(kind, name)).map(|(_, record)| record);
+            let sum = total(record(Kind::Counter)?.values().map(|(_, share)| share));
+            last.insert(
+                name,
+                (sum, record(Kind::Set)?.values().map(|(_, it)| number_of(it) as u64).collect()),
+            );
+        }
+        self.ledger.check(&last).map_err(|sentence| Violation::new("merging", [], sentence))
+    }
+
     pub fn on_logged(&mut self, node: NodeId, entry: &Entry) -> Result<(), Violation> {
+        if Kind::of(&entry.key).0 != Kind::Value {
+            return Ok(());
+        }
         let dots = self.dots.entry(entry.key.clone()).or_default();
         for (dot, value) in Record::decode(&entry.record).unwrap_or_default().values() {
             let (number, key) = (number_of(value), entry.key.escape_ascii());
@@ -129,6 +172,13 @@ impl Judge {
             let (owners, record) = final_record(members, &write.key)?;
             let has = |number: usize| record.values().any(|(_, value)| number_of(value) == number);
             let violation = |property, sentence| Err(Violation::new(property, owners.to_vec(), sentence));
+            let entries = decode_context(&record.context()).map_or(usize::MAX, |context| context.len());
+            if entries > record.to_parts().1.len().max(3) {
+                return violation(
+                    "size",
+                    format!("expected a short context of {key}, found {entries} entries"),
+                );
+            }
             if write.is_refused() && has(number) {
                 return violation("causality", format!("expected no refused write in {key}, found {number}"));
             }
@@ -171,7 +221,11 @@ impl Judge {
         let count = |is_counted: &dyn Fn(&Written) -> bool| {
             self.writes.iter().filter(|write| write.is_acknowledged() && is_counted(write)).count() as u64
         };
+        let [counted, added, removed] = self.ledger.acknowledged().map(|count| count as u64);
         vec![
+            ("client.additions to counters", counted),
+            ("client.additions to sets", added),
+            ("client.removals from sets", removed),
             ("client.writes", count(&|_| true)),
             ("client.deletions", count(&|write| write.is_deletion)),
             ("client.siblings resolved", count(&|write| write.seen.len() > 1)),
@@ -192,7 +246,7 @@ pub fn has_converged(members: &Members<'_>) -> bool {
             if owners.contains(node) { summary.digest == first.digest } else { summary.keys == 0 }
         };
         store.is_idle()
-            && roster.active().eq(members.keys().copied())
+            && roster.ring().eq(members.keys().copied())
             && roster.members().count() == members.len()
             && store.status().partitions_awaited == 0
             && replica.partitions().iter().enumerate().all(agrees)
@@ -214,6 +268,10 @@ fn final_record<'a>(members: &Members<'a>, key: &Bytes) -> Result<(&'a [NodeId],
     Ok((owners, first))
 }
 
-fn number_of(mut value: &[u8]) -> usize {
+pub fn key_of(kind: Kind, name: u64) -> Bytes {
+    kind.key(format!("m{name}").as_bytes()).expect("the name is short")
+}
+
+pub fn number_of(mut value: &[u8]) -> usize {
     value.get_u64() as usize
 }

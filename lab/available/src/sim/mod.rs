@@ -5,11 +5,12 @@
 //! lose is lost.
 
 mod judge;
+mod ledger;
 mod operator;
+mod story;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -21,24 +22,35 @@ use synod_sim::{
 use synod_storage::kv::MemoryKv;
 
 use crate::messages::{Ask, Body, Item, Message, Write};
-use crate::{Command, Config, Flaw, Replica, Reply, Store};
-use judge::Judge;
+use crate::{Command, Config, Flaw, Kind, Refusal, Replica, Reply, Store, Update};
+use judge::{Judge, key_of, number_of};
+#[doc(hidden)]
+pub use ledger::{Act, Ledger};
 use operator::Operator;
+use story::{CHANGE, NOTICED, Story};
 
-const PROPERTIES: &[&str] =
-    &["durability", "causality", "deletion", "unique dots", "absence", "size", "availability", "liveness"];
+const PROPERTIES: &[&str] = &[
+    "durability",
+    "causality",
+    "deletion",
+    "unique dots",
+    "absence",
+    "size",
+    "availability",
+    "listing",
+    "merging",
+    "membership",
+    "liveness",
+];
 const CLIENT_TIMER: u64 = 0;
 const OPERATOR_TIMER: u64 = 1;
 /// The clients use this many keys at a time, and move on so that the last writes of a key stay.
 const KEYS_IN_USE: u64 = 6;
 const REQUESTS_PER_KEY: u64 = 4;
+/// The same for counters and sets. The checker's time doubles with each unanswered addition.
+const REQUESTS_PER_NAME: u64 = 50;
 /// R and W. The default would be 1 while a group has one member.
 const QUORUM: Option<u8> = Some(2);
-/// Random faults excuse any refusal. So one seed in this many has a single partition instead, in
-/// which every write must succeed once the nodes have had three seconds to notice it.
-const SEEDS_PER_PARTITION: u64 = 16;
-const PARTITION: &str = "at 1s partition n1 n2 | n3 n4 n5 for 6s";
-const AVAILABLE: Range<Duration> = Duration::from_secs(4)..Duration::from_secs(7);
 
 /// Makes the runs of a hunt, with a planted bug or without. `progress` is that of [`Hunt::go`].
 pub fn hunt(
@@ -65,8 +77,8 @@ pub fn trace(seed: u64, flaw: Option<Flaw>, out: Box<dyn fmt::Write>) -> Result<
 
 /// The plan of a seed, with the faults that the store claims to survive.
 pub fn plan(seed: u64) -> Plan {
-    if seed.is_multiple_of(SEEDS_PER_PARTITION) {
-        return single_partition(seed);
+    if let Some(story) = Story::of_seed(seed) {
+        return story.plan(seed);
     }
     let swarm = Swarm {
         needs: Store::NEEDS,
@@ -79,13 +91,9 @@ pub fn plan(seed: u64) -> Plan {
     Plan { leave_dead: 0, ..swarm.plan(seed) }
 }
 
-fn single_partition(seed: u64) -> Plan {
-    let faults = PARTITION.parse().expect("the fault is valid");
-    Plan { faults, safety: AVAILABLE.end, heal: Duration::from_secs(30), ..Plan::calm(seed, 5) }
-}
-
 /// A group of nodes with its clients. The properties are `durability`, `causality`, `deletion`,
-/// `unique dots`, `absence`, `size` and `availability`; `liveness` stands for convergence.
+/// `unique dots`, `absence`, `size`, `availability`, `listing`, `merging` and `membership`;
+/// `liveness` stands for convergence.
 #[derive(Debug)]
 pub struct Simulated {
     config: Config,
@@ -93,10 +101,26 @@ pub struct Simulated {
     judge: Judge,
     /// The nodes that have lost their disk, and are no longer started as founders.
     wiped: BTreeSet<NodeId>,
-    /// The key and the start of each unanswered read.
-    reads: BTreeMap<RequestId, (Bytes, Duration)>,
+    story: Option<Story>,
+    /// The unanswered requests other than writes of values.
+    pending: BTreeMap<RequestId, Pending>,
     requests: u64,
+    listings: u64,
     is_healed: bool,
+}
+
+#[derive(Debug)]
+enum Pending {
+    /// A read of this key, and its start.
+    Read(Bytes, Duration),
+    /// A read of the set with this name.
+    Elements(u64),
+    /// An update, by its number in the ledger.
+    Update(usize),
+    /// The writes that a listing must show, and its keys so far.
+    Listing(Vec<usize>, Vec<Bytes>),
+    /// An order at a node that is cut off.
+    Coup,
 }
 
 impl Simulated {
@@ -116,8 +140,12 @@ impl Simulated {
             ..Config::default()
         };
         let (mut operator, mut judge) = (Operator::draw(plan, &mut draw), Judge::default());
-        if *plan == single_partition(plan.seed) {
-            (operator, judge.available) = (Operator::idle(plan), AVAILABLE);
+        let story = Story::of_seed(plan.seed).filter(|story| story.plan(plan.seed) == *plan);
+        if story == Some(Story::Partition) {
+            judge.available = NOTICED;
+        }
+        if let Some(story) = story {
+            operator = Operator::of_story(plan, story);
             config.backlog_bytes_max = Config::default().backlog_bytes_max;
         }
         Simulated {
@@ -125,7 +153,9 @@ impl Simulated {
             operator,
             judge,
             wiped: BTreeSet::new(),
-            reads: BTreeMap::new(),
+            story,
+            pending: BTreeMap::new(),
+            listings: 0,
             requests: 0,
             is_healed: false,
         }
@@ -146,7 +176,54 @@ impl Simulated {
             return self.write(key, Bytes::new(), &[], clients);
         }
         let id = send(Command::Get { key: key.clone(), r: QUORUM }, clients);
-        self.reads.insert(id, (key, clients.now().since_start()));
+        self.pending.insert(id, Pending::Read(key, clients.now().since_start()));
+    }
+
+    /// Adds to a counter, reads a set in order to change it, or begins a listing.
+    fn other_request(&mut self, clients: &mut Clients<Store>) {
+        let name = self.requests / REQUESTS_PER_NAME + clients.draw.below(2);
+        let (command, pending) = match clients.draw.below(10) {
+            0 => (page(Bytes::new()), Pending::Listing(self.judge.listable(), Vec::new())),
+            1..5 => {
+                let amount = clients.draw.below(2_000) as i64 - 500;
+                let number = self.judge.ledger.count(name, amount);
+                (update(Kind::Counter, name, Update::Add(amount)), Pending::Update(number))
+            }
+            _ => (Command::Get { key: key_of(Kind::Set, name), r: QUORUM }, Pending::Elements(name)),
+        };
+        self.pending.insert(send(command, clients), pending);
+    }
+
+    fn change_set(&mut self, name: u64, read: &[Bytes], clients: &mut Clients<Store>) {
+        let removable = if clients.draw.happens(Odds::percent(50)) { read } else { &[] };
+        let (number, act) =
+            self.judge.ledger.change_set(name, removable.iter().map(|it| number_of(it) as u64));
+        let one = |element: u64| vec![Bytes::copy_from_slice(&element.to_be_bytes())];
+        let (add, remove) = match act {
+            Act::Remove(element) => (Vec::new(), one(element)),
+            _ => (one(number as u64), Vec::new()),
+        };
+        let id = send(update(Kind::Set, name, Update::Elements { add, remove }), clients);
+        self.pending.insert(id, Pending::Update(number));
+    }
+
+    /// Tells the minority of a partition to dismiss the majority. Its orders end before that does.
+    fn attempt_coup(&mut self, clients: &mut Clients<Store>) {
+        if (CHANGE..NOTICED.end - self.config.timeout * 2).contains(&clients.now().since_start()) {
+            let command = clients.draw.pick(&[Command::Leave, Command::Remove])(NodeId(5));
+            self.pending.insert(clients.send(0, NodeId(1), command), Pending::Coup);
+        }
+    }
+
+    /// Without faults every read must succeed at a member that stays.
+    fn check_read(&self, node: NodeId, reply: &Reply) -> Result<(), Violation> {
+        let is_demanded =
+            matches!(self.story, Some(Story::Joins | Story::Leaves)) && !self.operator.dismisses(node);
+        if is_demanded && *reply != Reply::Refused(Refusal::NotMember) {
+            let sentence = format!("expected a read to succeed while all nodes are up, found: {reply:?}");
+            return Err(Violation::new("availability", [node], sentence));
+        }
+        Ok(())
     }
 
     /// Replaces or deletes the values that a client has seen.
@@ -161,6 +238,14 @@ impl Simulated {
         let id = send(command, clients);
         self.judge.on_write(id, key, is_deletion, seen, clients.now().since_start());
     }
+}
+
+fn update(kind: Kind, name: u64, update: Update) -> Command {
+    Command::Update { key: key_of(kind, name), update, r: QUORUM, w: QUORUM }
+}
+
+fn page(after: Bytes) -> Command {
+    Command::List { kind: Kind::Value, prefix: "k".into(), after, limit: 10, r: QUORUM }
 }
 
 /// Sends a command to any node, on any connection.
@@ -217,8 +302,14 @@ impl Subject for Simulated {
 
     fn on_timer(&mut self, token: u64, clients: &mut Clients<Store>) -> Result<(), Violation> {
         if token == OPERATOR_TIMER {
-            for command in self.operator.orders(clients.now().since_start()) {
-                send(command, clients);
+            for (node, command) in self.operator.orders(clients.now().since_start()) {
+                match node {
+                    Some(node) => clients.send(0, node, command),
+                    None => send(command, clients),
+                };
+            }
+            if self.story == Some(Story::Quarrel) {
+                self.attempt_coup(clients);
             }
             for node in clients
                 .nodes()
@@ -233,6 +324,9 @@ impl Subject for Simulated {
             for _ in 0..*clients.draw.pick(&[1, 1, 1, 2, 8]) {
                 self.request(clients);
             }
+            if clients.draw.happens(Odds::percent(60)) {
+                self.other_request(clients);
+            }
             let pause = clients.draw.duration(Duration::ZERO, Duration::from_millis(100));
             clients.after(pause, CLIENT_TIMER);
         }
@@ -246,21 +340,50 @@ impl Subject for Simulated {
         reply: Reply,
         clients: &mut Clients<Store>,
     ) -> Result<(), Violation> {
-        let Some((key, began)) = self.reads.remove(&id) else {
-            self.judge.on_write_reply(id, &reply, clients.now().since_start());
-            return Ok(());
-        };
-        let Reply::Values { values, context } = reply else { return Ok(()) };
-        if context.is_empty() && !self.operator.hides_a_loss() {
-            self.judge.on_absent(from, &key, began)?;
-        }
-        if !self.is_healed && clients.draw.happens(Odds::percent(60)) {
-            self.write(key, context, &values, clients);
+        match (self.pending.remove(&id), reply) {
+            (None, reply) => self.judge.on_write_reply(id, &reply, clients.now().since_start()),
+            (Some(Pending::Read(key, began)), Reply::Values { values, context }) => {
+                if context.is_empty() && !self.operator.hides_a_loss() {
+                    self.judge.on_absent(from, &key, began)?;
+                }
+                if !self.is_healed && clients.draw.happens(Odds::percent(60)) {
+                    self.write(key, context, &values, clients);
+                }
+            }
+            (Some(Pending::Elements(name)), Reply::Values { values, .. }) if !self.is_healed => {
+                self.change_set(name, &values, clients);
+            }
+            (Some(Pending::Listing(listable, mut keys)), Reply::Keys { names, next }) => {
+                keys.extend(names);
+                if let Some(after) = next {
+                    self.pending.insert(send(page(after), clients), Pending::Listing(listable, keys));
+                } else if !self.operator.hides_a_loss() {
+                    self.listings += 1;
+                    self.judge.on_listed(from, &listable, &keys)?;
+                }
+            }
+            (Some(Pending::Read(..) | Pending::Listing(..)), reply) => self.check_read(from, &reply)?,
+            (Some(Pending::Update(number)), Reply::Written { .. }) => self.judge.ledger.end(number, true),
+            (Some(Pending::Update(number)), Reply::Refused(_)) => self.judge.ledger.end(number, false),
+            (Some(Pending::Coup), Reply::Accepted) => {
+                let sentence = "expected a minority to dismiss no member, found that it does";
+                return Err(Violation::new("membership", [from], sentence));
+            }
+            (Some(Pending::Elements(_) | Pending::Update(_) | Pending::Coup), _) => {}
         }
         Ok(())
     }
 
-    fn check(&mut self, _: &ClusterView<'_, Self>, step: &Step<'_, Store>) -> Result<(), Violation> {
+    fn check(&mut self, view: &ClusterView<'_, Self>, step: &Step<'_, Store>) -> Result<(), Violation> {
+        let lacks_owners =
+            |store: &Store| store.roster().has(step.node) && store.placement().owners(0).is_empty();
+        if view.machine(step.node).is_some_and(lacks_owners) {
+            return Err(Violation::new(
+                "membership",
+                [step.node],
+                "expected an owner of each key, found none",
+            ));
+        }
         for effect in step.effects {
             if let Effect::Write { write: Write::Records(entries), .. } = effect {
                 entries.iter().try_for_each(|entry| self.judge.on_logged(step.node, entry))?;
@@ -297,23 +420,31 @@ impl Subject for Simulated {
     }
 
     fn progressed(&mut self, view: &ClusterView<'_, Self>, _: &[NodeId]) -> bool {
-        self.members(view).is_some_and(|members| judge::has_converged(&members))
+        let mut dismissed = view.nodes().filter(|node| self.operator.dismisses(*node));
+        let has_keys = |replica: &Replica<MemoryKv>| replica.partitions().iter().any(|it| it.keys > 0);
+        !dismissed.any(|node| view.worker(node).is_some_and(has_keys))
+            && self.members(view).is_some_and(|members| judge::has_converged(&members))
     }
 
     fn check_end(&mut self, view: &ClusterView<'_, Self>) -> Result<(), Violation> {
         self.judge.check_availability()?;
         let members = self.members(view).filter(|members| judge::has_converged(members));
-        members.map_or(Ok(()), |members| self.judge.check_records(&members))
+        let Some(members) = members else { return Ok(()) };
+        self.judge.check_records(&members).and_then(|()| self.judge.check_merging(&members))
     }
 
     fn exercised(&self) -> Vec<(&'static str, u64)> {
-        [self.judge.exercised(), self.operator.exercised()].concat()
+        [self.judge.exercised(), self.operator.exercised(), vec![("client.listings", self.listings)]].concat()
     }
 
     fn unjudged(&self) -> Vec<(&'static str, &'static str)> {
         let mut unjudged = self.judge.unjudged();
+        if matches!(self.story, Some(Story::Joins | Story::Leaves)) {
+            unjudged.retain(|(property, _)| *property != "availability");
+        }
         if self.operator.hides_a_loss() {
-            unjudged.push(("absence", "a removal or a restored backup may hide a key for a while"));
+            let reason = "a removal or a restored backup may hide a key for a while";
+            unjudged.extend([("absence", reason), ("listing", reason)]);
         }
         unjudged
     }
@@ -334,7 +465,9 @@ impl Subject for Simulated {
                 Some(Item::Stored { .. }) => "stored",
                 Some(Item::Fetch { .. }) => "fetch",
                 Some(Item::Fetched { .. }) => "fetched",
-                Some(Item::Forward { .. }) => "forward",
+                Some(Item::Forward { .. } | Item::ForwardEdit { .. }) => "forward",
+                Some(Item::Scan { .. }) => "scan",
+                Some(Item::Scanned { .. }) => "scanned",
                 Some(Item::Forwarded { .. }) => "forwarded",
             },
         }

@@ -6,6 +6,7 @@ use synod_machine::NodeId;
 use synod_sim::{Intervention, LogSource, Plan, Stream};
 use synod_storage::kv::MemoryKv;
 
+use super::story::{CHANGE, NOTICED, Story};
 use crate::Command;
 
 /// Orders are repeated to the end of the run, since any of them may be lost.
@@ -14,8 +15,8 @@ pub struct Operator {
     pub founders: Vec<NodeId>,
     /// The time from which each node is told to join, by index.
     joins: Vec<Duration>,
-    leave: Option<(Duration, NodeId)>,
-    removal: Option<(Duration, NodeId)>,
+    /// The time from which each order is given, and the node that gets it, unless any may.
+    orders: Vec<(Duration, Option<NodeId>, Command)>,
     backup: Option<Backup>,
 }
 
@@ -29,15 +30,37 @@ struct Backup {
 }
 
 impl Operator {
-    pub fn idle(plan: &Plan) -> Operator {
+    fn idle(plan: &Plan) -> Operator {
         assert!(plan.nodes >= 3, "expected at least 3 nodes, found {}", plan.nodes);
         Operator {
             founders: (1..=plan.nodes).map(NodeId).collect(),
             joins: vec![Duration::ZERO; plan.nodes as usize],
-            leave: None,
-            removal: None,
+            orders: Vec::new(),
             backup: None,
         }
+    }
+
+    pub fn of_story(plan: &Plan, story: Story) -> Operator {
+        let mut operator = Operator::idle(plan);
+        let leaves = [1, 2, 3].map(NodeId).map(|node| (CHANGE, Some(node), Command::Leave(node)));
+        match story {
+            Story::Partition => {}
+            Story::Quarrel => {
+                let removal = |node| (NOTICED.start, Some(NodeId(3)), Command::Remove(NodeId(node)));
+                operator.orders = [1, 2].map(removal).into();
+            }
+            Story::Leaves => operator.orders = leaves.into(),
+            Story::Joins => {
+                operator.founders.truncate(3);
+                operator.joins[3..].fill(CHANGE);
+            }
+            Story::Exodus => {
+                operator.founders.truncate(3);
+                operator.joins[3..].fill(2 * CHANGE);
+                operator.orders = leaves.into();
+            }
+        }
+        operator
     }
 
     pub fn draw(plan: &Plan, draw: &mut Stream) -> Operator {
@@ -54,12 +77,12 @@ impl Operator {
             return operator;
         }
         // Two founders always stay, so that a quorum of two can be had.
-        operator.leave = (draw.below(3) == 0).then(|| (time(draw), NodeId(1)));
-        let may_remove = founders > 3 || operator.leave.is_none();
+        operator.orders.extend((draw.below(3) == 0).then(|| (time(draw), None, Command::Leave(NodeId(1)))));
+        let may_remove = founders > 3 || operator.orders.is_empty();
         // With W = 2 a run may lose one disk, and a plan that wipes has used that up.
         match draw.below(3) {
             _ if plan.tolerance.wipes_max > 0 => {}
-            0 if may_remove => operator.removal = Some((time(draw), NodeId(2))),
+            0 if may_remove => operator.orders.push((time(draw), None, Command::ForceRemove(NodeId(2)))),
             1 => {
                 let (node, one, other) = (NodeId(draw.between(1, plan.nodes)), time(draw), time(draw));
                 let (taken_at, restored_at) = (one.min(other), one.max(other));
@@ -76,19 +99,25 @@ impl Operator {
         self.joins[node.0 as usize - 1] <= now
     }
 
-    pub fn orders(&self, now: Duration) -> impl Iterator<Item = Command> + use<> {
-        let due =
-            |order: Option<(Duration, NodeId)>| order.filter(|(at, _)| *at <= now).map(|(_, node)| node);
-        due(self.leave).map(Command::Leave).into_iter().chain(due(self.removal).map(Command::Remove))
+    pub fn orders(&self, now: Duration) -> impl Iterator<Item = (Option<NodeId>, Command)> {
+        self.orders
+            .iter()
+            .filter(move |(at, ..)| *at <= now)
+            .map(|(_, node, command)| (*node, command.clone()))
     }
 
     pub fn dismisses(&self, node: NodeId) -> bool {
-        self.leave.iter().chain(&self.removal).any(|(_, dismissed)| *dismissed == node)
+        let dismissals = [Command::Leave, Command::Remove, Command::ForceRemove].map(|command| command(node));
+        self.orders.iter().any(|(.., command)| dismissals.contains(command))
     }
 
     /// Whether a node may lack records, or be removed, without knowing it.
     pub fn hides_a_loss(&self) -> bool {
-        self.removal.is_some() || self.backup.is_some()
+        self.removals() > 0 || self.backup.is_some()
+    }
+
+    fn removals(&self) -> u64 {
+        self.orders.iter().filter(|(.., command)| !matches!(command, Command::Leave(_))).count() as u64
     }
 
     pub fn intervene<'a>(
@@ -113,7 +142,7 @@ impl Operator {
     pub fn exercised(&self) -> Vec<(&'static str, u64)> {
         vec![
             ("operator.joins", (self.joins.len() - self.founders.len()) as u64),
-            ("operator.removals", self.removal.is_some().into()),
+            ("operator.removals", self.removals()),
             ("operator.restores", self.backup.as_ref().is_some_and(|backup| backup.is_restored).into()),
         ]
     }

@@ -20,7 +20,8 @@ fn run(seed: u64, flaw: Option<Flaw>) -> Run {
 
 // Guarantee (available store): Under crashes, torn writes, a lost disk, partitions, joins and
 // leaves, no acknowledged write is lost or replaced by one that did not see it, and the replicas
-// converge without reads, and without the deleted values.
+// converge without reads, and without the deleted values. Counters and sets have each
+// acknowledged update once, and a listing misses no key.
 #[test]
 fn the_promises_hold_under_faults() {
     let report = hunt(&Hunt { runs: 200, twice: false, threads: 1, ..Hunt::default() }, None);
@@ -31,6 +32,9 @@ fn the_promises_hold_under_faults() {
         "client.deletions",
         "client.siblings resolved",
         "client.absences",
+        "client.additions to counters",
+        "client.removals from sets",
+        "client.listings",
         "operator.joins",
         "operator.removals",
         "operator.restores",
@@ -39,6 +43,8 @@ fn the_promises_hold_under_faults() {
         "fault.partition",
         "fault.crash-at-sync",
         "note.available.leaves",
+        "note.available.leaves of all members",
+        "note.available.reads of moving keys",
         "note.available.drops",
         "note.available.fallbacks",
         "note.available.forwarded",
@@ -65,6 +71,25 @@ fn both_sides_of_a_partition_take_writes() {
         assert_eq!(run.found, None);
         assert!(run.exercised.count("client.writes demanded") > 30, "{:?}", run.exercised);
     }
+}
+
+// Guarantee (available store): Reads and listings succeed while three nodes join or leave at once.
+#[test]
+fn reads_succeed_while_members_change() {
+    for first in [8, 24] {
+        let seeds = || (first..).step_by(32).take(4);
+        seeds().for_each(|seed| assert_eq!(run(seed, None).found, None, "seed {seed}"));
+        assert!(seeds().any(|seed| violated(&run(seed, Some(Flaw::AskOnlyOwners))) == Some("availability")));
+    }
+}
+
+// Guarantee (available store): A minority dismisses no member. When the majority removes it, it
+// hands over the writes that it has taken meanwhile.
+#[test]
+fn a_partition_with_removals_loses_nothing() {
+    assert_eq!(run(4, None).found, None);
+    assert_eq!(violated(&run(4, Some(Flaw::DismissAlone))), Some("membership"));
+    assert!(matches!(violated(&run(4, Some(Flaw::NoHandover))), Some("durability" | "liveness")));
 }
 
 #[test]
@@ -102,6 +127,7 @@ fn planted_bugs_are_found() {
         (Flaw::NoAntiEntropy, "liveness", 1),
         (Flaw::EraseTombstones, "deletion", 1),
         (Flaw::TrustEmptyReplicas, "absence", 23),
+        (Flaw::FoldShares, "merging", 1),
     ] {
         // A change of the protocol changes the runs, so the search goes on from the known seed.
         let found = (seed..seed + 500).find(|seed| violated(&run(*seed, Some(flaw))) == Some(property));
