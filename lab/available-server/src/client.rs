@@ -1,27 +1,41 @@
 //! An HTTP/1.1 client with one connection, which it opens again when needed.
 
 use std::fmt;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::header::{CONTENT_TYPE, HOST};
+use http::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
 use http::{Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper_util::rt::TokioIo;
+use rustls::pki_types::ServerName;
 use synod_cli_support::Failure;
+use synod_transport::explain_tls;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout_at};
 
-use crate::protocol::{CONTEXT, MULTIPART, Status, split_parts};
+use crate::access::{AccessArguments, Target};
+use crate::protocol::{ADDRESS, CONTEXT, MULTIPART, Status, split_parts};
 
 const RESPONSE_BYTES_MAX: usize = 16 << 20;
 
+/// The node that a command asks.
+#[derive(Debug, clap::Args)]
+pub struct At {
+    /// HTTP address of the node to ask
+    #[arg(long, value_name = "HOST:PORT", default_value = ADDRESS, value_parser = parse_address)]
+    at: String,
+    #[command(flatten)]
+    access: AccessArguments,
+}
+
 pub struct Client {
-    address: String,
-    /// The address that the name last stood for.
-    pub ip: IpAddr,
+    target: Target,
+    /// One of the addresses of the target's name, if no other will do.
+    pub resolved: Option<SocketAddr>,
     pub timeout: Duration,
     sender: Option<SendRequest<Full<Bytes>>>,
 }
@@ -44,25 +58,63 @@ pub struct Read {
 
 /// Accepts `HOST:PORT`, also as a URL.
 pub fn parse_address(text: &str) -> Result<String, String> {
-    let address = text.strip_prefix("http://").unwrap_or(text).trim_end_matches('/');
-    match address.parse::<http::uri::Authority>() {
+    let address = text.trim_end_matches('/');
+    match address
+        .strip_prefix("http://")
+        .or(address.strip_prefix("https://"))
+        .unwrap_or(address)
+        .parse::<http::uri::Authority>()
+    {
         Ok(authority) if authority.port_u16().is_some() => Ok(address.to_owned()),
         _ => Err("expected a host and a port, such as 127.0.0.1:8098".to_owned()),
     }
 }
 
+/// The values in the answer to a read of `/kv/KEY`, unless it is an error.
+pub fn values_of(response: &Response<Bytes>) -> Option<Vec<Bytes>> {
+    match response.status() {
+        StatusCode::OK => Some(vec![response.body().clone()]),
+        StatusCode::NOT_FOUND => Some(Vec::new()),
+        StatusCode::MULTIPLE_CHOICES => split_parts(
+            response.body(),
+            response.headers().get(CONTENT_TYPE)?.to_str().ok()?.strip_prefix(MULTIPART)?,
+        ),
+        _ => None,
+    }
+}
+
+impl At {
+    pub fn target(&self) -> Result<Target, Failure> {
+        self.access.target(&self.at)
+    }
+}
+
 impl Client {
     pub fn new(address: impl ToString) -> Client {
-        let (ip, timeout) = (Ipv4Addr::UNSPECIFIED.into(), Duration::from_secs(5));
-        Client { address: address.to_string(), ip, timeout, sender: None }
+        Client::to(Target { address: address.to_string(), tls: None, token: None })
+    }
+
+    pub fn to(target: Target) -> Client {
+        Client { target, resolved: None, timeout: Duration::from_secs(5), sender: None }
+    }
+
+    pub fn unreachable(&self, miss: &Miss) -> Failure {
+        Failure::unreachable(format!(
+            "{}: {miss}; give the HTTP address of a node that runs",
+            self.target.address
+        ))
     }
 
     pub async fn status(&mut self) -> Result<Status, Failure> {
         let response = self.send(Method::GET, "/status", None, Bytes::new()).await;
-        let address = &self.address;
-        let response = response.map_err(|miss| {
-            Failure::unreachable(format!("{address}: {miss}; give the HTTP address of a node that runs"))
-        })?;
+        let (address, response) = (&self.target.address, response.map_err(|miss| self.unreachable(&miss))?);
+        if [StatusCode::UNAUTHORIZED, StatusCode::UPGRADE_REQUIRED].contains(&response.status()) {
+            let advice = "see --cacert and --token-file";
+            return Err(Failure::usage(format!("{address}: {}; {advice}", Miss::of(&response))));
+        }
+        if response.status().is_server_error() {
+            return Err(Failure::unreachable(format!("{address}: {}", Miss::of(&response))));
+        }
         serde_json::from_slice(response.body()).map_err(|_| {
             let found = response.status();
             Failure::usage(format!(
@@ -73,17 +125,13 @@ impl Client {
 
     pub async fn read(&mut self, path: &str) -> Result<Read, Miss> {
         let response = self.send(Method::GET, path, None, Bytes::new()).await?;
-        let header = |name: &str| response.headers().get(name).and_then(|value| value.to_str().ok());
-        let body = String::from_utf8_lossy(response.body());
-        let values = match response.status() {
-            StatusCode::OK => Some(vec![&*body]),
-            StatusCode::NOT_FOUND => Some(Vec::new()),
-            StatusCode::MULTIPLE_CHOICES => header(CONTENT_TYPE.as_str())
-                .and_then(|media_type| split_parts(&body, media_type.strip_prefix(MULTIPART)?)),
-            _ => None,
-        };
-        let values = values.ok_or_else(|| Miss::of(&response))?.into_iter().map(str::to_owned).collect();
-        Ok(Read { values, context: header(CONTEXT).map(str::to_owned) })
+        let values = values_of(&response).ok_or_else(|| Miss::of(&response))?;
+        let context =
+            response.headers().get(CONTEXT).and_then(|value| value.to_str().ok()).map(str::to_owned);
+        Ok(Read {
+            values: values.iter().map(|value| String::from_utf8_lossy(value).into()).collect(),
+            context,
+        })
     }
 
     /// Puts a value, or deletes without one.
@@ -106,8 +154,16 @@ impl Client {
         header: Option<(&str, &str)>,
         body: Bytes,
     ) -> Result<Response<Bytes>, Miss> {
-        let request = Request::builder().method(method).uri(path).header(HOST, &self.address);
-        let request = header.into_iter().fold(request, |request, (name, value)| request.header(name, value));
+        // A node on loopback refuses names, since a web page could have chosen them.
+        let local = self.resolved.filter(|at| at.ip().is_loopback()).map(|at| at.to_string());
+        let host = local.as_ref().unwrap_or(&self.target.address);
+        let request = Request::builder().method(method).uri(path).header(HOST, host);
+        let token = self.target.token.as_ref().map(|token| (AUTHORIZATION.as_str(), token.0.as_str()));
+        let token = token.filter(|(name, _)| header.is_none_or(|(other, _)| other != *name));
+        let request = header
+            .into_iter()
+            .chain(token)
+            .fold(request, |request, (name, value)| request.header(name, value));
         let request = request.body(Full::new(body)).map_err(|error| Miss::Refused(error.to_string()))?;
         let (limit, deadline) = (self.timeout, Instant::now() + self.timeout);
         let late = |_| Err(format!("no answer within {limit:?}").into());
@@ -132,14 +188,27 @@ impl Client {
         {
             return Ok(sender);
         }
-        let stream = TcpStream::connect(&self.address).await?;
+        let address = &self.target.address;
+        let stream = match self.resolved {
+            Some(resolved) => TcpStream::connect(resolved).await?,
+            None => TcpStream::connect(address).await?,
+        };
         stream.set_nodelay(true)?;
-        self.ip = stream.peer_addr()?.ip();
-        let (sender, connection) = handshake(TokioIo::new(stream)).await?;
-        // It ends with its sender, which also gets its errors.
-        tokio::spawn(connection);
-        Ok(sender)
+        let Some(tls) = &self.target.tls else { return converse(stream).await };
+        let host =
+            address.rsplit_once(':').map_or(address.as_str(), |(host, _)| host).trim_matches(['[', ']']);
+        let secured = tls.connect(ServerName::try_from(host.to_owned())?, stream).await;
+        converse(secured.map_err(|error| format!("TLS fails: {}", explain_tls(&error)))?).await
     }
+}
+
+async fn converse(
+    stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
+) -> Result<SendRequest<Full<Bytes>>, AnyError> {
+    let (sender, connection) = handshake(TokioIo::new(stream)).await?;
+    // It ends with its sender, which also gets its errors.
+    tokio::spawn(connection);
+    Ok(sender)
 }
 
 type AnyError = Box<dyn std::error::Error + Send + Sync>;

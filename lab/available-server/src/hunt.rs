@@ -34,6 +34,10 @@ const WEAKNESSES: &[Weakness] = &[
     ("no-anti-entropy", Flaw::NoAntiEntropy, "Owners never compare their records"),
     ("erase-tombstones", Flaw::EraseTombstones, "A deletion leaves no tombstone"),
     ("trust-empty", Flaw::TrustEmptyReplicas, "A read believes any node that has no record"),
+    ("ask-only-owners", Flaw::AskOnlyOwners, "A read ignores the former owners of its key"),
+    ("dismiss-alone", Flaw::DismissAlone, "A node that is cut off dismisses members"),
+    ("no-handover", Flaw::NoHandover, "A removed node keeps its records"),
+    ("fold-shares", Flaw::FoldShares, "A counter keeps one sum for all its nodes"),
 ];
 
 /// The counters that show what the runs have reached.
@@ -41,6 +45,9 @@ const EXERCISED: &[(&str, &str)] = &[
     ("client.writes", "acknowledged writes"),
     ("client.deletions", "deletions among them"),
     ("client.writes demanded", "writes that had to succeed in a partition"),
+    ("client.additions to counters", "additions to counters"),
+    ("client.removals from sets", "removals from sets"),
+    ("client.listings", "listings"),
     ("fault.partition", "partitions"),
     ("node.restart", "restarts"),
     ("node.start on a wiped disk", "lost disks"),

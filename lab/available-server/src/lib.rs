@@ -5,12 +5,14 @@
 //! `server` adds a data directory and HTTP. The `trials` start the program as real processes, and
 //! judge or measure them from outside.
 
+mod access;
 mod client;
 mod hunt;
 mod members;
 mod protocol;
 mod secret;
 mod server;
+mod transfer;
 mod trials;
 
 use synod_cli_support::{Exit, Failure};
@@ -20,6 +22,8 @@ use synod_cli_support::{Exit, Failure};
 pub enum Command {
     /// Run a local group for experiments
     Dev(server::dev::Arguments),
+    /// Found a group
+    Init(server::init::Arguments),
     /// Run one node of a group
     Serve(server::serve::Arguments),
     /// Show the members of a group, as one node sees them
@@ -28,6 +32,12 @@ pub enum Command {
     Leave(members::LeaveArguments),
     /// Remove a member that will not return
     Remove(members::RemoveArguments),
+    /// List the keys
+    Keys(transfer::KeysArguments),
+    /// Save all values, counters and sets in a file
+    Export(transfer::ExportArguments),
+    /// Add what an export has, and the group lacks
+    Import(transfer::ImportArguments),
     /// Partition the database and this store, and show what each gives up
     Compare(trials::compare::Arguments),
     /// Search simulated runs with random faults for a broken promise
@@ -46,16 +56,20 @@ pub fn run(command: Command) -> Result<Exit, Failure> {
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
     runtime.worker_threads((cores / 2).clamp(1, THREADS_MAX)).thread_name("synod-http").enable_all();
     let runtime = runtime.build().map_err(|error| Failure::internal(format!("cannot start: {error}")))?;
-    if matches!(command, Command::Dev(_) | Command::Serve(_)) {
+    if matches!(command, Command::Dev(_) | Command::Init(_) | Command::Serve(_)) {
         server::prepare_process()?;
     }
     runtime.block_on(async {
         match command {
             Command::Dev(arguments) => server::dev::run(arguments).await,
+            Command::Init(arguments) => server::init::run(arguments),
             Command::Serve(arguments) => server::serve::run(arguments).await,
             Command::Status(arguments) => members::status(arguments).await,
             Command::Leave(arguments) => members::leave(arguments).await,
             Command::Remove(arguments) => members::remove(arguments).await,
+            Command::Keys(arguments) => transfer::keys(arguments).await,
+            Command::Export(arguments) => transfer::export(arguments).await,
+            Command::Import(arguments) => transfer::import(arguments).await,
             Command::Compare(arguments) => trials::until_signal(trials::compare::run(arguments)).await,
             Command::Hunt(arguments) => hunt::run(arguments),
             Command::Torture(arguments) => trials::until_signal(trials::torture::run(arguments)).await,

@@ -9,8 +9,8 @@ use synod_cli_support::go_syntax::duration;
 use synod_cli_support::{Exit, Failure, note};
 use synod_machine::NodeId;
 
-use crate::client::{Client, Miss, parse_address};
-use crate::protocol::{ADDRESS, Stage, parse_node};
+use crate::client::{At, Client, Miss};
+use crate::protocol::{Stage, parse_node};
 use crate::secret::{SecretArgument, Signer};
 
 const STATUS_EXAMPLES: &str = "\
@@ -26,15 +26,9 @@ Examples:
 const REMOVE_EXAMPLES: &str = "\
 Example:
   synod available remove n3              the others restore its copies;
-                                         what only n3 holds is lost
+                                         what only n3 holds is missing
+                                         unless it runs again
 ";
-
-#[derive(Debug, clap::Args)]
-struct At {
-    /// HTTP address of the node to ask
-    #[arg(long, value_name = "HOST:PORT", default_value = ADDRESS, value_parser = parse_address)]
-    at: String,
-}
 
 #[derive(Debug, clap::Args)]
 #[command(before_help = STATUS_EXAMPLES)]
@@ -71,13 +65,13 @@ pub struct RemoveArguments {
     at: At,
     #[command(flatten)]
     secret: SecretArgument,
-    /// Remove the member even if it is up
+    /// Remove the member even if it is up, or if half of the members or more do not answer
     #[arg(long)]
     force: bool,
 }
 
 pub async fn status(arguments: StatusArguments) -> Result<Exit, Failure> {
-    let status = Client::new(arguments.at.at).status().await?;
+    let status = Client::to(arguments.at.target()?).status().await?;
     let mut out = std::io::stdout().lock();
     if arguments.json {
         writeln!(out, "{}", serde_json::to_string(&status).expect("a status is JSON"))?;
@@ -101,9 +95,16 @@ pub async fn status(arguments: StatusArguments) -> Result<Exit, Failure> {
 }
 
 pub async fn leave(arguments: LeaveArguments) -> Result<Exit, Failure> {
-    let (mut client, node, began) = (Client::new(arguments.at.at), arguments.node, Instant::now());
+    let (mut client, node, began) = (Client::to(arguments.at.target()?), arguments.node, Instant::now());
+    let was_member = client.status().await?.member(node.0).is_some();
     dismiss(&mut client, node, "leave", arguments.secret.read()?.as_deref()).await?;
+    if !was_member {
+        let advice = "Its data can be deleted once its own status shows no keys to hand over";
+        writeln!(std::io::stdout(), "{node} has left or was removed before. {advice}.")?;
+        return Ok(Exit::Fine);
+    }
     note!("{node} is handing over its keys.");
+    warn_of_shortage(&mut client).await;
     loop {
         let status = client.status().await?;
         if status.member(node.0).is_none() {
@@ -124,14 +125,22 @@ pub async fn leave(arguments: LeaveArguments) -> Result<Exit, Failure> {
 }
 
 pub async fn remove(arguments: RemoveArguments) -> Result<Exit, Failure> {
-    let (mut client, node) = (Client::new(arguments.at.at), arguments.node);
+    let (mut client, node) = (Client::to(arguments.at.target()?), arguments.node);
     if !arguments.force && client.status().await?.member(node.0).is_some_and(|member| member.is_up) {
         let advice = "use `leave`, which loses nothing, or add --force";
         return Err(Failure::refused(format!("expected a member that is down, but {node} is up; {advice}")));
     }
-    dismiss(&mut client, node, "remove", arguments.secret.read()?.as_deref()).await?;
+    let how = if arguments.force { "remove?force=true" } else { "remove" };
+    dismiss(&mut client, node, how, arguments.secret.read()?.as_deref()).await?;
     writeln!(std::io::stdout(), "{node} is removed. The other members restore its copies.")?;
+    warn_of_shortage(&mut client).await;
     Ok(Exit::Fine)
+}
+
+async fn warn_of_shortage(client: &mut Client) {
+    if let Some(shortage) = client.status().await.ok().and_then(|status| status.shortage()) {
+        note!("Warning: {shortage}");
+    }
 }
 
 pub async fn dismiss(
@@ -141,7 +150,8 @@ pub async fn dismiss(
     secret: Option<&[u8]>,
 ) -> Result<(), Failure> {
     let path = format!("/members/{node}/{how}");
-    let proof = Signer::new(&client.status().await?.group, secret).authorization(&path);
+    let signed = path.split_once('?').map_or(path.as_str(), |(path, _)| path);
+    let proof = Signer::new(&client.status().await?.group, secret).authorization(signed);
     match client.send(Method::POST, &path, Some(("authorization", &proof)), Bytes::new()).await {
         Ok(response) if response.status().is_success() => Ok(()),
         Ok(response) => Err(Failure::refused(Miss::of(&response).to_string())),

@@ -48,6 +48,11 @@ impl<M: Portable> Node<M> {
         self.links.state().configured.insert(peer, address);
     }
 
+    /// Tells the present address of another node, as [`Config::seed`](crate::Config::seed) does.
+    pub fn set_seed(&self, peer: NodeId, address: SocketAddr) {
+        self.links.heard(peer, address);
+    }
+
     /// Gives the machine a command, without waiting. A command may get several replies, or none.
     ///
     /// # Errors

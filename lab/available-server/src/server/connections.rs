@@ -1,4 +1,4 @@
-//! Accepts HTTP/1.1 connections, and bounds their number and their time.
+//! Accepts HTTP/1.1 connections, with or without TLS, and bounds their number and their time.
 
 use std::convert::Infallible;
 use std::pin::pin;
@@ -10,10 +10,14 @@ use std::time::Duration;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
+use synod_transport::Reloadable;
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
+use tokio_rustls::TlsAcceptor;
+use tokio_rustls::server::TlsStream;
 
 use super::routes::Service;
 
@@ -29,9 +33,18 @@ const IDLE_MAX: Duration = Duration::from_secs(30);
 const GRACE: Duration = Duration::from_secs(7);
 /// The pause after a failed `accept`, which usually means that too many files are open.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// The first byte of a TLS connection.
+const HANDSHAKE: u8 = 22;
+const NOT_TLS: &str = "HTTP/1.1 426 Upgrade Required\r\nUpgrade: TLS/1.2, HTTP/1.1\r\nConnection: close\r\n\
+                       Content-Length: 29\r\n\r\nexpected TLS; use `https://`\n";
 
 /// Serves until `stop` changes, and then until all connections have ended.
-pub async fn accept(listener: TcpListener, service: Arc<Service>, mut stop: watch::Receiver<()>) {
+pub async fn accept(
+    listener: TcpListener,
+    tls: Option<Reloadable<TlsAcceptor>>,
+    service: Arc<Service>,
+    mut stop: watch::Receiver<()>,
+) {
     let mut connections = JoinSet::new();
     loop {
         let accepted = tokio::select! {
@@ -40,7 +53,10 @@ pub async fn accept(listener: TcpListener, service: Arc<Service>, mut stop: watc
             accepted = listener.accept(), if connections.len() < CONNECTIONS_MAX => accepted,
         };
         match accepted {
-            Ok((stream, _)) => drop(connections.spawn(converse(stream, Arc::clone(&service), stop.clone()))),
+            Ok((stream, _)) => {
+                let tls = tls.as_ref().map(Reloadable::current);
+                connections.spawn(open(stream, tls, Arc::clone(&service), stop.clone()));
+            }
             Err(_) => sleep(ACCEPT_PAUSE).await,
         }
     }
@@ -48,9 +64,37 @@ pub async fn accept(listener: TcpListener, service: Arc<Service>, mut stop: watc
     while connections.join_next().await.is_some() {}
 }
 
-async fn converse(stream: TcpStream, service: Arc<Service>, mut stop: watch::Receiver<()>) {
+async fn open(
+    stream: TcpStream,
+    tls: Option<Arc<TlsAcceptor>>,
+    service: Arc<Service>,
+    stop: watch::Receiver<()>,
+) {
     // It fails only if the client has left.
     let _ = stream.set_nodelay(true);
+    let Some(tls) = tls else { return converse(stream, service, stop).await };
+    // The client learns why a handshake has failed.
+    if let Ok(Some(stream)) = timeout(GRACE, secure(stream, &tls)).await {
+        converse(stream, service, stop).await;
+    }
+}
+
+async fn secure(mut stream: TcpStream, tls: &TlsAcceptor) -> Option<TlsStream<TcpStream>> {
+    let mut first = [0];
+    stream.peek(&mut first).await.ok()?;
+    if first == [HANDSHAKE] {
+        return tls.accept(stream).await.ok();
+    }
+    stream.write_all(NOT_TLS.as_bytes()).await.and(stream.shutdown().await).ok()?;
+    // Closing with unread bytes would reset the connection, and the client would miss the answer.
+    tokio::io::copy(&mut stream.take(HEAD_BYTES_MAX as u64), &mut tokio::io::sink()).await.ok().and(None)
+}
+
+async fn converse(
+    stream: impl AsyncRead + AsyncWrite + Unpin,
+    service: Arc<Service>,
+    mut stop: watch::Receiver<()>,
+) {
     let is_used = AtomicBool::new(false);
     let respond = service_fn(|request| async {
         is_used.store(true, Relaxed);

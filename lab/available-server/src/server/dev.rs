@@ -12,8 +12,12 @@ use std::time::{Duration, Instant};
 use synod_cli_support::{Exit, Failure, Signals, log, note};
 use synod_machine::NodeId;
 
-use super::member::{Member, Settings};
+use super::directory::Directory;
+use super::member::Member;
+use super::origin;
 use super::serve::port_after;
+use super::settings::Settings;
+use crate::access::AccessArguments;
 use crate::protocol::ADDRESS;
 
 const EXAMPLES: &str = "\
@@ -62,17 +66,33 @@ pub async fn run(arguments: Arguments) -> Result<Exit, Failure> {
 }
 
 async fn serve(arguments: &Arguments, data: &Path, members: &mut Vec<Member>) -> Result<Exit, Failure> {
+    let directory = |index: u16| data.join(format!("n{}", index + 1));
+    let (mut order, mut empty) = (Vec::new(), Vec::new());
     for index in 0..arguments.nodes {
-        let node = NodeId(u64::from(index) + 1);
+        let has_data = Directory::open(&directory(index))?.identity()?.is_some();
+        if has_data { order.push(index) } else { empty.push(index) }
+    }
+    if order.is_empty() {
+        origin::found(&Directory::open(&directory(0))?, Some(NodeId(1)), None)?;
+    }
+    // Nodes with data start first, so that one which has lost its directory joins them.
+    for index in order.into_iter().chain(empty) {
+        let (node, first) =
+            (NodeId(u64::from(index) + 1), members.first().map(|first| first.address.to_string()));
         let settings = Settings {
-            data: data.join(node.to_string()),
+            data: directory(index),
             listen: port_after(arguments.listen, 2 * index)?,
             peer_listen: port_after(arguments.listen, 2 * index + 1)?,
             node: Some(node),
             replicas: None,
-            join: members.first().map(|first| first.address.to_string()),
+            join: first
+                .iter()
+                .map(|seed| AccessArguments::default().target(seed))
+                .collect::<Result<_, _>>()?,
             peers: members.iter().map(|member| (member.id, member.service.node.address())).collect(),
             secret: None,
+            tls: None,
+            token: None,
         };
         members.push(Member::start(settings).await?);
         if !members[members.len() - 1].join().await? {
@@ -86,6 +106,7 @@ async fn serve(arguments: &Arguments, data: &Path, members: &mut Vec<Member>) ->
             data.display()
         )));
     }
+    members.sort_by_key(|member| member.id);
     wait_for_rest(members).await?;
     log::print(&invitation(members, data, port_after(arguments.listen, 2 * arguments.nodes)?))?;
     let mut watches: Vec<_> = members.iter().map(|member| Box::pin(member.watch(false))).collect();

@@ -1,7 +1,7 @@
 //! The data directory of a node.
 //!
 //! ```text
-//! identity   the node and its group, written once
+//! identity   the node and its group
 //! started    an empty file, which says that both folders were created
 //! records/   the engine
 //! node/      the log and the addresses of peers, which `synod_run` keeps
@@ -34,11 +34,14 @@ pub struct Identity {
     pub node: u64,
     pub replicas: u8,
     pub is_founder: bool,
+    /// It has founded its group without `init`, and then heard an older one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_disputed: bool,
 }
 
 impl Identity {
     pub fn new(group: String, node: u64, replicas: u8, is_founder: bool) -> Identity {
-        Identity { format: FORMAT, group, node, replicas, is_founder }
+        Identity { format: FORMAT, group, node, replicas, is_founder, is_disputed: false }
     }
 }
 

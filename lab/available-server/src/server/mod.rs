@@ -3,9 +3,14 @@
 mod connections;
 pub mod dev;
 mod directory;
+pub mod init;
 mod member;
+mod metrics;
+mod origin;
 mod routes;
+mod seeds;
 pub mod serve;
+mod settings;
 
 use rustix::fs::Mode;
 use synod_cli_support::{Failure, log};

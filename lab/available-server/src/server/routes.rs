@@ -1,29 +1,38 @@
 //! The HTTP routes of a node. `docs/teach/available-store.md` describes them.
 
+mod data;
+
 use std::fmt::Display;
-use std::time::Duration;
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use http::header::{ALLOW, AUTHORIZATION, CONTENT_TYPE, HOST, ORIGIN, X_CONTENT_TYPE_OPTIONS};
+use http::header::{
+    ALLOW, AUTHORIZATION, CONTENT_TYPE, HOST, ORIGIN, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS,
+};
 use http::request::Parts;
-use http::{HeaderValue, Method, StatusCode};
+use http::{HeaderName, HeaderValue, Method, StatusCode};
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::{Body as _, Incoming};
 use percent_encoding::percent_decode_str;
-use synod_available::{Command, KEY_BYTES_MAX, Refusal, Reply, Store, VALUE_BYTES_MAX};
+use synod_available::{Command, Refusal, Reply, Store, VALUE_BYTES_MAX};
 use synod_run::{Node, Warning};
 use synod_storage::kv::FjallViews;
 use synod_transport::host::Host;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, SemaphorePermit};
 
-use crate::protocol::{CONTEXT, MULTIPART, Member, Stage, Status, join_parts, parse_node};
+use super::metrics::{self, Metrics};
+use super::settings::Settings;
+use crate::access::Token;
+use crate::protocol::{CONTEXT, Kind, MULTIPART, Member, Stage, Status, join_parts, parse_node};
 use crate::secret::{Signer, random};
 
 /// The bodies of all requests that are being received or worked on.
 const BODIES_BYTES_MAX: usize = 32 << 20;
 /// The machine ends a request sooner, unless its disk hangs.
 const ANSWER_WAIT_MAX: Duration = Duration::from_secs(6);
-const ROUTES: &str = "/kv/KEY, /replica/KEY, /health, /status, /members/ID/leave or /members/ID/remove";
+const ROUTES: &str = "/kv/KEY, /counters/KEY, /sets/KEY, /keys, /replica/KEY, /health, /status, /metrics, \
+                      /members/ID/leave or /members/ID/remove";
 
 type Response = http::Response<Full<Bytes>>;
 
@@ -33,14 +42,17 @@ pub struct Service {
     group: String,
     signer: Signer,
     is_loopback: bool,
+    token: Option<Token>,
     bodies: Semaphore,
+    metrics: Metrics,
+    seed_warnings: Mutex<Vec<String>>,
 }
 
 /// A response that says what is wrong.
 struct Problem {
     status: StatusCode,
     text: String,
-    allow: Option<&'static str>,
+    header: Option<(HeaderName, &'static str)>,
 }
 
 impl Service {
@@ -49,9 +61,29 @@ impl Service {
         engine: FjallViews,
         group: String,
         signer: Signer,
-        is_loopback: bool,
+        settings: Settings,
     ) -> Self {
-        Service { node, engine, group, signer, is_loopback, bodies: Semaphore::new(BODIES_BYTES_MAX) }
+        Service {
+            node,
+            engine,
+            group,
+            signer,
+            is_loopback: settings.listen.ip().is_loopback(),
+            token: settings.token,
+            bodies: Semaphore::new(BODIES_BYTES_MAX),
+            metrics: Metrics::new(),
+            seed_warnings: Mutex::default(),
+        }
+    }
+
+    /// The warnings that need no answer of the machine.
+    pub fn warnings(&self) -> Vec<String> {
+        let of_seeds = self.seed_warnings.lock().expect("nothing panics with the lock").clone();
+        self.node.warnings().iter().map(ToString::to_string).chain(of_seeds).collect()
+    }
+
+    pub fn set_seed_warnings(&self, warnings: Vec<String>) {
+        *self.seed_warnings.lock().expect("nothing panics with the lock") = warnings;
     }
 
     pub async fn call(&self, command: Command) -> Result<Reply, synod_run::Error> {
@@ -69,7 +101,7 @@ impl Service {
             is_up: member.is_up,
             partitions: member.partitions,
         };
-        Ok(Status {
+        let mut status = Status {
             group: self.group.clone(),
             secret_check: self.signer.check(),
             node: status.node.0,
@@ -80,58 +112,86 @@ impl Service {
             keys: status.keys,
             keys_to_hand_over: status.keys_to_hand_over,
             partitions_awaited: status.partitions_awaited,
-            warnings: self.node.warnings().iter().map(ToString::to_string).collect(),
+            warnings: self.warnings(),
             counters: self
                 .node
                 .counters()
                 .into_iter()
                 .map(|(name, count)| (name.to_owned(), count))
                 .collect(),
-        })
+        };
+        status.warnings.extend(status.shortage());
+        Ok(status)
     }
 
     pub async fn respond(&self, request: http::Request<Incoming>) -> Response {
-        let (head, body) = request.into_parts();
-        self.route(&head, body).await.unwrap_or_else(|Problem { status, text, allow }| {
+        let ((head, body), began) = (request.into_parts(), Instant::now());
+        let response = self.route(&head, body).await.unwrap_or_else(|Problem { status, text, header }| {
             let mut response = line(status, &text);
-            response.headers_mut().extend(allow.map(|allow| (ALLOW, HeaderValue::from_static(allow))));
             response
-        })
+                .headers_mut()
+                .extend(header.map(|(name, value)| (name, HeaderValue::from_static(value))));
+            response
+        });
+        self.metrics.observe(name_of(&head), response.status().as_u16(), began.elapsed());
+        response
     }
 
     async fn route(&self, head: &Parts, body: Incoming) -> Result<Response, Problem> {
         self.refuse_pages(head)?;
         let path = head.uri.path();
-        let is_read = [Method::GET, Method::HEAD].contains(&head.method);
-        if let Some(key) = path.strip_prefix("/kv/") {
-            let (key, (r, w)) = (parse_key(key)?, quorums(head)?);
-            return match head.method {
-                _ if is_read => self.answer(&key, Command::Get { key: key.clone(), r }).await,
-                Method::PUT => self.put(key, w, head, body).await,
-                Method::DELETE => self.delete(key, r, w, head).await,
-                _ => Err(Problem::method(head, "GET, HEAD, PUT, DELETE")),
-            };
-        }
+        // It needs the secret, whose proof takes the place of the token.
         if let Some((node, how)) = path.strip_prefix("/members/").and_then(|rest| rest.split_once('/')) {
             return self.dismiss(node, how, head).await;
         }
-        match (path, path.strip_prefix("/replica/")) {
-            ("/health" | "/status", _) | (_, Some(_)) if !is_read => Err(Problem::method(head, "GET, HEAD")),
-            ("/health", _) => self.health().await,
-            ("/status", _) => {
-                let json = serde_json::to_string(&self.status().await?).expect("a status is JSON");
-                Ok(content(
-                    StatusCode::OK,
-                    HeaderValue::from_static("application/json"),
-                    (json + "\n").into(),
-                ))
+        if path != "/health" {
+            self.check_token(head).and_then(|()| refuse_conditions(head))?;
+        }
+        let is_read = [Method::GET, Method::HEAD].contains(&head.method);
+        match path.strip_prefix('/').and_then(|rest| rest.split_once('/')) {
+            Some(("kv", key)) => {
+                let (key, (r, w)) = (parse_key(Kind::Value, key)?, quorums(head)?);
+                match head.method {
+                    _ if is_read => self.answer(&key, Command::Get { key: key.clone(), r }).await,
+                    Method::PUT => self.put(key, w, head, body).await,
+                    Method::DELETE => self.delete(key, r, w, head).await,
+                    _ => Err(Problem::method(head, "GET, HEAD, PUT, DELETE")),
+                }
             }
-            (_, Some(key)) => {
-                let key = parse_key(key)?;
+            Some(("counters", name)) => self.merging(Kind::Counter, name, head, body).await,
+            Some(("sets", name)) => self.merging(Kind::Set, name, head, body).await,
+            Some(("replica", key)) if is_read => {
+                let key = parse_key(Kind::Value, key)?;
                 self.answer(&key, Command::Peek { key: key.clone() }).await
             }
-            _ => Err(Problem::unknown_route()),
+            Some(("replica", _)) => Err(Problem::method(head, "GET, HEAD")),
+            _ => match path {
+                "/health" | "/status" | "/metrics" | "/keys" if !is_read => {
+                    Err(Problem::method(head, "GET, HEAD"))
+                }
+                "/health" => match self.health().await {
+                    Ok(()) => Ok(line(StatusCode::OK, "ok")),
+                    Err(reason) => Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, reason)),
+                },
+                "/status" => Ok(json(&self.status().await?)),
+                "/metrics" => {
+                    let (status, health) = tokio::join!(self.status(), self.health());
+                    let text = self.metrics.encode(status.ok().as_ref(), health.is_ok());
+                    Ok(content(StatusCode::OK, HeaderValue::from_static(metrics::MEDIA_TYPE), text.into()))
+                }
+                "/keys" => self.list(head).await,
+                _ => Err(Problem::unknown_route()),
+            },
         }
+    }
+
+    fn check_token(&self, head: &Parts) -> Result<(), Problem> {
+        let header = head.headers.get(AUTHORIZATION).map_or(&[][..], HeaderValue::as_bytes);
+        if self.token.as_ref().is_none_or(|token| token.admits(header)) {
+            return Ok(());
+        }
+        let text = "expected the token of this node, in the header `Authorization: Bearer TOKEN`".to_owned();
+        Err(Problem { status: StatusCode::UNAUTHORIZED, text, header: Some((WWW_AUTHENTICATE, "Bearer")) })
     }
 
     /// A page in a browser can send requests to the loopback address, also under a name of its own.
@@ -153,9 +213,15 @@ impl Service {
         key: Bytes,
         w: Option<u8>,
         head: &Parts,
-        mut body: Incoming,
+        body: Incoming,
     ) -> Result<Response, Problem> {
         let context = self.context(&key, head)?.unwrap_or_default();
+        let (value, _room) = self.receive(body).await?;
+        self.answer(&key, Command::Put { key: key.clone(), value, context, w }).await
+    }
+
+    /// A body, and the room that it takes.
+    async fn receive(&self, mut body: Incoming) -> Result<(Bytes, SemaphorePermit<'_>), Problem> {
         if body.size_hint().lower() > VALUE_BYTES_MAX as u64 {
             return Err(Refusal::ValueTooLarge.into());
         }
@@ -171,7 +237,7 @@ impl Service {
             room.merge(take(data.len())?);
             value.extend_from_slice(&data);
         }
-        self.answer(&key, Command::Put { key: key.clone(), value: value.into(), context, w }).await
+        Ok((value.into(), room))
     }
 
     /// Without a context it deletes what a read finds, as Riak does.
@@ -200,9 +266,15 @@ impl Service {
     }
 
     async fn dismiss(&self, node: &str, how: &str, head: &Parts) -> Result<Response, Problem> {
-        let command = match how {
-            "leave" => Command::Leave,
-            "remove" => Command::Remove,
+        let command = match (how, head.uri.query()) {
+            ("leave", None) => Command::Leave,
+            ("remove", None) => Command::Remove,
+            ("remove", Some("force=true")) => Command::ForceRemove,
+            ("leave" | "remove", Some(query)) => {
+                return Err(Problem::bad(format!(
+                    "expected no parameter, or force=true for remove, found `{query}`"
+                )));
+            }
             _ => return Err(Problem::unknown_route()),
         };
         if head.method != Method::POST {
@@ -218,24 +290,27 @@ impl Service {
         self.answer(&[], command(parse_node(node).map_err(Problem::bad)?)).await
     }
 
-    /// A real read passes through the engine and the links, so it fails if they do.
-    async fn health(&self) -> Result<Response, Problem> {
-        let ill = |text| Problem::new(StatusCode::SERVICE_UNAVAILABLE, text);
+    /// It judges this node, and no key: a balancer must not drop all nodes because a few are down.
+    async fn health(&self) -> Result<(), String> {
         if let Some(trouble) = self.engine.trouble() {
-            return Err(ill(format!("the engine fails at {}: {}", trouble.doing, trouble.cause)));
+            return Err(format!("the engine fails at {}: {}", trouble.doing, trouble.cause));
         }
         if self.node.warnings().contains(&Warning::SlowDisk) {
-            return Err(ill(Warning::SlowDisk.to_string()));
+            return Err(Warning::SlowDisk.to_string());
         }
-        let stage = self.status().await.map_err(|error| ill(error.to_string()))?.stage;
-        if stage != Stage::Active {
-            return Err(ill(format!("this node is {}", stage.name())));
+        let status = self.status().await.map_err(|error| error.to_string())?;
+        if !status.ring().any(|member| member.node == status.node) {
+            return Err(format!("this node is {}", status.stage.name()));
         }
-        let key = Bytes::from_static(b"health");
-        match self.answer(&key, Command::Get { key: key.clone(), r: None }).await {
-            Ok(_) => Ok(line(StatusCode::OK, "ok")),
-            Err(problem) => Err(ill(format!("a read with the default quorum fails: {}", problem.text))),
+        let needed = status.ring().count().min(status.replicas.into()) / 2 + 1;
+        let found = status.ring().filter(|member| member.is_up).count();
+        if found < needed {
+            return Err(format!(
+                "this node reaches {found} of the {needed} members that the default quorum needs"
+            ));
         }
+        let read = self.answer(&[], Command::Peek { key: Bytes::from_static(b"health") }).await;
+        read.map(drop).map_err(|problem| format!("a read of this node's own records fails: {}", problem.text))
     }
 
     async fn answer(&self, key: &[u8], command: Command) -> Result<Response, Problem> {
@@ -268,9 +343,37 @@ impl Service {
     }
 }
 
-fn parse_key(text: &str) -> Result<Bytes, Refusal> {
-    let key: Bytes = percent_decode_str(text).collect();
-    if (1..=KEY_BYTES_MAX).contains(&key.len()) { Ok(key) } else { Err(Refusal::BadKey) }
+/// The label of a request in the metrics, of which there are few.
+fn name_of(head: &Parts) -> &'static str {
+    match (head.uri.path().split('/').nth(1), &head.method) {
+        (Some("kv" | "counters" | "sets"), &Method::GET | &Method::HEAD) => "read",
+        (Some("kv" | "counters" | "sets"), &Method::DELETE) => "delete",
+        (Some("kv" | "counters" | "sets"), _) => "write",
+        (Some("keys"), _) => "list",
+        _ => "other",
+    }
+}
+
+/// A client that sends one of these headers relies on it, so it must not be ignored.
+fn refuse_conditions(head: &Parts) -> Result<(), Problem> {
+    let problem = |name: &HeaderName| match name.as_str() {
+        name if name.starts_with("if-") => {
+            Some("it has no order of writes; X-Context says what a write replaces")
+        }
+        "content-range" => Some("a write replaces whole values"),
+        "content-encoding" if head.headers[name] != "identity" => {
+            Some("it would return the bytes without it")
+        }
+        _ => None,
+    };
+    let Some((name, reason)) = head.headers.keys().find_map(|name| Some((name, problem(name)?))) else {
+        return Ok(());
+    };
+    Err(Problem::bad(format!("this store does not support the header {name}: {reason}")))
+}
+
+fn parse_key(kind: Kind, text: &str) -> Result<Bytes, Refusal> {
+    synod_available::Kind::from(kind).key(&percent_decode_str(text).collect::<Vec<u8>>())
 }
 
 /// R and W. A parameter with a typing mistake must not silently leave the default in force.
@@ -282,10 +385,14 @@ fn quorums(head: &Parts) -> Result<(Option<u8>, Option<u8>), Problem> {
             "w" => &mut w,
             _ => return Err(Problem::bad(format!("expected the parameter r or w, found `{name}`"))),
         };
-        let bad = |_| Problem::bad(format!("expected a number of replicas for {name}, found `{value}`"));
-        *quorum = Some(value.parse().map_err(bad)?);
+        *quorum = parse_quorum(&name, &value)?;
     }
     Ok((r, w))
+}
+
+fn parse_quorum(name: &str, value: &str) -> Result<Option<u8>, Problem> {
+    let bad = |_| Problem::bad(format!("expected a number of replicas for {name}, found `{value}`"));
+    value.parse().map(Some).map_err(bad)
 }
 
 fn siblings(values: &[Bytes]) -> Response {
@@ -300,6 +407,11 @@ fn siblings(values: &[Bytes]) -> Response {
             content(StatusCode::MULTIPLE_CHOICES, media_type, join_parts(values, &boundary))
         }
     }
+}
+
+fn json(value: &impl serde::Serialize) -> Response {
+    let text = serde_json::to_string(value).expect("the server's answers are JSON") + "\n";
+    content(StatusCode::OK, HeaderValue::from_static("application/json"), text.into())
 }
 
 fn line(status: StatusCode, text: &str) -> Response {
@@ -320,7 +432,7 @@ fn ascii(text: String) -> HeaderValue {
 
 impl Problem {
     fn new(status: StatusCode, text: impl Display) -> Problem {
-        Problem { status, text: text.to_string(), allow: None }
+        Problem { status, text: text.to_string(), header: None }
     }
 
     fn bad(text: String) -> Problem {
@@ -329,7 +441,7 @@ impl Problem {
 
     fn method(head: &Parts, allow: &'static str) -> Problem {
         let text = format!("expected one of the methods {allow}, found {}", head.method);
-        Problem { status: StatusCode::METHOD_NOT_ALLOWED, text, allow: Some(allow) }
+        Problem { status: StatusCode::METHOD_NOT_ALLOWED, text, header: Some((ALLOW, allow)) }
     }
 
     /// Not 404, which a client with a wrong prefix would take for a key that does not exist.
@@ -342,8 +454,18 @@ impl From<Refusal> for Problem {
     fn from(refusal: Refusal) -> Problem {
         let status = match refusal {
             Refusal::ValueTooLarge => StatusCode::PAYLOAD_TOO_LARGE,
-            Refusal::TooManySiblings | Refusal::VectorFull | Refusal::LastMember => StatusCode::CONFLICT,
-            Refusal::Unavailable { .. } | Refusal::Overloaded | Refusal::NotMember => {
+            Refusal::NotFound => StatusCode::NOT_FOUND,
+            Refusal::TooManySiblings
+            | Refusal::VectorFull
+            | Refusal::LastMember
+            | Refusal::SetFull
+            | Refusal::Overflow => StatusCode::CONFLICT,
+            Refusal::NoMajority { .. } => {
+                let advice = "this node may be cut off while the others serve. Ask another node, or start them. \
+                              If they are gone for good, use `remove --force`";
+                return Problem::new(StatusCode::SERVICE_UNAVAILABLE, format!("{refusal}; {advice}"));
+            }
+            Refusal::Unavailable { .. } | Refusal::Overloaded | Refusal::NotMember | Refusal::Outdated(_) => {
                 StatusCode::SERVICE_UNAVAILABLE
             }
             _ => StatusCode::BAD_REQUEST,

@@ -4,10 +4,12 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use synod_available::MEMBERS_MAX;
-use synod_cli_support::{Exit, Failure, Signals, log};
+use synod_cli_support::{Exit, Failure, Signals, log, note};
 use synod_machine::NodeId;
 
-use super::member::{Member, Settings};
+use super::member::Member;
+use super::settings::Settings;
+use crate::access::{AccessArguments, TlsArguments};
 use crate::client::parse_address;
 use crate::protocol::{ADDRESS, parse_node};
 use crate::secret::SecretArgument;
@@ -21,7 +23,7 @@ Examples:
 
   Add a node on another host:
       synod available serve --data data --listen 0.0.0.0:8098 \\
-          --secret-file group.key --join host1:8098
+          --secret-file group.key --join host1:8098,host2:8098
 ";
 
 #[derive(Debug, clap::Args)]
@@ -30,15 +32,16 @@ pub struct Arguments {
     /// Directory for the node's data
     #[arg(long, value_name = "DIR")]
     data: PathBuf,
-    /// Address for HTTP. Whoever reaches it can read and write all keys
+    /// Address for HTTP. Without --token-file, whoever reaches it can read and write all keys
     #[arg(long, value_name = "ADDRESS", default_value = ADDRESS)]
     listen: SocketAddr,
     /// Address for the other nodes, UDP and TCP [default: the port after that of --listen]
     #[arg(long, value_name = "ADDRESS")]
     peer_listen: Option<SocketAddr>,
-    /// HTTP address of any member of the group to join. Without it, a new node founds a group
-    #[arg(long, value_name = "HOST:PORT", value_parser = parse_address)]
-    join: Option<String>,
+    /// HTTP addresses of members, separated by commas. They are asked again while members are
+    /// missing. Without any, a node with an empty directory founds a group
+    #[arg(long, value_name = "HOST:PORT", value_parser = parse_address, value_delimiter = ',')]
+    join: Vec<String>,
     #[command(flatten)]
     secret: SecretArgument,
     /// Id of a new node, such as n1. That of a member whose disk is lost replaces it [default:
@@ -51,6 +54,10 @@ pub struct Arguments {
     /// Where to reach a member's port for peers, instead of the address that was learned
     #[arg(long, value_name = "ID=ADDRESS", value_parser = parse_peer)]
     peer: Vec<(NodeId, SocketAddr)>,
+    #[command(flatten)]
+    tls: TlsArguments,
+    #[command(flatten)]
+    access: AccessArguments,
 }
 
 pub async fn run(arguments: Arguments) -> Result<Exit, Failure> {
@@ -62,9 +69,14 @@ pub async fn run(arguments: Arguments) -> Result<Exit, Failure> {
         listen: arguments.listen,
         node: arguments.id,
         replicas: arguments.replicas,
-        join: arguments.join,
+        join: arguments.join.iter().map(|seed| arguments.access.target(seed)).collect::<Result<_, _>>()?,
+        tls: arguments.tls.read()?,
+        token: arguments.access.token()?,
         peers: arguments.peer,
     };
+    if settings.token.is_some() && settings.tls.is_none() && !settings.listen.ip().is_loopback() {
+        note!("Warning: the token travels unencrypted; add --cert-file and --key-file");
+    }
     let member = tokio::select! {
         member = Member::start(settings) => member?,
         () = signals.next() => return Ok(Exit::Fine),
@@ -72,7 +84,11 @@ pub async fn run(arguments: Arguments) -> Result<Exit, Failure> {
     let serve = async {
         let (id, peers) = (member.id, member.service.node.address());
         log::print(&format!("{id} listens for clients on {} and for peers on {peers}\n", member.address))?;
-        let state = if member.join().await? { "ready" } else { "no longer a member, and can be stopped" };
+        let state = if member.join().await? {
+            "ready"
+        } else {
+            "no longer a member, and can be stopped once it has no keys to hand over"
+        };
         log::print(&format!("{id} is {state}\n"))?;
         Err(member.watch(true).await)
     };

@@ -1,17 +1,20 @@
 //! `synod available torture`: faults for real processes, and a verdict on each promise.
 //!
-//! Clients read, replace and delete keys at all nodes with R = W = 2, while the faults take turns.
+//! Clients read, replace and delete keys, and change counters and sets, at all nodes with R = W = 2,
+//! while the faults take turns.
 //! The run ends in a partition, during which the clients stop. So the replicas differ, and have to
 //! converge without any read. They are watched through `/replica/KEY`, which repairs nothing.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write as _;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
+use http::{Method, StatusCode};
 use rustix::process::Signal;
+use synod_available::sim::{Act, Ledger};
 use synod_cli_support::{Exit, Failure, note};
 use synod_machine::NodeId;
 use tokio::task::JoinSet;
@@ -41,6 +44,8 @@ const CLIENT_PAUSE: Duration = Duration::from_millis(15);
 /// The clients use this many keys at a time, and move on so that the last writes of a key stay.
 const KEYS_IN_USE: u64 = 12;
 const WRITES_PER_KEY: u64 = 8;
+/// The same for counters and sets. The checker's time doubles with each unanswered addition.
+const WRITES_PER_NAME: u64 = 30;
 /// A partition lasts until each side has acknowledged this many writes.
 const WRITES_PER_SIDE: usize = 20;
 
@@ -79,14 +84,20 @@ struct Clients {
     is_over: AtomicBool,
     values: AtomicU64,
     writes: Mutex<Vec<Write>>,
+    ledger: Mutex<Ledger>,
 }
 
 pub async fn run(arguments: Arguments) -> Result<Exit, Failure> {
     use Fault::{Join, Kill, KillAll, Leave, Partition, Pause};
     let (directory, network) = (arguments.directory.create("torture")?, Network::default());
     let group = Group::start(&directory, MEMBERS, Some(&network)).await?;
-    let clients =
-        Clients { began: Instant::now(), is_over: false.into(), values: 0.into(), writes: Mutex::default() };
+    let clients = Clients {
+        began: Instant::now(),
+        is_over: false.into(),
+        values: 0.into(),
+        writes: Mutex::default(),
+        ledger: Mutex::default(),
+    };
     let (clients, mut tasks) = (Arc::new(clients), JoinSet::new());
     for node in (1..=JOINER).flat_map(|node| [node; CLIENTS_PER_NODE]) {
         tasks.spawn(Arc::clone(&clients).run(node, group.place(node)));
@@ -216,7 +227,29 @@ impl Torture {
                 .first()
                 .map(|key| format!("key {key} lacks {REPLICAS} equal copies after {PATIENCE:?}")),
         });
+        verdicts.push(self.judge_merging().await?);
         Ok(verdicts)
+    }
+
+    /// Reads all copies of each counter and set, once none is on its way, and asks the checker.
+    async fn judge_merging(&mut self) -> Result<Verdict, Failure> {
+        self.group.wait_for_rest(PATIENCE).await?;
+        let (mut client, mut last) = (self.group.client(self.active()[0]), BTreeMap::new());
+        let ledger = std::mem::take(&mut *self.clients.ledger());
+        for name in ledger.names() {
+            let (counter, set) =
+                (format!("/counters/{name}?r={REPLICAS}"), format!("/sets/{name}?r={REPLICAS}"));
+            let read = async || {
+                let total = client.read(&counter).await.ok().map(|read| merged::<i64>(&read));
+                Ok(total.zip(client.read(&set).await.ok().map(|read| elements(&read))))
+            };
+            last.insert(name, wait_for("a read of a counter and a set", PATIENCE, read).await?);
+        }
+        Ok(Verdict {
+            promise: "Counters and sets have each acknowledged update once",
+            cases: (ledger.acknowledged().iter().sum(), "updates"),
+            violation: ledger.check(&last).err(),
+        })
     }
 
     /// The values that any active node holds, and the keys that do not have exactly N equal copies.
@@ -266,6 +299,10 @@ impl Clients {
         self.writes.lock().expect("no client panics")
     }
 
+    fn ledger(&self) -> MutexGuard<'_, Ledger> {
+        self.ledger.lock().expect("no client panics")
+    }
+
     async fn run(self: Arc<Self>, node: u64, place: Place) {
         let (mut known, mut client) = (None, None);
         while !self.is_over.load(Relaxed) {
@@ -276,6 +313,33 @@ impl Clients {
             }
             if let Some(client) = &mut client {
                 self.write(node, client).await;
+                if random().is_multiple_of(3) {
+                    self.update(client).await;
+                }
+            }
+        }
+    }
+
+    /// Adds to a counter, or changes a set.
+    async fn update(&self, client: &mut Client) {
+        let name = self.values.load(Relaxed) / WRITES_PER_NAME + random() % 2;
+        let (number, path, body) = if random().is_multiple_of(3) {
+            let amount = (random() % 2_000) as i64 - 500;
+            (self.ledger().count(name, amount), format!("/counters/{name}?w=2"), amount.to_string())
+        } else {
+            let path = format!("/sets/{name}?r=2&w=2");
+            let read = if random().is_multiple_of(2) { client.read(&path).await.ok() } else { None };
+            match self.ledger().change_set(name, read.iter().flat_map(elements)) {
+                (number, Act::Remove(element)) => (number, path, format!(r#"{{"remove": ["{element}"]}}"#)),
+                (number, _) => (number, path, format!(r#"{{"add": ["{number}"]}}"#)),
+            }
+        };
+        match client.send(Method::POST, &path, None, body.into()).await {
+            Ok(response) if response.status() == StatusCode::NO_CONTENT => self.ledger().end(number, true),
+            sent => {
+                if let Miss::Refused(_) = sent.map_or_else(|miss| miss, |response| Miss::of(&response)) {
+                    self.ledger().end(number, false);
+                }
             }
         }
     }
@@ -328,6 +392,17 @@ fn print(writes: &[Write], verdicts: &[Verdict]) -> Result<Exit, Failure> {
 /// Nobody writes the highest number, so a value that is no number fails the check.
 fn numbers(read: &Read) -> impl Iterator<Item = u64> {
     read.values.iter().map(|value| value.trim_end().parse().unwrap_or(u64::MAX))
+}
+
+/// The counter or the set that was read. One that does not exist is zero, or empty.
+fn merged<T: Default + serde::de::DeserializeOwned>(read: &Read) -> T {
+    read.values
+        .first()
+        .map_or_else(T::default, |text| serde_json::from_str(text).expect("the store answers in JSON"))
+}
+
+fn elements(read: &Read) -> BTreeSet<u64> {
+    merged::<Vec<String>>(read).iter().map(|element| element.parse().unwrap_or(u64::MAX)).collect()
 }
 
 fn names(nodes: &[u64]) -> String {

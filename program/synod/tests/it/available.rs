@@ -114,6 +114,18 @@ fn bad_requests_are_refused() {
         ("PUT /kv/k?w=2", "", "", 503, "needs 2 replicas, and found 1"),
         ("PUT /kv/k?w=all", "", "", 400, "found `all`"),
         ("PUT /kv/k?dw=1", "", "", 400, "r or w, found `dw`"),
+        ("PUT /kv/k", "If-None-Match: *\r\n", "", 400, "header if-none-match"),
+        ("DELETE /kv/k", "If-Match: \"a\"\r\n", "", 400, "header if-match"),
+        ("PUT /kv/k", "Content-Range: bytes 0-1/4\r\n", "", 400, "header content-range"),
+        ("POST /counters/k", "If-Unmodified-Since: 0\r\n", "1", 400, "header if-unmodified-since"),
+        ("POST /counters/k", "", "one", 400, "a whole number"),
+        ("PUT /counters/k", "", "1", 405, "GET, HEAD, POST, DELETE"),
+        ("POST /sets/k", "", r#"{"put": ["a"]}"#, 400, "unknown field `put`"),
+        ("POST /sets/k", "", r#"{"add": [""]}"#, 400, "1 to 1000 bytes"),
+        ("POST /sets/k", "", r#"{"add": ["a"], "remove": ["b"]}"#, 404, "does not find"),
+        ("PUT /kv/%FF%00counter%00k", "", "", 400, "reserved"),
+        ("GET /keys?limit=0", "", "", 400, "from 1 to 10000"),
+        ("GET /keys?kind=map", "", "", 400, "value, counter or set"),
         ("POST /kv/k", "", "", 405, "GET, HEAD, PUT, DELETE"),
         ("PUT /replica/k", "", "", 405, "GET, HEAD"),
         ("GET /buckets/b/keys/k", "", "", 400, "/kv/KEY"),
@@ -163,7 +175,8 @@ fn nodes_join_return_and_leave() {
 }
 
 // Guarantee (available store): A node that cannot reach a quorum says so in `/health`, and still
-// takes writes with `w=1`. A node that has lost its disk is filled again without reads.
+// takes writes with `w=1`. It removes no member without `--force`. A node that has lost its disk is
+// filled again without reads.
 #[test]
 fn a_lone_node_reports_it_and_a_lost_disk_is_replaced() {
     let machine = Machine::new();
@@ -182,7 +195,9 @@ fn a_lone_node_reports_it_and_a_lost_disk_is_replaced() {
     });
     wait_until(|| get(&machine, 1, "/health").status == 200);
     drop(second);
-    wait_until(|| machine.run(&format!("synod available remove n2 {AT}")).0 == 0);
+    wait_until(|| machine.run(&format!("synod available remove n2 {AT}")).2.contains("may be cut off"));
+    let (code, _, errors) = machine.run(&format!("synod available remove n2 {AT} --force"));
+    assert!(code == 0 && errors.contains("only 1 of 3 copies"), "{errors}");
     assert_eq!((get(&machine, 1, "/health").status, put(&machine, 1, "/kv/after", "3")), (200, 204));
 }
 
@@ -198,6 +213,142 @@ fn the_first_node_is_replaced_at_another_address() {
     wait_until(|| machine.run("synod available status --at 127.0.0.1:$METRICS").0 == 1);
     let _replacement = serve(&machine, 3, "--id n1 --join 127.0.0.1:$METRICS");
     wait_until(|| get(&machine, 3, "/replica/before").body == "1");
+}
+
+// Guarantee (available store): A founder that has lost its disk founds no second group while its
+// peers run. If they start after it, they keep their data, and it stops for good.
+#[test]
+fn a_founder_on_an_empty_disk_stops() {
+    let machine = Machine::new();
+    let first = serve(&machine, 1, "--id n1");
+    let second = serve(&machine, 2, &format!("--id n2 {JOIN}"));
+    assert_eq!(put(&machine, 2, "/kv/before", "1"), 204);
+    drop(first);
+    machine.fails(&format!("rm -r n1; {}", serve_command(1, "--id n1")), 64, "member of an existing group");
+
+    drop(second);
+    let mut first = serve(&machine, 1, "--id n1");
+    let mut second = serve(&machine, 2, JOIN);
+    second.wait_for_words("is in another group");
+    assert_eq!(first.wait(), Some(64));
+    machine.fails(&serve_command(1, "--id n1"), 64, "members of an older one call it");
+    machine.ok("mv n1 stray; synod available init --data stray");
+    let _first = serve(&machine, 1, "--id n1 --join 127.0.0.1:$METRICS");
+    wait_until(|| get(&machine, 1, "/replica/before").body == "1");
+}
+
+// Guarantee (available store): Nodes that all return on new ports find each other through the names
+// of their seeds, in whichever order they start.
+#[test]
+fn nodes_meet_again_on_new_ports() {
+    let machine = Machine::new();
+    machine.ok("synod available init --data n1 --id n1");
+    let flags = "--peer-listen 127.0.0.1:0 --join localhost:$CLIENT2,localhost:$CLIENT";
+    drop([1, 2].map(|node| serve(&machine, node, flags)));
+    let _second = serve(&machine, 2, flags);
+    let _first = serve(&machine, 1, "--peer-listen 127.0.0.1:0");
+    wait_until(|| put(&machine, 2, "/kv/k?w=2", "v") == 204);
+}
+
+// Guarantee (available store): A member that was removed while it was down hands over the writes
+// that only it has, when it runs again.
+#[test]
+fn a_removed_node_hands_over_what_it_has() {
+    let machine = Machine::new();
+    let first = serve(&machine, 1, "--id n1");
+    let second = serve(&machine, 2, &format!("--id n2 {JOIN}"));
+    drop(first);
+    assert_eq!(put(&machine, 2, "/kv/only?w=1", "v"), 204);
+    drop(second);
+    let _first = serve(&machine, 1, "");
+    machine.ok(&format!("synod available remove n2 {AT} --force"));
+    let mut second = machine.start(&serve_command(2, ""));
+    second.wait_for_words("can be stopped");
+    wait_until(|| get(&machine, 1, "/kv/only").body == "v");
+}
+
+// Guarantee (available store): An export has all values, siblings, counters and sets, and no deleted
+// key. An import restores them, can be repeated, and notices a file that was cut short.
+#[test]
+fn keys_are_listed_exported_and_imported() {
+    let machine = Machine::new();
+    let group = dev(&machine, 3);
+    let post = |node, path: &str, body| ask(&machine, node, &format!("POST {path}"), "", body).status;
+    for path in ["/kv/a/1", "/kv/a/2", "/kv/a/3", "/kv/a/%FF%20", "/kv/a/gone", "/kv/b"] {
+        assert_eq!(put(&machine, 1, path, path), 204);
+    }
+    assert_eq!(put(&machine, 2, "/kv/b", "sibling"), 204);
+    assert_eq!(
+        [post(1, "/counters/b", "5"), post(2, "/counters/b", "-2"), post(3, "/counters/c", "1")],
+        [204; 3]
+    );
+    assert_eq!(post(1, "/sets/b", r#"{"add": ["milk", "eggs"]}"#), 204);
+    assert_eq!(post(2, "/sets/b", r#"{"add": ["tea"], "remove": ["milk"]}"#), 204);
+    for path in ["/kv/a/gone", "/counters/c"] {
+        assert_eq!(ask(&machine, 2, &format!("DELETE {path}"), "", "").status, 204);
+    }
+    let keys = machine.ok(&format!("synod available keys --prefix a/ {AT} | LC_ALL=C sort"));
+    assert_eq!(keys, "a/%FF%20\na/1\na/2\na/3\n");
+    let page = |query: &str| -> serde_json::Value {
+        serde_json::from_str(&get(&machine, 3, &format!("/keys?limit=3&{query}")).body).expect("JSON")
+    };
+    let (first, count) = (page(""), |page: &serde_json::Value| page["keys"].as_array().map(Vec::len));
+    let second = page(&format!("after={}", first["next"].as_str().expect("more keys")));
+    assert_eq!((count(&first), count(&second), second["next"].as_str()), (Some(3), Some(2), None));
+    machine.ok(&format!("synod available export all {AT}"));
+    machine.fails(&format!("synod available export all {AT}"), 64, "File exists");
+    group.stop();
+
+    machine.ok("rm -r data");
+    let _group = dev(&machine, 1);
+    machine.fails(&format!("head -2 all | synod available import {AT}"), 1, "found the end of the file");
+    for changed in ["Keys imported: 5.", "Keys imported: 0."] {
+        let (code, _, notes) = machine.run(&format!("synod available import all {AT}"));
+        assert!(code == 0 && notes.contains(changed), "{notes}");
+    }
+    assert_eq!(get(&machine, 1, "/kv/a/%FF%20").body, "/kv/a/%FF%20");
+    assert_eq!([get(&machine, 1, "/kv/b").status, get(&machine, 1, "/counters/c").status], [300, 404]);
+    assert_eq!(
+        get(&machine, 1, "/counters/b").body + &get(&machine, 1, "/sets/b").body,
+        "3\n[\"eggs\",\"tea\"]\n"
+    );
+    wait_until(|| get(&machine, 1, "/metrics").body.contains("\nsynod_available_keys 7\n"));
+    let metrics = get(&machine, 1, "/metrics").body;
+    for line in
+        ["healthy 1", "member_up{member=\"n1\"} 1", "requests_total{request=\"write\",status=\"204\"} 8"]
+    {
+        assert!(metrics.contains(&format!("\nsynod_available_{line}\n")), "expected {line} in {metrics}");
+    }
+}
+
+// Guarantee (available store): With a certificate and a token, a node answers only over TLS, and
+// only `/health` without the token.
+#[test]
+fn tls_and_the_token_keep_strangers_out() {
+    let machine = Machine::new();
+    machine.ok("echo 0123456789abcdef > token; echo 0123456789abcdeg > wrong");
+    let (access, tls) =
+        ("--cacert ca.crt --token-file token", "--cert-file member.crt --key-file member.key");
+    let _first = serve(&machine, 1, &format!("--id n1 {tls} {access}"));
+    let _second = serve(&machine, 2, &format!("--id n2 {tls} {access} --join localhost:$CLIENT"));
+    let _third = serve(&machine, 3, &format!("{access} {JOIN}"));
+    assert_eq!(put(&machine, 1, "/kv/k", "v"), 426);
+    for path in ["/kv/k", "/replica/k", "/counters/k", "/sets/k", "/keys", "/status", "/metrics"] {
+        assert_eq!(get(&machine, 3, path).status, 401, "{path}");
+    }
+    wait_until(|| get(&machine, 3, "/health").status == 200);
+    wait_until(|| {
+        ask(&machine, 3, "PUT /kv/k", "Authorization: Bearer 0123456789abcdef\r\n", "v").status == 204
+    });
+    assert_eq!(machine.ok(&format!("synod available keys {AT} {access}")), "k\n");
+    machine.fails(&format!("synod available status {AT}"), 64, "expected TLS");
+    machine.fails(
+        &format!("synod available status {AT} --cacert ca.crt --token-file wrong"),
+        64,
+        "expected the token",
+    );
+    machine.fails(&format!("synod available status {AT} --cacert member.key"), 64, "in PEM format");
+    machine.ok(&format!("synod available leave n2 {AT} {access}"));
 }
 
 // Guarantee (available store): A node whose disk hangs says so in its log, its status and
@@ -266,7 +417,9 @@ fn wrong_flags_and_directories_are_refused() {
     first.stop();
     machine.fails(&serve_command(1, "--id n2"), 64, "found that of n1");
     machine.fails(&serve_command(1, "--replicas 5"), 64, "the group has 3");
-    machine.fails(&serve_command(1, "--join 127.0.0.1:$METRICS"), 64, "another group");
+    machine.fails(&serve_command(3, "--token-file key"), 64, "16 to 1024 printable");
+    machine.fails(&serve_command(3, "--cert-file key --key-file key"), 64, "certificates in PEM format");
+    machine.fails("synod available init --data n1", 64, "n1, which has a group");
     machine.fails(&format!("rm -r n1/node/*; {}", serve_command(1, "")), 64, "`node` is missing");
     machine.fails(&format!("rm -r n1/records; {}", serve_command(1, "")), 64, "`records` is missing");
     machine.fails(&format!("synod available status {AT}"), 69, "Connection refused");
@@ -280,7 +433,7 @@ fn wrong_flags_and_directories_are_refused() {
 #[ignore = "slow"]
 fn the_promises_hold_for_real_processes() {
     let (code, output, errors) = Machine::new().run("synod available torture --seconds 0");
-    assert_eq!((code, output.matches("Kept: ").count()), (0, 6), "{output}{errors}");
+    assert_eq!((code, output.matches("Kept: ").count()), (0, 7), "{output}{errors}");
 }
 
 // Guarantee (available store): In the same partition, the database stays linearizable and refuses
