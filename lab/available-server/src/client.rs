@@ -21,6 +21,7 @@ use crate::access::{AccessArguments, Target};
 use crate::protocol::{ADDRESS, CONTEXT, MULTIPART, Status, split_parts};
 
 const RESPONSE_BYTES_MAX: usize = 16 << 20;
+const TLS_FAILS: &str = "TLS fails";
 
 /// The node that a command asks.
 #[derive(Debug, clap::Args)]
@@ -99,10 +100,12 @@ impl Client {
     }
 
     pub fn unreachable(&self, miss: &Miss) -> Failure {
-        Failure::unreachable(format!(
-            "{}: {miss}; give the HTTP address of a node that runs",
-            self.target.address
-        ))
+        let advice = if miss.to_string().starts_with(TLS_FAILS) {
+            "check --cacert, and that the node has a --cert-file for this name"
+        } else {
+            "give the HTTP address of a node that runs"
+        };
+        Failure::unreachable(format!("{}: {miss}; {advice}", self.target.address))
     }
 
     pub async fn status(&mut self) -> Result<Status, Failure> {
@@ -198,7 +201,7 @@ impl Client {
         let host =
             address.rsplit_once(':').map_or(address.as_str(), |(host, _)| host).trim_matches(['[', ']']);
         let secured = tls.connect(ServerName::try_from(host.to_owned())?, stream).await;
-        converse(secured.map_err(|error| format!("TLS fails: {}", explain_tls(&error)))?).await
+        converse(secured.map_err(|error| format!("{TLS_FAILS}: {}", explain_tls(&error)))?).await
     }
 }
 

@@ -73,7 +73,7 @@ async fn serve(arguments: &Arguments, data: &Path, members: &mut Vec<Member>) ->
         if has_data { order.push(index) } else { empty.push(index) }
     }
     if order.is_empty() {
-        origin::found(&Directory::open(&directory(0))?, Some(NodeId(1)), None)?;
+        Directory::open(&directory(0))?.save(&origin::founder(Some(NodeId(1)), None))?;
     }
     // Nodes with data start first, so that one which has lost its directory joins them.
     for index in order.into_iter().chain(empty) {

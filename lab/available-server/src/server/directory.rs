@@ -11,6 +11,7 @@ use std::fmt::Display;
 use std::fs::{self, File, TryLockError};
 use std::io::{ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 use serde::{Deserialize, Serialize};
 use synod_cli_support::Failure;
@@ -34,14 +35,25 @@ pub struct Identity {
     pub node: u64,
     pub replicas: u8,
     pub is_founder: bool,
-    /// It has founded its group without `init`, and then heard an older one.
+    /// It has founded its group without `init`, and watches for an older one until then.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub doubted_until: Option<SystemTime>,
+    /// It has heard one.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_disputed: bool,
 }
 
 impl Identity {
     pub fn new(group: String, node: u64, replicas: u8, is_founder: bool) -> Identity {
-        Identity { format: FORMAT, group, node, replicas, is_founder, is_disputed: false }
+        Identity {
+            format: FORMAT,
+            group,
+            node,
+            replicas,
+            is_founder,
+            doubted_until: None,
+            is_disputed: false,
+        }
     }
 }
 

@@ -35,10 +35,10 @@ pub struct Arguments {
 pub fn run(arguments: Arguments) -> Result<Exit, Failure> {
     let directory = Directory::open(&arguments.data)?;
     let identity = match directory.identity()? {
-        None => origin::found(&directory, arguments.id, arguments.replicas)?,
+        None => origin::founder(arguments.id, arguments.replicas),
         Some(mut identity) if identity.is_disputed => {
-            identity.is_disputed = false;
-            directory.save(&identity).map(|()| identity)?
+            (identity.doubted_until, identity.is_disputed) = (None, false);
+            identity
         }
         Some(identity) => {
             let advice = "start it with `synod available serve`";
@@ -47,6 +47,7 @@ pub fn run(arguments: Arguments) -> Result<Exit, Failure> {
             );
         }
     };
+    directory.save(&identity)?;
     let (node, replicas) = (identity.node, identity.replicas);
     log::print(&format!(
         "n{node} has founded a group with N = {replicas}. Start it with `synod available serve`.\n"

@@ -25,8 +25,10 @@ use crate::protocol::{Stage, Status};
 use crate::secret::{ADVICE, Signer};
 
 const POLL: Duration = Duration::from_millis(50);
-/// How often a node looks at its status. It asks its seeds as often while a member is down.
+/// How often a node looks at its status.
 const WATCH_INTERVAL: Duration = Duration::from_millis(500);
+/// How often it asks its seeds while a member is down, and otherwise.
+const SEEDS_INTERVAL_MIN: Duration = Duration::from_secs(1);
 const SEEDS_INTERVAL_MAX: Duration = Duration::from_secs(10);
 /// The engine's cache of blocks. The system's page cache is behind it.
 const CACHE_BYTES: u64 = 32 << 20;
@@ -37,6 +39,7 @@ pub struct Member {
     pub address: SocketAddr,
     pub service: Arc<Service>,
     origin: Origin,
+    doubt: Option<Doubt>,
     join: Vec<Target>,
     /// Those that answered at the start.
     seeds: Vec<Seed>,
@@ -57,7 +60,7 @@ impl Member {
         drop(bind(settings.listen).await?);
         let directory = Directory::open(&settings.data)?;
         let (identity, origin, seeds) = origin::identify(&settings, &directory).await?;
-        let (id, listen) = (NodeId(identity.node), settings.listen);
+        let (id, listen, doubt) = (NodeId(identity.node), settings.listen, Doubt::of(&identity));
         let run = runtime(&settings, &identity, origin, &seeds, &directory);
         let (tls, join) = (settings.tls.take(), std::mem::take(&mut settings.join));
         // It reads every record, and the other nodes of the process go on meanwhile.
@@ -68,7 +71,7 @@ impl Member {
         let address = listener.local_addr().map_err(|error| failure(error.into()))?;
         let (service, (stop, stopped)) = (Arc::new(service), watch::channel(()));
         let http = tokio::spawn(connections::accept(listener, tls, Arc::clone(&service), stopped));
-        Ok(Member { id, address, service, origin, join, seeds, stop, http, directory })
+        Ok(Member { id, address, service, origin, doubt, join, seeds, stop, http, directory })
     }
 
     /// Waits until the node is a member. Returns false for one that has left its group. That one
@@ -123,7 +126,7 @@ impl Member {
 
     async fn report(&self, is_logged: bool) -> Failure {
         let (mut known, mut warned) = (None::<Status>, BTreeSet::new());
-        let mut doubt = (self.origin == Origin::Founds).then(Doubt::new);
+        let mut doubt = self.doubt.clone();
         while !self.http.is_finished() {
             // A node whose disk hangs may give no status.
             let warnings =
@@ -157,7 +160,8 @@ impl Member {
             tokio::time::sleep(WATCH_INTERVAL).await;
             let Ok(own) = self.status().await else { continue };
             let is_complete = own.members.iter().all(|member| member.is_up);
-            if is_complete && asked.is_some_and(|at| at.elapsed() < SEEDS_INTERVAL_MAX) {
+            let interval = if is_complete { SEEDS_INTERVAL_MAX } else { SEEDS_INTERVAL_MIN };
+            if asked.is_some_and(|at| at.elapsed() < interval) {
                 continue;
             }
             asked = Some(Instant::now());

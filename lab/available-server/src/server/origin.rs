@@ -5,7 +5,7 @@
 //! still call it, so it listens first.
 
 use std::net::SocketAddr;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use synod_available::Config;
 use synod_cli_support::{Exit, Failure, note};
@@ -57,7 +57,9 @@ pub async fn identify(
     }
     if settings.join.is_empty() {
         listen_for_peers(settings.peer_listen).await?;
-        return Ok((found(directory, settings.node, settings.replicas)?, Origin::Founds, Vec::new()));
+        let mut identity = founder(settings.node, settings.replicas);
+        identity.doubted_until = Some(SystemTime::now() + DOUBT_MAX);
+        return directory.save(&identity).map(|()| (identity, Origin::Founds, Vec::new()));
     }
     let seeds = wait_for_group(settings).await?;
     let is_taken = |node: u64| seeds.iter().any(|seed| seed.status.member(node).is_some());
@@ -68,32 +70,31 @@ pub async fn identify(
     Ok((identity, if is_taken(node) { Origin::Replaces } else { Origin::Joins }, seeds))
 }
 
-/// Makes an empty directory that of the first member of a new group.
-pub fn found(directory: &Directory, node: Option<NodeId>, replicas: Option<u8>) -> Result<Identity, Failure> {
-    let (group, replicas) =
-        (format!("available-{:016x}", random()), replicas.unwrap_or(Config::default().replicas));
-    let identity = Identity::new(group, choose_id(node, |_| false), replicas, true);
-    directory.save(&identity).map(|()| identity)
+/// The first member of a new group.
+pub fn founder(node: Option<NodeId>, replicas: Option<u8>) -> Identity {
+    let group = format!("available-{:016x}", random());
+    Identity::new(group, choose_id(node, |_| false), replicas.unwrap_or(Config::default().replicas), true)
 }
 
 /// Watches a node that has just founded a group for the calls of an older one.
+#[derive(Clone)]
 pub struct Doubt {
-    began: Instant,
+    until: SystemTime,
     refused: u64,
     /// The first and the last time of the present series of refused packets.
     calls: Option<(Instant, Instant)>,
 }
 
 impl Doubt {
-    pub fn new() -> Doubt {
-        Doubt { began: Instant::now(), refused: 0, calls: None }
+    pub fn of(identity: &Identity) -> Option<Doubt> {
+        Some(Doubt { until: identity.doubted_until?, refused: 0, calls: None })
     }
 
     /// Fails once the calls have lasted. Later starts on this directory then fail too.
     pub fn check(&mut self, status: &Status, directory: &Directory) -> Result<(), Failure> {
         let (now, refused) = (Instant::now(), status.counters.get("packets refused").copied().unwrap_or(0));
         let has_risen = std::mem::replace(&mut self.refused, refused) < refused;
-        if !has_risen || status.members.len() > 1 || now - self.began > DOUBT_MAX {
+        if !has_risen || status.members.len() > 1 || SystemTime::now() > self.until {
             return Ok(());
         }
         let first = self.calls.filter(|(_, last)| now - *last < CALLS_LAST).map_or(now, |(first, _)| first);

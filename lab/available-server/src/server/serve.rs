@@ -74,6 +74,8 @@ pub async fn run(arguments: Arguments) -> Result<Exit, Failure> {
         token: arguments.access.token()?,
         peers: arguments.peer,
     };
+    // It says when a renewed certificate is in use, or cannot be used.
+    log::start_for("synod_transport");
     if settings.token.is_some() && settings.tls.is_none() && !settings.listen.ip().is_loopback() {
         note!("Warning: the token travels unencrypted; add --cert-file and --key-file");
     }

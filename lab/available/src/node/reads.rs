@@ -114,9 +114,12 @@ impl Store {
 
     /// Begins the next sweep or ends the read, once no more answers are expected.
     pub(super) fn continue_read(&mut self, number: u64, is_retry: bool, fx: &mut Fx) {
-        let Some(request) = self.requests.view(number).filter(|request| self.is_stalled(request)) else {
+        let Some(request) = self.requests.view(number) else { return };
+        // Any member may be slow, and most have never had the key.
+        let has_enough = is_retry && request.sweep != Sweep::Owners && found(request) >= request.quorum;
+        if !has_enough && !self.is_stalled(request) {
             return;
-        };
+        }
         if request.client.is_none() || self.config.has(Flaw::AskOnlyOwners) {
             return self.end_read(number, fx);
         }

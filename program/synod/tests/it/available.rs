@@ -227,6 +227,7 @@ fn a_founder_on_an_empty_disk_stops() {
     machine.fails(&format!("rm -r n1; {}", serve_command(1, "--id n1")), 64, "member of an existing group");
 
     drop(second);
+    drop(serve(&machine, 1, "--id n1"));
     let mut first = serve(&machine, 1, "--id n1");
     let mut second = serve(&machine, 2, JOIN);
     second.wait_for_words("is in another group");
