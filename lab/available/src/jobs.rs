@@ -34,12 +34,13 @@ pub enum Job {
         number: u64,
         partition: usize,
     },
-    /// Reads a batch of records from these leaves, beginning after the engine's key `after`.
+    /// Reads about `bytes` of records from these leaves, beginning after the engine's key `after`.
     Page {
         peer: NodeId,
         number: u64,
         leaves: Vec<usize>,
         after: Option<Bytes>,
+        bytes: usize,
     },
     /// Answers a step of the round of `peer`.
     Compare {

@@ -83,8 +83,8 @@ impl<K: Kv> Replica<K> {
             Job::Leaves { peer, number, partition } => {
                 Outcome::Leaves { peer, number, partition, digests: self.leaves_of(partition).to_vec() }
             }
-            Job::Page { peer, number, leaves, after } => {
-                let (records, last) = self.page(&leaves, after)?;
+            Job::Page { peer, number, leaves, after, bytes } => {
+                let (records, last) = self.page(&leaves, after, bytes)?;
                 Outcome::Page { peer, number, records, last }
             }
             Job::Compare { peer, number, view, ask } => {
@@ -198,6 +198,7 @@ impl<K: Kv> Replica<K> {
         &self,
         leaves: &[usize],
         after: Option<Bytes>,
+        batch_bytes: usize,
     ) -> Result<(Vec<(Entry, Digest)>, Option<Bytes>), KvError> {
         let rest = Span { start: after.map_or(Bytes::new(), |after| successor(&after)), end: None };
         let (mut records, mut bytes) = (Vec::new(), 0);
@@ -212,7 +213,7 @@ impl<K: Kv> Replica<K> {
                 let entry = Entry { key: place.slice(SLOT_BYTES..), record };
                 bytes += entry.bytes();
                 records.push((entry, digest));
-                if bytes >= self.config.batch_bytes {
+                if bytes >= batch_bytes {
                     return Ok((records, Some(place)));
                 }
             }
@@ -250,7 +251,7 @@ impl<K: Kv> Replica<K> {
         let count = self.partitions.len();
         let leaves = (partition * count..(partition + 1) * count).skip_while(|leaf| self.leaves[*leaf] == 0);
         let mut batch = Batch::default();
-        for (entry, digest) in self.page(&leaves.collect::<Vec<_>>(), None)?.0 {
+        for (entry, digest) in self.page(&leaves.collect::<Vec<_>>(), None, self.config.batch_bytes)?.0 {
             let place = place_of(&entry.key);
             self.account(&place, digest, 0);
             batch.push(RECORDS, place, None);

@@ -23,6 +23,9 @@ use crate::messages::{Ask, Body, Entry};
 
 /// The most batches that are dropped after one survey, so that requests do not wait long for them.
 const DROPS_MAX: usize = 2;
+/// A round begins with a batch that is halved this often. Requests wait behind its records, so it
+/// grows only while the link is fast enough.
+const HALVINGS_MAX: u32 = 4;
 
 /// The rounds between this node and one life of a peer, under the present roster.
 #[derive(Debug, Default)]
@@ -50,6 +53,7 @@ struct Round {
     leaves: Vec<usize>,
     after: Option<Bytes>,
     offered: Vec<Entry>,
+    halvings: u32,
     /// It has left out a record that is too large, and so must confirm nothing.
     has_gap: bool,
 }
@@ -153,6 +157,7 @@ impl Store {
             leaves: Vec::new(),
             after: None,
             offered: Vec::new(),
+            halvings: HALVINGS_MAX,
             has_gap: false,
         });
         self.ask(peer, ask, fx);
@@ -187,9 +192,9 @@ impl Store {
     }
 
     pub(super) fn on_answer(&mut self, peer: NodeId, number: u64, differing: &[u16], fx: &mut Fx) {
-        let count = self.partitions.len();
+        let (count, now, patience) = (self.partitions.len(), self.now, self.config.patience);
         let Some(round) = self.round(peer).filter(|round| round.number == number) else { return };
-        let Some(Question { ask, .. }) = round.question.take() else { return };
+        let Some(Question { ask, sent, repeats }) = round.question.take() else { return };
         let below =
             |end: usize| differing.iter().map(|index| usize::from(*index)).filter(move |index| *index < end);
         match ask {
@@ -210,6 +215,10 @@ impl Store {
                     return self.ask(peer, Ask::Records(wanted), fx);
                 }
             }
+            Ask::Records(_) if repeats > 0 => round.halvings = HALVINGS_MAX.min(round.halvings + 1),
+            Ask::Records(_) if now.since(sent) < patience / 2 => {
+                round.halvings = round.halvings.saturating_sub(1)
+            }
             Ask::Records(_) => {}
             Ask::Finished => {
                 let confirmed = Some((round.began, std::mem::take(&mut round.versions)));
@@ -222,10 +231,12 @@ impl Store {
     }
 
     fn continue_round(&mut self, peer: NodeId, fx: &mut Fx) {
+        let batch_bytes = self.config.batch_bytes;
         let Some(round) = self.round(peer) else { return };
         let number = round.number;
         let job = if !round.leaves.is_empty() {
-            Job::Page { peer, number, leaves: round.leaves.clone(), after: round.after.take() }
+            let bytes = batch_bytes >> round.halvings;
+            Job::Page { peer, number, leaves: round.leaves.clone(), after: round.after.take(), bytes }
         } else if !round.partitions.is_empty() {
             // Several nodes fill a new owner at once. In any fixed order, one would catch up with
             // another, and both would send the same from then on.

@@ -352,6 +352,22 @@ fn tls_and_the_token_keep_strangers_out() {
     machine.ok(&format!("synod available leave n2 {AT} {access}"));
 }
 
+// Guarantee (available store): `/health` does not fail on a node that serves, whichever keys have
+// lost their owners.
+#[test]
+fn a_probe_judges_its_own_node() {
+    let machine = Machine::new();
+    machine.ok("synod available init --data n1 --replicas 1");
+    let mut nodes = [1, 2].map(|node| Some(serve(&machine, node, JOIN)));
+    for (down, up) in [(1, 2), (2, 1)] {
+        wait_until(|| get(&machine, up, "/status").body.matches("\"is_up\":true").count() == 2);
+        nodes[down - 1] = None;
+        wait_until(|| get(&machine, up, "/status").body.contains("\"is_up\":false"));
+        assert_eq!(get(&machine, up, "/health").body, "ok\n");
+        nodes[down - 1] = Some(serve(&machine, down, JOIN));
+    }
+}
+
 // Guarantee (available store): A node whose disk hangs says so in its log, its status and
 // `/health`, and recovers with the disk.
 #[test]
