@@ -118,16 +118,16 @@ fn records_that_are_too_large_stay_where_they_are() {
 #[ignore = "slow"]
 fn planted_bugs_are_found() {
     for (flaw, property, seed) in [
-        (Flaw::AckBeforeSync, "durability", 250),
-        (Flaw::EarlyLogCut, "durability", 148),
-        (Flaw::DropUnconfirmed, "durability", 11),
-        (Flaw::ReuseActor, "unique dots", 61),
+        (Flaw::AckBeforeSync, "durability", 589),
+        (Flaw::EarlyLogCut, "durability", 306),
+        (Flaw::DropUnconfirmed, "durability", 20),
+        (Flaw::ReuseActor, "unique dots", 250),
         (Flaw::LastWriteWins, "causality", 1),
         (Flaw::NoFallbacks, "availability", 16),
         (Flaw::NoAntiEntropy, "liveness", 1),
-        (Flaw::EraseTombstones, "deletion", 1),
-        (Flaw::TrustEmptyReplicas, "absence", 23),
-        (Flaw::FoldShares, "merging", 1),
+        (Flaw::EraseTombstones, "deletion", 2),
+        (Flaw::TrustEmptyReplicas, "absence", 32),
+        (Flaw::FoldShares, "merging", 2),
     ] {
         // A change of the protocol changes the runs, so the search goes on from the known seed.
         let found = (seed..seed + 500).find(|seed| violated(&run(*seed, Some(flaw))) == Some(property));
