@@ -122,6 +122,10 @@ impl Gate {
         }
     }
 
+    pub(crate) fn refusal(&self) -> Option<&str> {
+        self.failure.get().map(String::as_str)
+    }
+
     fn fail(&self, reason: String) {
         let _ = self.failure.set(reason);
         self.failed.notify_one();

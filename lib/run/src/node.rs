@@ -36,6 +36,16 @@ impl<M: Portable> Node<M> {
         self.address
     }
 
+    /// The address at which the others reach the node: the advertised one, or else its own.
+    pub fn advertised_address(&self) -> SocketAddr {
+        self.links.state().advertised.unwrap_or(self.address)
+    }
+
+    /// Why the guard has stopped the node, if it has.
+    pub fn refusal(&self) -> Option<&str> {
+        self.links.gate.as_ref()?.refusal()
+    }
+
     /// The addresses of other nodes, configured or learned.
     pub fn peers(&self) -> BTreeMap<NodeId, SocketAddr> {
         let state = self.links.state();
@@ -51,6 +61,11 @@ impl<M: Portable> Node<M> {
     /// The [version](crate::Config::version) of the latest message from each peer.
     pub fn versions(&self) -> BTreeMap<NodeId, u32> {
         self.links.state().versions.clone()
+    }
+
+    /// Tells the present address of another node, as [`Config::seed`](crate::Config::seed) does.
+    pub fn set_seed(&self, peer: NodeId, address: SocketAddr) {
+        self.links.heard(peer, address, None);
     }
 
     /// Gives the machine a command, without waiting. A command may get several replies, or none.

@@ -5,6 +5,9 @@
 //! that it has is durable. A finished round therefore tells the sender that it may drop what it
 //! held for the peer, and the peer that this sender has nothing more for it.
 //!
+//! A removed node goes on with its rounds until it holds nothing, so a removal by mistake loses no
+//! record.
+//!
 //! A round is valid for one roster and one life of the peer. Rosters only advance, so two nodes
 //! never both drop a record because each takes the other for its owner.
 
@@ -20,6 +23,9 @@ use crate::messages::{Ask, Body, Entry};
 
 /// The most batches that are dropped after one survey, so that requests do not wait long for them.
 const DROPS_MAX: usize = 2;
+/// A round begins with a batch that is halved this often. Requests wait behind its records, so it
+/// grows only while the link is fast enough.
+const HALVINGS_MAX: u32 = 4;
 
 /// The rounds between this node and one life of a peer, under the present roster.
 #[derive(Debug, Default)]
@@ -47,6 +53,7 @@ struct Round {
     leaves: Vec<usize>,
     after: Option<Bytes>,
     offered: Vec<Entry>,
+    halvings: u32,
     /// It has left out a record that is too large, and so must confirm nothing.
     has_gap: bool,
 }
@@ -73,18 +80,21 @@ impl Store {
 
     pub(super) fn on_surveyed(&mut self, view: Digest, partitions: Vec<Summary>, fx: &mut Fx) {
         (self.is_surveying, self.partitions) = (false, partitions);
-        if view != self.view || !self.roster.has(self.me) {
+        let is_mute = !self.roster.has(self.me) && self.config.has(Flaw::NoHandover);
+        if view != self.view || self.roster.stage(self.me).is_none() || is_mute {
             return;
         }
         let is_held_for_others = |partition: &usize| {
             self.partitions[*partition].keys > 0 && !self.placement.owns(self.me, *partition)
         };
         let held: Vec<usize> = (0..self.partitions.len()).filter(is_held_for_others).collect();
-        if held.is_empty() && !self.is_active() {
-            fx.note("available.leaves", 1);
+        if held.is_empty() && !self.is_on_ring() {
+            if self.roster.has(self.me) {
+                fx.note("available.leaves", 1);
+            }
             return self.advance(self.me, Stage::Removed, fx);
         }
-        for peer in self.roster.active().filter(|peer| self.is_round_due(*peer, &held)).collect::<Vec<_>>() {
+        for peer in self.roster.ring().filter(|peer| self.is_round_due(*peer, &held)).collect::<Vec<_>>() {
             self.begin_round(peer, fx);
         }
         let droppable: Vec<usize> =
@@ -147,6 +157,7 @@ impl Store {
             leaves: Vec::new(),
             after: None,
             offered: Vec::new(),
+            halvings: HALVINGS_MAX,
             has_gap: false,
         });
         self.ask(peer, ask, fx);
@@ -171,16 +182,19 @@ impl Store {
             }
         }
         for (peer, number, ask) in due {
-            if let Some(life) = self.life_of(peer).filter(|_| !self.is_gone(peer)) {
+            // A removed node no longer learns who is up.
+            if let Some(life) =
+                self.life_of(peer).filter(|_| !self.is_gone(peer) || !self.roster.has(self.me))
+            {
                 self.send_durably(peer, Body::Ask { number, life, ask }, fx);
             }
         }
     }
 
     pub(super) fn on_answer(&mut self, peer: NodeId, number: u64, differing: &[u16], fx: &mut Fx) {
-        let count = self.partitions.len();
+        let (count, now, patience) = (self.partitions.len(), self.now, self.config.patience);
         let Some(round) = self.round(peer).filter(|round| round.number == number) else { return };
-        let Some(Question { ask, .. }) = round.question.take() else { return };
+        let Some(Question { ask, sent, repeats }) = round.question.take() else { return };
         let below =
             |end: usize| differing.iter().map(|index| usize::from(*index)).filter(move |index| *index < end);
         match ask {
@@ -201,6 +215,10 @@ impl Store {
                     return self.ask(peer, Ask::Records(wanted), fx);
                 }
             }
+            Ask::Records(_) if repeats > 0 => round.halvings = HALVINGS_MAX.min(round.halvings + 1),
+            Ask::Records(_) if now.since(sent) < patience / 2 => {
+                round.halvings = round.halvings.saturating_sub(1)
+            }
             Ask::Records(_) => {}
             Ask::Finished => {
                 let confirmed = Some((round.began, std::mem::take(&mut round.versions)));
@@ -213,10 +231,12 @@ impl Store {
     }
 
     fn continue_round(&mut self, peer: NodeId, fx: &mut Fx) {
+        let batch_bytes = self.config.batch_bytes;
         let Some(round) = self.round(peer) else { return };
         let number = round.number;
         let job = if !round.leaves.is_empty() {
-            Job::Page { peer, number, leaves: round.leaves.clone(), after: round.after.take() }
+            let bytes = batch_bytes >> round.halvings;
+            Job::Page { peer, number, leaves: round.leaves.clone(), after: round.after.take(), bytes }
         } else if !round.partitions.is_empty() {
             // Several nodes fill a new owner at once. In any fixed order, one would catch up with
             // another, and both would send the same from then on.
@@ -267,7 +287,7 @@ impl Store {
     }
 
     pub(super) fn on_ask(&mut self, peer: NodeId, number: u64, ask: Ask, fx: &mut Fx) {
-        if !self.is_active() || !self.admits_peers(fx) {
+        if !self.is_on_ring() || !self.admits_peers(fx) {
             return;
         }
         match &ask {

@@ -20,7 +20,8 @@ fn run(seed: u64, flaw: Option<Flaw>) -> Run {
 
 // Guarantee (available store): Under crashes, torn writes, a lost disk, partitions, joins and
 // leaves, no acknowledged write is lost or replaced by one that did not see it, and the replicas
-// converge without reads, and without the deleted values.
+// converge without reads, and without the deleted values. Counters and sets have each
+// acknowledged update once, and a listing misses no key.
 #[test]
 fn the_promises_hold_under_faults() {
     let report = hunt(&Hunt { runs: 200, twice: false, threads: 1, ..Hunt::default() }, None);
@@ -31,6 +32,9 @@ fn the_promises_hold_under_faults() {
         "client.deletions",
         "client.siblings resolved",
         "client.absences",
+        "client.additions to counters",
+        "client.removals from sets",
+        "client.listings",
         "operator.joins",
         "operator.removals",
         "operator.restores",
@@ -39,6 +43,8 @@ fn the_promises_hold_under_faults() {
         "fault.partition",
         "fault.crash-at-sync",
         "note.available.leaves",
+        "note.available.leaves of all members",
+        "note.available.reads of moving keys",
         "note.available.drops",
         "note.available.fallbacks",
         "note.available.forwarded",
@@ -67,6 +73,25 @@ fn both_sides_of_a_partition_take_writes() {
     }
 }
 
+// Guarantee (available store): Reads and listings succeed while three nodes join or leave at once.
+#[test]
+fn reads_succeed_while_members_change() {
+    for first in [8, 24] {
+        let seeds = || (first..).step_by(32).take(4);
+        seeds().for_each(|seed| assert_eq!(run(seed, None).found, None, "seed {seed}"));
+        assert!(seeds().any(|seed| violated(&run(seed, Some(Flaw::AskOnlyOwners))) == Some("availability")));
+    }
+}
+
+// Guarantee (available store): A minority dismisses no member. When the majority removes it, it
+// hands over the writes that it has taken meanwhile.
+#[test]
+fn a_partition_with_removals_loses_nothing() {
+    assert_eq!(run(4, None).found, None);
+    assert_eq!(violated(&run(4, Some(Flaw::DismissAlone))), Some("membership"));
+    assert!(matches!(violated(&run(4, Some(Flaw::NoHandover))), Some("durability" | "liveness")));
+}
+
 #[test]
 fn availability_is_judged_only_where_writes_had_to_succeed() {
     let is_judged = |seed| run(seed, None).exercised.unjudged("availability").is_none();
@@ -93,15 +118,16 @@ fn records_that_are_too_large_stay_where_they_are() {
 #[ignore = "slow"]
 fn planted_bugs_are_found() {
     for (flaw, property, seed) in [
-        (Flaw::AckBeforeSync, "durability", 250),
-        (Flaw::EarlyLogCut, "durability", 148),
-        (Flaw::DropUnconfirmed, "durability", 11),
-        (Flaw::ReuseActor, "unique dots", 61),
+        (Flaw::AckBeforeSync, "durability", 589),
+        (Flaw::EarlyLogCut, "durability", 306),
+        (Flaw::DropUnconfirmed, "durability", 20),
+        (Flaw::ReuseActor, "unique dots", 250),
         (Flaw::LastWriteWins, "causality", 1),
         (Flaw::NoFallbacks, "availability", 16),
         (Flaw::NoAntiEntropy, "liveness", 1),
-        (Flaw::EraseTombstones, "deletion", 1),
-        (Flaw::TrustEmptyReplicas, "absence", 23),
+        (Flaw::EraseTombstones, "deletion", 2),
+        (Flaw::TrustEmptyReplicas, "absence", 32),
+        (Flaw::FoldShares, "merging", 2),
     ] {
         // A change of the protocol changes the runs, so the search goes on from the known seed.
         let found = (seed..seed + 500).find(|seed| violated(&run(*seed, Some(flaw))) == Some(property));
