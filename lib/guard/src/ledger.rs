@@ -43,7 +43,7 @@ pub(crate) struct Identity {
 /// The last that a node has seen of a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) struct Sighting {
-    disk: u64,
+    pub disk: u64,
     pub generation: u64,
     /// The number of lives before this one.
     earlier: u64,
@@ -100,9 +100,9 @@ impl Identity {
         Some(Sighting { disk: self.disk, generation: self.generation, earlier, life, records })
     }
 
-    pub(crate) fn fit(&self, seen: &Sighting, flaws: Flaws) -> Fit {
-        let began_empty = self.lives.back().is_some_and(|(_, records)| *records == 0);
-        let is_trusted = if began_empty { flaws.empty_disk_votes } else { flaws.foreign_disk_votes };
+    /// Only a flaw depends on `is_empty`.
+    pub(crate) fn fit(&self, seen: &Sighting, flaws: Flaws, is_empty: bool) -> Fit {
+        let is_trusted = if is_empty { flaws.empty_disk_votes } else { flaws.foreign_disk_votes };
         match self.generation.cmp(&seen.generation) {
             core::cmp::Ordering::Greater => Fit::Continues,
             core::cmp::Ordering::Less if flaws.replaced_node_returns => Fit::Continues,
@@ -123,6 +123,6 @@ impl Identity {
                 return false;
             }
         }
-        later.next().is_none_or(|(_, records)| seen.records <= *records)
+        later.all(|(_, records)| seen.records <= *records)
     }
 }

@@ -16,9 +16,10 @@
 //!   saw there.
 //! - **A node takes messages only from a life that continues its sighting**, and only after it has
 //!   saved the new sighting.
-//! - **A node stops if a sighting of it does not fit its own past**: its disk is empty or an old
-//!   copy, or another disk has replaced it. If it cannot tell which of the two is wrong, the link
-//!   stays closed, and it stops only when most of the group contradicts it.
+//! - **A node stops for good if a sighting of it does not fit its own past**: its disk is empty or
+//!   an old copy, or another disk has replaced it. If the peer may be the one that is wrong, the
+//!   link stays closed, and the node stops only when most of the group contradicts it.
+//! - **A list of members that never changes is saved**, and compared at each start and greeting.
 //! - **Founding can be unanimous.** A node on an empty disk then takes no message until it has met
 //!   all members, so one intact member is enough to stop it.
 //! - **A machine that mends its own data can take over its id** on an empty or old disk. The disk
@@ -26,14 +27,18 @@
 //!
 //! # What is guaranteed
 //!
-//! A node never takes a message from a process that has lost what the node's saved sighting shows,
-//! unless that process has taken over. No node with its own, intact disk stops while most of its
-//! group has such disks. After a unanimous founding, no node takes a message from an empty disk.
+//! - A node admits no life that lacks what its saved sighting shows, unless that life has a higher
+//!   generation.
+//! - After a unanimous founding, no member admits an empty disk in the place of another member.
+//! - A node that has been let in, and has kept its disk and its list, stops only if a copy or a
+//!   replacement of it has run, or if most of its group has contradicted it in this life.
 //!
 //! # What is assumed
 //!
 //! A peer that knows better is up and can be reached. Among peers that never saw what it has lost,
-//! an old copy passes. Nodes are not malicious.
+//! an old copy passes. A node remembers 16 lives, and an older sighting is judged by the length of
+//! the log alone. Where nodes take over, a foreign disk of a higher generation can pass for a
+//! replacement. Nodes are not malicious.
 //!
 //! # What it costs
 //!
@@ -74,7 +79,7 @@ use synod_machine::NodeId;
 pub use ledger::{Greeting, Ledger};
 pub use refusal::{Conflict, Refusal};
 
-use ledger::{Fit, Identity};
+use ledger::{Fit, Identity, Sighting};
 
 /// This file, for programs that print the text above.
 pub const SOURCE: &str = include_str!("lib.rs");
@@ -138,7 +143,8 @@ pub enum Meeting {
     Outdated,
     /// The two nodes contradict each other, and their link stays closed.
     Conflict(Conflict),
-    /// This node has lost data, and has taken the next generation. It must greet the peer again.
+    /// This node has lost data, and has taken the next generation. It greets the peer again once the
+    /// ledger is saved.
     TookOver,
 }
 
@@ -151,9 +157,12 @@ pub struct Guard {
     ledger: Ledger,
     /// The revision of the ledger that is durable.
     saved: u64,
+    /// What greetings show. A new generation gets here only when a crash cannot undo it.
+    shown: Identity,
     /// The peers that this life has accepted, each with the revision that has their sighting.
     met: BTreeMap<NodeId, u64>,
     conflicts: BTreeMap<NodeId, Conflict>,
+    stopped: Option<Refusal>,
     me: NodeId,
 }
 
@@ -161,7 +170,8 @@ impl Guard {
     /// The guard of the node `me`, with the ledger on its disk. A log without a ledger is trusted.
     ///
     /// # Errors
-    /// When the ledger has another list of members, or an earlier life was refused for good.
+    /// When the ledger has another list of members, or an earlier life was refused for good. An
+    /// empty or old disk that was refused may still take over.
     pub fn new(
         me: NodeId,
         options: &Options,
@@ -173,8 +183,10 @@ impl Guard {
             let generation = if options.takes_over && is_empty { start.seconds } else { 0 };
             Ledger::new(Identity::new(start.life, generation), is_empty)
         });
-        if let Some(refusal) = ledger.refusal {
-            return Err(refusal);
+        match ledger.refusal.take() {
+            Some(Refusal::EmptyDisk(_) | Refusal::OldCopy(_)) if options.takes_over => {}
+            Some(refusal) => return Err(refusal),
+            None => {}
         }
         if let (Some(saved), Some(given)) = (&ledger.own.members, &options.members)
             && saved != given
@@ -188,48 +200,69 @@ impl Guard {
         ledger.own.begin(start.life, start.records);
         let (saved, (met, conflicts)) = (ledger.revision, Default::default());
         ledger.revision += 1;
-        Ok(Guard { options: options.clone(), start, ledger, saved, met, conflicts, me })
+        let (options, shown) = (options.clone(), ledger.own.clone());
+        Ok(Guard { options, start, ledger, saved, shown, met, conflicts, stopped: None, me })
     }
 
     /// The greeting for a peer.
     pub fn greeting(&self, peer: NodeId) -> Greeting {
-        Greeting { sender: self.ledger.own.clone(), receiver: self.ledger.peers.get(&peer).copied() }
+        Greeting { sender: self.shown.clone(), receiver: self.ledger.peers.get(&peer).copied() }
     }
 
     /// Takes the greeting of a peer.
     ///
     /// # Errors
-    /// When this node must stop. The driver saves the ledger first.
+    /// When this node must stop. The driver saves the ledger first. Every later call fails too.
     pub fn meet(&mut self, peer: NodeId, greeting: &Greeting) -> Result<Meeting, Refusal> {
-        let Greeting { sender, receiver } = greeting;
+        if let Some(refusal) = &self.stopped {
+            return Err(refusal.clone());
+        }
+        self.judge(peer, greeting).inspect_err(|refusal| self.stopped = Some(refusal.clone()))
+    }
+
+    fn judge(&mut self, peer: NodeId, Greeting { sender, receiver }: &Greeting) -> Result<Meeting, Refusal> {
         let Some(sighting) = sender.sighting() else { return Ok(Meeting::Outdated) };
-        let (own, flaws) = (&self.ledger.own, self.options.flaws);
-        let mine = receiver.map_or(Fit::Continues, |seen| own.fit(&seen, flaws));
-        let theirs = self.ledger.peers.get(&peer).map_or(Fit::Continues, |seen| sender.fit(seen, flaws));
+        let (Ledger { own, peers, is_new, .. }, flaws) = (&self.ledger, self.options.flaws);
         let lists = own.members.as_ref().zip(sender.members.as_ref()).filter(|_| !flaws.any_members);
         if let Some((_, list)) = lists.filter(|(own, list)| own != list) {
             return self.conflict(peer, Conflict::Members(list.clone()));
         }
+        let seen = peers.get(&peer);
+        let mine = receiver.map_or(Fit::Continues, |seen| own.fit(&seen, flaws, *is_new));
+        let theirs = seen.map_or(Fit::Continues, |seen| sender.fit(seen, flaws, sighting.records == 0));
+        // All disks of a younger group have higher generations, so that alone proves nothing.
+        let is_known = seen.map_or(peers.is_empty(), |seen| seen.disk == sighting.disk);
         match (mine, theirs) {
-            (Fit::Continues, Fit::Continues) => {}
+            (Fit::Continues, Fit::Continues) => return Ok(self.accept(peer, sighting)),
             // That peer stops when it gets this node's greeting, or this greeting is an old one.
             (Fit::Continues, Fit::Old | Fit::Replaced) => return Ok(Meeting::Outdated),
             (Fit::Continues, Fit::Other) => return self.conflict(peer, Conflict::TheirDisk),
             // Each of the two knows the other by another disk, so they come from two groups.
-            (Fit::Other | Fit::Replaced, Fit::Other | Fit::Replaced) => {
-                return self.conflict(peer, Conflict::OwnDisk);
-            }
-            (Fit::Old | Fit::Replaced | Fit::Other, _) if self.may_take_over(peer, mine) => {
+            (Fit::Other | Fit::Replaced, Fit::Other | Fit::Replaced) => {}
+            _ if self.may_take_over(peer, mine) => {
                 let generation = receiver.map_or(0, |seen| seen.generation).saturating_add(1);
                 self.ledger.own.take_over(self.start.life, generation.max(self.start.seconds));
                 self.ledger.revision += 1;
                 return Ok(Meeting::TookOver);
             }
-            (Fit::Old, _) => return Err(self.refuse_for_good(Refusal::OldCopy(peer))),
-            (Fit::Replaced, _) => return Err(self.refuse_for_good(Refusal::Replaced(peer))),
-            (Fit::Other, _) if self.ledger.is_new => return Err(Refusal::EmptyDisk(peer)),
-            (Fit::Other, _) => return self.conflict(peer, Conflict::OwnDisk),
+            // A copy has displaced it. If it took over at its next start, the two would take turns.
+            (Fit::Old, Fit::Continues) if self.options.takes_over => {
+                return self.refuse_for_good(Refusal::Replaced(peer));
+            }
+            (Fit::Old, Fit::Continues) => return self.refuse_for_good(Refusal::OldCopy(peer)),
+            // The empty disk of a node that does not take over has the lowest generation.
+            (Fit::Other | Fit::Replaced, Fit::Continues) if *is_new && !self.options.takes_over => {
+                return self.refuse_for_good(Refusal::EmptyDisk(peer));
+            }
+            (Fit::Replaced, Fit::Continues) if is_known => {
+                return self.refuse_for_good(Refusal::Replaced(peer));
+            }
+            _ => {}
         }
+        self.conflict(peer, Conflict::OwnDisk)
+    }
+
+    fn accept(&mut self, peer: NodeId, sighting: Sighting) -> Meeting {
         self.conflicts.remove(&peer);
         if self.ledger.peers.get(&peer).is_none_or(|seen| !seen.is_of_life(&sighting)) {
             self.ledger.peers.insert(peer, sighting);
@@ -242,7 +275,7 @@ impl Guard {
             self.ledger.revision += 1;
             self.met.values_mut().for_each(|revision| *revision = self.ledger.revision);
         }
-        Ok(Meeting::Accepted)
+        Meeting::Accepted
     }
 
     /// A node that the peer has accepted in this life was displaced by another, and must yield.
@@ -251,18 +284,18 @@ impl Guard {
     }
 
     /// The next start fails too, even if the peer that knows is down by then.
-    fn refuse_for_good(&mut self, refusal: Refusal) -> Refusal {
+    fn refuse_for_good(&mut self, refusal: Refusal) -> Result<Meeting, Refusal> {
         self.ledger.refusal = Some(refusal.clone());
         self.ledger.revision += 1;
-        self.met.clear();
-        refusal
+        Err(refusal)
     }
 
     fn conflict(&mut self, peer: NodeId, conflict: Conflict) -> Result<Meeting, Refusal> {
         // Strangers with lists of their own have no say about this group.
-        if self.ledger.own.members.as_ref().is_none_or(|members| members.contains(&peer)) {
-            self.conflicts.insert(peer, conflict.clone());
+        if self.ledger.own.members.as_ref().is_some_and(|members| !members.contains(&peer)) {
+            return Ok(Meeting::Conflict(conflict));
         }
+        self.conflicts.insert(peer, conflict.clone());
         let own = self.ledger.own.members.iter().flatten();
         let group: BTreeSet<_> = own.chain(self.ledger.peers.keys()).chain(self.conflicts.keys()).collect();
         let others = group.into_iter().filter(|node| **node != self.me).count();
@@ -277,11 +310,14 @@ impl Guard {
     /// Whether to take a message from this life of a peer.
     pub fn admits(&self, peer: NodeId, life: u64) -> bool {
         let is_saved = self.met.get(&peer).is_some_and(|revision| *revision <= self.saved);
-        is_saved && !self.ledger.is_new && self.ledger.peers.get(&peer).is_some_and(|seen| seen.life == life)
+        let is_let_in = !self.ledger.is_new && self.stopped.is_none();
+        is_saved && is_let_in && self.ledger.peers.get(&peer).is_some_and(|seen| seen.life == life)
     }
 
     /// Notes the number of durable records that an admitted message states for its sender.
     pub fn observe(&mut self, peer: NodeId, records: u64) {
+        // Whoever has contradicted this node under that id was not the admitted peer.
+        self.conflicts.remove(&peer);
         if let Some(seen) = self.ledger.peers.get_mut(&peer).filter(|seen| seen.records < records) {
             seen.records = records;
             self.ledger.revision += 1;
@@ -296,7 +332,9 @@ impl Guard {
 
     /// Notes that this ledger is durable.
     pub fn saved(&mut self, ledger: &Ledger) {
-        self.saved = self.saved.max(ledger.revision);
+        if ledger.revision > self.saved {
+            (self.saved, self.shown) = (ledger.revision, ledger.own.clone());
+        }
     }
 
     /// The members that a unanimous founding still waits for.

@@ -16,7 +16,7 @@ pub enum Refusal {
     OldCopy(NodeId),
     /// Another disk has taken over the node's id.
     Replaced(NodeId),
-    /// Most of the group contradicts the node, or the first peer that a new node meets does.
+    /// Most of the group contradicts the node, or the first member that a new node meets does.
     Conflict(NodeId, Conflict),
     /// The data was written with another list of members.
     OtherMembers {
@@ -31,7 +31,7 @@ pub enum Refusal {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Conflict {
-    /// The peer knows this node by another disk.
+    /// The peer knows this node by other data, but may be the one that is wrong.
     OwnDisk,
     /// This node knows the peer by another disk.
     TheirDisk,
@@ -45,7 +45,7 @@ impl fmt::Display for Refusal {
             Self::EmptyDisk(peer) => write!(
                 f,
                 "its data directory is empty, but {peer} has met this node with data; start it on that \
-                 directory, or replace it with a new member"
+                 directory, or replace it with a new member; a new group needs empty directories at all nodes"
             ),
             Self::OldCopy(peer) => write!(
                 f,
@@ -60,8 +60,8 @@ impl fmt::Display for Refusal {
             }
             Self::Conflict(peer, _) => write!(
                 f,
-                "its data directory belongs to another group: {peer} knows this node by another one; start \
-                 it on its own directory"
+                "its data directory belongs to another group, or was replaced: {peer} knows this node by \
+                 other data; start it on its own directory"
             ),
             Self::OtherMembers { saved, given } => {
                 write!(f, "expected the members {saved:?}, found {given:?}; start it with the same list")
