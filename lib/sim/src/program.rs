@@ -2,7 +2,7 @@
 //!
 //! A runtime for real processes is then compiled once, and not for each mechanism.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
 use std::hash::{Hash, Hasher};
 
@@ -10,8 +10,8 @@ use serde::de::{DeserializeOwned, SeqAccess, Visitor};
 use serde::ser::SerializeTuple;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use synod_machine::{
-    Choices, Context, Effect, Effects, Fingerprint, Input, Machine, Needs, Never, Output, Runner, Ticket,
-    View, Worker,
+    Choices, Context, Effect, Effects, Fingerprint, Input, Machine, Needs, Never, NodeId, Output, Runner,
+    Ticket, View, Worker,
 };
 
 /// A value in the runtime's encoding, which is postcard. With postcard it has exactly the bytes of
@@ -135,6 +135,7 @@ impl<M: Machine, W> Codec<M, W> {
     /// The program of a machine that has not started yet.
     pub fn program(self, machine: M, worker: W) -> Program {
         Program {
+            members: machine.fixed_members(),
             typed: (self.erase)(machine, worker, self),
             needs: M::NEEDS,
             ticket_base: None,
@@ -175,6 +176,7 @@ pub(crate) fn fingerprint<T: Hash + ?Sized>(value: &T) -> u64 {
 pub struct Program {
     typed: Box<dyn Erased>,
     needs: Needs,
+    members: Option<BTreeSet<NodeId>>,
     /// The machine's tickets count from 1 in each process, and the driver's are this much higher.
     ticket_base: Option<u64>,
     /// The commands to which the machine replies only if it refuses them.
@@ -271,6 +273,10 @@ impl Machine for Program {
 
     fn inspect(&self, view: &mut View) {
         self.typed.inspect(view);
+    }
+
+    fn fixed_members(&self) -> Option<BTreeSet<NodeId>> {
+        self.members.clone()
     }
 }
 

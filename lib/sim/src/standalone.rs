@@ -21,6 +21,10 @@ pub struct Standalone {
     pub options: &'static [&'static str],
     /// The size of a group whose nodes were not named.
     pub nodes: u64,
+    /// Whether the option `members` names the first members of a group that can change.
+    pub has_first_members: bool,
+    /// Whether a node gets lost data back from its peers, so that an empty disk may take over.
+    pub mends_data: bool,
     boot: Box<BootNode>,
     parse: fn(&str, &Arguments<'_>) -> Result<Encoded, TextError>,
 }
@@ -54,7 +58,20 @@ impl Standalone {
         boot: impl Fn(NodeId, &[NodeId], &[(&str, &str)]) -> Result<Program, String> + 'static,
     ) -> Standalone {
         let parse = |_: &str, _: &Arguments<'_>| Err(TextError::Unknown);
-        Standalone { name, commands: &[], options: &[], nodes: 3, boot: Box::new(boot), parse }
+        let (boot, has_first_members, mends_data) = (Box::new(boot), false, false);
+        Standalone { name, commands: &[], options: &[], nodes: 3, has_first_members, mends_data, boot, parse }
+    }
+
+    /// Sets [`Standalone::has_first_members`].
+    #[must_use]
+    pub fn with_first_members(self) -> Standalone {
+        Standalone { has_first_members: true, ..self }
+    }
+
+    /// Sets [`Standalone::mends_data`].
+    #[must_use]
+    pub fn mending_data(self) -> Standalone {
+        Standalone { mends_data: true, ..self }
     }
 
     /// Sets options before those of the user.

@@ -24,6 +24,30 @@ fn a_chosen_value_survives_a_kill_of_all_nodes() {
     }
 }
 
+// Guarantee (runtime): A node of `synod node` that has lost its disk, or has another list of
+// members, does not vote.
+#[test]
+fn an_empty_disk_and_another_list_are_refused() {
+    let machine = Machine::new();
+    let [_first, second] = [1, 2].map(|id| start(&machine, "paxos", id));
+    machine.ok("synod node paxos --timeout 60s --send 'propose blue'");
+    second.stop();
+    let again = format!("synod node paxos --id n2 {PEERS}");
+    machine.fails(&format!("{again} --nodes n2"), 1, "expected the members {n1, n2, n3}, found {n2}");
+    machine.fails(&format!("{again} --data empty"), 1, "its data directory is empty, but n1 has met");
+}
+
+#[test]
+fn a_log_whose_members_can_change_keeps_its_first_list() {
+    for mechanism in ["raft", "multi-paxos"] {
+        let machine = Machine::new();
+        start(&machine, mechanism, 1).stop();
+        let mut alone = start(&machine, &format!("{mechanism} --nodes n1"), 1);
+        alone.wait_for_words("the data began with the members n1,n2,n3");
+        assert!(machine.ok(&format!("synod node {mechanism} --send state")).contains("n3"), "{mechanism}");
+    }
+}
+
 #[test]
 fn a_node_takes_typed_commands_and_reports_a_peer_that_is_down() {
     let machine = Machine::new();
@@ -69,6 +93,10 @@ fn mistakes_are_explained() {
         ("raft --peers n2=127.0.0.1:$PEER", "--peers has no address for n1"),
         ("raft --listen 0.0.0.0:0", "give all nodes of the group the same secret"),
         ("raft --secret-file /dev/zero", "expected at most 4096 bytes"),
+        ("raft --peers n2=somewhere", "expected NODE=HOST:PORT"),
+        ("raft --advertise nowhere", "expected HOST:PORT"),
+        ("raft --take-over", "raft is not safe if a node forgets its data"),
+        ("central --found-unanimously", "central does not rely on its disk"),
         ("kerberos --nodes n1", "cannot run with these nodes"),
     ] {
         machine.fails(&format!("synod node {arguments}"), 64, error);

@@ -66,6 +66,7 @@ const CARD: Card = Card {
     thumbnail: "ring 8 *6 *0 *1 *4 *3 6>0 6>4 0>1 4>3",
     standalone: Some(|entry| {
         Standalone::of::<synod_protocols::gossip::epidemic::keyed::Site>(entry.name())
+            .mending_data()
             .preset(&[("rumor-cycle", "200ms"), ("anti-entropy-cycle", "1s")])
             .examples(
                 &["put colour blue", "get colour", "delete colour"],

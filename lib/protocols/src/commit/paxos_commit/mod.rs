@@ -270,6 +270,10 @@ impl<R: Resource> Machine for PaxosCommit<R> {
         }
     }
 
+    fn fixed_members(&self) -> Option<BTreeSet<NodeId>> {
+        Some(self.config.acceptors.clone())
+    }
+
     fn inspect(&self, view: &mut View) {
         for (transaction, work) in self.in_doubt() {
             view.show(&alloc::format!("in doubt {transaction}, locks"), work);

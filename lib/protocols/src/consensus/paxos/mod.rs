@@ -110,7 +110,7 @@ mod proposer;
 mod symmetry;
 mod types;
 
-use alloc::collections::VecDeque;
+use alloc::collections::{BTreeSet, VecDeque};
 use alloc::sync::Arc;
 
 use synod_machine::{
@@ -358,6 +358,10 @@ impl<V: Value> Machine for Paxos<V> {
             Input::Link { .. } => {}
         }
         self.deliver_local(durable, fx);
+    }
+
+    fn fixed_members(&self) -> Option<BTreeSet<NodeId>> {
+        Some(self.config.acceptors.clone())
     }
 
     fn inspect(&self, view: &mut View) {

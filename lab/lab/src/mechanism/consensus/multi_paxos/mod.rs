@@ -91,7 +91,7 @@ const CARD: Card = Card {
     thumbnail: "time 3 0=3-12 0>2@0+1.5 2<0@1.5+1.5 0>1@4 0>2@4 0>1@6.5 0>2@6.5 0>1@9 0>2@9",
     script_sentences: &[Sentence::new("gets alive *", "{node} hears that {from} still follows it.")],
     standalone: Some(|entry| {
-        Standalone::of::<MultiPaxos>(entry.name()).examples(
+        Standalone::of::<MultiPaxos>(entry.name()).with_first_members().examples(
             &["propose blue", "read", "members n1..n4"],
             &["members=n1..n3", "retry=200ms", "window=16"],
         )

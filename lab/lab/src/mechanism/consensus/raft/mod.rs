@@ -115,7 +115,7 @@ const CARD: Card = Card {
              state-machine-replication append-entries",
     thumbnail: "time 3 0=0-3.5 0>1@.5 0>2@.5 0#4 1>2@5+1.3 2<1@6.4+1.3 1=7.7-12 1>2@9 1x0@9+3",
     standalone: Some(|entry| {
-        Standalone::with_worker::<Raft, NoSnapshots>(entry.name()).examples(
+        Standalone::with_worker::<Raft, NoSnapshots>(entry.name()).with_first_members().examples(
             &["propose blue", "read", "transfer n2", "configure voters=n1..n3 learners=n4"],
             &["members=n1..n3", "heartbeat=50ms", "pre-vote=true", "check-quorum=true"],
         )

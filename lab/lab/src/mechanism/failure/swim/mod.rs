@@ -110,7 +110,7 @@ const CARD: Card = Card {
     thumbnail: "ring 4 *3 3x1 3>0 3>2 0<1 2<1",
     is_timed: true,
     standalone: Some(|entry| {
-        Standalone::of::<Swim>(entry.name()).examples(
+        Standalone::of::<Swim>(entry.name()).mending_data().examples(
             &["members", "say hello", "leave"],
             &["period=1s", "helpers=3", "lifeguard=all", "sync=30s"],
         )

@@ -11,7 +11,7 @@ pub mod invariants;
 mod replica;
 mod types;
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use synod_machine::{
@@ -220,6 +220,10 @@ impl<K: RingKey> Machine for Quorum<K> {
             Input::Durable(ticket) => self.on_durable(ticket, fx),
             Input::Done(_) | Input::Link { .. } => {}
         }
+    }
+
+    fn fixed_members(&self) -> Option<BTreeSet<NodeId>> {
+        Some(self.ring.members().map(|(node, _)| node).collect())
     }
 
     fn inspect(&self, view: &mut View) {
