@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use synod_cli_support::{Exit, Failure, note};
-use synod_lab::replay::ReplayOptions;
+use synod_lab::replay::{ReplayOptions, Replayed};
 use synod_lab::report;
 use synod_lab::scenario::Scenario;
 use synod_live::Processes;
@@ -12,6 +12,8 @@ use synod_sim::Shown;
 use synod_sim::live::{self, HOST_FAILED};
 
 use super::common::{self, invalid_plan};
+use super::external::quoted;
+use super::progress::Progress;
 use super::run::{EVENTS_MAX, RunOptions};
 
 const EXAMPLES: &str = "\
@@ -21,6 +23,7 @@ Examples:
   synod lab serve live.jsonl              step through that run in a browser
   synod lab live quorum --fault 'at 100ms partition n1 | n2 n3 for 200ms'
   synod lab live paxos --drawn --seed 7   use the random faults of a seed
+  synod lab live guard --weakness old-copy-votes --runs 5
 
 Each node is a process with sockets and a log of its own. Each of its steps is
 repeated in a fresh machine, which must give the same effects and keep the
@@ -47,6 +50,10 @@ pub struct Arguments {
     /// that a message takes 1 ms at most [default: whatever makes the run last 5 to 14 s]
     #[arg(long, value_name = "FACTOR", value_parser = parse_slowdown)]
     slowdown: Option<f64>,
+    /// Try this many consecutive seeds, and stop at the first violation. The output and the files
+    /// are those of the last run
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    runs: Option<u64>,
 }
 
 fn parse_slowdown(text: &str) -> Result<f64, &'static str> {
@@ -56,10 +63,72 @@ fn parse_slowdown(text: &str) -> Result<f64, &'static str> {
         .ok_or("expected a number from 0.001 to 10000")
 }
 
-pub fn run(Arguments { run: options, slowdown }: &Arguments) -> Result<Exit, Failure> {
-    let scenario = scenario(options)?;
-    let Scenario { entry, settings, plan, .. } = &scenario;
-    let slowdown = slowdown.unwrap_or_else(|| usual_slowdown(expected_length(&scenario)));
+pub fn run(Arguments { run: options, slowdown, runs }: &Arguments) -> Result<Exit, Failure> {
+    let slowdown =
+        |scenario: &Scenario| slowdown.unwrap_or_else(|| usual_slowdown(expected_length(scenario)));
+    let mut scenario = scenario_of(options, None)?;
+    announce(&scenario, slowdown(&scenario));
+    let mut progress = Progress::new(&format!("live {}", scenario.entry.name()), runs.unwrap_or(1), None);
+    let (mut done, mut inconclusive) = (0, Vec::new());
+    let replayed = loop {
+        let (replayed, seed) = (live_run(options, &scenario, slowdown(&scenario))?, scenario.plan.seed);
+        let exit = options.exit(&scenario, &replayed);
+        inconclusive.extend((exit == Exit::Partial).then(|| seed.to_string()));
+        done += 1;
+        if done == runs.unwrap_or(1) || !matches!(exit, Exit::Fine | Exit::Partial) {
+            break replayed;
+        }
+        progress.show(done, &format!("seed {seed}"));
+        scenario = scenario_of(options, Some(seed.wrapping_add(1)))?;
+    };
+    progress.clear();
+    options.files.write(&scenario, &replayed)?;
+    let repeated = report::number(replayed.run.exercised.count("node.real steps repeated"));
+    let remark = format!(
+        "{} real processes; {repeated} of their steps were repeated with the same effects\n",
+        scenario.plan.nodes
+    );
+    let is_violated = options.exit(&scenario, &replayed) == Exit::Bad;
+    let series = runs.map(|_| series(scenario.plan.seed, done, &inconclusive, is_violated));
+    let exit = options.judge(&scenario, &replayed, ("live", &remark), series)?;
+    Ok(if exit == Exit::Fine && !inconclusive.is_empty() { Exit::Partial } else { exit })
+}
+
+/// The summary of `runs` runs that end with the seed `last`, as text and as JSON.
+fn series(last: u64, runs: u64, inconclusive: &[String], is_violated: bool) -> (String, serde_json::Value) {
+    let (first, repeat) = (last.wrapping_sub(runs - 1), repeating(std::env::args_os(), last));
+    let verdict = if is_violated { "the last one violates a property" } else { "no violation" };
+    let mut text = match runs {
+        1 => format!("\n1 run, seed {last}: {}\n", if is_violated { "a violation" } else { verdict }),
+        _ => format!("\n{} runs, seeds {first} to {last}: {verdict}\n", report::number(runs)),
+    };
+    if !inconclusive.is_empty() {
+        text += &report::fold(&format!("? inconclusive seeds: {}", inconclusive.join(", ")), 2);
+    }
+    if is_violated {
+        text += &format!("Repeat it with the same plan; the real timing may differ:\n  {repeat}\n");
+    }
+    let json = serde_json::json!({
+        "runs": runs, "first_seed": first.to_string(), "inconclusive_seeds": inconclusive, "repeat": repeat,
+    });
+    (text, json)
+}
+
+/// The command line with `--seed` in place of `--runs`.
+fn repeating(arguments: impl Iterator<Item = std::ffi::OsString>, seed: u64) -> String {
+    let mut words = arguments.skip(1).map(|word| word.to_string_lossy().into_owned());
+    let mut kept = vec!["synod".to_owned()];
+    while let Some(word) = words.next() {
+        match word.split_once('=') {
+            None if word == "--runs" || word == "--seed" => drop(words.next()),
+            Some(("--runs" | "--seed", _)) => {}
+            _ => kept.push(quoted(&word)),
+        }
+    }
+    format!("{} --seed {seed}", kept.join(" "))
+}
+
+fn announce(Scenario { entry, plan, .. }: &Scenario, slowdown: f64) {
     if let Some(warning) = live::warning(entry.needs()) {
         note!("Warning: {warning}");
     }
@@ -71,6 +140,11 @@ pub fn run(Arguments { run: options, slowdown }: &Arguments) -> Result<Exit, Fai
         String::new()
     };
     note!("With --slowdown {slowdown}, {} processes run for {seconds:.0} s{then}", plan.nodes);
+}
+
+/// Makes one run, and writes its trace.
+fn live_run(options: &RunOptions, scenario: &Scenario, slowdown: f64) -> Result<Replayed, Failure> {
+    let Scenario { entry, settings, plan, .. } = scenario;
     let host = Processes::new(&["lab", "guest"], scenario.to_string())
         .map_err(|error| Failure::internal(format!("cannot prepare the processes: {error}")))?;
     let diagram = options.out.diagram(options.lines);
@@ -90,17 +164,11 @@ pub fn run(Arguments { run: options, slowdown }: &Arguments) -> Result<Exit, Fai
     if let Some(found) = replayed.run.found.as_ref().filter(|found| found.violation.property == HOST_FAILED) {
         return Err(Failure::internal(found.violation.sentence.clone()));
     }
-    options.files.write(&scenario, &replayed)?;
-    let repeated = report::number(replayed.run.exercised.count("node.real steps repeated"));
-    let remark = format!(
-        "{} real processes; {repeated} of their steps were repeated with the same effects\n",
-        plan.nodes
-    );
-    options.judge(&scenario, &replayed, ("live", &remark))
+    Ok(replayed)
 }
 
-fn scenario(options: &RunOptions) -> Result<Scenario, Failure> {
-    let mut scenario = options.scenario()?;
+fn scenario_of(options: &RunOptions, seed: Option<u64>) -> Result<Scenario, Failure> {
+    let mut scenario = options.scenario_of(seed)?;
     if synod_lab::standalone::of(scenario.entry).is_none() {
         return Err(Failure::usage(
             "the database has a server of its own: `synod dev` runs a real cluster, and `synod check` judges its histories",
@@ -123,7 +191,7 @@ fn scenario(options: &RunOptions) -> Result<Scenario, Failure> {
     if scenario.settings.iter().any(|(name, _)| name == "min") && !scenario.settings.is_given("min") {
         scenario.settings.put("min", "0s").expect("no delay is the least that can be assumed");
     }
-    // There is only one run, so it must be long enough to show liveness.
+    // No longer run follows, so this one must be long enough to show liveness.
     Ok(scenario.continued().unwrap_or(scenario))
 }
 
@@ -156,4 +224,15 @@ pub fn guest() -> Result<Exit, Failure> {
         entry.program(&plan, &settings, launch).ok_or_else(|| live::Error::NoCodec.to_string())
     });
     ran.map(|()| Exit::Fine).map_err(|error| Failure::internal(error.to_string()))
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_command_that_repeats_a_run_has_its_seed_and_no_series() {
+        let words =
+            ["/bin/synod", "lab", "live", "--runs", "9", "raft", "--seed=3", "--fault", "at 1s kill n1"];
+        let repeat = super::repeating(words.into_iter().map(Into::into), 7);
+        assert_eq!(repeat, "synod lab live raft --fault 'at 1s kill n1' --seed 7");
+    }
 }

@@ -96,7 +96,7 @@ pub fn run(arguments: &Arguments) -> Result<Exit, Failure> {
         let saved = scenario.clone().with_result(&replayed.run, replayed.marks.clone());
         output::write("--save", file, &saved.to_string())?;
     }
-    arguments.run.judge(&scenario, &replayed, ("run", ""))
+    arguments.run.judge(&scenario, &replayed, ("run", ""), None)
 }
 
 /// Runs the scenario. A story ends before every request is served, so it cannot show liveness. A
@@ -123,17 +123,23 @@ fn simulate(arguments: &RunOptions, scenario: Scenario) -> Result<(Scenario, Rep
 impl RunOptions {
     /// The scenario that the options describe.
     pub fn scenario(&self) -> Result<Scenario, Failure> {
+        self.scenario_of(None)
+    }
+
+    /// The same, with another seed if one is given.
+    pub fn scenario_of(&self, seed: Option<u64>) -> Result<Scenario, Failure> {
+        let (is_first, seed) = (seed.is_none(), seed.or(self.seed));
         let is_story = !self.drawn && !common::is_file(&self.name);
         let mut scenario = if common::is_file(&self.name) {
             let mut scenario = common::read(Path::new(&self.name))?;
-            if let Some(seed) = self.seed {
+            if let Some(seed) = seed {
                 scenario.plan.seed = seed;
             }
             scenario
         } else {
             let entry = common::entry_of(&self.name)?;
             let settings = self.chosen.settings(entry)?;
-            let seed = self.seed.unwrap_or(1);
+            let seed = seed.unwrap_or(1);
             let plan = if self.drawn { entry.plan(seed, &settings) } else { entry.story(seed, &settings) };
             Scenario::new(entry, settings, plan)
         };
@@ -146,7 +152,7 @@ impl RunOptions {
         }
         if !self.faults.is_empty() {
             scenario.add_faults(&self.faults, is_story);
-            if let Some(late) = scenario.late_fault() {
+            if let Some(late) = scenario.late_fault().filter(|_| is_first) {
                 note!("Note: {late}");
             }
         }
@@ -154,18 +160,24 @@ impl RunOptions {
     }
 
     /// Prints the diagram and the verdicts, under a head with the command's name and a remark.
+    /// If the run ends a series, that is told last, as text or as the JSON field `series`.
     pub fn judge(
         &self,
         scenario: &Scenario,
         replayed: &Replayed,
         (verb, remark): (&str, &str),
+        series: Option<(String, serde_json::Value)>,
     ) -> Result<Exit, Failure> {
         let run = &replayed.run;
         // Many drawn faults have no effect, which matters only if the user has asked for them.
         let is_written = |fault: &&Fault| common::is_file(&self.name) || self.faults.contains(fault);
         let idle: Vec<&Fault> = scenario.idle_faults(run).filter(is_written).collect();
         if self.json {
-            output::print_json(&document(scenario, replayed))?;
+            let mut document = document(scenario, replayed);
+            if let Some((_, series)) = series {
+                document["series"] = series;
+            }
+            output::print_json(&document)?;
         } else {
             let mut text = report::run::head(scenario, run, verb) + remark;
             text += &format!("\n{}{}", replayed.picture, report::entry::notation(scenario.entry));
@@ -176,12 +188,13 @@ impl RunOptions {
             if !replayed.same {
                 text += "\n✗ the repeated run differs: the mechanism is not deterministic\n";
             }
+            text.extend(series.map(|(told, _)| told));
             self.out.print(&text)?;
         }
         Ok(self.exit(scenario, replayed))
     }
 
-    fn exit(&self, scenario: &Scenario, replayed: &Replayed) -> Exit {
+    pub fn exit(&self, scenario: &Scenario, replayed: &Replayed) -> Exit {
         let run = &replayed.run;
         match &run.found {
             _ if !replayed.same => Exit::Internal,
