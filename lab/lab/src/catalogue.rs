@@ -26,6 +26,7 @@ pub static ENTRIES: &[&dyn Entry] = &[
     &consensus::paxos::SingleDecree,
     &consensus::multi_paxos::MultiPaxosEntry,
     &consensus::raft::PlainRaft,
+    &consensus::guard::GuardEntry,
     &mutex::central::Central,
     &mutex::lamport::Lamport,
     &mutex::token_ring::TokenRing,

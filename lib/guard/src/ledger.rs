@@ -46,7 +46,7 @@ pub(crate) struct Sighting {
     pub disk: u64,
     pub generation: u64,
     /// The number of lives before this one.
-    earlier: u64,
+    pub earlier: u64,
     pub life: u64,
     pub records: u64,
 }
@@ -100,9 +100,8 @@ impl Identity {
         Some(Sighting { disk: self.disk, generation: self.generation, earlier, life, records })
     }
 
-    /// Only a flaw depends on `is_empty`.
-    pub(crate) fn fit(&self, seen: &Sighting, flaws: Flaws, is_empty: bool) -> Fit {
-        let is_trusted = if is_empty { flaws.empty_disk_votes } else { flaws.foreign_disk_votes };
+    /// Only a flaw makes another disk `is_trusted`.
+    pub(crate) fn fit(&self, seen: &Sighting, flaws: Flaws, is_trusted: bool) -> Fit {
         match self.generation.cmp(&seen.generation) {
             core::cmp::Ordering::Greater => Fit::Continues,
             core::cmp::Ordering::Less if flaws.replaced_node_returns => Fit::Continues,

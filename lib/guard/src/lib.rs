@@ -228,8 +228,10 @@ impl Guard {
             return self.conflict(peer, Conflict::Members(list.clone()));
         }
         let seen = peers.get(&peer);
-        let mine = receiver.map_or(Fit::Continues, |seen| own.fit(&seen, flaws, *is_new));
-        let theirs = seen.map_or(Fit::Continues, |seen| sender.fit(seen, flaws, sighting.records == 0));
+        let trusts_own = if *is_new { flaws.empty_disk_votes } else { flaws.foreign_disk_votes };
+        let trusts_theirs = flaws.foreign_disk_votes || (flaws.empty_disk_votes && sighting.earlier == 0);
+        let mine = receiver.map_or(Fit::Continues, |seen| own.fit(&seen, flaws, trusts_own));
+        let theirs = seen.map_or(Fit::Continues, |seen| sender.fit(seen, flaws, trusts_theirs));
         // All disks of a younger group have higher generations, so that alone proves nothing.
         let is_known = seen.map_or(peers.is_empty(), |seen| seen.disk == sighting.disk);
         match (mine, theirs) {

@@ -14,6 +14,7 @@ const POINTS: &[(&str, &[&str])] = &[
     ("lai-yang", &["money 100, colour 0", "announcement", "part"]),
     ("paxos", &["prepare", "promise", "accepted", "chosen"]),
     ("multi-paxos", &["prepare", "promise", "accepted"]),
+    ("guard", &["welcome", "chosen 1", "n2 killed", " S"]),
     ("central", &["request", "grant", "release"]),
     ("lamport-mutex", &["request", "acknowledge", "entered", "release"]),
     ("token-ring", &["token", "entered", "leave"]),
@@ -37,6 +38,7 @@ const POINTS: &[(&str, &[&str])] = &[
 /// The events that must occur in a story. The diagram shows them if the row has room.
 const EVENTS: &[(&str, &str)] = &[
     ("lai-yang", "1 in transit"),
+    ("guard", "stops, it"),
     ("phi-accrual", "has n3 at phi 8"),
     ("swim", "considers n3 failed"),
     ("cristian", "sets clock by"),

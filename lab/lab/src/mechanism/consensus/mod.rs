@@ -3,6 +3,7 @@
 pub mod ben_or;
 mod binary;
 pub mod flp;
+pub(crate) mod guard;
 mod log_clients;
 mod log_measure;
 pub mod multi_paxos;
