@@ -29,6 +29,10 @@ const OWN: &[Sentence] = &[
         "reports ignores *",
         "{node} ignores the message, because it has not met this life of {from}.",
     ),
+    Sentence::new(
+        "sends chosen {value} & not reports learns *",
+        "{node} knows that {value} is chosen, and says so.",
+    ),
     Sentence::new("timer greet", "{node} greets the peers that have not admitted it yet."),
     Sentence::new("sends welcome", "{node} has saved what it has seen, and admits {to}."),
 ];
