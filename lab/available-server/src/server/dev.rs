@@ -83,6 +83,7 @@ async fn serve(arguments: &Arguments, data: &Path, members: &mut Vec<Member>) ->
             data: directory(index),
             listen: port_after(arguments.listen, 2 * index)?,
             peer_listen: port_after(arguments.listen, 2 * index + 1)?,
+            advertise: None,
             node: Some(node),
             replicas: None,
             join: first

@@ -190,6 +190,9 @@ impl Member {
         self.stop.send_replace(());
         self.http.await.map_err(|panic| Failure::internal(panic.to_string()))?;
         let service = Arc::into_inner(self.service).expect("all connections have ended");
+        if let Some(refusal) = service.node.refusal() {
+            return Err(self.directory.unusable(format!("{} cannot serve: {refusal}", self.id)));
+        }
         service.node.stop().map_err(failure)
     }
 }
@@ -216,6 +219,9 @@ fn runtime(
     }
     let mut run =
         synod_run::Config::new(&identity.group, id).listen(settings.peer_listen).data(directory.log());
+    // Read repair and anti-entropy mend an empty or old disk, so such a node need not be refused.
+    run =
+        settings.advertise.iter().fold(run.takes_over().version(1, 0), |run, address| run.advertise(address));
     run =
         seeds.iter().filter(|seed| seed.id() != id).fold(run, |run, seed| run.seed(seed.id(), seed.address));
     run = settings.peers.iter().fold(run, |run, (peer, address)| run.peer(*peer, *address));

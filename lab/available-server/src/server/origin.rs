@@ -10,7 +10,8 @@ use std::time::{Duration, Instant, SystemTime};
 use synod_available::Config;
 use synod_cli_support::{Exit, Failure, note};
 use synod_machine::NodeId;
-use tokio::net::UdpSocket;
+use tokio::io::AsyncReadExt;
+use tokio::net::{TcpListener, UdpSocket};
 use tokio::time::{sleep, timeout};
 
 use super::directory::{Directory, Identity};
@@ -120,7 +121,24 @@ async fn listen_for_peers(address: SocketAddr) -> Result<(), Failure> {
     let Some(socket) = UdpSocket::bind(address).await.ok().filter(|_| address.port() != 0) else {
         return Ok(());
     };
-    let Ok(Ok((_, caller))) = timeout(LISTEN, socket.recv_from(&mut [0; 1])).await else { return Ok(()) };
+    // A member that has restarted since it last met this node calls it on a stream.
+    let Ok(listener) = TcpListener::bind(address).await else { return Ok(()) };
+    let (mut byte, mut stream) = ([0; 1], [0; 4]);
+    let call = async {
+        tokio::select! {
+            Ok((_, caller)) = socket.recv_from(&mut byte) => caller,
+            caller = async {
+                // A probe of the port sends nothing, and a frame's length begins with zeros.
+                loop {
+                    let Ok((mut connection, caller)) = listener.accept().await else { continue };
+                    if connection.read_exact(&mut stream).await.is_ok() && stream[..3] == [0; 3] {
+                        break caller;
+                    }
+                }
+            } => caller,
+        }
+    };
+    let Ok(caller) = timeout(LISTEN, call).await else { return Ok(()) };
     Err(Failure::usage(format!(
         "the directory is empty, but {caller} calls this node as a member of an existing group. Check that its \
          disk is mounted. If that is lost, start it with its old --id and with --join and the address of a \

@@ -105,7 +105,7 @@ impl Service {
             group: self.group.clone(),
             secret_check: self.signer.check(),
             node: status.node.0,
-            peer_address: self.node.address(),
+            peer_address: self.node.advertised_address(),
             stage: Stage::of(status.stage),
             replicas: status.replicas,
             members: status.members.iter().map(member).collect(),

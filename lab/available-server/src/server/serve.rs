@@ -38,6 +38,10 @@ pub struct Arguments {
     /// Address for the other nodes, UDP and TCP [default: the port after that of --listen]
     #[arg(long, value_name = "ADDRESS")]
     peer_listen: Option<SocketAddr>,
+    /// Where the other nodes reach that port, as behind a mapped one [default: the source of its
+    /// packets]
+    #[arg(long, value_name = "HOST:PORT", value_parser = parse_address)]
+    advertise: Option<String>,
     /// HTTP addresses of members, separated by commas. They are asked again while members are
     /// missing. Without any, a node with an empty directory founds a group
     #[arg(long, value_name = "HOST:PORT", value_parser = parse_address, value_delimiter = ',')]
@@ -67,6 +71,7 @@ pub async fn run(arguments: Arguments) -> Result<Exit, Failure> {
         secret: arguments.secret.read()?,
         data: arguments.data,
         listen: arguments.listen,
+        advertise: arguments.advertise,
         node: arguments.id,
         replicas: arguments.replicas,
         join: arguments.join.iter().map(|seed| arguments.access.target(seed)).collect::<Result<_, _>>()?,

@@ -13,6 +13,7 @@ pub struct Settings {
     pub data: PathBuf,
     pub listen: SocketAddr,
     pub peer_listen: SocketAddr,
+    pub advertise: Option<String>,
     pub node: Option<NodeId>,
     pub replicas: Option<u8>,
     pub join: Vec<Target>,

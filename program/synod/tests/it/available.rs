@@ -215,6 +215,27 @@ fn the_first_node_is_replaced_at_another_address() {
     wait_until(|| get(&machine, 3, "/replica/before").body == "1");
 }
 
+// Guarantee (available store): A replaced node that returns stops, and one on an older copy of its
+// disk catches up.
+#[test]
+fn a_replaced_node_stops_and_an_old_copy_catches_up() {
+    let machine = Machine::new();
+    let _first = serve(&machine, 1, "--id n1");
+    drop(serve(&machine, 2, &format!("--id n2 {JOIN}")));
+    machine.ok("mv n2 replaced");
+    drop(serve(&machine, 2, &format!("--id n2 {JOIN}")));
+    machine.ok("cp -R n2 copy");
+    let second = serve(&machine, 2, JOIN);
+    assert_eq!(put(&machine, 2, "/kv/later?w=2", "1"), 204);
+    drop(second);
+    machine.ok("rm -r n2; mv copy n2; mv replaced n3");
+    let mut second = serve(&machine, 2, JOIN);
+    second.wait_for_words("an old copy");
+    assert_eq!(machine.start(&serve_command(3, JOIN)).wait(), Some(64));
+    machine.fails(&serve_command(3, ""), 64, "another node has replaced it");
+    wait_until(|| get(&machine, 2, "/replica/later").body == "1");
+}
+
 // Guarantee (available store): A founder that has lost its disk founds no second group while its
 // peers run. If they start after it, they keep their data, and it stops for good.
 #[test]
