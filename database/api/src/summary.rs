@@ -52,6 +52,9 @@ pub struct FullSummaryResponse {
     /// The age of the oldest continuous backup, if there is one.
     #[prost(double, optional, tag = "1006")]
     pub backup_age_seconds: Option<f64>,
+    /// The time of its system's clock while it answered, in nanoseconds since 1970.
+    #[prost(fixed64, optional, tag = "1007")]
+    pub clock_nanoseconds: Option<u64>,
 }
 
 /// A continuous backup that is older than this is in trouble.

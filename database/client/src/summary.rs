@@ -1,5 +1,7 @@
 //! Asks a member for its status and its list of members, in a way that needs no user.
 
+use std::time::{Duration, Instant, SystemTime};
+
 use synod_api::etcdserverpb::{FullStatusResponse, MemberListRequest, MemberListResponse, StatusRequest};
 use synod_api::observers::{ListRequest, ListResponse};
 use synod_api::summary::{FullSummaryClient, FullSummaryResponse, Link, Outlook, Release, SummaryRequest};
@@ -7,6 +9,7 @@ use synod_cli_support::Failure;
 use tonic::{Response, Status};
 
 use super::{Channel, Client, Repeat, cluster, maintenance, observers};
+use crate::clock::ClockOffset;
 use crate::errors::{NOT_JOINED, PERMISSION_DENIED, USER_EMPTY};
 
 /// What one member says.
@@ -24,11 +27,14 @@ pub struct Summary {
     pub(crate) outlook: Option<Outlook>,
     pub(crate) warnings: Vec<String>,
     pub(crate) backup_age_seconds: Option<f64>,
+    /// `None` for etcd and earlier versions.
+    pub(crate) clock: Option<ClockOffset>,
 }
 
 impl Summary {
     /// Asks in one request, and in two more if the server has no summaries.
     pub async fn ask(channel: Channel) -> Result<Response<Summary>, Status> {
+        let (began, asked) = (Instant::now(), SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default());
         let response = FullSummaryClient::new(channel.clone()).summary(SummaryRequest::WANTED).await?;
         if let FullSummaryResponse {
             status: Some(status),
@@ -38,9 +44,11 @@ impl Summary {
             outlook,
             warnings,
             backup_age_seconds,
+            clock_nanoseconds,
             ..
         } = response.into_inner()
         {
+            let told = clock_nanoseconds.map(Duration::from_nanos);
             return Ok(Response::new(Summary {
                 status,
                 list: Ok(list),
@@ -49,6 +57,7 @@ impl Summary {
                 outlook,
                 warnings,
                 backup_age_seconds,
+                clock: told.map(|told| ClockOffset::of(asked, began.elapsed(), told)),
             }));
         }
         // etcd and earlier versions have no summary.
@@ -64,6 +73,7 @@ impl Summary {
             outlook: None,
             warnings: Vec::new(),
             backup_age_seconds: None,
+            clock: None,
         }))
     }
 

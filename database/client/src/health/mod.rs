@@ -14,6 +14,7 @@ use synod_api::summary::{BACKUP_AGE_MAX, Release};
 use synod_cli_support::{Exit, size};
 
 use crate::Summary;
+use crate::clock::ClockOffset;
 use crate::errors::NO_LEADER;
 use crate::json::{self, Object};
 use crate::table::Table;
@@ -68,6 +69,8 @@ pub struct Report {
     pub(crate) links: Links,
     /// By id, for the members that report one.
     releases: BTreeMap<u64, Release>,
+    /// By id, for the members that tell their time.
+    clocks: BTreeMap<u64, ClockOffset>,
     outlooks: Outlooks,
     /// Sentences about troubles that cost no vote, each with a space before it.
     warnings: String,
@@ -108,6 +111,7 @@ impl Report {
             views: Views::default(),
             links: Links::default(),
             releases: BTreeMap::new(),
+            clocks: BTreeMap::new(),
             outlooks: Outlooks::default(),
             warnings: String::new(),
             backup_age: None,
@@ -130,6 +134,7 @@ impl Report {
                 report.warnings.extend(summary.warnings.iter().map(|it| format!(" {} {it}.", name(&member))));
                 report.outlooks.0.extend(summary.outlook.clone().map(|outlook| (member.id, outlook)));
                 report.releases.extend(summary.release.clone().map(|release| (member.id, release)));
+                report.clocks.extend(summary.clock.map(|clock| (member.id, clock)));
             }
             report.members.push(MemberStatus { member, answer: answer.map(|summary| summary.status) });
         }
@@ -446,17 +451,18 @@ impl Report {
                     status.version.clone(),
                     release.map_or("-".into(), |release| release.version.clone()),
                     release.map_or("-".into(), |release| release.format_level.to_string()),
+                    self.clocks.get(&member.member.id).map_or("-".into(), ClockOffset::to_string),
                     status.errors.join(", "),
                 ]),
                 Err(reason) => {
-                    row.extend(std::iter::repeat_n("-".to_owned(), 7));
+                    row.extend(std::iter::repeat_n("-".to_owned(), 8));
                     let kind = if self.is_observer(member) { "an observer; " } else { "" };
                     row.push(format!("{kind}{reason}"));
                 }
             }
             row
         };
-        let headings = "member,role,endpoint,term,applied,behind,size,version,synod,level,note";
+        let headings = "member,role,endpoint,term,applied,behind,size,version,synod,level,clock,note";
         Table::new(headings, self.members.iter().map(row))
     }
 
@@ -469,6 +475,7 @@ impl Report {
             .text("role", self.role(member));
         // A member that does not answer has no role.
         let fields = if self.is_observer(member) { fields.raw("observer", "true") } else { fields };
+        let clock = self.clocks.get(&member.member.id);
         let fields = match &member.answer {
             Err(reason) => fields.text("reason", reason),
             Ok(status) => fields
@@ -479,6 +486,8 @@ impl Report {
                 .number_always("size_bytes", status.db_size)
                 .text("version", &status.version)
                 .raw("errors", &strings(&status.errors))
+                .object("clock_offset_seconds", clock.map(|clock| format!("{:.9}", clock.seconds)))
+                .object("clock_error_seconds", clock.map(|clock| format!("{:.9}", clock.error_seconds)))
                 .object("links", self.links.to_json(member.member.id)),
         };
         match self.releases.get(&member.member.id) {

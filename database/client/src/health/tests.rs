@@ -204,6 +204,7 @@ fn of_views(views: [(u64, u64, u64, &[u64]); 3]) -> Report {
                 list,
                 links: Vec::new(),
                 release: None,
+                clock: None,
                 outlook: None,
                 warnings: Vec::new(),
                 backup_age_seconds: None,
@@ -259,16 +260,16 @@ fn unreachable_members_stay_in_the_table() {
         "\
 Degraded: 2 of 3 members answer, n1 leads; no more member may fail.
 
-MEMBER  ROLE       ENDPOINT              TERM  APPLIED  BEHIND  SIZE   VERSION  SYNOD  LEVEL  NOTE
-n1      leader     http://10.0.0.1:2379  2     39       0       20 kB  3.5.16   -      -
-n2      follower   http://10.0.0.2:2379  2     38       1       20 kB  3.5.16   -      -
-n3      no answer  http://10.0.0.3:2379  -     -        -       -      -        -      -      Connection refused
+MEMBER  ROLE       ENDPOINT              TERM  APPLIED  BEHIND  SIZE   VERSION  SYNOD  LEVEL  CLOCK  NOTE
+n1      leader     http://10.0.0.1:2379  2     39       0       20 kB  3.5.16   -      -      -
+n2      follower   http://10.0.0.2:2379  2     38       1       20 kB  3.5.16   -      -      -
+n3      no answer  http://10.0.0.3:2379  -     -        -       -      -        -      -      -      Connection refused
 "
     );
 }
 
 #[test]
-fn a_release_is_shown_for_the_members_that_report_one() {
+fn a_release_and_a_clock_are_shown_for_the_members_that_report_them() {
     let mut release = Release::default();
     (release.version, release.format_level) = ("0.1.3".into(), 9);
     let answer = |(id, release)| {
@@ -280,6 +281,7 @@ fn a_release_is_shown_for_the_members_that_report_one() {
                 list,
                 links: Vec::new(),
                 release,
+                clock: (id == 1).then_some(ClockOffset { seconds: -0.01234, error_seconds: 0.00029 }),
                 outlook: None,
                 warnings: Vec::new(),
                 backup_age_seconds: None,
@@ -292,13 +294,14 @@ fn a_release_is_shown_for_the_members_that_report_one() {
     assert_eq!(
         String::from_utf8(out).expect("text"),
         "\
-MEMBER  ROLE      ENDPOINT              TERM  APPLIED  BEHIND  SIZE   VERSION  SYNOD  LEVEL  NOTE
-n1      leader    http://10.0.0.1:2379  2     39       0       20 kB  3.5.16   0.1.3  9
-n2      follower  http://10.0.0.2:2379  2     38       1       20 kB  3.5.16   -      -
+MEMBER  ROLE      ENDPOINT              TERM  APPLIED  BEHIND  SIZE   VERSION  SYNOD  LEVEL  CLOCK          NOTE
+n1      leader    http://10.0.0.1:2379  2     39       0       20 kB  3.5.16   0.1.3  9      -12.3 ±0.4 ms
+n2      follower  http://10.0.0.2:2379  2     38       1       20 kB  3.5.16   -      -      -
 "
     );
     let json = report.to_json();
-    assert!(json.contains(r#""errors":[],"synod_version":"0.1.3","format_level":9},{"id":"2""#), "{json}");
+    assert!(json.contains(r#""clock_offset_seconds":-0.012340000,"clock_error_seconds":0.000290000,"#));
+    assert!(json.contains(r#""synod_version":"0.1.3","format_level":9},{"id":"2""#), "{json}");
     assert!(json.ends_with(r#""version":"3.5.16","errors":[]}]}"#), "{json}");
 }
 

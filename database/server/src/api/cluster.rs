@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use synod_database::{Level, PEER_URLS_MAX};
 use synod_datadir::peer_url;
@@ -65,6 +66,8 @@ impl<B: MemberApi> ClusterService<B> {
             .extend(self.0.backend.account().and_then(|it| it.audit_trouble()).map(str::to_owned));
         let age = self.0.backend.backups().and_then(|backups| backups.oldest_age());
         summary.backup_age_seconds = age.map(|age| age.as_secs_f64());
+        let clock = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+        summary.clock_nanoseconds = clock.as_nanos().try_into().ok();
         let release = summary.release.get_or_insert_default();
         super::VERSION.clone_into(&mut release.version);
         release.format_level = Level::NEWEST.0.into();

@@ -246,4 +246,8 @@ fn the_program_and_its_member_name_the_same_release() {
     assert!(row.starts_with(&format!("| {version} | {level} |")), "the manual has another level: {row}");
     let status = machine.ok("synod status --json");
     assert!(status.contains(&format!(r#""synod_version":"{version}","format_level":{level}"#)), "{status}");
+    // The member has this host's clock, so the true offset is zero.
+    let status: serde_json::Value = serde_json::from_str(&status).unwrap();
+    let clock = |name: &str| status["members"][0][name].as_f64().unwrap();
+    assert!(clock("clock_offset_seconds").abs() <= clock("clock_error_seconds"), "{status}");
 }
