@@ -1,9 +1,9 @@
 //! `synod ntp`: a client and a server for the Network Time Protocol (RFC 5905). This crate only
 //! serves the program `synod`, and offers no API.
 //!
-//! The decisions are those of the laboratory's [NTP machine](synod_protocols::time_sync::ntp).
-//! [`machine`] nests it, and adds what only real packets have. The corrected time is the process's
-//! own: nothing here sets the system's clock.
+//! [`machine`] takes the decisions, with parts of the laboratory's
+//! [NTP](synod_protocols::time_sync::ntp). The corrected time is the process's own: nothing here
+//! sets the system's clock.
 
 mod address;
 pub mod machine;
@@ -13,7 +13,9 @@ mod query;
 mod serve;
 
 use std::path::PathBuf;
+use std::time::Duration;
 
+use synod_cli_support::go_syntax::duration;
 use synod_cli_support::{Exit, Failure, log, note};
 use synod_machine::NodeId;
 use synod_run::Recording;
@@ -53,9 +55,17 @@ struct Common {
     /// The key for every server that names none of its own
     #[arg(long, value_name = "ID", requires = "key_file")]
     key_id: Option<u32>,
+    /// Largest error of a server that still has a vote. Windows servers often state 10s
+    #[arg(long, value_name = "TIME", default_value = "1s", value_parser = error_max)]
+    max_error: Duration,
     /// Record the packets for `synod lab serve`. The file is written at the end
     #[arg(long, value_name = "FILE")]
     trace: Option<PathBuf>,
+}
+
+fn error_max(text: &str) -> Result<Duration, String> {
+    let error = Some(duration::parse(text)?).filter(|error| (1..3_600).contains(&error.as_secs()));
+    error.ok_or_else(|| "expected at least 1s, and less than 1h".to_owned())
 }
 
 impl Common {

@@ -9,16 +9,20 @@ use std::thread;
 use std::time::Duration;
 
 use md5::{Digest as _, Md5};
-use synod_cli_support::Failure;
-use synod_machine::{Action, Input};
+use synod_cli_support::{Failure, note};
+use synod_machine::{Action, Input, RequestId};
 use synod_run::{BlockingDatagrams, Datagram, Datagrams, Recording, Stepper};
 use tokio::sync::Notify;
+use tracing::{info, warn};
 
 use crate::address::{Server, own_address, socket_for};
 use crate::machine::keys::Keys;
 use crate::machine::packet::{Invalid, PACKET_BYTES_MAX, Packet};
 use crate::machine::upstream::Upstream;
-use crate::machine::{CLIENT, Config, Event, Message, Node, server_id, server_index};
+use crate::machine::{CLIENT, Config, Event, Found, Message, Node, server_id, server_index};
+
+/// The pause after a name was not found. It doubles from the first of these to the second.
+const LOOK_UP_PAUSES: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(32)];
 
 /// A node with its sockets. Each socket for clients has a thread, which steps the node itself.
 pub struct Network(Arc<Shared>);
@@ -34,8 +38,8 @@ pub struct State {
     /// The events that the caller has not taken yet.
     pub events: Vec<Event>,
     keys: Keys,
-    /// Each server has a socket on a random port (RFC 9109).
-    servers: Vec<(SocketAddr, Datagrams)>,
+    /// Each server has a socket on a random port (RFC 9109), once it has an address.
+    servers: Vec<Option<(SocketAddr, Datagrams)>>,
     /// The server whose socket was read last.
     turn: usize,
     /// The packets that never reached the machine or the network.
@@ -61,13 +65,24 @@ impl Network {
     ) -> Result<Network, Failure> {
         let failed = |error| Failure::internal(format!("cannot open a socket: {error}"));
         let (mut sockets, mut upstreams) = (Vec::new(), Vec::new());
-        for Server { address, key, .. } in servers {
-            // It is not connected, so that it survives a change of this host's address.
-            sockets.push((*address, socket_for(*address).and_then(Datagrams::new).map_err(failed)?));
-            // All nodes of one host have the same loopback address, and a query is in no loop.
-            let mine = own_address(*address).filter(|mine| !mine.is_loopback() && config.query.is_none());
-            let mac = key.and_then(|key| keys.mac(key));
-            upstreams.push(Upstream::new(mac, reference_id(address.ip()), mine.map(reference_id)));
+        for (index, server) in servers.iter().enumerate() {
+            let mac = server.key.and_then(|key| keys.mac(key));
+            let opened = server.address.and_then(|address| match open(index, address) {
+                Ok((socket, found)) => Some(((address, socket), found)),
+                Err(reason) => {
+                    note!("Note: {reason}");
+                    None
+                }
+            });
+            let (socket, found) = opened.unzip();
+            sockets.push(socket);
+            upstreams.push(match found {
+                // A query is in no loop.
+                Some(Found { id, my_id, .. }) => {
+                    Upstream::new(mac, id, my_id.filter(|_| config.query.is_none()))
+                }
+                None => Upstream::unresolved(mac),
+            });
         }
         let state = State {
             stepper: Stepper::start(Node::new(config, upstreams), wall_error, recording),
@@ -87,6 +102,23 @@ impl Network {
             thread.map_err(|error| Failure::internal(format!("cannot start a thread: {error}")))?;
         }
         Ok(Network(shared))
+    }
+
+    /// Keeps looking for the servers that have no address yet. Each gets a thread, because the
+    /// resolver may take long to give up on a name.
+    pub fn find(&self, servers: &[Server]) -> Result<(), Failure> {
+        for (index, server) in
+            servers.iter().enumerate().filter(|(index, _)| self.state().servers[*index].is_none())
+        {
+            let (shared, server, runtime) =
+                (self.0.clone(), server.clone(), tokio::runtime::Handle::current());
+            let thread = thread::Builder::new().name("synod-resolve".to_owned()).spawn(move || {
+                let _runtime = runtime.enter();
+                shared.find(index, &server);
+            });
+            thread.map_err(|error| Failure::internal(format!("cannot start a thread: {error}")))?;
+        }
+        Ok(())
     }
 
     /// The node. No client is answered while the result lives.
@@ -118,6 +150,23 @@ impl Network {
 impl Shared {
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().expect("expected a node that runs, found one whose thread has panicked")
+    }
+
+    fn find(&self, index: usize, server: &Server) {
+        let ([mut pause, longest], mut told) = (LOOK_UP_PAUSES, String::new());
+        loop {
+            match server.look_up().and_then(|found| self.state().attach(index, server, &found)) {
+                Ok(address) => break info!("{} has the address {address}", server.name),
+                Err(reason) if reason == told => {}
+                Err(reason) => {
+                    warn!("{reason}; going on without it, and trying again");
+                    told = reason;
+                }
+            }
+            thread::sleep(pause);
+            pause = longest.min(2 * pause);
+        }
+        self.changed.notify_one();
     }
 }
 
@@ -160,11 +209,23 @@ impl State {
         written.map_err(|error| Failure::internal(format!("cannot write the trace: {error}")))
     }
 
+    /// Begins to ask a server, at one of the addresses that were found for it.
+    fn attach(&mut self, index: usize, server: &Server, found: &[SocketAddr]) -> Result<SocketAddr, String> {
+        let taken: Vec<_> = self.servers.iter().flatten().map(|(address, _)| *address).collect();
+        let address = server.choose(found, &taken)?;
+        let (socket, command) = open(index, address)?;
+        self.servers[index] = Some((address, socket));
+        self.stepper.step(Input::Command { id: RequestId(0), command });
+        self.carry_out(None);
+        Ok(address)
+    }
+
     fn poll_servers(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let mut buffer = [0; PACKET_BYTES_MAX];
         for _ in 0..self.servers.len() {
             self.turn = (self.turn + 1) % self.servers.len();
-            match self.servers[self.turn].1.poll_receive(cx, &mut buffer) {
+            let Some((_, socket)) = &mut self.servers[self.turn] else { continue };
+            match socket.poll_receive(cx, &mut buffer) {
                 Poll::Ready(Ok(datagram)) => self.receive(Side::Server(self.turn), &datagram, &buffer),
                 Poll::Ready(Err(_)) => self.count_dropped("packets not received"),
                 Poll::Pending => continue,
@@ -181,10 +242,9 @@ impl State {
 
     fn receive(&mut self, side: Side<'_>, datagram: &Datagram, buffer: &[u8]) {
         let is_expected = |packet: &Packet| match side {
-            Side::Server(index) => {
-                let (server, _) = self.servers[index];
+            Side::Server(index) => self.servers[index].as_ref().is_some_and(|(server, _)| {
                 packet.is_answer && (server.ip(), server.port()) == (datagram.from.ip(), datagram.from.port())
-            }
+            }),
             Side::Clients(_) => !packet.is_answer,
         };
         let packet = match Packet::decode(&buffer[..datagram.bytes], &self.keys) {
@@ -220,8 +280,8 @@ impl State {
                             socket.answer(request, &self.out)
                         }
                         None => {
-                            let (address, socket) =
-                                &self.servers[server_index(to).expect("requests go to servers")];
+                            let server = server_index(to).and_then(|index| self.servers[index].as_ref());
+                            let (address, socket) = server.expect("requests go to servers with an address");
                             socket.send(*address, &self.out)
                         }
                     };
@@ -238,6 +298,16 @@ impl State {
     fn count_dropped(&mut self, name: &'static str) {
         *self.dropped.entry(name).or_default() += 1;
     }
+}
+
+/// Opens the socket for a server. It is not connected, so that it survives a change of this host's
+/// address.
+fn open(index: usize, address: SocketAddr) -> Result<(Datagrams, Found), String> {
+    let socket = socket_for(address).and_then(Datagrams::new);
+    let socket = socket.map_err(|error| format!("cannot open a socket for {address}: {error}"))?;
+    // All nodes of one host have the same loopback address.
+    let mine = own_address(address).filter(|mine| !mine.is_loopback());
+    Ok((socket, Found { index, id: reference_id(address.ip()), my_id: mine.map(reference_id) }))
 }
 
 /// How a packet names the server that its sender follows (RFC 5905, section 7.3).

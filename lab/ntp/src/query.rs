@@ -53,8 +53,10 @@ fn short_time(text: &str) -> Result<Duration, String> {
 pub async fn run(arguments: Arguments) -> Result<Exit, Failure> {
     let Arguments { servers, samples, interval, timeout, json, common } = arguments;
     let keys = common.keys()?;
-    let servers = address::servers(&servers, common.key_id, &keys)?;
-    let config = Config { query: Some((samples, interval)), timeout, ..Config::default() };
+    let mut servers = address::servers(&servers, common.key_id, &keys)?;
+    address::resolve(&mut servers, true)?;
+    let error_max = common.max_error;
+    let config = Config { query: Some((samples, interval)), timeout, error_max, ..Config::default() };
     let recording = common.recording("query", &servers)?;
     let network = Network::start(config, (&servers, keys), Vec::new(), Duration::ZERO, recording)?;
     while network.state().stepper.machine().verdict().is_none() {
@@ -137,7 +139,7 @@ impl Report<'_> {
                 format!("is a falseticker: {} {side} the majority", time(apart))
             }
             Status::Undecided => "has no majority".to_owned(),
-            Status::TooFar => "has no vote, because its error is above a second".to_owned(),
+            Status::TooFar => "has no vote, because its error is above --max-error".to_owned(),
         }
     }
 
@@ -166,7 +168,7 @@ impl Report<'_> {
         let row = |(server, result): (&Server, Result<&Opinion, Problem>)| match result {
             Ok(Opinion { candidate, delay, status }) => json!({
                 "server": server.name,
-                "address": server.address.to_string(),
+                "address": server.address.map(|address| address.to_string()),
                 "status": match status {
                     Status::Survivor => "survivor",
                     Status::Outlier => "outlier",
@@ -181,7 +183,7 @@ impl Report<'_> {
             }),
             Err(problem) => json!({
                 "server": server.name,
-                "address": server.address.to_string(),
+                "address": server.address.map(|address| address.to_string()),
                 "status": "no time",
                 "problem": problem.to_string(),
             }),

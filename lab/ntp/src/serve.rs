@@ -1,7 +1,7 @@
 //! `synod ntp serve`: follows other servers or the local clock, and answers clients.
 
 use std::collections::BTreeMap;
-use std::net::{SocketAddr, UdpSocket};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use synod_cli_support::go_syntax::duration;
@@ -50,7 +50,8 @@ pub struct Arguments {
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:1123", value_delimiter = ',')]
     #[arg(value_parser = address::listening)]
     listen: Vec<SocketAddr>,
-    /// Shortest time between two requests to a server: a power of two from 250ms to 256s
+    /// Time between two requests to a server, which grows fourfold while all is calm: a power of
+    /// two from 250ms to 256s
     #[arg(long, value_name = "TIME", default_value = "64s", value_parser = poll)]
     poll: i8,
     /// Answers a second for each address, after a burst of 64; 0 means no limit [default: 8, but no
@@ -80,12 +81,13 @@ pub async fn run(arguments: Arguments) -> Result<Exit, Failure> {
     let Arguments { servers, local_error, listen, poll, rate_limit, require_key, common, .. } = arguments;
 
     let (mut signals, keys) = (Signals::listen()?, common.keys()?);
-    let servers = address::servers(&servers, common.key_id, &keys)?;
-    let mut config = Config { requires_key: require_key, ..Config::default() };
-    (config.ntp.min_poll, config.ntp.max_poll) = (poll, config.ntp.max_poll.min(poll + 2));
+    let mut servers = address::servers(&servers, common.key_id, &keys)?;
+    address::resolve(&mut servers, false)?;
+    let mut config =
+        Config { poll, error_max: common.max_error, requires_key: require_key, ..Config::default() };
     let interval = Duration::from_secs(1).checked_div(rate_limit.unwrap_or(RATE_DEFAULT));
     config.rate_limit = interval.map(|interval| (interval, rate_limit.is_none()));
-    let (sockets, addresses): (Vec<_>, Vec<_>) = listen.iter().map(bind).collect::<Result<_, _>>()?;
+    let (sockets, addresses): (Vec<_>, Vec<_>) = address::listen(&listen)?.into_iter().unzip();
     let recording = common.recording("server", &servers)?;
     let network = Network::start(config, (&servers, keys), sockets, local_error, recording)?;
     log::print(&format!(
@@ -94,6 +96,7 @@ pub async fn run(arguments: Arguments) -> Result<Exit, Failure> {
         if servers.is_empty() { ", from this host's clock" } else { ", as soon as the servers agree" },
         reachable(addresses[0])
     ))?;
+    network.find(&servers)?;
     let mut reports = tokio::time::interval_at(tokio::time::Instant::now() + REPORT_EVERY, REPORT_EVERY);
     reports.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut quiet = 0;
@@ -103,7 +106,7 @@ pub async fn run(arguments: Arguments) -> Result<Exit, Failure> {
             () = signals.next() => break,
             _ = reports.tick() => {
                 quiet += 1;
-                let is_lost = !servers.is_empty() && network.state().stepper.machine().ntp().follows().is_none();
+                let is_lost = !servers.is_empty() && !network.state().stepper.machine().is_following();
                 if is_lost {
                     warn!("too few servers answer and agree; `synod ntp query` shows what each of them says");
                 }
@@ -119,13 +122,6 @@ pub async fn run(arguments: Arguments) -> Result<Exit, Failure> {
     network.state().finish().map(|()| Exit::Fine)
 }
 
-fn bind(address: &SocketAddr) -> Result<(UdpSocket, SocketAddr), Failure> {
-    let bound = UdpSocket::bind(address).and_then(|socket| Ok((socket.local_addr()?, socket)));
-    let failed =
-        |error| Failure::usage(format!("cannot listen on {address}: {error}; choose another with --listen"));
-    bound.map(|(address, socket)| (socket, address)).map_err(failed)
-}
-
 fn reachable(address: SocketAddr) -> String {
     if address.ip().is_unspecified() { format!("localhost:{}", address.port()) } else { address.to_string() }
 }
@@ -137,7 +133,7 @@ fn tell(event: Event, servers: &[Server], network: &Network) {
             info!(
                 "following {}, at stratum {}",
                 name(server),
-                network.state().stepper.machine().ntp().reading().stratum
+                network.state().stepper.machine().reading().stratum
             );
         }
         Event::Clock(ClockEvent::Stepped(offset)) => {
@@ -149,19 +145,23 @@ fn tell(event: Event, servers: &[Server], network: &Network) {
         }
         Event::Clock(ClockEvent::Panicked(offset)) => {
             warn!(
-                "synchronizing anew, because the servers are {} away from the served time",
+                "only one server has a vote, and it is {} away; so large a step needs a second one",
                 time(offset.seconds())
             );
         }
         Event::Server(server, Some(problem)) => warn!("{} {problem}", name(server)),
         Event::Server(server, None) => info!("{} gives the time", name(server)),
+        Event::Outvoted(server, true) => {
+            warn!("{} contradicts other servers, and has no vote until they agree", name(server));
+        }
+        Event::Outvoted(server, false) => info!("{} agrees with the others again", name(server)),
         Event::Leap => info!("synchronizing anew, because a leap second was announced"),
         Event::Jump => warn!("synchronizing anew, because the host was suspended or its clock was set"),
     }
 }
 
 fn report(network: &Network) {
-    let reading = network.state().stepper.machine().ntp().reading();
+    let reading = network.state().stepper.machine().reading();
     let state = match reading.error {
         Some(error) => format!("stratum {}, error at most {}", reading.stratum, time(error.as_secs_f64())),
         None => "not synchronized".to_owned(),

@@ -5,6 +5,7 @@
 mod bench;
 mod kdc;
 mod ntp;
+mod ntp_defaults;
 mod stage;
 mod tickets;
 
@@ -21,6 +22,7 @@ type Check = fn(&Stage) -> anyhow::Result<String>;
 /// Each check returns what it has seen.
 const CHECKS: &[(&str, Check)] = &[
     ("ntp: keys in both directions", ntp::both_directions),
+    ("ntp: the first time by default", ntp_defaults::first_time),
     ("ntp: a falseticker", ntp::falseticker),
     ("ntp: three strata", ntp::strata),
     ("ntp: the bound on the error", ntp::bound),
@@ -32,7 +34,8 @@ const CHECKS: &[(&str, Check)] = &[
     ("database: tickets of synod kdc", tickets::of_synod),
     ("database: tickets of MIT", tickets::of_mit),
 ];
-const BENCHMARKS: &[(&str, Check)] = &[("ntp: CPU time", bench::ntp), ("kdc: CPU time", bench::kdc)];
+const BENCHMARKS: &[(&str, Check)] =
+    &[("ntp: CPU time", bench::ntp), ("kdc: CPU time", bench::kdc), ("ntp: drift", ntp_defaults::drift)];
 
 /// Check NTP against chrony, and Kerberos against MIT's programs
 #[derive(clap::Args)]
@@ -40,7 +43,7 @@ pub struct Services {
     /// The program; built from this tree if it is not named
     #[arg(long, value_name = "PROGRAM")]
     program: Option<PathBuf>,
-    /// Measure the CPU time of both servers beside chronyd and krb5kdc instead
+    /// Measure both servers beside chronyd and krb5kdc instead
     #[arg(long)]
     bench: bool,
     /// Only the checks whose name contains this

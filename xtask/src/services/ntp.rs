@@ -8,7 +8,7 @@ use serde_json::Value;
 use synod_test_cluster::Process;
 use synod_test_support::manual;
 
-use super::stage::{Stage, port, stop, until};
+use super::stage::{Stage, port, stop};
 
 const KEYS: &str = "\
 1 MD5 ASCII:first-secret-of-the-check
@@ -25,17 +25,23 @@ const CHRONYD: &str = "chronyd -x -U -u $(id -un) 'cmdport 0' 'bindcmdaddress /'
 
 /// Starts chronyd as a server, with a clock that is so many seconds ahead.
 pub fn chronyd(stage: &Stage, ahead: f64, source: &str) -> anyhow::Result<(Process, u16)> {
+    let (process, port) = start_chronyd(stage, ahead, &[source.to_owned()])?;
+    stage.eventually(&format!("synod ntp query 127.0.0.1:{port} --samples 1 --timeout 50ms"), "is used")?;
+    Ok((process, port))
+}
+
+/// The same, without waiting until it gives the time.
+pub fn start_chronyd(stage: &Stage, ahead: f64, sources: &[String]) -> anyhow::Result<(Process, u16)> {
     stage.write("keys", KEYS)?;
     let port = port()?;
     // `faketime` itself would leave its child behind when it is killed.
     let shifted = format!("env LD_PRELOAD=$(faketime -f +0 printenv LD_PRELOAD) FAKETIME=+{ahead}s");
     let line = format!(
-        "{} {CHRONYD} -4 -d 'port {port}' 'bindaddress 127.0.0.1' 'allow 127.0.0.1' \"pidfile $PWD/{port}.pid\" '{source}'",
-        if ahead == 0.0 { "" } else { &shifted }
+        "{} {CHRONYD} -4 -d 'port {port}' 'bindaddress 127.0.0.1' 'allow 127.0.0.1' \"pidfile $PWD/{port}.pid\" '{}'",
+        if ahead == 0.0 { "" } else { &shifted },
+        sources.join("' '")
     );
-    let process = stage.start(&format!("chronyd-{port}"), &line, "starting")?;
-    stage.eventually(&format!("synod ntp query 127.0.0.1:{port} --samples 1 --timeout 50ms"), "is used")?;
-    Ok((process, port))
+    Ok((stage.start(&format!("chronyd-{port}"), &line, "starting")?, port))
 }
 
 pub fn serve(stage: &Stage, arguments: &str) -> anyhow::Result<(Process, u16)> {
@@ -123,11 +129,6 @@ pub fn strata(stage: &Stage) -> anyhow::Result<String> {
         chronyd(stage, 0.0, &format!("server 127.0.0.1 port {first} minpoll -4 maxpoll -4"))?;
     let (_third, third) = serve(stage, &format!("127.0.0.1:{second} --poll 250ms"))?;
     stage.eventually(&format!("synod ntp query 127.0.0.1:{third} --samples 1"), "is used")?;
-    // The empty stages of a young server's filter count as dispersion.
-    until("a full filter at the third stratum", || {
-        let found = query(stage, &format!("127.0.0.1:{third} --samples 1"))?;
-        Ok(number(&found["servers"][0]["root_dispersion"]) < 0.04)
-    })?;
     let found =
         query(stage, &format!("127.0.0.1:{first} 127.0.0.1:{second} 127.0.0.1:{third} --interval 10ms"))?;
     let mut distances = Vec::new();

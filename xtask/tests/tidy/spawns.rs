@@ -31,7 +31,7 @@ const PRINTS: &[&str] = &["print!", "println!", "eprint!", "eprintln!"];
 
 /// A file, the number of its calls of [`SPAWNS`], and what follows from a panic.
 const KNOWN: &[(&str, usize, &str)] = &[
-    ("lab/ntp/src/network.rs", 1, "the server ends"),
+    ("lab/ntp/src/network.rs", 2, "the server ends, or goes on without the name that was looked up"),
     ("lib/transport/src/greeting.rs", 1, "the peer is refused, and dials again"),
     ("lib/transport/src/shared.rs", 1, "the transport fails, and with it the member"),
     ("database/server/src/engine/handle/backups.rs", 1, "the request fails"),

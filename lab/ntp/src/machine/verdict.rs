@@ -1,17 +1,13 @@
 //! The verdict of a query: which servers agree, and what they say of this host's clock.
 //!
-//! The clock filter counts a missing sample as an error of 16 s, which suits a server that will soon
-//! have eight. A query has fewer, so its intervals rest on each server's best sample alone.
+//! A query is too short to show a drift, so its intervals rest on each server's best sample alone.
 
 use synod_protocols::time_sync::ntp::selection::{Candidate, cluster, combine, correctness, overlapping};
-use synod_protocols::time_sync::ntp::{Ntp, Timestamp};
+use synod_protocols::time_sync::ntp::{self, ClockFilter, Oscillator, Timestamp};
 
-use super::server_id;
+use super::estimate::DRIFT_MAX;
 use super::upstream::Upstream;
-
-/// Servers are compared by intervals of at least this half-width in seconds. Otherwise correct
-/// servers on a fast network would outvote each other over microseconds.
-const DISTANCE_MIN: f64 = 0.001;
+use super::{DISTANCE_MIN, server_id};
 
 /// The result of a query. Times are in seconds, and an offset is positive if this host is behind.
 #[derive(Clone, Debug, PartialEq)]
@@ -49,15 +45,21 @@ pub enum Status {
 }
 
 impl Verdict {
-    /// Judges the samples so far. `wall` is the system's time at the last step of `ntp`.
-    pub(super) fn of(ntp: &Ntp, servers: &[Upstream], wall: Timestamp) -> Verdict {
-        let (config, hardware) = (ntp.config(), ntp.reading().time);
-        let distance_max = config.distance_max.as_secs_f64();
+    /// Judges the samples so far. `wall` is the system's time at the hardware time `hardware`.
+    pub(super) fn of(
+        servers: &[Upstream],
+        hardware: Timestamp,
+        wall: Timestamp,
+        distance_max: f64,
+    ) -> Verdict {
+        let (config, quartz) = (ntp::Config::default(), Oscillator { frequency: 0.0, phi: DRIFT_MAX });
         let opinion = |(index, server): (usize, &Upstream)| {
             let (node, last) = (server_id(index), server.last?);
-            let best = ntp.associations()[&node].filtered()?;
+            let mut filter = ClockFilter::default();
+            server.history.samples().iter().for_each(|sample| filter.add(*sample));
+            let best = filter.output(hardware, quartz, &config)?;
             let readings = 2_f64.powi(last.precision.clamp(-32, 0).into()) + 2.0 * config.resolution();
-            let drift = config.phi() * ((hardware - best.at).seconds() + best.delay);
+            let drift = quartz.error((hardware - best.at).seconds() + best.delay);
             let distance = (best.root_delay + best.delay) / 2.0 + best.root_dispersion + readings + drift;
             let offset = (best.offset + (hardware - wall)).seconds();
             let candidate = Candidate { node, stratum: last.stratum, offset, distance, jitter: best.jitter };

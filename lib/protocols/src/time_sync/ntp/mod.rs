@@ -84,7 +84,7 @@
 //! # What is left out
 //!
 //! Symmetric, broadcast and interleaved modes, and setting the hardware clock. The packet format,
-//! keys, kiss codes and leap seconds belong to `synod ntp`, which runs this machine on the wire.
+//! keys, kiss codes and leap seconds belong to `synod ntp`, which shares the selection of servers.
 //!
 //! # Example
 //!

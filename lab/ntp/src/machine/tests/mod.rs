@@ -1,6 +1,8 @@
 //! Nodes on a simulated network, with the rules that only real packets have.
 
-use synod_machine::{Buffer, Mono};
+mod worlds;
+
+use synod_machine::{Buffer, Effect, FirstChoice, Mono, RequestId, Ticket};
 use synod_sim::Delay;
 use synod_sim::manual::Cluster;
 
@@ -8,6 +10,7 @@ use super::keys::Keys;
 use super::verdict::Status;
 use super::*;
 
+const ME: NodeId = NodeId(1);
 const SECOND: Duration = Duration::from_secs(1);
 
 /// Node 1 with `config`, and primary servers whose clocks are so many milliseconds ahead.
@@ -52,14 +55,18 @@ const MIDNIGHT: u64 = 21_000 * 86_400;
 
 /// Lets a node poll its server, whose answer `change` may alter. Returns whether it has asked.
 fn exchange(node: &mut Node, second: u64, change: impl Fn(Packet) -> Packet) -> bool {
-    let Some(request) = step(node, second, Input::Fire(Timer::Poll(server_id(0)))).pop() else {
+    exchange_with(node, server_id(0), second, change)
+}
+
+fn exchange_with(node: &mut Node, from: NodeId, second: u64, change: impl Fn(Packet) -> Packet) -> bool {
+    let Some(request) = step(node, second, Input::Fire(Timer::Poll(from))).pop() else {
         return false;
     };
     let now = Timestamp::since_epoch(Duration::from_secs(MIDNIGHT - 100 + second)).into();
     let (origin, precision) = (request.transmit, -20);
     let answer =
         Packet { is_answer: true, stratum: 1, precision, origin, receive: now, transmit: now, ..request };
-    step(node, second, Input::Receive { from: server_id(0), message: change(answer).into() });
+    step(node, second, Input::Receive { from, message: change(answer).into() });
     true
 }
 
@@ -102,8 +109,8 @@ fn a_server_steps_once_and_then_keeps_its_bound_for_a_day() {
         cluster.run(16 * SECOND, |_| {});
         for _ in 0..24 * 60 {
             let reading = |cluster: &mut Cluster<Node>, node| {
-                cluster.call(node, |node, cx, fx| _ = node.read(cx, fx));
-                cluster.machine(node).unwrap().ntp().reading()
+                cluster.step(node, Input::Fire(Timer::Save));
+                cluster.machine(node).unwrap().reading()
             };
             let (mine, right) = (reading(&mut cluster, ME), reading(&mut cluster, server_id(0)));
             let (off, error) =
@@ -128,9 +135,9 @@ fn answers_of_strangers_give_no_sample_and_silence_no_server() {
         let mut node = started(Upstream::new(keys.mac(1), [0; 4], None));
         exchange(&mut node, 1, forge);
         exchange(&mut node, 3, |answer| forge(Packet { stratum: 0, reference_id: *b"DENY", ..answer }));
-        assert_eq!(node.ntp().associations()[&server_id(0)].filtered(), None);
+        assert_eq!(node.servers[0].history.samples(), []);
         assert!(exchange(&mut node, 5, |answer| answer));
-        assert!(node.ntp().associations()[&server_id(0)].filtered().is_some());
+        assert_eq!(node.servers[0].history.samples().len(), 1);
     }
 }
 
@@ -182,6 +189,72 @@ fn a_leap_second_is_announced_and_no_time_is_served_across_it() {
     assert_eq!((ask(&mut node, 120).leap, ask(&mut node, 120).stratum), (0, 2));
 }
 
+// Guarantee (ntp): Silent servers and falsetickers have no vote on a leap second.
+#[test]
+fn only_servers_that_are_followed_announce_a_leap_second() {
+    let started = |servers| {
+        let mut node = Node::new(Config { poll: 0, ..Config::default() }, vec![Upstream::default(); servers]);
+        step(&mut node, 0, Input::Start { saved: Vec::new() });
+        node
+    };
+    for (dead, live) in [(0, 1), (1, 0)] {
+        let mut node = started(5);
+        for (second, index) in (0..30).flat_map(|second| (0..5).map(move |index| (second, index))) {
+            exchange_with(&mut node, server_id(index), second, |answer| match index {
+                0..3 if second >= 10 => Packet { origin: WireTime(answer.origin.0 ^ 1), ..answer },
+                0..3 => Packet { leap: dead, ..answer },
+                _ => Packet { leap: live, ..answer },
+            });
+            assert!(second != 9 || ask(&mut node, second).leap == dead);
+        }
+        assert_eq!(ask(&mut node, 30).leap, live);
+    }
+    let mut node = started(5);
+    for (second, index) in (0..10).flat_map(|second| (0..5).map(move |index| (second, index))) {
+        exchange_with(&mut node, server_id(index), second, |answer| {
+            let time = WireTime(answer.transmit.0 + (u64::from(index < 2) << 32));
+            Packet { leap: u8::from(index < 3), receive: time, transmit: time, ..answer }
+        });
+    }
+    assert_eq!(ask(&mut node, 10).leap, 0);
+}
+
+#[test]
+fn a_server_with_a_large_error_is_followed_only_with_a_higher_limit() {
+    for (limit, problem, leap) in [(1, Some(Problem::TooFar(10)), LEAP_UNKNOWN), (11, None, 0)] {
+        let mut node = started(Upstream::default());
+        node.config.error_max = limit * SECOND;
+        for second in 0..8 {
+            exchange(&mut node, 2 * second, |answer| Packet { root_dispersion: 10 * SECOND, ..answer });
+        }
+        let answer = ask(&mut node, 16);
+        assert_eq!((node.servers[0].problem, answer.leap), (problem, leap));
+        assert!(problem.is_some() || answer.root_dispersion >= 10 * SECOND);
+    }
+}
+
+// Guarantee (ntp): A name that is not resolved stops neither a server nor a query, and a server
+// asks it once it is.
+#[test]
+fn a_server_without_an_address_is_left_out_until_it_is_found() {
+    for config in [query(), Config::default()] {
+        let mut cluster = network(config.clone(), &[0; 3], &Config::default(), &Upstream::default());
+        let servers = vec![Upstream::default(), Upstream::default(), Upstream::unresolved(None)];
+        cluster.start(ME, Node::new(config.clone(), servers));
+        cluster.run(15 * SECOND, |_| {});
+        assert_eq!(me(&cluster).servers[2].requests, 0);
+        if config.query.is_some() {
+            assert!(me(&cluster).verdict().unwrap().time.is_some());
+            continue;
+        }
+        assert!(me(&cluster).is_following());
+        let command = Found { index: 2, id: [192, 0, 2, 1], my_id: None };
+        cluster.step(ME, Input::Command { id: RequestId(0), command });
+        cluster.run(15 * SECOND, |_| {});
+        assert!(me(&cluster).servers[2].history.is_settled());
+    }
+}
+
 #[test]
 fn months_change_on_their_first_days() {
     let at = |day: u64| month(Timestamp::since_epoch(Duration::from_secs(day * 86_400)));
@@ -192,8 +265,8 @@ fn months_change_on_their_first_days() {
 
 fn ahead_of_servers(cluster: &mut Cluster<Node>) -> Option<Duration> {
     let mut read = |node| {
-        cluster.call(node, |node, cx, fx| _ = node.read(cx, fx));
-        cluster.machine(node).unwrap().ntp().reading()
+        cluster.step(node, Input::Fire(Timer::Save));
+        cluster.machine(node).unwrap().reading()
     };
     let (mine, right) = (read(ME), read(server_id(1)));
     mine.error.map(|_| (mine.time - right.time).magnitude())
