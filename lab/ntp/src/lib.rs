@@ -1,7 +1,7 @@
 //! `synod ntp`: a client and a server for the Network Time Protocol (RFC 5905). This crate only
 //! serves the program `synod`, and offers no API.
 //!
-//! [`machine`] takes the decisions, with parts of the laboratory's
+//! [`machine`] makes the decisions, with parts of the laboratory's
 //! [NTP](synod_protocols::time_sync::ntp). The corrected time is the process's own: nothing here
 //! sets the system's clock.
 

@@ -8,7 +8,7 @@ pub const PICTURES: &[Picture] = &[Picture::marks("The exchanges")
 
 pub const SENTENCES: &[Sentence] = &[
     Sentence::turning("reports follows *", "{node} has chosen a server, and has stratum {stratum}."),
-    Sentence::turning("reports steps by {by}", "The clock of {node} is far off, so it steps by {by}."),
+    Sentence::turning("reports steps by {by}", "{node} steps its clock by {by}."),
     Sentence::turning("reports a server {news}", "{node} notes that a server {news}."),
     Sentence::new("sends ask", "{node} notes T1, and asks {to} for the time."),
     Sentence::new("sends time {time}", "{node} answers with its time: {time}."),

@@ -152,7 +152,11 @@ fn tell(event: Event, servers: &[Server], network: &Network) {
         Event::Server(server, Some(problem)) => warn!("{} {problem}", name(server)),
         Event::Server(server, None) => info!("{} gives the time", name(server)),
         Event::Outvoted(server, true) => {
-            warn!("{} contradicts other servers, and has no vote until they agree", name(server));
+            warn!(
+                "{} contradicts other servers or the served time, and has no vote until others agree with it; \
+                 if they are gone for good, restart without them",
+                name(server)
+            );
         }
         Event::Outvoted(server, false) => info!("{} agrees with the others again", name(server)),
         Event::Leap => info!("synchronizing anew, because a leap second was announced"),

@@ -121,10 +121,10 @@ pub fn first_time(stage: &Stage) -> anyhow::Result<String> {
             threads.into_iter().map(|thread| thread.join().expect("it returns its errors")).collect()
         });
         let (median, worst) = spread(times?.into_iter());
-        ensure!(name != "Synod" || worst <= FIRST_TIME_MAX.as_secs_f64(), "a start has taken {worst:.1} s");
+        ensure!(name != "Synod" || worst <= FIRST_TIME_MAX.as_secs_f64(), "a start took {worst:.1} s");
         seen.push(format!("{name} {median:.1} s, at worst {worst:.1} s"));
     }
-    Ok(format!("in the median of {STARTS} starts {}", seen.join("; ")))
+    Ok(format!("median of {STARTS} starts: {}", seen.join("; ")))
 }
 
 /// Takes 20 minutes. A second pair of servers loses its two right sources after the first minute.

@@ -21,6 +21,8 @@ use super::{DISTANCE_MIN, server_id};
 pub struct Outcome {
     /// Their places in the list: by stratum, then by error.
     pub agreeing: Vec<usize>,
+    /// Whether one of them has given enough samples to steer a clock by the line.
+    pub is_settled: bool,
     pub line: Estimate,
     /// Where the true time must be, if most of the servers with a vote are right.
     pub bound: Estimate,
@@ -53,22 +55,21 @@ pub fn elect(servers: &mut [Upstream], now: Timestamp, held: Option<Estimate>) -
         // A tie outvotes both sides. Otherwise the side that answers for longer would win.
         voters.iter().for_each(|(index, _)| servers[*index].is_outvoted = !chimers.contains(index));
     }
-    chimers.retain(|index| servers[*index].history.is_settled());
-    if 2 * chimers.len() <= voters.len() {
-        return None;
-    }
+    let (low, high) = correctness(&candidates(&voters))?;
+    // One is enough, because the others may have fallen silent after their first answers.
+    let is_settled = chimers.iter().any(|index| servers[*index].history.is_settled());
     let mut lines = ballots(servers, |it| it.history.line(now));
-    lines.retain(|(index, _)| chimers.contains(index));
+    lines.retain(|(index, _)| chimers.contains(index) && servers[*index].history.is_settled() == is_settled);
     let is_close = |(index, _): &Ballot| close.iter().any(|(other, _)| other == index);
     if lines.iter().any(is_close) {
         lines.retain(is_close);
     }
-    let (line, (low, high)) = (mean(&lines, now), correctness(&candidates(&voters))?);
+    let line = mean(&lines, now);
     let bound = Estimate { offset: low.midpoint(high), error: (high - low) / 2.0, ..line };
     let leaps = || chimers.iter().filter_map(|index| Some(servers[*index].last?.leap));
     let leap = [1, 2].into_iter().find(|leap| 2 * leaps().filter(|it| it == leap).count() > chimers.len());
     chimers.sort_by_key(|index| servers[*index].last.map(|last| last.stratum));
-    Some(Outcome { agreeing: chimers, line, bound, leap: leap.unwrap_or(0) })
+    Some(Outcome { agreeing: chimers, is_settled, line, bound, leap: leap.unwrap_or(0) })
 }
 
 /// The opinions of the servers that give the time at present.

@@ -12,7 +12,7 @@ use super::estimate::{DRIFT_MAX, Estimate};
 const SAMPLES_MAX: usize = 32;
 /// Any two samples are on a line, so they say nothing about the frequency.
 const FITTED_MIN: usize = 3;
-/// A server is not followed before it has given so many samples.
+/// A server's line does not steer the clock before it has given so many samples.
 const SETTLED_SAMPLES: usize = 4;
 /// The RFC's `MAXFREQ`.
 const FREQUENCY_MAX: f64 = 500e-6;

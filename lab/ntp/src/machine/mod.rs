@@ -453,8 +453,13 @@ impl Node {
             }
         }
         let has_outcome = match outcome {
-            Some(outcome) if has_sample => self.follow(&outcome, fx),
-            outcome => outcome.is_some() && self.is_following,
+            Some(outcome) if has_sample && outcome.is_settled => self.follow(&outcome, fx),
+            Some(outcome) if has_sample => {
+                // It is too early to follow a step of the servers, but not to admit the error.
+                self.synchronized.iter_mut().for_each(|it| it.clock.bound = outcome.bound);
+                false
+            }
+            outcome => outcome.is_some_and(|it| it.is_settled) && self.is_following,
         };
         if std::mem::replace(&mut self.is_following, has_outcome) && !has_outcome {
             fx.emit(Event::Clock(ntp::Event::Holdover));

@@ -131,7 +131,7 @@ fn an_outvoted_server_stays_outvoted() {
     }
 }
 
-// Guarantee (ntp): A minority of the servers can keep the clock going, but cannot move it.
+// Guarantee (ntp): A minority of the servers can keep the clock going, but cannot overrule it.
 #[test]
 fn the_last_server_is_followed_only_while_it_agrees_with_the_clock() {
     let mut world = World::new(3, -80, &[0; 3]);
@@ -174,6 +174,31 @@ fn a_step_of_all_servers_is_followed_within_one_interval() {
         (0..servers).for_each(|index| world.shift(index, step));
         let off = world.after(90).unwrap() - Offset::from_nanoseconds(step * 1_000_000);
         assert!(off.magnitude() < MILLISECOND, "{off} after {step} ms of {servers} servers");
+    }
+}
+
+#[test]
+fn a_step_of_the_servers_is_in_the_stated_error_before_it_is_followed() {
+    for servers in [1, 3] {
+        let mut world = World::new(10, 80, &[0; 3][..servers]);
+        world.watch(60);
+        (0..servers).for_each(|index| world.shift(index, 1_000));
+        while world.me().servers.iter().any(|server| server.history.is_settled()) {
+            world.cluster.advance();
+        }
+        let off = (world.after(0).unwrap() - Offset::from_seconds(1.0)).magnitude();
+        assert!(off > SECOND / 2 && Some(off) <= world.read(ME).error, "{servers} servers");
+    }
+}
+
+#[test]
+fn servers_that_fall_silent_after_one_answer_do_not_delay_the_first_time() {
+    for servers in [2, 3] {
+        let mut world = World::new(11, 80, &[0; 3][..servers]);
+        world.after(1);
+        world.silence(1..servers);
+        assert!(world.after(14).is_some(), "{servers} servers");
+        assert!(world.watch(240).iter().all(|off| *off < 3 * MILLISECOND) && world.me().is_following());
     }
 }
 
