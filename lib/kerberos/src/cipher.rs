@@ -53,7 +53,7 @@ pub trait Cipher: Data + Eq {
     type SealedPart: Data + Eq;
     /// The body of a request as it was sent.
     type Signed: Data + Eq;
-    /// A keyed checksum of that.
+    /// A checksum of that.
     type Checksum: Data + Eq;
 
     /// The number of a key's encryption type.
@@ -94,6 +94,11 @@ pub trait Cipher: Data + Eq {
     /// Decrypts the client's time.
     fn open_proof(key: &Self::Key, proof: &Self::SealedProof) -> Option<Duration>;
 
-    /// Whether a checksum was made with this key, for this body.
+    /// Whether [`Cipher::is_signed`] can check this type of checksum with this key.
+    fn knows_checksum(_key: &Self::Key, _checksum: &Self::Checksum) -> bool {
+        true
+    }
+
+    /// Whether a checksum, from an authenticator under this key, was made for this body.
     fn is_signed(key: &Self::Key, checksum: &Self::Checksum, body: &Self::Signed) -> bool;
 }

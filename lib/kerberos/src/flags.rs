@@ -11,6 +11,10 @@ impl Flags {
     pub const FORWARDABLE: Flags = Flags::bit(1);
     /// It is such a ticket, or was issued from one.
     pub const FORWARDED: Flags = Flags::bit(2);
+    /// A ticket for a proxy may be issued from it. This key distribution centre issues none.
+    pub const PROXIABLE: Flags = Flags::bit(3);
+    /// A postdated ticket may be issued from it. This key distribution centre issues none.
+    pub const MAY_POSTDATE: Flags = Flags::bit(5);
     /// It must be validated before it is used.
     pub const INVALID: Flags = Flags::bit(7);
     /// It may be renewed.
@@ -25,6 +29,9 @@ impl Flags {
     pub const RENEWABLE_OK: Flags = Flags::bit(27);
     /// The ticket in the request is to be renewed.
     pub const RENEW: Flags = Flags::bit(30);
+    /// What every login gets if it asks. Java rejects a reply that lacks one of them.
+    pub(crate) const PERMISSIONS: Flags =
+        Flags(Flags::FORWARDABLE.0 | Flags::PROXIABLE.0 | Flags::MAY_POSTDATE.0);
     /// Proxy, postdated, constrained delegation, anonymous, user-to-user and validate.
     pub(crate) const UNSUPPORTED: Flags = Flags(1 << 27 | 1 << 25 | 1 << 17 | 1 << 15 | 1 << 3 | 1);
 

@@ -134,18 +134,22 @@ impl<C: Cipher> Kdc<C> {
                 let server = (server, &self.server(server)?.keys[..]);
                 let (usage, clock) = (Usage::TgsAuthenticator, (now, self.skew));
                 let (earlier, proof) = verify::<C>(server, (ticket, authenticator), usage, clock, remember)?;
-                if !proof
-                    .checksum
-                    .is_some_and(|checksum| C::is_signed(&earlier.session, &checksum, &body.signed))
-                {
+                let checksum = proof.checksum.ok_or(Refusal::ChecksumMissing)?;
+                if !C::knows_checksum(&earlier.session, &checksum) {
+                    return Err(Refusal::ChecksumUnknown);
+                }
+                if !C::is_signed(&earlier.session, &checksum, &body.signed) {
                     return Err(Refusal::Modified);
                 }
                 let reply = match &proof.subkey {
                     Some(subkey) => (subkey, Usage::TgsReplyToSubkey),
                     None => (&earlier.session, Usage::TgsReply),
                 };
-                let limits =
-                    if is_renewal { Limits::to_renew(now, &earlier) } else { Limits::of(&earlier, body) }?;
+                let limits = if is_renewal {
+                    Limits::to_renew(now, &earlier, body)
+                } else {
+                    Limits::of(&earlier, body)
+                }?;
                 self.issue(now, &earlier.client, body, limits, reply, random)
             }
         }
@@ -164,7 +168,7 @@ impl<C: Cipher> Kdc<C> {
         if body.options.has(Flags::RENEW | Flags::FORWARDED) {
             return Err(Refusal::BadOption);
         }
-        let mut flags = Flags::INITIAL | body.options & Flags::FORWARDABLE;
+        let mut flags = Flags::INITIAL | body.options & Flags::PERMISSIONS;
         let key = match proof {
             None if account.requires_proof => return Err(Refusal::ProofRequired),
             None => favourite,
@@ -202,7 +206,9 @@ impl<C: Cipher> Kdc<C> {
             return Err(if body.till <= now { Refusal::NeverValid } else { Refusal::TicketExpired });
         }
         let renewable_max = after(own.renewable_max.min(server.renewable_max));
-        let renew_till = limits.renew_till.map(|till| till.min(renewable_max)).filter(|till| *till > end);
+        // Java rejects a reply without the flag that it asked for, even if no renewal can add time.
+        let is_wanted = |till: &Duration| *till > end || body.options.has(Flags::RENEWABLE);
+        let renew_till = limits.renew_till.map(|till| till.min(renewable_max)).filter(is_wanted);
         let flags = renew_till.map_or(limits.flags, |_| limits.flags | Flags::RENEWABLE);
         let ticket = Ticket::new(client.clone(), body.server.clone(), C::random_key(model, random), now, end);
         let ticket = Ticket { flags, login: limits.login, renew_till, ..ticket };
@@ -270,7 +276,7 @@ impl Limits {
         if body.options.has(Flags::FORWARDED) && !first.flags.has(Flags::FORWARDABLE) {
             return Err(Refusal::BadOption);
         }
-        let inherited = Flags::PRE_AUTHENTICATED | Flags::FORWARDED | body.options & Flags::FORWARDABLE;
+        let inherited = Flags::PRE_AUTHENTICATED | Flags::FORWARDED | body.options & Flags::PERMISSIONS;
         Ok(Limits {
             flags: first.flags & inherited | body.options & Flags::FORWARDED | Flags::TRANSIT_CHECKED,
             login: first.login,
@@ -280,12 +286,14 @@ impl Limits {
     }
 
     /// For a renewal, which has the lifetime of the old ticket (section 3.3.3).
-    fn to_renew<C: Cipher>(now: Duration, old: &Ticket<C>) -> Result<Limits, Refusal> {
+    fn to_renew<C: Cipher>(now: Duration, old: &Ticket<C>, body: &Body<C>) -> Result<Limits, Refusal> {
         let renew_till = old.renew_till.ok_or(Refusal::BadOption)?;
+        // MIT's clients only repeat the old end. Java names a new one, and rejects any later one.
+        let latest = if body.till > old.end { body.till.min(renew_till) } else { renew_till };
         Ok(Limits {
             flags: old.flags.without(Flags::RENEWABLE),
             login: old.login,
-            end: now.saturating_add(old.end.saturating_sub(old.start)).min(renew_till),
+            end: now.saturating_add(old.end.saturating_sub(old.start)).min(latest),
             renew_till: Some(renew_till),
         })
     }

@@ -37,6 +37,7 @@ refusals! {
     NeverValid = 11, "the ticket would end before it begins";
     BadOption = 13, "an option is not supported, or not allowed for this ticket";
     NoCommonType = 14, "there is no common encryption type";
+    ChecksumUnknown = 15, "the type of the checksum is not supported";
     ClientRevoked = 18, "the client is disabled";
     ServerRevoked = 19, "the service is disabled";
     ProofFailed = 24, "the password or the key is wrong";
@@ -53,6 +54,7 @@ refusals! {
     Skew = 37, "the clocks are too far apart";
     Modified = 41, "the request does not match its checksum";
     BadKeyVersion = 44, "the ticket has another key version than the service";
+    ChecksumMissing = 50, "the request has no checksum";
     TooBigForUdp = 52, "the reply needs TCP";
     Generic = 60, "the request cannot be handled";
     TooLong = 61, "the request is too long";

@@ -1,5 +1,6 @@
 //! A server's check of a ticket and its authenticator (RFC 4120, section 3.2.3).
 
+use alloc::vec::Vec;
 use core::time::Duration;
 
 use crate::{Authenticator, Cipher, Flags, Refusal, Ticket, Usage};
@@ -11,6 +12,9 @@ pub const SKEW: Duration = Duration::from_secs(300);
 pub type Remember<'a, C> = dyn FnMut(&Authenticator<C>) -> Result<(), Refusal> + 'a;
 
 /// Checks a ticket and its authenticator for `server`, which has these versions of its keys.
+///
+/// The version that the ticket names is only a hint: key tables that were made by hand, or for
+/// Active Directory, often have the right key under another number.
 ///
 /// # Errors
 /// The first check that fails, in the order of the standard.
@@ -25,9 +29,11 @@ pub fn verify<C: Cipher>(
     if named.is_some_and(|named| named != server) {
         return Err(Refusal::NotUs);
     }
-    let mut keys = keys.iter().filter(|(own, _)| version.is_none_or(|version| version == *own)).peekable();
-    keys.peek().ok_or(Refusal::BadKeyVersion)?;
-    let ticket = keys.find_map(|(_, key)| C::open_ticket(key, ticket)).ok_or(Refusal::BadIntegrity)?;
+    let is_named = |(own, _): &&(u32, C::Key)| version.is_none_or(|version| version == *own);
+    let (likely, others): (Vec<_>, Vec<_>) = keys.iter().partition(is_named);
+    let opened = likely.iter().chain(&others).find_map(|(_, key)| C::open_ticket(key, ticket));
+    let ticket =
+        opened.ok_or(if likely.is_empty() { Refusal::BadKeyVersion } else { Refusal::BadIntegrity })?;
     if ticket.server != *server {
         return Err(Refusal::NotUs);
     }

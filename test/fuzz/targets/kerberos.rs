@@ -16,6 +16,7 @@ fuzz_target!(
     init: synod_fuzz::plant(seeds()),
     |input: &[u8]| {
         let _ = (answer(input), login().finish(input), keytab::decode(input), cache::decode(input));
+        let _ = exchange::refuse_request(input, &name("krbtgt/R"), NOW);
         let _ = Offer::decode(input).map(|offer| offer.accept(&[(1, key())], NOW, &mut || 1));
         if let Some(name) = str::from_utf8(input).ok().and_then(|text| Name::parse(text, "R").ok()) {
             assert_eq!(Name::parse(&name.to_string(), "OTHER"), Ok(name), "a name survives its own text");

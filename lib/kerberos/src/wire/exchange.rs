@@ -1,12 +1,15 @@
 //! The AS and TGS exchanges in DER (RFC 4120, sections 5.4 and 5.9.1): the side of the key
 //! distribution centre, and that of a client.
 
-use alloc::string::ToString as _;
+use alloc::format;
+use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use der::Tag;
+
 use super::asn1::{
-    self, Malformed, Result, Value, application, fields, integer, octets, sequence, tagged, text,
+    self, Fields, Malformed, Result, Value, application, fields, integer, octets, sequence, tagged, text,
 };
 use super::cache::Credential;
 use super::sealed::{ApRequest, TGS_PART, VERSION, decode_key, seal_authenticator};
@@ -25,16 +28,15 @@ const ERROR: u32 = 30;
 const PA_TGS_REQUEST: i64 = 1;
 const PA_ENCRYPTED_TIME: i64 = 2;
 const PA_TYPE_INFO: i64 = 19;
+/// The most that an error shows of a name that is none.
+const SHOWN_BYTES_MAX: usize = 64;
 
 /// Decodes a request. Pre-authentication data of other types is ignored, such as that of FAST.
 ///
 /// # Errors
-/// If the bytes are no request. They deserve no answer, which might go to a forged address.
+/// If the bytes are no request, or one beyond the limits here. [`refuse_request`] tells which.
 pub fn decode_request(bytes: &[u8]) -> Result<Request<Aes>> {
-    let value = Some(Value(bytes)).filter(|_| bytes.len() <= MESSAGE_BYTES_MAX).ok_or(Malformed)?;
-    let inside = |kind| value.inside(application(kind)).map(|inner| (kind, inner));
-    let (kind, request) = inside(AS_REQUEST).or_else(|_| inside(TGS_REQUEST))?;
-    let request = request.fields()?;
+    let (kind, request) = open_request(bytes)?;
     request.expect(1, VERSION)?;
     request.expect(2, kind.into())?;
     let (wanted, mut proof) = (if kind == AS_REQUEST { PA_ENCRYPTED_TIME } else { PA_TGS_REQUEST }, None);
@@ -73,12 +75,60 @@ pub fn decode_request(bytes: &[u8]) -> Result<Request<Aes>> {
     Ok(Request { credentials, body })
 }
 
+/// The error for a request that [`decode_request`] has not taken, and the reason as a sentence.
+/// `granting` is the realm's ticket-granting service.
+///
+/// # Errors
+/// If the bytes are no request. They deserve no answer, which might go to a forged address.
+pub fn refuse_request(bytes: &[u8], granting: &Name, now: Duration) -> Result<(Vec<u8>, String)> {
+    let (kind, request) = open_request(bytes)?;
+    let body = request.get(4)?.fields()?;
+    // Every request has options, a realm, a nonce and encryption types.
+    [0, 2, 7, 8].into_iter().try_for_each(|number| body.get(number).map(drop))?;
+    let unknown = |refusal: Refusal, number| {
+        let expected = "a name in UTF-8, of at most 8 components and 512 bytes";
+        (refusal, format!("{refusal}: expected {expected}, found {}", shown(&body, number)))
+    };
+    let (refusal, reason) = if kind == AS_REQUEST && body.name(2, 1).is_err() {
+        unknown(Refusal::ClientUnknown, 1)
+    } else if body.name(2, 3).is_err() {
+        unknown(Refusal::ServerUnknown, 3)
+    } else {
+        let reason = "a field of the request is missing, malformed or beyond the limits of this server";
+        (Refusal::Generic, reason.to_string())
+    };
+    // MIT's clients say that the server in the error was not found, so it must be the one asked for.
+    let server = match body.get(3) {
+        Ok(name) => (body.get(2)?.0.to_vec(), name.0.to_vec()),
+        Err(_) => (text(granting.realm()), asn1::name(granting)),
+    };
+    Ok((encode_error(&Refused::new(refusal, granting.clone(), now), server, &reason), reason))
+}
+
+fn open_request(bytes: &[u8]) -> Result<(u32, Fields<'_>)> {
+    let value = Some(Value(bytes)).filter(|_| bytes.len() <= MESSAGE_BYTES_MAX).ok_or(Malformed)?;
+    let inside = |kind| value.inside(application(kind)).map(|inner| (kind, inner));
+    let (kind, request) = inside(AS_REQUEST).or_else(|_| inside(TGS_REQUEST))?;
+    Ok((kind, request.fields()?))
+}
+
+/// The beginning of the name in a field of a body, in ASCII.
+fn shown(body: &Fields<'_>, number: usize) -> String {
+    let components = body.get(number).and_then(|name| name.fields()?.get(1)?.items()).unwrap_or_default();
+    let components = components.iter().filter_map(|part| part.content(Tag::GeneralString).ok());
+    let realm = body.get(2).and_then(|realm| realm.content(Tag::GeneralString)).unwrap_or_default();
+    let name = [&components.collect::<Vec<_>>().join(&b'/')[..], realm].join(&b'@');
+    name.escape_ascii().take(SHOWN_BYTES_MAX).map(char::from).collect()
+}
+
 /// Encodes a message. For a request it repeats the bytes of [`Body::signed`].
 pub fn encode(message: &Message<Aes>) -> Vec<u8> {
     match message {
         Message::Request(request) => encode_request(request),
         Message::Issued(issued) => encode_reply(issued),
-        Message::Refused(refused) => encode_error(refused),
+        Message::Refused(refused @ Refused { refusal, server, .. }) => {
+            encode_error(refused, (text(server.realm()), asn1::name(server)), &refusal.to_string())
+        }
     }
 }
 
@@ -114,7 +164,9 @@ fn encode_reply(Issued { client, ticket, part, key_type, .. }: &Issued<Aes>) -> 
     tagged(application(kind), &reply)
 }
 
-fn encode_error(Refused { refusal, client, server, types, time }: &Refused<Aes>) -> Vec<u8> {
+/// The server's realm and name come encoded, because they may be no [`Name`].
+fn encode_error(refused: &Refused<Aes>, (realm, server): (Vec<u8>, Vec<u8>), reason: &str) -> Vec<u8> {
+    let Refused { refusal, client, types, time, .. } = refused;
     let methods = client.as_ref().filter(|_| !types.is_empty());
     let methods =
         methods.map(|client| octets(&sequence([data(PA_ENCRYPTED_TIME, &[]), type_info(client, types)])));
@@ -126,9 +178,9 @@ fn encode_error(Refused { refusal, client, server, types, time }: &Refused<Aes>)
         (6, &integer(*refusal as i64)),
         (7, &client.as_ref().map(|client| text(client.realm())).unwrap_or_default()),
         (8, &client.as_ref().map(asn1::name).unwrap_or_default()),
-        (9, &text(server.realm())),
-        (10, &asn1::name(server)),
-        (11, &text(&refusal.to_string())),
+        (9, &realm),
+        (10, &server),
+        (11, &text(reason)),
         (12, &methods.unwrap_or_default()),
     ]);
     tagged(application(ERROR), &error)
@@ -269,5 +321,100 @@ impl Exchange {
             Ok(Credential { client, server, session, flags, end, ticket })
         };
         Encrypted::decode(reply.get(6)?)?.open(&self.key, usage, read).ok_or(Malformed)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use md5::{Digest as _, Md5};
+
+    use super::*;
+    use crate::{Account, Kdc, SKEW};
+
+    const NOW: Duration = Duration::from_secs(1_800_000_000);
+
+    fn granting() -> Name {
+        Name::granting("R").unwrap()
+    }
+
+    #[test]
+    fn a_checksum_is_checked_or_its_type_is_refused() {
+        let (key, ann) = (Key::new(17, &[7; 16]).unwrap(), Name::parse("ann", "R").unwrap());
+        let accounts =
+            [ann.clone(), granting()].map(|name| (name, Account::new(vec![(1, key.clone())], SKEW)));
+        let kdc = Kdc::new(granting(), SKEW, accounts.into());
+        let decoded = |request: &_| decode_request(&encode_request(request)).unwrap();
+        let answer = |request: &_| kdc.answer(NOW, &decoded(request), &mut || 1, &mut |_| Ok(()));
+        let login = Exchange::log_in(&ann, &key, Wish::new(granting()), NOW, &mut || 1);
+        let first = login.finish(&encode_reply(&answer(&login.request).unwrap())).unwrap();
+        let body = Wish::new(ann.clone()).body(None, &mut || 1);
+        let refusal = |authenticator| {
+            answer(&Request::new(Credentials::Ticket(first.ticket.clone(), authenticator), body.clone()))
+                .err()
+        };
+        let (usage, keyed) =
+            (Usage::TgsAuthenticator, first.session.checksum(Usage::TgsChecksum, &body.signed));
+        for (kind, bytes, expected) in [
+            (15, keyed.clone(), None),
+            (7, Md5::digest(&body.signed).to_vec(), None),
+            (7, Md5::digest(b"another body").to_vec(), Some(Refusal::Modified)),
+            (15, Vec::new(), Some(Refusal::Modified)),
+            (16, keyed, Some(Refusal::ChecksumUnknown)),
+            (1, vec![0; 4], Some(Refusal::ChecksumUnknown)),
+        ] {
+            let sealed =
+                seal_authenticator(&first.session, usage, (&ann, NOW, Checksum { kind, bytes }), &mut || 1);
+            assert_eq!(refusal(sealed), expected, "type {kind}");
+        }
+        let bare =
+            fields(&[(0, &integer(VERSION)), (1, &text("R")), (2, &asn1::name(&ann)), (5, &asn1::time(NOW))]);
+        let bare = Encrypted::seal(&first.session, usage, &tagged(application(2), &bare), &mut || 1);
+        assert_eq!(refusal(bare), Some(Refusal::ChecksumMissing));
+    }
+
+    // Guarantee (kerberos): A request beyond the limits of the server gets an error, and not silence.
+    #[test]
+    fn a_request_that_cannot_be_decoded_is_refused() {
+        let name = |part: &[u8], count| {
+            fields(&[(0, &integer(1)), (1, &sequence(vec![tagged(Tag::GeneralString, part); count]))])
+        };
+        let refusal = |(kind, version), client: &[u8], server: &[u8], types| {
+            let body = fields(&[
+                (0, &asn1::flags(Flags::default())),
+                (1, client),
+                (2, &text("R")),
+                (3, server),
+                (7, &integer(1)),
+                (8, &sequence(vec![integer(18); types])),
+            ]);
+            let request = fields(&[(1, &integer(version)), (2, &integer(kind)), (4, &body)]);
+            let request = tagged(application(kind), &request);
+            assert!(decode_request(&request).is_err());
+            assert!((0..request.len()).all(|cut| refuse_request(&request[..cut], &granting(), NOW).is_err()));
+            let (reply, reason) = refuse_request(&request, &granting(), NOW).unwrap();
+            assert!(
+                reason.len() < 200 && reason.bytes().all(|byte| (b' '..=b'~').contains(&byte)),
+                "{reason}"
+            );
+            let error = Value(&reply).inside(application(ERROR)).unwrap().fields().unwrap();
+            assert!(server.is_empty() || error.get(10).unwrap().0 == server);
+            Refusal::of(error.get(6).unwrap().integer().unwrap()).unwrap()
+        };
+        let (login, next, fine) = ((AS_REQUEST, VERSION), (TGS_REQUEST, VERSION), name(b"a", 1));
+        for odd in [
+            name(b"zo\xeb\n", 1),
+            name(b"a", 0),
+            name(b"a", 9),
+            name(b"a", 99),
+            name(&[b'a'; 600], 1),
+            vec![],
+        ] {
+            assert_eq!(refusal(login, &odd, &fine, 1), Refusal::ClientUnknown);
+            assert_eq!(refusal(login, &fine, &odd, 1), Refusal::ServerUnknown);
+            assert_eq!(refusal(next, &[], &odd, 1), Refusal::ServerUnknown);
+        }
+        for (kind, types) in [(login, 99), ((AS_REQUEST, 6), 1), (next, 1)] {
+            assert_eq!(refusal(kind, &fine, &fine, types), Refusal::Generic);
+        }
     }
 }

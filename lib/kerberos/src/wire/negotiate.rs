@@ -44,6 +44,8 @@ pub struct Accepted {
     pub client: Name,
     /// The time of its authenticator.
     pub time: Duration,
+    /// The end of its ticket. That may be up to [`SKEW`] ago.
+    pub end: Duration,
     /// A hash that identifies the authenticator.
     pub digest: [u8; 16],
     /// The token that proves the service to the client. It is empty if the client expects none.
@@ -102,7 +104,7 @@ impl Offer {
         }
         // Nobody can change the encrypted bytes without the session key, unlike the rest.
         let digest = digest(&SHA256, &sealed.bytes).as_ref().as_chunks().0[0];
-        Ok(Accepted { client: ticket.client, time: proof.time, digest, reply })
+        Ok(Accepted { client: ticket.client, time: proof.time, end: ticket.end, digest, reply })
     }
 }
 

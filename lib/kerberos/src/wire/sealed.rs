@@ -4,6 +4,7 @@ use alloc::vec::Vec;
 use core::fmt;
 use core::time::Duration;
 
+use md5::{Digest as _, Md5};
 use subtle::ConstantTimeEq as _;
 
 use super::asn1::{self, Malformed, Result, Value, application, fields, integer, octets, tagged, text, time};
@@ -17,6 +18,8 @@ const TICKET_PART: u32 = 3;
 const AP_REQUEST: u32 = 14;
 const AS_PART: u32 = 25;
 pub(super) const TGS_PART: u32 = 26;
+/// The checksum of older versions of Java. It has no key, but its authenticator is encrypted.
+const RSA_MD5: i64 = 7;
 /// The option of an AP request that asks for a reply.
 const MUTUAL: Flags = Flags::from_bits(1 << 29);
 
@@ -268,8 +271,15 @@ impl Cipher for Aes {
         proof.open(key, Usage::Proof, |value| value.fields()?.exact_time(0, 1))
     }
 
+    fn knows_checksum(key: &Key, checksum: &Checksum) -> bool {
+        [key.kind().checksum_type(), RSA_MD5].contains(&checksum.kind)
+    }
+
     fn is_signed(key: &Key, checksum: &Checksum, body: &Vec<u8>) -> bool {
-        checksum.kind == key.kind().checksum_type()
-            && key.checksum(Usage::TgsChecksum, body).ct_eq(&checksum.bytes).into()
+        let expected = match checksum.kind {
+            RSA_MD5 => Md5::digest(body).to_vec(),
+            _ => key.checksum(Usage::TgsChecksum, body),
+        };
+        Aes::knows_checksum(key, checksum) && expected.ct_eq(&checksum.bytes).into()
     }
 }

@@ -115,6 +115,54 @@ fn renewals_end_at_their_limit_and_no_ticket_outlasts_the_first() {
     assert_eq!(realm.ask(&renewable, "krbtgt/R", Flags::RENEW), refused(Refusal::TicketExpired));
 }
 
+// Guarantee (kerberos): A ticket has the flags that its client has asked for, as Java demands.
+#[test]
+fn no_option_is_dropped_in_silence() {
+    let all = Flags::FORWARDABLE | Flags::PROXIABLE | Flags::MAY_POSTDATE | Flags::RENEWABLE;
+    for hours in [0, 8, 10, 11, 25] {
+        let mut realm = Realm::new(EncryptionType::Aes256Sha1);
+        realm.accounts.get_mut(&name("ann")).unwrap().renewable_max = hours * HOUR;
+        let (plain, first) = (realm.log_in(Flags::default()), realm.log_in(all));
+        assert!(!realm.ask(&plain, "HTTP/a", all).unwrap().flags.has(all));
+        assert_eq!(realm.log_in(Flags::RENEWABLE_OK).flags.has(Flags::RENEWABLE), hours > 10);
+        assert_eq!([first.flags & all, realm.ask(&first, "HTTP/a", all).unwrap().flags & all], [all; 2]);
+        realm.now += 2 * HOUR;
+        let renewed = realm.ask(&first, "krbtgt/R", all | Flags::RENEW).map(|it| (it.flags & all, it.end));
+        let expected = Some((all, NOON + hours.min(12) * HOUR)).filter(|_| hours > 0);
+        assert_eq!(renewed, expected.ok_or(NoTicket::Refused(Refusal::TicketExpired as i64)));
+    }
+}
+
+#[test]
+fn a_renewal_keeps_to_a_new_end_that_the_client_names() {
+    let mut realm = Realm::new(EncryptionType::Aes256Sha1);
+    let first = realm.log_in(Flags::RENEWABLE);
+    realm.now += 5 * HOUR;
+    for (till, end) in [(10, 15), (12, 12), (20, 15)] {
+        let mut wish = wish("krbtgt/R", Flags::RENEW);
+        wish.till = NOON + till * HOUR;
+        let exchange = Exchange::with_ticket(&first, wish, realm.now, &mut realm.random);
+        assert_eq!(realm.run(&exchange).unwrap().end, NOON + end * HOUR);
+    }
+}
+
+#[test]
+fn the_right_key_opens_a_ticket_under_any_version_number() {
+    let mut realm = Realm::new(EncryptionType::Aes256Sha1);
+    let first = realm.log_in(Flags::default());
+    let service = realm.ask(&first, "HTTP/a", Flags::default()).unwrap();
+    let offer = Offer::decode(&negotiate::offer(&service, NOON, &mut realm.random)).unwrap();
+    let [right, wrong] = ["HTTP/a", "HTTP/b"].map(|text| realm.accounts[&name(text)].keys[0].1.clone());
+    for (keys, expected) in [
+        (vec![(0, right.clone())], Ok(service.end)),
+        (vec![(1, wrong.clone()), (7, right)], Ok(service.end)),
+        (vec![(1, wrong.clone())], Err(Refusal::BadIntegrity)),
+        (vec![(2, wrong)], Err(Refusal::BadKeyVersion)),
+    ] {
+        assert_eq!(offer.accept(&keys, NOON, &mut realm.random).map(|accepted| accepted.end), expected);
+    }
+}
+
 // Guarantee (kerberos): A ticket gets no right that the one before it lacks.
 #[test]
 fn a_ticket_gains_nothing_on_its_way() {
@@ -162,6 +210,7 @@ proptest! {
     ) {
         let bytes = [beginning, &rest].concat();
         let _ = (keytab::decode(&bytes), cache::decode(&bytes));
+        prop_assert!(exchange::refuse_request(&bytes, &name("krbtgt/R"), NOON).is_err());
         prop_assert!(exchange::decode_request(&bytes).is_err() && Offer::decode(&bytes).is_err());
     }
 }

@@ -126,7 +126,7 @@ pub(super) fn error_code(refusal: Refusal) -> ErrorCode {
         Refusal::NotUs => ErrorCode::NotUs,
         Refusal::BadMatch => ErrorCode::BadMatch,
         Refusal::Skew => ErrorCode::Skew,
-        Refusal::Modified => ErrorCode::Modified,
+        Refusal::Modified | Refusal::ChecksumMissing => ErrorCode::Modified,
         Refusal::BadKeyVersion => ErrorCode::BadKeyVersion,
         _ => ErrorCode::Generic,
     }
