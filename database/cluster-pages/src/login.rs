@@ -130,7 +130,8 @@ impl Login {
             return Err(Error::new(404, "this member has no --kerberos-keytab"));
         }
         let Some(offer) = request.token.as_ref().filter(|field| Negotiated::is_offer(field)) else {
-            let advice = "the browser has sent no ticket; run kinit, and allow Kerberos for this site";
+            let advice = "the browser has sent no ticket; run kinit, and allow Kerberos for this site. \
+                          Chromium with a new profile may also need a restart";
             return Err(Error::new(401, advice).with("challenge", Negotiated::SCHEME));
         };
         if backend.position().leader.is_none() {
@@ -140,7 +141,8 @@ impl Login {
             Ok(login) => Ok(Reply::json(json!({ "user": login.user }))
                 .with_token(Some(self.0.sessions.begin(login.token)?))),
             Err(status) if status.code() == tonic::Code::Unauthenticated => {
-                Err(Error::new(401, status.message().trim_start_matches("synod: ")))
+                Err(Error::new(401, status.message().trim_start_matches("synod: "))
+                    .with("challenge", Negotiated::SCHEME))
             }
             Err(status) => Err(of_status(status)),
         }

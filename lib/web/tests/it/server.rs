@@ -119,6 +119,7 @@ fn a_token_travels_in_a_cookie_and_guards_all_routes() {
     assert!(response.ends_with(r#"{"token":"a; b"}"#), "{response}");
     let banned = format!("cookie: {name}=banned");
     assert_eq!(["GET /api/runs/1", "GET /api/site"].map(|line| server.status(line, &[&banned])), [401, 200]);
+    assert!(server.ask("GET /api/runs/1", &[&banned]).contains("www-authenticate: Cookie"));
 }
 
 #[test]

@@ -172,9 +172,15 @@ impl Jwt {
     /// # Errors
     /// [`JwtError::VerifyOnly`] without a private key.
     pub fn sign(&self, user: &str, revision: u64) -> Result<String, JwtError> {
+        self.sign_until(user, revision, Duration::MAX)
+    }
+
+    /// As [`Jwt::sign`], for a token that expires at `end`, a time since 1970, at the latest.
+    pub(crate) fn sign_until(&self, user: &str, revision: u64, end: Duration) -> Result<String, JwtError> {
         let signer = self.signer.as_ref().ok_or(JwtError::VerifyOnly)?;
         let head = json!({ "alg": self.method, "typ": "JWT" });
-        let claims = json!({ "username": user, "revision": revision, "exp": now() + self.ttl.as_secs() });
+        let end = end.as_secs().min(now() + self.ttl.as_secs());
+        let claims = json!({ "username": user, "revision": revision, "exp": end });
         let mut token = format!("{}.{}", encode(head.to_string()), encode(claims.to_string()));
         let signature = signer.sign(token.as_bytes()).ok_or(JwtError::Signing)?;
         token.push('.');

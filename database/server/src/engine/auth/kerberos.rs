@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use ring::rand::{SystemRandom, generate};
+use synod_kerberos::Refusal;
 use synod_kerberos::wire::Name;
 use synod_kerberos::wire::keytab::{self, Entry};
 use synod_kerberos::wire::negotiate::{Accepted, Offer};
@@ -85,6 +86,10 @@ impl Kerberos {
             || u64::from_le_bytes(generate(&system).expect("the system gives random bytes").expose());
         let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
         let accepted = offer.accept(&keys, now, &mut random).map_err(|refusal| refusal.to_string())?;
+        // The standard still takes such a ticket for some minutes, but its token would be void.
+        if accepted.end <= now {
+            return Err(format!("{} by this member's clock; run kinit", Refusal::TicketExpired));
+        }
         Ok((self.user_of(&accepted.client, service.realm())?, accepted))
     }
 

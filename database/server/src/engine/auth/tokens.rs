@@ -1,8 +1,11 @@
-//! The random tokens that clients have got for their passwords.
+//! The random tokens that clients have got for their passwords and tickets.
+//!
+//! The token for a ticket has the ticket's end in its own text. So that time reaches every member
+//! with the login, in a form that older versions pass on, and a client cannot change it.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use bytes::Bytes;
 use ring::rand::{SecureRandom as _, SystemRandom};
@@ -13,6 +16,8 @@ use crate::member_api::RequestError;
 /// Letters of a token. Each has some 5.7 bits.
 const TOKEN_LETTERS: usize = 32;
 const LETTERS: &[u8] = b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
+/// It stands between the letters of a token and its end, in seconds since 1970.
+const BEFORE_END: char = '.';
 /// With more tokens, the one that was not used for the longest time is forgotten.
 const TOKENS_MAX: usize = 100_000;
 
@@ -45,6 +50,9 @@ impl Tokens {
 
     /// The login of a token. This counts as a use.
     pub fn find(&self, token: &Bytes) -> Option<Login> {
+        if end_of(token).is_some_and(|end| SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default() >= end) {
+            return None;
+        }
         self.0.lock().unwrap_or_else(PoisonError::into_inner).find(token, Instant::now())
     }
 }
@@ -93,6 +101,16 @@ pub fn random() -> Result<String, RequestError> {
     Ok(token)
 }
 
+/// As [`random`], for a token that expires at `end`, a time since 1970, however often it is used.
+pub fn random_until(end: Duration) -> Result<String, RequestError> {
+    Ok(format!("{}{BEFORE_END}{}", random()?, end.as_secs()))
+}
+
+fn end_of(token: &[u8]) -> Option<Duration> {
+    let end = str::from_utf8(token.get(TOKEN_LETTERS..)?).ok()?.strip_prefix(BEFORE_END)?;
+    end.parse().ok().map(Duration::from_secs)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -116,6 +134,20 @@ mod tests {
         table.add(login("forgotten"), at(40));
         table.add(login("other"), at(60));
         assert_eq!(table.logins.len(), 1, "what is dead is cleared away");
+    }
+
+    // Guarantee (users): A random token for a Kerberos ticket ends with the ticket.
+    #[test]
+    fn the_token_for_a_ticket_dies_at_its_end() {
+        let (tokens, now) = (Tokens::default(), SystemTime::UNIX_EPOCH.elapsed().unwrap());
+        let [ended, valid] = [now, now * 2].map(|end| random_until(end).unwrap());
+        for token in [&ended, &valid] {
+            tokens.add(login(token), Instant::now());
+        }
+        let (letters, end) = (&ended[..TOKEN_LETTERS], &valid[TOKEN_LETTERS..]);
+        let found =
+            [&valid, &ended, letters, &format!("{letters}{end}")].map(|it| tokens.find(&login(it).token));
+        assert_eq!(found, [Some(login(&valid)), None, None, None]);
     }
 
     #[test]

@@ -176,7 +176,7 @@ impl MemberHandle {
         Ok(token)
     }
 
-    /// Checks a Kerberos ticket, and returns a token.
+    /// Checks a Kerberos ticket, and returns a token that ends with it.
     pub(crate) async fn log_in_with_ticket(&self, offer: &str) -> Result<Negotiated, RequestError> {
         let refused = |reason: &str| RequestError::Refused(format!("{TICKET_REFUSED}: {reason}"));
         self.wait_for(Consistency::Linearizable).await?;
@@ -192,10 +192,10 @@ impl MemberHandle {
         let accepted = accepted.map_err(|error| RequestError::Internal(error.to_string()))?;
         let (user, accepted) = accepted.map_err(|reason| refused(&reason))?;
         let token = match &self.auth.jwt {
-            Some(jwt) => {
-                jwt.sign(&user, version.revision).map_err(|error| RequestError::Refused(error.to_string()))?
-            }
-            None => tokens::random()?,
+            Some(jwt) => jwt
+                .sign_until(&user, version.revision, accepted.end)
+                .map_err(|error| RequestError::Refused(error.to_string()))?,
+            None => tokens::random_until(accepted.end)?,
         };
         let shared = self.auth.jwt.is_none().then(|| token.clone().into());
         let client = accepted.client.to_string();

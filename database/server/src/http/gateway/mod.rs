@@ -145,6 +145,10 @@ impl Answer {
 
     fn into_response(self) -> Response<Body> {
         let response = match self {
+            // This status must name a way to log in (RFC 9110, section 15.5.2).
+            Answer::Whole(status @ StatusCode::UNAUTHORIZED, object) => {
+                plain::with_header(plain::text(status, object), header::WWW_AUTHENTICATE, "Bearer")
+            }
             Answer::Whole(status, object) => plain::text(status, object),
             Answer::Stream(objects) => {
                 let lines = objects.map(|object| Ok(Frame::data(Bytes::from(object + "\n"))));

@@ -33,7 +33,7 @@ impl<B: MemberApi> Gateway<B> {
             None => None,
         };
         let is_login = method == Some(RpcMethod::Authenticate);
-        let (answer, challenge) = match login {
+        let (answer, reply) = match login {
             Some(Ok(login)) if is_login => (
                 Answer::Whole(StatusCode::OK, json!({ "token": login.token }).to_string()),
                 Some(login.reply),
@@ -51,14 +51,16 @@ impl<B: MemberApi> Gateway<B> {
                 (Answer::refusal(&status, false), None)
             }
             Some(Err(_)) | None => match self.call(path, metadata, deadline, input).await {
-                // Many clients show their ticket only after this status.
                 Answer::Whole(_, error) if lacks_user(&error) => {
-                    (Answer::Whole(StatusCode::UNAUTHORIZED, error), Some(Negotiated::SCHEME.to_owned()))
+                    (Answer::Whole(StatusCode::UNAUTHORIZED, error), None)
                 }
                 answer => (answer, None),
             },
         };
         let mut response = answer.into_response();
+        // Many clients show their ticket only after this status with this challenge.
+        let is_refused = response.status() == StatusCode::UNAUTHORIZED;
+        let challenge = if is_refused { Some(Negotiated::SCHEME.to_owned()) } else { reply };
         if let Some(challenge) = challenge.and_then(|challenge| HeaderValue::try_from(challenge).ok()) {
             response.headers_mut().insert(header::WWW_AUTHENTICATE, challenge);
         }

@@ -95,6 +95,16 @@ fn an_expired_token_is_worth_nothing() {
     assert_eq!(jwt.verify(jwt.sign("ann", 1).unwrap().as_bytes()), None);
 }
 
+// Guarantee (users): A signed token for a Kerberos ticket ends with the ticket.
+#[test]
+fn a_token_ends_with_its_ticket_or_its_own_lifetime() {
+    let (keys, now) = (Keys::new(), Duration::from_secs(now()));
+    for (ttl, end, is_valid) in [(now, now * 2, true), (now, now, false), (Duration::ZERO, now * 2, false)] {
+        let jwt = Jwt::load(&JwtFiles { ttl, ..keys.private("HS512", "a secret") }).unwrap();
+        assert_eq!(jwt.verify(jwt.sign_until("ann", 1, end).unwrap().as_bytes()).is_some(), is_valid);
+    }
+}
+
 #[test]
 fn wrong_keys_are_refused_with_the_reason() {
     let keys = Keys::new();
