@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use synod_cli_support::Failure;
 use synod_kerberos::Account;
 use synod_kerberos::wire::{Aes, EncryptionType, Key, Name};
 
@@ -74,4 +75,13 @@ impl Principal {
         account.renewable_max = Duration::from_secs(self.renewable_seconds);
         account
     }
+}
+
+/// Parses the name of a principal that must be of this realm.
+pub fn name_in(realm: &str, text: &str) -> Result<Name, Failure> {
+    let name = Name::parse(text, realm).map_err(Failure::usage)?;
+    if name.realm() == realm {
+        return Ok(name);
+    }
+    Err(Failure::usage(format!("expected a principal of the realm {realm}, found {name}")))
 }

@@ -55,7 +55,7 @@ fn seconds(text: &str) -> Result<u64, String> {
     time.map(|time| time.as_secs()).ok_or_else(|| "expected at most a year, which is 8760h".to_owned())
 }
 
-fn lifetime(text: &str) -> Result<u64, String> {
+pub fn lifetime(text: &str) -> Result<u64, String> {
     Some(seconds(text)?).filter(|seconds| *seconds > 0).ok_or_else(|| "expected at least 1s".to_owned())
 }
 

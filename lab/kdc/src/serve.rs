@@ -1,22 +1,16 @@
 //! `synod kdc serve`: answers the requests of a realm over UDP and TCP.
 
 use std::convert::Infallible;
-use std::future::poll_fn;
-use std::io;
-use std::net::{SocketAddr, TcpListener, UdpSocket};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use futures_util::FutureExt as _;
-use futures_util::future::select_all;
 use synod_cli_support::go_syntax::duration;
 use synod_cli_support::{Exit, Failure, log};
 use synod_ctl::Context;
-use synod_kerberos::Refusal;
-use synod_kerberos::wire::exchange::MESSAGE_BYTES_MAX;
-use synod_run::{Datagrams, Recording};
+use synod_run::Recording;
 
-use crate::connections;
+use crate::listeners::{Listeners, address};
 use crate::location::{Location, Purpose};
 use crate::server::Server;
 use crate::store::Store;
@@ -32,11 +26,8 @@ Examples:
           --endpoints db1:2379,db2:2379,db3:2379 --master-key master.key
 ";
 
-const REALM_DEFAULT: &str = "SYNOD.TEST";
+pub const REALM_DEFAULT: &str = "SYNOD.TEST";
 const REALM_BYTES_MAX: usize = 128;
-const PORT: u16 = 88;
-/// A longer reply would be sent in fragments, so the client is told to use TCP.
-const DATAGRAM_BYTES_MAX: usize = 1_400;
 const STALE_AFTER_MIN: Duration = Duration::from_secs(5);
 
 #[derive(Debug, clap::Args)]
@@ -59,16 +50,11 @@ pub struct Arguments {
     location: Location,
 }
 
-fn realm(text: &str) -> Result<String, String> {
+pub fn realm(text: &str) -> Result<String, String> {
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || ".-_".contains(letter);
     let is_realm = (1..=REALM_BYTES_MAX).contains(&text.len()) && text.chars().all(is_plain);
     let expected = || format!("expected a name such as EXAMPLE.COM, of at most {REALM_BYTES_MAX} characters");
     is_realm.then(|| text.to_owned()).ok_or_else(expected)
-}
-
-fn address(text: &str) -> Result<SocketAddr, &'static str> {
-    let address = text.parse().or_else(|_| text.parse().map(|ip| SocketAddr::new(ip, PORT)));
-    address.map_err(|_| "expected an address such as 0.0.0.0:88 or [::1]:1088")
 }
 
 fn stale_after(text: &str) -> Result<Duration, String> {
@@ -80,11 +66,7 @@ fn stale_after(text: &str) -> Result<Duration, String> {
 pub fn run(context: &Context, arguments: Arguments) -> Result<Exit, Failure> {
     log::use_queues()?;
     log::start_for("synod_kdc");
-    let sockets = arguments.listen.iter().map(|address| {
-        let failed = |error| format!("cannot listen on {address}: {error}; choose another with --listen");
-        bind(*address).map_err(|error| Failure::usage(failed(error)))
-    });
-    let sockets = sockets.collect::<Result<Vec<_>, _>>()?;
+    let listeners = Listeners::bind(&arguments.listen)?;
     let recording = arguments.trace.as_ref().map(|path| {
         let failed = |error| Failure::usage(format!("cannot create {}: {error}", path.display()));
         let recording = Recording::create(path, "kerberos", "KDC").map_err(failed);
@@ -97,62 +79,35 @@ pub fn run(context: &Context, arguments: Arguments) -> Result<Exit, Failure> {
             return Err(Failure::usage(format!("--realm {wanted}: the store has the realm {}", store.realm)));
         }
         let server = server.insert(Server::new(store.granting(), recording));
-        serve(server, store, sockets, &arguments).await.map(|never| match never {})
+        serve(server, store, listeners, &arguments).await.map(|never| match never {})
     });
     server.map_or(Ok(()), Server::finish).and(ended)
-}
-
-/// Binds one port for TCP and UDP. A port that the system picks for one may be taken for the other.
-fn bind(address: SocketAddr) -> io::Result<(SocketAddr, TcpListener, UdpSocket)> {
-    let once = || {
-        let listener = TcpListener::bind(address)?;
-        listener.set_nonblocking(true)?;
-        let bound = listener.local_addr()?;
-        Ok((bound, listener, UdpSocket::bind(bound)?))
-    };
-    (0..if address.port() == 0 { 16 } else { 0 }).find_map(|_| once().ok()).map_or_else(once, Ok)
 }
 
 async fn serve(
     server: &Server,
     store: &Store,
-    sockets: Vec<(SocketAddr, TcpListener, UdpSocket)>,
+    listeners: Listeners,
     arguments: &Arguments,
 ) -> Result<Infallible, Failure> {
     let updates =
         Updates { store, stale_after: arguments.stale_after, apply: &|update| server.update(update) };
     let position = updates.load().await?;
-    let (mut tasks, mut addresses) = (vec![updates.follow(position).boxed_local()], Vec::new());
-    for (address, listener, socket) in sockets {
-        let failed = |error| Failure::internal(format!("cannot listen on {address}: {error}"));
-        tasks.push(connections::serve(listener.try_into().map_err(failed)?, server).boxed_local());
-        tasks.push(datagrams(Datagrams::new(socket).map_err(failed)?, server).boxed_local());
-        addresses.push(address);
+    let configuration = listeners.configuration(&store.realm);
+    let serving = listeners.serve(server)?;
+    announce(&store.realm, &configuration, arguments.location.directory())?;
+    tokio::select! {
+        never = serving => Ok(never),
+        never = updates.follow(position) => Ok(never),
     }
-    announce(&store.realm, &addresses, arguments.location.directory())?;
-    Ok(select_all(tasks).await.0)
 }
 
 /// Prints the configuration for clients, and saves it in the realm's directory.
-fn announce(realm: &str, addresses: &[SocketAddr], directory: Option<&Path>) -> Result<(), Failure> {
-    let line = |address: &SocketAddr| match address.ip().is_unspecified() {
-        true => format!(
-            "        # On other hosts, write this host's name here.\n        kdc = localhost:{}\n",
-            address.port()
-        ),
-        false => format!("        kdc = {address}\n"),
-    };
-    // Without `dns_lookup_kdc`, MIT's clients ask DNS for a primary KDC after every answer, and
-    // each query that is lost costs them 5 s.
-    let configuration = format!(
-        "[libdefaults]\n    default_realm = {realm}\n    dns_lookup_kdc = false\n    \
-         dns_canonicalize_hostname = false\n    qualify_shortname = \"\"\n\n[realms]\n    {realm} = {{\n{}    }}\n",
-        addresses.iter().map(line).collect::<String>()
-    );
+fn announce(realm: &str, configuration: &str, directory: Option<&Path>) -> Result<(), Failure> {
     let advice = match directory.map(|directory| directory.join("krb5.conf")) {
         Some(file) => {
             let failed = |error| Failure::internal(format!("cannot write {}: {error}", file.display()));
-            std::fs::write(&file, &configuration).map_err(failed)?;
+            std::fs::write(&file, configuration).map_err(failed)?;
             format!("export KRB5_CONFIG={}", std::path::absolute(&file).map_err(failed)?.display())
         }
         None => "Save this as krb5.conf, with a line `kdc = …` for each server.".to_owned(),
@@ -160,19 +115,4 @@ fn announce(realm: &str, addresses: &[SocketAddr], directory: Option<&Path>) -> 
     log::print(&format!(
         "# The realm {realm} is ready. Its clients need this krb5.conf:\n#   {advice}\n\n{configuration}"
     ))
-}
-
-async fn datagrams(mut socket: Datagrams, server: &Server) -> Infallible {
-    let mut buffer = vec![0; MESSAGE_BYTES_MAX];
-    loop {
-        tokio::task::coop::consume_budget().await;
-        let Ok(request) = poll_fn(|cx| socket.poll_receive(cx, &mut buffer)).await else { continue };
-        let Some(mut reply) = server.answer(&buffer[..request.bytes], request.from.ip()) else { continue };
-        if reply.len() > DATAGRAM_BYTES_MAX {
-            reply = server.refuse(Refusal::TooBigForUdp);
-        }
-        if socket.answer(&request, &reply).is_err() {
-            server.count("replies not sent");
-        }
-    }
 }

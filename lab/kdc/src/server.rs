@@ -35,8 +35,13 @@ impl Server {
 
     /// The reply to a request; `None` if the bytes are none.
     pub fn answer(&self, request: &[u8], source: IpAddr) -> Option<Vec<u8>> {
-        let request =
-            exchange::decode_request(request).inspect_err(|_| self.count("malformed requests")).ok()?;
+        let Ok(request) = exchange::decode_request(request) else {
+            let refused = exchange::refuse_request(request, &self.granting, now());
+            let (reply, reason) = refused.inspect_err(|_| self.count("malformed requests")).ok()?;
+            self.count("requests");
+            info!(from = %source, "refused a request: {reason}");
+            return Some(reply);
+        };
         self.count("requests");
         let (mut stepper, mut reply) = (self.stepper.borrow_mut(), None);
         let from = stepper.recording().as_mut().map_or(CLIENT, |it| it.lane(&format!("client {source}")));
@@ -53,8 +58,7 @@ impl Server {
 
     /// An error about the transport.
     pub fn refuse(&self, refusal: Refusal) -> Vec<u8> {
-        let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-        exchange::encode(&Message::Refused(Refused::new(refusal, self.granting.clone(), now)))
+        exchange::encode(&Message::Refused(Refused::new(refusal, self.granting.clone(), now())))
     }
 
     pub fn count(&self, name: &'static str) {
@@ -79,4 +83,8 @@ impl Server {
         let written = self.stepper.into_inner().recording().take().map_or(Ok(()), Recording::finish);
         written.map_err(|error| Failure::internal(format!("cannot write the trace: {error}")))
     }
+}
+
+fn now() -> Duration {
+    SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default()
 }

@@ -21,7 +21,7 @@ use synod_client::{Client, call, prefix_end};
 use synod_kerberos::wire::{EncryptionType, Name};
 
 use crate::master_key::MasterKey;
-use crate::principal::{Principal, Secret};
+use crate::principal::{Principal, Secret, name_in};
 
 const REALM: &str = "realm";
 const PRINCIPALS: &str = "principals/";
@@ -90,11 +90,7 @@ impl Store {
 
     /// Parses the name of a principal of this realm.
     pub fn name(&self, text: &str) -> Result<Name, Failure> {
-        let name = Name::parse(text, &self.realm).map_err(Failure::usage)?;
-        if name.realm() == self.realm {
-            return Ok(name);
-        }
-        Err(Failure::usage(format!("expected a principal of the realm {}, found {name}", self.realm)))
+        name_in(&self.realm, text)
     }
 
     /// A principal that must exist, and the revision of its record.

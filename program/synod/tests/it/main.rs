@@ -8,6 +8,8 @@ mod check;
 mod etcdctl;
 #[cfg(target_os = "linux")]
 mod full_disk;
+#[cfg(feature = "kdc")]
+mod kdc;
 mod log;
 mod lost_data;
 mod machine;

@@ -4,12 +4,12 @@
 //! | in an archive | what |
 //! |---|---|
 //! | `available1` to `available3`, `group.key` | `key1` to `key50` have `value 1` and so on, but `key7` is deleted; `cart` has the siblings `milk` and `eggs` |
-//! | `realm`, `http.keytab` | `OLD.EXAMPLE`, with `ann` and `HTTP/localhost`; its keys protect nothing |
+//! | `realm`, `http.keytab` | `OLD.EXAMPLE`, with `ann`, whose password is `correct-horse-ann`, and `HTTP/localhost`; its keys protect nothing |
 //! | `paxos1` to `paxos3` | the logs of `synod node paxos`, which has chosen `blue` |
 
 use crate::available::{get, put, serve};
 use crate::machine::{Machine, wait_until};
-use crate::node;
+use crate::{kdc, node};
 
 const ARCHIVES: [&str; 1] = ["08adf66-services"];
 
@@ -63,6 +63,8 @@ fn the_realm_has_its_keys_and_goes_on() {
             server.wait_for_words("[realms]");
             server
         });
+        let address = format!("127.0.0.1:{}", machine.port("PEER"));
+        kdc::log_in(&machine, &address, ("ann@OLD.EXAMPLE", "correct-horse-ann"), "http.keytab");
         // A key table stays as it is only if it has all keys of the principal.
         machine.ok(&local(
             "echo correct-horse-ann | synod kdc add ann --data new
