@@ -118,7 +118,7 @@ pub const STEPS: &[Step] = &[
             "test/test-cluster/",
             "test/torture/",
         ]),
-    step(Processes, "services", 6, "chrony and MIT Kerberos agree with ours")
+    step(Processes, "services", 6, "chrony, MIT Kerberos and Java agree with ours")
         .runs("xtask services --program <synod>")
         .after_changes(&["ntp", "kdc", "kerberos", "lib/run/", "xtask/src/services/"]),
     step(Processes, "live", 6, "every mechanism runs as real processes")

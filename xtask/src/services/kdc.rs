@@ -97,6 +97,11 @@ pub fn refusals(stage: &Stage) -> anyhow::Result<String> {
     stage.fails(&kinit("-s 1h ann"), "KDC can't fulfill requested option")?;
     stage.run(&kinit("-l 1h ann"), "")?;
     stage.fails("kvno HTTP/nowhere", "Server HTTP/nowhere@EXAMPLE.TEST not found in Kerberos database")?;
+    for name in [r"$(printf 'zo\353')", "a/b/c/d/e/f/g/h/i"] {
+        stage.fails(&kinit(name), "not found in Kerberos database")?;
+    }
+    stage.fails("kvno a/b/c/d/e/f/g/h/i", "Server a/b/c/d/e/f/g/h/i@EXAMPLE.TEST not found")?;
+    stage.eventually(&format!("cat kdc-{port}.log"), r"found zo\xeb@EXAMPLE.TEST")?;
     stage.fails("kvno ann", "Server principal valid for user2user only")?;
     stage.fails("kinit -R", "KDC can't fulfill requested option")?;
     stage.fails("faketime -f +10m kvno HTTP/localhost", "Clock skew too great")?;

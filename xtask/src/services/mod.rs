@@ -1,8 +1,9 @@
-//! `cargo xtask services`: chrony and MIT Kerberos judge `synod ntp`, `synod kdc` and the database's
-//! logins with tickets. Every program runs on loopback, in a temporary directory, and none may set
-//! the clock.
+//! `cargo xtask services`: chrony, MIT Kerberos and Java judge `synod ntp`, `synod kdc` and the
+//! database's logins with tickets. Every program runs on loopback, in a temporary directory, and
+//! none may set the clock.
 
 mod bench;
+mod java;
 mod kdc;
 mod ntp;
 mod stage;
@@ -29,12 +30,14 @@ const CHECKS: &[(&str, Check)] = &[
     ("kdc: refusals", kdc::refusals),
     ("kdc: wrong packets, and secrets", kdc::wrong_packets),
     ("kdc: two servers and a kill", kdc::cluster),
+    ("kdc: Java and a test realm", java::test_realm),
+    ("kdc: Java and a stored realm", java::limits),
     ("database: tickets of synod kdc", tickets::of_synod),
     ("database: tickets of MIT", tickets::of_mit),
 ];
 const BENCHMARKS: &[(&str, Check)] = &[("ntp: CPU time", bench::ntp), ("kdc: CPU time", bench::kdc)];
 
-/// Check NTP against chrony, and Kerberos against MIT's programs
+/// Check NTP against chrony, and Kerberos against MIT's programs and Java
 #[derive(clap::Args)]
 pub struct Services {
     /// The program; built from this tree if it is not named

@@ -7,7 +7,7 @@ use super::kdc::{self, PASSWORD, REALM, kinit};
 use super::stage::{Stage, port};
 
 const PUT: &str = r#"/v3/kv/put -d '{"key":"YXBwL2s=","value":"dg=="}'"#;
-const CURL: &str = "curl -sS -w ' %{http_code}'";
+const CURL: &str = "curl -sS -w ' %{http_code} %header{www-authenticate}'";
 
 /// Starts MIT's server with the principals of [`kdc::realm`].
 pub fn mit(stage: &Stage) -> anyhow::Result<(Process, u16)> {
@@ -84,25 +84,38 @@ fn check(stage: &Stage, flags: &str) -> anyhow::Result<String> {
         stage.run(&format!("{synod} {command}"), "")?;
     }
     stage.fails(&format!("{synod} --kerberos get app/k"), "which is no user")?;
+    stage.run(&format!("{negotiate} {gateway}{PUT}"), " 401 Negotiate")?;
     stage.run(&format!("{synod} --user root:r user add ann --no-password && {synod} --user root:r user grant-role ann app"), "")?;
 
     // The first command fetches its own ticket, and the last finds the one of curl in the cache.
     stage.run(&format!("{} && {synod} --kerberos put app/k v", kinit("ann")), "OK")?;
-    stage.run(&format!("{CURL} {gateway}{PUT}"), " 401")?;
+    stage.run(&format!("{CURL} {gateway}{PUT}"), " 401 Negotiate")?;
     stage.run(
         &format!("{negotiate} -H 'Origin: http://elsewhere.test' {gateway}{PUT}"),
-        "invalid auth token",
+        r#"invalid auth token"} 401 Bearer"#,
     )?;
     let told = stage.run(&format!("{negotiate} -v {gateway}{PUT}"), " 200")?;
     told.to_lowercase().find("www-authenticate: negotiate o").context("expected the member's proof")?;
     stage.fails(&format!("{synod} --kerberos put other v"), "permission denied")?;
+
+    // A token and a cookie work at first, and end with their ticket although they are in use.
+    stage.run(&kinit("-l 5s ann"), "")?;
     let login = stage.run(&format!("{negotiate} -X POST {gateway}/v3/auth/authenticate"), " 200")?;
     let token = login.split('"').nth(3).context("expected a token")?;
-    stage.run(&format!("{CURL} -H 'Authorization: {token}' http://localhost:{}{PUT}", clients[2]), " 200")?;
+    let with_token = |expected| {
+        let line = |port| format!("{CURL} -H 'Authorization: {token}' http://localhost:{port}{PUT}");
+        clients.iter().try_for_each(|port| stage.run(&line(port), expected).map(drop))
+    };
+    with_token(" 200")?;
     let site = format!("http://localhost:{}", pages[2]);
     stage
         .run(&format!("{negotiate} -c jar -H 'Origin: {site}' -X POST {site}/api/login/negotiate"), " 200")?;
     stage.run(&format!("{CURL} -b jar {site}/api/login"), r#""user":"ann""#)?;
+    stage.eventually(&format!("sleep 0.1; {CURL} -b jar {site}/api/keys"), " 401 Cookie")?;
+    with_token(" 401 Negotiate")?;
+    // A client whose clock is behind still shows the ticket.
+    stage.run(&format!("faketime -f -1m {negotiate} {gateway}{PUT}"), "the ticket has expired")?;
+    stage.run(&format!("{} && kvno HTTP/localhost", kinit("ann")), "")?;
 
     let sent = told.lines().filter_map(|line| line.trim().strip_prefix("> Authorization: ")).next_back();
     let sent = sent.context("expected that curl shows its ticket")?;
@@ -114,9 +127,10 @@ fn check(stage: &Stage, flags: &str) -> anyhow::Result<String> {
     drop(members);
     let mut members = start_all()?;
     replay()?;
+    with_token(" 401 Negotiate")?;
     members.pop();
     stage.eventually(&format!("{synod} --kerberos put app/k v"), "OK")?;
     let skewed = format!("faketime -f +10m {negotiate} {gateway}{PUT}");
     stage.run(&skewed, "the clocks are too far apart")?;
-    Ok("the gateway, the pages and --kerberos; no replay at any member, also after a restart".to_owned())
+    Ok("the gateway, the pages and --kerberos; no replay and no token beyond its ticket, at any member and after a restart".to_owned())
 }
