@@ -5,7 +5,7 @@ use std::{env, fs, io};
 
 const ROOT_FILES: [&str; 4] = ["Cargo.toml", "Cargo.lock", "LICENSE-APACHE", "LICENSE-MIT"];
 /// The crates that the project uses, directly or not.
-const CRATES: [&str; 6] = ["machine", "sim", "live", "run", "storage", "trial"];
+const CRATES: [&str; 7] = ["machine", "sim", "live", "run", "guard", "storage", "trial"];
 /// Cargo refuses a manifest whose benchmarks are missing.
 const PARTS: [&str; 4] = ["Cargo.toml", "src", "template", "benches"];
 

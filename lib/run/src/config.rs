@@ -236,12 +236,10 @@ impl Config {
             let gate = Gate::open(folder, self.me, &self.guard, (life, durable));
             gate.map_err(|problem| Error::Data(folder.clone(), problem))
         });
-        let mut state = State::default();
-        state.learned = self.data.as_deref().map(disk::addresses).unwrap_or_default();
-        state.learned.extend(&self.seeds);
-        state.has_learned = !state.learned.is_empty();
-        (state.configured, state.seeds) = (self.peers, self.seeds);
-        state.advertised = self.names.advertised(address).map_err(Error::Config)?;
+        let mut learned = self.data.as_deref().map(disk::addresses).unwrap_or_default();
+        learned.extend(&self.seeds);
+        let advertised = self.names.advertised(address).map_err(Error::Config)?;
+        let state = State::new(self.peers, self.seeds, learned, advertised);
         let (links, arrivals, dials) =
             Links::new((self.me, life, cipher), socket, (self.style, gate.transpose()?), state);
 

@@ -65,7 +65,7 @@ pub(crate) struct State {
     pub configured: BTreeMap<NodeId, SocketAddr>,
     pub learned: BTreeMap<NodeId, SocketAddr>,
     /// The learned addresses that the configuration has given, to be tried again.
-    pub seeds: BTreeMap<NodeId, SocketAddr>,
+    seeds: BTreeMap<NodeId, SocketAddr>,
     pub advertised: Option<SocketAddr>,
     /// Whether each peer reads envelopes, as far as a stream has shown.
     pub reads_envelopes: BTreeMap<NodeId, bool>,
@@ -75,11 +75,24 @@ pub(crate) struct State {
     pub is_own_seed: bool,
     /// The peers that were heard since silent ones were last forgotten.
     recent: BTreeSet<NodeId>,
-    pub has_learned: bool,
+    has_learned: bool,
     /// Since when each learned address has been tried without an answer, and whether peers were
     /// asked for a better one.
     pub doubts: BTreeMap<NodeId, (Instant, bool)>,
-    pub last_heard: Option<NodeId>,
+    last_heard: Option<NodeId>,
+}
+
+type Addresses = BTreeMap<NodeId, SocketAddr>;
+
+impl State {
+    pub(crate) fn new(
+        configured: Addresses,
+        seeds: Addresses,
+        learned: Addresses,
+        advertised: Option<SocketAddr>,
+    ) -> State {
+        State { has_learned: !learned.is_empty(), configured, seeds, learned, advertised, ..State::default() }
+    }
 }
 
 /// The messages for a peer that it has not acknowledged.

@@ -90,7 +90,7 @@ impl fmt::Display for Warning {
             ),
             Self::Awaited(peer) => write!(f, "the group begins when all members have met; start {peer}"),
             Self::LedgerNotSaved => f.write_str("cannot write the file `ledger`; check the disk"),
-            Self::DataLost => f.write_str("the data directory is an old copy; the node catches up"),
+            Self::DataLost => f.write_str("the data directory is an old copy, or was lost; the node catches up"),
             Self::OldVersion(peer, version) => {
                 write!(f, "{peer} sends messages of version {version}, which is too old; upgrade it")
             }
