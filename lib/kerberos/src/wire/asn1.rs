@@ -67,8 +67,12 @@ impl<'a> Value<'a> {
     }
 
     pub fn items(self) -> Result<Vec<Value<'a>>> {
+        self.items_up_to(ITEMS_MAX)
+    }
+
+    pub fn items_up_to(self, count_max: usize) -> Result<Vec<Value<'a>>> {
         let (mut reader, mut items) = (SliceReader::new(self.content(Tag::Sequence)?)?, Vec::new());
-        while !reader.is_finished() && items.len() < ITEMS_MAX {
+        while !reader.is_finished() && items.len() < count_max {
             items.push(Value(reader.tlv_bytes()?));
         }
         reader.finish()?;

@@ -28,7 +28,7 @@ const ERROR: u32 = 30;
 const PA_TGS_REQUEST: i64 = 1;
 const PA_ENCRYPTED_TIME: i64 = 2;
 const PA_TYPE_INFO: i64 = 19;
-/// The most that an error shows of a name that is none.
+/// The most that a reason shows of an invalid name.
 const SHOWN_BYTES_MAX: usize = 64;
 
 /// Decodes a request. Pre-authentication data of other types is ignored, such as that of FAST.
@@ -75,7 +75,7 @@ pub fn decode_request(bytes: &[u8]) -> Result<Request<Aes>> {
     Ok(Request { credentials, body })
 }
 
-/// The error for a request that [`decode_request`] has not taken, and the reason as a sentence.
+/// The error for a request that [`decode_request`] has not taken, and the reason for the log.
 /// `granting` is the realm's ticket-granting service.
 ///
 /// # Errors
@@ -83,8 +83,7 @@ pub fn decode_request(bytes: &[u8]) -> Result<Request<Aes>> {
 pub fn refuse_request(bytes: &[u8], granting: &Name, now: Duration) -> Result<(Vec<u8>, String)> {
     let (kind, request) = open_request(bytes)?;
     let body = request.get(4)?.fields()?;
-    // Every request has options, a realm, a nonce and encryption types.
-    [0, 2, 7, 8].into_iter().try_for_each(|number| body.get(number).map(drop))?;
+    check_form(&request, &body)?;
     let unknown = |refusal: Refusal, number| {
         let expected = "a name in UTF-8, of at most 8 components and 512 bytes";
         (refusal, format!("{refusal}: expected {expected}, found {}", shown(&body, number)))
@@ -102,7 +101,24 @@ pub fn refuse_request(bytes: &[u8], granting: &Name, now: Duration) -> Result<(V
         Ok(name) => (body.get(2)?.0.to_vec(), name.0.to_vec()),
         Err(_) => (text(granting.realm()), asn1::name(granting)),
     };
-    Ok((encode_error(&Refused::new(refusal, granting.clone(), now), server, &reason), reason))
+    Ok((encode_error(&Refused::new(refusal, granting.clone(), now), server), reason))
+}
+
+/// Checks the fields that every request has, and its names, for their form but not for any limit.
+fn check_form(request: &Fields<'_>, body: &Fields<'_>) -> Result<()> {
+    let integer = |value: Value<'_>| value.integer().map(drop);
+    let string = |value: Value<'_>| value.content(Tag::GeneralString).map(drop);
+    let name = |value: Value<'_>| {
+        let name = value.fields()?;
+        integer(name.get(0)?)?;
+        name.get(1)?.items_up_to(MESSAGE_BYTES_MAX)?.into_iter().try_for_each(string)
+    };
+    let (version, kind, nonce) = (request.get(1)?, request.get(2)?, body.get(7)?);
+    let types = body.get(8)?.items_up_to(MESSAGE_BYTES_MAX)?;
+    [version, kind, nonce].into_iter().chain(types).try_for_each(integer)?;
+    body.get(0)?.flags()?;
+    string(body.get(2)?)?;
+    [1, 3].into_iter().try_for_each(|number| body.optional(number, name).map(drop))
 }
 
 fn open_request(bytes: &[u8]) -> Result<(u32, Fields<'_>)> {
@@ -126,8 +142,8 @@ pub fn encode(message: &Message<Aes>) -> Vec<u8> {
     match message {
         Message::Request(request) => encode_request(request),
         Message::Issued(issued) => encode_reply(issued),
-        Message::Refused(refused @ Refused { refusal, server, .. }) => {
-            encode_error(refused, (text(server.realm()), asn1::name(server)), &refusal.to_string())
+        Message::Refused(refused @ Refused { server, .. }) => {
+            encode_error(refused, (text(server.realm()), asn1::name(server)))
         }
     }
 }
@@ -164,8 +180,8 @@ fn encode_reply(Issued { client, ticket, part, key_type, .. }: &Issued<Aes>) -> 
     tagged(application(kind), &reply)
 }
 
-/// The server's realm and name come encoded, because they may be no [`Name`].
-fn encode_error(refused: &Refused<Aes>, (realm, server): (Vec<u8>, Vec<u8>), reason: &str) -> Vec<u8> {
+/// The server's realm and name come encoded, because they may not be a valid [`Name`].
+fn encode_error(refused: &Refused<Aes>, (realm, server): (Vec<u8>, Vec<u8>)) -> Vec<u8> {
     let Refused { refusal, client, types, time, .. } = refused;
     let methods = client.as_ref().filter(|_| !types.is_empty());
     let methods =
@@ -180,7 +196,7 @@ fn encode_error(refused: &Refused<Aes>, (realm, server): (Vec<u8>, Vec<u8>), rea
         (8, &client.as_ref().map(asn1::name).unwrap_or_default()),
         (9, &realm),
         (10, &server),
-        (11, &text(reason)),
+        (11, &text(&refusal.to_string())),
         (12, &methods.unwrap_or_default()),
     ]);
     tagged(application(ERROR), &error)
@@ -398,7 +414,9 @@ mod tests {
             );
             let error = Value(&reply).inside(application(ERROR)).unwrap().fields().unwrap();
             assert!(server.is_empty() || error.get(10).unwrap().0 == server);
-            Refusal::of(error.get(6).unwrap().integer().unwrap()).unwrap()
+            let refusal = Refusal::of(error.get(6).unwrap().integer().unwrap()).unwrap();
+            assert_eq!(error.get(11).unwrap().text().unwrap(), refusal.to_string());
+            refusal
         };
         let (login, next, fine) = ((AS_REQUEST, VERSION), (TGS_REQUEST, VERSION), name(b"a", 1));
         for odd in [
@@ -415,6 +433,34 @@ mod tests {
         }
         for (kind, types) in [(login, 99), ((AS_REQUEST, 6), 1), (next, 1)] {
             assert_eq!(refusal(kind, &fine, &fine, types), Refusal::Generic);
+        }
+    }
+
+    #[test]
+    fn bytes_that_only_resemble_a_request_get_no_reply() {
+        let is_answered = |bytes: &[u8]| refuse_request(bytes, &granting(), NOW).is_ok();
+        assert!(!is_answered(b"\x6a\x0e\x30\x0c\xa4\x0a\x30\x08\xa0\0\xa2\0\xa7\0\xa8\0"));
+        // The value at the place `wrong` has another tag.
+        let request = |wrong: Option<usize>| {
+            let at = |place, value| if wrong == Some(place) { octets(b"x") } else { value };
+            let name = |place| {
+                let parts = at(place, sequence([at(place + 1, text("a"))]));
+                at(place + 2, fields(&[(0, &at(place + 3, integer(1))), (1, &parts)]))
+            };
+            let body = fields(&[
+                (0, &at(0, asn1::flags(Flags::default()))),
+                (1, &name(1)),
+                (2, &at(5, text("R"))),
+                (3, &name(6)),
+                (7, &at(10, integer(1))),
+                (8, &at(11, sequence([at(12, integer(18))]))),
+            ]);
+            let (version, kind) = (at(13, integer(VERSION)), at(14, integer(TGS_REQUEST)));
+            tagged(application(TGS_REQUEST), &fields(&[(1, &version), (2, &kind), (4, &body)]))
+        };
+        assert!(is_answered(&request(None)));
+        for place in 0..15 {
+            assert!(!is_answered(&request(Some(place))), "place {place}");
         }
     }
 }
