@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, TryLockError};
-use std::io::{self, Write as _};
+use std::io::{self, Read as _, Seek as _, Write as _};
 use std::net::SocketAddr;
 use std::os::unix::fs::OpenOptionsExt as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::SystemTime;
 
 use synod_cli_support::{Exit, Failure, Signals, log};
@@ -28,12 +28,14 @@ Examples:
       export KRB5_CONFIG=$PWD/test-realm/krb5.conf
       kinit -k -t test-realm/ann.keytab ann
 
-The realm ends at SIGINT or SIGTERM. The other commands of `synod kdc` cannot change it.
+The realm ends at SIGINT or SIGTERM, and removes its files. The other commands of `synod kdc`
+cannot change it. Every user can see the passwords with `ps`, so use throwaway ones.
 ";
 
 const CONFIGURATION: &str = "krb5.conf";
-/// It marks the directory as that of a test realm, and is locked while one runs.
+/// It lists the files that a test realm has written, and is locked while one runs.
 const LOCK: &str = "test-realm.lock";
+const DRAFT: &str = "test-realm.draft";
 /// MIT's default types. The other two take several times as long to derive from a password.
 const PASSWORD_TYPES: &[EncryptionType] = &[EncryptionType::Aes256Sha1, EncryptionType::Aes128Sha1];
 
@@ -76,14 +78,21 @@ pub fn run(arguments: &Arguments) -> Result<Exit, Failure> {
     let path = directory.join(CONFIGURATION);
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
         let (mut signals, serving) = (Signals::listen()?, listeners.serve(&server)?);
-        let _lock = fill(&directory, &tables, &configuration).map_err(failed)?;
-        log::print(&format!("The realm {} is ready: KRB5_CONFIG={}\n", arguments.realm, path.display()))?;
-        tokio::select! {
-            never = serving => match never {},
-            () = signals.next() => {}
-        }
-        // Whoever waits for the next realm must not take this file for its sign.
-        remove(&path).map_err(failed)
+        let names: Vec<_> = tables.keys().map(String::as_str).chain([CONFIGURATION, DRAFT]).collect();
+        let directory = Directory::claim(directory, &names).map_err(failed)?;
+        let served = async {
+            tables.iter().try_for_each(|(name, table)| directory.write(name, table)).map_err(failed)?;
+            directory.write(CONFIGURATION, configuration.as_bytes()).map_err(failed)?;
+            log::print(&format!("The realm {} is ready: KRB5_CONFIG={}\n", arguments.realm, path.display()))?;
+            tokio::select! {
+                never = serving => match never {},
+                () = signals.next() => Ok::<_, Failure>(()),
+            }
+        };
+        let served = served.await;
+        // If krb5.conf stayed, whoever waits for the next realm could mistake this file for a sign
+        // that it is ready.
+        served.and(directory.clear().map_err(failed))
     })?;
     server.finish().map(|()| Exit::Fine)
 }
@@ -129,33 +138,66 @@ fn key_tables(principals: &BTreeMap<Name, Principal>) -> BTreeMap<String, Vec<u8
     tables
 }
 
-/// Writes the files, the configuration last, and returns the directory's lock.
-fn fill(directory: &Path, tables: &BTreeMap<String, Vec<u8>>, configuration: &str) -> io::Result<File> {
-    let refuse = |problem: &str| Err(io::Error::other(format!("{problem}; choose another directory")));
-    fs::create_dir_all(directory)?;
-    let exists = |name: &&str| directory.join(name).exists();
-    let foreign = tables.keys().map(String::as_str).chain([CONFIGURATION]).find(exists);
-    if let Some(name) = foreign.filter(|_| !exists(&LOCK)) {
-        return refuse(&format!("it has a file {name} that no test realm has written"));
-    }
-    let lock = File::options().create(true).append(true).open(directory.join(LOCK))?;
-    match lock.try_lock() {
-        Err(TryLockError::WouldBlock) => return refuse("another test realm is running there"),
-        locked => locked?,
-    }
-    remove(&directory.join(CONFIGURATION))?;
-    // A file gets its name only when it is whole, and never has the permissions of an earlier one.
-    let draft = directory.join("test-realm.draft");
-    let write = |name: &str, bytes: &[u8]| {
-        remove(&draft)?;
-        File::options().write(true).create_new(true).mode(0o600).open(&draft)?.write_all(bytes)?;
-        fs::rename(&draft, directory.join(name))
-    };
-    tables.iter().try_for_each(|(name, table)| write(name, table))?;
-    write(CONFIGURATION, configuration.as_bytes()).map(|()| lock)
+/// A locked directory. Only the files that its lock lists are ever replaced or removed.
+struct Directory {
+    path: PathBuf,
+    lock: File,
 }
 
-fn remove(path: &Path) -> io::Result<()> {
-    fs::remove_file(path)
-        .or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })
+impl Directory {
+    /// Locks the directory, removes what a killed realm has left, and lists these names.
+    fn claim(path: PathBuf, names: &[&str]) -> io::Result<Directory> {
+        let refusal = |problem: &str| io::Error::other(format!("{problem}; choose another directory"));
+        let exists = |name: &str| path.join(name).symlink_metadata().is_ok();
+        let check = |list: &str| match names.iter().find(|name| exists(name) && !is_listed(list, name)) {
+            Some(name) => Err(refusal(&format!("it has a file {name} that no test realm has written"))),
+            None => Ok(()),
+        };
+        fs::create_dir_all(&path)?;
+        // A directory that is refused should not get a lock.
+        if !exists(LOCK) {
+            check("")?;
+        }
+        let lock = File::options().create(true).read(true).append(true).open(path.join(LOCK))?;
+        match lock.try_lock() {
+            Err(TryLockError::WouldBlock) => return Err(refusal("another test realm is running there")),
+            locked => locked?,
+        }
+        let mut directory = Directory { path: path.clone(), lock };
+        check(&directory.list()?)?;
+        directory.clear()?;
+        let list: String = names.iter().map(|name| format!("{}\n", name.escape_default())).collect();
+        directory.lock.write_all(list.as_bytes()).map(|()| directory)
+    }
+
+    /// A file gets its name only when it is whole.
+    fn write(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
+        let draft = self.path.join(DRAFT);
+        File::options().write(true).create_new(true).mode(0o600).open(&draft)?.write_all(bytes)?;
+        fs::rename(&draft, self.path.join(name))
+    }
+
+    /// Removes the listed files, and empties the list. The lock itself stays, because another realm
+    /// may have opened it already.
+    fn clear(&self) -> io::Result<()> {
+        let list = self.list()?;
+        for entry in fs::read_dir(&self.path)? {
+            let entry = entry?;
+            if entry.file_name().to_str().is_some_and(|name| is_listed(&list, name)) {
+                fs::remove_file(entry.path())?;
+            }
+        }
+        self.lock.set_len(0)
+    }
+
+    fn list(&self) -> io::Result<String> {
+        let (mut lock, mut list) = (&self.lock, String::new());
+        lock.rewind()?;
+        lock.read_to_string(&mut list).map(|_| list)
+    }
+}
+
+fn is_listed(list: &str, name: &str) -> bool {
+    let name = name.escape_default().to_string();
+    list.lines().any(|line| line == name)
 }

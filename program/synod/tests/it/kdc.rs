@@ -59,7 +59,30 @@ fn a_test_realm_serves_its_principals_and_keeps_to_its_own_files() {
     }
     assert_eq!(machine.ok("ls other; cat other/krb5.conf"), "krb5.conf\nmine\n");
     realm.stop();
-    assert!(!machine.path("test-realm/krb5.conf").exists());
+    assert_eq!(machine.ok("ls test-realm"), "test-realm.lock\n");
+}
+
+#[test]
+fn an_earlier_test_realm_gives_no_right_to_the_files_of_the_user() {
+    let (machine, command) = (Machine::new(), "exec synod kdc test-realm --dir realm");
+    let start = |name| {
+        let mut realm = machine.start(&format!("{command} {name}"));
+        realm.wait_for_words("is ready");
+        realm
+    };
+    let refuses = |name, file| {
+        machine.ok(&format!("echo mine >realm/{file}"));
+        let (code, _, errors) = machine.run(&format!("{command} {name}"));
+        assert!(code != 0 && errors.contains(&format!("{file} that no test realm")), "{errors}");
+        assert_eq!(machine.ok(&format!("cat realm/{file}")), "mine\n");
+    };
+    drop(start("ann"));
+    refuses("bob", "bob.keytab");
+    start("eve").stop();
+    assert_eq!(machine.ok("ls realm"), "bob.keytab\ntest-realm.lock\n");
+    refuses("ann", "ann.keytab");
+    refuses("eve", "eve.keytab");
+    refuses("joe", "krb5.conf");
 }
 
 #[test]
