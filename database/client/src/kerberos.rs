@@ -1,7 +1,7 @@
 //! Logins with the tickets that `kinit` has saved.
 //!
-//! If the cache has no ticket for the member, one is fetched from the key distribution centres in
-//! `krb5.conf`. The cache is never written.
+//! If the cache has no ticket for the member, or one that ends soon, a new one is fetched from the
+//! key distribution centres in `krb5.conf`. The cache is never written.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
@@ -9,10 +9,10 @@ use std::{env, fs, io};
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use ring::rand::{SystemRandom, generate};
-use synod_kerberos::Refusal;
 use synod_kerberos::wire::cache::{self, Cache, Credential};
 use synod_kerberos::wire::exchange::{Exchange, MESSAGE_BYTES_MAX, NoTicket, Wish};
 use synod_kerberos::wire::{Name, negotiate};
+use synod_kerberos::{Refusal, SKEW};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
@@ -40,13 +40,18 @@ pub async fn offer(service: Option<&str>, host: &str) -> Result<String, String> 
     let kdc_now = || if ahead < 0 { now().saturating_sub(shift) } else { now() + shift };
     let valid =
         |server: &Name| credentials.iter().rfind(|it| it.ticket.server() == server && it.end > kdc_now());
-    let credential = match (valid(&service), Name::granting(client.realm()).and_then(|name| valid(&name))) {
-        (Some(credential), _) => credential.clone(),
-        (None, Some(first)) => {
+    let (cached, first) = (valid(&service), Name::granting(client.realm()).and_then(|name| valid(&name)));
+    // By the member's clock, a ticket that ends soon may have ended already.
+    let is_worth_fetching =
+        |first: &&Credential| cached.is_none_or(|it| it.end <= kdc_now() + SKEW && it.end < first.end);
+    let credential = match (cached, first.filter(is_worth_fetching)) {
+        (_, Some(first)) => {
             let exchange = Exchange::with_ticket(first, Wish::new(service.clone()), kdc_now(), &mut random);
             let fetched = fetch(&exchange, &settings.kdcs(client.realm())).await;
+            let fetched = fetched.or_else(|reason| cached.cloned().ok_or(reason));
             fetched.map_err(|reason| format!("cannot get a ticket for {service}: {reason}"))?
         }
+        (Some(cached), None) => cached.clone(),
         (None, None) => return Err(format!("the tickets of {client} have expired; run kinit")),
     };
     Ok(format!("Negotiate {}", BASE64_STANDARD.encode(negotiate::offer(&credential, kdc_now(), &mut random))))

@@ -142,7 +142,7 @@ impl Login {
                 .with_token(Some(self.0.sessions.begin(login.token)?))),
             Err(status) if status.code() == tonic::Code::Unauthenticated => {
                 Err(Error::new(401, status.message().trim_start_matches("synod: "))
-                    .with("challenge", Negotiated::SCHEME))
+                    .with("challenge", Negotiated::REJECTION))
             }
             Err(status) => Err(of_status(status)),
         }

@@ -595,6 +595,9 @@ pub struct Negotiated {
 impl Negotiated {
     /// The name of the scheme in HTTP.
     pub const SCHEME: &str = "Negotiate";
+    /// The challenge after a refused offer: SPNEGO's `reject` (RFC 4178, section 4.2.2). The bare
+    /// scheme would make some clients, such as Go's gokrb5, try again without end.
+    pub const REJECTION: &str = "Negotiate oQcwBaADCgEC";
 
     /// Whether the value of an `Authorization` field has this scheme.
     pub fn is_offer(field: &str) -> bool {

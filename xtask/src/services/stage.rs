@@ -103,8 +103,13 @@ impl Stage {
 
     /// Repeats a line until it prints `expected`.
     pub fn eventually(&self, line: &str, expected: &str) -> anyhow::Result<()> {
+        self.eventually_after(Duration::ZERO, line, expected)
+    }
+
+    /// As [`Stage::eventually`], for something that takes `delay` even on an idle machine.
+    pub fn eventually_after(&self, delay: Duration, line: &str, expected: &str) -> anyhow::Result<()> {
         let mut last = String::new();
-        let result = until(&format!("{expected:?} from `{line}`"), || {
+        let result = until_within(delay + PATIENCE, &format!("{expected:?} from `{line}`"), || {
             last = self.try_run(line)?.1;
             Ok(last.contains(expected))
         });
@@ -126,10 +131,18 @@ impl Stage {
     }
 }
 
-pub fn until(what: &str, mut holds: impl FnMut() -> anyhow::Result<bool>) -> anyhow::Result<()> {
+pub fn until(what: &str, holds: impl FnMut() -> anyhow::Result<bool>) -> anyhow::Result<()> {
+    until_within(PATIENCE, what, holds)
+}
+
+fn until_within(
+    patience: Duration,
+    what: &str,
+    mut holds: impl FnMut() -> anyhow::Result<bool>,
+) -> anyhow::Result<()> {
     let began = Instant::now();
     while !holds()? {
-        if began.elapsed() > PATIENCE {
+        if began.elapsed() > patience {
             bail!("waited in vain for {what}");
         }
         std::thread::sleep(LOOK_AGAIN);

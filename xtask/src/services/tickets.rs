@@ -1,5 +1,7 @@
 //! Logins at the database with the tickets of `synod kdc` and of MIT's `krb5kdc`.
 
+use std::time::Duration;
+
 use anyhow::Context as _;
 use synod_test_cluster::Process;
 
@@ -7,7 +9,12 @@ use super::kdc::{self, PASSWORD, REALM, kinit};
 use super::stage::{Stage, port};
 
 const PUT: &str = r#"/v3/kv/put -d '{"key":"YXBwL2s=","value":"dg=="}'"#;
-const CURL: &str = "curl -sS -w ' %{http_code} %header{www-authenticate}'";
+const CURL: &str = "curl -sS -w ' %{http_code} %header{www-authenticate}.'";
+/// The ends of what [`CURL`] prints if a ticket is missing, and if it is refused.
+const CHALLENGED: &str = " 401 Negotiate.";
+const REJECTED: &str = " 401 Negotiate oQcwBaADCgEC.";
+/// The lifetime of a ticket that a check sees expire. It allows six requests on a busy machine.
+const SHORT_LIFE: Duration = Duration::from_secs(20);
 
 /// Starts MIT's server with the principals of [`kdc::realm`].
 pub fn mit(stage: &Stage) -> anyhow::Result<(Process, u16)> {
@@ -36,16 +43,20 @@ pub fn mit(stage: &Stage) -> anyhow::Result<(Process, u16)> {
 
 pub fn of_synod(stage: &Stage) -> anyhow::Result<String> {
     let _server = kdc::realm(stage, "")?;
-    check(stage, "")
+    check(stage, "", "synod kdc change --lifetime")
 }
 
 pub fn of_mit(stage: &Stage) -> anyhow::Result<String> {
     let _server = mit(stage)?;
     stage.write("jwt.key", "a secret that signs the tokens of this check")?;
-    check(stage, "--auth-token jwt,sign-method=HS256,priv-key=jwt.key")
+    check(
+        stage,
+        "--auth-token jwt,sign-method=HS256,priv-key=jwt.key",
+        "kadmin.local -p root modprinc -maxlife",
+    )
 }
 
-fn check(stage: &Stage, flags: &str) -> anyhow::Result<String> {
+fn check(stage: &Stage, flags: &str, set_lifetime: &str) -> anyhow::Result<String> {
     let ports = synod_test_support::free_ports(9)?;
     let (clients, peers, pages) = (&ports[..3], &ports[3..6], &ports[6..]);
     let peer = |index: usize| format!("http://127.0.0.1:{}", peers[index]);
@@ -84,12 +95,16 @@ fn check(stage: &Stage, flags: &str) -> anyhow::Result<String> {
         stage.run(&format!("{synod} {command}"), "")?;
     }
     stage.fails(&format!("{synod} --kerberos get app/k"), "which is no user")?;
-    stage.run(&format!("{negotiate} {gateway}{PUT}"), " 401 Negotiate")?;
+    stage.run(&format!("{negotiate} {gateway}{PUT}"), REJECTED)?;
+    let site = format!("http://localhost:{}", pages[2]);
+    let page_login = format!("-H 'Origin: {site}' -X POST {site}/api/login/negotiate");
+    stage.run(&format!("{CURL} {page_login}"), CHALLENGED)?;
+    stage.run(&format!("{negotiate} {page_login}"), REJECTED)?;
     stage.run(&format!("{synod} --user root:r user add ann --no-password && {synod} --user root:r user grant-role ann app"), "")?;
 
     // The first command fetches its own ticket, and the last finds the one of curl in the cache.
     stage.run(&format!("{} && {synod} --kerberos put app/k v", kinit("ann")), "OK")?;
-    stage.run(&format!("{CURL} {gateway}{PUT}"), " 401 Negotiate")?;
+    stage.run(&format!("{CURL} {gateway}{PUT}"), CHALLENGED)?;
     stage.run(
         &format!("{negotiate} -H 'Origin: http://elsewhere.test' {gateway}{PUT}"),
         r#"invalid auth token"} 401 Bearer"#,
@@ -97,9 +112,10 @@ fn check(stage: &Stage, flags: &str) -> anyhow::Result<String> {
     let told = stage.run(&format!("{negotiate} -v {gateway}{PUT}"), " 200")?;
     told.to_lowercase().find("www-authenticate: negotiate o").context("expected the member's proof")?;
     stage.fails(&format!("{synod} --kerberos put other v"), "permission denied")?;
+    cached_tickets(stage, &synod, set_lifetime)?;
 
     // A token and a cookie work at first, and end with their ticket although they are in use.
-    stage.run(&kinit("-l 5s ann"), "")?;
+    stage.run(&kinit(&format!("-l {}s ann", SHORT_LIFE.as_secs())), "")?;
     let login = stage.run(&format!("{negotiate} -X POST {gateway}/v3/auth/authenticate"), " 200")?;
     let token = login.split('"').nth(3).context("expected a token")?;
     let with_token = |expected| {
@@ -107,12 +123,14 @@ fn check(stage: &Stage, flags: &str) -> anyhow::Result<String> {
         clients.iter().try_for_each(|port| stage.run(&line(port), expected).map(drop))
     };
     with_token(" 200")?;
-    let site = format!("http://localhost:{}", pages[2]);
-    stage
-        .run(&format!("{negotiate} -c jar -H 'Origin: {site}' -X POST {site}/api/login/negotiate"), " 200")?;
+    stage.run(&format!("{negotiate} -c jar {page_login}"), " 200")?;
     stage.run(&format!("{CURL} -b jar {site}/api/login"), r#""user":"ann""#)?;
-    stage.eventually(&format!("sleep 0.1; {CURL} -b jar {site}/api/keys"), " 401 Cookie")?;
-    with_token(" 401 Negotiate")?;
+    stage.eventually_after(
+        SHORT_LIFE,
+        &format!("sleep 0.3; {CURL} -b jar {site}/api/keys"),
+        " 401 Cookie",
+    )?;
+    with_token(CHALLENGED)?;
     // A client whose clock is behind still shows the ticket.
     stage.run(&format!("faketime -f -1m {negotiate} {gateway}{PUT}"), "the ticket has expired")?;
     stage.run(&format!("{} && kvno HTTP/localhost", kinit("ann")), "")?;
@@ -127,10 +145,24 @@ fn check(stage: &Stage, flags: &str) -> anyhow::Result<String> {
     drop(members);
     let mut members = start_all()?;
     replay()?;
-    with_token(" 401 Negotiate")?;
+    with_token(CHALLENGED)?;
     members.pop();
     stage.eventually(&format!("{synod} --kerberos put app/k v"), "OK")?;
     let skewed = format!("faketime -f +10m {negotiate} {gateway}{PUT}");
     stage.run(&skewed, "the clocks are too far apart")?;
     Ok("the gateway, the pages and --kerberos; no replay and no token beyond its ticket, at any member and after a restart".to_owned())
+}
+
+/// A cached ticket that ends soon serves while no KDC is in reach. Otherwise it is replaced, as the
+/// member may see it as expired. The command `set_lifetime` takes a time and a principal.
+fn cached_tickets(stage: &Stage, synod: &str, set_lifetime: &str) -> anyhow::Result<()> {
+    let cache_ticket = |life| {
+        let (set, fetch) = (|life| format!("{set_lifetime} {life} HTTP/localhost"), "kvno HTTP/localhost");
+        stage.run(&format!("{} && {} && {fetch} && {}", set(life), kinit("ann"), set("10h")), "")
+    };
+    cache_ticket("4m")?;
+    stage.run(&format!("KRB5_CONFIG=/dev/null {synod} --kerberos put app/k v"), "OK")?;
+    cache_ticket("2s")?;
+    stage.run(&format!("sleep 2; faketime -f -2m {synod} --kerberos put app/k v"), "OK")?;
+    Ok(())
 }

@@ -32,6 +32,8 @@ impl<B: MemberApi> Gateway<B> {
             Some(offer) => Some(self.log_in(offer, deadline).await),
             None => None,
         };
+        // Many clients show their ticket only after the status 401 with the bare scheme.
+        let challenge = if login.is_some() { Negotiated::REJECTION } else { Negotiated::SCHEME };
         let is_login = method == Some(RpcMethod::Authenticate);
         let (answer, reply) = match login {
             Some(Ok(login)) if is_login => (
@@ -58,9 +60,8 @@ impl<B: MemberApi> Gateway<B> {
             },
         };
         let mut response = answer.into_response();
-        // Many clients show their ticket only after this status with this challenge.
         let is_refused = response.status() == StatusCode::UNAUTHORIZED;
-        let challenge = if is_refused { Some(Negotiated::SCHEME.to_owned()) } else { reply };
+        let challenge = if is_refused { Some(challenge.to_owned()) } else { reply };
         if let Some(challenge) = challenge.and_then(|challenge| HeaderValue::try_from(challenge).ok()) {
             response.headers_mut().insert(header::WWW_AUTHENTICATE, challenge);
         }
