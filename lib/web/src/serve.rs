@@ -231,7 +231,7 @@ fn failure(error: Error) -> Response {
     let status = StatusCode::from_u16(error.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     let challenge = error.fields.iter().find(|(name, _)| *name == CHALLENGE);
     let challenge = challenge.and_then(|(_, value)| HeaderValue::from_str(value.as_str()?).ok());
-    // This status must name a way to log in. Browsers leave a scheme that they lack to the page.
+    // This status must name a way to log in. Browsers show no dialog for an unknown scheme.
     let challenge =
         challenge.or((status == StatusCode::UNAUTHORIZED).then(|| HeaderValue::from_static("Cookie")));
     let mut response = json(&error.body());

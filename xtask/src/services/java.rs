@@ -43,7 +43,7 @@ pub fn test_realm(stage: &Stage) -> anyhow::Result<String> {
             ("", PLAIN),
             (DEBIAN, &format!("{PLAIN} forwarded")),
             (&format!("{DEBIAN}\nrenew_lifetime = 7d"), &format!("{RENEWED} forwarded")),
-            // Tickets last for 10 hours, so each of these renewals is the last that adds time.
+            // Tickets last for 10 hours at most, so in the next three a renewal can add no time.
             ("renew_lifetime = 8h", RENEWED),
             ("renew_lifetime = 10h", RENEWED),
             ("ticket_lifetime = 1h\nrenew_lifetime = 1h", RENEWED),

@@ -115,7 +115,8 @@ fn renewals_end_at_their_limit_and_no_ticket_outlasts_the_first() {
     assert_eq!(realm.ask(&renewable, "krbtgt/R", Flags::RENEW), refused(Refusal::TicketExpired));
 }
 
-// Guarantee (kerberos): A ticket has the flags that its client has asked for, as Java demands.
+// Guarantee (kerberos): The ticket of a login has the flags that its client has asked for, as
+// Java demands.
 #[test]
 fn no_option_is_dropped_in_silence() {
     let all = Flags::FORWARDABLE | Flags::PROXIABLE | Flags::MAY_POSTDATE | Flags::RENEWABLE;

@@ -1,7 +1,7 @@
 //! The random tokens that clients have got for their passwords and tickets.
 //!
-//! The token for a ticket has the ticket's end in its own text. So that time reaches every member
-//! with the login, in a form that older versions pass on, and a client cannot change it.
+//! The token for a ticket has the ticket's end in its own text. That way the time reaches every
+//! member with the login, in a form that older versions pass on, and a client cannot change it.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
