@@ -16,9 +16,10 @@
 //!   saw there.
 //! - **A node takes messages only from a life that continues its sighting**, and only after it has
 //!   saved the new sighting.
-//! - **A node stops for good if a sighting of it does not fit its own past**: its disk is empty or
-//!   an old copy, or another disk has replaced it. If the peer may be the one that is wrong, the
-//!   link stays closed, and the node stops only when most of the group contradicts it.
+//! - **A node stops if a sighting of it does not fit its own past**: its disk is empty or an old
+//!   copy, or another disk has replaced it. The last two refuse every later start. If the peer may
+//!   be the one that is wrong, the link stays closed, and the node stops only when most of the group
+//!   contradicts it.
 //! - **A list of members that never changes is saved**, and compared at each start and greeting.
 //! - **Founding can be unanimous.** A node on an empty disk then takes no message until it has met
 //!   all members, so one intact member is enough to stop it.
@@ -94,6 +95,9 @@ pub struct Options {
     pub is_unanimous: bool,
     /// Whether the machine mends a loss of its data, so that an empty or old disk may take over.
     pub takes_over: bool,
+    /// Whether this start takes the id back from whichever disk has replaced this one. It needs
+    /// `takes_over`.
+    pub reclaims: bool,
     /// Deliberate bugs, for tests only.
     #[doc(hidden)]
     pub flaws: Flaws,
@@ -171,7 +175,7 @@ impl Guard {
     ///
     /// # Errors
     /// When the ledger has another list of members, or an earlier life was refused for good. An
-    /// empty or old disk that was refused may still take over.
+    /// old disk that was refused may still take over.
     pub fn new(
         me: NodeId,
         options: &Options,
@@ -184,7 +188,8 @@ impl Guard {
             Ledger::new(Identity::new(start.life, generation), is_empty)
         });
         match ledger.refusal.take() {
-            Some(Refusal::EmptyDisk(_) | Refusal::OldCopy(_)) if options.takes_over => {}
+            Some(Refusal::OldCopy(_)) if options.takes_over => {}
+            Some(Refusal::Replaced(_)) if options.takes_over && options.reclaims => {}
             Some(refusal) => return Err(refusal),
             None => {}
         }
@@ -254,7 +259,8 @@ impl Guard {
             (Fit::Old, Fit::Continues) => return self.refuse_for_good(Refusal::OldCopy(peer)),
             // The empty disk of a node that does not take over has the lowest generation.
             (Fit::Other | Fit::Replaced, Fit::Continues) if *is_new && !self.options.takes_over => {
-                return self.refuse_for_good(Refusal::EmptyDisk(peer));
+                // The peer may be left from an earlier group, so the next start is judged anew.
+                return Err(Refusal::EmptyDisk(peer));
             }
             (Fit::Replaced, Fit::Continues) if is_known => {
                 return self.refuse_for_good(Refusal::Replaced(peer));
@@ -282,7 +288,8 @@ impl Guard {
 
     /// A node that the peer has accepted in this life was displaced by another, and must yield.
     fn may_take_over(&self, peer: NodeId, fit: Fit) -> bool {
-        self.options.takes_over && !self.met.contains_key(&peer) && (fit == Fit::Old || self.ledger.is_new)
+        let has_claim = fit == Fit::Old || self.ledger.is_new || self.options.reclaims;
+        self.options.takes_over && !self.met.contains_key(&peer) && has_claim
     }
 
     /// The next start fails too, even if the peer that knows is down by then.

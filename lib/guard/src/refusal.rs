@@ -53,7 +53,7 @@ impl fmt::Display for Refusal {
                  data; start it on the newest directory, or replace it with a new member"
             ),
             Self::Replaced(peer) => {
-                write!(f, "another node has replaced it, as {peer} reports; delete its data directory")
+                write!(f, "another node has replaced it, as {peer} reports; move its data directory away")
             }
             Self::Conflict(peer, Conflict::Members(list)) => {
                 write!(f, "{peer} has the members {list:?}; give all nodes the same list")

@@ -166,6 +166,13 @@ impl Config {
         self.guarded()
     }
 
+    /// As [`Config::takes_over`], even if another disk has replaced this one. This undoes a start on
+    /// a volume that was not mounted. It is meant for one start, or two disks would take turns.
+    pub fn reclaim(mut self) -> Config {
+        self.guard.reclaims = true;
+        self.takes_over()
+    }
+
     /// Sets the directory of the log. Without one, writes count as durable and are discarded.
     pub fn data(self, folder: impl Into<PathBuf>) -> Config {
         Config { data: Some(folder.into()), ..self }

@@ -34,7 +34,9 @@ pub(crate) struct Names {
 impl Names {
     pub(crate) fn check(&self) -> Result<(), String> {
         let has_port = |name: &&String| {
-            name.rsplit_once(':').is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok())
+            name.rsplit_once(':').is_some_and(|(host, port)| {
+                !host.is_empty() && !host.contains('/') && port.parse::<u16>().is_ok()
+            })
         };
         let wrong =
             self.peers.values().chain(&self.seeds).chain(&self.advertised).find(|name| !has_port(name));
@@ -53,9 +55,10 @@ impl Names {
     }
 }
 
-/// A node has one socket, so all addresses must be of its family.
+/// A node has one socket, so all addresses must be of its family. One on `[::]` has both.
 fn usable(found: impl Iterator<Item = SocketAddr>, listen: SocketAddr) -> impl Iterator<Item = SocketAddr> {
-    found.filter(move |address| address.is_ipv4() == listen.is_ipv4()).take(ADDRESSES_MAX)
+    let has_both = listen.is_ipv6() && listen.ip().is_unspecified();
+    found.filter(move |address| has_both || address.is_ipv4() == listen.is_ipv4()).take(ADDRESSES_MAX)
 }
 
 /// Looks up all names again and again, each by itself, since a lookup can take long.

@@ -85,6 +85,7 @@ async fn serve(arguments: &Arguments, data: &Path, members: &mut Vec<Member>) ->
             peer_listen: port_after(arguments.listen, 2 * index + 1)?,
             advertise: None,
             node: Some(node),
+            reclaims: false,
             replicas: None,
             join: first
                 .iter()

@@ -24,6 +24,7 @@ use crate::access::Target;
 use crate::protocol::{Stage, Status};
 use crate::secret::{ADVICE, Signer};
 
+const RECLAIM: &str = ". If this is the right directory, start the node once with --reclaim";
 const POLL: Duration = Duration::from_millis(50);
 /// How often a node looks at its status.
 const WATCH_INTERVAL: Duration = Duration::from_millis(500);
@@ -191,7 +192,7 @@ impl Member {
         self.http.await.map_err(|panic| Failure::internal(panic.to_string()))?;
         let service = Arc::into_inner(self.service).expect("all connections have ended");
         if let Some(refusal) = service.node.refusal() {
-            return Err(self.directory.unusable(format!("{} cannot serve: {refusal}", self.id)));
+            return Err(self.directory.unusable(format!("{} cannot serve: {refusal}{RECLAIM}", self.id)));
         }
         service.node.stop().map_err(failure)
     }
@@ -224,6 +225,7 @@ fn runtime(
         settings.advertise.iter().fold(run.takes_over().version(1, 0), |run, address| run.advertise(address));
     run =
         seeds.iter().filter(|seed| seed.id() != id).fold(run, |run, seed| run.seed(seed.id(), seed.address));
+    run = if settings.reclaims { run.reclaim() } else { run };
     run = settings.peers.iter().fold(run, |run, (peer, address)| run.peer(*peer, *address));
     settings.secret.iter().fold(run, |run, secret| run.secret(secret.clone()))
 }
@@ -275,6 +277,9 @@ fn log_changes(before: &Status, now: &Status) {
 fn failure(error: synod_run::Error) -> Failure {
     use synod_run::Error::{Config, Data, Listen, Overloaded, TimedOut};
     match error {
+        Data(_, ref problem) if problem.contains("has replaced it") => {
+            Failure::usage(format!("{error}{RECLAIM}"))
+        }
         Config(_) | Listen(..) | Data(..) => Failure::usage(error.to_string()),
         Overloaded | TimedOut(_) => Failure::unreachable(error.to_string()),
         _ => Failure::internal(error.to_string()),

@@ -131,7 +131,8 @@ async fn listen_for_peers(address: SocketAddr) -> Result<(), Failure> {
                 // A probe of the port sends nothing, and a frame's length begins with zeros.
                 loop {
                     let Ok((mut connection, caller)) = listener.accept().await else { continue };
-                    if connection.read_exact(&mut stream).await.is_ok() && stream[..3] == [0; 3] {
+                    let read = timeout(LISTEN / 10, connection.read_exact(&mut stream)).await;
+                    if matches!(read, Ok(Ok(_))) && stream[..3] == [0; 3] {
                         break caller;
                     }
                 }

@@ -40,7 +40,7 @@ pub struct Arguments {
     peer_listen: Option<SocketAddr>,
     /// Where the other nodes reach that port, as behind a mapped one [default: the source of its
     /// packets]
-    #[arg(long, value_name = "HOST:PORT", value_parser = parse_address)]
+    #[arg(long, value_name = "HOST:PORT")]
     advertise: Option<String>,
     /// HTTP addresses of members, separated by commas. They are asked again while members are
     /// missing. Without any, a node with an empty directory founds a group
@@ -52,6 +52,10 @@ pub struct Arguments {
     /// random]
     #[arg(long, value_name = "ID", value_parser = parse_node)]
     id: Option<NodeId>,
+    /// Take this directory's id back from the node that has replaced it, as after a start on a
+    /// volume that was not mounted
+    #[arg(long)]
+    reclaim: bool,
     /// Number of copies of each key in a new group, N [default: 3]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=MEMBERS_MAX as i64))]
     replicas: Option<u8>,
@@ -73,6 +77,7 @@ pub async fn run(arguments: Arguments) -> Result<Exit, Failure> {
         listen: arguments.listen,
         advertise: arguments.advertise,
         node: arguments.id,
+        reclaims: arguments.reclaim,
         replicas: arguments.replicas,
         join: arguments.join.iter().map(|seed| arguments.access.target(seed)).collect::<Result<_, _>>()?,
         tls: arguments.tls.read()?,

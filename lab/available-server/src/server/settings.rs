@@ -15,6 +15,7 @@ pub struct Settings {
     pub peer_listen: SocketAddr,
     pub advertise: Option<String>,
     pub node: Option<NodeId>,
+    pub reclaims: bool,
     pub replicas: Option<u8>,
     pub join: Vec<Target>,
     pub peers: Vec<(NodeId, SocketAddr)>,

@@ -191,7 +191,7 @@ fn scenario_of(options: &RunOptions, seed: Option<u64>) -> Result<Scenario, Fail
     if scenario.settings.iter().any(|(name, _)| name == "min") && !scenario.settings.is_given("min") {
         scenario.settings.put("min", "0s").expect("no delay is the least that can be assumed");
     }
-    // No longer run follows, so this one must be long enough to show liveness.
+    // This run is not extended, so it must be long enough to show liveness.
     Ok(scenario.continued().unwrap_or(scenario))
 }
 

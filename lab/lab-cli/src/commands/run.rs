@@ -160,7 +160,7 @@ impl RunOptions {
     }
 
     /// Prints the diagram and the verdicts, under a head with the command's name and a remark.
-    /// If the run ends a series, that is told last, as text or as the JSON field `series`.
+    /// If the run ends a series, its summary comes last, as text or as the JSON field `series`.
     pub fn judge(
         &self,
         scenario: &Scenario,

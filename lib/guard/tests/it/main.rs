@@ -151,15 +151,15 @@ fn a_life_is_admitted_only_when_its_sighting_is_saved() {
     assert!(!one.restart().admits(&second), "each life meets its peers itself");
 }
 
-// Guarantee (runtime): A node on an empty disk stops for good when it meets a peer that knows it.
+// Guarantee (runtime): A node on an empty disk stops when it meets a peer that knows it.
 #[test]
-fn an_empty_disk_is_refused_for_good() {
+fn an_empty_disk_is_refused() {
     let [mut one, mut two, _] = group(&Options::default());
     let (mut empty, mut stranger) = (Node::empty(N2, &one.options), Node::empty(NodeId(4), &one.options));
     assert_eq!(empty.meet(&mut one), [Err(Refusal::EmptyDisk(N1)), THEIR_DISK]);
     assert_eq!(empty.meet(&mut stranger)[0], Err(Refusal::EmptyDisk(N1)), "no later greeting lets it in");
     assert!(!one.admits(&empty) && !empty.admits(&one) && !empty.admits(&stranger));
-    assert_eq!(empty.refusal_at_restart(), Some(Refusal::EmptyDisk(N1)));
+    assert_eq!(empty.restart().meet(&mut one)[0], Err(Refusal::EmptyDisk(N1)));
     two = two.restart();
     two.join(&mut one);
 }

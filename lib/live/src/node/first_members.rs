@@ -35,13 +35,13 @@ impl FirstMembers {
         Ok(FirstMembers { is_saved: true, is_given: nodes == given, nodes })
     }
 
-    /// The option that overrules the given list, if that is another.
+    /// The option that overrules the given list, if it differs.
     pub fn option(&self) -> Option<String> {
         (!self.is_given).then(|| format!("{OPTION}{}", self.text()))
     }
 
     pub fn warning(&self) -> Option<String> {
-        let rule = "the node keeps that list, and only a command changes the members";
+        let rule = "the node keeps that list; to begin a new group, delete its directory";
         (!self.is_given).then(|| format!("the data began with the members {}; {rule}", self.text()))
     }
 

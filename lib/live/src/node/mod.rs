@@ -58,7 +58,7 @@ pub struct NodeOptions {
     /// The address for UDP and TCP [default: that of this node in --peers]
     #[arg(long, value_name = "HOST:PORT", value_parser = address)]
     listen: Option<SocketAddr>,
-    /// The address at which the others reach this node, if that is another, as behind a mapped port
+    /// The address at which the others reach this node, if it differs, as behind a mapped port
     #[arg(long, value_name = "HOST:PORT")]
     advertise: Option<String>,
     /// A file with at least 16 random bytes that all nodes share; needed beyond 127.0.0.1
@@ -67,8 +67,8 @@ pub struct NodeOptions {
     /// The directory for the log [default: MECHANISM-NODE.data]
     #[arg(long, value_name = "DIR")]
     data: Option<PathBuf>,
-    /// On an empty directory, take part only after meeting all members, so that a lost disk is
-    /// always noticed
+    /// On an empty directory, take part only after meeting all members, so that one intact member
+    /// notices a lost disk. Only for the founders, with their first list
     #[arg(long)]
     found_unanimously: bool,
     /// Take over this node's id on an empty or old directory, if the mechanism can mend its data

@@ -147,9 +147,13 @@ impl<S: StateMachine> Member<S> {
         if !is_first || !has_listened || !is_complete || self.foreigners().next().is_some() {
             return;
         }
+        // An older group may know only the address of another founder.
+        let is_sure = |(id, at): &(NodeId, Mono)| {
+            now.since(*at) <= SEEKING_LASTS && now.since(self.contacts[id].first) >= LISTENING
+        };
         let mut others = self.seekers();
         others.retain(|founder, _| *founder <= self.settings.founders);
-        if others.values().flatten().all(|(_, at)| now.since(*at) <= SEEKING_LASTS) {
+        if others.values().flatten().all(is_sure) {
             let founders = others.into_values().flatten().map(|(id, _)| id).chain([self.me]).collect();
             self.adopt(Founding { origin: fx.entropy(), founders }, fx);
             fx.note("replicated.founded", 1);

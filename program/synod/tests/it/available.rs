@@ -234,6 +234,9 @@ fn a_replaced_node_stops_and_an_old_copy_catches_up() {
     assert_eq!(machine.start(&serve_command(3, JOIN)).wait(), Some(64));
     machine.fails(&serve_command(3, ""), 64, "another node has replaced it");
     wait_until(|| get(&machine, 2, "/replica/later").body == "1");
+    drop(second);
+    let _reclaimed = serve(&machine, 3, &format!("--reclaim {JOIN}"));
+    wait_until(|| get(&machine, 3, "/replica/later").body == "1");
 }
 
 // Guarantee (available store): A founder that has lost its disk founds no second group while its

@@ -17,6 +17,16 @@ pub struct History {
     has_wipe: bool,
 }
 
+impl History {
+    /// The properties that the run could not violate, each with the reason.
+    pub fn unjudged(&self) -> Vec<(&'static str, &'static str)> {
+        let sender = ("known sender", "no node has returned with a wrong disk or list");
+        let alarm = ("no false alarm", "a wiped node may stop any other");
+        let cases = [(self.wrong_lives.is_empty(), sender), (self.has_wipe, alarm)];
+        cases.into_iter().filter_map(|(is_so, unjudged)| is_so.then_some(unjudged)).collect()
+    }
+}
+
 impl Describe for Guarded {
     type Config = Config;
     type History = History;

@@ -69,6 +69,10 @@ impl Ensemble for Group {
         })
     }
 
+    fn unjudged(&self) -> Vec<(&'static str, &'static str)> {
+        self.group.history.unjudged()
+    }
+
     fn exercised(&self) -> Vec<(&'static str, u64)> {
         vec![("client.asked", self.sent)]
     }

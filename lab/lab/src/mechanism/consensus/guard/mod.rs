@@ -74,7 +74,7 @@ fn beat(plan: &Plan) -> Duration {
 /// What the faulty node returns with. Five consecutive seeds have all faults.
 fn fault(plan: &Plan, settings: &Settings) -> Mount {
     let given = Mount::OPTIONS.into_iter().find(|(name, _)| *name == settings.word("disk"));
-    given.unwrap_or(Mount::OPTIONS[1 + (plan.seed.wrapping_sub(1) % 5) as usize]).1
+    given.unwrap_or(Mount::OPTIONS[1 + ((plan.seed % 5 + 4) % 5) as usize]).1
 }
 
 /// Adds the faults under which a wrong disk does harm. A value is chosen while one node is cut off.
@@ -123,6 +123,7 @@ static ABOUT: About = About {
     source: SOURCE,
     survives: &[
         "one node that returns on an empty, old, foreign or replaced disk, or with another list of members",
+        "that only after a unanimous founding, and once all peers have seen what the node lacks",
         "crashes of any node at any moment, also in the middle of a sync",
         shared::NETWORK,
     ],

@@ -22,7 +22,7 @@ const OWN: &[Sentence] = &[
     Sentence::turning("reports takes over", "{from} knows {node} by another disk, so {node} takes over."),
     Sentence::turning(
         "reports refuses *",
-        "{from} is not what {node} has seen of it, so the link stays closed.",
+        "{from} does not match what {node} has seen, so the link stays closed.",
     ),
     Sentence::new("reports meets *", "{node} finds nothing wrong with the greeting of {from}."),
     Sentence::new(
