@@ -50,10 +50,11 @@ pub struct Target {
 pub struct Token(pub String);
 
 impl AccessArguments {
-    pub fn target(&self, address: &str) -> Result<Target, Failure> {
+    /// `prefers_tls` turns on TLS for an address without a scheme, as `--cacert` does.
+    pub fn target(&self, address: &str, prefers_tls: bool) -> Result<Target, Failure> {
         let (is_tls, address) = match address.split_once("://") {
             Some((scheme, rest)) => (scheme == "https", rest),
-            None => (self.cacert.is_some(), address),
+            None => (prefers_tls || self.cacert.is_some(), address),
         };
         let tls = is_tls.then(|| self.connector()).transpose()?;
         Ok(Target { address: address.to_owned(), tls, token: self.token()? })
@@ -61,7 +62,7 @@ impl AccessArguments {
 
     pub fn token(&self) -> Result<Option<Token>, Failure> {
         let Some(path) = &self.token_file else { return Ok(None) };
-        let file = read_credentials(path).map_err(|error| unusable("--token-file", path, error))?;
+        let file = read_text("--token-file", path)?;
         let token = file.trim_ascii();
         if !TOKEN_BYTES.contains(&token.len()) || !token.iter().all(u8::is_ascii_graphic) {
             let (least, most) = TOKEN_BYTES.into_inner();
@@ -103,6 +104,13 @@ impl TlsArguments {
     }
 }
 
+impl Target {
+    /// A port without TLS and without a token.
+    pub fn plain(address: impl ToString) -> Target {
+        Target { address: address.to_string(), tls: None, token: None }
+    }
+}
+
 impl Token {
     /// It compares hashes, so that its time says nothing about the token.
     pub fn admits(&self, header: &[u8]) -> bool {
@@ -116,8 +124,7 @@ impl Token {
 
 fn acceptor(cert_file: &Path, key_file: &Path) -> Result<TlsAcceptor, Failure> {
     let chain = certificates("--cert-file", cert_file)?;
-    let file = read_credentials(key_file).map_err(|error| unusable("--key-file", key_file, error))?;
-    let key = PrivateKeyDer::from_pem_slice(&file)
+    let key = PrivateKeyDer::from_pem_slice(&read_text("--key-file", key_file)?)
         .map_err(|_| unusable("--key-file", key_file, "expected a private key in PEM format"))?;
     let identity = server_identity(chain, key, &provider()).map_err(|error| {
         unusable("--key-file", key_file, format!("expected the key of --cert-file: {error}"))
@@ -129,11 +136,17 @@ fn acceptor(cert_file: &Path, key_file: &Path) -> Result<TlsAcceptor, Failure> {
 }
 
 fn certificates(flag: &str, path: &Path) -> Result<Vec<CertificateDer<'static>>, Failure> {
-    let file = read_credentials(path).map_err(|error| unusable(flag, path, error))?;
+    let file = read_text(flag, path)?;
     let found = CertificateDer::pem_slice_iter(&file).collect::<Result<Vec<_>, _>>().ok();
     found
         .filter(|found| !found.is_empty())
         .ok_or_else(|| unusable(flag, path, "expected certificates in PEM format"))
+}
+
+/// A byte order mark would hide the first certificate of a file, or spoil a token.
+fn read_text(flag: &str, path: &Path) -> Result<Vec<u8>, Failure> {
+    let file = read_credentials(path).map_err(|error| unusable(flag, path, error))?;
+    Ok(file.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&file).to_vec())
 }
 
 fn unusable(flag: &str, path: &Path, problem: impl Display) -> Failure {

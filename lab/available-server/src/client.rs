@@ -86,13 +86,13 @@ pub fn values_of(response: &Response<Bytes>) -> Option<Vec<Bytes>> {
 
 impl At {
     pub fn target(&self) -> Result<Target, Failure> {
-        self.access.target(&self.at)
+        self.access.target(&self.at, false)
     }
 }
 
 impl Client {
     pub fn new(address: impl ToString) -> Client {
-        Client::to(Target { address: address.to_string(), tls: None, token: None })
+        Client::to(Target::plain(address))
     }
 
     pub fn to(target: Target) -> Client {

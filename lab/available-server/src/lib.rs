@@ -36,7 +36,7 @@ pub enum Command {
     Keys(transfer::KeysArguments),
     /// Save all values, counters and sets in a file
     Export(transfer::ExportArguments),
-    /// Add what an export has, and the group lacks
+    /// Restore values, counters and sets from an export
     Import(transfer::ImportArguments),
     /// Partition the database and this store, and show what each gives up
     Compare(trials::compare::Arguments),

@@ -107,7 +107,9 @@ pub async fn keys(arguments: KeysArguments) -> Result<Exit, Failure> {
 
 pub async fn export(arguments: ExportArguments) -> Result<Exit, Failure> {
     let (target, prefix) = (arguments.at.target()?, arguments.prefix.as_deref());
-    Client::to(target.clone()).status().await?;
+    for member in Client::to(target.clone()).status().await?.members.iter().filter(|member| !member.is_up) {
+        note!("Warning: n{} is down, so the export may lack recent writes.", member.node);
+    }
     let count = match arguments.file.filter(|path| path != Path::new("-")) {
         None => write_lines(target, prefix, io::stdout()).await?,
         Some(path) => {
@@ -156,22 +158,29 @@ pub async fn import(arguments: ImportArguments) -> Result<Exit, Failure> {
     let target = arguments.at.target()?;
     Client::to(target.clone()).status().await?;
     let (mut pool, mut count, mut changed, mut number) = (Pool::new(target), 0, 0, 0);
-    // Several exports may follow each other, each with its own last line.
-    let mut open = Some(0);
+    let mut has_ended = false;
     let problem = loop {
         let mut text = Vec::new();
         number += 1;
-        if input.by_ref().take(LINE_BYTES_MAX).read_until(b'\n', &mut text)? == 0 {
-            break open.map(|_| "expected the last line of an export, found the end of the file".to_owned());
+        match input.by_ref().take(LINE_BYTES_MAX).read_until(b'\n', &mut text) {
+            Ok(0) if has_ended => break None,
+            Ok(0) => break Some("expected the last line of an export, found the end of the file".to_owned()),
+            Ok(_) => {}
+            Err(error) => break Some(format!("cannot read it: {error}")),
         }
-        match serde_json::from_slice(&text) {
+        // Editors add a byte order mark, or empty lines.
+        let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&text).trim_ascii();
+        match serde_json::from_slice(text) {
+            _ if text.is_empty() => {}
+            // Two lines of one counter would both find it missing, and both add to it.
+            _ if has_ended => {
+                break Some("expected the end of the file; import one export at a time".to_owned());
+            }
             Err(error) => break Some(format!("expected a line of an export: {error}")),
-            Ok(Line::End { keys }) => match open.take().unwrap_or(0) {
-                found if found == keys => {}
-                found => break Some(format!("expected {keys} keys before it, found {found}")),
-            },
+            Ok(Line::End { keys }) if keys == count => has_ended = true,
+            Ok(Line::End { keys }) => break Some(format!("expected {keys} keys before it, found {count}")),
             Ok(line) => {
-                (count, open) = (count + 1, Some(open.unwrap_or(0) + 1));
+                count += 1;
                 let task = |mut client| async move { (restore(&mut client, line).await, client) };
                 changed += u64::from(pool.start(task).await? == Some(true));
             }
@@ -197,7 +206,7 @@ async fn read(client: &mut Client, kind: Kind, key: String) -> Result<Option<Lin
     }))
 }
 
-/// Writes what the store lacks of a line. Returns whether there was any.
+/// Writes the part of a line that the store lacks. Returns whether anything was missing.
 async fn restore(client: &mut Client, line: Line) -> Result<bool, Failure> {
     let (kind, key) = match &line {
         Line::Value { key, .. } => (Kind::Value, key),
@@ -250,7 +259,9 @@ async fn insist(
         let sent = client.send(method.clone(), path, None, body.clone()).await;
         let response = sent.map_err(|miss| client.unreachable(&miss))?;
         let status = response.status();
-        if status.as_u16() < 400 || status == StatusCode::NOT_FOUND {
+        let is_read =
+            method.is_safe() && [StatusCode::MULTIPLE_CHOICES, StatusCode::NOT_FOUND].contains(&status);
+        if status.is_success() || is_read {
             return Ok(response);
         }
         let may_repeat =

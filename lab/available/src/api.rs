@@ -107,8 +107,8 @@ pub enum Update {
         /// The elements to remove. A read must find them all.
         remove: Vec<Bytes>,
     },
-    /// Removes all that a read finds. An addition to a counter that has not seen this keeps what
-    /// its coordinator had counted before.
+    /// Removes all that a read finds. A node that adds to a counter before it has heard of this
+    /// brings back its own earlier additions.
     Clear,
 }
 

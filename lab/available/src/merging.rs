@@ -51,8 +51,11 @@ impl Kind {
 
     /// The reverse of [`Kind::key`].
     pub(crate) fn of(key: &[u8]) -> (Kind, &[u8]) {
-        let of_kind = |kind, prefix| Some((kind, key.strip_prefix(prefix)?));
-        of_kind(Kind::Counter, COUNTER).or(of_kind(Kind::Set, SET)).unwrap_or((Kind::Value, key))
+        match key {
+            [0xff, ..] if key.starts_with(COUNTER) => (Kind::Counter, &key[COUNTER.len()..]),
+            [0xff, ..] if key.starts_with(SET) => (Kind::Set, &key[SET.len()..]),
+            _ => (Kind::Value, key),
+        }
     }
 }
 

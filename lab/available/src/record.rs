@@ -3,7 +3,7 @@
 //! A record has one encoding, which the log, the engine and the messages share. Equal records have
 //! equal bytes, and no bytes stand for a key that was never written.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -73,10 +73,20 @@ impl Record {
         self.0.context()
     }
 
-    /// The vector as clients get it. A long one is cut down to the actors of the siblings, which is
-    /// all that a write needs to replace them. A coordinator that is behind then keeps an older
-    /// value as a sibling, until it merges with a replica that has the whole vector.
+    /// The actors of the siblings, with those of tombstones.
+    pub fn actors(&self) -> impl Iterator<Item = Actor> {
+        self.0.iter().map(|(dot, _)| dot.replica)
+    }
+
     pub fn context(&self) -> Bytes {
+        self.context_with(&BTreeSet::new())
+    }
+
+    /// The vector as clients get it. A long one is cut down to the actors of the siblings, which is
+    /// all that a write needs to replace them, and to these `others`. A coordinator that is behind
+    /// may keep an older value as a sibling, until it merges with a replica that has the whole
+    /// vector.
+    pub fn context_with(&self, others: &BTreeSet<Actor>) -> Bytes {
         let vector = self.vector();
         if self.is_unwritten() {
             return Bytes::new();
@@ -85,7 +95,7 @@ impl Record {
             return encode(vector, 20 * vector.len());
         }
         let short: VersionVector<Actor> =
-            self.0.iter().map(|(dot, _)| (dot.replica, vector.get(&dot.replica))).collect();
+            self.actors().chain(others.iter().copied()).map(|actor| (actor, vector.get(&actor))).collect();
         encode(&short, 20 * short.len())
     }
 

@@ -73,7 +73,7 @@ async fn open(
     // It fails only if the client has left.
     let _ = stream.set_nodelay(true);
     let Some(tls) = tls else { return converse(stream, service, stop).await };
-    // The client learns why a handshake has failed.
+    // A failed handshake is not logged: its client is told why.
     if let Ok(Some(stream)) = timeout(GRACE, secure(stream, &tls)).await {
         converse(stream, service, stop).await;
     }

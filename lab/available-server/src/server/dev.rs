@@ -17,7 +17,7 @@ use super::member::Member;
 use super::origin;
 use super::serve::port_after;
 use super::settings::Settings;
-use crate::access::AccessArguments;
+use crate::access::Target;
 use crate::protocol::ADDRESS;
 
 const EXAMPLES: &str = "\
@@ -77,18 +77,14 @@ async fn serve(arguments: &Arguments, data: &Path, members: &mut Vec<Member>) ->
     }
     // Nodes with data start first, so that one which has lost its directory joins them.
     for index in order.into_iter().chain(empty) {
-        let (node, first) =
-            (NodeId(u64::from(index) + 1), members.first().map(|first| first.address.to_string()));
+        let (node, first) = (NodeId(u64::from(index) + 1), members.first().map(|first| first.address));
         let settings = Settings {
             data: directory(index),
             listen: port_after(arguments.listen, 2 * index)?,
             peer_listen: port_after(arguments.listen, 2 * index + 1)?,
             node: Some(node),
             replicas: None,
-            join: first
-                .iter()
-                .map(|seed| AccessArguments::default().target(seed))
-                .collect::<Result<_, _>>()?,
+            join: first.into_iter().map(Target::plain).collect(),
             peers: members.iter().map(|member| (member.id, member.service.node.address())).collect(),
             secret: None,
             tls: None,

@@ -165,8 +165,12 @@ impl Member {
                 continue;
             }
             asked = Some(Instant::now());
-            let mut warnings = Vec::new();
-            for seed @ Seed { name, status, address } in &seeds::ask(&self.join).await.0 {
+            let (seeds, problems) = seeds::ask(&self.join).await;
+            // A seed may be down, but one that turns this node away will never help it.
+            let refusals = problems.into_iter().filter(|problem| problem.exit == Exit::Usage);
+            let mut warnings: Vec<_> =
+                refusals.filter_map(|problem| problem.within("cannot ask a seed").message).collect();
+            for seed @ Seed { name, status, address } in &seeds {
                 match own.member(status.node) {
                     _ if status.group != own.group => {
                         warnings
@@ -176,7 +180,7 @@ impl Member {
                     None if own.stage != Stage::Removed && status.member(own.node).is_none() => warnings
                         .push(format!(
                             "{name} of --join and this node serve apart, each without the other as a member; \
-                         export the keys of one side, and import them at the other"
+                             export the keys of one side, and import them at the other"
                         )),
                     _ => {}
                 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
@@ -12,28 +13,31 @@ use crate::protocol::Status;
 
 pub const MEDIA_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
-type Label<T> = (&'static str, T);
+type Label = [(&'static str, String); 1];
 
 pub struct Metrics {
-    requests: Family<[Label<String>; 2], Counter>,
-    durations: Family<[Label<&'static str>; 1], Histogram, fn() -> Histogram>,
+    durations: Family<Answered, Histogram, fn() -> Histogram>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct Answered {
+    request: &'static str,
+    status: u16,
 }
 
 impl Metrics {
     pub fn new() -> Metrics {
-        let durations: fn() -> Histogram = || Histogram::new(exponential_buckets(0.000_25, 2.0, 15));
-        Metrics { requests: Family::default(), durations: Family::new_with_constructor(durations) }
+        let histogram: fn() -> Histogram = || Histogram::new(exponential_buckets(0.000_25, 2.0, 15));
+        Metrics { durations: Family::new_with_constructor(histogram) }
     }
 
     pub fn observe(&self, request: &'static str, status: u16, duration: Duration) {
-        self.requests.get_or_create(&[("request", request.to_owned()), ("status", status.to_string())]).inc();
-        self.durations.get_or_create(&[("request", request)]).observe(duration.as_secs_f64());
+        self.durations.get_or_create(&Answered { request, status }).observe(duration.as_secs_f64());
     }
 
     /// A node whose disk hangs may have no status, and its metrics matter most then.
     pub fn encode(&self, status: Option<&Status>, is_healthy: bool) -> String {
         let mut registry = Registry::with_prefix("synod_available");
-        registry.register("requests", "Answered requests of clients", self.requests.clone());
         registry.register("request_duration_seconds", "Time until the answer", self.durations.clone());
         registry.register("healthy", "Whether /health answers 200", ConstGauge::new(i64::from(is_healthy)));
         if let Some(status) = status {
@@ -51,12 +55,12 @@ impl Metrics {
             ] {
                 registry.register(name, help, ConstGauge::new(value as i64));
             }
-            let up = Family::<[Label<String>; 1], Gauge>::default();
+            let up = Family::<Label, Gauge>::default();
             for member in &status.members {
                 up.get_or_create(&[("member", format!("n{}", member.node))]).set(member.is_up.into());
             }
             registry.register("member_up", "Whether a member answers this node", up);
-            let events = Family::<[Label<String>; 1], Counter>::default();
+            let events = Family::<Label, Counter>::default();
             for (name, count) in &status.counters {
                 events
                     .get_or_create(&[("event", name.trim_start_matches("available.").to_owned())])

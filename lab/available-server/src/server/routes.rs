@@ -2,6 +2,7 @@
 
 mod data;
 
+use std::borrow::Cow;
 use std::fmt::Display;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
@@ -33,6 +34,7 @@ const BODIES_BYTES_MAX: usize = 32 << 20;
 const ANSWER_WAIT_MAX: Duration = Duration::from_secs(6);
 const ROUTES: &str = "/kv/KEY, /counters/KEY, /sets/KEY, /keys, /replica/KEY, /health, /status, /metrics, \
                       /members/ID/leave or /members/ID/remove";
+const NO_ORDER: &str = "it has no order of writes; X-Context says what a write replaces";
 
 type Response = http::Response<Full<Bytes>>;
 
@@ -144,10 +146,10 @@ impl Service {
         if let Some((node, how)) = path.strip_prefix("/members/").and_then(|rest| rest.split_once('/')) {
             return self.dismiss(node, how, head).await;
         }
-        if path != "/health" {
-            self.check_token(head).and_then(|()| refuse_conditions(head))?;
-        }
         let is_read = [Method::GET, Method::HEAD].contains(&head.method);
+        if path != "/health" {
+            self.check_token(head).and_then(|()| refuse_conditions(head, is_read))?;
+        }
         match path.strip_prefix('/').and_then(|rest| rest.split_once('/')) {
             Some(("kv", key)) => {
                 let (key, (r, w)) = (parse_key(Kind::Value, key)?, quorums(head)?);
@@ -186,8 +188,8 @@ impl Service {
     }
 
     fn check_token(&self, head: &Parts) -> Result<(), Problem> {
-        let header = head.headers.get(AUTHORIZATION).map_or(&[][..], HeaderValue::as_bytes);
-        if self.token.as_ref().is_none_or(|token| token.admits(header)) {
+        let header = || head.headers.get(AUTHORIZATION).map_or(&[][..], HeaderValue::as_bytes);
+        if self.token.as_ref().is_none_or(|token| token.admits(header())) {
             return Ok(());
         }
         let text = "expected the token of this node, in the header `Authorization: Bearer TOKEN`".to_owned();
@@ -354,26 +356,23 @@ fn name_of(head: &Parts) -> &'static str {
     }
 }
 
-/// A client that sends one of these headers relies on it, so it must not be ignored.
-fn refuse_conditions(head: &Parts) -> Result<(), Problem> {
-    let problem = |name: &HeaderName| match name.as_str() {
-        name if name.starts_with("if-") => {
-            Some("it has no order of writes; X-Context says what a write replaces")
-        }
-        "content-range" => Some("a write replaces whole values"),
-        "content-encoding" if head.headers[name] != "identity" => {
-            Some("it would return the bytes without it")
-        }
-        _ => None,
-    };
-    let Some((name, reason)) = head.headers.keys().find_map(|name| Some((name, problem(name)?))) else {
-        return Ok(());
-    };
-    Err(Problem::bad(format!("this store does not support the header {name}: {reason}")))
+/// A client that sends one of these headers relies on it, so it must not be ignored. The other
+/// conditions of a read only ask for a shorter answer, and caches add them by themselves.
+fn refuse_conditions(head: &Parts, is_read: bool) -> Result<(), Problem> {
+    for name in head.headers.keys().map(HeaderName::as_str) {
+        let reason = match name {
+            "if-match" | "if-unmodified-since" => NO_ORDER,
+            "if-none-match" if !is_read => NO_ORDER,
+            "content-range" if !is_read => "a write replaces whole values",
+            _ => continue,
+        };
+        return Err(Problem::bad(format!("this store does not support the header {name}: {reason}")));
+    }
+    Ok(())
 }
 
 fn parse_key(kind: Kind, text: &str) -> Result<Bytes, Refusal> {
-    synod_available::Kind::from(kind).key(&percent_decode_str(text).collect::<Vec<u8>>())
+    synod_available::Kind::from(kind).key(&Cow::from(percent_decode_str(text)))
 }
 
 /// R and W. A parameter with a typing mistake must not silently leave the default in force.

@@ -32,8 +32,8 @@ impl Seed {
     }
 }
 
-/// Resolves each name anew, and asks all its addresses. Returns the members, and why the others are
-/// none.
+/// Resolves each name anew, and asks all its addresses. Returns the members that answer,
+/// and a failure for each other address.
 pub async fn ask(targets: &[Target]) -> (Vec<Seed>, Vec<Failure>) {
     let (mut seeds, mut problems) = (Vec::new(), Vec::new());
     for target in targets {

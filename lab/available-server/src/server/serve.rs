@@ -62,6 +62,9 @@ pub struct Arguments {
 
 pub async fn run(arguments: Arguments) -> Result<Exit, Failure> {
     let mut signals = Signals::listen()?;
+    let tls = arguments.tls.read()?;
+    // A node that protects its own port must not send the token to its seeds in the clear.
+    let join = arguments.join.iter().map(|seed| arguments.access.target(seed, tls.is_some()));
     let settings = Settings {
         peer_listen: arguments.peer_listen.map_or_else(|| port_after(arguments.listen, 1), Ok)?,
         secret: arguments.secret.read()?,
@@ -69,8 +72,8 @@ pub async fn run(arguments: Arguments) -> Result<Exit, Failure> {
         listen: arguments.listen,
         node: arguments.id,
         replicas: arguments.replicas,
-        join: arguments.join.iter().map(|seed| arguments.access.target(seed)).collect::<Result<_, _>>()?,
-        tls: arguments.tls.read()?,
+        join: join.collect::<Result<_, _>>()?,
+        tls,
         token: arguments.access.token()?,
         peers: arguments.peer,
     };

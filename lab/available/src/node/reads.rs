@@ -9,6 +9,8 @@
 //! record moves only to them, and is dropped only after they have it. So the answers of all members
 //! under one roster, in this order, show every record, and show that a key has none.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use synod_machine::{NodeId, RequestId};
 
@@ -17,11 +19,18 @@ use super::{Fx, Store};
 use crate::api::{Refusal, Reply, Update};
 use crate::config::{Flaw, KEY_BYTES_MAX};
 use crate::jobs::{Job, Reader, Task};
-use crate::messages::{Entry, Item};
-use crate::record::Record;
+use crate::merging::Edit;
+use crate::messages::Item;
+use crate::record::{Actor, Record};
 
 /// A read counts for at least this fraction of the backlog, since its record may be of any size.
 const READS_QUEUED_MAX: usize = 2048;
+
+/// What follows a read: its reply, or the write of the update that has waited for it, with its W.
+enum Conclusion {
+    Reply(Reply),
+    Write(Edit, Option<u8>),
+}
 
 impl Store {
     pub(super) fn get(
@@ -75,7 +84,7 @@ impl Store {
         }
         let Some(request) = self.requests.get(number) else { return };
         if request.quorum == 0 {
-            return self.finish(number, values(&record), fx);
+            return self.finish(number, values(&record, &BTreeSet::new()), fx);
         }
         request.phase = Phase::Reading;
         // The other owners are asked only now, so that the reads of a batch share messages.
@@ -105,8 +114,8 @@ impl Store {
         if request.settled_answers() >= request.quorum
             && let Some(client) = request.client.take()
         {
-            let (entry, update) = (request.entry.clone(), request.update.take());
-            self.answer_read(client, entry, update, fx);
+            let result = conclude(request);
+            self.answer_read(client, result, fx);
         }
         self.requests.weigh(number, bytes);
         self.continue_read(number, false, fx);
@@ -155,19 +164,15 @@ impl Store {
         }
     }
 
-    fn answer_read(
-        &mut self,
-        client: Client,
-        entry: Entry,
-        update: Option<(Update, Option<u8>)>,
-        fx: &mut Fx,
-    ) {
-        let (Client::Local(id), Some((update, w))) = (client, update) else {
-            return self.reply(client, values(&entry.record), fx);
-        };
-        let edit = update.after(entry.key, &decoded(&entry.record));
-        if let Err(refusal) = edit.and_then(|edit| self.change(id, Task::Edit(edit), w, fx)) {
-            fx.reply(id, Reply::Refused(refusal));
+    fn answer_read(&mut self, client: Client, result: Conclusion, fx: &mut Fx) {
+        match (result, client) {
+            (Conclusion::Reply(reply), _) => self.reply(client, reply, fx),
+            (Conclusion::Write(edit, w), Client::Local(id)) => {
+                if let Err(refusal) = self.change(id, Task::Edit(edit), w, fx) {
+                    fx.reply(id, Reply::Refused(refusal));
+                }
+            }
+            (Conclusion::Write(..), Client::Peer(..)) => unreachable!("peers forward no reads"),
         }
     }
 
@@ -177,7 +182,7 @@ impl Store {
         if let Some(client) = request.client {
             let found = found(&request);
             if found >= request.quorum || request.sweep == Sweep::Again && self.has_heard_all(&request) {
-                self.answer_read(client, request.entry.clone(), request.update.take(), fx);
+                self.answer_read(client, conclude(&mut request), fx);
             } else if self.is_stalled(&request) {
                 self.reply(client, Reply::Refused(unavailable(request.quorum, found)), fx);
             } else {
@@ -217,6 +222,9 @@ fn add_answer(request: &mut Request, node: NodeId, record: Bytes, is_settled: bo
         let (Some(mut ours), Some(theirs)) = (Record::decode(merged), Record::decode(&record)) else {
             return;
         };
+        if !ours.is_unwritten() {
+            request.actors.extend(ours.actors().chain(theirs.actors()));
+        }
         if ours.merge(theirs) {
             *merged = if merged.is_empty() { record.clone() } else { ours.encode() };
             request.answers.iter_mut().for_each(|answer| answer.is_current = false);
@@ -230,14 +238,55 @@ fn add_answer(request: &mut Request, node: NodeId, record: Bytes, is_settled: bo
     });
 }
 
+fn conclude(request: &mut Request) -> Conclusion {
+    let Some((update, w)) = request.update.take() else {
+        return Conclusion::Reply(values(&request.entry.record, &request.actors));
+    };
+    match update.after(request.entry.key.clone(), &decoded(&request.entry.record)) {
+        Ok(edit) => Conclusion::Write(edit, w),
+        Err(refusal) => Conclusion::Reply(Reply::Refused(refusal)),
+    }
+}
+
 fn decoded(record: &[u8]) -> Record {
     Record::decode(record).expect("only records that could be decoded are merged")
 }
 
-fn values(record: &[u8]) -> Reply {
+fn values(record: &[u8], actors: &BTreeSet<Actor>) -> Reply {
     let record = decoded(record);
     Reply::Values {
         values: record.values().map(|(_, value)| value.clone()).collect(),
-        context: record.context(),
+        context: record.context_with(actors),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Config;
+    use crate::record::decode_context;
+
+    // Guarantee (available store): A deletion removes the older values that its read has met,
+    // even if the write that had replaced them is lost.
+    #[test]
+    fn a_short_context_covers_the_values_of_all_answers() {
+        let rewritten = |record: Record, actor: u8| {
+            let seen = record.vector().clone();
+            record.written([actor; 8], &seen, Some("v".into())).unwrap()
+        };
+        let old = (0..10).fold(Record::default(), rewritten);
+        let lost = rewritten(old.clone(), 10);
+        for answers in [[&old, &lost], [&lost, &old]] {
+            let mut store = Store::new(NodeId(1), Config::default(), &[]);
+            let number = store.open(Client::Peer(NodeId(1), 0), "k".into(), 0, 2);
+            let request = store.requests.get(number).unwrap();
+            answers.iter().for_each(|record| add_answer(request, NodeId(1), record.encode(), true));
+            let Conclusion::Reply(Reply::Values { context, .. }) = conclude(request) else {
+                panic!("expected values");
+            };
+            let seen = decode_context(&context).unwrap();
+            assert_eq!(seen.len(), 2);
+            assert_eq!(old.clone().written([11; 8], &seen, None).unwrap().values().count(), 0);
+        }
     }
 }

@@ -1,6 +1,6 @@
 //! What reads and writes share: admission, the choice of nodes, retries and timeouts.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use synod_machine::{Context, Mono, NodeId, RequestId};
@@ -10,7 +10,7 @@ use super::{Fx, Store};
 use crate::api::{Refusal, Reply, Stage, Update};
 use crate::config::{Flaw, KEY_BYTES_MAX};
 use crate::messages::{Entry, Item, OVERHEAD_BYTES, Scan};
-use crate::record::Record;
+use crate::record::{Actor, Record};
 
 /// The unfinished requests by number, and their size.
 #[derive(Debug, Default)]
@@ -32,6 +32,9 @@ pub struct Request {
     /// The nodes that were asked and have not answered.
     pub awaited: Vec<NodeId>,
     pub answers: Vec<Answer>,
+    /// The actors of the siblings in answers that differed. The context of a read must cover them
+    /// all: the write that has replaced one may not be durable yet.
+    pub actors: BTreeSet<Actor>,
     pub sweep: Sweep,
     /// The roster of this node and of all that have answered, unless they differ.
     pub view: Option<Digest>,
@@ -210,6 +213,7 @@ impl Store {
             quorum,
             awaited: vec![self.me],
             answers: Vec::new(),
+            actors: BTreeSet::new(),
             sweep: Sweep::Owners,
             view: Some(self.view),
             update: None,

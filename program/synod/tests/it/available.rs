@@ -137,6 +137,9 @@ fn bad_requests_are_refused() {
         assert!(answer.status == status && answer.body.contains(reason), "{request} {headers}: {answer:?}");
     }
     assert_eq!(get(&machine, 1, "/kv/k").status, 404);
+    let of_cache = "If-None-Match: \"a\"\r\nIf-Modified-Since: Sat, 01 Jan 2000 00:00:00 GMT\r\n";
+    assert_eq!(ask(&machine, 1, "GET /kv/other", of_cache, "").status, 200);
+    assert_eq!(ask(&machine, 1, "PUT /kv/packed", "Content-Encoding: gzip\r\n", "v").status, 204);
     let statuses: Vec<u16> = (0..33).map(|_| put(&machine, 1, "/kv/k", "v")).collect();
     assert_eq!(statuses, [[204; 32].as_slice(), &[409]].concat());
 }
@@ -303,10 +306,13 @@ fn keys_are_listed_exported_and_imported() {
     machine.ok("rm -r data");
     let _group = dev(&machine, 1);
     machine.fails(&format!("head -2 all | synod available import {AT}"), 1, "found the end of the file");
-    for changed in ["Keys imported: 5.", "Keys imported: 0."] {
-        let (code, _, notes) = machine.run(&format!("synod available import all {AT}"));
+    machine.ok(r"(printf '\357\273\277'; sed 's/$/\r/' all; echo) > edited");
+    for (file, changed) in [("edited", "Keys imported: 5."), ("all", "Keys imported: 0.")] {
+        let (code, _, notes) = machine.run(&format!("synod available import {file} {AT}"));
         assert!(code == 0 && notes.contains(changed), "{notes}");
     }
+    machine.fails(&format!("cat all all | synod available import {AT}"), 1, "one export at a time");
+    machine.fails(&format!("synod available import data {AT}"), 1, "line 1: cannot read it");
     assert_eq!(get(&machine, 1, "/kv/a/%FF%20").body, "/kv/a/%FF%20");
     assert_eq!([get(&machine, 1, "/kv/b").status, get(&machine, 1, "/counters/c").status], [300, 404]);
     assert_eq!(
@@ -315,24 +321,32 @@ fn keys_are_listed_exported_and_imported() {
     );
     wait_until(|| get(&machine, 1, "/metrics").body.contains("\nsynod_available_keys 7\n"));
     let metrics = get(&machine, 1, "/metrics").body;
-    for line in
-        ["healthy 1", "member_up{member=\"n1\"} 1", "requests_total{request=\"write\",status=\"204\"} 8"]
-    {
+    for line in [
+        "healthy 1",
+        "member_up{member=\"n1\"} 1",
+        "request_duration_seconds_count{request=\"write\",status=\"204\"} 8",
+    ] {
         assert!(metrics.contains(&format!("\nsynod_available_{line}\n")), "expected {line} in {metrics}");
     }
+    let long = "%FF".repeat(1_000);
+    (0..600).for_each(|number| assert_eq!(put(&machine, 1, &format!("/kv/{long}{number}"), ""), 204));
+    assert!(get(&machine, 1, "/keys").body.len() < 1 << 20);
+    assert_eq!(machine.ok(&format!("synod available keys {AT}")).lines().count(), 605);
 }
 
 // Guarantee (available store): With a certificate and a token, a node answers only over TLS, and
-// only `/health` without the token.
+// shows neither keys nor its status without the token.
 #[test]
 fn tls_and_the_token_keep_strangers_out() {
     let machine = Machine::new();
-    machine.ok("echo 0123456789abcdef > token; echo 0123456789abcdeg > wrong");
+    machine.ok(r"printf '\357\273\2770123456789abcdef\r\n' > token; echo 0123456789abcdeg > wrong");
     let (access, tls) =
         ("--cacert ca.crt --token-file token", "--cert-file member.crt --key-file member.key");
     let _first = serve(&machine, 1, &format!("--id n1 {tls} {access}"));
-    let _second = serve(&machine, 2, &format!("--id n2 {tls} {access} --join localhost:$CLIENT"));
-    let _third = serve(&machine, 3, &format!("{access} {JOIN}"));
+    let flags = format!("--id n2 {tls} --token-file token --join localhost:$CLIENT");
+    let mut second = machine.start(&format!("export SSL_CERT_FILE=ca.crt; {}", serve_command(2, &flags)));
+    second.wait_for_words("is ready");
+    let third = serve(&machine, 3, &format!("{access} {JOIN}"));
     assert_eq!(put(&machine, 1, "/kv/k", "v"), 426);
     for path in ["/kv/k", "/replica/k", "/counters/k", "/sets/k", "/keys", "/status", "/metrics"] {
         assert_eq!(get(&machine, 3, path).status, 401, "{path}");
@@ -350,6 +364,9 @@ fn tls_and_the_token_keep_strangers_out() {
     );
     machine.fails(&format!("synod available status {AT} --cacert member.key"), 64, "in PEM format");
     machine.ok(&format!("synod available leave n2 {AT} {access}"));
+    drop(third);
+    let mut third = serve(&machine, 3, &format!("--cacert ca.crt --token-file wrong {JOIN}"));
+    third.wait_for_words("cannot ask a seed");
 }
 
 // Guarantee (available store): `/health` does not fail on a node that serves, whichever keys have

@@ -18,7 +18,9 @@ use crate::protocol::{CONTEXT, Elements, Kind, Page, escape};
 /// The keys in a page of a listing.
 const PAGE_KEYS_DEFAULT: u16 = 1_000;
 const PAGE_KEYS_MAX: u16 = 10_000;
-/// A page ends early after this time, since a rare prefix can make a node read all its keys.
+/// A page ends early with this many bytes of keys, since many may be built at once.
+const PAGE_BYTES_MAX: usize = 256 << 10;
+/// It also ends after this time, since a rare prefix can make a node read all its keys.
 const PAGE_TIME_MAX: Duration = Duration::from_secs(1);
 
 impl Service {
@@ -93,8 +95,9 @@ impl Service {
             };
             limit -= names.len() as u16;
             keys.extend(names.iter().map(|name| escape(name)));
+            let has_room = limit > 0 && keys.iter().map(String::len).sum::<usize>() < PAGE_BYTES_MAX;
             match next {
-                Some(next) if limit > 0 && began.elapsed() < PAGE_TIME_MAX => after = next,
+                Some(next) if has_room && began.elapsed() < PAGE_TIME_MAX => after = next,
                 next => return Ok(json(&Page { keys, next: next.map(|next| URL_SAFE_NO_PAD.encode(next)) })),
             }
         }
