@@ -60,7 +60,7 @@ fn a_node_takes_typed_commands_and_reports_a_peer_that_is_down() {
     first.wait_for_words(r#"{"event":"considers n2 failed"}"#);
     let _second = start(&machine, "swim --set period=100ms", 2);
     wait_until(|| !machine.ok("synod node swim --send members").contains("n2:failed"));
-    assert!(machine.ok("synod node swim --send counters").contains("bytes sent in datagrams"));
+    wait_until(|| machine.ok("synod node swim --send counters").contains("bytes sent in datagrams"));
     first.stop();
 }
 

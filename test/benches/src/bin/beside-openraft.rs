@@ -108,7 +108,7 @@ fn insist(address: SocketAddr, path: &str, body: &str) -> Outcome<()> {
     let began = Instant::now();
     loop {
         match connect(address).and_then(|mut stream| post(&mut stream, path, body)) {
-            Err(_) if began.elapsed().as_secs() < 30 => std::thread::sleep(Duration::from_millis(100)),
+            Err(_) if began.elapsed().as_secs() < 30 => std::thread::park_timeout(Duration::from_millis(100)),
             ended => return ended,
         }
     }
