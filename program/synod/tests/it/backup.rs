@@ -448,10 +448,11 @@ fn s3_takes_a_backup() {
         flags.join(" ")
     );
     let server = machine.start(&weed);
-    let put = |path: &str| {
-        let signed = "curl -sSf -X PUT -d '' --aws-sigv4 aws:amz:us-east-1:s3 -u a:s";
-        machine.run(&format!("{signed} 'http://127.0.0.1:{}/bucket{path}'", ports[0]))
+    let ask = |flags: &str, path: &str| {
+        let signed = "curl -sSf --aws-sigv4 aws:amz:us-east-1:s3 -u a:s";
+        machine.run(&format!("{signed} {flags} 'http://127.0.0.1:{}/bucket{path}'", ports[0]))
     };
+    let put = |path: &str| ask("-X PUT -d ''", path);
     wait_until(|| put("").0 == 0);
     let variables = format!(
         "export AWS_ACCESS_KEY_ID=a AWS_SECRET_ACCESS_KEY=s AWS_ENDPOINT_URL=http://127.0.0.1:{};",
@@ -471,7 +472,9 @@ fn s3_takes_a_backup() {
     machine.ok("synod put k late");
     writer.wait_for_words("trying again");
     let _server = machine.start(&weed);
-    wait_for_backup(&machine, &writer);
+    // Without a hash, the verification would be inconclusive.
+    let hash = format!("hash-{:012}", wait_for_backup(&machine, &writer));
+    wait_until(|| ask("", "").1.contains(&hash));
     writer.stop();
 
     let verify = format!(
