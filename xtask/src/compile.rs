@@ -11,6 +11,8 @@ use synod_test_cluster::repository;
 const TARGETS: [&str; 2] = ["aarch64-unknown-linux-gnu", "aarch64-apple-darwin"];
 /// A version of Rust for which conda-forge has the standard libraries of both targets.
 const CONDA_RUST: &str = "1.94.0";
+/// What has become stable after that version, and is used here or in a dependency.
+const STABLE_SINCE: &str = "atomic_try_update,cfg_select,if_let_guard,ptr_as_ref_unchecked";
 
 /// Check the builds that the tests do not make
 #[derive(clap::Args)]
@@ -78,6 +80,9 @@ fn check_target(target: &str, libraries: &[&str]) -> anyhow::Result<()> {
         check.args(["--config", &format!("target.{target}.{library}.rustc-link-lib=[]")]);
     }
     use_toolchain(&mut check, target, &folder, (CONDA_RUST, &TARGETS))?;
+    if check.get_envs().any(|(name, _)| name == "RUSTC") {
+        check.env("RUSTC_BOOTSTRAP", "1").env("RUSTFLAGS", format!("-Zcrate-attr=feature({STABLE_SINCE})"));
+    }
     run(&mut check)?;
     println!("The program compiles for {target}.");
     Ok(())

@@ -173,7 +173,8 @@ impl Setup {
                     // A node that is back at once meets the messages of its last life.
                     lasts /= *draw.pick(&[1, 10, 100]);
                     nodes.truncate(*draw.pick(&[1, 1, 2, nodes.len()]));
-                    nodes.into_iter().map(*draw.pick(&[FaultKind::Crash, FaultKind::CrashAtSync])).collect()
+                    let kinds = [FaultKind::Crash, FaultKind::CrashAtSync];
+                    nodes.into_iter().map(*draw.pick(&kinds)).collect()
                 }
             };
             let length = (kind != "jump").then_some(lasts);

@@ -210,7 +210,8 @@ impl Simulated {
     /// Tells the minority of a partition to dismiss the majority. Its orders end before that does.
     fn attempt_coup(&mut self, clients: &mut Clients<Store>) {
         if (CHANGE..NOTICED.end - self.config.timeout * 2).contains(&clients.now().since_start()) {
-            let command = clients.draw.pick(&[Command::Leave, Command::Remove])(NodeId(5));
+            let commands = [Command::Leave, Command::Remove];
+            let command = clients.draw.pick(&commands)(NodeId(5));
             self.pending.insert(clients.send(0, NodeId(1), command), Pending::Coup);
         }
     }
