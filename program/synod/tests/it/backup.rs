@@ -316,7 +316,7 @@ fn shards_are_backed_up() {
     assert_eq!(found["kvs"], expected);
 }
 
-/// The second restore expects so many changes that it keeps no history, and the first keeps it.
+/// The second restore expects so many changes that it would keep no history, unlike the first.
 #[test]
 fn members_divide_the_keys_alike_while_the_backup_grows() {
     let machine = Machine::new();
