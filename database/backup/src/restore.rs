@@ -91,7 +91,8 @@ impl Restore {
     }
 
     /// Brings the snapshot to the moment. Returns its revision, and a number that differs for other
-    /// results. Without `needs_history`, all history is compacted.
+    /// results. Without `needs_history`, any part of the history may be missing, and the caller
+    /// must compact all of it.
     pub fn repeat(
         &self,
         founding: &mut Founding<FjallKv>,
@@ -100,13 +101,8 @@ impl Restore {
         let course =
             Course { goal: self.goal, is_strict: false, needs_history, visit: &mut |_| Ok(Revision::MAX) };
         let repetition = repeat(&self.archive, &self.line, &self.snapshot, founding, course)?;
-        let ((revision, index), mut compacted) = (repetition.position(), repetition.view().compacted());
-        if !needs_history {
-            // The members may have kept different parts of the history, which must not decide
-            // how they divide the keys.
-            founding.bump_revision(0).map_err(|error| Failure::internal(error.to_string()))?;
-            compacted = revision;
-        }
+        let (revision, index) = repetition.position();
+        let compacted = if needs_history { repetition.view().compacted() } else { revision };
         let mut hasher = xxhash_rust::xxh3::Xxh3::new();
         for number in [revision.unsigned_abs(), index, compacted.unsigned_abs()] {
             hasher.write(&number.to_le_bytes());

@@ -14,6 +14,7 @@ use synod_database::shard_map::Division;
 use synod_database::{Founding, Restored, raft};
 use synod_machine::NodeId;
 use synod_storage::kv::FjallKv;
+use synod_storage::mvcc::StoreError;
 
 use crate::config::{MemberConfig, StartError};
 use crate::etcd_files::{EtcdFile, RestoreOptions, warn_of_log};
@@ -158,16 +159,21 @@ fn create(
         }
     };
     let config = &MemberConfig { cluster_id: config.cluster_id ^ later(&mut founding)?, ..config.clone() };
+    // Before the sample: members may have kept different parts of the history that this drops.
+    if let amount @ 1.. = plan.bump_revision {
+        founding.bump_revision(amount).map_err(|error| match error {
+            StoreError::Snapshot(_) => StartError::Config(format!(
+                "--bump-revision {amount} is too large: revisions stay below 2^62"
+            )),
+            error => StartError::Store(error),
+        })?;
+    }
     let has_all_keys = division.is_none();
     if divides && has_all_keys {
         division = Division::new(&founding.sample().map_err(StartError::Store)?, &members, plan.copies);
     }
     if let Some(division) = division {
         founding.divide(division, me).map_err(StartError::Store)?;
-    }
-    if plan.bump_revision > 0 && founding.bump_revision(plan.bump_revision).is_err() {
-        let text = format!("--bump-revision {} is too large: revisions stay below 2^62", plan.bump_revision);
-        return Err(StartError::Config(text).into());
     }
     let configuration = raft::Configuration::of(config.listed().into_keys());
     let (restored, engine) = founding.finish_with_engine(configuration).map_err(StartError::Store)?;

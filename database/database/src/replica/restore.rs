@@ -159,8 +159,8 @@ impl<K: Kv> Restoring<K> {
     }
 }
 
-/// A store with all its keys that is about to become a replica. Its changes reach the engine
-/// together, when it is finished.
+/// A store with all its keys that is about to become a replica. Its changes are durable only when
+/// it is finished.
 pub struct Founding<K: Kv> {
     store: Store<K>,
     auth: AuthState,
@@ -210,12 +210,14 @@ impl<K: Kv> Founding<K> {
         }
     }
 
-    /// Raises the revision and compacts all history, as [`Store::bump_revision`].
+    /// Raises the revision and compacts all history, as [`Store::bump_revision`]. A later
+    /// [sample](Founding::sample) has only the present keys.
     ///
     /// # Errors
-    /// When there is no such revision.
+    /// [`StoreError::Snapshot`] when there is no such revision, or when the engine fails.
     pub fn bump_revision(&mut self, amount: u64) -> Result<(), StoreError> {
-        self.store.bump_revision(amount)
+        self.store.bump_revision(amount)?;
+        self.store.flush()
     }
 
     /// Gives the cluster a list of members from its beginning. A cluster with learners needs one.
@@ -414,7 +416,7 @@ impl<K: Kv> Importing<K> {
 mod tests {
     use synod_machine::{Mono, Output, Worker};
     use synod_storage::kv::MemoryKv;
-    use synod_storage::mvcc::SnapshotCursor;
+    use synod_storage::mvcc::{KeyValue, SnapshotCursor};
 
     use super::*;
     use crate::auth::{Caller, UserChange};
@@ -428,6 +430,26 @@ mod tests {
     fn replica(engine: MemoryKv) -> Replica<MemoryKv> {
         let bootstrap = raft::Configuration::of([ME]);
         Replica::open(ReplicaConfig::new(ME, bootstrap), engine).unwrap()
+    }
+
+    /// Members that are restored from a growing backup keep different parts of its history.
+    #[test]
+    fn compacted_history_does_not_decide_how_the_keys_are_divided() {
+        let [all, present] = [0, 20].map(|compacted| {
+            let mut importing = Importing::begin(MemoryKv::new(), compacted).unwrap();
+            for revision in (2..=20).filter(|revision| *revision >= 12 || compacted == 0) {
+                let (create_revision, version) =
+                    if revision <= 12 { (2, revision - 1) } else { (revision, 1) };
+                let key = Bytes::from(format!("{create_revision:02}"));
+                let value = Bytes::from(vec![0; if revision < 12 { 1 << 20 } else { 100 }]);
+                let kv = KeyValue { key, value, create_revision, mod_revision: revision, version, lease: 0 };
+                importing.add(&KeyChange { kv, sub_revision: 0, deleted: false }).unwrap();
+            }
+            let mut founding = importing.into_founding(20, (Index(1), Term(1))).unwrap();
+            founding.bump_revision(1).unwrap();
+            Division::new(&founding.sample().unwrap(), &[ME, NodeId(2)].into(), 1)
+        });
+        assert_eq!(all, present);
     }
 
     // Guarantee (users): A version without support for users refuses a store that has users.

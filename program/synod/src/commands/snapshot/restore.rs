@@ -153,9 +153,7 @@ fn restore_backup(
     let mut repeated = Ok(0);
     let restored = show_time("Fetching the snapshot", || restore.snapshot(&scratch)).and_then(|path| {
         serving::restore(config, &path, &plan, &mut |founding| {
-            // The keys are divided by a sample that includes compacted history, so members that
-            // divide them must all keep the same.
-            let result = restore.repeat(founding, plan.bump_revision == 0 || plan.copies > 0);
+            let result = restore.repeat(founding, plan.bump_revision == 0);
             let id = result.as_ref().map(|(_, id)| *id).map_err(|_| StartError::Config(String::new()).into());
             repeated = result.map(|(revision, _)| revision);
             id
