@@ -425,6 +425,8 @@ async fn a_full_member_refuses_growth_in_its_shards_only() {
     cluster.quotas_bytes[1] = 200_000;
     cluster.start_all().await;
     cluster.divide(APART).await;
+    // The planner would move the shard away from the full member.
+    ok(cluster.shards(0).await.auto(shards::AutoRequest { mode: "off".to_owned() })).await;
     let (mut kv, mut number) = (cluster.kv(0).await, 0);
     let refused = wait_for("another member's quota to count", async || {
         number += 1;
