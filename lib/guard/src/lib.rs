@@ -17,14 +17,14 @@
 //! - **A node takes messages only from a life that continues its sighting**, and only after it has
 //!   saved the new sighting.
 //! - **A node stops if a sighting of it does not fit its own past**: its disk is empty or an old
-//!   copy, or another disk has replaced it. The last two refuse every later start. If the peer may
-//!   be the one that is wrong, the link stays closed, and the node stops only when most of the group
-//!   contradicts it.
+//!   copy, or another disk has replaced it. The empty disk waits for that peer at its next start,
+//!   and the other two refuse every later start. If the peer may be the one that is wrong, the link
+//!   stays closed, and the node stops only when most of the group contradicts it.
 //! - **A list of members that never changes is saved**, and compared at each start and greeting.
 //! - **Founding can be unanimous.** A node on an empty disk then takes no message until it has met
 //!   all members, so one intact member is enough to stop it.
 //! - **A machine that mends its own data can take over its id** on an empty or old disk. The disk
-//!   gets a higher *generation*, and a node with a lower one stops.
+//!   gets a higher *generation*, and a node with a lower one stops, unless it reclaims its id.
 //!
 //! # What is guaranteed
 //!
@@ -147,8 +147,8 @@ pub enum Meeting {
     Outdated,
     /// The two nodes contradict each other, and their link stays closed.
     Conflict(Conflict),
-    /// This node has lost data, and has taken the next generation. It greets the peer again once the
-    /// ledger is saved.
+    /// This node has lost data, and has taken the next generation. It greets the peer again once
+    /// the ledger is saved.
     TookOver,
 }
 
@@ -188,7 +188,9 @@ impl Guard {
             Ledger::new(Identity::new(start.life, generation), is_empty)
         });
         match ledger.refusal.take() {
-            Some(Refusal::OldCopy(_)) if options.takes_over => {}
+            Some(Refusal::EmptyDisk(_) | Refusal::OldCopy(_)) if options.takes_over => {}
+            // The peer may be left from an earlier group, so it is asked again.
+            Some(refusal @ Refusal::EmptyDisk(_)) => ledger.refusal = Some(refusal),
             Some(Refusal::Replaced(_)) if options.takes_over && options.reclaims => {}
             Some(refusal) => return Err(refusal),
             None => {}
@@ -246,7 +248,7 @@ impl Guard {
             (Fit::Continues, Fit::Other) => return self.conflict(peer, Conflict::TheirDisk),
             // Each of the two knows the other by another disk, so they come from two groups.
             (Fit::Other | Fit::Replaced, Fit::Other | Fit::Replaced) => {}
-            _ if self.may_take_over(peer, mine) => {
+            _ if self.may_take_over(peer, mine, is_known) => {
                 let generation = receiver.map_or(0, |seen| seen.generation).saturating_add(1);
                 self.ledger.own.take_over(self.start.life, generation.max(self.start.seconds));
                 self.ledger.revision += 1;
@@ -254,16 +256,15 @@ impl Guard {
             }
             // A copy has displaced it. If it took over at its next start, the two would take turns.
             (Fit::Old, Fit::Continues) if self.options.takes_over => {
-                return self.refuse_for_good(Refusal::Replaced(peer));
+                return self.refuse(Refusal::Replaced(peer));
             }
-            (Fit::Old, Fit::Continues) => return self.refuse_for_good(Refusal::OldCopy(peer)),
+            (Fit::Old, Fit::Continues) => return self.refuse(Refusal::OldCopy(peer)),
             // The empty disk of a node that does not take over has the lowest generation.
             (Fit::Other | Fit::Replaced, Fit::Continues) if *is_new && !self.options.takes_over => {
-                // The peer may be left from an earlier group, so the next start is judged anew.
-                return Err(Refusal::EmptyDisk(peer));
+                return self.refuse(Refusal::EmptyDisk(peer));
             }
             (Fit::Replaced, Fit::Continues) if is_known => {
-                return self.refuse_for_good(Refusal::Replaced(peer));
+                return self.refuse(Refusal::Replaced(peer));
             }
             _ => {}
         }
@@ -279,7 +280,7 @@ impl Guard {
         }
         self.met.entry(peer).or_insert(self.saved);
         if self.ledger.is_new && self.awaited().next().is_none() {
-            self.ledger.is_new = false;
+            (self.ledger.is_new, self.ledger.refusal) = (false, None);
             self.ledger.revision += 1;
             self.met.values_mut().for_each(|revision| *revision = self.ledger.revision);
         }
@@ -287,13 +288,13 @@ impl Guard {
     }
 
     /// A node that the peer has accepted in this life was displaced by another, and must yield.
-    fn may_take_over(&self, peer: NodeId, fit: Fit) -> bool {
-        let has_claim = fit == Fit::Old || self.ledger.is_new || self.options.reclaims;
-        self.options.takes_over && !self.met.contains_key(&peer) && has_claim
+    fn may_take_over(&self, peer: NodeId, fit: Fit, is_known: bool) -> bool {
+        let has_claim = fit == Fit::Old || self.ledger.is_new || (self.options.reclaims && is_known);
+        self.options.takes_over && !self.has_met(peer) && has_claim
     }
 
-    /// The next start fails too, even if the peer that knows is down by then.
-    fn refuse_for_good(&mut self, refusal: Refusal) -> Result<Meeting, Refusal> {
+    /// The refusal is saved, since the peer that knows may be down at the next start.
+    fn refuse(&mut self, refusal: Refusal) -> Result<Meeting, Refusal> {
         self.ledger.refusal = Some(refusal.clone());
         self.ledger.revision += 1;
         Err(refusal)
@@ -314,6 +315,11 @@ impl Guard {
             return Err(Refusal::Conflict(peer, conflict));
         }
         Ok(Meeting::Conflict(conflict))
+    }
+
+    /// Whether this life has accepted a greeting of the peer.
+    pub fn has_met(&self, peer: NodeId) -> bool {
+        self.met.contains_key(&peer)
     }
 
     /// Whether to take a message from this life of a peer.
@@ -346,10 +352,18 @@ impl Guard {
         }
     }
 
-    /// The members that a unanimous founding still waits for.
+    /// The peers that a node on an empty disk still waits for: all members if the founding is
+    /// unanimous, and otherwise the one that has refused an earlier life.
     pub fn awaited(&self) -> impl Iterator<Item = NodeId> {
-        let waits = self.options.is_unanimous && self.ledger.is_new && !self.options.flaws.empty_disk_votes;
-        let members = self.options.members.iter().flatten().copied();
-        members.filter(move |node| waits && *node != self.me && !self.ledger.peers.contains_key(node))
+        let (Ledger { is_new, peers, refusal, .. }, options) = (&self.ledger, &self.options);
+        let members = options.members.as_ref();
+        let witness = match refusal {
+            Some(Refusal::EmptyDisk(peer)) if !options.is_unanimous => Some(peer),
+            _ => None,
+        };
+        let witness = witness.filter(|peer| members.is_none_or(|members| members.contains(peer)));
+        let waits = *is_new && !options.flaws.empty_disk_votes;
+        let all = members.filter(|_| options.is_unanimous).into_iter().flatten().chain(witness).copied();
+        all.filter(move |node| waits && *node != self.me && !peers.contains_key(node))
     }
 }

@@ -26,7 +26,8 @@ impl StateMachine for Registry {
     }
 }
 
-/// A replicated map. Type `put KEY VALUE`, `get KEY`, `status`, `remove MEMBER` or `hand-over MEMBER`.
+/// A replicated map. Type `put KEY VALUE`, `get KEY`, `status`, `remove MEMBER` or
+/// `hand-over MEMBER`.
 #[derive(Parser)]
 struct Options {
     /// The number of this member, from 1 on

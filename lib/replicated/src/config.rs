@@ -39,14 +39,14 @@ impl Config {
 
     /// Lets the members 1 to `founders` found a group. They do so only when all of them run, have
     /// this setting and have no data, and no node of a group is heard for 2.5 s. Remove the
-    /// setting when the founders are no longer a majority of the members.
+    /// setting if the founders become a minority of the members.
     pub fn found(mut self, founders: u32) -> Config {
         self.settings.founders = founders;
         self
     }
 
-    /// Adds the `HOST:PORT` of other nodes. The names are resolved and asked for as long as the node
-    /// runs. It may be among them itself.
+    /// Adds the `HOST:PORT` of other nodes. The names are resolved and asked for as long as the
+    /// node runs. It may be among them itself.
     pub fn seeds(self, seeds: impl IntoIterator<Item = impl ToString>) -> Config {
         Config { run: self.run.discover(seeds), ..self }
     }
@@ -92,7 +92,7 @@ impl Config {
     }
 
     /// Starts the node, and returns when its state is loaded. `state` is the state before the first
-    /// command, and must be the same at all nodes.
+    /// command, and must be the same at all nodes and at every start.
     ///
     /// # Errors
     /// [`Error::Start`], or [`Error::Stopped`] if the peers refuse the node meanwhile.

@@ -67,9 +67,12 @@ pub enum Problem {
          command, or the nodes have different programs"
     )]
     Diverged(BTreeSet<u32>),
-    /// The last snapshot could not be written or received. The log grows meanwhile.
-    #[error("cannot save a snapshot: {0}")]
+    /// The last snapshot could not be written, sent or received. The log may grow meanwhile.
+    #[error("cannot save or transfer a snapshot: {0}")]
     Snapshot(String),
+    /// The leader, which this node is, cannot decode a command of this member.
+    #[error("member {0} sends a command that this program cannot decode; upgrade this node")]
+    UnknownCommand(u32),
     /// A problem of the disk or the links. The leading digits of a node's id are its number.
     #[error("{0}")]
     Runtime(synod_run::Warning),

@@ -34,7 +34,8 @@
 //!   names its group, so that two groups never mix: `member/founding.rs`.
 //! - **Any node takes commands.** It sends them to the leader in numbered batches, and repeats each
 //!   batch until it is applied. A batch is applied only if it is the next one of its session.
-//! - **A read asks the leader for its commit index**, and waits until this node's state includes that.
+//! - **A read asks the leader for its commit index**, and waits until this node's state includes
+//!   that.
 //! - **The state has a thread of its own**, which also streams snapshots to and from a file. The
 //!   thread that sends heartbeats never waits for it: `replica.rs`.
 //! - **The replicas compare digests** of their states at marks in the log: `member/comparison.rs`.

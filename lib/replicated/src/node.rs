@@ -36,7 +36,7 @@ pub struct Status {
     pub voters: BTreeSet<u32>,
     /// The members that are catching up.
     pub learners: BTreeSet<u32>,
-    /// The [version](crate::Config::version) of each other member that this node has heard.
+    /// The [version](crate::Config::version) of each other member; 0 until this node has heard it.
     pub versions: BTreeMap<u32, u32>,
     /// What is wrong at present.
     pub problems: Vec<Problem>,
@@ -54,6 +54,9 @@ impl<S: StateMachine<Command: Send, Output: Send> + 'static> Replicated<S> {
 
     /// As [`Replicated::call`], in any executor and without a time limit. The command is given at
     /// once, so several can be under way in order.
+    ///
+    /// # Errors
+    /// [`Error::Request`] or [`Error::Stopped`].
     pub fn call_async(&self, command: S::Command) -> impl Future<Output = Result<S::Output, Error>> {
         let reply = self.ask_async(Command::Apply(command));
         async { Ok(reply.await?.expect("the reply to a command has its output")) }
@@ -78,7 +81,8 @@ impl<S: StateMachine<Command: Send, Output: Send> + 'static> Replicated<S> {
         self.read_local(look)
     }
 
-    /// Looks at this node's state, which may lack the latest commands.
+    /// Looks at this node's state, which may lack the latest commands. Like every read, it blocks
+    /// its thread while a snapshot from the leader replaces the state.
     ///
     /// # Errors
     /// [`Error::Stopped`], if `apply` has panicked or a snapshot could not be used.
@@ -91,7 +95,7 @@ impl<S: StateMachine<Command: Send, Output: Send> + 'static> Replicated<S> {
     /// Removes a member from the group, which may be this node. The member stops if it runs.
     ///
     /// # Errors
-    /// [`Error::NoSuchMember`], [`Error::NotChanged`] or [`Error::Stopped`].
+    /// [`Error::NoSuchMember`], [`Error::NotChanged`], or as for [`Replicated::call`].
     pub fn remove(&self, member: u32) -> Result<(), Error> {
         self.change(Change::Remove, member)
     }
@@ -115,20 +119,21 @@ impl<S: StateMachine<Command: Send, Output: Send> + 'static> Replicated<S> {
     /// # Errors
     /// [`Error::Stopped`].
     pub fn status(&self) -> Result<Status, Error> {
-        let mut versions = self.node.versions();
+        let heard = self.node.versions();
         let status = self.node.inspect(move |member| {
             let members = member.members().cloned().unwrap_or_default();
-            versions.retain(|id, _| members.members().any(|member| member == *id));
+            let others = members.members().filter(|id| *id != member.me);
+            let versions = others.map(|id| (number(id), heard.get(&id).copied().unwrap_or(0))).collect();
             let status = Status {
-                is_ready: member.is_ready() && member.leader().is_some(),
-                leader: member.leader().map(number),
+                is_ready: member.is_ready && member.leader.is_some(),
+                leader: member.leader.map(number),
                 term: member.term(),
                 voters: members.voters.into_iter().map(number).collect(),
                 learners: members.learners.into_iter().map(number).collect(),
-                versions: versions.into_iter().map(|(id, version)| (number(id), version)).collect(),
+                versions,
                 problems: member.problems(),
             };
-            member.ending().map_or(Ok(status), |reason| Err(Error::Stopped(reason.clone())))
+            member.ending.clone().map_or(Ok(status), |reason| Err(Error::Stopped(reason)))
         });
         let mut status = status.map_err(|error| self.explain(error))??;
         status.problems.extend(self.node.warnings().into_iter().map(Problem::Runtime));

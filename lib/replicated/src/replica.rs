@@ -117,7 +117,7 @@ impl<S: StateMachine, A: Archive> Replica<S, A> {
         let mut draft = Draft::<A>::new(self.archive.create(OWN)?);
         self.header.point = point.clone();
         draft.encode(&self.header, read(&self.state).as_ref().expect("the state is loaded"))?;
-        // Whether a state can be decoded depends on its value, and a restart is too late to find out.
+        // Whether a state can be decoded depends on its value, and a restart finds out too late.
         if draft.bytes <= TESTED_BYTES_MAX {
             snapshot::decode::<S>(&mut draft.file)?;
         }
@@ -126,20 +126,19 @@ impl<S: StateMachine, A: Archive> Replica<S, A> {
     }
 
     /// A cursor is the offset in the file, and is empty for the first chunk.
-    fn read_chunk(&mut self, peer: NodeId, cursor: Bytes) -> Option<raft::Done> {
+    fn read_chunk(&mut self, peer: NodeId, cursor: Bytes) -> io::Result<raft::Done> {
         if cursor.is_empty() {
-            self.served.insert(peer, (self.saved.clone()?, self.archive.open().ok()??));
+            let opened = self.saved.clone().zip(self.archive.open()?);
+            self.served.insert(peer, opened.ok_or(io::ErrorKind::NotFound)?);
         }
-        let (Saved(point, bytes), file) = self.served.get_mut(&peer)?;
-        let offset = offset(&cursor)?;
-        let data = snapshot::read_at(file, offset, CHUNK_BYTES).ok()?;
+        let Some(((Saved(point, bytes), file), offset)) = self.served.get_mut(&peer).zip(offset(&cursor))
+        else {
+            return Ok(raft::Done::Unreadable { peer });
+        };
+        let data = snapshot::read_at(file, offset, CHUNK_BYTES)?;
         let end = offset.saturating_add(CHUNK_BYTES);
         let next = (end < *bytes).then(|| Bytes::copy_from_slice(&end.to_be_bytes()));
-        Some(raft::Done::Read {
-            peer,
-            point: point.clone(),
-            chunk: Chunk { cursor, next, data: data.into() },
-        })
+        Ok(raft::Done::Read { peer, point: point.clone(), chunk: Chunk { cursor, next, data: data.into() } })
     }
 
     /// Returns the snapshot after its last chunk.
@@ -167,18 +166,19 @@ impl<S: StateMachine, A: Archive> Replica<S, A> {
     fn serve_raft(&mut self, job: raft::Job, out: &mut Output<Member<S>>) {
         let done = match job {
             raft::Job::Release { peer } => return drop(self.served.remove(&peer)),
-            raft::Job::Read { peer, cursor, .. } => {
-                self.read_chunk(peer, cursor).unwrap_or(raft::Done::Unreadable { peer })
-            }
+            raft::Job::Read { peer, cursor, .. } => self.read_chunk(peer, cursor).unwrap_or_else(|error| {
+                out.done(Done::TransferFailed(error.to_string()));
+                raft::Done::Unreadable { peer }
+            }),
             raft::Job::Install { point, chunk, .. } => match self.install(&chunk) {
                 Ok(saved) => {
                     let batches = self.header.sessions.get(&self.session).copied().unwrap_or(0);
-                    out.done.extend(saved.map(|saved| Done::Received(Ok((saved, batches)))));
+                    out.done.extend(saved.map(|saved| Done::Received(saved, batches)));
                     raft::Done::Installed { point, next: chunk.next }
                 }
                 Err(error) => {
                     self.archive.discard(RECEIVED);
-                    out.done(Done::Received(Err(error.to_string())));
+                    out.done(Done::TransferFailed(error.to_string()));
                     raft::Done::Uninstallable { point }
                 }
             },

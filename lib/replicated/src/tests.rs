@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use synod_machine::*;
+use synod_sim::manual::Cluster;
 use synod_sim::{Boot, Clients, ClusterView, Crash, Hunt, Intervention, LogSource, Stream};
 use synod_sim::{Plan, Report, Subject, Swarm, Tolerance, Violation};
 
@@ -57,8 +58,8 @@ impl Archive for Memory {
 
 type Inner = Member<List>;
 
-/// A host, whose id is the member's number. It does what the runtime does: it drops the messages for
-/// its earlier disks, and tells the other hosts every two seconds which disk it has.
+/// A host, whose id is the member's number. It does what the runtime does: it drops the messages
+/// for its earlier disks, and tells the other hosts every two seconds which disk it has.
 struct Host(NodeId, Inner, u64);
 
 impl Machine for Host {
@@ -245,16 +246,17 @@ impl Subject for Users {
         view: &ClusterView<'_, Self>,
         _: &mut Clients<Host>,
     ) -> Result<Option<Intervention>, Violation> {
-        if let Some((host, machine)) = view.machines().find(|(_, host)| host.1.ending().is_some()) {
+        if let Some((host, machine)) = view.machines().find(|(_, host)| host.1.ending.is_some()) {
             if self.victim.is_none_or(|(victim, _)| victim != host) {
-                return Err(Violation::new("no false end", [host], machine.1.ending().unwrap()));
+                return Err(Violation::new("no false end", [host], machine.1.ending.as_ref().unwrap()));
             }
             *self.counts.entry("removed").or_default() += 1;
-            // A late request may remove the next disk too, so nothing else is taken away in this run.
+            // A late request may remove the next disk too, so nothing else is taken away in this
+            // run.
             self.victim = Some((host, Removal::Done));
             return Ok(Some(Intervention::Restart(host, LogSource::Empty)));
         }
-        let is_whole = view.nodes().all(|host| view.machine(host).is_some_and(|host| host.1.is_ready()));
+        let is_whole = view.nodes().all(|host| view.machine(host).is_some_and(|host| host.1.is_ready));
         match (self.victim, self.wipe.take()) {
             (None, Some(host)) if is_whole => {
                 *self.counts.entry("wiped").or_default() += 1;
@@ -372,4 +374,21 @@ fn commands_and_reads_are_linearizable_while_the_members_change() {
         println!("{name}: {}", report.exercised.count(name));
         assert!(report.exercised.count(name) > 0, "{name} was not exercised: {:?}", report.exercised);
     }
+}
+
+// Guarantee (runtime): No group is founded while a founder hears a second node with the number 1.
+#[test]
+fn a_founder_objects_to_two_first_members() {
+    let [first, twin, second] = [IDS_PER_NUMBER, IDS_PER_NUMBER + 1, 2 * IDS_PER_NUMBER].map(NodeId);
+    let election_timeout = Duration::from_secs(1);
+    let settings = Settings { founders: 2, election_timeout, snapshot_after_bytes: 2_000 };
+    let mut cluster = Cluster::<Inner>::new();
+    cluster.work_at_once = false;
+    [first, twin, second].into_iter().for_each(|id| cluster.start(id, Member::new(id, settings)));
+    [first, twin].into_iter().for_each(|id| cluster.step(id, Input::Link { peer: second, up: true }));
+    cluster.run(Duration::from_secs(20), |_| {});
+    assert_eq!(cluster.notes.get("replicated.founded"), None);
+    cluster.crash(twin, 0);
+    cluster.run(Duration::from_secs(20), |_| {});
+    assert_eq!(cluster.notes.get("replicated.founded"), Some(&1));
 }

@@ -47,8 +47,6 @@ pub struct Config {
     names: Names,
     guard: synod_guard::Options,
     is_guarded: bool,
-    /// Whether the id is new at each start.
-    is_anonymous: bool,
 }
 
 impl Config {
@@ -69,7 +67,6 @@ impl Config {
             names: Names::default(),
             guard: synod_guard::Options::default(),
             is_guarded: false,
-            is_anonymous: false,
         }
     }
 
@@ -77,7 +74,8 @@ impl Config {
     /// seeds. It has no past, so it needs no data directory.
     pub fn anonymous(group: &str, seeds: impl IntoIterator<Item = impl ToString>) -> Config {
         let me = NodeId(u64::from_le_bytes(random()) >> 1);
-        Config { is_anonymous: true, ..Config::new(group, me) }.discover(seeds)
+        let names = Names { is_anonymous: true, ..Names::default() };
+        Config { names, ..Config::new(group, me) }.discover(seeds)
     }
 
     /// Sets the id, for a program that finds it [in the data](crate::saved_id) or draws it.
@@ -166,14 +164,16 @@ impl Config {
         self.guarded()
     }
 
-    /// As [`Config::takes_over`], even if another disk has replaced this one. This undoes a start on
-    /// a volume that was not mounted. It is meant for one start, or two disks would take turns.
+    /// As [`Config::takes_over`], even if another disk has replaced this one. This undoes a start
+    /// on a volume that was not mounted. It is meant for one start, or two disks would take turns.
     pub fn reclaim(mut self) -> Config {
         self.guard.reclaims = true;
         self.takes_over()
     }
 
-    /// Sets the directory of the log. Without one, writes count as durable and are discarded.
+    /// Sets the directory of the log. Without one, writes count as durable and are discarded. A
+    /// node that returns on an empty directory is [stopped](Config::guarded), unless it
+    /// [takes over](Config::takes_over).
     pub fn data(self, folder: impl Into<PathBuf>) -> Config {
         Config { data: Some(folder.into()), ..self }
     }
@@ -218,11 +218,10 @@ impl Config {
         machine: M,
         worker: impl Worker<M> + Send + 'static,
     ) -> Result<Node<M>, Error> {
-        self.is_guarded |= M::NEEDS.stable_storage && !self.is_anonymous;
+        self.is_guarded |= M::NEEDS.stable_storage && !self.names.is_anonymous;
         self.guard.members = self.guard.members.take().or_else(|| machine.fixed_members());
         self.style.is_reliable |= M::NEEDS.reliable || M::NEEDS.fifo;
         self.style.is_ordered |= self.style.is_reliable;
-        self.names.forgets = self.is_anonymous;
         self.check()?;
         let (listener, socket) = bind(self.listen).map_err(|error| Error::Listen(self.listen, error))?;
         let (log, saved, durable) = match &self.data {
@@ -246,7 +245,8 @@ impl Config {
         let mut learned = self.data.as_deref().map(disk::addresses).unwrap_or_default();
         learned.extend(&self.seeds);
         let advertised = self.names.advertised(address).map_err(Error::Config)?;
-        let state = State::new(self.peers, self.seeds, learned, advertised);
+        let (configured, seeds, has_learned) = (self.peers, self.seeds, !learned.is_empty());
+        let state = State { configured, seeds, learned, has_learned, advertised, ..State::default() };
         let (links, arrivals, dials) =
             Links::new((self.me, life, cipher), socket, (self.style, gate.transpose()?), state);
 
@@ -309,7 +309,7 @@ impl Config {
             _ if self.is_guarded && self.data.is_none() => {
                 "this machine needs stable storage; give the node a data directory".to_owned()
             }
-            _ if self.is_anonymous && self.data.is_some() => {
+            _ if self.names.is_anonymous && self.data.is_some() => {
                 "an anonymous node cannot use its data again; give it no data directory".to_owned()
             }
             _ if self.guard.is_unanimous && self.guard.members.is_none() => {

@@ -1,6 +1,5 @@
 //! [`Gate`]: a node's guard with its file, as the links use it.
 
-use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicU64;
@@ -24,7 +23,7 @@ const FORMAT: u8 = 1;
 const SAVE_EVERY: Duration = Duration::from_secs(5);
 
 pub(crate) struct Gate {
-    guard: Mutex<(Guard, BTreeSet<NodeId>)>,
+    guard: Mutex<Guard>,
     folder: PathBuf,
     /// Held while the file is written. The writer keeps it, even if its task is dropped.
     file: Arc<tokio::sync::Mutex<()>>,
@@ -48,12 +47,11 @@ impl Gate {
         let ledger = guard.unsaved().expect("a start changes the ledger").clone();
         write(folder, &ledger)?;
         guard.saved(&ledger);
-        let (guard, (file, failure, failed)) = (Mutex::new((guard, BTreeSet::new())), Default::default());
+        let (guard, (file, failure, failed)) = (Mutex::new(guard), Default::default());
         Ok(Gate { guard, folder: folder.to_owned(), file, records: records.into(), failure, failed })
     }
 
-    /// The guard, and the peers that it has accepted in this life.
-    fn lock(&self) -> MutexGuard<'_, (Guard, BTreeSet<NodeId>)> {
+    fn lock(&self) -> MutexGuard<'_, Guard> {
         self.guard.lock().expect("expected that no task of the links has panicked")
     }
 
@@ -67,19 +65,19 @@ impl Gate {
     }
 
     pub(crate) fn greeting(&self, peer: NodeId) -> Greeting {
-        self.lock().0.greeting(peer)
+        self.lock().greeting(peer)
     }
 
     pub(crate) fn has_met(&self, peer: NodeId) -> bool {
-        self.lock().1.contains(&peer)
+        self.lock().has_met(peer)
     }
 
     pub(crate) fn awaited(&self) -> Vec<NodeId> {
-        self.lock().0.awaited().collect()
+        self.lock().awaited().collect()
     }
 
     pub(crate) fn admits(&self, peer: NodeId, (life, records): (Life, u64)) -> bool {
-        let guard = &mut self.lock().0;
+        let mut guard = self.lock();
         let is_admitted = guard.admits(peer, life);
         if is_admitted {
             guard.observe(peer, records);
@@ -89,13 +87,10 @@ impl Gate {
 
     /// Takes a greeting, and saves what it has shown. Returns whether the peer is accepted.
     pub(crate) async fn meet(&self, peer: NodeId, greeting: &Greeting, monitor: &Monitor) -> bool {
-        let meeting = self.lock().0.meet(peer, greeting);
+        let meeting = self.lock().meet(peer, greeting);
         self.save(monitor).await;
         let warning = match meeting {
-            Ok(Meeting::Accepted) => {
-                self.lock().1.insert(peer);
-                return true;
-            }
+            Ok(Meeting::Accepted) => return true,
             Ok(Meeting::Conflict(Conflict::Members(_))) => Warning::OtherMembers(peer),
             Ok(Meeting::Conflict(_)) => Warning::OtherDisk(peer),
             Ok(Meeting::TookOver) => Warning::DataLost,
@@ -112,11 +107,11 @@ impl Gate {
     /// A save that fails is repeated. No new life is admitted until one succeeds.
     pub(crate) async fn save(&self, monitor: &Monitor) {
         let file = Arc::clone(&self.file).lock_owned().await;
-        let Some(ledger) = self.lock().0.unsaved().cloned() else { return };
+        let Some(ledger) = self.lock().unsaved().cloned() else { return };
         let folder = self.folder.clone();
         let written = tokio::task::spawn_blocking(move || (write(&folder, &ledger).map(|()| ledger), file));
         match written.await {
-            Ok((Ok(ledger), _file)) => self.lock().0.saved(&ledger),
+            Ok((Ok(ledger), _file)) => self.lock().saved(&ledger),
             Ok((Err(_), _)) => monitor.warn("ledgers not saved", Warning::LedgerNotSaved),
             Err(panic) => self.fail(panic.to_string()),
         }

@@ -39,8 +39,8 @@
 //! # The guard
 //!
 //! A machine that needs stable storage gets the guard of the crate `synod-guard`. It stops a node
-//! whose peers know it by another disk, or have seen more than its disk holds. Two guards greet each
-//! other on a stream before their nodes exchange messages.
+//! whose peers know it by another disk, or have seen more than its disk holds. Two guards greet
+//! each other on a stream before their nodes exchange messages.
 //!
 //! # The protocols of others
 //!

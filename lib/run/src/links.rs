@@ -1,7 +1,7 @@
 //! The links of a node: its address book, its datagrams, and the queues of its streams.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
@@ -65,7 +65,7 @@ pub(crate) struct State {
     pub configured: BTreeMap<NodeId, SocketAddr>,
     pub learned: BTreeMap<NodeId, SocketAddr>,
     /// The learned addresses that the configuration has given, to be tried again.
-    seeds: BTreeMap<NodeId, SocketAddr>,
+    pub seeds: BTreeMap<NodeId, SocketAddr>,
     pub advertised: Option<SocketAddr>,
     /// Whether each peer reads envelopes, as far as a stream has shown.
     pub reads_envelopes: BTreeMap<NodeId, bool>,
@@ -74,25 +74,12 @@ pub(crate) struct State {
     pub heard_at: Option<Instant>,
     pub is_own_seed: bool,
     /// The peers that were heard since silent ones were last forgotten.
-    recent: BTreeSet<NodeId>,
-    has_learned: bool,
+    pub recent: BTreeSet<NodeId>,
+    pub has_learned: bool,
     /// Since when each learned address has been tried without an answer, and whether peers were
     /// asked for a better one.
     pub doubts: BTreeMap<NodeId, (Instant, bool)>,
-    last_heard: Option<NodeId>,
-}
-
-type Addresses = BTreeMap<NodeId, SocketAddr>;
-
-impl State {
-    pub(crate) fn new(
-        configured: Addresses,
-        seeds: Addresses,
-        learned: Addresses,
-        advertised: Option<SocketAddr>,
-    ) -> State {
-        State { has_learned: !learned.is_empty(), configured, seeds, learned, advertised, ..State::default() }
-    }
+    pub last_heard: Option<NodeId>,
 }
 
 /// The messages for a peer that it has not acknowledged.
@@ -115,6 +102,12 @@ impl Queue {
 /// Empty messages take room too.
 fn weight(message: &[u8]) -> usize {
     message.len() + OVERHEAD_BYTES_MAX
+}
+
+/// A socket on `[::]` shows an IPv4 source in a form that nodes with only IPv4 cannot use.
+pub(crate) fn unmapped(mut source: SocketAddr) -> SocketAddr {
+    source.set_ip(source.ip().to_canonical());
+    source
 }
 
 impl Links {
@@ -304,7 +297,11 @@ impl Links {
         self.send_datagram(address, &self.cipher.seal(self.me, header, Some(self.envelope(None)), &[]));
     }
 
-    fn send_datagram(&self, address: SocketAddr, packet: &[u8]) {
+    fn send_datagram(&self, mut address: SocketAddr, packet: &[u8]) {
+        if let (IpAddr::V4(ip), true) = (address.ip(), self.listen.is_ipv6()) {
+            // Only Linux takes the plain form on such a socket.
+            address.set_ip(ip.to_ipv6_mapped().into());
+        }
         match self.socket.try_send_to(packet, address) {
             Ok(bytes) => self.monitor.count("bytes sent in datagrams", bytes as u64),
             Err(_) => self.monitor.count("datagrams not sent", 1),
@@ -332,7 +329,7 @@ impl Links {
             // Some systems report here that an earlier datagram has found no receiver.
             let Ok((length, source)) = self.socket.recv_from(&mut buffer).await else { continue };
             match self.cipher.open(&mut buffer[..length]) {
-                Some(packet) => self.on_datagram(packet, source).await,
+                Some(packet) => self.on_datagram(packet, unmapped(source)).await,
                 None => self.monitor.refuse(source.ip()),
             }
         }

@@ -40,7 +40,7 @@ pub enum Warning {
     OtherDisk(NodeId),
     /// This node has another list of members, so the link to it is closed.
     OtherMembers(NodeId),
-    /// A unanimous founding waits for this member.
+    /// The local disk is empty, and the node takes no message until it has met this member.
     Awaited(NodeId),
     /// The local disk has lost data that a peer has seen, and the machine has to mend that.
     DataLost,
@@ -88,7 +88,7 @@ impl fmt::Display for Warning {
                 f,
                 "the link to {peer} is closed, because it has different members; give all nodes the same list"
             ),
-            Self::Awaited(peer) => write!(f, "the group begins when all members have met; start {peer}"),
+            Self::Awaited(peer) => write!(f, "this node is new, and begins when it has met {peer}; start {peer}"),
             Self::LedgerNotSaved => f.write_str("cannot write the file `ledger`; check the disk"),
             Self::DataLost => f.write_str("the data directory is an old copy, or was lost; the node catches up"),
             Self::OldVersion(peer, version) => {

@@ -27,8 +27,8 @@ pub(crate) struct Names {
     pub peers: BTreeMap<NodeId, String>,
     pub seeds: Vec<String>,
     pub advertised: Option<String>,
-    /// Whether the ids of nodes never return, so that silent ones can be forgotten.
-    pub forgets: bool,
+    /// Whether ids are new at each start, so that silent nodes can be forgotten.
+    pub is_anonymous: bool,
 }
 
 impl Names {
@@ -46,7 +46,7 @@ impl Names {
     /// The advertised address, if its name has one yet.
     pub(crate) fn advertised(&self, listen: SocketAddr) -> Result<Option<SocketAddr>, String> {
         let Some(name) = &self.advertised else { return Ok(None) };
-        match name.to_socket_addrs().ok().and_then(|found| usable(found, listen).next()) {
+        match name.to_socket_addrs().ok().and_then(|found| usable(found, listen).first().copied()) {
             Some(address) if address.ip().is_unspecified() || address.port() == 0 => {
                 Err(format!("cannot advertise `{name}`: expected an address that others can reach"))
             }
@@ -56,9 +56,13 @@ impl Names {
 }
 
 /// A node has one socket, so all addresses must be of its family. One on `[::]` has both.
-fn usable(found: impl Iterator<Item = SocketAddr>, listen: SocketAddr) -> impl Iterator<Item = SocketAddr> {
+/// It prefers IPv4, as a peer does that listens on a name.
+fn usable(found: impl Iterator<Item = SocketAddr>, listen: SocketAddr) -> Vec<SocketAddr> {
     let has_both = listen.is_ipv6() && listen.ip().is_unspecified();
-    found.filter(move |address| has_both || address.is_ipv4() == listen.is_ipv4()).take(ADDRESSES_MAX)
+    let mut usable = Vec::from_iter(found.filter(|it| has_both || it.is_ipv4() == listen.is_ipv4()));
+    usable.sort_by_key(SocketAddr::is_ipv6);
+    usable.truncate(ADDRESSES_MAX);
+    usable
 }
 
 /// Looks up all names again and again, each by itself, since a lookup can take long.
@@ -71,7 +75,7 @@ pub(crate) async fn follow(links: Arc<Links>, names: Names) {
     let all = named.chain(names.seeds.into_iter().map(|name| (None, name)));
     let mut tasks: JoinSet<()> =
         all.map(|(peer, name)| follow_one(Arc::clone(&links), peer, name, is_alone)).collect();
-    if names.forgets {
+    if names.is_anonymous {
         tasks.spawn(async move {
             loop {
                 tokio::time::sleep(FORGET_EVERY).await;
@@ -88,7 +92,7 @@ async fn follow_one(links: Arc<Links>, peer: Option<NodeId>, name: String, is_al
     let _ = links.ready().await;
     loop {
         let found = tokio::net::lookup_host(name.as_str()).await.into_iter().flatten();
-        let found: Vec<_> = usable(found, links.listen).collect();
+        let found = usable(found, links.listen);
         match (peer, found.first()) {
             (Some(peer), Some(address)) if peer == links.me => {
                 let mut state = links.state();
@@ -114,5 +118,19 @@ async fn follow_one(links: Arc<Links>, peer: Option<NodeId>, name: String, is_al
         }
         tokio::time::sleep(pause).await;
         pause = PAUSE_MAX.min(pause * 2);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_with_both_families_prefers_and_reports_plain_ipv4() {
+        let address = |text: &str| text.parse::<SocketAddr>().unwrap();
+        let [six, four] = ["[::1]:7", "127.0.0.1:7"].map(address);
+        let found = |listen| usable([six, four].into_iter(), address(listen));
+        assert_eq!(["[::]:1", "[::1]:1", "0.0.0.0:1"].map(found), [vec![four, six], vec![six], vec![four]]);
+        assert_eq!([address("[::ffff:127.0.0.1]:7"), six].map(crate::links::unmapped), [four, six]);
     }
 }

@@ -3,9 +3,9 @@
 //! The numbers belong to a pair of processes and not to a connection, so a message that is resent
 //! after a broken connection arrives only once.
 //!
-//! A connection begins with `Hello` and `Ack`, which have one byte of payload that the first release
-//! neither sends nor reads. If both ends send it, later packets have envelopes. If both have guards,
-//! each then sends its greeting.
+//! A connection begins with `Hello` and `Ack`, which have one byte of payload that the first
+//! release neither sends nor reads. If both ends send it, later packets have envelopes. If both
+//! have guards, each then sends its greeting.
 
 use std::convert::Infallible;
 use std::io::{self, ErrorKind};
@@ -22,7 +22,7 @@ use tokio::sync::{Notify, Semaphore};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::encoding::{VALUE_BYTES_MAX, decode, encode};
-use crate::links::{Links, Queue};
+use crate::links::{Links, Queue, unmapped};
 use crate::monitor::Warning;
 use crate::packet::{ENVELOPE_BYTES_MAX, Header, Life, OVERHEAD_BYTES_MAX, Packet};
 
@@ -119,7 +119,7 @@ pub(crate) async fn accept(links: Arc<Links>, listener: TcpListener) {
         let links = Arc::clone(&links);
         tokio::spawn(async move {
             // The dialer opens another connection if it needs one.
-            let Err(error) = receive(&links, &mut stream, source).await;
+            let Err(error) = receive(&links, &mut stream, unmapped(source)).await;
             note_end(&links, source, &error);
             drop(place);
         });

@@ -164,6 +164,34 @@ fn an_empty_disk_is_refused() {
     two.join(&mut one);
 }
 
+// Guarantee (runtime): Empty disks that were refused found no group while that peer is down.
+#[test]
+fn a_refused_empty_disk_waits_for_the_peer_that_knew_better() {
+    let [mut one, ..] = group(&listing(3));
+    let [mut two, mut three] = [N2, N3].map(|id| {
+        let mut empty = Node::empty(id, &one.options);
+        assert_eq!(empty.meet(&mut one)[0], Err(Refusal::EmptyDisk(N1)));
+        empty.restart().restart()
+    });
+    two.join(&mut three);
+    assert!(!two.admits(&three) && two.guard.awaited().eq([N1]));
+    two.join(&mut Node::empty(N1, &one.options));
+    assert!(two.admits(&three), "the operator has emptied that disk too");
+    assert_eq!(three.meet(&mut one)[0], Err(Refusal::EmptyDisk(N1)));
+}
+
+#[test]
+fn only_a_disk_of_the_same_group_reclaims_its_id() {
+    let mut reclaiming = taking_over();
+    reclaiming.reclaims = true;
+    let [mut one, replaced, _] = group_at(&taking_over(), 100);
+    Node::new(N2, &one.options, 0, 200).join(&mut one);
+    let [mut foreign, mut neighbour] = [N2, N3].map(|id| Node::new(id, &one.options, 0, 50));
+    foreign.join(&mut neighbour);
+    assert_eq!(foreign.restart_with(&reclaiming).unwrap().meet(&mut one)[0], OWN_DISK);
+    assert_eq!(replaced.restart_with(&reclaiming).unwrap().meet(&mut one)[0], Ok(TookOver));
+}
+
 // Guarantee (runtime): A copy of a disk is refused by every peer that has seen what it lacks.
 #[test]
 fn a_copy_from_an_earlier_life_is_refused() {

@@ -96,7 +96,7 @@ pub fn refuse_request(bytes: &[u8], granting: &Name, now: Duration) -> Result<(V
         let reason = "a field of the request is missing, malformed or beyond the limits of this server";
         (Refusal::Generic, reason.to_string())
     };
-    // MIT's clients say that the server in the error was not found, so it must be the one asked for.
+    // MIT's clients say that the server in the error was not found, so it is the one asked for.
     let server = match body.get(3) {
         Ok(name) => (body.get(2)?.0.to_vec(), name.0.to_vec()),
         Err(_) => (text(granting.realm()), asn1::name(granting)),
@@ -388,7 +388,8 @@ mod tests {
         assert_eq!(refusal(bare), Some(Refusal::ChecksumMissing));
     }
 
-    // Guarantee (kerberos): A request beyond the limits of the server gets an error, and not silence.
+    // Guarantee (kerberos): A request beyond the limits of the server gets an error, and not
+    // silence.
     #[test]
     fn a_request_that_cannot_be_decoded_is_refused() {
         let name = |part: &[u8], count| {

@@ -49,7 +49,8 @@ pub struct NodeOptions {
     #[arg(long, value_name = "NODE", default_value = "n1", value_parser = parsed::<NodeId>)]
     id: NodeId,
     /// The addresses of nodes, such as n1=10.0.0.1:7101,n2=node2:7101; this node may be among them.
-    /// Names are looked up again while the node runs [default: port 7100 + K on 127.0.0.1 for the node nK]
+    /// Names are looked up again while the node runs [default: port 7100 + K on 127.0.0.1 for the
+    /// node nK]
     #[arg(long, value_name = "LIST", value_delimiter = ',', value_parser = peer)]
     peers: Vec<(NodeId, String)>,
     /// The nodes of the group, such as n1..n5 [default: this one and its peers, or else n1..n3]

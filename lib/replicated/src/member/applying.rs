@@ -36,7 +36,7 @@ pub(super) struct Backlog {
     logged_bytes: u64,
     pub snapshot_bytes: u64,
     is_saving: bool,
-    /// Why the last snapshot was not saved.
+    /// Why the last snapshot was not saved or transferred.
     pub failure: Option<String>,
 }
 
@@ -185,13 +185,13 @@ impl<S: StateMachine> Member<S> {
                 backlog.snapshot_bytes = bytes;
                 self.command_raft(raft::Command::Compact(point));
             }
-            Done::Received(Ok((Saved(_, bytes), batches))) => {
+            Done::Received(Saved(_, bytes), batches) => {
                 (backlog.snapshot_bytes, backlog.failure) = (bytes, None);
                 let lost = batches.checked_sub(1).map(|last| self.session.finish(session, last));
                 let error = Error::from(replicated::Error::OutputLost);
                 lost.into_iter().flatten().for_each(|id| fx.reply(id, Err(error.clone())));
             }
-            Done::Received(Err(reason)) => backlog.failure = Some(reason),
+            Done::TransferFailed(reason) => backlog.failure = Some(reason),
             Done::Raft(done) => self.inputs.push_back(Input::Done(done)),
         }
     }

@@ -1,7 +1,8 @@
 //! Adding, replacing and removing members, and handing over the leadership.
 //!
-//! The leader adds a node that asks as a learner. When the learner has caught up, it becomes a voter
-//! in the place of any other with its number. All requests are repeated until their effect is seen.
+//! The leader adds a node that asks as a learner. When the learner has caught up, it becomes a
+//! voter in the place of any other with its number. All requests are repeated until their effect is
+//! seen.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -1,8 +1,8 @@
 //! How a node finds its group, and how a group begins.
 //!
 //! A node without data asks the nodes that its driver has found. If one of them has a group, the
-//! node adopts that group's founding. Only if all founders say that they have none does the first of
-//! them found one. So a founder that has lost its disk joins its old group again.
+//! node adopts that group's founding. Only if all founders say that they have none does the first
+//! of them found one. So a founder that has lost its disk joins its old group again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -52,7 +52,11 @@ impl<S: StateMachine> Member<S> {
     }
 
     fn introduce(&self, to: NodeId, fx: &mut Fx<'_, S>) {
+        // Member 1 may not hear an older group, or a second node with its number.
+        let firsts = self.contacts.keys().filter(|id| number(**id) == 1);
+        let objects = self.foreigners().next().is_some() || firsts.count() > 1;
         let message = match &self.charter {
+            None if objects => Message::Seeking { founders: 0 },
             None => Message::Seeking { founders: self.settings.founders },
             Some(Charter { founding, joined }) => {
                 Message::Hello { origin: founding.origin, is_joining: joined.is_none() }

@@ -24,11 +24,13 @@ use founding::Contact;
 pub(crate) use types::*;
 
 const TICK: Duration = Duration::from_millis(200);
+/// While the replica is behind, only one in so many ticks counts towards a repetition.
+const BUSY_TICKS: u64 = 16;
 /// Raft's replies are not needed, except for reads: all else is repeated until it has happened.
 const UNANSWERED: RequestId = RequestId(0);
 
 pub(crate) struct Member<S> {
-    me: NodeId,
+    pub me: NodeId,
     settings: Settings,
     /// Raft's writes from the start until it is opened.
     saved: Vec<raft::Write>,
@@ -39,13 +41,16 @@ pub(crate) struct Member<S> {
     raft: Option<Raft>,
     /// The inputs that Raft gets before this step ends.
     inputs: VecDeque<Input<Raft>>,
-    leader: Option<NodeId>,
+    pub leader: Option<NodeId>,
     /// Whether this node has been a voter of a committed configuration. It serves only then, so
     /// that its first answer shows that the next member may be replaced.
-    is_ready: bool,
+    pub is_ready: bool,
     /// Why the node has left its group for good.
-    ending: Option<String>,
+    pub ending: Option<String>,
     session: Session,
+    ticks: u64,
+    /// The last member whose commands this leader could not decode.
+    unreadable: Option<NodeId>,
     contacts: BTreeMap<NodeId, Contact>,
     /// When this node last introduced itself to all members.
     introduced: Mono,
@@ -73,6 +78,8 @@ impl<S: StateMachine> Member<S> {
             is_ready: false,
             ending: None,
             session: Session::default(),
+            ticks: 0,
+            unreadable: None,
             contacts: BTreeMap::new(),
             introduced: Mono::ZERO,
             backlog: Backlog::default(),
@@ -81,18 +88,6 @@ impl<S: StateMachine> Member<S> {
             comparison: Comparison::default(),
             state: PhantomData,
         }
-    }
-
-    pub(crate) fn leader(&self) -> Option<NodeId> {
-        self.leader
-    }
-
-    pub(crate) fn is_ready(&self) -> bool {
-        self.is_ready
-    }
-
-    pub(crate) fn ending(&self) -> Option<&String> {
-        self.ending.as_ref()
     }
 
     pub(crate) fn term(&self) -> u64 {
@@ -114,7 +109,9 @@ impl<S: StateMachine> Member<S> {
         let silent = self.changes.silent.iter().map(|id| Problem::Silent(number(*id)));
         let foreign = self.foreigners().map(|(id, _)| Problem::Foreign(number(id)));
         let failure = self.backlog.failure.clone().map(Problem::Snapshot);
-        standing.into_iter().chain(silent).chain(foreign).chain(self.divergence()).chain(failure).collect()
+        let unreadable = self.unreadable.map(|id| Problem::UnknownCommand(number(id)));
+        let others = [standing, self.divergence(), failure, unreadable];
+        others.into_iter().flatten().chain(silent).chain(foreign).collect()
     }
 
     fn start(&mut self, saved: Vec<Write>, fx: &mut Fx<'_, S>) {
@@ -182,13 +179,13 @@ impl<S: StateMachine> Member<S> {
         }
     }
 
-    fn receive(&mut self, cx: &Context<'_>, from: NodeId, body: Body, fx: &mut Fx<'_, S>) {
+    fn receive(&mut self, cx: &Context<'_>, from: NodeId, body: Body) {
         match body {
             // The leader sends the entries again, and its heartbeats still pass.
             Body::Raft(raft::Message::Append { .. }) if self.backlog.is_full() => {}
             Body::Raft(message) => self.inputs.push_back(Input::Receive { from, message }),
             Body::Forward(batch) if Batch::<S::Command>::decode(&batch).is_some() => self.propose(batch),
-            Body::Forward(_) => fx.note("replicated.nonsense", 1),
+            Body::Forward(_) => self.unreadable = Some(from),
             Body::Change(change, target) => self.make_change(cx.now, change, target),
             Body::Digest(index, digest) => self.comparison.note(Some(from), index, digest),
         }
@@ -209,8 +206,9 @@ impl<S: StateMachine> Member<S> {
 
     fn tick(&mut self, cx: &Context<'_>, fx: &mut Fx<'_, S>) {
         fx.arm(Timer::Tick, TICK..=TICK);
-        // A batch that only waits for this node's replica need not be repeated.
-        if self.backlog.is_empty() {
+        self.ticks += 1;
+        // A batch probably only waits for this node's replica, but the backlog may never empty.
+        if self.backlog.is_empty() || self.ticks.is_multiple_of(BUSY_TICKS) {
             self.session.tick();
         }
         self.reads.is_paused = false;
@@ -241,7 +239,7 @@ impl<S: StateMachine> Member<S> {
         let leader = self.raft.as_ref().and_then(Raft::leader);
         if std::mem::replace(&mut self.leader, leader) != leader {
             self.session.repeat();
-            self.reads.is_paused = false;
+            (self.reads.is_paused, self.unreadable) = (false, None);
         }
         let Some(leader) = leader.filter(|_| self.is_ready) else { return };
         for batch in self.session.due(leader == self.me) {
@@ -288,7 +286,7 @@ impl<S: StateMachine> Machine for Member<S> {
             (Input::Start { saved }, _) => self.start(saved, fx),
             (Input::Receive { from, message: Message::Within(origin, body) }, _) => {
                 if self.origin() == Some(origin) {
-                    self.receive(cx, from, body, fx);
+                    self.receive(cx, from, body);
                 }
             }
             (Input::Receive { from, message }, _) => self.on_introduction(cx.now, from, message, fx),

@@ -42,7 +42,8 @@ pub(crate) struct Charter {
 
 #[derive(Clone, Debug, Hash, Serialize, Deserialize)]
 pub(crate) enum Message {
-    /// From a node without a group, with the number of founders that it expects.
+    /// From a node without a group, with the number of founders that it expects; 0 if it founds
+    /// none.
     Seeking {
         founders: u32,
     },
@@ -131,7 +132,9 @@ pub(crate) enum Done<O> {
     },
     Saved(Result<Saved, String>),
     /// A received snapshot has replaced the state. It has this many batches of this process.
-    Received(Result<(Saved, u64), String>),
+    Received(Saved, u64),
+    /// Why a snapshot could not be sent or received.
+    TransferFailed(String),
     Raft(raft::Done),
 }
 

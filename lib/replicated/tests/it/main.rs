@@ -190,6 +190,27 @@ fn an_old_copy_and_a_foreign_disk_are_refused() {
 
 // Guarantee (runtime): The replicas are compared, and the one whose `apply` is impure is named.
 #[test]
+fn a_leader_names_a_member_whose_commands_it_cannot_decode() {
+    #[derive(Serialize, Deserialize)]
+    struct Silent;
+
+    impl StateMachine for Silent {
+        type Command = ();
+        type Output = ();
+
+        fn apply(&mut self, (): ()) {}
+    }
+
+    let site = Site::new();
+    let leader = site.config(1, "1", []).found(1).start(Tally::default()).unwrap();
+    let patient = site.config(2, "2", [&leader]).election_timeout(LIMIT);
+    let other = patient.version(2, 0).start(Silent).unwrap();
+    let _waiting = other.call_async(());
+    has(&leader, Problem::UnknownCommand(2));
+    assert_eq!(leader.status().unwrap().versions, [(2, 2)].into());
+}
+
+#[test]
 fn an_impure_apply_is_named() {
     let site = Site::new();
     let first = site.start(1, "1", []);

@@ -1,5 +1,5 @@
-//! Three processes replicate a state of 1 GB, overwrite all of it, and replace a member. This prints
-//! their elections and their peak memory.
+//! Three processes replicate a state of 1 GB, overwrite all of it, and replace a member. This
+//! prints their elections and their peak memory.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Write, stdin};

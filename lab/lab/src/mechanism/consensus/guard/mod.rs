@@ -135,7 +135,8 @@ static ABOUT: About = About {
         word("disk", &["any", "own", "empty", "old", "foreign", "replaced", "members"]),
         /// A known bug to switch on.
         word("bug", Flaws::NAMES),
-        /// A run ends when a message from a wrong disk is taken, or goes on until two nodes disagree.
+        /// A run ends when a message from a wrong disk is taken, or goes on until two nodes
+        /// disagree.
         word("stop-at", RULE_OR_HARM),
     ],
     properties: properties![
