@@ -17,6 +17,8 @@ pub struct Clock {
     ahead: f64,
     /// Where the true time must be.
     pub bound: Estimate,
+    /// Where it is according to later votes that have not steered the clock.
+    pub rival: Option<Estimate>,
 }
 
 impl Clock {
@@ -24,8 +26,8 @@ impl Clock {
     pub fn steer(old: Option<Clock>, line: Estimate, bound: Estimate) -> (Clock, Option<f64>) {
         let ahead = old.map_or(0.0, |old| old.correction(line.at)) - line.offset;
         match old.is_some() && ahead.abs() <= SLEW_MAX {
-            true => (Clock { line, ahead, bound }, None),
-            false => (Clock { line, ahead: 0.0, bound }, Some(-ahead)),
+            true => (Clock { line, ahead, bound, rival: None }, None),
+            false => (Clock { line, ahead: 0.0, bound, rival: None }, Some(-ahead)),
         }
     }
 
@@ -35,7 +37,7 @@ impl Clock {
     }
 
     pub fn error(&self, now: Timestamp) -> f64 {
-        let bound = self.bound.aged(now);
-        (self.correction(now) - bound.offset).abs() + bound.error
+        let bounds = [self.bound].into_iter().chain(self.rival).map(|bound| bound.aged(now));
+        bounds.map(|bound| (self.correction(now) - bound.offset).abs() + bound.error).fold(0.0, f64::max)
     }
 }

@@ -19,8 +19,10 @@ use super::{DISTANCE_MIN, server_id};
 
 /// What the servers that agree say.
 pub struct Outcome {
-    /// Their places in the list: by stratum, then by error.
-    pub agreeing: Vec<usize>,
+    /// The places in the list of those that give the line: by stratum, then by error.
+    pub followed: Vec<usize>,
+    /// Whether no second server agrees.
+    pub is_alone: bool,
     /// Whether one of them has given enough samples to steer a clock by the line.
     pub is_settled: bool,
     pub line: Estimate,
@@ -58,8 +60,10 @@ pub fn elect(servers: &mut [Upstream], now: Timestamp, held: Option<Estimate>) -
     let (low, high) = correctness(&candidates(&voters))?;
     // One is enough, because the others may have fallen silent after their first answers.
     let is_settled = chimers.iter().any(|index| servers[*index].history.is_settled());
+    let is_alone = chimers.len() == 1;
+    chimers.retain(|index| servers[*index].history.is_settled() == is_settled);
     let mut lines = ballots(servers, |it| it.history.line(now));
-    lines.retain(|(index, _)| chimers.contains(index) && servers[*index].history.is_settled() == is_settled);
+    lines.retain(|(index, _)| chimers.contains(index));
     let is_close = |(index, _): &Ballot| close.iter().any(|(other, _)| other == index);
     if lines.iter().any(is_close) {
         lines.retain(is_close);
@@ -69,7 +73,7 @@ pub fn elect(servers: &mut [Upstream], now: Timestamp, held: Option<Estimate>) -
     let leaps = || chimers.iter().filter_map(|index| Some(servers[*index].last?.leap));
     let leap = [1, 2].into_iter().find(|leap| 2 * leaps().filter(|it| it == leap).count() > chimers.len());
     chimers.sort_by_key(|index| servers[*index].last.map(|last| last.stratum));
-    Some(Outcome { agreeing: chimers, is_settled, line, bound, leap: leap.unwrap_or(0) })
+    Some(Outcome { followed: chimers, is_alone, is_settled, line, bound, leap: leap.unwrap_or(0) })
 }
 
 /// The opinions of the servers that give the time at present.

@@ -456,7 +456,7 @@ impl Node {
             Some(outcome) if has_sample && outcome.is_settled => self.follow(&outcome, fx),
             Some(outcome) if has_sample => {
                 // It is too early to follow a step of the servers, but not to admit the error.
-                self.synchronized.iter_mut().for_each(|it| it.clock.bound = outcome.bound);
+                self.synchronized.iter_mut().for_each(|it| it.clock.rival = Some(outcome.bound));
                 false
             }
             outcome => outcome.is_some_and(|it| it.is_settled) && self.is_following,
@@ -468,9 +468,9 @@ impl Node {
 
     /// Steers the clock by the outcome of a vote. Returns whether it has.
     fn follow(&mut self, outcome: &election::Outcome, fx: &mut Fx) -> bool {
-        let (agreeing, old) = (&outcome.agreeing, self.synchronized);
+        let (followed, old) = (&outcome.followed, self.synchronized);
         let (clock, step) = Clock::steer(old.map(|old| old.clock), outcome.line, outcome.bound);
-        let is_alone = agreeing.len() == 1 && self.servers.len() >= 3;
+        let is_alone = outcome.is_alone && self.servers.len() >= 3;
         let refused = step.filter(|step| is_alone && step.abs() > LONE_STEP_MAX);
         let had_refused = std::mem::replace(&mut self.has_refused, refused.is_some());
         if let Some(step) = refused {
@@ -482,8 +482,8 @@ impl Node {
         let stratum = |index: usize| self.servers[index].last.map_or(STRATUM_MAX, |last| last.stratum + 1);
         let kept = old
             .map(|old| old.source)
-            .filter(|it| agreeing.contains(it) && stratum(*it) <= stratum(agreeing[0]));
-        let source = kept.unwrap_or(agreeing[0]);
+            .filter(|it| followed.contains(it) && stratum(*it) <= stratum(followed[0]));
+        let source = kept.unwrap_or(followed[0]);
         let best = self.servers[source].history.best(self.now).expect("it has voted");
         self.synchronized = Some(Synchronized {
             clock,

@@ -203,6 +203,18 @@ fn servers_that_fall_silent_after_one_answer_do_not_delay_the_first_time() {
 }
 
 #[test]
+fn a_lone_step_that_was_refused_does_not_outvote_the_next_server() {
+    let mut world = World::new(12, 80, &[0; 3]);
+    world.silence(1..3);
+    world.watch(60);
+    world.shift(0, HOUR_MILLISECONDS);
+    world.after(120);
+    world.silence([2]);
+    assert!(world.after(1_200).is_some_and(|off| off.magnitude() < MILLISECOND));
+    assert!(world.me().is_following() && world.read(ME).error < Some(SECOND));
+}
+
+#[test]
 fn a_change_of_the_frequency_is_learned() {
     let mut world = World::new(6, 80, &[0]);
     world.watch(1_440);
