@@ -47,7 +47,10 @@ pub async fn offer(service: Option<&str>, host: &str) -> Result<String, String> 
     let credential = match (cached, first.filter(is_worth_fetching)) {
         (_, Some(first)) => {
             let exchange = Exchange::with_ticket(first, Wish::new(service.clone()), kdc_now(), &mut random);
-            let fetched = fetch(&exchange, &settings.kdcs(client.realm())).await;
+            let mut kdcs = settings.kdcs(client.realm());
+            // Silent KDCs must not use up the time of a command that has a ticket.
+            kdcs.truncate(if cached.is_some() { 2 } else { usize::MAX });
+            let fetched = fetch(&exchange, &kdcs).await;
             let fetched = fetched.or_else(|reason| cached.cloned().ok_or(reason));
             fetched.map_err(|reason| format!("cannot get a ticket for {service}: {reason}"))?
         }

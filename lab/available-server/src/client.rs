@@ -11,7 +11,7 @@ use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
-use synod_cli_support::Failure;
+use synod_cli_support::{Exit, Failure};
 use synod_transport::explain_tls;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
@@ -82,6 +82,11 @@ pub fn values_of(response: &Response<Bytes>) -> Option<Vec<Bytes>> {
         ),
         _ => None,
     }
+}
+
+/// Whether a node that runs has turned a client away, or was not trusted.
+pub fn is_refusal(failure: &Failure) -> bool {
+    failure.exit == Exit::Usage || failure.message.as_ref().is_some_and(|text| text.contains(TLS_FAILS))
 }
 
 impl At {

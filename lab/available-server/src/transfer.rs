@@ -107,8 +107,11 @@ pub async fn keys(arguments: KeysArguments) -> Result<Exit, Failure> {
 
 pub async fn export(arguments: ExportArguments) -> Result<Exit, Failure> {
     let (target, prefix) = (arguments.at.target()?, arguments.prefix.as_deref());
-    for member in Client::to(target.clone()).status().await?.members.iter().filter(|member| !member.is_up) {
+    let status = Client::to(target.clone()).status().await?;
+    if let Some(member) = status.members.iter().find(|member| !member.is_up) {
         note!("Warning: n{} is down, so the export may lack recent writes.", member.node);
+    } else if !status.is_at_rest(status.members.len()) {
+        note!("Warning: keys are moving between the members, so the export may lack recent writes.");
     }
     let count = match arguments.file.filter(|path| path != Path::new("-")) {
         None => write_lines(target, prefix, io::stdout()).await?,
@@ -158,7 +161,7 @@ pub async fn import(arguments: ImportArguments) -> Result<Exit, Failure> {
     let target = arguments.at.target()?;
     Client::to(target.clone()).status().await?;
     let (mut pool, mut count, mut changed, mut number) = (Pool::new(target), 0, 0, 0);
-    let mut has_ended = false;
+    let (mut has_ended, mut counters) = (false, BTreeSet::new());
     let problem = loop {
         let mut text = Vec::new();
         number += 1;
@@ -172,13 +175,16 @@ pub async fn import(arguments: ImportArguments) -> Result<Exit, Failure> {
         let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&text).trim_ascii();
         match serde_json::from_slice(text) {
             _ if text.is_empty() => {}
-            // Two lines of one counter would both find it missing, and both add to it.
             _ if has_ended => {
                 break Some("expected the end of the file; import one export at a time".to_owned());
             }
             Err(error) => break Some(format!("expected a line of an export: {error}")),
             Ok(Line::End { keys }) if keys == count => has_ended = true,
             Ok(Line::End { keys }) => break Some(format!("expected {keys} keys before it, found {count}")),
+            // Both lines would find the counter missing, and both would add to it.
+            Ok(Line::Counter { key, .. }) if !counters.insert(key.clone()) => {
+                break Some(format!("expected one line for the counter {key}, found a second"));
+            }
             Ok(line) => {
                 count += 1;
                 let task = |mut client| async move { (restore(&mut client, line).await, client) };

@@ -80,6 +80,9 @@ pub enum Command {
         /// The number of nodes that must answer for each name.
         r: Option<u8>,
     },
+    /// Tells the node that it has started on an old copy of its disk. It counts as a new owner
+    /// until all members have handed it their records.
+    CatchUp,
 }
 
 /// What a key holds.

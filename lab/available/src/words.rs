@@ -43,6 +43,7 @@ words! {
         Self::Remove(node) | Self::ForceRemove(node) => "remove {node}";
         Self::Update { key, .. } => "update {}", shown(key);
         Self::List { .. } => "list";
+        Self::CatchUp => "catch up";
     }
     Reply {
         Self::Values { values, .. } if values.is_empty() => "no value";

@@ -82,7 +82,7 @@ fn bind(address: SocketAddr, is_only_v6: bool) -> io::Result<(SocketAddr, TcpLis
         if is_only_v6 {
             socket.set_only_v6(true)?;
         }
-        // Old connections must not block a restart. For UDP it would let two servers share the port.
+        // Old connections must not block a restart. For UDP, two servers would share the port.
         socket.set_reuse_address(kind == Type::STREAM)?;
         socket.set_nonblocking(true)?;
         socket.bind(&address.into()).map(|()| socket)

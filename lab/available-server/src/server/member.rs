@@ -16,11 +16,12 @@ use tokio::task::JoinHandle;
 
 use super::connections;
 use super::directory::{Directory, Identity};
-use super::origin::{self, Doubt, JOIN_WAIT_MAX, Origin};
+use super::origin::{self, Doubt, JOIN_WAIT_MAX};
 use super::routes::Service;
 use super::seeds::{self, Seed};
 use super::settings::Settings;
 use crate::access::Target;
+use crate::client::is_refusal;
 use crate::protocol::{Stage, Status};
 use crate::secret::{ADVICE, Signer};
 
@@ -39,7 +40,8 @@ pub struct Member {
     pub id: NodeId,
     pub address: SocketAddr,
     pub service: Arc<Service>,
-    origin: Origin,
+    /// Whether its directory had an identity.
+    has_returned: bool,
     doubt: Option<Doubt>,
     join: Vec<Target>,
     /// Those that answered at the start.
@@ -60,9 +62,10 @@ impl Member {
         // connections at once.
         drop(bind(settings.listen).await?);
         let directory = Directory::open(&settings.data)?;
-        let (identity, origin, seeds) = origin::identify(&settings, &directory).await?;
+        let has_returned = directory.identity()?.is_some();
+        let (identity, seeds) = origin::identify(&settings, &directory).await?;
         let (id, listen, doubt) = (NodeId(identity.node), settings.listen, Doubt::of(&identity));
-        let run = runtime(&settings, &identity, origin, &seeds, &directory);
+        let run = runtime(&settings, &identity, &seeds, &directory);
         let (tls, join) = (settings.tls.take(), std::mem::take(&mut settings.join));
         // It reads every record, and the other nodes of the process go on meanwhile.
         let open = move || open(settings, &identity, run, &directory).map(|service| (service, directory));
@@ -72,7 +75,7 @@ impl Member {
         let address = listener.local_addr().map_err(|error| failure(error.into()))?;
         let (service, (stop, stopped)) = (Arc::new(service), watch::channel(()));
         let http = tokio::spawn(connections::accept(listener, tls, Arc::clone(&service), stopped));
-        Ok(Member { id, address, service, origin, doubt, join, seeds, stop, http, directory })
+        Ok(Member { id, address, service, has_returned, doubt, join, seeds, stop, http, directory })
     }
 
     /// Waits until the node is a member. Returns false for one that has left its group. That one
@@ -83,7 +86,7 @@ impl Member {
         loop {
             let seed = match (self.status().await?.stage, seeds.next()) {
                 (Stage::Active | Stage::Leaving, _) => return Ok(true),
-                (Stage::Removed, _) if self.origin == Origin::Returns => return Ok(false),
+                (Stage::Removed, _) if self.has_returned => return Ok(false),
                 (Stage::Removed, _) => {
                     let advice = "a node never returns, so join with an empty directory and another id";
                     return Err(self
@@ -104,7 +107,7 @@ impl Member {
                 return Err(Failure::unreachable(format!(
                     "{} answers HTTP, but not on its port for peers; check that UDP and TCP pass between {} and {}",
                     seed.id(),
-                    self.service.node.address(),
+                    self.service.node.advertised_address(),
                     seed.address
                 )));
             }
@@ -127,8 +130,11 @@ impl Member {
 
     async fn report(&self, is_logged: bool) -> Failure {
         let (mut known, mut warned) = (None::<Status>, BTreeSet::new());
-        let mut doubt = self.doubt.clone();
+        let (mut doubt, mut knows_of_loss) = (self.doubt.clone(), false);
         while !self.http.is_finished() {
+            if !knows_of_loss && self.service.node.warnings().contains(&synod_run::Warning::DataLost) {
+                knows_of_loss = self.service.call(Command::CatchUp).await.is_ok();
+            }
             // A node whose disk hangs may give no status.
             let warnings =
                 self.service.warnings().into_iter().chain(known.as_ref().and_then(Status::shortage));
@@ -168,7 +174,7 @@ impl Member {
             asked = Some(Instant::now());
             let (seeds, problems) = seeds::ask(&self.join).await;
             // A seed may be down, but one that turns this node away will never help it.
-            let refusals = problems.into_iter().filter(|problem| problem.exit == Exit::Usage);
+            let refusals = problems.into_iter().filter(is_refusal);
             let mut warnings: Vec<_> =
                 refusals.filter_map(|problem| problem.within("cannot ask a seed").message).collect();
             for seed @ Seed { name, status, address } in &seeds {
@@ -210,18 +216,10 @@ async fn bind(address: SocketAddr) -> Result<TcpListener, Failure> {
 fn runtime(
     settings: &Settings,
     identity: &Identity,
-    origin: Origin,
     seeds: &[Seed],
     directory: &Directory,
 ) -> synod_run::Config {
     let id = NodeId(identity.node);
-    match origin {
-        Origin::Founds => {
-            note!("{id} founds a new group, since its directory is empty and it has no --join.")
-        }
-        Origin::Replaces => note!("{id} replaces a lost disk, and gets its keys from the other members."),
-        Origin::Joins | Origin::Returns => {}
-    }
     let mut run =
         synod_run::Config::new(&identity.group, id).listen(settings.peer_listen).data(directory.log());
     // Read repair and anti-entropy mend an empty or old disk, so such a node need not be refused.

@@ -17,6 +17,7 @@ use tokio::time::{sleep, timeout};
 use super::directory::{Directory, Identity};
 use super::seeds::{self, Seed};
 use super::settings::Settings;
+use crate::client::is_refusal;
 use crate::protocol::Status;
 use crate::secret::{Signer, random};
 
@@ -31,36 +32,22 @@ const LISTEN: Duration = Duration::from_millis(1500);
 const CALLS_LAST: Duration = Duration::from_secs(3);
 const DOUBT_MAX: Duration = Duration::from_secs(600);
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Origin {
-    /// Its directory is empty, and it has no seeds.
-    Founds,
-    /// Its directory is empty, and its group has no member with its id.
-    Joins,
-    /// Its directory is empty, and the member with its id is down.
-    Replaces,
-    /// Its directory has an identity.
-    Returns,
-}
-
 /// Finds out who a node is, and saves that if it is new. Also returns the seeds of its group.
-pub async fn identify(
-    settings: &Settings,
-    directory: &Directory,
-) -> Result<(Identity, Origin, Vec<Seed>), Failure> {
+pub async fn identify(settings: &Settings, directory: &Directory) -> Result<(Identity, Vec<Seed>), Failure> {
     if let Some(saved) = directory.identity()? {
         check_saved(&saved, settings, directory)?;
         // Seeds may be down by now, or serve another group, and the node starts without them.
         let (mut seeds, _) = seeds::ask(&settings.join).await;
         seeds.retain(|seed| seed.status.group == saved.group);
         check_secret(&seeds, settings)?;
-        return Ok((saved, Origin::Returns, seeds));
+        return Ok((saved, seeds));
     }
     if settings.join.is_empty() {
         listen_for_peers(settings.peer_listen).await?;
         let mut identity = founder(settings.node, settings.replicas);
         identity.doubted_until = Some(SystemTime::now() + DOUBT_MAX);
-        return directory.save(&identity).map(|()| (identity, Origin::Founds, Vec::new()));
+        note!("n{} founds a new group, since its directory is empty and it has no --join.", identity.node);
+        return directory.save(&identity).map(|()| (identity, Vec::new()));
     }
     let seeds = wait_for_group(settings).await?;
     let is_taken = |node: u64| seeds.iter().any(|seed| seed.status.member(node).is_some());
@@ -68,7 +55,10 @@ pub async fn identify(
     check_replicas(settings, group.replicas)?;
     let identity = Identity::new(group.group.clone(), node, group.replicas, false);
     directory.save(&identity)?;
-    Ok((identity, if is_taken(node) { Origin::Replaces } else { Origin::Joins }, seeds))
+    if is_taken(node) {
+        note!("n{node} replaces a lost disk, and gets its keys from the other members.");
+    }
+    Ok((identity, seeds))
 }
 
 /// The first member of a new group.
@@ -175,7 +165,7 @@ async fn wait_for_group(settings: &Settings) -> Result<Vec<Seed>, Failure> {
             || began.elapsed() > JOIN_WAIT_MAX
         {
             // A wrong token or certificate says more than a node that is down.
-            problems.sort_by_key(|problem| problem.exit == Exit::Usage);
+            problems.sort_by_key(is_refusal);
             return Err(problems
                 .pop()
                 .unwrap_or(Failure::unreachable("no address is known"))

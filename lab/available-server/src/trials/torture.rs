@@ -1,9 +1,9 @@
 //! `synod available torture`: faults for real processes, and a verdict on each promise.
 //!
-//! Clients read, replace and delete keys, and change counters and sets, at all nodes with R = W = 2,
-//! while the faults take turns.
-//! The run ends in a partition, during which the clients stop. So the replicas differ, and have to
-//! converge without any read. They are watched through `/replica/KEY`, which repairs nothing.
+//! Clients read, replace and delete keys, and change counters and sets, at all nodes with
+//! R = W = 2, while the faults take turns. The run ends in a partition, in which the clients stop.
+//! So the replicas differ, and have to converge without any read. They are watched through
+//! `/replica/KEY`, which repairs nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write as _;

@@ -57,6 +57,13 @@ impl Store {
         Ok(())
     }
 
+    pub(super) fn catch_up(&mut self, id: RequestId, fx: &mut Fx) {
+        self.settled.fill(false);
+        self.save_state(fx);
+        self.settle(fx);
+        fx.hold(self.log.last, |fx| fx.reply(id, Reply::Accepted));
+    }
+
     /// Begins to dismiss a member. What this node believes about the others may be old, so more
     /// than half of them must answer now. Every version answers a read of the empty key.
     pub(super) fn call_roll(

@@ -164,6 +164,7 @@ impl Store {
             }
             Command::Peek { key } => self.peek(id, key, fx),
             Command::Status => return fx.reply(id, Reply::Status(Box::new(self.status()))),
+            Command::CatchUp => return self.catch_up(id, fx),
             Command::Join(seed) => self.join(id, seed, fx),
             Command::Leave(node) => self.call_roll(id, node, Stage::Leaving, fx),
             Command::Remove(node) => self.call_roll(id, node, Stage::Removed, fx),

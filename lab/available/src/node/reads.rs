@@ -4,10 +4,11 @@
 //! node that may only be slow. Then other nodes count too, but only those that have a record: an
 //! empty fallback or a new owner knows nothing about the key.
 //!
-//! While members join or leave, too few owners may be settled. The read then asks all other members,
-//! among which are the former owners. If still too few have a record, it asks the owners again: a
-//! record moves only to them, and is dropped only after they have it. So the answers of all members
-//! under one roster, in this order, show every record, and show that a key has none.
+//! While members join or leave, too few owners may be settled. The read then asks all other
+//! members, among which are the former owners. If still too few have a record, it asks the owners
+//! again: a record moves only to them, and is dropped only after they have it. So the answers of
+//! all members under one roster, in this order, show every record, and show that a key has none.
+//! Such a read waits for one retry only if R nodes have a record, so it may miss a newer one.
 
 use std::collections::BTreeSet;
 

@@ -11,6 +11,8 @@
 //! A round is valid for one roster and one life of the peer. Rosters only advance, so two nodes
 //! never both drop a record because each takes the other for its owner.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use synod_machine::{Context, Mono, NodeId};
 use synod_protocols::merkle::Digest;
@@ -54,6 +56,8 @@ struct Round {
     after: Option<Bytes>,
     offered: Vec<Entry>,
     halvings: u32,
+    /// How long the peer took to answer the last offer of keys: its distance and its disk's sync.
+    latency: Duration,
     /// It has left out a record that is too large, and so must confirm nothing.
     has_gap: bool,
 }
@@ -158,6 +162,7 @@ impl Store {
             after: None,
             offered: Vec::new(),
             halvings: HALVINGS_MAX,
+            latency: Duration::ZERO,
             has_gap: false,
         });
         self.ask(peer, ask, fx);
@@ -203,6 +208,7 @@ impl Store {
                 round.leaves = below(count).map(|leaf| usize::from(partition) * count + leaf).collect();
             }
             Ask::Keys(_) => {
+                round.latency = now.since(sent);
                 let offered = std::mem::take(&mut round.offered);
                 let wanted = below(offered.len()).map(|index| offered[index].clone());
                 let (wanted, too_large): (Vec<_>, Vec<_>) =
@@ -216,7 +222,7 @@ impl Store {
                 }
             }
             Ask::Records(_) if repeats > 0 => round.halvings = HALVINGS_MAX.min(round.halvings + 1),
-            Ask::Records(_) if now.since(sent) < patience / 2 => {
+            Ask::Records(_) if now.since(sent) < round.latency + patience / 2 => {
                 round.halvings = round.halvings.saturating_sub(1)
             }
             Ask::Records(_) => {}

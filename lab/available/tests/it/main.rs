@@ -2,9 +2,12 @@
 
 use std::time::Duration;
 
-use synod_available::Flaw;
 use synod_available::sim::{Simulated, plan};
+use synod_available::{Command, Config, Flaw, Replica, Reply, Store};
+use synod_machine::NodeId;
+use synod_sim::manual::{Cluster, Workers};
 use synod_sim::{Hunt, Plan, Report, Run};
+use synod_storage::kv::MemoryKv;
 
 fn hunt(hunt: &Hunt, flaw: Option<Flaw>) -> Report {
     synod_available::sim::hunt(hunt, flaw, &mut |_, _| true)
@@ -135,4 +138,31 @@ fn planted_bugs_are_found() {
         println!("{flaw:?} violates {property} with seed {found}");
         assert_eq!(run(found, None).found, None, "seed {found}");
     }
+}
+
+// Guarantee (available store): A node on an old copy of its disk counts as a new owner until all
+// members have handed it their records, also after a restart.
+#[test]
+fn a_node_that_catches_up_is_not_settled() {
+    let (nodes, config) = ([1, 2].map(NodeId), Config::default());
+    let replicas = nodes.map(|id| (id, Replica::open(MemoryKv::new(), &config).unwrap()));
+    let mut cluster = Cluster::with(Workers(replicas.into()));
+    let start = |cluster: &mut Cluster<_, _>, id| cluster.start(id, Store::new(id, config.clone(), &nodes));
+    let awaited = |cluster: &mut Cluster<Store, _>| {
+        cluster.run(Duration::from_secs(30), |_| {});
+        let request = cluster.command(nodes[0], Command::Status);
+        let Some(Reply::Status(status)) = cluster.reply(request) else { panic!("expected a status") };
+        status.partitions_awaited
+    };
+    nodes.into_iter().for_each(|id| start(&mut cluster, id));
+    assert_eq!(awaited(&mut cluster), 0);
+    nodes.into_iter().for_each(|id| cluster.crash(id, 0));
+    start(&mut cluster, nodes[0]);
+    assert_eq!(awaited(&mut cluster), 0);
+    cluster.command(nodes[0], Command::CatchUp);
+    cluster.crash(nodes[0], 0);
+    start(&mut cluster, nodes[0]);
+    assert!(awaited(&mut cluster) > 0);
+    start(&mut cluster, nodes[1]);
+    assert_eq!(awaited(&mut cluster), 0);
 }

@@ -295,8 +295,8 @@ fn a_removed_node_hands_over_what_it_has() {
     wait_until(|| get(&machine, 1, "/kv/only").body == "v");
 }
 
-// Guarantee (available store): An export has all values, siblings, counters and sets, and no deleted
-// key. An import restores them, can be repeated, and notices a file that was cut short.
+// Guarantee (available store): An export has all values, siblings, counters and sets, and no
+// deleted key. An import restores them, can be repeated, and notices a file that was cut short.
 #[test]
 fn keys_are_listed_exported_and_imported() {
     let machine = Machine::new();
@@ -336,6 +336,7 @@ fn keys_are_listed_exported_and_imported() {
         assert!(code == 0 && notes.contains(changed), "{notes}");
     }
     machine.fails(&format!("cat all all | synod available import {AT}"), 1, "one export at a time");
+    machine.fails(&format!("sed /counter/p all | synod available import {AT}"), 1, "found a second");
     machine.fails(&format!("synod available import data {AT}"), 1, "line 1: cannot read it");
     assert_eq!(get(&machine, 1, "/kv/a/%FF%20").body, "/kv/a/%FF%20");
     assert_eq!([get(&machine, 1, "/kv/b").status, get(&machine, 1, "/counters/c").status], [300, 404]);
@@ -391,6 +392,9 @@ fn tls_and_the_token_keep_strangers_out() {
     drop(third);
     let mut third = serve(&machine, 3, &format!("--cacert ca.crt --token-file wrong {JOIN}"));
     third.wait_for_words("cannot ask a seed");
+    drop(third);
+    // Its seed is its own port, which has no TLS.
+    serve(&machine, 3, &format!("{access} --join 127.0.0.1:$CLIENT2")).wait_for_words("TLS fails");
 }
 
 // Guarantee (available store): `/health` does not fail on a node that serves, whichever keys have
