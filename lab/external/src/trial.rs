@@ -3,7 +3,8 @@
 
 use std::cell::{Cell, RefCell};
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
+use std::thread;
 
 use synod_sim::{Plan, PlanError, PlanRunner, Run, Shown, Timeline, TimelineEvent, Violation, World, shrink};
 
@@ -18,6 +19,8 @@ use crate::workload::PROTOCOL;
 
 /// One seed in this many runs twice. So does every seed that fails.
 const TWICE_EVERY: u64 = 8;
+/// Seeds run side by side, as far as there are cores and their nodes are not more than this.
+const PROCESSES_MAX: u64 = 20;
 /// The work of shrinking, in runs and in steps. A limit in seconds would make the result depend on
 /// the machine.
 const SHRINK_RUNS_MAX: u64 = 300;
@@ -46,6 +49,13 @@ pub struct Hunted {
     pub failure: Option<(u64, Violation)>,
 }
 
+/// The result of one seed.
+struct Tried {
+    steps: u64,
+    doubt: Option<String>,
+    failure: Option<(u64, Violation)>,
+}
+
 impl Hunted {
     /// Why the runs prove nothing, if that is true of more than half of them.
     pub fn doubt(&self) -> Option<String> {
@@ -55,36 +65,57 @@ impl Hunted {
 }
 
 impl Trial {
-    /// Tries seeds until one fails. `progress` is called after each.
+    /// Tries seeds until one fails. `progress` is called after each. The result does not depend on
+    /// the number of cores.
     pub fn hunt(
         &self,
         first: u64,
         runs: u64,
         progress: &mut dyn FnMut(&Hunted),
     ) -> Result<Hunted, PlanError> {
-        let mut hunted = Hunted::default();
-        for seed in (0..runs).map(|index| first.wrapping_add(index)) {
-            let (plan, is_repeated) = (self.setup.plan(seed), seed % TWICE_EVERY == 1);
-            let mut world = self.world(&plan, false, None)?;
-            let run = world.run();
-            let doubt = world.into_subject().doubt().or(run.vacuous.clone());
-            let mut violation = run.found.as_ref().map(|found| found.violation.clone());
-            // A node that hangs would cost its time limit again.
-            if violation.as_ref().map_or(is_repeated, |violation| violation.property != PROTOCOL) {
-                hunted.steps += run.records;
-                if self.world(&plan, false, None)?.run() != run {
-                    violation = Some(self.difference(&plan)?);
-                }
+        let cores = thread::available_parallelism().map_or(1, usize::from);
+        let threads = cores.min((PROCESSES_MAX / self.setup.plan(first).nodes) as usize).max(1);
+        thread::scope(|scope| {
+            // Thread K tries the runs K, K + threads and so on, until one fails or nobody listens.
+            let lanes = Vec::from_iter((0..threads as u64).map(|lane| {
+                let (sender, results) = mpsc::sync_channel(1);
+                scope.spawn(move || {
+                    for index in (lane..runs).step_by(threads) {
+                        let tried = self.try_seed(first.wrapping_add(index));
+                        let has_passed = matches!(tried, Ok(Tried { failure: None, .. }));
+                        if sender.send(tried).is_err() || !has_passed {
+                            break;
+                        }
+                    }
+                });
+                results
+            }));
+            let mut hunted = Hunted::default();
+            while hunted.runs < runs && hunted.failure.is_none() {
+                let tried = lanes[(hunted.runs % threads as u64) as usize].recv();
+                let Tried { steps, doubt, failure } = tried.expect("expected that no run panics")?;
+                (hunted.runs, hunted.steps, hunted.failure) =
+                    (hunted.runs + 1, hunted.steps + steps, failure);
+                hunted.doubts = doubt.map_or(hunted.doubts.clone(), |reason| (hunted.doubts.0 + 1, reason));
+                progress(&hunted);
             }
-            (hunted.runs, hunted.steps) = (hunted.runs + 1, hunted.steps + run.records);
-            hunted.doubts = doubt.map_or(hunted.doubts.clone(), |reason| (hunted.doubts.0 + 1, reason));
-            hunted.failure = violation.map(|violation| (seed, violation));
-            progress(&hunted);
-            if hunted.failure.is_some() {
-                break;
-            }
+            Ok(hunted)
+        })
+    }
+
+    fn try_seed(&self, seed: u64) -> Result<Tried, PlanError> {
+        let plan = self.setup.plan(seed);
+        let mut world = self.world(&plan, false, None)?;
+        let run = world.run();
+        let doubt = world.into_subject().doubt().or(run.vacuous.clone());
+        let mut violation = run.found.as_ref().map(|found| found.violation.clone());
+        // A node that hangs would cost its time limit again.
+        let is_repeated = violation.as_ref().map_or(seed % TWICE_EVERY == 1, |it| it.property != PROTOCOL);
+        if is_repeated && self.world(&plan, false, None)?.run() != run {
+            violation = Some(self.difference(&plan)?);
         }
-        Ok(hunted)
+        let steps = run.records * (1 + u64::from(is_repeated));
+        Ok(Tried { steps, doubt, failure: violation.map(|violation| (seed, violation)) })
     }
 
     /// Shrinks the run of a seed that has failed, and records it. `progress` is called for each try.
