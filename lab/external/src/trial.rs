@@ -19,7 +19,8 @@ use crate::workload::PROTOCOL;
 
 /// One seed in this many runs twice. So does every seed that fails.
 const TWICE_EVERY: u64 = 8;
-/// Seeds run side by side, as far as there are cores and their nodes are not more than this.
+/// One seed runs on each core, up to these numbers of seeds and of nodes in all.
+const THREADS_MAX: usize = 4;
 const PROCESSES_MAX: u64 = 20;
 /// The work of shrinking, in runs and in steps. A limit in seconds would make the result depend on
 /// the machine.
@@ -65,15 +66,15 @@ impl Hunted {
 }
 
 impl Trial {
-    /// Tries seeds until one fails. `progress` is called after each. The result does not depend on
-    /// the number of cores.
+    /// Tries seeds until one fails. `progress` is called after each. Several seeds run at once, and
+    /// are judged in their order.
     pub fn hunt(
         &self,
         first: u64,
         runs: u64,
         progress: &mut dyn FnMut(&Hunted),
     ) -> Result<Hunted, PlanError> {
-        let cores = thread::available_parallelism().map_or(1, usize::from);
+        let cores = thread::available_parallelism().map_or(1, usize::from).min(THREADS_MAX);
         let threads = cores.min((PROCESSES_MAX / self.setup.plan(first).nodes) as usize).max(1);
         thread::scope(|scope| {
             // Thread K tries the runs K, K + threads and so on, until one fails or nobody listens.

@@ -96,7 +96,7 @@ pub struct Options {
     /// Whether the machine mends a loss of its data, so that an empty or old disk may take over.
     pub takes_over: bool,
     /// Whether this start takes the id back from whichever disk has replaced this one. It needs
-    /// `takes_over`.
+    /// `takes_over`, and a peer that has kept its disk.
     pub reclaims: bool,
     /// Deliberate bugs, for tests only.
     #[doc(hidden)]
@@ -261,7 +261,8 @@ impl Guard {
             (Fit::Old, Fit::Continues) => return self.refuse(Refusal::OldCopy(peer)),
             // The empty disk of a node that does not take over has the lowest generation.
             (Fit::Other | Fit::Replaced, Fit::Continues) if *is_new && !self.options.takes_over => {
-                return self.refuse(Refusal::EmptyDisk(peer));
+                let witness = self.awaited().next().filter(|_| !self.options.is_unanimous);
+                return self.refuse(Refusal::EmptyDisk(witness.unwrap_or(peer)));
             }
             (Fit::Replaced, Fit::Continues) if is_known => {
                 return self.refuse(Refusal::Replaced(peer));

@@ -43,7 +43,7 @@ pub enum Problem {
     /// The node has no data, and these founders have not answered or disagree.
     #[error(
         "this node has no data and finds no group; a new one needs exactly one node for each of the \
-         founders {0:?}, with the same number of founders"
+         founders {0:?}, with the same number of founders; see their problems too"
     )]
     Founding(BTreeSet<u32>),
     /// The node has found its group, but has no vote yet.

@@ -376,19 +376,26 @@ fn commands_and_reads_are_linearizable_while_the_members_change() {
     }
 }
 
-// Guarantee (runtime): No group is founded while a founder hears a second node with the number 1.
+// Guarantee (runtime): No group is founded while a founder hears a second node with the number 1,
+// or a member of an older group.
 #[test]
-fn a_founder_objects_to_two_first_members() {
-    let [first, twin, second] = [IDS_PER_NUMBER, IDS_PER_NUMBER + 1, 2 * IDS_PER_NUMBER].map(NodeId);
+fn a_founder_objects_to_what_member_1_cannot_hear() {
+    let [first, second] = [1, 2].map(|number| NodeId(number * IDS_PER_NUMBER));
     let election_timeout = Duration::from_secs(1);
     let settings = Settings { founders: 2, election_timeout, snapshot_after_bytes: 2_000 };
-    let mut cluster = Cluster::<Inner>::new();
-    cluster.work_at_once = false;
-    [first, twin, second].into_iter().for_each(|id| cluster.start(id, Member::new(id, settings)));
-    [first, twin].into_iter().for_each(|id| cluster.step(id, Input::Link { peer: second, up: true }));
-    cluster.run(Duration::from_secs(20), |_| {});
-    assert_eq!(cluster.notes.get("replicated.founded"), None);
-    cluster.crash(twin, 0);
-    cluster.run(Duration::from_secs(20), |_| {});
-    assert_eq!(cluster.notes.get("replicated.founded"), Some(&1));
+    let twin = (NodeId(first.0 + 1), member::Message::Seeking { founders: 2 });
+    let old = (NodeId(3), member::Message::Hello { origin: 7, is_joining: false });
+    for (from, message) in [twin, old] {
+        let mut cluster = Cluster::<Inner>::new();
+        cluster.work_at_once = false;
+        [first, second].into_iter().for_each(|id| cluster.start(id, Member::new(id, settings)));
+        cluster.step(first, Input::Link { peer: second, up: true });
+        for _ in 0..20 {
+            cluster.step(second, Input::Receive { from, message: message.clone() });
+            cluster.run(Duration::from_secs(1), |_| {});
+        }
+        assert_eq!(cluster.notes.get("replicated.founded"), None, "{message:?}");
+        cluster.run(Duration::from_secs(20), |_| {});
+        assert_eq!(cluster.notes.get("replicated.founded"), Some(&1), "{message:?}");
+    }
 }

@@ -23,6 +23,8 @@ pub fn restore(
     let unreadable = |error| Failure::usage(format!("{}: {error}", file.display()));
     // Members with different revisions or shards must not form one cluster.
     let founded = config.cluster_id.wrapping_add(plan.bump_revision) ^ u64::from(plan.copies).reverse_bits();
+    // Earlier releases choose other shards, because they count the history that a bump compacts.
+    let founded = founded ^ (u64::from(plan.copies > 0 && plan.bump_revision > 0) << 48);
     let peer = |member: &InitialMember| PeerMember {
         id: member.id,
         name: member.name.clone(),

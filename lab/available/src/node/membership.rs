@@ -58,6 +58,7 @@ impl Store {
     }
 
     pub(super) fn catch_up(&mut self, id: RequestId, fx: &mut Fx) {
+        fx.note("available.old copies", 1);
         self.settled.fill(false);
         self.save_state(fx);
         self.settle(fx);

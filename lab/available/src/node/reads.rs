@@ -8,7 +8,7 @@
 //! members, among which are the former owners. If still too few have a record, it asks the owners
 //! again: a record moves only to them, and is dropped only after they have it. So the answers of
 //! all members under one roster, in this order, show every record, and show that a key has none.
-//! Such a read waits for one retry only if R nodes have a record, so it may miss a newer one.
+//! If R nodes have a record, such a read waits for only one retry, so it may miss a newer one.
 
 use std::collections::BTreeSet;
 

@@ -7,7 +7,7 @@
 //!   with the others again, even if they fall silent.
 //! - It takes a majority of all servers that have ever given the time to overrule the node's clock.
 //!   Fewer can only keep it going, and those of them that contradict it are outvoted.
-//! - Only servers that are followed and still answer vote on a leap second.
+//! - Only servers that agree and still answer vote on a leap second.
 
 use synod_machine::NodeId;
 use synod_protocols::time_sync::ntp::Timestamp;
@@ -19,7 +19,7 @@ use super::{DISTANCE_MIN, server_id};
 
 /// What the servers that agree say.
 pub struct Outcome {
-    /// The places in the list of those that give the line: by stratum, then by error.
+    /// The places in the list of the settled ones, if there are any: by stratum, then by error.
     pub followed: Vec<usize>,
     /// Whether no second server agrees.
     pub is_alone: bool,
@@ -60,6 +60,8 @@ pub fn elect(servers: &mut [Upstream], now: Timestamp, held: Option<Estimate>) -
     let (low, high) = correctness(&candidates(&voters))?;
     // One is enough, because the others may have fallen silent after their first answers.
     let is_settled = chimers.iter().any(|index| servers[*index].history.is_settled());
+    let leaps = || chimers.iter().filter_map(|index| Some(servers[*index].last?.leap));
+    let leap = [1, 2].into_iter().find(|leap| 2 * leaps().filter(|it| it == leap).count() > chimers.len());
     let is_alone = chimers.len() == 1;
     chimers.retain(|index| servers[*index].history.is_settled() == is_settled);
     let mut lines = ballots(servers, |it| it.history.line(now));
@@ -70,8 +72,6 @@ pub fn elect(servers: &mut [Upstream], now: Timestamp, held: Option<Estimate>) -
     }
     let line = mean(&lines, now);
     let bound = Estimate { offset: low.midpoint(high), error: (high - low) / 2.0, ..line };
-    let leaps = || chimers.iter().filter_map(|index| Some(servers[*index].last?.leap));
-    let leap = [1, 2].into_iter().find(|leap| 2 * leaps().filter(|it| it == leap).count() > chimers.len());
     chimers.sort_by_key(|index| servers[*index].last.map(|last| last.stratum));
     Some(Outcome { followed: chimers, is_alone, is_settled, line, bound, leap: leap.unwrap_or(0) })
 }

@@ -36,8 +36,9 @@ pub(super) struct Backlog {
     logged_bytes: u64,
     pub snapshot_bytes: u64,
     is_saving: bool,
-    /// Why the last snapshot was not saved or transferred.
+    /// Why the last snapshot was not saved, and why the last one was not sent or received.
     pub failure: Option<String>,
+    pub transfer_failure: Option<String>,
 }
 
 impl Backlog {
@@ -182,17 +183,22 @@ impl<S: StateMachine> Member<S> {
                 (backlog.is_saving, backlog.failure) = (false, saved.clone().err());
                 let Ok(Saved(point, bytes)) = saved else { return };
                 fx.note("replicated.snapshots_taken", 1);
-                backlog.snapshot_bytes = bytes;
+                (backlog.snapshot_bytes, backlog.transfer_failure) = (bytes, None);
                 self.command_raft(raft::Command::Compact(point));
             }
             Done::Received(Saved(_, bytes), batches) => {
-                (backlog.snapshot_bytes, backlog.failure) = (bytes, None);
+                (backlog.snapshot_bytes, backlog.failure, backlog.transfer_failure) = (bytes, None, None);
                 let lost = batches.checked_sub(1).map(|last| self.session.finish(session, last));
                 let error = Error::from(replicated::Error::OutputLost);
                 lost.into_iter().flatten().for_each(|id| fx.reply(id, Err(error.clone())));
             }
-            Done::TransferFailed(reason) => backlog.failure = Some(reason),
-            Done::Raft(done) => self.inputs.push_back(Input::Done(done)),
+            Done::TransferFailed(reason) => backlog.transfer_failure = Some(reason),
+            Done::Raft(done) => {
+                if matches!(done, raft::Done::Read { .. }) {
+                    backlog.transfer_failure = None;
+                }
+                self.inputs.push_back(Input::Done(done));
+            }
         }
     }
 }

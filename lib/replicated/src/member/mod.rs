@@ -26,6 +26,8 @@ pub(crate) use types::*;
 const TICK: Duration = Duration::from_millis(200);
 /// While the replica is behind, only one in so many ticks counts towards a repetition.
 const BUSY_TICKS: u64 = 16;
+/// A member repeats its commands within this time.
+const UNREADABLE_LASTS: Duration = Duration::from_secs(30);
 /// Raft's replies are not needed, except for reads: all else is repeated until it has happened.
 const UNANSWERED: RequestId = RequestId(0);
 
@@ -49,8 +51,8 @@ pub(crate) struct Member<S> {
     pub ending: Option<String>,
     session: Session,
     ticks: u64,
-    /// The last member whose commands this leader could not decode.
-    unreadable: Option<NodeId>,
+    /// The last member whose commands this leader could not decode, and when it sent them.
+    unreadable: Option<(NodeId, Mono)>,
     contacts: BTreeMap<NodeId, Contact>,
     /// When this node last introduced itself to all members.
     introduced: Mono,
@@ -108,8 +110,9 @@ impl<S: StateMachine> Member<S> {
         };
         let silent = self.changes.silent.iter().map(|id| Problem::Silent(number(*id)));
         let foreign = self.foreigners().map(|(id, _)| Problem::Foreign(number(id)));
-        let failure = self.backlog.failure.clone().map(Problem::Snapshot);
-        let unreadable = self.unreadable.map(|id| Problem::UnknownCommand(number(id)));
+        let failure =
+            self.backlog.failure.clone().or(self.backlog.transfer_failure.clone()).map(Problem::Snapshot);
+        let unreadable = self.unreadable.map(|(id, _)| Problem::UnknownCommand(number(id)));
         let others = [standing, self.divergence(), failure, unreadable];
         others.into_iter().flatten().chain(silent).chain(foreign).collect()
     }
@@ -185,7 +188,7 @@ impl<S: StateMachine> Member<S> {
             Body::Raft(raft::Message::Append { .. }) if self.backlog.is_full() => {}
             Body::Raft(message) => self.inputs.push_back(Input::Receive { from, message }),
             Body::Forward(batch) if Batch::<S::Command>::decode(&batch).is_some() => self.propose(batch),
-            Body::Forward(_) => self.unreadable = Some(from),
+            Body::Forward(_) => self.unreadable = Some((from, cx.now)),
             Body::Change(change, target) => self.make_change(cx.now, change, target),
             Body::Digest(index, digest) => self.comparison.note(Some(from), index, digest),
         }
@@ -207,6 +210,7 @@ impl<S: StateMachine> Member<S> {
     fn tick(&mut self, cx: &Context<'_>, fx: &mut Fx<'_, S>) {
         fx.arm(Timer::Tick, TICK..=TICK);
         self.ticks += 1;
+        self.unreadable.take_if(|(_, at)| cx.now.since(*at) > UNREADABLE_LASTS);
         // A batch probably only waits for this node's replica, but the backlog may never empty.
         if self.backlog.is_empty() || self.ticks.is_multiple_of(BUSY_TICKS) {
             self.session.tick();
@@ -239,7 +243,7 @@ impl<S: StateMachine> Member<S> {
         let leader = self.raft.as_ref().and_then(Raft::leader);
         if std::mem::replace(&mut self.leader, leader) != leader {
             self.session.repeat();
-            (self.reads.is_paused, self.unreadable) = (false, None);
+            self.reads.is_paused = false;
         }
         let Some(leader) = leader.filter(|_| self.is_ready) else { return };
         for batch in self.session.due(leader == self.me) {

@@ -188,7 +188,6 @@ fn an_old_copy_and_a_foreign_disk_are_refused() {
     assert!(error.to_string().contains("expected the data of member 2"), "{error}");
 }
 
-// Guarantee (runtime): The replicas are compared, and the one whose `apply` is impure is named.
 #[test]
 fn a_leader_names_a_member_whose_commands_it_cannot_decode() {
     #[derive(Serialize, Deserialize)]
@@ -210,6 +209,7 @@ fn a_leader_names_a_member_whose_commands_it_cannot_decode() {
     assert_eq!(leader.status().unwrap().versions, [(2, 2)].into());
 }
 
+// Guarantee (runtime): The replicas are compared, and the one whose `apply` is impure is named.
 #[test]
 fn an_impure_apply_is_named() {
     let site = Site::new();

@@ -234,6 +234,7 @@ fn a_replaced_node_stops_and_an_old_copy_catches_up() {
     machine.ok("rm -r n2; mv copy n2; mv replaced n3");
     let mut second = serve(&machine, 2, JOIN);
     second.wait_for_words("an old copy");
+    wait_until(|| get(&machine, 2, "/status").body.contains("old copies"));
     assert_eq!(machine.start(&serve_command(3, JOIN)).wait(), Some(64));
     machine.fails(&serve_command(3, ""), 64, "another node has replaced it");
     wait_until(|| get(&machine, 2, "/replica/later").body == "1");
