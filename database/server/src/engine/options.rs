@@ -1,5 +1,6 @@
 //! The settings of a member that only matter while it runs.
 
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
 
 use synod_database::VoteConfig;
@@ -56,6 +57,10 @@ pub struct MemberOptions {
     #[doc(hidden)]
     pub follow: FollowOptions,
 }
+
+// The released type has these traits. Nothing changes the hidden trait objects through it.
+impl UnwindSafe for MemberOptions {}
+impl RefUnwindSafe for MemberOptions {}
 
 /// When a store gets format 4, which keeps large values apart from their keys. Versions before
 /// 0.1.3 cannot open it.
