@@ -88,7 +88,8 @@ impl fmt::Display for Warning {
                 f,
                 "the link to {peer} is closed, because it has different members; give all nodes the same list"
             ),
-            Self::Awaited(peer) => write!(f, "this node is new, and waits for {peer}; start that, or begin again with an empty directory and without it"),
+            Self::Awaited(peer) => write!(f, "this node has no data, and waits for {peer}; start {peer}, or found a new group without {peer}, \
+                 with empty directories at all nodes"),
             Self::LedgerNotSaved => f.write_str("cannot write the file `ledger`; check the disk"),
             Self::DataLost => f.write_str("the data directory is an old copy, or was lost; the node catches up"),
             Self::OldVersion(peer, version) => {

@@ -194,7 +194,7 @@ impl<S: StateMachine> Member<S> {
             }
             Done::TransferFailed(reason) => backlog.transfer_failure = Some(reason),
             Done::Raft(done) => {
-                if matches!(done, raft::Done::Read { .. }) {
+                if matches!(&done, raft::Done::Read { chunk, .. } if chunk.next.is_none()) {
                     backlog.transfer_failure = None;
                 }
                 self.inputs.push_back(Input::Done(done));

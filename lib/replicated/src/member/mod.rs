@@ -27,7 +27,7 @@ const TICK: Duration = Duration::from_millis(200);
 /// While the replica is behind, only one in so many ticks counts towards a repetition.
 const BUSY_TICKS: u64 = 16;
 /// A member repeats its commands within this time.
-const UNREADABLE_LASTS: Duration = Duration::from_secs(30);
+const UNREADABLE_LASTS: Duration = Duration::from_secs(60);
 /// Raft's replies are not needed, except for reads: all else is repeated until it has happened.
 const UNANSWERED: RequestId = RequestId(0);
 
@@ -243,7 +243,7 @@ impl<S: StateMachine> Member<S> {
         let leader = self.raft.as_ref().and_then(Raft::leader);
         if std::mem::replace(&mut self.leader, leader) != leader {
             self.session.repeat();
-            self.reads.is_paused = false;
+            (self.reads.is_paused, self.unreadable) = (false, None);
         }
         let Some(leader) = leader.filter(|_| self.is_ready) else { return };
         for batch in self.session.due(leader == self.me) {
