@@ -39,7 +39,7 @@ impl Config {
 
     /// Lets the members 1 to `founders` found a group. They do so only when all of them run, have
     /// this setting and have no data, and no node of a group is heard for 2.5 s. Remove the
-    /// setting if the founders become a minority of the members.
+    /// setting once the founders are half of the members or fewer.
     pub fn found(mut self, founders: u32) -> Config {
         self.settings.founders = founders;
         self

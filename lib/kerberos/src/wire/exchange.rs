@@ -96,7 +96,7 @@ pub fn refuse_request(bytes: &[u8], granting: &Name, now: Duration) -> Result<(V
         let reason = "a field of the request is missing, malformed or beyond the limits of this server";
         (Refusal::Generic, reason.to_string())
     };
-    // MIT's clients say that the server in the error was not found, so it is the one asked for.
+    // MIT's clients say that the server in the error was not found, so name the one asked for.
     let server = match body.get(3) {
         Ok(name) => (body.get(2)?.0.to_vec(), name.0.to_vec()),
         Err(_) => (text(granting.realm()), asn1::name(granting)),
