@@ -354,7 +354,8 @@ impl Guard {
     }
 
     /// The peers that a node on an empty disk still waits for: all members if the founding is
-    /// unanimous, and otherwise the one that has refused an earlier life.
+    /// unanimous, and otherwise the one that has refused an earlier life. A node that must stop
+    /// waits for none.
     pub fn awaited(&self) -> impl Iterator<Item = NodeId> {
         let (Ledger { is_new, peers, refusal, .. }, options) = (&self.ledger, &self.options);
         let members = options.members.as_ref();
@@ -363,7 +364,7 @@ impl Guard {
             _ => None,
         };
         let witness = witness.filter(|peer| members.is_none_or(|members| members.contains(peer)));
-        let waits = *is_new && !options.flaws.empty_disk_votes;
+        let waits = *is_new && self.stopped.is_none() && !options.flaws.empty_disk_votes;
         let all = members.filter(|_| options.is_unanimous).into_iter().flatten().chain(witness).copied();
         all.filter(move |node| waits && *node != self.me && !peers.contains_key(node))
     }

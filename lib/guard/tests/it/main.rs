@@ -171,6 +171,7 @@ fn a_refused_empty_disk_waits_for_the_peer_that_knew_better() {
     let [mut two, mut three] = [N2, N3].map(|id| {
         let mut empty = Node::empty(id, &one.options);
         assert_eq!(empty.meet(&mut one)[0], Err(Refusal::EmptyDisk(N1)));
+        assert!(empty.guard.awaited().eq([]), "no warning may ask for the start of a peer that runs");
         empty.restart().restart()
     });
     two.join(&mut three);

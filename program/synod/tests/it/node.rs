@@ -32,7 +32,8 @@ fn an_empty_disk_and_another_list_are_refused() {
     let [_first, second] = [1, 2].map(|id| start(&machine, "paxos", id));
     machine.ok("synod node paxos --timeout 60s --send 'propose blue'");
     second.stop();
-    let again = format!("synod node paxos --id n2 {PEERS}");
+    // On a slow machine, the node warns of n3 before it is refused.
+    let again = format!("synod node paxos >/dev/null --id n2 {PEERS}");
     machine.fails(&format!("{again} --nodes n2"), 1, "expected the members {n1, n2, n3}, found {n2}");
     machine.fails(&format!("{again} --data empty"), 1, "its data directory is empty, but n1 has met");
 }
