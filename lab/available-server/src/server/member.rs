@@ -85,7 +85,7 @@ impl Member {
         let mut seeds = self.seeds.iter().filter(|seed| seed.id() != id).cycle();
         loop {
             let seed = match (self.status().await?.stage, seeds.next()) {
-                (Stage::Active | Stage::Leaving, _) => return Ok(true),
+                (Stage::Active | Stage::Leaving, _) => break,
                 (Stage::Removed, _) if self.has_returned => return Ok(false),
                 (Stage::Removed, _) => {
                     let advice = "a node never returns, so join with an empty directory and another id";
@@ -113,6 +113,15 @@ impl Member {
             }
             tokio::time::sleep(POLL).await;
         }
+        // The seeds learn of a new member only when that is on its disk, and ignore it until then.
+        let is_unaware = |seed: &Seed| seed.status.member(id.0).is_none();
+        while !self.has_returned
+            && began.elapsed() < JOIN_WAIT_MAX
+            && seeds::ask(&self.join).await.0.iter().any(is_unaware)
+        {
+            tokio::time::sleep(POLL).await;
+        }
+        Ok(true)
     }
 
     pub async fn status(&self) -> Result<Status, Failure> {

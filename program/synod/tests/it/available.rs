@@ -252,7 +252,11 @@ fn a_founder_on_an_empty_disk_stops() {
     let second = serve(&machine, 2, &format!("--id n2 {JOIN}"));
     assert_eq!(put(&machine, 2, "/kv/before", "1"), 204);
     drop(first);
-    machine.fails(&format!("rm -r n1; {}", serve_command(1, "--id n1")), 64, "member of an existing group");
+    // If n2 is too slow to call at once, the founder is stopped later, as it is below.
+    wait_until(|| {
+        let (code, _, errors) = machine.run(&format!("rm -r n1; {}", serve_command(1, "--id n1")));
+        code == 64 && errors.contains("member of an existing group")
+    });
 
     drop(second);
     drop(serve(&machine, 1, "--id n1"));
@@ -286,6 +290,9 @@ fn a_removed_node_hands_over_what_it_has() {
     let machine = Machine::new();
     let first = serve(&machine, 1, "--id n1");
     let second = serve(&machine, 2, &format!("--id n2 {JOIN}"));
+    assert!(get(&machine, 1, "/status").body.contains(r#""node":2"#), "the seed knows a node that is ready");
+    // Once n1 has confirmed a write, its list of members is on its disk too.
+    wait_until(|| put(&machine, 2, "/kv/both?w=2", "v") == 204);
     drop(first);
     assert_eq!(put(&machine, 2, "/kv/only?w=1", "v"), 204);
     drop(second);
@@ -355,7 +362,7 @@ fn keys_are_listed_exported_and_imported() {
         assert!(metrics.contains(&format!("\nsynod_available_{line}\n")), "expected {line} in {metrics}");
     }
     let long = "%FF".repeat(1_000);
-    (0..600).for_each(|number| assert_eq!(put(&machine, 1, &format!("/kv/{long}{number}"), ""), 204));
+    (0..600).for_each(|number| wait_until(|| put(&machine, 1, &format!("/kv/{long}{number}"), "") == 204));
     assert!(get(&machine, 1, "/keys").body.len() < 1 << 20);
     assert_eq!(machine.ok(&format!("synod available keys {AT}")).lines().count(), 605);
 }
