@@ -96,7 +96,7 @@ pub(super) fn read_start_into(file: &dyn File, bytes_max: usize, bytes: &mut Vec
 pub struct DiskDirectory {
     path: PathBuf,
     /// Holds the lock. The operating system releases it when the process ends for any reason.
-    _lock: fs::File,
+    lock: fs::File,
     direct: bool,
 }
 
@@ -123,7 +123,7 @@ impl DiskDirectory {
             }
         }
         let direct = direct::works(&path.join(LOCK_NAME));
-        Ok(DiskDirectory { path: path.to_owned(), _lock: lock, direct })
+        Ok(DiskDirectory { path: path.to_owned(), lock, direct })
     }
 
     fn writing(&self) -> fs::OpenOptions {
@@ -133,6 +133,13 @@ impl DiskDirectory {
             direct::request(&mut options);
         }
         options
+    }
+}
+
+impl Drop for DiskDirectory {
+    /// A child that another thread is starting has a copy of the handle, which would keep the lock.
+    fn drop(&mut self) {
+        let _ = self.lock.unlock();
     }
 }
 
@@ -268,4 +275,19 @@ mod in_place {
 
     #[cfg(not(target_os = "linux"))]
     pub fn request(_: &fs::File) {}
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_copy_of_the_handle_does_not_keep_the_lock() {
+        let folder = tempfile::tempdir().unwrap();
+        let directory = DiskDirectory::open(folder.path()).unwrap();
+        let _of_a_child = directory.lock.try_clone().unwrap();
+        assert!(matches!(DiskDirectory::open(folder.path()), Err(LogError::Locked { .. })));
+        drop(directory);
+        DiskDirectory::open(folder.path()).unwrap();
+    }
 }
