@@ -5,7 +5,7 @@
 //!
 //! ```
 //! use std::time::Duration;
-//! use synod_protocols::failure::swim::Swim;
+//! use synod_protocols::failure::swim::{Event, Swim};
 //!
 //! let start = |seeds: &[std::net::SocketAddr]| {
 //!     let config = synod_run::Config::anonymous("demo", seeds);
@@ -14,9 +14,7 @@
 //! };
 //! let first = start(&[])?;
 //! let _second = start(&[first.address()])?;
-//! while first.inspect(|swim| swim.table().present() < 2)? {
-//!     println!("{:?}", first.events().wait(Duration::from_secs(60))?);
-//! }
+//! while !matches!(first.events().wait(Duration::from_secs(60))?, Event::Joined(_)) {}
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!

@@ -39,13 +39,19 @@ impl Site {
         Site(tempfile::tempdir().unwrap())
     }
 
+    /// Each test has its own group, since its nodes may get a port that those of another still
+    /// call.
+    fn name(&self) -> &str {
+        self.0.path().file_name().unwrap().to_str().unwrap()
+    }
+
     fn path(&self, name: &str) -> PathBuf {
         self.0.path().join(name)
     }
 
     /// Each start has a new port.
     fn config<'a>(&self, number: u32, disk: &str, seeds: impl IntoIterator<Item = &'a Node>) -> Config {
-        let config = Config::new("test", number, self.path(disk)).snapshot_after(2_000).timeout(LIMIT);
+        let config = Config::new(self.name(), number, self.path(disk)).snapshot_after(2_000).timeout(LIMIT);
         config.seeds(seeds.into_iter().map(Node::address)).found(3)
     }
 
@@ -106,9 +112,9 @@ fn every_member_is_replaced_in_turn_and_an_old_one_stops() {
         (0..100).for_each(|index| count = group[0].call(index).unwrap());
         group.push(site.start(number, &format!("new{number}"), &group));
         assert_eq!(total(&group[2]), count);
-        assert!(group[2].counters()["raft.snapshot_installed"] > 0);
     }
-    assert_eq!((count, group[0].status().unwrap().learners), (300, BTreeSet::new()));
+    assert!(group[2].counters()["raft.snapshot_installed"] > 0);
+    assert_eq!((count, group[2].status().unwrap().learners), (300, BTreeSet::new()));
     assert!(stops(&site.start(2, "old2", &group)).contains("another node has replaced it"));
 }
 
@@ -130,25 +136,27 @@ fn members_are_added_removed_and_made_the_leader() {
 #[test]
 fn a_removal_that_would_leave_no_majority_is_refused() {
     let site = Site::new();
-    let start = |number: u32, seeds: &[&Node]| {
-        let config = site.config(number, &number.to_string(), seeds.iter().copied());
-        config.timeout(Duration::from_secs(6)).start(Tally::default()).unwrap()
-    };
-    let first = start(1, &[]);
-    let [second, third] = [2, 3].map(|number| start(number, &[&first]));
-    until(&second, |status| status.unwrap().is_ready.then_some(()));
+    let first = site.config(1, "1", []).timeout(Duration::from_secs(3)).start(Tally::default()).unwrap();
+    let [second, third] = [2, 3].map(|number| site.start(number, &number.to_string(), [&first]));
+    [&first, &second].iter().for_each(|node| until(node, |status| status.unwrap().is_ready.then_some(())));
     second.hand_over(2).unwrap();
     drop(third);
     // The new leader has not missed the third member yet.
-    first.hand_over(1).unwrap();
+    second.hand_over(1).unwrap();
     assert_eq!(first.remove(2), Err(Error::NotChanged));
-    assert_eq!(first.call(1), Ok(1));
+    assert_eq!(second.call(1), Ok(1));
 }
 
 #[test]
 fn a_node_does_not_replace_a_member_that_runs() {
     let site = Site::new();
-    let group = site.group("");
+    // A member that stalls for an election timeout would rightly be replaced.
+    let mut group = Vec::new();
+    for number in 1..=3 {
+        let config = site.config(number, &number.to_string(), &group);
+        group.push(config.election_timeout(Duration::from_secs(4)).start(Tally::default()).unwrap());
+    }
+    group.iter().for_each(|node| assert_eq!(total(node), 0));
     let twin =
         site.config(3, "twin", &group).timeout(Duration::from_secs(2)).start(Tally::default()).unwrap();
     assert!(matches!(twin.call(1), Err(Error::TimedOut(..))));
@@ -261,7 +269,7 @@ fn the_data_of_the_released_machine_opens() {
     let (site, members) = (Site::new(), [1, 2, 3].map(NodeId));
     let old = members.map(|me| {
         let machine = released::Replicated::raft(me, members, Tally::default()).snapshot_after(2_000);
-        synod_run::Config::new("test", me).data(site.path(&me.0.to_string())).start(machine).unwrap()
+        synod_run::Config::new(site.name(), me).data(site.path(&me.0.to_string())).start(machine).unwrap()
     });
     for node in &old {
         members.iter().zip(&old).for_each(|(id, peer)| node.set_peer(*id, peer.address()));

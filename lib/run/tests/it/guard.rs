@@ -9,23 +9,27 @@ use synod_protocols::failure::swim::Swim;
 use synod_run::{Config, Error, Node, Warning};
 
 use crate::stores::Sum;
-use crate::{Command, Courier, LIMIT, expect_warning};
+use crate::{Command, Courier, LIMIT, SPAWNING, expect_warning};
 
 type Guarded = Node<Courier<false>>;
 
+/// Each test has its own group, since its nodes may get a port that those of another still call.
 fn config(folder: &Path, id: u64, disk: &str) -> Config {
-    Config::new("test", NodeId(id)).data(folder.join(disk)).guarded()
+    Config::new(folder.file_name().unwrap().to_str().unwrap(), NodeId(id)).data(folder.join(disk)).guarded()
 }
 
 fn start(config: Config, seed: &Guarded) -> Guarded {
     config.seed(NodeId(1), seed.address()).start(Courier::default()).unwrap()
 }
 
-/// Saves a record, and then sends a message that n1 receives.
-fn speaks(node: &Guarded, first: &Guarded) {
+/// Saves a record, and then sends `byte` until n1 receives it. Earlier bytes may still be on the
+/// way.
+fn speaks(node: &Guarded, first: &Guarded, byte: u8) {
     node.call(Command::Save(vec![1]), LIMIT).unwrap();
-    let arrives =
-        |_| node.send(Command::Send(1, vec![7])).is_ok() && first.events().wait(LIMIT / 600).is_ok();
+    let arrives = |_| {
+        node.send(Command::Send(1, vec![byte])).unwrap();
+        std::iter::from_fn(|| first.events().wait(LIMIT / 600).ok()).any(|(_, found)| found == [byte])
+    };
     assert!((0..600).any(arrives), "expected a message, found {:?}", node.warnings());
 }
 
@@ -42,6 +46,7 @@ fn stops(node: &Guarded) -> String {
 fn copy(from: &Path, to: &Path) {
     let is_copied = |_| {
         let _ = std::fs::remove_dir_all(to);
+        let _spawning = SPAWNING.lock();
         std::process::Command::new("cp").arg("-R").args([from, to]).status().unwrap().success()
     };
     assert!((0..100).any(is_copied));
@@ -55,10 +60,9 @@ fn an_empty_disk_and_an_old_copy_are_refused() {
     let folder = temporary.path();
     let first = config(folder, 1, "1").start(Courier::default()).unwrap();
     let second = start(config(folder, 2, "2"), &first);
-    speaks(&second, &first);
+    speaks(&second, &first, 1);
     copy(&folder.join("2"), &folder.join("same life"));
-    while first.events().wait(Duration::ZERO).is_ok() {}
-    speaks(&second, &first);
+    speaks(&second, &first, 2);
     drop((first, second));
     // The sightings survive a restart.
     let first = config(folder, 1, "1").start(Courier::default()).unwrap();
@@ -67,7 +71,7 @@ fn an_empty_disk_and_an_old_copy_are_refused() {
     assert!(first.events().wait(Duration::ZERO).is_err());
     let again = config(folder, 2, "same life").start(Courier::<false>::default()).unwrap_err();
     assert!(again.to_string().contains("an old copy"), "{again}");
-    speaks(&start(config(folder, 2, "2"), &first), &first);
+    speaks(&start(config(folder, 2, "2"), &first), &first, 3);
 }
 
 #[test]
@@ -76,10 +80,9 @@ fn a_node_that_still_runs_stops_when_another_takes_over() {
     let config = |id, disk| config(temporary.path(), id, disk).takes_over();
     let first = config(1, "1").start(Courier::default()).unwrap();
     let old = start(config(2, "old"), &first);
-    speaks(&old, &first);
-    while first.events().wait(Duration::ZERO).is_ok() {}
+    speaks(&old, &first, 1);
     let new = start(config(2, "new"), &first);
-    speaks(&new, &first);
+    speaks(&new, &first, 2);
     assert!(stops(&old).contains("another node has replaced it"));
     assert_eq!(first.peers()[&NodeId(2)], new.address());
 }
@@ -87,8 +90,9 @@ fn a_node_that_still_runs_stops_when_another_takes_over() {
 #[test]
 fn a_unanimous_founding_waits_for_every_member() {
     let temporary = tempfile::tempdir().unwrap();
+    let members = [1, 2, 3].map(NodeId);
     let config =
-        |id, disk| config(temporary.path(), id, disk).members([1, 2, 3].map(NodeId)).found_unanimously();
+        |id, disk| config(temporary.path(), id, disk).members(members).found_unanimously().reliable_links();
     let first = config(1, "1").start(Courier::default()).unwrap();
     let second = start(config(2, "2"), &first);
     second.send(Command::Send(1, vec![2])).unwrap();
@@ -165,5 +169,6 @@ fn anonymous_members_find_each_other_also_after_a_restart() {
     let [(_, second), (id, _third)] = [(); 2].map(|()| start(Config::anonymous("test", [address])));
     knows(&second, id);
     drop(first);
+    drop(SPAWNING.lock());
     knows(&start(lone().listen(address)).1, id);
 }

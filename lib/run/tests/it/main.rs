@@ -6,12 +6,17 @@ mod stores;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::path::Path;
+use std::sync::Mutex;
 use std::time::Duration;
 
 use synod_machine::{Context, Effects, Input, Machine, Needs, Never, NodeId, View};
 use synod_run::{Config, Error, Node, Warning};
 
 const LIMIT: Duration = Duration::from_secs(60);
+
+/// Held while a child is started, since that has copies of all sockets until then. A test passes
+/// this lock before it takes the port of a node that it has dropped.
+static SPAWNING: Mutex<()> = Mutex::new(());
 
 /// Passes bytes to other nodes, and saves them.
 #[derive(Default)]

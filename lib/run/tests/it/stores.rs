@@ -32,6 +32,7 @@ fn addresses() -> Vec<SocketAddr> {
 }
 
 fn config(folder: &Path, addresses: &[SocketAddr], index: usize) -> Config {
+    drop(crate::SPAWNING.lock());
     let config =
         Config::new("test", MEMBERS[index]).listen(addresses[index]).data(folder.join(index.to_string()));
     MEMBERS.into_iter().zip(addresses).fold(config, |config, (id, address)| config.peer(id, *address))
@@ -93,6 +94,7 @@ impl Process {
             own.into_iter().chain(addresses.iter().map(ToString::to_string)).collect();
         let mut command = Command::new(std::env::current_exe().unwrap());
         command.args(["killed_processes_lose_nothing", "--nocapture"]).env(CHILD, arguments.join("\n"));
+        let _spawning = crate::SPAWNING.lock();
         let mut child = Child::spawn(command.stdin(Stdio::piped()).stdout(Stdio::piped())).unwrap();
         let lines = BufReader::new(child.stdout.take().unwrap()).lines();
         Process(child, lines)
