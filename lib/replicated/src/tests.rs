@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use synod_machine::*;
-use synod_sim::manual::Cluster;
+use synod_sim::manual::{Cluster, Workers};
 use synod_sim::{Boot, Clients, ClusterView, Crash, Hunt, Intervention, LogSource, Stream};
 use synod_sim::{Plan, Report, Subject, Swarm, Tolerance, Violation};
 
@@ -398,4 +398,82 @@ fn a_founder_objects_to_what_member_1_cannot_hear() {
         cluster.run(Duration::from_secs(20), |_| {});
         assert_eq!(cluster.notes.get("replicated.founded"), Some(&1), "{message:?}");
     }
+}
+
+/// A group of three whose steps a test chooses.
+struct Trio {
+    cluster: Cluster<Inner, Workers<Replica<List, Memory>>>,
+    lists: BTreeMap<NodeId, Shared<List>>,
+    leader: NodeId,
+    follower: NodeId,
+}
+
+impl Trio {
+    fn new() -> Trio {
+        let ids = [1, 2, 3].map(|number| NodeId(number * IDS_PER_NUMBER));
+        let lists = BTreeMap::from(ids.map(|id| (id, Arc::new(RwLock::new(Some(List::default()))))));
+        let replicas = ids.map(|id| (id, Replica::new(Arc::clone(&lists[&id]), Memory(None))));
+        let mut cluster = Cluster::with(Workers(replicas.into())).seeded(1);
+        let election_timeout = Duration::from_secs(1);
+        let settings = Settings { founders: 3, election_timeout, snapshot_after_bytes: 2_000 };
+        ids.into_iter().for_each(|id| cluster.start(id, Member::new(id, settings)));
+        for (id, peer) in [(0, 1), (0, 2), (1, 2)] {
+            cluster.step(ids[id], Input::Link { peer: ids[peer], up: true });
+        }
+        cluster.run(Duration::from_secs(20), |_| {});
+        let leader = cluster.machine(ids[0]).unwrap().leader.unwrap();
+        Trio { cluster, lists, leader, follower: ids.into_iter().find(|id| *id != leader).unwrap() }
+    }
+
+    /// Lets time pass. Without `work_at_once`, the replica of the follower stands still.
+    fn run(&mut self, milliseconds: u64) {
+        for _ in 0..milliseconds / 10 {
+            self.cluster.run(Duration::from_millis(10), |_| {});
+            for id in self.lists.keys().filter(|id| **id != self.follower) {
+                while self.cluster.work(*id) {}
+            }
+        }
+    }
+
+    fn append(&mut self, numbers: std::ops::Range<u64>) {
+        for number in numbers {
+            self.cluster.command(self.leader, Command::Apply(number));
+            self.run(20);
+        }
+    }
+
+    fn has(&self, id: NodeId, number: u64) -> bool {
+        self.lists[&id].read().unwrap().as_ref().unwrap().0.contains(&number)
+    }
+}
+
+#[test]
+fn a_member_whose_replica_is_behind_repeats_a_lost_command_later() {
+    let mut trio = Trio::new();
+    trio.cluster.work_at_once = false;
+    trio.append(0..10);
+    trio.cluster.command(trio.follower, Command::Apply(77));
+    trio.cluster.network.retain(|sent| sent.from != trio.follower);
+    trio.run(2_000);
+    assert!(!trio.has(trio.leader, 77), "a command that may only wait for the replica is not repeated soon");
+    trio.run(6_000);
+    assert!(trio.has(trio.leader, 77) && !trio.has(trio.follower, 9));
+}
+
+#[test]
+fn a_leader_that_cannot_read_its_snapshot_says_so_until_it_can() {
+    let mut trio = Trio::new();
+    let reports = |trio: &Trio| {
+        let problems = trio.cluster.machine(trio.leader).unwrap().problems();
+        problems.iter().any(|problem| matches!(problem, Problem::Snapshot(_)))
+    };
+    trio.cluster.isolate(trio.follower);
+    trio.append(0..500);
+    let file = trio.cluster.environment.0.get_mut(&trio.leader).unwrap().archive.0.take();
+    trio.cluster.cut.clear();
+    trio.run(5_000);
+    assert!(reports(&trio) && !trio.has(trio.follower, 0));
+    trio.cluster.environment.0.get_mut(&trio.leader).unwrap().archive.0 = file;
+    trio.run(10_000);
+    assert!(!reports(&trio) && trio.has(trio.follower, 499));
 }

@@ -1,5 +1,6 @@
 //! Logins at the database with the tickets of `synod kdc` and of MIT's `krb5kdc`.
 
+use std::net::TcpListener;
 use std::time::Duration;
 
 use anyhow::Context as _;
@@ -162,6 +163,14 @@ fn cached_tickets(stage: &Stage, synod: &str, set_lifetime: &str) -> anyhow::Res
     };
     cache_ticket("4m")?;
     stage.run(&format!("KRB5_CONFIG=/dev/null {synod} --kerberos put app/k v"), "OK")?;
+    let silent = (0..3).map(|_| TcpListener::bind("127.0.0.1:0")).collect::<Result<Vec<_>, _>>()?;
+    let lines = silent.iter().map(|kdc| Ok(format!("kdc = {}\n", kdc.local_addr()?)));
+    let lines = lines.collect::<anyhow::Result<String>>()?;
+    stage.write("silent.conf", &format!("[realms]\n{REALM} = {{\n{lines}}}\n"))?;
+    stage.run(&format!("KRB5_CONFIG=silent.conf {synod} --kerberos put app/k v"), "OK")?;
+    let was_asked = |kdc: &&TcpListener| kdc.set_nonblocking(true).and_then(|()| kdc.accept()).is_ok();
+    let asked = silent.iter().filter(was_asked).count();
+    anyhow::ensure!(asked == 2, "expected a wait for 2 silent KDCs, found one for {asked}");
     cache_ticket("2s")?;
     stage.run(&format!("sleep 2; faketime -f -2m {synod} --kerberos put app/k v"), "OK")?;
     Ok(())

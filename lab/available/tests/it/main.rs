@@ -6,7 +6,7 @@ use synod_available::sim::{Simulated, plan};
 use synod_available::{Command, Config, Flaw, Replica, Reply, Store};
 use synod_machine::NodeId;
 use synod_sim::manual::{Cluster, Workers};
-use synod_sim::{Hunt, Plan, Report, Run};
+use synod_sim::{Delay, Hunt, Plan, Report, Run};
 use synod_storage::kv::MemoryKv;
 
 fn hunt(hunt: &Hunt, flaw: Option<Flaw>) -> Report {
@@ -165,4 +165,31 @@ fn a_node_that_catches_up_is_not_settled() {
     assert!(awaited(&mut cluster) > 0);
     start(&mut cluster, nodes[1]);
     assert_eq!(awaited(&mut cluster), 0);
+}
+
+#[test]
+fn the_batches_of_a_handover_grow_on_a_distant_link() {
+    let (nodes, mut config) = ([1, 2].map(NodeId), Config::default());
+    config.partition_bits = 1;
+    let replicas = nodes.map(|id| (id, Replica::open(MemoryKv::new(), &config).unwrap()));
+    let mut cluster = Cluster::with(Workers(replicas.into()));
+    nodes.into_iter().for_each(|id| cluster.start(id, Store::new(id, config.clone(), &nodes)));
+    cluster.run(Duration::from_secs(30), |_| {});
+    cluster.crash(nodes[1], 0);
+    cluster.run(Duration::from_secs(30), |_| {});
+    for key in 0..600 {
+        let (key, value) = (key.to_string().into(), vec![0; 4 << 10].into());
+        cluster.command(nodes[0], Command::Put { key, value, context: Default::default(), w: Some(1) });
+    }
+    cluster.run(2 * config.timeout, |_| {});
+    // The round trip alone takes more than half of the node's patience.
+    cluster.delay = Delay::Constant(config.patience * 3 / 8);
+    cluster.start(nodes[1], Store::new(nodes[1], config.clone(), &nodes));
+    let mut totals = vec![0];
+    cluster.run(Duration::from_secs(60), |cluster| {
+        totals.extend(cluster.notes.get("available.records sent in rounds"));
+        totals.dedup();
+    });
+    let batches: Vec<u64> = totals.windows(2).map(|pair| pair[1] - pair[0]).collect();
+    assert!(totals.last() == Some(&600) && batches.iter().any(|it| *it > 8 * batches[0]), "{batches:?}");
 }
