@@ -20,6 +20,8 @@ pub struct Ledger {
     pub(crate) is_new: bool,
     pub(crate) peers: BTreeMap<NodeId, Sighting>,
     pub(crate) refusal: Option<Refusal>,
+    /// The least number of durable records in the node's own log.
+    pub(crate) records: u64,
 }
 
 /// The first message between two lives.
@@ -66,7 +68,7 @@ pub(crate) enum Fit {
 
 impl Ledger {
     pub(crate) fn new(own: Identity, is_new: bool) -> Ledger {
-        Ledger { revision: 0, own, is_new, peers: BTreeMap::new(), refusal: None }
+        Ledger { revision: 0, own, is_new, peers: BTreeMap::new(), refusal: None, records: 0 }
     }
 }
 

@@ -24,7 +24,9 @@
 //! - **Founding can be unanimous.** A node on an empty disk then takes no message until it has met
 //!   all members, so one intact member is enough to stop it.
 //! - **A machine that mends its own data can take over its id** on an empty or old disk. The disk
-//!   gets a higher *generation*, and a node with a lower one stops, unless it reclaims its id.
+//!   gets a higher *generation*, and a node with a lower one stops, unless it reclaims its id. If
+//!   two have taken the same generation, the one with the higher disk number takes the next.
+//! - **A node notes the length of its own log too**, and refuses to start on a shorter one.
 //!
 //! # What is guaranteed
 //!
@@ -38,8 +40,8 @@
 //!
 //! A peer that knows better is up and can be reached. Among peers that never saw what it has lost,
 //! an old copy passes. A node remembers 16 lives, and an older sighting is judged by the length of
-//! the log alone. Where nodes take over, a foreign disk of a higher generation can pass for a
-//! replacement. Nodes are not malicious.
+//! the log alone. Where nodes take over, a foreign disk whose generation is not lower can pass
+//! for a replacement. Nodes are not malicious.
 //!
 //! # What it costs
 //!
@@ -174,8 +176,8 @@ impl Guard {
     /// The guard of the node `me`, with the ledger on its disk. A log without a ledger is trusted.
     ///
     /// # Errors
-    /// When the ledger has another list of members, or an earlier life was refused for good. An
-    /// old disk that was refused may still take over.
+    /// When the ledger has another list of members or a longer log, or an earlier life was refused
+    /// for good. An old disk may still take over.
     pub fn new(
         me: NodeId,
         options: &Options,
@@ -202,6 +204,10 @@ impl Guard {
         {
             return Err(Refusal::OtherMembers { saved: saved.clone(), given: given.clone() });
         }
+        if start.records < ledger.records && !options.takes_over {
+            return Err(Refusal::ShortLog { noted: ledger.records, found: start.records });
+        }
+        ledger.records = start.records;
         ledger.own.members = options.members.clone().or(ledger.own.members);
         ledger.is_new &= options.members.as_ref().is_none_or(|members| members.len() > 1);
         ledger.own.begin(start.life, start.records);
@@ -248,7 +254,7 @@ impl Guard {
             (Fit::Continues, Fit::Other) => return self.conflict(peer, Conflict::TheirDisk),
             // Each of the two knows the other by another disk, so they come from two groups.
             (Fit::Other | Fit::Replaced, Fit::Other | Fit::Replaced) => {}
-            _ if self.may_take_over(peer, mine, is_known) => {
+            _ if self.may_take_over(peer, mine, *receiver, is_known) => {
                 let generation = receiver.map_or(0, |seen| seen.generation).saturating_add(1);
                 self.ledger.own.take_over(self.start.life, generation.max(self.start.seconds));
                 self.ledger.revision += 1;
@@ -289,8 +295,10 @@ impl Guard {
     }
 
     /// A node that the peer has accepted in this life was displaced by another, and must yield.
-    fn may_take_over(&self, peer: NodeId, fit: Fit, is_known: bool) -> bool {
-        let has_claim = fit == Fit::Old || self.ledger.is_new || (self.options.reclaims && is_known);
+    fn may_take_over(&self, peer: NodeId, fit: Fit, seen: Option<Sighting>, is_known: bool) -> bool {
+        let wins_tie = fit == Fit::Other && seen.is_some_and(|seen| seen.disk < self.ledger.own.disk);
+        let has_claim =
+            fit == Fit::Old || wins_tie || self.ledger.is_new || (self.options.reclaims && is_known);
         self.options.takes_over && !self.has_met(peer) && has_claim
     }
 
@@ -340,8 +348,16 @@ impl Guard {
         }
     }
 
-    /// The ledger, if it has changed since it was last saved. A change by [`Guard::observe`] may
-    /// wait for some seconds.
+    /// Notes the number of this node's durable records.
+    pub fn observe_own(&mut self, records: u64) {
+        if self.ledger.records < records {
+            self.ledger.records = records;
+            self.ledger.revision += 1;
+        }
+    }
+
+    /// The ledger, if it has changed since it was last saved. A new number of records may wait for
+    /// some seconds.
     pub fn unsaved(&self) -> Option<&Ledger> {
         (self.ledger.revision > self.saved).then_some(&self.ledger)
     }

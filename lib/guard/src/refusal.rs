@@ -25,6 +25,13 @@ pub enum Refusal {
         /// The list of this start.
         given: BTreeSet<NodeId>,
     },
+    /// The log has lost its end, or is older than the ledger beside it.
+    ShortLog {
+        /// The number of durable records that the ledger has noted.
+        noted: u64,
+        /// The number of records at this start.
+        found: u64,
+    },
 }
 
 /// Why the link to a peer is closed.
@@ -66,6 +73,11 @@ impl fmt::Display for Refusal {
             Self::OtherMembers { saved, given } => {
                 write!(f, "expected the members {saved:?}, found {given:?}; start it with the same list")
             }
+            Self::ShortLog { noted, found } => write!(
+                f,
+                "expected at least {noted} records in its log, found {found}: the log is damaged or an old \
+                 copy; replace the node with a new member"
+            ),
         }
     }
 }

@@ -19,7 +19,7 @@ use crate::packet::Life;
 const FILE: &str = "ledger";
 /// The first byte of the file. The ledger and a checksum follow.
 const FORMAT: u8 = 1;
-/// How often the progress of the peers is saved. A new life is saved at once.
+/// How often the lengths of the logs are saved. A new life is saved at once.
 const SAVE_EVERY: Duration = Duration::from_secs(5);
 
 pub(crate) struct Gate {
@@ -107,6 +107,7 @@ impl Gate {
     /// A save that fails is repeated. No new life is admitted until one succeeds.
     pub(crate) async fn save(&self, monitor: &Monitor) {
         let file = Arc::clone(&self.file).lock_owned().await;
+        self.lock().observe_own(self.records());
         let Some(ledger) = self.lock().unsaved().cloned() else { return };
         let folder = self.folder.clone();
         let written = tokio::task::spawn_blocking(move || (write(&folder, &ledger).map(|()| ledger), file));

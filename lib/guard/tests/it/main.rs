@@ -182,6 +182,19 @@ fn a_refused_empty_disk_waits_for_the_peer_that_knew_better() {
 }
 
 #[test]
+fn of_two_replacements_in_the_same_second_one_stops() {
+    let [mut one, mut two, _lost] = group(&taking_over());
+    let [mut lower, mut higher] = [(); 2].map(|()| Node::new(N3, &taking_over(), 0, 200));
+    lower.join(&mut one);
+    higher.join(&mut two);
+    assert_eq!(lower.meet(&mut two), [OWN_DISK, THEIR_DISK]);
+    assert_eq!(higher.meet(&mut one), [Ok(TookOver), THEIR_DISK]);
+    higher.join(&mut one);
+    assert_eq!(lower.meet(&mut one), [Err(Refusal::Replaced(N1)), Ok(Outdated)]);
+    assert!(one.admits(&higher) && two.admits(&higher));
+}
+
+#[test]
 fn only_a_disk_of_the_same_group_reclaims_its_id() {
     let mut reclaiming = taking_over();
     reclaiming.reclaims = true;
@@ -218,7 +231,9 @@ fn a_copy_from_the_same_life_is_refused_even_if_its_log_has_grown_since() {
 #[test]
 fn a_log_that_has_shrunk_in_a_life_that_nobody_saw_is_refused() {
     let [_, two, mut three] = group(&listing(3));
-    let mut shrunk = Node { records: 0, ..two.restart() }.restart();
+    let noted = Node { records: 0, ..two.restart() }.refusal_at_restart();
+    assert_eq!(noted, Some(Refusal::ShortLog { noted: 1, found: 0 }));
+    let mut shrunk = Node { records: 1, ..Node { records: 0, ..two }.restart() }.restart();
     assert_eq!(shrunk.meet(&mut three), [Err(Refusal::OldCopy(N3)), Ok(Outdated)]);
 }
 

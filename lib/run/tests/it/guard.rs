@@ -13,9 +13,13 @@ use crate::{Command, Courier, LIMIT, SPAWNING, expect_warning};
 
 type Guarded = Node<Courier<false>>;
 
-/// Each test has its own group, since its nodes may get a port that those of another still call.
+/// The group is named after the folder, since a node may get a port that another test still calls.
+fn by_default(folder: &Path, id: u64, disk: &str) -> Config {
+    Config::new(folder.file_name().unwrap().to_str().unwrap(), NodeId(id)).data(folder.join(disk))
+}
+
 fn config(folder: &Path, id: u64, disk: &str) -> Config {
-    Config::new(folder.file_name().unwrap().to_str().unwrap(), NodeId(id)).data(folder.join(disk)).guarded()
+    by_default(folder, id, disk).guarded()
 }
 
 fn start(config: Config, seed: &Guarded) -> Guarded {
@@ -74,6 +78,20 @@ fn an_empty_disk_and_an_old_copy_are_refused() {
     speaks(&start(config(folder, 2, "2"), &first), &first, 3);
 }
 
+// Guarantee (runtime): A node refuses a log that is shorter than it has noted, without any peer.
+#[test]
+fn a_log_that_has_lost_its_end_is_refused() {
+    let temporary = tempfile::tempdir().unwrap();
+    let (log, old) = (temporary.path().join("1/log"), temporary.path().join("old"));
+    let start = || config(temporary.path(), 1, "1").start(Courier::<false>::default());
+    start().unwrap().call(Command::Save(vec![1]), LIMIT).unwrap();
+    copy(&log, &old);
+    start().unwrap().call(Command::Save(vec![2]), LIMIT).unwrap();
+    copy(&old, &log);
+    let error = start().unwrap_err().to_string();
+    assert!(error.contains("expected at least 2 records in its log, found 1"), "{error}");
+}
+
 #[test]
 fn a_node_that_still_runs_stops_when_another_takes_over() {
     let temporary = tempfile::tempdir().unwrap();
@@ -108,7 +126,7 @@ fn a_unanimous_founding_waits_for_every_member() {
 fn another_list_of_members_is_refused() {
     let temporary = tempfile::tempdir().unwrap();
     let start = |id: u64, last: u64, seed: Option<std::net::SocketAddr>| {
-        let config = Config::new("test", NodeId(id)).data(temporary.path().join(id.to_string()));
+        let config = by_default(temporary.path(), id, &id.to_string());
         let config = seed.into_iter().fold(config, |config, address| config.seed(NodeId(1), address));
         config.start(Replicated::multi_paxos(NodeId(id), (1..=last).map(NodeId), Sum(0)))
     };
