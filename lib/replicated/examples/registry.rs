@@ -1,5 +1,5 @@
 //! A replicated map with everything that its operator needs. It reads one request from each line:
-//! `put KEY VALUE`, `get KEY`, `status`, `remove MEMBER` or `hand-over MEMBER`.
+//! `put KEY VALUE`, `get KEY`, `dump`, `status`, `remove MEMBER` or `hand-over MEMBER`.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -26,7 +26,7 @@ impl StateMachine for Registry {
     }
 }
 
-/// A replicated map. Type `put KEY VALUE`, `get KEY`, `status`, `remove MEMBER` or
+/// A replicated map. Type `put KEY VALUE`, `get KEY`, `dump`, `status`, `remove MEMBER` or
 /// `hand-over MEMBER`.
 #[derive(Parser)]
 struct Options {
@@ -54,8 +54,13 @@ fn answer(node: &Replicated<Registry>, line: &str) -> Result<String, Failure> {
         ["remove", member] => node.remove(member.parse()?)?,
         ["hand-over", member] => node.hand_over(member.parse()?)?,
         ["get", key] => return Ok(format!("{:?}", node.read(|it| it.entries.get(key).cloned())?)),
+        ["dump"] => {
+            node.read_local(|it| it.entries.iter().for_each(|(key, value)| println!("put {key} {value}")))?
+        }
         ["status"] => return Ok(format!("{:?}", node.status()?)),
-        _ => Err("expected `put KEY VALUE`, `get KEY`, `status`, `remove MEMBER` or `hand-over MEMBER`")?,
+        _ => Err(
+            "expected `put KEY VALUE`, `get KEY`, `dump`, `status`, `remove MEMBER` or `hand-over MEMBER`",
+        )?,
     }
     Ok("ok".to_owned())
 }

@@ -21,6 +21,9 @@ pub enum Error {
     /// The group has no member of this number, or it has no vote yet.
     #[error("the group has no such member: {0}")]
     NoSuchMember(u32),
+    /// The member is the only one with a vote.
+    #[error("the last member cannot be removed; add another one first, or stop it")]
+    LastMember,
     /// The change has not happened in time. It may still happen.
     #[error("the change was not made in time; it needs a leader, and a majority of the members that remain")]
     NotChanged,
@@ -33,6 +36,13 @@ fn causes(problems: &[Problem]) -> String {
     problems.iter().map(|problem| format!("; {problem}")).collect()
 }
 
+fn founding(missing: &BTreeSet<u32>) -> String {
+    if missing.is_empty() {
+        return "begins when the founders have heard each other for some seconds".to_owned();
+    }
+    format!("needs exactly one node for each of the founders {missing:?}, with the same number of founders")
+}
+
 /// Something that the operator of a node should know. Its text says what to check.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, thiserror::Error)]
 #[non_exhaustive]
@@ -41,10 +51,7 @@ pub enum Problem {
     #[error("this node has no data, and no member of a group answers; check the seeds")]
     NoGroup,
     /// The node has no data, and these founders have not answered or disagree.
-    #[error(
-        "this node has no data and finds no group; a new one needs exactly one node for each of the \
-         founders {0:?}, with the same number of founders; see their problems too"
-    )]
+    #[error("this node has no data and finds no group; a new one {}; see their problems too", founding(.0))]
     Founding(BTreeSet<u32>),
     /// The node has found its group, but has no vote yet.
     #[error(

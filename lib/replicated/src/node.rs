@@ -5,7 +5,9 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use synod_machine::NodeId;
 use synod_protocols::consensus::replicated;
+use synod_run::Warning;
 
 use crate::member::{Change, Command, Member, number};
 use crate::replica::Shared;
@@ -95,7 +97,8 @@ impl<S: StateMachine<Command: Send, Output: Send> + 'static> Replicated<S> {
     /// Removes a member from the group, which may be this node. The member stops if it runs.
     ///
     /// # Errors
-    /// [`Error::NoSuchMember`], [`Error::NotChanged`], or as for [`Replicated::call`].
+    /// [`Error::NoSuchMember`], [`Error::LastMember`], [`Error::NotChanged`], or as for
+    /// [`Replicated::call`].
     pub fn remove(&self, member: u32) -> Result<(), Error> {
         self.change(Change::Remove, member)
     }
@@ -119,11 +122,14 @@ impl<S: StateMachine<Command: Send, Output: Send> + 'static> Replicated<S> {
     /// # Errors
     /// [`Error::Stopped`].
     pub fn status(&self) -> Result<Status, Error> {
-        let heard = self.node.versions();
+        let (heard, mut warnings) = (self.node.versions(), self.node.warnings());
         let status = self.node.inspect(move |member| {
-            let members = member.members().cloned().unwrap_or_default();
+            let members = member.shown_members().cloned().unwrap_or_default();
             let others = members.members().filter(|id| *id != member.me);
             let versions = others.map(|id| (number(id), heard.get(&id).copied().unwrap_or(0))).collect();
+            // Messages for a replaced disk stay in their queue for a while.
+            let is_former = |peer: NodeId| member.is_ready && !members.members().any(|id| id == peer);
+            warnings.retain(|warning| !matches!(warning, Warning::Unreachable(peer) if is_former(*peer)));
             let status = Status {
                 is_ready: member.is_ready && member.leader.is_some(),
                 leader: member.leader.map(number),
@@ -131,13 +137,15 @@ impl<S: StateMachine<Command: Send, Output: Send> + 'static> Replicated<S> {
                 voters: members.voters.into_iter().map(number).collect(),
                 learners: members.learners.into_iter().map(number).collect(),
                 versions,
-                problems: member.problems(),
+                problems: member
+                    .problems()
+                    .into_iter()
+                    .chain(warnings.into_iter().map(Problem::Runtime))
+                    .collect(),
             };
             member.ending.clone().map_or(Ok(status), |reason| Err(Error::Stopped(reason)))
         });
-        let mut status = status.map_err(|error| self.explain(error))??;
-        status.problems.extend(self.node.warnings().into_iter().map(Problem::Runtime));
-        Ok(status)
+        status.map_err(|error| self.explain(error))?
     }
 
     /// The address on which the node listens.

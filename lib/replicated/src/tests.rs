@@ -8,11 +8,12 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use synod_machine::*;
-use synod_sim::manual::{Cluster, Workers};
+use synod_protocols::consensus::raft;
+use synod_sim::manual::{Cluster, InFlight, Workers};
 use synod_sim::{Boot, Clients, ClusterView, Crash, Hunt, Intervention, LogSource, Stream};
 use synod_sim::{Plan, Report, Subject, Swarm, Tolerance, Violation};
 
-use crate::member::{self, Change, Command, IDS_PER_NUMBER, Member, Settings, number};
+use crate::member::{self, Body, Change, Command, IDS_PER_NUMBER, Member, Settings, number};
 use crate::replica::{Replica, Shared};
 use crate::snapshot::Archive;
 use crate::{Problem, StateMachine};
@@ -474,6 +475,12 @@ fn a_leader_that_cannot_read_its_snapshot_says_so_until_it_can() {
     trio.run(5_000);
     assert!(reports(&trio) && !trio.has(trio.follower, 0));
     trio.cluster.environment.0.get_mut(&trio.leader).unwrap().archive.0 = file;
+    // A failure may repeat at any chunk, so the first one that is read ends nothing.
+    let is_chunk = |sent: &InFlight<_>| {
+        matches!(sent.message, member::Message::Within(_, Body::Raft(raft::Message::Snapshot { .. })))
+    };
+    assert!((0..10_000).any(|_| trio.cluster.advance() && trio.cluster.network.iter().any(is_chunk)));
+    assert!(reports(&trio));
     trio.run(10_000);
     assert!(!reports(&trio) && trio.has(trio.follower, 499));
 }

@@ -124,6 +124,9 @@ impl<S: StateMachine> Member<S> {
         if targets.is_empty() {
             return Err(Error::NoSuchMember(number));
         }
+        if change == Change::Remove && members.voters.iter().all(|voter| targets.contains(voter)) {
+            return Err(Error::LastMember);
+        }
         if self.changes.requests.len() >= REQUESTS_MAX {
             return Err(replicated::Error::Overloaded.into());
         }

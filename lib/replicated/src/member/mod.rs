@@ -101,15 +101,24 @@ impl<S: StateMachine> Member<S> {
         self.raft.as_ref().map(|raft| raft.log().configuration_at(raft.commit()))
     }
 
+    /// The members to show. A start forgets what was committed, and only a leader tells it again.
+    pub(crate) fn shown_members(&self) -> Option<&Configuration> {
+        if self.leader.is_some() { self.members() } else { self.raft.as_ref().map(Raft::configuration) }
+    }
+
     pub(crate) fn problems(&self) -> Vec<Problem> {
         let standing = match (&self.raft, self.missing_founders()) {
             (None, Some(missing)) => Some(Problem::Founding(missing)),
             (None, None) => Some(Problem::NoGroup),
+            (Some(raft), _) if self.leader.is_none() && raft.configuration().is_voter(self.me) => {
+                Some(Problem::NoLeader)
+            }
             _ if !self.is_ready => Some(Problem::Joining),
             _ => self.leader.is_none().then_some(Problem::NoLeader),
         };
         let silent = self.changes.silent.iter().map(|id| Problem::Silent(number(*id)));
-        let foreign = self.foreigners().map(|(id, _)| Problem::Foreign(number(id)));
+        let foreign =
+            self.foreigners().filter(|_| self.charter.is_some()).map(|(id, _)| Problem::Foreign(number(id)));
         let failure =
             self.backlog.failure.clone().or(self.backlog.transfer_failure.clone()).map(Problem::Snapshot);
         let unreadable = self.unreadable.map(|(id, _)| Problem::UnknownCommand(number(id)));

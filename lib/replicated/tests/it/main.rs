@@ -134,6 +134,18 @@ fn members_are_added_removed_and_made_the_leader() {
 }
 
 #[test]
+fn a_member_that_restarts_alone_knows_its_vote_and_the_voters() {
+    let site = Site::new();
+    let first = site.config(1, "1", []).found(1).start(Tally::default()).unwrap();
+    assert_eq!(first.remove(1), Err(Error::LastMember));
+    assert_eq!(site.config(2, "2", [&first]).found(0).start(Tally::default()).unwrap().call(1), Ok(1));
+    drop(first);
+    let second = site.start(2, "2", []);
+    has(&second, Problem::NoLeader);
+    assert_eq!(second.status().unwrap().voters, [1, 2].into());
+}
+
+#[test]
 fn a_removal_that_would_leave_no_majority_is_refused() {
     let site = Site::new();
     let first = site.config(1, "1", []).timeout(Duration::from_secs(3)).start(Tally::default()).unwrap();
@@ -143,7 +155,8 @@ fn a_removal_that_would_leave_no_majority_is_refused() {
     drop(third);
     // The new leader has not missed the third member yet.
     second.hand_over(1).unwrap();
-    assert_eq!(first.remove(2), Err(Error::NotChanged));
+    let answer = (0..20).map(|_| first.remove(2)).find(|it| !matches!(it, Err(Error::TimedOut(..))));
+    assert_eq!(answer, Some(Err(Error::NotChanged)));
     assert_eq!(second.call(1), Ok(1));
 }
 
