@@ -53,7 +53,8 @@ pub fn elect(servers: &mut [Upstream], now: Timestamp, held: Option<Estimate>) -
     }
     let mut chimers: Vec<_> = agreeing(&voters).into_iter().map(|(index, _)| index).collect();
     // Until a server is settled, the rest of a majority may still be about to answer.
-    if voters.iter().any(|(index, _)| servers[*index].history.is_settled()) {
+    let is_decided = 2 * chimers.len() > servers.len();
+    if is_decided || voters.iter().any(|(index, _)| servers[*index].history.is_settled()) {
         // A tie outvotes both sides. Otherwise the side that answers for longer would win.
         voters.iter().for_each(|(index, _)| servers[*index].is_outvoted = !chimers.contains(index));
     }

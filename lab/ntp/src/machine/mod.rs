@@ -11,7 +11,7 @@
 //! - An answer is never larger than its request, and each address gets a limited number of them.
 //! - The time that a packet has waited in this host's socket is not part of the round trip.
 //! - A server loses its vote when it has been silent for some time.
-//! - One server of three or more cannot move the time by more than 1,000 s.
+//! - One server of three or more cannot step the time by more than 1,000 s in all.
 //! - The node synchronizes anew when all its samples may be wrong: after a leap second, and after
 //!   the host was suspended.
 
@@ -197,6 +197,8 @@ pub struct Node {
     is_following: bool,
     /// Whether the node has reported a step that it refuses.
     has_refused: bool,
+    /// The sum of the steps since two servers last agreed, in seconds.
+    lone_steps: f64,
     verdict: Option<Verdict>,
 }
 
@@ -471,7 +473,9 @@ impl Node {
         let (followed, old) = (&outcome.followed, self.synchronized);
         let (clock, step) = Clock::steer(old.map(|old| old.clock), outcome.line, outcome.bound);
         let is_alone = outcome.is_alone && self.servers.len() >= 3;
-        let refused = step.filter(|step| is_alone && step.abs() > LONE_STEP_MAX);
+        let earlier = if old.is_some() { self.lone_steps } else { 0.0 };
+        let lone_steps = if is_alone { earlier + step.unwrap_or(0.0) } else { 0.0 };
+        let refused = step.filter(|_| lone_steps.abs() > LONE_STEP_MAX);
         let had_refused = std::mem::replace(&mut self.has_refused, refused.is_some());
         if let Some(step) = refused {
             if !had_refused {
@@ -479,6 +483,7 @@ impl Node {
             }
             return false;
         }
+        self.lone_steps = lone_steps;
         let stratum = |index: usize| self.servers[index].last.map_or(STRATUM_MAX, |last| last.stratum + 1);
         let kept = old
             .map(|old| old.source)

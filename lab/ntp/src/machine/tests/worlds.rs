@@ -167,6 +167,29 @@ fn one_server_of_three_cannot_set_the_clock_by_an_hour() {
 }
 
 #[test]
+fn one_server_of_three_cannot_set_the_clock_by_an_hour_in_parts() {
+    let mut world = World::new(4, 0, &[0; 3]);
+    world.silence([0, 1]);
+    for part in 1..=4 {
+        world.shift(2, part * HOUR_MILLISECONDS / 4);
+        let off = world.after(1_200);
+        assert!(off.is_none_or(|off| off.magnitude() < 1_000 * SECOND), "{off:?}");
+        assert!(off.is_some() || part > 1);
+    }
+}
+
+#[test]
+fn a_majority_that_soon_loses_its_time_has_still_outvoted_a_falseticker() {
+    let mut world = World::new(13, 80, &[0, 0, 300_000]);
+    world.after(3);
+    // These two now ask servers that do not exist, and so are not synchronized.
+    for index in [0, 1] {
+        world.cluster.start(server_id(index), Node::new(Config::default(), vec![Upstream::unresolved(None)]));
+    }
+    assert_eq!((world.after(15), world.after(900)), (None, None));
+}
+
+#[test]
 fn a_step_of_all_servers_is_followed_within_one_interval() {
     for (servers, step) in [(3, 1_000), (3, -60), (3, 5), (1, 1_000), (2, -HOUR_MILLISECONDS)] {
         let mut world = World::new(5, 80, &[0; 3][..servers]);
