@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Read as _, Seek as _, Write as _};
 use std::net::SocketAddr;
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
 use std::path::PathBuf;
 use std::time::SystemTime;
 
@@ -180,6 +180,12 @@ impl Directory {
     /// Removes the listed files, and empties the list. The lock itself stays, because another realm
     /// may have opened it already.
     fn clear(&self) -> io::Result<()> {
+        // If the directory was removed, another realm may have its path by now.
+        let own = self.lock.metadata()?;
+        if !fs::metadata(self.path.join(LOCK)).is_ok_and(|it| (it.dev(), it.ino()) == (own.dev(), own.ino()))
+        {
+            return Ok(());
+        }
         let list = self.list()?;
         for entry in fs::read_dir(&self.path)? {
             let entry = entry?;

@@ -83,6 +83,12 @@ fn an_earlier_test_realm_gives_no_right_to_the_files_of_the_user() {
     refuses("ann", "ann.keytab");
     refuses("eve", "eve.keytab");
     refuses("joe", "krb5.conf");
+    machine.ok("rm -r realm");
+    let left_over = start("ann");
+    machine.ok("rm -r realm");
+    let _running = start("ann");
+    left_over.stop();
+    machine.ok("ls realm/ann.keytab realm/krb5.conf");
 }
 
 #[test]
