@@ -10,7 +10,7 @@ use synod_cli_support::{Exit, Failure, note};
 use synod_machine::NodeId;
 
 use crate::client::{At, Client, Miss};
-use crate::protocol::{Stage, parse_node};
+use crate::protocol::{Stage, Status, parse_node};
 use crate::secret::{SecretArgument, Signer};
 
 const STATUS_EXAMPLES: &str = "\
@@ -96,23 +96,32 @@ pub async fn status(arguments: StatusArguments) -> Result<Exit, Failure> {
 
 pub async fn leave(arguments: LeaveArguments) -> Result<Exit, Failure> {
     let (mut client, node, began) = (Client::to(arguments.at.target()?), arguments.node, Instant::now());
-    let was_member = client.status().await?.member(node.0).is_some();
+    let is_up = |status: &Status| status.member(node.0).map(|member| member.is_up);
+    let before = is_up(&client.status().await?);
     dismiss(&mut client, node, "leave", arguments.secret.read()?.as_deref()).await?;
-    if !was_member {
-        let advice = "Its data can be deleted once its own status shows no keys to hand over";
+    let advice = "Its data can be deleted once its own status shows no keys to hand over";
+    let Some(mut was_up) = before else {
         writeln!(std::io::stdout(), "{node} has left or was removed before. {advice}.")?;
         return Ok(Exit::Fine);
-    }
+    };
     note!("{node} is handing over its keys.");
     warn_of_shortage(&mut client).await;
     loop {
         let status = client.status().await?;
-        if status.member(node.0).is_none() {
-            writeln!(
-                std::io::stdout(),
-                "{node} has left. Its process can be stopped, and its data deleted."
-            )?;
-            return Ok(Exit::Fine);
+        match is_up(&status) {
+            Some(is_up) => was_up = is_up,
+            None if was_up => {
+                writeln!(
+                    std::io::stdout(),
+                    "{node} has left. Its process can be stopped, and its data deleted."
+                )?;
+                return Ok(Exit::Fine);
+            }
+            // The roster does not say who has ended a membership.
+            None => {
+                note!("{node} was down, and may have been removed before the end of its handover. {advice}.");
+                return Ok(Exit::Partial);
+            }
         }
         if began.elapsed() >= arguments.wait {
             let down = status.members.iter().filter(|member| !member.is_up);

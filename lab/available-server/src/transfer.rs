@@ -160,7 +160,13 @@ pub async fn import(arguments: ImportArguments) -> Result<Exit, Failure> {
     };
     let target = arguments.at.target()?;
     Client::to(target.clone()).status().await?;
-    let (mut pool, mut count, mut changed, mut number) = (Pool::new(target), 0, 0, 0);
+    let (mut pool, mut count, mut number) = (Pool::new(target), 0, 0);
+    let (mut changed, mut incomplete) = (0, 0);
+    let mut tally = |restored| match restored {
+        Restored::Unchanged => {}
+        Restored::Changed => changed += 1,
+        Restored::Incomplete => incomplete += 1,
+    };
     let (mut has_ended, mut counters) = (false, BTreeSet::new());
     let problem = loop {
         let mut text = Vec::new();
@@ -182,21 +188,32 @@ pub async fn import(arguments: ImportArguments) -> Result<Exit, Failure> {
             Ok(Line::End { keys }) if keys == count => has_ended = true,
             Ok(Line::End { keys }) => break Some(format!("expected {keys} keys before it, found {count}")),
             // Both lines would find the counter missing, and both would add to it.
-            Ok(Line::Counter { key, .. }) if !counters.insert(key.clone()) => {
+            Ok(Line::Counter { key, .. }) if !counters.insert(canonical(&key)) => {
                 break Some(format!("expected one line for the counter {key}, found a second"));
             }
             Ok(line) => {
                 count += 1;
                 let task = |mut client| async move { (restore(&mut client, line).await, client) };
-                changed += u64::from(pool.start(task).await? == Some(true));
+                pool.start(task).await?.into_iter().for_each(&mut tally);
             }
         }
     };
-    while let Some(has_changed) = pool.next().await? {
-        changed += u64::from(has_changed);
+    while let Some(restored) = pool.next().await? {
+        tally(restored);
     }
-    note!("Keys imported: {changed}. Keys left as they were: {}.", count - changed);
-    problem.map_or(Ok(Exit::Fine), |problem| Err(Failure::refused(format!("line {number}: {problem}"))))
+    note!("Keys imported: {changed}. Keys left as they were: {}.", count - changed - incomplete);
+    match problem {
+        Some(problem) => Err(Failure::refused(format!("line {number}: {problem}"))),
+        None if incomplete > 0 => Err(Failure::refused(format!(
+            "keys that do not fit: {incomplete}; merge or shorten their lines, and import the file again"
+        ))),
+        None => Ok(Exit::Fine),
+    }
+}
+
+/// One key can be escaped in many ways.
+fn canonical(key: &str) -> String {
+    escape(&percent_decode_str(key).collect::<Vec<u8>>())
 }
 
 async fn read(client: &mut Client, kind: Kind, key: String) -> Result<Option<Line>, Failure> {
@@ -212,15 +229,22 @@ async fn read(client: &mut Client, kind: Kind, key: String) -> Result<Option<Lin
     }))
 }
 
-/// Writes the part of a line that the store lacks. Returns whether anything was missing.
-async fn restore(client: &mut Client, line: Line) -> Result<bool, Failure> {
+enum Restored {
+    Unchanged,
+    Changed,
+    /// Merging can take a key beyond the limits that hold for writes.
+    Incomplete,
+}
+
+/// Writes the part of a line that the store lacks.
+async fn restore(client: &mut Client, line: Line) -> Result<Restored, Failure> {
     let (kind, key) = match &line {
         Line::Value { key, .. } => (Kind::Value, key),
         Line::Counter { key, .. } => (Kind::Counter, key),
         Line::Set { key, .. } => (Kind::Set, key),
-        Line::End { .. } => return Ok(false),
+        Line::End { .. } => return Ok(Restored::Unchanged),
     };
-    let key = escape(&percent_decode_str(key).collect::<Vec<u8>>());
+    let key = canonical(key);
     let (path, mut bodies) = (kind.path(&key), Vec::new());
     match (line, read(client, kind, key).await?) {
         (Line::Value { values, .. }, found) => {
@@ -245,12 +269,16 @@ async fn restore(client: &mut Client, line: Line) -> Result<bool, Failure> {
         }
         _ => {}
     }
-    let (method, has_changed) =
-        (if kind == Kind::Value { Method::PUT } else { Method::POST }, !bodies.is_empty());
+    let method = if kind == Kind::Value { Method::PUT } else { Method::POST };
+    let restored = if bodies.is_empty() { Restored::Unchanged } else { Restored::Changed };
     for body in bodies {
-        insist(client, method.clone(), &path, body.into()).await?;
+        let response = insist(client, method.clone(), &path, body.into()).await?;
+        if response.status() == StatusCode::CONFLICT {
+            note!("Warning: {path} is incomplete: {}", Miss::of(&response));
+            return Ok(Restored::Incomplete);
+        }
     }
-    Ok(has_changed)
+    Ok(restored)
 }
 
 /// Repeats a request for as long as that is safe and may help.
@@ -265,9 +293,11 @@ async fn insist(
         let sent = client.send(method.clone(), path, None, body.clone()).await;
         let response = sent.map_err(|miss| client.unreachable(&miss))?;
         let status = response.status();
-        let is_read =
-            method.is_safe() && [StatusCode::MULTIPLE_CHOICES, StatusCode::NOT_FOUND].contains(&status);
-        if status.is_success() || is_read {
+        let is_answer = match method.is_safe() {
+            true => [StatusCode::MULTIPLE_CHOICES, StatusCode::NOT_FOUND].contains(&status),
+            false => status == StatusCode::CONFLICT,
+        };
+        if status.is_success() || is_answer {
             return Ok(response);
         }
         let may_repeat =

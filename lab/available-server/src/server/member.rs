@@ -81,7 +81,7 @@ impl Member {
     /// Waits until the node is a member. Returns false for one that has left its group. That one
     /// keeps running, since it may have records to hand over, or not have told the others.
     pub async fn join(&self) -> Result<bool, Failure> {
-        let (id, began) = (self.id, Instant::now());
+        let (id, began, mut is_new) = (self.id, Instant::now(), !self.has_returned);
         let mut seeds = self.seeds.iter().filter(|seed| seed.id() != id).cycle();
         loop {
             let seed = match (self.status().await?.stage, seeds.next()) {
@@ -99,6 +99,7 @@ impl Member {
                 }
                 (Stage::Joining, Some(seed)) => seed,
             };
+            is_new = true;
             let reply = self.service.call(Command::Join(seed.id())).await.map_err(failure)?;
             if let Reply::Refused(refusal @ Refusal::GroupFull) = reply {
                 return Err(Failure::refused(refusal.to_string()));
@@ -113,9 +114,10 @@ impl Member {
             }
             tokio::time::sleep(POLL).await;
         }
-        // The seeds learn of a new member only when that is on its disk, and ignore it until then.
+        // A new member tells the seeds only after it has saved its membership, and they ignore its
+        // requests until then.
         let is_unaware = |seed: &Seed| seed.status.member(id.0).is_none();
-        while !self.has_returned
+        while is_new
             && began.elapsed() < JOIN_WAIT_MAX
             && seeds::ask(&self.join).await.0.iter().any(is_unaware)
         {

@@ -166,7 +166,8 @@ fn nodes_join_return_and_leave() {
     machine.fails(&format!("synod available leave n1 {AT}"), 1, "proof of the secret");
     machine.fails(&format!("synod available leave n9 {AT} --secret-file key"), 1, "n9 is not a member");
     machine.fails(&format!("synod available remove n1 {AT} --secret-file key"), 1, "use `leave`");
-    machine.ok("synod available leave n1 --at 127.0.0.1:$METRICS --secret-file key");
+    // If n1 stalls at the end of its handover, the command cannot tell that from a removal.
+    wait_until(|| machine.run("synod available leave n1 --at 127.0.0.1:$METRICS --secret-file key").0 == 0);
     first.wait_for_words("n1 is no longer a member");
     assert_eq!(get(&machine, 1, "/health").body, "this node is removed\n");
     first.stop();
@@ -344,7 +345,8 @@ fn keys_are_listed_exported_and_imported() {
         assert!(code == 0 && notes.contains(changed), "{notes}");
     }
     machine.fails(&format!("cat all all | synod available import {AT}"), 1, "one export at a time");
-    machine.fails(&format!("sed /counter/p all | synod available import {AT}"), 1, "found a second");
+    let twice = r#"sed '/counter/{p;s/"b"/"%62"/;}' all"#;
+    machine.fails(&format!("{twice} | synod available import {AT}"), 1, "found a second");
     machine.fails(&format!("synod available import data {AT}"), 1, "line 1: cannot read it");
     assert_eq!(get(&machine, 1, "/kv/a/%FF%20").body, "/kv/a/%FF%20");
     assert_eq!([get(&machine, 1, "/kv/b").status, get(&machine, 1, "/counters/c").status], [300, 404]);
@@ -365,6 +367,34 @@ fn keys_are_listed_exported_and_imported() {
     (0..600).for_each(|number| wait_until(|| put(&machine, 1, &format!("/kv/{long}{number}"), "") == 204));
     assert!(get(&machine, 1, "/keys").body.len() < 1 << 20);
     assert_eq!(machine.ok(&format!("synod available keys {AT}")).lines().count(), 605);
+}
+
+#[test]
+fn an_import_goes_on_after_a_key_that_does_not_fit() {
+    let machine = Machine::new();
+    let _group = dev(&machine, 1);
+    let siblings: Vec<_> = (1_000..1_034).map(|value| value.to_string()).collect();
+    let mut lines = vec![serde_json::json!({ "kind": "value", "key": "merged", "values": siblings })];
+    let counter = |key: u32| serde_json::json!({ "kind": "counter", "key": key.to_string(), "value": 1 });
+    lines.extend((0..200).map(counter).chain([serde_json::json!({ "kind": "end", "keys": 201 })]));
+    let text: String = lines.iter().map(|line| format!("{line}\n")).collect();
+    std::fs::write(machine.path("all"), text).expect("written");
+    let (code, _, notes) = machine.run(&format!("synod available import all {AT}"));
+    let is_told = notes.contains("/kv/merged is incomplete") && notes.contains("Keys imported: 200.");
+    assert!(code == 1 && is_told, "{notes}");
+}
+
+#[test]
+fn a_leave_that_a_removal_ends_does_not_give_up_the_data() {
+    let machine = Machine::new();
+    let _first = serve(&machine, 1, "--id n1");
+    let _second = serve(&machine, 2, &format!("--id n2 {JOIN}"));
+    drop(serve(&machine, 3, &format!("--id n3 {JOIN}")));
+    wait_until(|| machine.run(&format!("synod available status {AT}")).0 == 1);
+    let mut leave = machine.start(&format!("exec synod available leave n3 {AT}"));
+    leave.wait_for_words("is handing over");
+    machine.ok(&format!("synod available remove n3 {AT} --force"));
+    assert!(leave.wait() != Some(0) && leave.log().contains("may have been removed"), "{}", leave.log());
 }
 
 // Guarantee (available store): With a certificate and a token, a node answers only over TLS, and
