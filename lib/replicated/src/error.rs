@@ -71,7 +71,7 @@ pub enum Problem {
     /// After the same commands, these members have a different state.
     #[error(
         "the state differs from that of the members {0:?}: `apply` depends on more than the state and the \
-         command, or the nodes have different programs"
+         command, the nodes have different programs, or their backups are of different moments"
     )]
     Diverged(BTreeSet<u32>),
     /// The last snapshot could not be written, sent or received. The log may grow meanwhile.

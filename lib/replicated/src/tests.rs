@@ -410,14 +410,15 @@ struct Trio {
 }
 
 impl Trio {
+    const SETTINGS: Settings =
+        Settings { founders: 3, election_timeout: Duration::from_secs(1), snapshot_after_bytes: 2_000 };
+
     fn new() -> Trio {
         let ids = [1, 2, 3].map(|number| NodeId(number * IDS_PER_NUMBER));
         let lists = BTreeMap::from(ids.map(|id| (id, Arc::new(RwLock::new(Some(List::default()))))));
         let replicas = ids.map(|id| (id, Replica::new(Arc::clone(&lists[&id]), Memory(None))));
         let mut cluster = Cluster::with(Workers(replicas.into())).seeded(1);
-        let election_timeout = Duration::from_secs(1);
-        let settings = Settings { founders: 3, election_timeout, snapshot_after_bytes: 2_000 };
-        ids.into_iter().for_each(|id| cluster.start(id, Member::new(id, settings)));
+        ids.into_iter().for_each(|id| cluster.start(id, Member::new(id, Trio::SETTINGS)));
         for (id, peer) in [(0, 1), (0, 2), (1, 2)] {
             cluster.step(ids[id], Input::Link { peer: ids[peer], up: true });
         }
@@ -483,4 +484,20 @@ fn a_leader_that_cannot_read_its_snapshot_says_so_until_it_can() {
     assert!(reports(&trio));
     trio.run(10_000);
     assert!(!reports(&trio) && trio.has(trio.follower, 499));
+}
+
+#[test]
+fn a_member_stops_when_the_leader_contradicts_its_log() {
+    let mut trio = Trio::new();
+    let (follower, settings) = (trio.follower, Trio::SETTINGS);
+    let length = trio.cluster.node(follower).log.len();
+    trio.append(0..5);
+    trio.cluster.crash(follower, 0);
+    trio.cluster.node(follower).log.truncate(length);
+    let state = Arc::new(RwLock::new(Some(List::default())));
+    trio.cluster.environment.0.insert(follower, Replica::new(state, Memory(None)));
+    trio.cluster.start(follower, Member::new(follower, settings));
+    trio.run(2_000);
+    let ending = trio.cluster.machine(follower).unwrap().ending.clone();
+    assert!(ending.is_some_and(|reason| reason.contains("has lost acknowledged commands")));
 }

@@ -315,6 +315,10 @@ impl<S: StateMachine> Machine for Member<S> {
             while let Some(input) = self.inputs.pop_front() {
                 self.step_raft(cx, input, fx);
             }
+            if let Some(found) = self.raft.as_ref().and_then(Raft::contradiction) {
+                let advice = "keep a copy of this directory, and let the node join again on an empty one";
+                return self.end(&format!("{found}; a member has lost acknowledged commands; {advice}"), fx);
+            }
             self.follow_members(fx);
             self.give_jobs(fx);
             self.submit(fx);
