@@ -177,7 +177,7 @@ impl Guard {
     ///
     /// # Errors
     /// When the ledger has another list of members or a longer log, or an earlier life was refused
-    /// for good. An old disk may still take over.
+    /// for good. An old disk that was refused may still take over.
     pub fn new(
         me: NodeId,
         options: &Options,
@@ -204,7 +204,7 @@ impl Guard {
         {
             return Err(Refusal::OtherMembers { saved: saved.clone(), given: given.clone() });
         }
-        if start.records < ledger.records && !options.takes_over {
+        if start.records < ledger.records {
             return Err(Refusal::ShortLog { noted: ledger.records, found: start.records });
         }
         ledger.records = start.records;
@@ -294,12 +294,12 @@ impl Guard {
         Meeting::Accepted
     }
 
-    /// A node that the peer has accepted in this life was displaced by another, and must yield.
+    /// A node that the peer has accepted in this life was displaced by another, and must yield,
+    /// unless that one has the same generation and a lower disk number.
     fn may_take_over(&self, peer: NodeId, fit: Fit, seen: Option<Sighting>, is_known: bool) -> bool {
         let wins_tie = fit == Fit::Other && seen.is_some_and(|seen| seen.disk < self.ledger.own.disk);
-        let has_claim =
-            fit == Fit::Old || wins_tie || self.ledger.is_new || (self.options.reclaims && is_known);
-        self.options.takes_over && !self.has_met(peer) && has_claim
+        let has_claim = fit == Fit::Old || self.ledger.is_new || (self.options.reclaims && is_known);
+        self.options.takes_over && (wins_tie || !self.has_met(peer) && has_claim)
     }
 
     /// The refusal is saved, since the peer that knows may be down at the next start.

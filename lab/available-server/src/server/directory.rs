@@ -86,7 +86,7 @@ impl Directory {
         let parts = [("records", self.records().join("CURRENT")), ("node", self.log().join("owner"))];
         let missing = parts.iter().find(|(_, file)| !file.exists());
         if let Some((folder, _)) = missing.filter(|_| self.path.join(STARTED).exists()) {
-            let advice = "restore it, or empty the directory and start with --join";
+            let advice = "restore the whole directory, or empty it and start with --join";
             return Err(self.unusable(format!("the folder `{folder}` is missing or incomplete; {advice}")));
         }
         identity.ok_or_else(damaged).map(Some)

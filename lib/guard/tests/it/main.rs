@@ -194,6 +194,29 @@ fn of_two_replacements_in_the_same_second_one_stops() {
     assert!(one.admits(&higher) && two.admits(&higher));
 }
 
+// Guarantee (runtime): Of several replacements that start at once, exactly one remains.
+#[test]
+fn one_of_several_replacements_remains_in_any_order_of_greetings() {
+    for seed in 0..2_000_u64 {
+        let [one, two, _lost] = group(&taking_over());
+        let (mut peers, count) = ([one, two], 2 + seed as usize % 3);
+        let mut running: Vec<_> = (0..count).map(|_| Node::new(N3, &taking_over(), 0, 200)).collect();
+        let mut state = seed;
+        for _ in 0..400 {
+            state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+            let (index, peer) =
+                ((state >> 33) as usize % running.len(), &mut peers[(state >> 62) as usize % 2]);
+            let node = &mut running[index];
+            if state >> 63 == 0 {
+                peer.take(N3, &node.guard.greeting(peer.id)).unwrap();
+            } else if node.take(peer.id, &peer.guard.greeting(N3)).is_err() {
+                running.remove(index);
+            }
+        }
+        assert!(running.len() == 1 && peers.iter().all(|peer| peer.admits(&running[0])), "seed {seed}");
+    }
+}
+
 #[test]
 fn only_a_disk_of_the_same_group_reclaims_its_id() {
     let mut reclaiming = taking_over();
