@@ -20,7 +20,7 @@ Examples:
 ";
 const LEAVE_EXAMPLES: &str = "\
 Examples:
-  synod available leave n3               ends when n3 can be stopped
+  synod available leave n3               succeeds when n3 has left
   synod available leave n3 --at host2:8098 --secret-file group.key
 ";
 const REMOVE_EXAMPLES: &str = "\
@@ -111,10 +111,7 @@ pub async fn leave(arguments: LeaveArguments) -> Result<Exit, Failure> {
         match is_up(&status) {
             Some(is_up) => was_up = is_up,
             None if was_up => {
-                writeln!(
-                    std::io::stdout(),
-                    "{node} has left. Its process can be stopped, and its data deleted."
-                )?;
+                writeln!(std::io::stdout(), "{node} has left. {advice}.")?;
                 return Ok(Exit::Fine);
             }
             // The roster does not say who has ended a membership.

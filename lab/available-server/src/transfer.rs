@@ -205,7 +205,7 @@ pub async fn import(arguments: ImportArguments) -> Result<Exit, Failure> {
     match problem {
         Some(problem) => Err(Failure::refused(format!("line {number}: {problem}"))),
         None if incomplete > 0 => Err(Failure::refused(format!(
-            "keys that do not fit: {incomplete}; merge or shorten their lines, and import the file again"
+            "keys that do not fit: {incomplete}; save and delete them, shorten their lines, and import again"
         ))),
         None => Ok(Exit::Fine),
     }

@@ -145,7 +145,7 @@ fn tell(event: Event, servers: &[Server], network: &Network) {
         }
         Event::Clock(ClockEvent::Panicked(offset)) => {
             warn!(
-                "only one server has a vote, and it is {} away; so large a step needs a second one",
+                "only one server has a vote, and it is {} away; steps of more than 1,000 s in all need a second one",
                 time(offset.seconds())
             );
         }

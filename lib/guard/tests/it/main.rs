@@ -254,8 +254,10 @@ fn a_copy_from_the_same_life_is_refused_even_if_its_log_has_grown_since() {
 #[test]
 fn a_log_that_has_shrunk_in_a_life_that_nobody_saw_is_refused() {
     let [_, two, mut three] = group(&listing(3));
-    let noted = Node { records: 0, ..two.restart() }.refusal_at_restart();
-    assert_eq!(noted, Some(Refusal::ShortLog { noted: 1, found: 0 }));
+    for options in [listing(3), taking_over()] {
+        let noted = Node { records: 0, options, ..two.restart() }.refusal_at_restart();
+        assert_eq!(noted, Some(Refusal::ShortLog { noted: 1, found: 0 }));
+    }
     let mut shrunk = Node { records: 1, ..Node { records: 0, ..two }.restart() }.restart();
     assert_eq!(shrunk.meet(&mut three), [Err(Refusal::OldCopy(N3)), Ok(Outdated)]);
 }

@@ -390,7 +390,7 @@ fn a_leave_that_a_removal_ends_does_not_give_up_the_data() {
     let _first = serve(&machine, 1, "--id n1");
     let _second = serve(&machine, 2, &format!("--id n2 {JOIN}"));
     drop(serve(&machine, 3, &format!("--id n3 {JOIN}")));
-    wait_until(|| machine.run(&format!("synod available status {AT}")).0 == 1);
+    wait_until(|| machine.run(&format!("synod available status {AT} | grep '^n3 .* down'")).0 == 0);
     let mut leave = machine.start(&format!("exec synod available leave n3 {AT}"));
     leave.wait_for_words("is handing over");
     machine.ok(&format!("synod available remove n3 {AT} --force"));
