@@ -173,8 +173,9 @@ async fn streams_that_require_a_leader_end_after_three_election_timeouts_without
     server.lose_leader().await;
     assert_refused(soon(answers.message()).await, errors::NO_LEADER);
     // The other stream stays open until the shutdown.
-    server.stop();
+    let stopping = server.stop();
     assert_refused(soon(patient.message()).await, errors::STOPPED);
+    soon(stopping).await.unwrap();
 }
 
 #[tokio::test]
@@ -186,8 +187,10 @@ async fn health_serves_until_the_server_stops() {
     assert_eq!(health.check(ask("x")).await.unwrap_err().code(), Code::NotFound);
     let mut states = ok(health.watch(ask(""))).await;
     assert_eq!(next(&mut states).await.status(), ServingStatus::Serving);
-    server.stop();
+    let stopping = server.stop();
     assert_eq!(next(&mut states).await.status(), ServingStatus::NotServing);
+    drop(states);
+    soon(stopping).await.unwrap();
 }
 
 #[tokio::test]

@@ -113,6 +113,7 @@ impl Server {
     }
 
     /// Begins the shutdown. The task ends with it.
+    #[must_use = "the member writes to its directory until the task ends"]
     pub fn stop(&mut self) -> JoinHandle<()> {
         tokio::spawn(self.running.take().expect("it runs").stop())
     }
