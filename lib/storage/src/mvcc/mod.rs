@@ -14,6 +14,7 @@ mod changes;
 mod check;
 mod clear;
 mod compaction;
+mod concessions;
 mod copy;
 mod copy_import;
 mod damage;
