@@ -86,7 +86,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: synod
-          image: synod:0.1.4
+          image: synod:0.1.5
           command: [synod, serve]
           env:
             - name: NAMESPACE

@@ -15,6 +15,7 @@ pub const COMMITS: &[&str] = &[
     "4f7e8570e4e24af29d83372bc12e378d16557686",
     "059ca76817572d14089c0a9f48d7df2b9c86c905",
     "08adf669d35e2b4f7845cb16a12ec15f5ad8f0dd",
+    "9368bcb61ac0e6cce25f24659495082eb1d8d64d",
 ];
 
 /// Unpacks the source of a released version into the build folder, and returns its path.
