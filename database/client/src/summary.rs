@@ -24,7 +24,7 @@ pub struct Summary {
     /// `None` for etcd and for Synod before 0.1.3.
     pub(crate) release: Option<Release>,
     /// `None` while the keyspace is whole, and for earlier versions.
-    pub(crate) outlook: Option<Outlook>,
+    pub outlook: Option<Outlook>,
     pub(crate) warnings: Vec<String>,
     pub(crate) backup_age_seconds: Option<f64>,
     /// `None` for etcd and earlier versions.

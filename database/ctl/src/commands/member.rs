@@ -3,13 +3,15 @@
 use clap::Subcommand;
 use synod_api::etcdserverpb::{
     Member, MemberAddRequest, MemberAddResponse, MemberPromoteRequest, MemberRemoveRequest,
-    MemberUpdateRequest,
+    MemberRemoveResponse, MemberUpdateRequest,
 };
 use synod_cli_support::go_syntax::string_literal::quote;
 use synod_cli_support::{Exit, Failure, note};
-use synod_client::{self as client, Repeat, errors};
+use synod_client::survey::{Freshness, Survey};
+use synod_client::{self as client, Client, Options, Repeat, errors};
 use tonic::Status;
 
+use super::stopping::{Roll, Verdict};
 use super::{Context, block_on, shard};
 use crate::cli::example;
 use crate::format::Format;
@@ -24,6 +26,23 @@ const ADD_EXAMPLES: &str = "\
 Examples:
   synod member add n4 --peer-urls=http://10.0.0.4:2380
   synod member add n4 --peer-urls=http://10.0.0.4:2380 --learner
+";
+const REMOVE_EXAMPLES: &str = "\
+Examples:
+  synod member remove ac7c97ef0ec193b0 --dry-run
+  synod member remove ac7c97ef0ec193b0
+
+The command first asks whether the other members have a majority and a sound
+copy of all keys. If not, it changes nothing.
+";
+const OK_TO_STOP_EXAMPLES: &str = "\
+Examples:
+  synod member ok-to-stop n2 && systemctl stop synod
+  synod member ok-to-stop --zone b -w json
+
+The exit code is 0 if a majority of the voters and of each shard's replicas
+would be left, 1 if not, and 69 if no member responds. A member counts if it
+answers, has caught up, has no damage, and is not announced as away.
 ";
 
 /// What to do with which member.
@@ -57,11 +76,23 @@ enum Action {
         learner: bool,
     },
     /// Remove a member permanently. Its shards move to other members first
-    #[command(before_help = example("member remove ac7c97ef0ec193b0"))]
+    #[command(before_help = REMOVE_EXAMPLES)]
     Remove {
         /// The ID of the member, in hexadecimal
         #[arg(value_parser = parse_member, value_name = "MEMBER")]
         id: u64,
+        /// Only say what would be done, or why the removal would be refused
+        #[arg(long)]
+        dry_run: bool,
+    },
+    /// Say whether the cluster would go on serving all keys if these members stopped now
+    #[command(before_help = OK_TO_STOP_EXAMPLES)]
+    OkToStop {
+        #[command(flatten)]
+        members: shard::Members,
+        /// Print the answer as one JSON document (schema synod.stop/1)
+        #[arg(long)]
+        json: bool,
     },
     /// Change the peer URLs of a member
     #[command(before_help = example("member update ac7c97ef0ec193b0 --peer-urls=http://10.0.0.9:2380"))]
@@ -97,6 +128,11 @@ pub fn run(context: &Context, arguments: Arguments) -> Result<Exit, Failure> {
             return Err(Failure::unsupported_format("fields"));
         }
     }
+    let is_question =
+        matches!(arguments.action, Action::OkToStop { .. } | Action::Remove { dry_run: true, .. });
+    if is_question && printer.format == Format::Protobuf {
+        return Err(Failure::unsupported_format("protobuf"));
+    }
     let client = context.client()?;
     macro_rules! change {
         ($method:ident, $request:expr) => {{
@@ -120,10 +156,29 @@ pub fn run(context: &Context, arguments: Arguments) -> Result<Exit, Failure> {
                 printer.line(format_args!("\n{}", start_variables(&name, &request.peer_ur_ls, &added)))?;
             }
         }
-        Action::Remove { id } => {
-            block_on(shard::evacuate(&context.client_options()?, id))?;
-            let answer = change!(member_remove, MemberRemoveRequest { id });
+        Action::Remove { id, dry_run: true } => {
+            printer.print(&block_on(shard::preview(&context.client_options()?, id))?)?;
+        }
+        Action::Remove { id, dry_run: false } => {
+            let answer = block_on(remove(&context.client_options()?, id))?;
             printer.print(&MembersChanged::of(id, "removed from", answer.header, answer.members))?;
+        }
+        Action::OkToStop { members, json } => {
+            let options = context.client_options()?;
+            let roll = block_on(Roll::call(&options))?;
+            // Only a survey has the zones. It needs root if there are users.
+            let ids = if members.has_zone() {
+                members.find(&block_on(Survey::take(&options, Freshness::Any))?)?
+            } else {
+                members.find(&roll.survey)?
+            };
+            let verdict = Verdict::on_stop(&roll, &ids);
+            if json {
+                printer.format = Format::Json;
+            }
+            // The exit code must say no even if the reader of the output has gone.
+            let printed = printer.print(&verdict);
+            return if verdict.is_yes() { printed.map(|()| Exit::Fine) } else { Ok(Exit::Bad) };
         }
         Action::Update { id, peer_urls } => {
             let request = MemberUpdateRequest { id, peer_ur_ls: peer_urls };
@@ -136,6 +191,18 @@ pub fn run(context: &Context, arguments: Arguments) -> Result<Exit, Failure> {
         }
     }
     Ok(Exit::Fine)
+}
+
+async fn remove(options: &Options, id: u64) -> Result<MemberRemoveResponse, Failure> {
+    let marks = shard::evacuate(options, id).await?;
+    let request = MemberRemoveRequest { id };
+    let send = async |channel| client::cluster(channel).member_remove(request).await.map_err(as_refusal);
+    let removed = Client::new(options)?.call(Repeat::Forbidden, send).await;
+    // Another member may have failed since the checks. This one then stays, and is not leaving.
+    if removed.as_ref().is_err_and(|failure| failure.exit == Exit::Bad) {
+        shard::take_back(options, marks).await;
+    }
+    removed
 }
 
 /// Turns "unhealthy cluster" into a refusal. Its code, which is etcd's, would otherwise mean that

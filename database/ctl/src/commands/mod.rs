@@ -24,6 +24,7 @@ mod session;
 pub mod shard;
 pub mod snapshot;
 pub mod status;
+mod stopping;
 pub mod top;
 pub mod txn;
 pub mod user;

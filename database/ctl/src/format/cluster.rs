@@ -208,7 +208,6 @@ impl Answer for EndpointStatuses {
                     .value("Leader", status.leader)
                     .value("IsLearner", status.is_learner)
                     .value("RaftIndex", status.raft_index)
-                    .value("RaftTerm", status.raft_term)
                     .value("RaftAppliedIndex", status.raft_applied_index)
                     .value("Errors", format!("[{}]", status.errors.join(" ")))
                     .quoted("Endpoint", endpoint)

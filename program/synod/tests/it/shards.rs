@@ -82,6 +82,35 @@ fn keys_stay_while_an_operator_moves_their_shards() {
     wait_until(|| matches!(machine.run("synod put a/1 x"), (code, _, error) if (code, &*error) == refusal));
 }
 
+// Guarantee (shards): A removal that is refused changes nothing, and `member ok-to-stop` and
+// `member remove --dry-run` say so beforehand.
+#[test]
+fn a_refused_removal_changes_nothing() {
+    let machine = Machine::new();
+    let mut members = start_four(&machine);
+    wait_until(|| machine.run("synod member ok-to-stop n4").0 == 0);
+    let (code, answer, _) = machine.run("synod member ok-to-stop --zone c");
+    assert!(code == 1 && answer.contains("2 of 4 voters would be left"), "{answer}");
+    machine.ok("synod put a 1; synod shard rebalance --keep-boundaries --without n4 --yes");
+    let remove = |name| format!("synod member remove $(synod member list | grep ', {name},' | cut -d, -f1)");
+    wait_until(|| machine.run(&(remove("n4") + " --dry-run")).1 == "n4 can be removed.\n");
+    machine.ok(&remove("n4"));
+
+    drop(members.remove(2));
+    wait_until(|| machine.run("synod member ok-to-stop n3").0 == 0);
+    let (code, answer, _) = machine.run("synod member ok-to-stop n2 -w json");
+    assert!(
+        code == 1 && answer.contains(r#""ok":false"#) && answer.contains("n3 does not answer"),
+        "{answer}"
+    );
+    for flag in [" --dry-run", ""] {
+        let (code, _, error) = machine.run(&(remove("n2") + flag));
+        assert!(code == 1 && error.ends_with("Error: etcdserver: unhealthy cluster\n"), "{error}");
+    }
+    assert_eq!(replicas(&machine), ["n1,n2,n3"]);
+    assert!(!machine.ok("synod shard list").contains("leaving"));
+}
+
 // Guarantee (shards): With one shard lost, the others can be saved, and its range can be given up.
 #[test]
 fn a_lost_shard_costs_only_its_own_keys() {

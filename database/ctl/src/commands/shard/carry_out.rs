@@ -64,6 +64,14 @@ pub async fn intend(client: &Client, request: &IntendRequest) -> Result<bool, Fa
     Ok(*request == IntendRequest::default() || client.call(Repeat::Forbidden, send).await?.is_some())
 }
 
+/// Undoes a change of the intents, after a later step of its command was refused.
+pub(crate) async fn take_back(options: &Options, made: IntendRequest) {
+    let request = IntendRequest { plan: None, removed: made.added, added: made.removed };
+    if async { intend(&Client::new(options)?, &request).await }.await.is_err() {
+        note!("The command could not take its marks back: see `synod shard list`.");
+    }
+}
+
 /// Repeats a command whose plan is refused because the planner's came first.
 pub async fn insist<T>(command: impl AsyncFn() -> Result<T, Failure>) -> Result<T, Failure> {
     let is_overtaken = |message: &str| message.contains(&ShardError::MapChanged.to_string());

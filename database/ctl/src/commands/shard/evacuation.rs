@@ -1,66 +1,200 @@
-//! The part of `synod member remove` that takes the member's shards away first.
+//! The part of `synod member remove` that comes before the removal: it asks all that can refuse
+//! the removal, and only then takes the member's shards away.
 
-use synod_api::shards::ReplicasRequest;
+use std::collections::BTreeSet;
+
+use synod_api::shards::{IntendRequest, IntentsRequest};
 use synod_cli_support::{Exit, Failure, note};
-use synod_client::survey::{self, Freshness, Survey};
-use synod_client::{Client, Options, call, words};
+use synod_client::json::Object;
+use synod_client::survey::{Freshness, Survey, unless_missing};
+use synod_client::{self as client, Client, Options, Repeat, errors, words};
+use synod_database::shard_map::ShardError;
 use synod_database::shard_map::layout::Aim;
 
-use super::carry_out::{PATIENCE, insist, submit, watch};
+use super::carry_out::{PATIENCE, insist, submit, take_back, watch};
 use super::proposal::Proposal;
+use crate::commands::stopping::{Roll, Verdict};
+use crate::format::{Answer, Format, Printer};
 
-/// Moves the shards of a member to the others, before it is removed. So no shard lacks a copy for
-/// a moment. The copies of a member that is down are only planned, as far as there is room.
-pub(crate) async fn evacuate(options: &Options, member: u64) -> Result<(), Failure> {
-    match call!(Client::new(options)?, Allowed, shards.replicas(ReplicasRequest {})).await {
-        Ok(map) if map.divided => insist(async || hand_over(options, member).await).await,
-        Err(failure) if failure.exit == Exit::Unreachable => Err(failure),
-        // The keyspace is whole, or the server has no shards.
-        _ => Ok(()),
+/// The refusals of etcd that a removal can meet, beside [`errors::UNHEALTHY`].
+const NOT_FOUND: &str = "etcdserver: member not found";
+const TOO_FEW_STARTED: &str = "etcdserver: re-configuration failed due to not enough started members";
+
+/// A removal that nothing refuses.
+#[derive(Debug)]
+pub struct Removal<'s> {
+    /// What happens to the member's shards, as sentences; empty if it has none.
+    account: String,
+    /// The plan that comes before the removal.
+    pub proposal: Option<Proposal<'s>>,
+}
+
+/// What `synod member remove --dry-run` prints.
+#[derive(Debug)]
+pub(crate) struct Preview {
+    member: u64,
+    text: String,
+}
+
+/// Says what a removal would do, or fails as the removal would.
+pub(crate) async fn preview(options: &Options, member: u64) -> Result<Preview, Failure> {
+    // This needs the same user as a removal, and a leader.
+    let request = IntentsRequest { serializable: false };
+    let send = async |channel| unless_missing(client::shards(channel).intents(request).await);
+    Client::new(options)?.call(Repeat::Allowed, send).await?;
+    insist(async || {
+        let roll = Roll::call(options).await?;
+        let survey = survey_if_divided(options, &roll).await?;
+        let removal = Removal::plan(&roll, survey.as_ref().unwrap_or(&roll.survey), member)?;
+        let text = format!("{} can be removed. {}", roll.survey.name(member), removal.account);
+        Ok(Preview { member, text: text.trim_end().to_owned() })
+    })
+    .await
+}
+
+/// Moves the shards of a member to the others, if its removal would be accepted. So no shard lacks
+/// a copy for a moment. The copies of a member that is down are only planned, as far as there is
+/// room. Returns the change of the intents, for [`take_back`].
+pub(crate) async fn evacuate(options: &Options, member: u64) -> Result<IntendRequest, Failure> {
+    insist(async || hand_over(options, member).await).await
+}
+
+async fn hand_over(options: &Options, member: u64) -> Result<IntendRequest, Failure> {
+    let roll = match call_roll(options, member).await {
+        Ok(roll) => roll,
+        Err(failure) if failure.exit == Exit::Unreachable => return Err(failure),
+        // With users, etcd gives its status to nobody else.
+        Err(_) => return Ok(IntendRequest::default()),
+    };
+    // In these cases nothing comes before the removal, and the server gives its own answer.
+    let is_etcd = roll.survey.map.copies == 0;
+    let is_leaderless = roll.leader.is_none() && !roll.survey.map.divided;
+    if is_etcd || is_leaderless || roll.survey.peer(member).is_none() {
+        return Ok(IntendRequest::default());
+    }
+    let survey = survey_if_divided(options, &roll).await?;
+    let survey = survey.as_ref().unwrap_or(&roll.survey);
+    let Removal { account, proposal } = Removal::plan(&roll, survey, member)?;
+    if !account.is_empty() {
+        note!("{account}");
+    }
+    let Some(proposal) = proposal else { return Ok(IntendRequest::default()) };
+    if survey.answer(member).is_none() {
+        // If this fails, the removal makes a plan of its own.
+        return Ok(submit(options, &proposal).await.map(|_| proposal.intents()).unwrap_or_default());
+    }
+    let context = format!("{} was not removed", survey.name(member));
+    let planned = submit(options, &proposal).await.map_err(|failure| failure.within(&context))?;
+    let moved = async {
+        watch(options, (planned, &proposal), PATIENCE).await?;
+        check_outcome(&call_roll(options, member).await?, member, &proposal)
+    };
+    if let Err(failure) = moved.await {
+        // A command that has only stopped waiting leaves its plan to the cluster.
+        if failure.exit == Exit::Bad {
+            take_back(options, proposal.intents()).await;
+        }
+        return Err(failure.within(&context));
+    }
+    Ok(proposal.intents())
+}
+
+async fn call_roll(options: &Options, member: u64) -> Result<Roll, Failure> {
+    let mut roll = Roll::call(options).await?;
+    roll.trust_the_cluster(member);
+    Ok(roll)
+}
+
+async fn survey_if_divided(options: &Options, roll: &Roll) -> Result<Option<Survey>, Failure> {
+    if !roll.survey.map.divided {
+        return Ok(None);
+    }
+    let survey = Survey::take(options, Freshness::Current).await?;
+    Ok(Some(survey))
+}
+
+impl<'s> Removal<'s> {
+    /// Asks all that can refuse the removal, and changes nothing.
+    pub fn plan(roll: &Roll, survey: &'s Survey, member: u64) -> Result<Self, Failure> {
+        if survey.peer(member).is_none() {
+            return Err(Failure::refused(NOT_FOUND));
+        }
+        check_votes(roll, member)?;
+        let name = survey.name(member);
+        let shards = words::counted(ranks_of(survey, member).len(), "shard");
+        if !survey.map.divided || ranks_of(survey, member).is_empty() {
+            check_copies(roll, member, None)?;
+            return Ok(Removal { account: String::new(), proposal: None });
+        }
+        let is_running = survey.answer(member).is_some();
+        let mut proposal = Proposal::new(survey);
+        proposal.last_aim = if is_running { Aim::Balance } else { Aim::RoomAtPeak };
+        let planned = proposal.empty(member, roll.leader).and_then(|()| proposal.check());
+        if is_running {
+            planned.map_err(|failure| failure.within(&format!("{name} was not removed")))?;
+            // The planner may have changed the shards between the two inquiries.
+            if survey.map.planned != roll.survey.map.planned {
+                return Err(Failure::refused(ShardError::MapChanged.to_string()));
+            }
+            let targets = Vec::from_iter(proposal.shards.iter().map(|shard| shard.target.clone()));
+            check_copies(roll, member, Some(&targets))?;
+            let account = if proposal.is_change() || proposal.empties(member) {
+                format!("{name} holds {shards}, which must move to other members first.\n{}", proposal.text())
+            } else {
+                format!("{name} holds {shards}, which all other members hold too.")
+            };
+            return Ok(Removal { account, proposal: Some(proposal) });
+        }
+        check_copies(roll, member, None)?;
+        let account = format!(
+            "{name} holds {shards} and does not answer. The cluster will copy them from other members."
+        );
+        // The plan would also replace other members that are down, perhaps only for a restart.
+        let is_only_one_down = survey.peers.iter().filter(|peer| peer.answer.is_err()).count() == 1;
+        let is_useful = planned.is_ok() && is_only_one_down && proposal.empties(member);
+        Ok(Removal { account, proposal: is_useful.then_some(proposal) })
     }
 }
 
-async fn hand_over(options: &Options, member: u64) -> Result<(), Failure> {
-    let survey = Survey::take(options, Freshness::Current).await?;
-    let (name, mut ranks) = (survey.name(member), ranks_of(&survey, member));
-    if ranks.is_empty() {
+/// Fails with the errors of etcd, which scripts may expect. A note gives the reason.
+fn check_votes(roll: &Roll, member: u64) -> Result<(), Failure> {
+    let left = Vec::from_iter(roll.voters.iter().filter(|id| **id != member));
+    let started = left.iter().filter_map(|id| roll.survey.peer(**id));
+    let started = started.filter(|peer| !peer.member.client_ur_ls.is_empty());
+    if roll.voters.contains(&member) && started.count() <= left.len() / 2 {
+        return Err(Failure::refused(TOO_FEW_STARTED));
+    }
+    let verdict = Verdict::on_removal(roll, member, None);
+    if verdict.lacks_votes || roll.leader.is_none() {
+        note!("{} cannot be removed now: {}", roll.survey.name(member), verdict.votes_reason());
+        return Err(Failure::refused(errors::UNHEALTHY));
+    }
+    Ok(())
+}
+
+fn check_copies(roll: &Roll, member: u64, targets: Option<&[BTreeSet<u64>]>) -> Result<(), Failure> {
+    let verdict = Verdict::on_removal(roll, member, targets);
+    if verdict.is_yes() {
         return Ok(());
     }
-    let (shards, leader) = (words::counted(ranks.len(), "shard"), survey::leader(options).await);
-    let mut proposal = Proposal::new(&survey);
-    proposal.last_aim = if survey.answer(member).is_some() { Aim::Balance } else { Aim::RoomAtPeak };
-    let planned = proposal
-        .choose_heirs(member)
-        .and_then(|heirs| proposal.spread(&heirs, leader))
-        .and_then(|()| proposal.check());
-    if survey.answer(member).is_none() {
-        ranks.retain(|rank| survey.is_lost(*rank));
-        if !ranks.is_empty() {
-            let lost = words::shards(&ranks);
-            note!(
-                "{name} holds {shards} and does not answer. No running member holds {lost}: see `synod shard abandon --help`."
-            );
-            return Ok(());
-        }
-        note!("{name} holds {shards} and does not answer. The cluster will copy them from other members.");
-        // The plan would also replace other members that are down, perhaps only for a restart.
-        if planned.is_ok() && survey.peers.iter().filter(|peer| peer.answer.is_err()).count() == 1 {
-            // If this fails, the removal makes a plan of its own.
-            drop(submit(options, &proposal).await);
-        }
-        return Ok(());
-    }
-    let moved = async {
-        planned?;
-        note!("{name} holds {shards}, which must move to other members first.\n{}", proposal.text());
-        watch(options, (submit(options, &proposal).await?, &proposal), PATIENCE).await?;
-        // The planner may have split a shard meanwhile, whose second part was not awaited.
-        match &ranks_of(&Survey::take(options, Freshness::Current).await?, member)[..] {
-            [] => Ok(()),
-            left => Err(Failure::refused(format!("it still holds {}; try again", words::shards(left)))),
-        }
+    let is_lost = verdict.bare.iter().any(|rank| roll.survey.is_lost(*rank));
+    let advice = if is_lost {
+        "Start one of the replicas. For keys that are lost for good, see `synod shard abandon --help`"
+    } else {
+        "Start or repair the members that `synod status` names, and try again"
     };
-    moved.await.map_err(|failure| failure.within(&format!("{name} was not removed")))
+    let name = roll.survey.name(member);
+    Err(Failure::refused(format!("{name} cannot be removed now: {} {advice}", verdict.reason())))
+}
+
+/// Checks the removal once more after the moves, which may have taken long.
+fn check_outcome(roll: &Roll, member: u64, proposal: &Proposal<'_>) -> Result<(), Failure> {
+    // The planner may have split a shard meanwhile, whose second part was not awaited.
+    let left = ranks_of(&roll.survey, member);
+    if !left.is_empty() && proposal.empties(member) {
+        return Err(Failure::refused(format!("it still holds {}; try again", words::shards(&left))));
+    }
+    check_copies(roll, member, None)
 }
 
 /// The shards that a member holds or shall hold.
@@ -70,4 +204,15 @@ fn ranks_of(survey: &Survey, member: u64) -> Vec<usize> {
         .filter(|(_, it)| it.replicas.contains(&member) || it.target.contains(&member))
         .map(|(rank, _)| rank)
         .collect()
+}
+
+impl Answer for Preview {
+    fn write(&self, out: &mut Printer<'_>) -> Result<(), Failure> {
+        if out.format != Format::Json {
+            return out.line(&self.text);
+        }
+        let document =
+            Object::new().text("schema", "synod.removal/1").text("id", &format!("{:x}", self.member));
+        out.line(document.text("text", &self.text).finish())
+    }
 }

@@ -11,6 +11,7 @@ use synod_client::survey::Survey;
 use synod_client::words::{self, listed, verb};
 use synod_database::shard_map::AWAY_SECONDS_MAX;
 
+use crate::commands::stopping::{Roll, Verdict};
 use crate::format::{Answer, Format, Printer};
 
 /// Some members, or those of a zone.
@@ -26,6 +27,11 @@ pub struct Members {
 }
 
 impl Members {
+    /// Whether [`Members::find`] needs a survey that has the zones.
+    pub fn has_zone(&self) -> bool {
+        self.zone.is_some()
+    }
+
     pub fn find(&self, survey: &Survey) -> Result<Vec<u64>, Failure> {
         let mut ids = self.members.iter().map(|name| survey.find(name)).collect::<Result<Vec<_>, _>>()?;
         let Some(zone) = &self.zone else { return Ok(ids) };
@@ -50,37 +56,37 @@ pub fn parse_absence(text: &str) -> Result<Duration, String> {
 pub struct Announcement {
     pub request: IntendRequest,
     pub text: String,
+    /// For an absence, whether the cluster can do without the members already.
+    may_stop: Option<bool>,
 }
 
 impl Announcement {
-    pub fn away(survey: &Survey, ids: &[u64], time: Duration) -> Announcement {
-        if !survey.map.divided {
-            let text = "The keyspace is whole, so no absence makes the cluster copy anything.".to_owned();
-            return Announcement { text, ..Announcement::default() };
-        }
-        let (names, seconds) = (survey.names(ids), time.as_secs());
-        let mut text = format!(
-            "{} may be away for {}, and {} not replaced until then.",
-            listed(&names),
-            words::time(seconds),
-            verb(names.len(), "is", "are")
-        );
-        let stays =
-            |id: &&u64| !ids.contains(id) && survey.is_up(**id) && survey.away_seconds(**id).is_none();
-        let stops = |rank: &usize| {
-            let replicas = &survey.map.shards[*rank].replicas;
-            replicas.iter().filter(stays).count() * 2 <= replicas.len()
-        };
-        let stopped = Vec::from_iter((0..survey.map.shards.len()).filter(stops));
-        if !stopped.is_empty() {
-            text += &format!(
-                "\nWarning: {} would be left without a majority. Where several replicas are away, the planner \
-                 moves some if it can. Repeat this command to see whether that has helped.",
-                words::shards(&stopped)
+    pub fn away(roll: &Roll, ids: &[u64], time: Duration) -> Announcement {
+        let mut announcement = Announcement::default();
+        let is_divided = roll.survey.map.divided;
+        if is_divided {
+            let names = roll.survey.names(ids);
+            announcement.text = format!(
+                "{} may be away for {}, and {} not replaced until then.",
+                listed(&names),
+                words::time(time.as_secs()),
+                verb(names.len(), "is", "are")
             );
+            let away = absences(ids, time.as_secs());
+            announcement.request.added = Some(IntentList { away, ..IntentList::default() });
+        } else {
+            announcement.text += "The keyspace is whole, so no absence makes the cluster copy anything.";
         }
-        let added = Some(IntentList { away: absences(ids, seconds), ..IntentList::default() });
-        Announcement { request: IntendRequest { added, ..IntendRequest::default() }, text }
+        let verdict = Verdict::on_stop(roll, ids);
+        announcement.may_stop = Some(verdict.is_yes());
+        if !verdict.is_yes() {
+            announcement.text += &format!("\nWarning: {}", verdict.reason());
+            if is_divided {
+                announcement.text += " The cluster now moves votes and replicas to other members if it can. \
+                                      `synod member ok-to-stop` says whether that has helped.";
+            }
+        }
+        announcement
     }
 
     pub fn back(survey: &Survey, ids: &[u64]) -> Announcement {
@@ -113,7 +119,8 @@ impl Announcement {
     }
 
     fn ending(intents: IntentList, text: String) -> Announcement {
-        Announcement { request: IntendRequest { removed: Some(intents), ..IntendRequest::default() }, text }
+        let request = IntendRequest { removed: Some(intents), ..IntendRequest::default() };
+        Announcement { request, text, may_stop: None }
     }
 }
 
@@ -122,7 +129,8 @@ impl Answer for Announcement {
         if out.format != Format::Json {
             return out.line(&self.text);
         }
-        out.line(Object::new().text("schema", "synod.intent/1").text("text", &self.text).finish())
+        let document = Object::new().text("schema", "synod.intent/1").text("text", &self.text);
+        out.line(document.object("ok_to_stop", self.may_stop.map(|it| it.to_string())).finish())
     }
 }
 

@@ -27,13 +27,16 @@ use synod_client::survey::{self, Freshness, Survey};
 use synod_client::{self as client, Client, Options, Repeat, call};
 use synod_database::shard_map::placement;
 
+use super::stopping::Roll;
 use super::{Context, block_on};
 use crate::format::Format;
 use abandon::Abandonment;
 pub use carry_out::confirm;
+pub(crate) use carry_out::take_back;
 use carry_out::{PATIENCE, insist, intend, submit, watch};
-pub(crate) use evacuation::evacuate;
-use intents::{Announcement, Members, parse_absence};
+pub(crate) use evacuation::{evacuate, preview};
+pub(crate) use intents::Members;
+use intents::{Announcement, parse_absence};
 use proposal::Proposal;
 
 const EXAMPLES: &str = "\
@@ -106,7 +109,9 @@ Examples:
   synod shard away --zone b --for 2h
 
 The wait for their replacement begins only after that time, except in a shard
-that has lost its majority. Repeat the command to set another time.
+that has lost its majority. Repeat the command to set another time. Their votes
+and the leadership move to other members. The command warns if the cluster
+cannot do without them yet: wait until `synod member ok-to-stop` agrees.
 ";
 const BACK_EXAMPLES: &str = "\
 Examples:
@@ -299,9 +304,12 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
         Action::Abandon { shard, dry_run, yes } => {
             block_on(abandon(context, &options, *shard, (*dry_run, *yes)))
         }
-        Action::Away { members, time } => block_on(announce(context, &options, |survey| {
-            Ok(Announcement::away(survey, &members.find(survey)?, *time))
-        })),
+        Action::Away { members, time } => {
+            let roll = block_on(Roll::call(&options))?;
+            block_on(announce(context, &options, |survey| {
+                Ok(Announcement::away(&roll, &members.find(survey)?, *time))
+            }))
+        }
         Action::Back { members } => block_on(announce(context, &options, |survey| {
             Ok(Announcement::back(survey, &members.find(survey)?))
         })),

@@ -127,23 +127,50 @@ impl<'s> Proposal<'s> {
         Ok(members)
     }
 
-    /// The members that take over the shards of one that leaves, even if they are too few for all
-    /// copies.
-    pub fn choose_heirs(&mut self, leaver: u64) -> Result<Vec<u64>, Failure> {
-        self.leaving.insert(leaver);
+    /// Gives the shards of a member that is to be removed to the others. No shard gets fewer copies
+    /// than it has now or than the cluster will have members.
+    pub fn empty(&mut self, leaver: u64, leader: Option<u64>) -> Result<(), Failure> {
+        let was_leaving = !self.leaving.insert(leaver);
+        let heirs = self.choose_heirs(leaver)?;
+        self.spread(&heirs, leader)?;
+        if heirs.len() < self.copies as usize {
+            // No member takes the place of its copies, so they stay until the removal is accepted.
+            for shard in self.shards.iter_mut().filter(|shard| shard.replicas.contains(&leaver)) {
+                shard.target.insert(leaver);
+            }
+            if !was_leaving {
+                self.leaving.remove(&leaver);
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether a member shall hold no shard.
+    pub fn empties(&self, member: u64) -> bool {
+        self.shards.iter().all(|shard| !shard.target.contains(&member))
+    }
+
+    fn choose_heirs(&mut self, leaver: u64) -> Result<Vec<u64>, Failure> {
+        let survey = self.survey;
         let heirs = self.available()?;
-        let other = self.leaving.iter().find(|id| **id != leaver && self.survey.is_up(**id));
-        if let Some(other) =
-            other.filter(|_| heirs.len() < self.copies as usize).map(|id| self.survey.name(*id))
-        {
+        let others = survey.peers.iter().filter(|peer| !peer.member.is_learner && peer.member.id != leaver);
+        let needed = others.count().clamp(1, self.copies as usize);
+        if heirs.len() >= needed {
+            return Ok(heirs);
+        }
+        if let Some(other) = self.leaving.iter().find(|id| **id != leaver && survey.is_up(**id)) {
+            let other = survey.name(*other);
             return Err(Failure::refused(format!(
                 "{other} is leaving too, so too few members are left for all copies: remove it first, or run \
                  `synod shard back {other}`"
             )));
-        } else if heirs.is_empty() {
-            return Err(Failure::refused("no other member can hold its shards: start or add one"));
         }
-        Ok(heirs)
+        Err(Failure::refused(format!(
+            "each shard needs {}, but only {} can hold shards: start the members that are down, or remove \
+             them first",
+            counted(needed, "copy"),
+            counted(heirs.len(), "other member")
+        )))
     }
 
     fn available(&mut self) -> Result<Vec<u64>, Failure> {

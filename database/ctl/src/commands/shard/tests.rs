@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use synod_api::etcdserverpb::Member;
 use synod_api::shards::{Copy, ListResponse, Shard};
+use synod_api::summary::Outlook;
 use synod_cli_support::Failure;
 use synod_client::health::{Health, Verdict};
 use synod_client::survey::{Peer, Survey};
@@ -10,8 +11,10 @@ use synod_client::words;
 
 use super::abandon::Abandonment;
 use super::carry_out::Remainder;
+use super::evacuation::Removal;
 use super::intents::Announcement;
 use super::proposal::Proposal;
+use crate::commands::stopping::{Roll, Trouble};
 use crate::format::{Format, Printer, Style};
 
 const MB: u64 = 1_000_000;
@@ -45,10 +48,25 @@ fn survey(rows: &[Row], down: &[u64]) -> Survey {
         ListResponse { member_id: id, planned: 7, divided, copies: 3, shards, log_entries: 50_000, ..sizes }
     };
     let peer = |id| Peer {
-        member: Member { id, name: format!("n{id}"), ..Member::default() },
+        member: Member {
+            id,
+            name: format!("n{id}"),
+            client_ur_ls: vec![format!("n{id}:2379")],
+            ..Member::default()
+        },
         answer: if down.contains(&id) { Err("Connection refused".into()) } else { Ok(answer(id)) },
     };
     Survey::new(answer(1), (1..=4).map(peer).collect())
+}
+
+fn roll(rows: &[Row], down: &[u64]) -> Roll {
+    Roll {
+        survey: survey(rows, down),
+        voters: (1..=4).collect(),
+        leader: Some(1),
+        troubles: down.iter().map(|id| (*id, Trouble::Silent)).collect(),
+        outlook: Outlook::default(),
+    }
 }
 
 fn rebalance<'s>(survey: &'s Survey, without: &[u64]) -> Result<Proposal<'s>, Failure> {
@@ -132,9 +150,10 @@ fn a_plan_that_cannot_work_is_refused() {
 
 #[test]
 fn an_absence_that_would_stop_a_shard_gets_a_warning() {
-    let away = |ids| Announcement::away(&survey(SPREAD, &[]), ids, std::time::Duration::from_secs(1_800));
-    assert_eq!(away(&[1, 4]).text, "n1 and n4 may be away for 30 minutes, and are not replaced until then.");
-    assert!(away(&[1, 2]).text.contains("Warning: shard 1 would be left without a majority"));
+    let away = |ids| Announcement::away(&roll(SPREAD, &[]), ids, std::time::Duration::from_secs(1_800));
+    assert_eq!(away(&[4]).text, "n4 may be away for 30 minutes, and is not replaced until then.");
+    assert!(away(&[1, 4]).text.contains("Warning: 2 of 4 voters would be left, and the cluster needs 3."));
+    assert!(away(&[1, 2]).text.contains("shard 1 would be left without a majority"));
     let absent = Survey { intents: away(&[1]).request.added.expect("an absence"), ..survey(SPREAD, &[1]) };
     assert!(!rebalance(&absent, &[]).expect("a plan").is_change());
     assert_refused(rebalance(&absent, &[4]), "while n1 is away");
@@ -147,7 +166,32 @@ fn a_move_that_was_taken_back_is_not_done() {
     assert_refused(proposal.check_outcome(&before), "shard 1 is at n1");
     assert_eq!(proposal.check_outcome(&survey(MOVING, &[])), Ok(()));
     before.intents.leaving = vec![4];
-    assert_refused(Proposal::new(&before).choose_heirs(1), "`synod shard back n4`");
+    assert_refused(Proposal::new(&before).empty(1, None), "`synod shard back n4`");
+}
+
+// Guarantee (shards): A removal is checked before any shard moves, and its plan leaves no shard with
+// fewer copies.
+#[test]
+fn a_removal_costs_no_copy() {
+    let plan = |roll: &Roll, member| {
+        let removal = Removal::plan(roll, &roll.survey, member)?;
+        Ok(removal.proposal.map(|proposal| (targets(&proposal), proposal.intents().added.is_some())))
+    };
+    assert_eq!(plan(&roll(SPREAD, &[]), 1), Ok(Some((vec![vec![2, 3, 4]; 2], true))));
+    assert_refused(plan(&roll(SPREAD, &[3, 4]), 2), "etcdserver: unhealthy cluster");
+    assert_refused(plan(&roll(SPREAD, &[4]), 2), "needs 3 copies, but only 2 other members");
+    assert_refused(plan(&roll(SPREAD, &[]), 5), "etcdserver: member not found");
+    assert_refused(plan(&roll(&[("", 1, &[4], &[4])], &[4]), 4), "see `synod shard abandon --help`");
+
+    let three = |down| {
+        let mut roll = roll(&SPREAD[..1], down);
+        roll.survey.peers.pop();
+        roll.voters.remove(&4);
+        roll
+    };
+    assert_refused(plan(&three(&[3]), 2), "etcdserver: unhealthy cluster");
+    assert_eq!(plan(&three(&[3]), 3), Ok(None));
+    assert_eq!(plan(&three(&[]), 3), Ok(Some((vec![vec![1, 2, 3]], false))), "its copy goes with it");
 }
 
 #[test]

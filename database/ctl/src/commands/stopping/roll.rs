@@ -1,0 +1,196 @@
+//! Asks every member how it is, in a way that needs neither a leader nor a user.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use futures_util::future::join_all;
+use synod_api::etcdserverpb::{FullStatusResponse, Member};
+use synod_api::shards::{Absence, ListResponse, ReplicasRequest, Shard};
+use synod_api::summary::Outlook;
+use synod_cli_support::Failure;
+use synod_client::survey::{Peer, Survey, unless_missing};
+use synod_client::{self as client, Client, Options, Repeat, Summary};
+
+/// A member is behind if it needs longer to apply what was committed when it was first asked.
+const CATCH_UP_TIME: Duration = Duration::from_secs(2);
+const CATCH_UP_PAUSE: Duration = Duration::from_millis(50);
+/// The prefixes of the errors with which a member reports a fault of its own. Damage is a stall.
+const AILMENTS: [&str; 2] = ["stalled: ", "recovering:"];
+
+/// Why the cluster cannot count on a member.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Trouble {
+    Silent,
+    /// It is damaged, stalled or recovering, as this error of its status says.
+    Ailing(String),
+    Corrupt,
+    /// It does not follow the leader.
+    CutOff,
+    Behind,
+}
+
+/// The state of all members at about one time.
+#[derive(Debug)]
+pub struct Roll {
+    /// The members, the shards and the announced absences. It has no keys, sizes or zones.
+    pub survey: Survey,
+    pub voters: BTreeSet<u64>,
+    pub leader: Option<u64>,
+    pub troubles: BTreeMap<u64, Trouble>,
+    /// The leader's view; empty while the keyspace is whole.
+    pub outlook: Outlook,
+}
+
+/// The answers of one member.
+struct Answers {
+    summary: Summary,
+    map: ListResponse,
+}
+
+impl Roll {
+    /// Asks the endpoints for the members, and then all members at once.
+    pub async fn call(options: &Options) -> Result<Roll, Failure> {
+        // A login would need a leader.
+        let options = &Options { user: None, ..options.clone() };
+        let first = ask(&Client::new(options)?, 0).await?;
+        // A member that is down is an answer too.
+        let options = &Options { waits_for_server: false, ..options.clone() };
+        let mut list = first.summary.list.map_err(|status| client::failure_of(&status))?;
+        let mut answers = ask_each(options, &list.members, first.summary.status.raft_index).await;
+        let mut committed = first.summary.status.raft_index;
+        // An endpoint that lags has an old list of members, and an old commit index.
+        let newest = answers.iter().flatten().max_by_key(|it| it.summary.status.raft_applied_index);
+        if let Some(Answers { summary: Summary { list: Ok(newer), status, .. }, .. }) = newest
+            && status.raft_applied_index > first.summary.status.raft_applied_index
+        {
+            let has_same_members = newer.members == list.members;
+            list = newer.clone();
+            committed = committed.max(status.raft_index);
+            if !has_same_members {
+                answers = ask_each(options, &list.members, committed).await;
+            }
+        }
+        let again = list.members.iter().zip(answers).map(async |(member, answer)| match answer {
+            Ok(late) if late.summary.status.raft_applied_index < committed => {
+                ask_member(options, member, committed).await
+            }
+            answer => answer,
+        });
+        let answers = join_all(again).await;
+        Ok(Roll::of(list.members.into_iter().zip(answers).collect(), &list.observers, first.map, committed))
+    }
+
+    fn of(
+        members: Vec<(Member, Result<Answers, String>)>,
+        observers: &[u64],
+        map: ListResponse,
+        committed: u64,
+    ) -> Roll {
+        let statuses = members.iter().flat_map(|(_, answers)| answers).map(|it| &it.summary.status);
+        let newest = statuses.filter(|status| status.leader != 0).max_by_key(|status| status.raft_term);
+        let leader = newest.map(|status| status.leader);
+        let mut voters = BTreeSet::new();
+        let mut troubles = BTreeMap::new();
+        let mut outlook = Outlook::default();
+        let mut peers = Vec::new();
+        for (member, mut answers) in members {
+            if !member.is_learner && !observers.contains(&member.id) {
+                voters.insert(member.id);
+            }
+            let trouble = match &answers {
+                Ok(answers) => Trouble::of(member.id, &answers.summary.status, leader, committed),
+                Err(_) => Some(Trouble::Silent),
+            };
+            troubles.extend(trouble.map(|trouble| (member.id, trouble)));
+            if let Ok(answers) = &mut answers
+                && leader == Some(member.id)
+            {
+                outlook = answers.summary.outlook.take().unwrap_or_default();
+            }
+            peers.push(Peer { member, answer: answers.map(|answers| answers.map) });
+        }
+        let mut survey = Survey::new(map, peers);
+        let absences =
+            outlook.away_seconds.iter().map(|(id, left)| Absence { member_id: *id, seconds: *left });
+        survey.intents.away.extend(absences);
+        Roll { survey, voters, leader, troubles, outlook }
+    }
+
+    /// Takes the members for sound that only this command does not reach, except for one.
+    pub fn trust_the_cluster(&mut self, except: u64) {
+        let survey = &self.survey;
+        self.troubles
+            .retain(|id, trouble| *trouble != Trouble::Silent || *id == except || !survey.is_up(*id));
+    }
+}
+
+impl Trouble {
+    /// The trouble that a member's status shows. The member should have applied `committed`.
+    pub fn of(member: u64, status: &FullStatusResponse, leader: Option<u64>, committed: u64) -> Option<Self> {
+        let is_ailment = |error: &&String| AILMENTS.iter().any(|prefix| error.starts_with(prefix));
+        let corrupt = format!("memberID:{member} alarm:CORRUPT");
+        if let Some(error) = status.errors.iter().find(is_ailment) {
+            Some(Trouble::Ailing(error.trim_end_matches('.').to_owned()))
+        } else if status.errors.iter().any(|error| error.trim_end() == corrupt) {
+            Some(Trouble::Corrupt)
+        } else if leader.is_some_and(|leader| status.leader != leader) {
+            Some(Trouble::CutOff)
+        } else if status.raft_applied_index < committed {
+            Some(Trouble::Behind)
+        } else {
+            None
+        }
+    }
+
+    /// Whether the member's keys may be incomplete or wrong, or cannot be had.
+    pub fn affects_keys(&self) -> bool {
+        !matches!(self, Trouble::CutOff | Trouble::Behind)
+    }
+
+    /// The rest of a sentence about the member.
+    pub fn text(&self) -> String {
+        match self {
+            Trouble::Silent => "does not answer".to_owned(),
+            Trouble::Ailing(error) => format!("is {error}"),
+            Trouble::Corrupt => "has the alarm CORRUPT".to_owned(),
+            Trouble::CutOff => "does not follow the leader".to_owned(),
+            Trouble::Behind => "is catching up".to_owned(),
+        }
+    }
+}
+
+async fn ask_each(options: &Options, members: &[Member], committed: u64) -> Vec<Result<Answers, String>> {
+    join_all(members.iter().map(|member| ask_member(options, member, committed))).await
+}
+
+/// The error is a text for the user.
+async fn ask_member(options: &Options, member: &Member, committed: u64) -> Result<Answers, String> {
+    if member.client_ur_ls.is_empty() {
+        return Err("not started yet".to_owned());
+    }
+    let asking = async { ask(&Client::with_endpoints(options, &member.client_ur_ls)?, committed).await };
+    let answers = asking.await.map_err(|failure| failure.message.unwrap_or_default())?;
+    if answers.summary.status.header.is_some_and(|header| header.member_id != member.id) {
+        return Err("another member answers at its client URL".to_owned());
+    }
+    Ok(answers)
+}
+
+/// Gives the server a little time to apply the entry `committed`.
+async fn ask(client: &Client, committed: u64) -> Result<Answers, Failure> {
+    let began = Instant::now();
+    let mut summary = client.call(Repeat::Allowed, Summary::ask).await?;
+    while summary.status.raft_applied_index < committed && began.elapsed() < CATCH_UP_TIME {
+        tokio::time::sleep(CATCH_UP_PAUSE).await;
+        summary = client.call(Repeat::Allowed, Summary::ask).await?;
+    }
+    let send = async |channel| unless_missing(client::shards(channel).replicas(ReplicasRequest {}).await);
+    let map = match client.call(Repeat::Allowed, send).await {
+        Ok(map) => map,
+        Err(failure) if summary.outlook.is_some() => return Err(failure),
+        // Without an outlook the keyspace is whole. A learner refuses the call.
+        Err(_) => None,
+    };
+    let whole = || ListResponse { shards: vec![Shard::default()], ..ListResponse::default() };
+    Ok(Answers { summary, map: map.unwrap_or_else(whole) })
+}
