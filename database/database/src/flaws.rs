@@ -104,4 +104,7 @@ pub enum DamageFlaw {
     SnapshotEndsMember,
     /// A key that no member has supplied yet counts as absent, although there are other copies.
     GapsAreEmpty,
+    /// The last copy refuses an entry that depends on lost data, although it has applied that entry
+    /// before its crash.
+    ReplayGuesses,
 }

@@ -78,8 +78,10 @@ impl Level {
     pub const FENCES: Level = Level(15);
     /// The intents of operators about members and shards. No store has this level.
     pub const INTENTS: Level = Level(16);
+    /// The messages with which a damaged member fetches a sound store. No store has this level.
+    pub(crate) const REPLACEMENTS: Level = Level(17);
     /// The highest that this program reads.
-    pub const NEWEST: Level = Level::INTENTS;
+    pub const NEWEST: Level = Level::REPLACEMENTS;
 
     /// The level that a cluster has at least after an entry of this level.
     ///

@@ -4,8 +4,9 @@
 use std::fmt::{self, Debug, Formatter};
 
 use bytes::Bytes;
-use synod_raft::{Configuration, Index};
+use synod_raft::{Configuration, Index, SnapshotMeta};
 
+use crate::Level;
 use crate::codec::{record, variants};
 use crate::remnant::MissingEntries;
 
@@ -25,6 +26,26 @@ pub(crate) enum Repair {
     Entries(MissingEntries, Bytes),
     /// From a node to its own replica: the members as of the commit index.
     Members(Configuration),
+    /// This one and the next replace a damaged store (`replica/replacement.rs`).
+    ChunkWanted(ChunkRequest),
+    /// `None` if the sender cannot give it.
+    Chunk(ChunkRequest, Option<StoreChunk>),
+}
+
+/// Names a chunk of a sound member's snapshot.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub(crate) struct ChunkRequest {
+    /// The last entry of the snapshot; `None` for the first chunk.
+    pub snapshot: Option<Index>,
+    pub cursor: Bytes,
+}
+
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub(crate) struct StoreChunk {
+    pub point: SnapshotMeta,
+    pub data: Bytes,
+    /// The cursor of the next chunk; `None` in the last one.
+    pub next: Option<Bytes>,
 }
 
 #[derive(Clone, PartialEq, Eq, Hash)]
@@ -50,20 +71,36 @@ pub(crate) struct Standing {
 
 record!(RepairMessage { 0 });
 record!(Standing { applied, is_sound, stuck_at });
+record!(ChunkRequest { snapshot, cursor });
+record!(StoreChunk { point, data, next });
 variants!(Repair {
     0 => Question(question),
     1 => Response(question, response),
     2 => EntriesWanted(missing),
     3 => Entries(missing, entries),
     4 => Members(configuration),
+    5 => ChunkWanted(request),
+    6 => Chunk(request, chunk),
 });
 variants!(Response { 0 => Found(answer), 1 => Later, 2 => Lacking(standing), 3 => Unreachable });
 
 impl RepairMessage {
     /// The response that stands for a question which cannot be sent; `None` for a response.
     pub(crate) fn bounce(&self) -> Option<RepairMessage> {
-        let Repair::Question(question) = &self.0 else { return None };
-        Some(RepairMessage(Repair::Response(name_of(question), Response::Unreachable)))
+        let response = match &self.0 {
+            Repair::Question(question) => Repair::Response(name_of(question), Response::Unreachable),
+            Repair::ChunkWanted(request) => Repair::Chunk(request.clone(), None),
+            _ => return None,
+        };
+        Some(RepairMessage(response))
+    }
+
+    /// The format level that its receiver has to read.
+    pub(crate) fn level(&self) -> Level {
+        match self.0 {
+            Repair::ChunkWanted(_) | Repair::Chunk(..) => Level::REPLACEMENTS,
+            _ => Level::REPAIR,
+        }
     }
 }
 
@@ -79,6 +116,9 @@ impl Debug for RepairMessage {
         match &self.0 {
             Repair::Question(_) => f.write_str("repair: question"),
             Repair::Members(_) => f.write_str("repair: members"),
+            Repair::ChunkWanted(_) => f.write_str("repair: store?"),
+            Repair::Chunk(_, Some(chunk)) => write!(f, "repair: {} bytes of the store", chunk.data.len()),
+            Repair::Chunk(_, None) => f.write_str("repair: no store"),
             Repair::EntriesWanted(_) => f.write_str("repair: entries?"),
             Repair::Entries(_, entries) => write!(f, "repair: {} bytes of entries", entries.len()),
             Repair::Response(_, Response::Found(answer)) => write!(f, "repair: {} bytes", answer.len()),

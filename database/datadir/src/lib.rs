@@ -29,6 +29,7 @@ mod log_reading;
 pub mod membership;
 mod new_member;
 mod open;
+pub mod outcomes;
 pub mod padding;
 pub mod peer_url;
 mod placeholder;

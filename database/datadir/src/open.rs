@@ -121,6 +121,8 @@ pub(crate) fn open_checked(
             id
         }
     };
+    let stopped_at = lives.stopped_at.filter(|records| *records == records_of(&log));
+    crate::outcomes::recall(&mut replica, &directory, &saved, stopped_at);
     let replayed = replay(&mut replica, &saved, records_of(&log), &lives);
     let may_be_behind = replayed.map_err(|error| damage_or(error, &views, &directory.join("store")))?;
     if replica.cluster().level > Level::FIRST || !placeholder::is_postponed(&directory) {

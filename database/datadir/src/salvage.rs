@@ -107,15 +107,20 @@ pub fn salvage_offline(data_dir: &Path, output: &Path) -> Result<SalvageReport, 
             "it holds only some shards: run `synod snapshot save` against the other members",
         );
     }
-    let has_applied_all = replica.replay_last_copy(&writes, lives.committed)?;
+    crate::outcomes::recall(&mut replica, &member, &writes, lives.stopped_at);
+    let unapplied = replica.replay_last_copy(&writes, lives.committed)?;
     if !has_whole_log {
         left_out.push(format!("any changes after revision {}", replica.view().revision()));
     }
     if replica.move_state().phase.passes_reads_on() {
         return refused(data_dir, "its copy of etcd is incomplete or stale: take a snapshot of etcd");
     }
-    if !has_applied_all {
-        left_out.push("some of the last changes in the log, which need damaged data".to_owned());
+    if unapplied > 0 {
+        let revision = replica.view().revision();
+        left_out.push(format!(
+            "all changes after revision {revision} ({unapplied} in the log), because the outcome of the first \
+             depends on lost data"
+        ));
     }
     let salvaged = Salvaged::of(&replica.view(), scratch.path())?;
     write_snapshot(salvaged.view(), &scratch.path().join("snapshot"), output)?;

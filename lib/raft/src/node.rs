@@ -87,6 +87,12 @@ impl RaftNode {
         self.with_raft(fx, |raft, fx| raft.restore_entries(cx, entries, fx));
     }
 
+    /// As [`Raft::drop_first_entry`].
+    #[doc(hidden)]
+    pub fn drop_first_entry(&mut self, fx: &mut Effects<'_, Self>) {
+        self.with_raft(fx, Raft::drop_first_entry);
+    }
+
     fn with_raft(
         &mut self,
         fx: &mut Effects<'_, Self>,

@@ -267,6 +267,18 @@ impl Raft {
         fx.reply(id, Reply::Completed);
     }
 
+    /// Removes the first entry, which the state machine must durably include. Every member that is
+    /// added afterwards gets a snapshot.
+    #[doc(hidden)]
+    pub fn drop_first_entry(&mut self, fx: &mut Fx) {
+        let first = Index(1);
+        if self.log.base().index < first && self.commit >= first {
+            self.log.compact(first);
+            let base = self.log.base_meta();
+            self.write_base(Write::Base(base), fx);
+        }
+    }
+
     /// The last entry that all followers have which receive a snapshot or catch up after one. A
     /// follower whose connection broke does not count: it may never return.
     fn needed_by_snapshots(&self) -> Option<Index> {

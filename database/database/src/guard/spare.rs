@@ -32,7 +32,7 @@ pub struct PeerData {
 pub enum StillNeeded {
     /// The peers that have a leader and all their data are no majority of the voters.
     NoMajority,
-    /// This peer has damage too.
+    /// No peer without damage holds some of the keys, and this one has damage.
     Damaged(NodeId),
     /// None of the peers that have a leader holds some of the keys.
     LastHolder,
@@ -53,14 +53,22 @@ pub fn check_spare(peers: &BTreeMap<NodeId, PeerData>) -> Result<(), StillNeeded
     if !sound().any(has_majority) {
         return Err(StillNeeded::NoMajority);
     }
-    if let Some((id, _)) = peers.iter().find(|(_, peer)| peer.has_damage) {
-        return Err(StillNeeded::Damaged(*id));
+    let is_divided = sound().any(|peer| peer.survivor.is_some());
+    // A damaged peer does not count. To wait for its repair would be wrong, since that may need
+    // an answer from this member.
+    let mut missing = SpanSet::all();
+    for peer in sound().filter(|peer| !peer.has_damage) {
+        match &peer.survivor {
+            Some(survivor) => missing = missing.without(&survivor.held),
+            None if is_divided => {}
+            None => return Ok(()),
+        }
     }
-    let held = sound().filter_map(|peer| peer.survivor.as_ref().map(|survivor| &survivor.held));
-    match held.fold(None, |all: Option<SpanSet>, held| Some(all.unwrap_or_default().with(held))) {
-        Some(held) if !SpanSet::all().without(&held).spans().is_empty() => Err(StillNeeded::LastHolder),
-        _ => Ok(()),
+    if missing.spans().is_empty() {
+        return Ok(());
     }
+    let damaged = peers.iter().find(|(_, peer)| peer.has_damage);
+    Err(damaged.map_or(StillNeeded::LastHolder, |(id, _)| StillNeeded::Damaged(*id)))
 }
 
 #[cfg(test)]
@@ -90,10 +98,15 @@ mod tests {
             Err(StillNeeded::NoMajority)
         );
         let damaged = PeerData { has_damage: true, ..sound.clone() };
-        assert_eq!(check(&sound, damaged), Err(StillNeeded::Damaged(NodeId(3))));
+        assert_eq!(check(&sound, damaged.clone()), Ok(()), "the two must not wait for each other");
+        assert_eq!(check(&damaged, damaged.clone()), Err(StillNeeded::Damaged(NodeId(2))));
         let part = SpanSet::from_iter([Span::prefix(bytes::Bytes::from("a"))]);
+        let all = SpanSet::all();
+        let rest = all.without(&part);
         let holder = |spans| PeerData { survivor: holding(spans), ..sound.clone() };
         assert_eq!(check(&holder(&part), holder(&part)), Err(StillNeeded::LastHolder));
-        assert_eq!(check(&holder(&part), holder(&SpanSet::all().without(&part))), Ok(()));
+        assert_eq!(check(&holder(&part), holder(&rest)), Ok(()));
+        let only_holder = PeerData { has_damage: true, ..holder(&all) };
+        assert_eq!(check(&holder(&part), only_holder), Err(StillNeeded::Damaged(NodeId(3))));
     }
 }

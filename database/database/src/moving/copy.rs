@@ -4,7 +4,9 @@
 //! copy is replaced only when the source has compacted beyond it. So the revision of this cluster
 //! never goes down, and a cause that stays costs at most one copy for each compaction.
 
+use futures_util::FutureExt as _;
 use futures_util::future::join3;
+use synod_storage::mvcc::{Revision, StoreError};
 
 use super::feed::bytes_of;
 use super::host::{Changes as _, Host, MoveError, Snapshot, Source, race};
@@ -55,7 +57,7 @@ pub(super) async fn run(host: &impl Host) {
 impl<H: Host> Leader<'_, H> {
     async fn copy(&mut self) -> Result<(), MoveError> {
         let own = self.progress()?;
-        if own.state.phase == Phase::Stale && !self.source().is_compacted(own.revision).await? {
+        if own.state.phase == Phase::Stale && !self.is_overtaken(own.revision).await? {
             let text = format!(
                 "a new copy begins when {} is compacted beyond revision {}",
                 self.name(),
@@ -87,6 +89,21 @@ impl<H: Host> Leader<'_, H> {
         let end = self.repeat(TOPIC, unit / 10, || self.end_copy_if_close());
         race(async { drop(self.host.until(|it| it.state.stage != self.stage).await) }, race(feed, end)).await;
         Ok(())
+    }
+
+    /// Whether the source can no longer tell what has changed since a revision.
+    async fn is_overtaken(&self, revision: Revision) -> Result<bool, MoveError> {
+        if self.source().is_compacted(revision).await? {
+            return Ok(true);
+        }
+        if !self.is_standby() {
+            return Ok(false);
+        }
+        // A damaged primary that has given up lost keys tells only its watches.
+        let mut watch = self.source().watch(revision).await?;
+        let is_ended =
+            watch.next().map(|next| matches!(next, Err(MoveError::Store(StoreError::Compacted { .. }))));
+        Ok(race(is_ended, self.host.sleep(self.host.config().unit).map(|()| false)).await)
     }
 
     fn has_own_data(&self) -> Result<bool, MoveError> {

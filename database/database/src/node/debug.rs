@@ -342,6 +342,7 @@ impl Debug for Done {
             Done::Observers { observers, .. } => write!(f, "{} observers", observers.len()),
             Done::Listed(configuration) => write!(f, "members {configuration:?}"),
             Done::Snapshot(done) => done.fmt(f),
+            Done::DamageEndedAlone => f.write_str("damage ended without a peer"),
             Done::LastBoot(boot) => write!(f, "last boot {boot}"),
             Done::ShardStatus(status) => write!(f, "{} shards unavailable", status.unavailable.len()),
             Done::ShardMessages { to, messages } => write!(f, "for {to}: {messages:?}"),

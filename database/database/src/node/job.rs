@@ -218,6 +218,10 @@ pub enum Done {
         /// The time until that job, in place of an earlier one.
         tick_in: Option<Duration>,
     },
+    /// The damage of the only member has ended, and its store is durable. It may have given up
+    /// keys that its log still has. So a later member needs its snapshot, not its whole log.
+    #[doc(hidden)]
+    DamageEndedAlone,
     /// A message about a repair, for the replica of a peer.
     RepairMessage {
         /// The peer.

@@ -180,8 +180,12 @@ fn finish_batch<K: Kv>(
     let (revision, mut outputs, mut unblocked) = (base.state.store.revision(), HubOutput::new(), Vec::new());
     if let Some((span, before)) = &batch.abandoned {
         sharding.copies.abandon(span);
-        unblocked = base.hub.cancel_within(span, revision, &mut outputs);
+        unblocked = base.hub.cancel_within(span, revision, revision, &mut outputs);
         sharding.watches.skip_to(&mut base.hub, *before, revision);
+    }
+    for span in base.state.store.take_broken_history() {
+        unblocked.extend(base.hub.cancel_within(&span, revision + 1, revision, &mut outputs));
+        base.impairment.has_given_up_keys = true;
     }
     if base.state.map.is_divided() {
         sharding.watches.sort(base, published);

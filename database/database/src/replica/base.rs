@@ -111,6 +111,8 @@ impl<K: Kv> Base<K> {
         let changes = config.compact_step_changes.min(self.sweep_changes_max);
         *compacting = self.impairment.upkeep(store.compact_step(changes)) != Some(Sweep::Done);
         store.set_tolerance(Tolerance::Strict);
+        // The watches of a large deletion wait for its history, and learn of a break there.
+        store.take_broken_history();
         let steps = if had_tombstones { EXPANSION_STEPS } else { 1 };
         self.persistence.add_sweep_step(changes.saturating_mul(steps));
         if self.persistence.is_due_after_sweep(config) {
@@ -177,7 +179,8 @@ impl<K: Kv> Base<K> {
     }
 
     fn report_persisted(&mut self, (point, held): Persisted, out: &mut Output<Node>) {
-        let State { map, holdings, .. } = &mut self.state;
+        let State { map, holdings, outcomes, .. } = &mut self.state;
+        outcomes.forget_through(point.index);
         let (index, held_before) = std::mem::replace(&mut holdings.persisted, (point.index, held));
         if index < map.planned || held_before != holdings.persisted.1 {
             self.reports.report_soon();

@@ -8,22 +8,25 @@
 //! Clients, watchers and the node are notified of a change only after readers can see it.
 
 // The parts, each of which knows only those above it:
+// - `outcomes`: what the entries did that a crash would repeat;
 // - `state`: the store, and what the entries of the log change in it;
 // - `persistence`, `pace` and `reports`: what is durable, and how far the peers have come;
 // - `impairment`: the work that waits because the store is damaged;
 // - `base`: these with the watches, which all further parts work on;
 // - `sharding`: the work in a divided keyspace;
 // - `apply` and `snapshots`: the two ways in which the state advances;
-// - `repairs`: the repair of the store from other members.
+// - `replacement` and `repairs`: the repair of the store from other members.
 mod apply;
 mod base;
 mod batch;
 mod config;
 mod force;
 mod impairment;
+mod outcomes;
 mod pace;
 mod persistence;
 mod repairs;
+mod replacement;
 mod replay;
 mod reports;
 mod restore;
@@ -57,6 +60,8 @@ use crate::{Answer, Attributes, ClusterState, ListedMember, MemberList, Query, q
 
 pub use self::config::{ReplicaConfig, ShardingConfig};
 pub use self::force::{ForceRefusal, Survivor};
+#[doc(hidden)]
+pub use self::outcomes::Outcomes;
 pub use self::repairs::DamageReport;
 pub use self::replay::Replayed;
 pub use self::restore::{Founding, Importing, Repetition, Restored, Restoring};
@@ -70,7 +75,7 @@ pub struct Replica<K: Kv> {
     base: Base<K>,
     sharding: Box<Sharding>,
     snapshots: Snapshots<K>,
-    repairs: Box<Repairs>,
+    repairs: Box<Repairs<K>>,
     awaiting_compaction: Vec<(RequestId, Revision)>,
 }
 
@@ -98,13 +103,27 @@ impl<K: Kv> Replica<K> {
         replay::replay(&mut self.base, &mut self.sharding, saved, committed)
     }
 
-    /// The same for a damaged store that no other member will repair. A single voter applies its
-    /// whole log. Returns whether no entry was left out for the damaged data that it needs.
+    /// Takes the [`Replica::outcomes`] that an earlier life has saved beside the log `saved`. They
+    /// are complete if it has applied no further entry. Call this before [`Replica::replay`].
+    #[doc(hidden)]
+    pub fn recall_outcomes(&mut self, outcomes: Outcomes, saved: &[Write], is_complete: bool) {
+        replay::recall_outcomes(&mut self.base, outcomes, saved, is_complete);
+    }
+
+    /// The outcomes of the entries that are not durable in the store, for the driver to save.
+    #[doc(hidden)]
+    pub fn outcomes(&self) -> &Outcomes {
+        &self.base.state.outcomes.recorded
+    }
+
+    /// Replays the log into a damaged store that no other member will repair. A single voter
+    /// applies its whole log. It ends before an entry whose first outcome it cannot find, and
+    /// returns the number of changes that are left out for this.
     ///
     /// # Errors
     /// When the engine fails.
     #[doc(hidden)]
-    pub fn replay_last_copy(&mut self, saved: &[Write], committed: EntryId) -> Result<bool, StoreError> {
+    pub fn replay_last_copy(&mut self, saved: &[Write], committed: EntryId) -> Result<usize, StoreError> {
         replay::replay_last_copy(&mut self.base, &mut self.sharding, saved, committed)
     }
 
@@ -465,7 +484,7 @@ impl<K: Kv> Replica<K> {
     pub fn has_idle_work(&self) -> bool {
         self.base.may_sweep()
             || self.base.may_clear()
-            || self.repairs.has_work
+            || self.repairs.has_work()
             || (self.base.state.store.is_counting() && !self.base.impairment.pauses_upkeep)
             || self.base.may_take_census()
             || !self.awaiting_compaction.is_empty()
@@ -530,15 +549,20 @@ impl<K: Kv> Worker<Node> for Replica<K> {
                 base.persist(out);
                 out.replies.extend(id.map(|id| (id, Reply::Completed)));
             }
-            Job::Snapshot(job) => self.snapshots.work(base, sharding, job, out),
+            Job::Snapshot(job) => {
+                if matches!(job, synod_raft::Job::Install { .. }) {
+                    self.repairs.replacement.yield_to_leader(now);
+                }
+                self.snapshots.work(base, sharding, job, out)
+            }
             Job::LastBoot => out.done(Done::LastBoot(base.state.sessions.boot(base.state.config.me))),
             Job::ShardTick { leader, is_log_large } => sharding.tick(base, leader, is_log_large, out),
             Job::ShardMessages { from, messages } => sharding.receive(base, from, &messages, out),
             Job::Link { peer, up } => sharding.link(base, peer, up, out),
             Job::Repair => {}
-            Job::RepairMessage { from, message } => self.repairs.receive(base, from, message, out),
+            Job::RepairMessage { from, message } => self.repairs.receive(now, base, from, message, out),
         }
-        self.repairs.step(now, base, sharding, out);
+        self.repairs.step(now, base, sharding, &mut self.snapshots, out);
         while concerns_copies && sharding.copies.advance(base, &mut sharding.calls, out) {
             apply::resume(base, sharding, out);
             if sharding.copies.is_reviewed() {
@@ -573,7 +597,7 @@ impl<K: Kv> Worker<Node> for Replica<K> {
             more |= base.impairment.upkeep(counted) == Some(Sweep::Unfinished);
         }
         let applied = base.state.point.index;
-        more |= self.repairs.step(now, base, sharding, out);
+        more |= self.repairs.step(now, base, sharding, &mut self.snapshots, out);
         if base.state.map.is_divided() && base.state.point.index > applied {
             sharding.finish_job(base, out);
         }

@@ -10,8 +10,12 @@
 //! 4. An entry whose effect depends on the lost data is refused only where no other replica can
 //!    apply it: there is none, or each says that it is stuck at the same entry. One that was
 //!    removed since may have acknowledged the entry.
-//! 5. If the others are sound and have compacted what this member needs, it gives up its data
-//!    directory and [recovers](crate::guard).
+//! 5. An entry that may have been applied before is never refused. It follows the record of its
+//!    first outcome (`outcomes.rs`), or waits. A refusal and a loss of keys are not in the log, so
+//!    the store is durable before anybody hears of them.
+//! 6. If a sound member has compacted what this one needs, this one takes its snapshot
+//!    (`replacement.rs`). Failing that, it sets its data directory aside and
+//!    [recovers](crate::guard). Damaged members do that in the order of their ids.
 //!
 //! The node is told while the store is damaged, so that a leader hands over if that lasts.
 
@@ -22,11 +26,13 @@ use bytes::Bytes;
 use synod_machine::{Mono, NodeId, Output};
 use synod_raft::{Configuration, Entry, Index};
 use synod_storage::kv::{Kv, Span};
-use synod_storage::mvcc::{Damage, RepairAnswer, RepairStep, Tolerance};
+use synod_storage::mvcc::{Damage, FirstOutcome, RepairAnswer, RepairStep, Tolerance};
 
 use super::apply::apply;
 use super::base::Base;
+use super::replacement::Replacement;
 use super::sharding::Sharding;
+use super::snapshots::Snapshots;
 use super::state::{State, expect_engine, unless_damaged};
 use crate::change::Envelope;
 use crate::flaws::DamageFlaw;
@@ -49,6 +55,8 @@ const PAUSE_MAX: Duration = Duration::from_secs(30);
 const LOST_AT_PAUSE: Duration = Duration::from_secs(16);
 /// The longest pause while entries wait.
 const STALLED_PAUSE_MAX: Duration = Duration::from_secs(2);
+/// After so many failed transfers of a sound store, the member may recover in a new directory.
+const REPLACEMENTS_MAX: u32 = 3;
 
 /// The damage of a replica's store, and the progress of its repair.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -60,8 +68,16 @@ pub struct DamageReport {
     pub is_unrepaired: bool,
     /// Whether this member has the only copy of its keys.
     pub is_last_copy: bool,
+    /// Whether the keys are a copy of another cluster's, so that clients cannot change them here.
+    pub is_follower: bool,
     /// The committed entry that waits for the repair.
     pub stalled_at: Option<Index>,
+    /// Whether that entry may have been applied before, with an outcome that has no record.
+    pub is_outcome_unknown: bool,
+    /// Whether the snapshot of a sound member is being fetched.
+    pub is_being_replaced: bool,
+    /// How often such a snapshot has replaced the store since the start.
+    pub replaced: u64,
     /// Whether the member should give up its data directory, and recover in a new one.
     pub must_recover: bool,
     /// The committed entries that were refused since the start, because they depend on lost data.
@@ -72,8 +88,14 @@ pub struct DamageReport {
     pub fetched_bytes: u64,
 }
 
+pub(super) struct Repairs<K: Kv> {
+    pub replacement: Replacement<K>,
+    questions: Questions,
+}
+
+/// The repair of single values and ranges.
 #[derive(Default)]
-pub(super) struct Repairs {
+struct Questions {
     asked: Option<Asked>,
     /// The member that has helped last is asked first.
     helper: NodeId,
@@ -82,13 +104,19 @@ pub(super) struct Repairs {
     pause: Duration,
     /// What the members have said about the questions that were postponed since the last retry.
     refusals: Vec<(NodeId, Option<Standing>)>,
+    /// See [`Standing::stuck_at`].
     stuck_at: Index,
+    /// A sound member that has compacted what the waiting entry needs.
+    sound_peer: Option<NodeId>,
+    /// How often one has been chosen.
+    rounds: usize,
     /// Whether another step is due at once.
-    pub has_work: bool,
+    has_work: bool,
     /// What the node was told last.
     is_reported: bool,
     tick_at: Option<Mono>,
-    must_recover: bool,
+    /// Whether the others can do without this member's directory, and it is its turn.
+    may_recover: bool,
     refused: u64,
     restored: u64,
     fetched_bytes: u64,
@@ -103,42 +131,92 @@ struct Asked {
     responses: BTreeMap<NodeId, Option<Response>>,
 }
 
-impl Repairs {
-    pub fn report<K: Kv>(&self, base: &Base<K>) -> DamageReport {
+impl<K: Kv> Default for Repairs<K> {
+    fn default() -> Self {
+        Repairs { replacement: Replacement::default(), questions: Questions::default() }
+    }
+}
+
+impl<K: Kv> Repairs<K> {
+    /// Whether another step is due at once.
+    pub fn has_work(&self) -> bool {
+        self.questions.has_work
+    }
+
+    pub fn report(&self, base: &Base<K>) -> DamageReport {
         let Base { state, impairment, .. } = base;
-        let (damage, is_last_copy) = (state.store.damage(), is_last_copy(base));
+        let Repairs { replacement, questions } = self;
+        let damage = state.store.damage();
+        let is_last_copy = is_last_copy(base);
+        let stalled_at = impairment.stalled.as_ref().map(|_| state.point.index.next());
+        let is_given_up = impairment.tolerance > Tolerance::Strict && !replacement.is_fetching();
+        let cannot_replace = state.map.is_divided() || replacement.failures >= REPLACEMENTS_MAX;
         DamageReport {
-            is_unrepaired: impairment.tolerance > Tolerance::Strict && (is_last_copy || !damage.awaits_sweep),
+            is_unrepaired: is_given_up && (is_last_copy || !damage.awaits_sweep),
             damage,
             is_last_copy,
-            stalled_at: impairment.stalled.as_ref().map(|_| state.point.index.next()),
-            must_recover: self.must_recover,
-            refused: self.refused,
-            restored: self.restored,
-            fetched_bytes: self.fetched_bytes,
+            is_follower: !state.moving.phase.takes_changes(),
+            stalled_at,
+            is_outcome_unknown: stalled_at.is_some_and(|at| state.first_outcome(at) != FirstOutcome::None),
+            is_being_replaced: replacement.is_fetching(),
+            replaced: replacement.successes,
+            must_recover: questions.may_recover && cannot_replace && stalled_at.is_some(),
+            refused: questions.refused,
+            restored: questions.restored,
+            fetched_bytes: questions.fetched_bytes,
         }
     }
 
-    /// Answers a question, or takes a response.
-    pub fn receive<K: Kv>(
+    /// Answers a request, or takes a response.
+    pub fn receive(
         &mut self,
+        now: Mono,
         base: &mut Base<K>,
         from: NodeId,
         message: RepairMessage,
         out: &mut Output<Node>,
     ) {
-        let state = &mut base.state;
-        let (name, response) = match message.0 {
+        match message.0 {
             Repair::Question(question) => {
-                let response = Repair::Response(name_of(&question), self.answer(state, &question));
-                return out.done(Done::RepairMessage { to: from, message: RepairMessage(response) });
+                let answer = self.questions.answer(&base.state, &question);
+                let message = RepairMessage(Repair::Response(name_of(&question), answer));
+                out.done(Done::RepairMessage { to: from, message });
             }
-            Repair::Response(name, response) => (name, response),
+            Repair::Response(name, response) => self.questions.take_response(base, from, name, response),
             Repair::Members(members) => {
-                return base.impairment.members = base.impairment.stalled.is_some().then_some(members);
+                base.impairment.members = base.impairment.stalled.is_some().then_some(members);
             }
-            Repair::EntriesWanted(_) | Repair::Entries(..) => return,
-        };
+            Repair::ChunkWanted(request) => self.replacement.answer(now, base, from, request, out),
+            Repair::Chunk(request, chunk) => self.replacement.receive(from, &request, chunk),
+            Repair::EntriesWanted(_) | Repair::Entries(..) => {}
+        }
+    }
+
+    /// Takes over what the engine has found, and does the next step of the repair. Returns whether
+    /// the replica may have more to do at once.
+    pub fn step(
+        &mut self,
+        now: Mono,
+        base: &mut Base<K>,
+        sharding: &mut Sharding,
+        snapshots: &mut Snapshots<K>,
+        out: &mut Output<Node>,
+    ) -> bool {
+        if let Some(peer) = self.questions.sound_peer.take() {
+            self.replacement.begin(now, peer);
+        }
+        let fetch_at = self.replacement.step(now, base, sharding, snapshots, out);
+        let has_work = self.questions.step(now, fetch_at, base, sharding, out);
+        if !self.questions.is_reported {
+            self.replacement.failures = 0;
+        }
+        has_work
+    }
+}
+
+impl Questions {
+    fn take_response<K: Kv>(&mut self, base: &mut Base<K>, from: NodeId, name: u64, response: Response) {
+        let state = &mut base.state;
         let Some(asked) = self.asked.as_mut().filter(|asked| name_of(&asked.question) == name) else {
             return;
         };
@@ -163,8 +241,12 @@ impl Repairs {
 
     fn answer<K: Kv>(&self, state: &State<K>, question: &Bytes) -> Response {
         let is_sound = !state.store.is_damaged() && !state.is_corrupt();
-        let lacking =
-            Response::Lacking(Standing { applied: state.point.index, is_sound, stuck_at: self.stuck_at });
+        // A member that recovers has no boot number. No other must give up its vote meanwhile.
+        let lacking = Response::Lacking(Standing {
+            applied: state.point.index,
+            is_sound: is_sound && state.boot > 0,
+            stuck_at: self.stuck_at,
+        });
         // Corrupt data must not spread.
         if state.is_corrupt() || (!is_sound && state.has_damage_flaw(DamageFlaw::DamagedMemberHelpsNobody)) {
             return lacking;
@@ -176,11 +258,11 @@ impl Repairs {
         }
     }
 
-    /// Takes over what the engine has found, and does the next step of the repair. Returns whether
-    /// the replica may have more to do at once.
-    pub fn step<K: Kv>(
+    /// As [`Repairs::step`]. `fetch_at` is the time at which a replacement needs its next step.
+    fn step<K: Kv>(
         &mut self,
         now: Mono,
+        fetch_at: Option<Mono>,
         base: &mut Base<K>,
         sharding: &mut Sharding,
         out: &mut Output<Node>,
@@ -204,23 +286,27 @@ impl Repairs {
             expect_engine(store.flush());
         }
         let is_ticking = self.tick_at.take_if(|at| *at <= now).is_none() && self.tick_at.is_some();
-        let wake_at = self.advance(now, base, sharding, out);
+        let wake_at = self.advance(now, base, sharding, out).into_iter().chain(fetch_at).min();
         let damage = base.state.store.damage();
         base.impairment.has_holes = damage.has_gaps || damage.has_bad_blocks;
         let is_damaged = !damage.is_none() || base.impairment.stalled.is_some();
-        if base.persistence.is_due(&base.state.config) || (self.is_reported && !is_damaged) {
+        let has_ended = self.is_reported && !is_damaged;
+        if has_ended && base.state.point.configuration.members().count() == 1 {
+            base.persist(out);
+            out.done(Done::DamageEndedAlone);
+        } else if has_ended || base.persistence.is_due(&base.state.config) {
             base.begin_persist(out);
         }
         if !is_damaged {
             (base.impairment.tolerance, base.impairment.is_lost) = (Tolerance::Strict, false);
             base.impairment.members = None;
-            *self = Repairs {
+            *self = Questions {
                 refused: self.refused,
                 restored: self.restored,
                 fetched_bytes: self.fetched_bytes,
                 stuck_at: self.stuck_at,
                 is_reported: self.is_reported,
-                ..Repairs::default()
+                ..Questions::default()
             };
         }
         let tick_at = wake_at.filter(|at| !is_ticking || self.tick_at.is_none_or(|tick| *at < tick));
@@ -354,7 +440,13 @@ impl Repairs {
         (base.impairment.tolerance, base.impairment.is_lost) = (tolerance, is_lost);
         let first = base.impairment.stalled.iter().flatten().next();
         let appliers = first.map(|entry| other_appliers(&base.state, entry));
-        let is_last_copy = is_last_copy || appliers.as_ref().is_some_and(Vec::is_empty);
+        let is_only_applier = is_last_copy || appliers.as_ref().is_some_and(Vec::is_empty);
+        // After a forced start or a removal, the members that applied the entry cannot be asked.
+        let is_left_alone = !is_only_applier && is_stalled && peers(base).next().is_none();
+        if is_left_alone {
+            base.state.outcomes.expect_repeats_through(entry);
+        }
+        let is_last_copy = is_only_applier || is_left_alone;
         if is_new_round || is_stalled {
             let for_entry = match self.has_heard_enough(base) {
                 _ if is_last_copy => Tolerance::LastCopy,
@@ -369,7 +461,8 @@ impl Repairs {
             self.begin(base, out);
         } else if is_stuck {
             let has_heard_all = !self.refusals.is_empty() && self.all_say(|_, _| true);
-            let is_final = has_heard_all && !base.state.store.damage().has_gaps;
+            let is_first_time = base.state.first_outcome(entry) == FirstOutcome::None;
+            let is_final = has_heard_all && is_first_time && !base.state.store.damage().has_gaps;
             // A member that was removed since is not asked, and may have applied the entry.
             let was_asked = |id: &NodeId| self.refusals.iter().any(|it| it.0 == *id);
             let are_all_stuck = appliers.iter().flatten().all(was_asked)
@@ -380,10 +473,9 @@ impl Repairs {
             if is_final && self.all_say(|_, peer| peer.applied >= self.stuck_at) {
                 self.stuck_at = entry;
             }
-            let is_refused = is_last_copy || (is_final && are_all_stuck && self.stuck_at == entry);
-            self.must_recover = has_heard_all
-                && self.all_say(|_, peer| peer.is_sound && peer.applied >= entry)
-                && has_other_copies(base);
+            let is_refused =
+                (is_last_copy && is_first_time) || (is_final && are_all_stuck && self.stuck_at == entry);
+            self.look_for_sound_copy(base, entry);
             if is_refused {
                 resume(base, sharding, Tolerance::Refusing, out);
                 self.refused += u64::from(base.state.point.index >= entry);
@@ -395,6 +487,23 @@ impl Repairs {
         let due = now + if is_stalled { self.pause.min(STALLED_PAUSE_MAX) } else { self.pause };
         *self.retry_at.insert(self.retry_at.map_or(due, |at| at.min(due)))
     }
+
+    /// Decides how to get past an `entry` with the data of members that have applied it.
+    fn look_for_sound_copy<K: Kv>(&mut self, base: &Base<K>, entry: Index) {
+        let is_past = |peer: &Standing| peer.is_sound && peer.applied >= entry;
+        let past = self.refusals.iter().filter(|(_, standing)| standing.as_ref().is_some_and(is_past));
+        let past = Vec::from_iter(past.map(|(peer, _)| *peer));
+        if !base.state.map.is_divided() && !past.is_empty() {
+            // Each round asks another member, in case the link to one is too slow.
+            self.rounds += 1;
+            self.sound_peer = Some(past[self.rounds % past.len()]);
+        }
+        // A member that has applied the entry and is not sound may be recovering.
+        let me = base.state.config.me;
+        let waits_for_me = |id: NodeId, peer: &Standing| id > me && !peer.is_sound && peer.applied < entry;
+        let is_my_turn = self.all_say(|id, peer| is_past(&peer) || waits_for_me(id, &peer));
+        self.may_recover = !past.is_empty() && is_my_turn && has_other_copies(base, &past);
+    }
 }
 
 /// Tries all work again that has met damage. `tolerance` is for the first entry that waits.
@@ -403,9 +512,17 @@ fn resume<K: Kv>(base: &mut Base<K>, sharding: &mut Sharding, tolerance: Toleran
     let Some(mut first) = base.impairment.stalled.take() else { return };
     first.retain(|entry| entry.index > base.state.point.index);
     let rest = first.split_off(first.len().min(1));
+    let entry = base.state.point.index.next();
+    let is_first_time = base.state.first_outcome(entry) == FirstOutcome::None;
+    base.impairment.has_given_up_keys = false;
     base.state.store.set_tolerance(tolerance);
     apply(base, sharding, base.state.boot, first, out);
     base.state.store.set_tolerance(Tolerance::Strict);
+    let is_refused = tolerance == Tolerance::Refusing && base.state.point.index >= entry;
+    if is_first_time && (is_refused || base.impairment.has_given_up_keys) {
+        // The replies leave after this job. A replay could not find this outcome in the log.
+        base.persist(out);
+    }
     apply(base, sharding, base.state.boot, rest, out);
 }
 
@@ -435,8 +552,8 @@ fn other_appliers<K: Kv>(state: &State<K>, entry: &Entry) -> Vec<NodeId> {
     others.filter(|id| rank.is_none_or(|rank| state.map.shards[rank].names(*id))).collect()
 }
 
-/// Whether other members hold all of this one's keys, and can elect a leader without it.
-fn has_other_copies<K: Kv>(base: &Base<K>) -> bool {
+/// Whether the `sound` members hold all of this one's keys, and the others can elect a leader.
+fn has_other_copies<K: Kv>(base: &Base<K>, sound: &[NodeId]) -> bool {
     let (Base { state, reports, .. }, voters) = (base, &members(base).voters);
     if peers(base).filter(|peer| voters.contains(peer)).count() * 2 <= voters.len() {
         return false;
@@ -445,5 +562,5 @@ fn has_other_copies<K: Kv>(base: &Base<K>) -> bool {
         reports.is_in_touch(state, peer) && reports.of(peer).is_some_and(|report| report.held.covers(span))
     };
     let mut own = state.map.iter().filter(|(span, _)| state.holdings.held().covers(span));
-    !state.map.is_divided() || own.all(|(span, _)| peers(base).any(|peer| holds(peer, &span)))
+    !state.map.is_divided() || own.all(|(span, _)| sound.iter().any(|peer| holds(*peer, &span)))
 }

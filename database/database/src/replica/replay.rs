@@ -9,10 +9,11 @@
 use synod_machine::Output;
 use synod_raft::{self as raft, Entry, EntryId, Index};
 use synod_storage::kv::Kv;
-use synod_storage::mvcc::{StoreError, Tolerance};
+use synod_storage::mvcc::{FirstOutcome, StoreError, Tolerance};
 
 use super::apply::apply;
 use super::base::Base;
+use super::outcomes::Outcomes;
 use super::sharding::Sharding;
 use crate::Level;
 use crate::change::{Change, Envelope, command_of};
@@ -40,6 +41,9 @@ pub(super) fn replay<K: Kv>(
     committed: EntryId,
 ) -> Replayed {
     let log = entries_after(base.state.point.index, saved);
+    if let Some(last) = log.last() {
+        base.state.outcomes.inherit_log(last.index);
+    }
     // An entry of the same term comes from the same leader. So it is committed, with all before
     // it.
     let is_committed = |entry: &&Entry| entry.term == committed.term && entry.index <= committed.index;
@@ -64,31 +68,57 @@ pub(super) fn replay<K: Kv>(
     Replayed { entries: known, may_be_behind }
 }
 
+/// See [`Replica::recall_outcomes`](super::Replica::recall_outcomes).
+pub(super) fn recall_outcomes<K: Kv>(
+    base: &mut Base<K>,
+    outcomes: Outcomes,
+    saved: &[Write],
+    is_complete: bool,
+) {
+    let state = &mut base.state;
+    let log = entries_after(state.point.index, saved);
+    let is_of_this_log =
+        |last: EntryId| last.index <= state.point.index || log.iter().any(|it| it.id() == last);
+    // A forced start on a shortened log gives its indexes to other entries.
+    if outcomes.last().is_none_or(is_of_this_log) {
+        state.outcomes.recall(outcomes, is_complete);
+        state.outcomes.forget_through(state.point.index);
+    }
+}
+
 /// See [`Replica::replay_last_copy`](super::Replica::replay_last_copy).
 pub(super) fn replay_last_copy<K: Kv>(
     base: &mut Base<K>,
     sharding: &mut Sharding,
     saved: &[Write],
     committed: EntryId,
-) -> Result<bool, StoreError> {
+) -> Result<usize, StoreError> {
+    let log = entries_after(base.state.point.index, saved);
+    let is_alone = |base: &Base<K>| base.state.point.configuration.voters.len() == 1;
+    let last = log.last().map(|entry| entry.id());
+    if let Some(last) = last.filter(|_| base.state.point.configuration.members().count() > 1) {
+        // Another member may have acknowledged what this one has never applied.
+        base.state.outcomes.expect_repeats_through(last.index);
+    }
     base.state.store.set_tolerance(Tolerance::LastCopy);
     replay(base, sharding, saved, committed);
-    let is_alone = base.state.point.configuration.voters.len() == 1;
-    let last = entries_after(base.state.point.index, saved)
-        .last()
-        .map(|entry| EntryId { term: entry.term, index: entry.index });
-    let committed = last.filter(|_| is_alone).unwrap_or(committed);
+    let committed = if is_alone(base) { last.unwrap_or(committed) } else { committed };
     replay(base, sharding, saved, committed);
-    let is_whole = last.is_none_or(|last| base.state.point.index >= committed.index.min(last.index));
-    // The member would refuse an entry that depends on a damaged value, and go on.
-    base.state.store.set_tolerance(if is_alone { Tolerance::Refusing } else { Tolerance::LastCopy });
-    replay(base, sharding, saved, committed);
+    if base.state.first_outcome(base.state.point.index.next()) == FirstOutcome::None {
+        // No client has seen the outcome of the rest. The member would refuse an entry that
+        // depends on lost data, and go on.
+        base.state.store.set_tolerance(Tolerance::Refusing);
+        replay(base, sharding, saved, committed);
+    }
+    let is_left_out =
+        |entry: &&&Entry| entry.index > base.state.point.index && entry.index <= committed.index;
+    let left_out = log.iter().filter(is_left_out).filter(|entry| is_change(entry)).count();
     while base.state.store.has_range_tombstones() {
         base.state.store.compact_step(BATCH_ENTRIES_MAX)?;
     }
     // The store may have lost its position, and a snapshot needs one.
     base.state.flush();
-    Ok(is_whole)
+    Ok(left_out)
 }
 
 /// The entries of the log that follow the store's last one.

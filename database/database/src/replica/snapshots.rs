@@ -26,6 +26,7 @@ use crate::level::exit_with;
 use crate::lives::REPLACE;
 use crate::metadata::{META_SESSIONS, is_local};
 use crate::node::{Applied, Done, Node, Refusal, Reply};
+use crate::repair_message::StoreChunk;
 use crate::session::Sessions;
 use crate::{DamageFlaw, Level, ShardFlaw};
 
@@ -39,6 +40,14 @@ pub(super) struct Snapshots<K: Kv> {
     incoming: Option<(SnapshotMeta, Installer<K::Staging>)>,
     /// Transfers that the engine has failed since the last that succeeded.
     failed_transfers: u32,
+}
+
+/// What has become of a chunk that replaces a damaged store.
+pub(super) enum Installation {
+    /// The chunk with this cursor is next.
+    Continues(Bytes),
+    Done,
+    Failed,
 }
 
 impl<K: Kv> Default for Snapshots<K> {
@@ -62,6 +71,43 @@ impl<K: Kv> Snapshots<K> {
             raft::Job::Install { point, chunk, .. } => self.install_chunk(base, sharding, point, chunk, out),
         };
         out.done(Done::Snapshot(done));
+    }
+
+    /// Installs the chunk at `cursor` of a snapshot that replaces a damaged store.
+    ///
+    /// # Panics
+    /// If no entry waits for a repair, or the node has not passed the snapshot's entry.
+    pub fn install_repair(
+        &mut self,
+        base: &mut Base<K>,
+        sharding: &mut Sharding,
+        cursor: &Bytes,
+        StoreChunk { point, data, next }: StoreChunk,
+        out: &mut Output<Node>,
+    ) -> Installation {
+        let passed = base.impairment.stalled.iter().flatten().last().map(|entry| entry.index);
+        assert!(
+            passed >= Some(point.index),
+            "expected a snapshot of an entry that waits for a repair, up to {passed:?}, found {point:?}"
+        );
+        if point.index <= base.state.point.index || base.state.map.is_divided() {
+            return Installation::Failed;
+        }
+        let chunk = raft::Chunk { cursor: cursor.clone(), next, data };
+        match self.install_chunk(base, sharding, point, chunk, out) {
+            raft::Done::Installed { next: Some(cursor), .. } => Installation::Continues(cursor),
+            raft::Done::Installed { next: None, .. } => {
+                // Raft has not seen this snapshot, so it learns here what the log may drop.
+                base.persist(out);
+                Installation::Done
+            }
+            _ => Installation::Failed,
+        }
+    }
+
+    /// Removes the part of a snapshot that has been received.
+    pub fn drop_incoming(&mut self) {
+        self.incoming = None;
     }
 
     fn read_chunk(

@@ -13,6 +13,7 @@ use synod_database::node::{Command, Message, Node, NodeConfig, Reply, Write};
 use synod_database::replica::Replica;
 use synod_database::{Attributes, GroupConfig, raft};
 use synod_datadir::lives::LivesFile;
+use synod_datadir::outcomes::OutcomesFile;
 use synod_datadir::{DataDir, Engine, MemberConfig, StartError, founding, panic_text, records_of};
 use synod_machine::{NodeId, Ticket};
 use synod_storage::Progress;
@@ -96,6 +97,11 @@ impl Threads {
             }
             record.note_log(status.log_note);
         }
+        let stopped_at = lives.record().stopped_at;
+        let outcomes = &self.shared.outcomes;
+        if let Err(error) = stopped_at.map_or_else(|| outcomes.save(false), |at| outcomes.save_last(at)) {
+            tracing::warn!(%error, "cannot note the outcomes of the last changes");
+        }
         if let Err(error) = lives.save() {
             tracing::warn!(%error, "cannot note the orderly stop: the next start is like one after a crash");
         }
@@ -108,6 +114,7 @@ impl Drop for Threads {
         // This waits until a loss of data is noted.
         self.shared.recovery.must_restart();
         self.shared.lives.close();
+        self.shared.outcomes.close();
         // The watchdog ends last, since it reports a thread that hangs.
         while let Some((sender, monitor)) = self.monitors.pop() {
             drop(sender);
@@ -192,6 +199,7 @@ impl Member {
             members,
             (shards, moving),
             lives,
+            OutcomesFile::new(&config.data_dir.join("member"), replica.outcomes().clone()),
             freshness,
             options.etcd_version,
         ));

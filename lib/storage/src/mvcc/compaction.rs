@@ -153,6 +153,8 @@ impl<K: Kv> Store<K> {
             expand_key(&mut self.overlay, &self.state, &key, value, position)?;
         }
         let done = Span { start: span.start, end: next.clone().or(span.end) };
+        // The block was lost after the deletion, whose events the history now lacks.
+        self.overlay.note_passed(|| done.clone());
         self.overlay.tombstones.shrink(next);
         self.counts.merge_small(&mut self.overlay, &done);
         Ok(())

@@ -1,14 +1,63 @@
 //! Records what an operation has done without data that is damaged.
+//!
+//! The last copy lets a put or a deletion pass a gap. Lost keys then end without an event, so the
+//! history of that gap's keys is *broken* at this revision. Whoever follows the history has to
+//! learn that: to watches, standbys and backups it counts as compacted up to the next revision. A
+//! gap among the milestones records the break, and ends with the compaction that passes it.
 
 use super::{
-    Event, Revision, Store, StoreError,
+    Event, FirstOutcome, Revision, Store, StoreError, View,
     damage_record::{Concessions, Tolerance},
-    gaps::revisions,
-    record::{Position, milestone_span},
+    gaps::{Gap, revisions},
+    overlay::Overlay,
+    record::{Position, milestone_span, split_lease_key},
+    versions::newest_without_value,
 };
-use crate::kv::{Kv, Space};
+use crate::kv::{Direction, Kv, Reader, Space, Span};
+
+impl<K> Overlay<K> {
+    /// Notes that the present operation changes the keys of a span, although some may be missing.
+    pub fn note_passed(&mut self, span: impl FnOnce() -> Span) {
+        if self.tolerance < Tolerance::LastCopy {
+            return;
+        }
+        let span = span();
+        if self.gaps.check(Space::Current, &span).is_err() {
+            self.concessions.passed.push(span);
+        }
+    }
+
+    /// Runs reads whose results decide what an operation does. These never pass a gap.
+    pub fn without_guesses<T>(&mut self, read: impl FnOnce(&Self) -> T) -> T {
+        let tolerance = self.tolerance;
+        self.tolerance = tolerance.min(Tolerance::Lenient);
+        let result = read(self);
+        self.tolerance = tolerance;
+        result
+    }
+}
 
 impl<K: Kv> Store<K> {
+    /// The keys whose history has been broken since the last call. Their watches must end.
+    #[doc(hidden)]
+    pub fn take_broken_history(&mut self) -> Vec<Span> {
+        std::mem::take(&mut self.broken_history)
+    }
+
+    /// The revision of an operation on a whole keyspace whose changes have `revision`. One that
+    /// gives up lost keys always takes a revision, so that watches can tell before from after.
+    ///
+    /// # Errors
+    /// Damage, if the operation may not have taken a revision when it was first applied.
+    pub(super) fn revision_with_concessions(&self, revision: Revision) -> Result<Revision, StoreError> {
+        let Some(passed) = self.overlay.concessions.passed.first() else { return Ok(revision) };
+        let has_changes = revision > self.state.revision;
+        if !has_changes && self.overlay.first_outcome == FirstOutcome::Unknown {
+            self.overlay.gaps.check(Space::Current, passed)?;
+        }
+        Ok(self.state.revision + 1)
+    }
+
     /// Records what an operation of this `revision`, or a sweep, has done about damage. Returns why
     /// its answer is incomplete.
     pub(super) fn settle_concessions(
@@ -16,32 +65,89 @@ impl<K: Kv> Store<K> {
         revision: Revision,
         events: &mut [Event],
     ) -> Option<StoreError> {
-        if self.overlay.tolerance == Tolerance::Strict && self.overlay.concessions.deleted.is_empty() {
+        let tolerance = self.overlay.tolerance;
+        if tolerance == Tolerance::Strict && self.overlay.concessions.deleted.is_empty() {
             return None;
         }
-        let Concessions { unread, deleted, incomplete, .. } = std::mem::take(&mut self.overlay.concessions);
+        let Concessions { unread, deleted, passed, incomplete, .. } =
+            std::mem::take(&mut self.overlay.concessions);
+        assert!(
+            passed.is_empty() || tolerance >= Tolerance::LastCopy,
+            "expected only the last copy to pass a gap, found {passed:?} with {tolerance:?}"
+        );
         if let Some((first, last)) = unread.first().zip(unread.last()) {
             self.add_past_gap(revisions(first.main, last.main + 1));
             let is_unread =
                 |main| unread.range(Position { main, sub: 0 }..).next().is_some_and(|it| it.main == main);
-            events.iter_mut().for_each(|event| drop(event.prev_kv.take_if(|it| is_unread(it.mod_revision))));
+            for event in events {
+                event.prev_kv.take_if(|previous| is_unread(previous.mod_revision));
+            }
             self.repair.recheck_values();
         }
-        if self.overlay.tolerance >= Tolerance::LastCopy {
-            // A key may have been given up, and a read of its past must not say that it was absent.
-            for gap in self.overlay.gaps.clone().of(Space::Current) {
-                self.overlay.gaps.add(Space::Milestone, milestone_span(&gap.span), revision + 1);
-            }
-        }
+        self.break_history(&passed, revision);
         for span in deleted.iter().filter(|span| !span.is_empty()) {
             if self.overlay.gaps.check(Space::Current, span).is_err() {
                 self.overlay.gaps.close(Space::Current, span);
-                if self.overlay.tolerance >= Tolerance::LastCopy {
+                if tolerance >= Tolerance::LastCopy {
                     self.counts.recount(&mut self.overlay, span);
                 }
             }
         }
+        self.detach_given_up(&passed);
         let explain = |error| format!("the change is done, but its answer is not known: {error}");
         incomplete.map(|error| StoreError::Engine(explain(error)))
+    }
+
+    /// Records a break for each gap that was passed. Single keys would make the list too long.
+    fn break_history(&mut self, passed: &[Span], revision: Revision) {
+        let is_passed = |gap: &&Gap| passed.iter().any(|span| span.overlaps(&gap.span));
+        let gaps = self.overlay.gaps.clone();
+        for gap in gaps.of(Space::Current).filter(is_passed) {
+            self.overlay.gaps.add(Space::Milestone, milestone_span(&gap.span), revision + 1);
+            if !self.broken_history.contains(&gap.span) {
+                self.broken_history.push(gap.span.clone());
+            }
+        }
+    }
+
+    /// Takes the lost keys that were replaced or deleted from their leases. Only the lost versions
+    /// named these leases, so all attachments are read. One that cannot be read stays, which the
+    /// end of its lease tolerates.
+    fn detach_given_up(&mut self, passed: &[Span]) {
+        if passed.is_empty() {
+            return;
+        }
+        let stale = self.overlay.without_guesses(|overlay| {
+            let live = overlay.live();
+            let is_stale = |attachment: &bytes::Bytes| {
+                let Ok((lease, key)) = split_lease_key(attachment.clone()) else { return false };
+                let has_other_lease = || {
+                    let newest = newest_without_value(&live, &key);
+                    newest.is_ok_and(|newest| newest.is_none_or(|version| version.lease != lease))
+                };
+                passed.iter().any(|span| span.contains(&key)) && has_other_lease()
+            };
+            let attachments = overlay.scan(Space::LeaseKey, Span::ALL, Direction::Forward);
+            let attachments = attachments.map_while(Result::ok).map(|(attachment, _)| attachment);
+            Vec::from_iter(attachments.filter(is_stale))
+        });
+        for attachment in stale {
+            self.overlay.remove(Space::LeaseKey, attachment);
+        }
+    }
+}
+
+impl<S: Reader> View<S> {
+    /// Checks that the events of `spans` from a revision on tell all that became of these keys.
+    ///
+    /// # Errors
+    /// [`StoreError::Compacted`] if lost keys were given up since.
+    pub(super) fn check_unbroken(&self, spans: &[Span], from: Revision) -> Result<(), StoreError> {
+        let is_concerned = |gap: &&Gap| spans.iter().any(|span| milestone_span(span).overlaps(&gap.span));
+        let breaks = self.snapshot.gaps.of(Space::Milestone).filter(is_concerned);
+        match breaks.map(|gap| gap.until).max() {
+            Some(compacted) if from < compacted => Err(StoreError::Compacted { requested: from, compacted }),
+            _ => Ok(()),
+        }
     }
 }

@@ -197,6 +197,7 @@ impl<S: Reader> View<S> {
         if until.max(base) > current {
             return Err(StoreError::FutureRevision { requested: until.max(base), current });
         }
+        self.check_unbroken(spans, cursor.oldest_needed())?;
         let next = self.read_retained(spans, cursor.oldest_needed(), |_| match &cursor.next {
             Place::Key(key) => {
                 let Some(first) = spans.first() else { return Ok(cursor.next.clone()) };

@@ -108,6 +108,13 @@ impl<K: Kv> Store<K> {
         self.imports_later_pages = true;
     }
 
+    /// Lets pages change keys that this store lacks, because it was saved from a damaged one. Their
+    /// past is not known, so the store is compacted up to each such change.
+    #[doc(hidden)]
+    pub fn import_lacking_keys(&mut self) {
+        self.imports_lacking_keys = true;
+    }
+
     /// Checks everything that does not depend on the store's keys.
     fn check_page(&self, page: &CopyPage) -> Result<(), StoreError> {
         let CopyPage { span, cursor, changes, next } = page;
@@ -177,7 +184,9 @@ impl<K: Kv> Store<K> {
             // The version before a change at the base is compacted.
             None => number == Some(1) || position.main == base,
         };
-        if !follows {
+        if !follows && previous.is_none() && self.imports_lacking_keys {
+            self.raise_compacted(self.state.compacted.max(position.main));
+        } else if !follows {
             return Err(refused("the next version of a key", &describe(key, *position)));
         }
         Ok(previous)

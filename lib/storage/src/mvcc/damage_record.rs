@@ -27,11 +27,37 @@ pub enum Tolerance {
     /// It has the same effect as in a sound store, or fails. Events may lack their previous
     /// versions, and an answer that would be incomplete is an error.
     Lenient,
-    /// The same, and a key that is missing in a gap counts as absent. So the effect may differ from
-    /// that in a sound store: this is only for the last copy.
+    /// A put or a deletion also replaces keys that may be missing in a gap. So the effect may differ
+    /// from that in a sound store: this is only for the last copy. Comparisons still fail there.
     LastCopy,
-    /// The same, and an operation that depends on a damaged value is refused.
+    /// An operation that still depends on lost data is refused.
     Refusing,
+}
+
+/// What an operation did when it was first applied.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub enum FirstOutcome {
+    /// It has not been applied before.
+    #[default]
+    None,
+    /// It may have been applied, and no record says with which outcome.
+    Unknown,
+    /// It changed no key.
+    Unchanged,
+    /// It took a revision.
+    Changed {
+        /// One bit for each transaction that ran, outer before inner. It is set if a comparison
+        /// failed.
+        failures: u8,
+    },
+}
+
+/// The answer of an operation that was skipped because it had changed nothing at first.
+pub(super) fn skipped() -> StoreError {
+    StoreError::Engine(
+        "bad data on disk: the request has changed nothing, and its answer is not known".into(),
+    )
 }
 
 /// What the present operation has done about damage.
@@ -42,6 +68,8 @@ pub(super) struct Concessions {
     pub unread_because: Option<StoreError>,
     /// The keys that it has deleted, if there are gaps.
     pub deleted: Vec<Span>,
+    /// The keys that it has changed or deleted, although some of them may be missing.
+    pub passed: Vec<Span>,
     /// Why its answer is incomplete.
     pub incomplete: Option<StoreError>,
 }

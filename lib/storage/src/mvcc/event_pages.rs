@@ -117,6 +117,7 @@ impl<S: Reader> View<S> {
         if spans.is_empty() || from.revision >= end {
             return Ok(page);
         }
+        self.check_unbroken(spans, from.revision)?;
         self.read_retained(spans, from.revision, |oldest| {
             let mut logged = LoggedChange::span(Position { main: from.revision, sub: 0 }, end);
             logged.start = logged.start.max(from.within.clone());

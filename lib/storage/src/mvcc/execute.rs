@@ -16,8 +16,8 @@ use std::{
 use bytes::Bytes;
 
 use super::{
-    Compare, CompareResult, CompareTarget, DeleteRequest, DeleteResponse, Event, EventKind, KeyValue,
-    LeaseId, PutRequest, PutResponse, RangeRequest, RangeResponse, RequestOp, ResponseOp, Revision,
+    Compare, CompareResult, CompareTarget, DeleteRequest, DeleteResponse, Event, EventKind, KeyRange,
+    KeyValue, LeaseId, PutRequest, PutResponse, RangeRequest, RangeResponse, RequestOp, ResponseOp, Revision,
     StoreError, Tolerance, TxnRequest, TxnResponse,
     accounting::{LEASE_BYTES, deletion_bytes, version_bytes},
     check::check_key,
@@ -92,6 +92,10 @@ impl<'a, K: Reader> Execution<'a, K> {
                 self.overlay.concessions.incomplete = Some(error);
             }
         }
+        if previous.is_none() {
+            let needs_previous = request.ignore_value || request.ignore_lease;
+            self.pass_missing(&request.key, needs_previous, request.prev_kv)?;
+        }
         // The checks are in etcd's order, which differs in transactions: those are checked before
         // they run.
         check_lease(&self.overlay.live(), request)?;
@@ -160,6 +164,11 @@ impl<'a, K: Reader> Execution<'a, K> {
             let previous = self.delete_key(key, value, request.prev_kv)?;
             prev_kvs.extend(previous);
         }
+        if !request.range.is_single() {
+            self.pass_range(request);
+        } else if deleted == 0 {
+            self.pass_missing(&request.range.key, false, request.prev_kv)?;
+        }
         self.overlay.note_deleted(|| request.range.span());
         Ok(DeleteResponse { deleted, prev_kvs })
     }
@@ -188,11 +197,23 @@ impl<'a, K: Reader> Execution<'a, K> {
             return Err(StoreError::LeaseNotFound(id));
         }
         for key in attached_keys(&self.overlay.live(), id)?.into_iter().filter(|key| is_held(key)) {
-            // A key that was lost and created again has its old attachment, too.
-            let newest = self.newest(&key, self.needs_previous_value(false))?;
-            if let Some((_, value)) = newest.filter(|(version, _)| version.lease == id) {
-                self.delete_key(key, value.bytes, false)?;
+            match self.newest(&key, self.needs_previous_value(false))? {
+                Some((version, value)) if version.lease == id => {
+                    self.delete_key(key, value.bytes, false)?;
+                }
+                // A key that was lost and created again may have its old attachment, too.
+                Some(_) => {}
+                None => {
+                    self.pass_missing(&key, false, false)?;
+                    self.overlay.note_deleted(|| KeyRange::key(key).span());
+                }
             }
+        }
+        let has_lost_attachments =
+            self.overlay.gaps.check(Space::LeaseKey, &Span::prefix(lease_key(id))).is_err();
+        if has_lost_attachments && !self.overlay.must_change_nothing() {
+            // Any lost key may have had this lease.
+            self.overlay.note_passed(|| Span::ALL);
         }
         self.overlay.remove(Space::Lease, lease_key(id));
         self.overlay.sum_bytes -= LEASE_BYTES;
@@ -201,11 +222,50 @@ impl<'a, K: Reader> Execution<'a, K> {
 
     pub fn txn(&mut self, request: &TxnRequest) -> Result<TxnResponse, StoreError> {
         fetch_compared(self.overlay, request, self.events.is_some());
-        let mut path = VecDeque::new();
-        choose_path(&self.overlay.live(), request, &mut path)?;
-        check_path_puts(&self.overlay.live(), request, &mut path.iter())?;
+        let mut path = VecDeque::from(self.overlay.first_path(request)?.unwrap_or_default());
+        self.overlay.without_guesses(|overlay| {
+            if path.is_empty() {
+                choose_path(&overlay.live(), request, &mut path)?;
+            }
+            check_path_puts(&overlay.live(), request, &mut path.iter())
+        })?;
         check_path_ranges(Window::of(&self.before), request, &mut path.iter())?;
         self.run_path(request, &mut path)
+    }
+
+    /// Notes a change of a key that was not found, if it may be missing in a gap.
+    ///
+    /// # Errors
+    /// The damage, if the change `needs_previous` version.
+    fn pass_missing(&mut self, key: &Bytes, needs_previous: bool, prev_kv: bool) -> Result<(), StoreError> {
+        if self.overlay.tolerance < Tolerance::LastCopy {
+            return Ok(());
+        }
+        let Err(error) = self.overlay.without_guesses(|overlay| overlay.newest(key, false)) else {
+            return Ok(());
+        };
+        if needs_previous {
+            return Err(error.into());
+        }
+        if prev_kv {
+            self.overlay.concessions.incomplete = Some(error.into());
+        }
+        self.overlay.note_passed(|| KeyRange::key(key.clone()).span());
+        Ok(())
+    }
+
+    /// Notes the deletion of a range, if keys may be missing there.
+    fn pass_range(&mut self, request: &DeleteRequest) {
+        if self.overlay.tolerance < Tolerance::LastCopy {
+            return;
+        }
+        let span = request.range.span();
+        if let Err(error) = self.overlay.gaps.check(Space::Current, &span) {
+            if request.prev_kv {
+                self.overlay.concessions.incomplete = Some(error.into());
+            }
+            self.overlay.note_passed(|| span);
+        }
     }
 
     fn run_path(
@@ -556,7 +616,6 @@ mod tests {
 
     use super::*;
     use crate::kv::{Kv as _, KvError, MemoryKv};
-    use crate::mvcc::KeyRange;
 
     /// An engine that counts its reads of single keys.
     struct Counted(MemoryKv, Cell<usize>);

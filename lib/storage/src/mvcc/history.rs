@@ -92,6 +92,7 @@ impl<S: Reader> View<S> {
         if from < compacted {
             return Err(StoreError::Compacted { requested: from, compacted });
         }
+        self.check_unbroken(spans, from)?;
         // The log has the deletions of a range tombstone once all of it is expanded.
         let tombstones = spans.iter().filter_map(|span| self.tombstones.first_overlapping(span, from));
         let end = tombstones.min().unwrap_or(self.state.revision + 1);

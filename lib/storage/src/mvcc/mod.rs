@@ -22,6 +22,7 @@ mod damage_record;
 mod encoding;
 mod event_pages;
 mod execute;
+mod first_outcome;
 mod gaps;
 mod hash;
 mod history;
@@ -64,7 +65,7 @@ pub use self::{
     compaction::Sweep,
     copy::{CopyCursor, CopyPage},
     damage::Damage,
-    damage_record::Tolerance,
+    damage_record::{FirstOutcome, Tolerance},
     encoding::DecodeError,
     event_pages::{EventCursor, EventPage},
     hash::RevisionHash,

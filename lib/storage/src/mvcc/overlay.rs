@@ -11,7 +11,7 @@ use std::{collections::BTreeMap, ops::Bound};
 use bytes::Bytes;
 
 use super::{
-    StoreError, Tolerance,
+    FirstOutcome, StoreError, Tolerance,
     census::SpanSums,
     damage_record::{Concessions, RESIDENT},
     gaps::Gaps,
@@ -54,6 +54,7 @@ pub(super) struct Overlay<K> {
     pub gaps: Gaps,
     pub ignored: Ignored,
     pub tolerance: Tolerance,
+    pub first_outcome: FirstOutcome,
     pub concessions: Concessions,
     /// The second copy of the small spaces, as of the last batch (`damage.rs`).
     pub resident: Option<MemorySnapshot>,
@@ -91,6 +92,7 @@ impl<K> Overlay<K> {
             gaps: Gaps::default(),
             ignored: Ignored::None,
             tolerance: Tolerance::Strict,
+            first_outcome: FirstOutcome::None,
             concessions: Concessions::default(),
             resident: None,
             keeps_compacted: false,

@@ -9,6 +9,7 @@ use super::{
     Decision, DeleteRequest, Event, Events, KeyRange, Operation, RangeRequest, RangeResponse, Revision, Step,
     Store, StoreError,
     check::{TXN_NESTING_MAX, check_key, check_txn},
+    damage_record::skipped,
     execute::{Execution, check_lease, compare_holds, fetch_compared},
     recent_events::RecentEvents,
     state::Window,
@@ -69,6 +70,8 @@ impl<K: Kv> Store<K> {
             && (events == Events::Collect || is_bounded());
         let (requested, events) = (events, if is_kept { Events::Collect } else { events });
         let mut sub_revisions = Vec::new();
+        let is_skipped =
+            self.overlay.must_change_nothing() && !matches!(operation, Operation::LeaseRevoke { .. });
         applied.parts = match (operation, spans) {
             (Operation::LeaseRevoke { id }, _) => {
                 let is_held = |key: &[u8]| spans.iter().any(|span| span.contains(key));
@@ -76,12 +79,13 @@ impl<K: Kv> Store<K> {
                 revoked.map(|()| vec![Part::default(); spans.len()])
             }
             (_, []) => Ok(Vec::new()),
+            _ if is_skipped => Err(skipped()),
             (Operation::Put(put), [span]) if put.is_blind() && span.contains(&put.key) => self
                 .run_alone(events, &mut applied, |it| it.put(put).map(drop))
                 .map(|()| vec![Part::default()]),
             _ => self.run_parts(operation, decision, spans, events, &mut applied, &mut sub_revisions),
         };
-        if let Some(error) = applied.parts.as_ref().err().filter(|error| error.is_fatal()) {
+        if let Some(error) = applied.parts.as_ref().err().filter(|error| error.is_fatal() && !is_skipped) {
             self.take_back(before, error.clone())?;
             (applied.events, applied.later) = Default::default();
         }
@@ -162,10 +166,17 @@ impl<K: Kv> Store<K> {
         Ok(parts)
     }
 
-    fn decide(&self, operation: &Operation) -> Result<Decision, StoreError> {
-        let live = self.overlay.live();
-        let exists = |key: &bytes::Bytes| Ok(newest_without_value(&live, key)?.is_some());
-        Decision::by(operation, &|compare| compare_holds(&live, compare), &exists)
+    fn decide(&mut self, operation: &Operation) -> Result<Decision, StoreError> {
+        if let Operation::Txn(txn) = operation
+            && let Some(path) = self.overlay.first_path(txn)?
+        {
+            return Ok(Decision { path, missing: Vec::new() });
+        }
+        self.overlay.without_guesses(|overlay| {
+            let live = overlay.live();
+            let exists = |key: &bytes::Bytes| Ok(newest_without_value(&live, key)?.is_some());
+            Decision::by(operation, &|compare| compare_holds(&live, compare), &exists)
+        })
     }
 
     /// Makes etcd's checks in etcd's order. They need no keys, so all stores refuse alike.

@@ -171,14 +171,14 @@ impl<S: Reader> View<S> {
                 }
             } else if was_lost {
                 // The key was given up, and then created again.
-                whole_from = whole_from.max(main + 1);
+                whole_from = whole_from.max((main + 1).min(self.state.revision));
             }
             if !change.deleted && if_sound(any_copy(reader, &change))?.is_none() {
                 lost.insert(Bytes::copy_from_slice(&change.key));
             }
         }
         // Keys were given up and deleted until then, which their history does not show.
-        let given_up = self.snapshot.gaps.of(Space::Milestone).map(|gap| gap.until);
+        let given_up = self.snapshot.gaps.of(Space::Milestone).map(|gap| gap.until.min(self.state.revision));
         Ok((given_up.fold(whole_from, Revision::max), lost))
     }
 

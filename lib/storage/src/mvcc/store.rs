@@ -27,7 +27,7 @@ use super::{
     Tolerance, View,
     accounting::{LEASE_BYTES, Sizing},
     check::{TXN_NESTING_MAX, check_txn},
-    damage_record::{DamagedValues, load_resident},
+    damage_record::{DamagedValues, load_resident, skipped},
     execute::{Execution, attached_keys},
     gaps::Gaps,
     key_counts::{KeyCounts, count},
@@ -55,9 +55,13 @@ pub struct Store<K> {
     pub(super) repair: Repair,
     /// The entries that repairs have restored since this number was last taken.
     pub(super) restored: u64,
+    /// The keys whose history was broken since this list was last taken (`concessions.rs`).
+    pub(super) broken_history: Vec<Span>,
     range_tombstone_keys_min: u64,
     /// A known bug: a page of a copy may end after the newest revision.
     pub(super) imports_later_pages: bool,
+    /// Whether a page of a copy may change keys that this store has lost.
+    pub(super) imports_lacking_keys: bool,
     /// Where the next step of the sweep begins in the log of changes, if that is known.
     pub(super) sweep_from: Option<Bytes>,
     /// The revision at which each holder stops the sweep.
@@ -130,6 +134,7 @@ impl<K: Kv> Store<K> {
             blocks: Blocks::Sound,
             repair: Repair::default(),
             restored: 0,
+            broken_history: Vec::new(),
             overlay,
             state,
             counts,
@@ -138,6 +143,7 @@ impl<K: Kv> Store<K> {
             flushed_tombstones: tombstones,
             range_tombstone_keys_min: RANGE_TOMBSTONE_KEYS_MIN,
             imports_later_pages: false,
+            imports_lacking_keys: false,
             sweep_from: None,
             sweep_holds: BTreeMap::new(),
             formerly_compacted: 0,
@@ -202,7 +208,11 @@ impl<K: Kv> Store<K> {
         events: Events,
     ) -> Result<Applied, StoreError> {
         let before = self.begin_operation(index, operation);
-        match self.execute(operation, events) {
+        let executed = self.execute(operation, events).and_then(|applied| {
+            let revision = self.revision_with_concessions(applied.revision)?;
+            Ok(Applied { revision, ..applied })
+        });
+        match executed {
             Ok(mut applied) => {
                 let (before, found) = (self.state.revision, applied.revision);
                 assert!(
@@ -440,6 +450,10 @@ impl<K: Kv> Store<K> {
     fn execute(&mut self, operation: &Operation, events: Events) -> Result<Applied, StoreError> {
         let before = self.state;
         let unchanged = |outcome| Applied::without_change(Ok(outcome), before.revision);
+        let keeps_keys = self.overlay.must_change_nothing();
+        if keeps_keys && matches!(operation, Operation::Put(_) | Operation::Delete(_) | Operation::Txn(_)) {
+            return Ok(Applied::without_change(Err(skipped()), before.revision));
+        }
         if let Operation::Delete(request) = operation
             && self.needs_range_tombstone(request)?
         {
@@ -451,7 +465,7 @@ impl<K: Kv> Store<K> {
             Operation::Delete(request) => Outcome::Delete(execution.delete(request)?),
             Operation::Txn(request) => Outcome::Txn(execution.txn(request)?),
             Operation::LeaseRevoke { id } => {
-                execution.revoke(*id, |_| true)?;
+                execution.revoke(*id, |_| !keeps_keys)?;
                 Outcome::LeaseRevoke
             }
             &Operation::Compact { revision } => {
@@ -495,6 +509,7 @@ impl<K: Kv> Store<K> {
         // Other members have the events of the lost keys, which the expansion needs.
         if self.overlay.tolerance >= Tolerance::LastCopy {
             self.overlay.note_deleted(|| span.clone());
+            self.overlay.note_passed(|| span.clone());
         }
         self.overlay.tombstones.push(RangeTombstone { span, position });
         Ok(deleted)

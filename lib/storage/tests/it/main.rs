@@ -4,6 +4,7 @@ mod common;
 mod engine;
 mod etcd_semantics;
 mod fjall_power_loss;
+mod last_copy;
 mod quota;
 mod repair;
 mod spans;

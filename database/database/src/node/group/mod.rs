@@ -238,9 +238,10 @@ impl Group {
                 self.detector.set_damaged(is_damaged);
                 tick_in.into_iter().for_each(|time| fx.arm(Timer::Repair, time..=time));
             }
+            Done::DamageEndedAlone => self.with_raft(fx, |raft, fx| raft.drop_first_entry(fx)),
             Done::RepairMessage { to, message } => match message.bounce() {
-                Some(message) if !fx.peers.is_connected(to) || !fx.peers.reads(to, Level::REPAIR) => {
-                    fx.work(Job::RepairMessage { from: to, message });
+                Some(bounced) if !fx.peers.is_connected(to) || !fx.peers.reads(to, message.level()) => {
+                    fx.work(Job::RepairMessage { from: to, message: bounced });
                 }
                 _ => fx.send(to, Message::Repair(message)),
             },

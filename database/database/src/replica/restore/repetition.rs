@@ -46,6 +46,12 @@ impl<'f, K: Kv> Repetition<'f, K> {
         self.keeps_history = until - revision < (revision - compacted) / 2;
     }
 
+    /// Announces that the snapshot lacks some keys, which the frames may change or delete. The
+    /// history before such a change is compacted.
+    pub fn expect_lacking_keys(&mut self) {
+        self.founding.store.import_lacking_keys();
+    }
+
     /// The revision, and the index of the view whose leases and users the store has.
     pub fn position(&self) -> (Revision, u64) {
         (self.founding.store.revision(), self.index)

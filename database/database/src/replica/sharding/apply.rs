@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use synod_machine::RequestId;
 use synod_raft::Index;
 use synod_storage::kv::{Kv, Span};
-use synod_storage::mvcc::{Decision, Operation, Part, StoreError};
+use synod_storage::mvcc::{Decision, FirstOutcome, Operation, Part, StoreError};
 
 use super::Sharding;
 use crate::ShardFlaw;
@@ -14,7 +14,7 @@ use crate::change::{Change, Envelope};
 use crate::node::Reply;
 use crate::replica::base::Base;
 use crate::replica::batch::Batch;
-use crate::replica::state::{Damaged, State, unless_damaged};
+use crate::replica::state::{Damaged, State};
 use crate::session::INTERNAL;
 use crate::shard_map::{NO_KEYS, ShardMap};
 
@@ -124,13 +124,24 @@ impl Sharding {
         spans: &[Span],
         batch: &mut Batch,
     ) -> Result<Result<Vec<Part>, StoreError>, Damaged> {
-        let State { store, config, .. } = &mut base.state;
-        let index = index.0.max(store.applied_index() + u64::from(config.flaws.apply_again_after_restart));
-        let before = store.revision();
-        let applied = unless_damaged(store.apply_parts(index, operation, decision, spans, batch.events()))?;
+        let state = &mut base.state;
+        let is_repeated = state.config.flaws.apply_again_after_restart;
+        let index = index.0.max(state.store.applied_index() + u64::from(is_repeated));
+        let before = state.store.revision();
+        let applied = state.with_first_outcome(|store| {
+            store.apply_parts(index, operation, decision, spans, batch.events())
+        })?;
         // Members that apply different parts agree on the revisions only because of this.
-        let after = store.revision();
+        let after = state.store.revision();
         assert!(after == before + 1, "expected the revision after {before} for entry {index}, found {after}");
+        match applied.parts.as_deref() {
+            // A replay may find this member with more keys, and then needs the path.
+            Ok([]) if matches!(operation, Operation::Txn(_)) => state.note_outcome(FirstOutcome::Unknown),
+            Ok([]) => state.note_outcome(FirstOutcome::of_path(&[])),
+            Ok([part, ..]) => state.note_outcome(FirstOutcome::of_path(&part.path)),
+            Err(error) if error.is_fatal() => state.note_outcome(FirstOutcome::Unknown),
+            Err(_) => state.note_outcome(FirstOutcome::Unchanged),
+        }
         self.watches.note_changes(base, operation, decision);
         if let (Operation::LeaseRevoke { id }, Ok(_)) = (operation, &applied.parts) {
             batch.applied.leases.push((*id, None));

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use synod_machine::NodeId;
 use synod_raft::Index;
 use synod_storage::kv::{Kv, Span};
-use synod_storage::mvcc::{self, LeaseId, Operation, Outcome, StoreError};
+use synod_storage::mvcc::{self, FirstOutcome, LeaseId, Operation, Outcome, Store, StoreError};
 
 use super::{Damaged, State, expect_engine, seconds, unless_damaged};
 use crate::auth::{
@@ -23,7 +23,7 @@ use crate::session::INTERNAL;
 use crate::shard_map::{
     Intents, META_ABANDONED, META_AUTO, META_INTENTS, META_SHARDS, Positions, ShardChange, ShardMap,
 };
-use crate::{MembershipAction, MembershipChange, times};
+use crate::{DamageFlaw, MembershipAction, MembershipChange, times};
 
 impl<K: Kv> State<K> {
     /// Applies the change of the entry at `index`, and returns the reply for its client. The
@@ -154,13 +154,42 @@ impl<K: Kv> State<K> {
         let is_repeated = self.config.flaws.apply_again_after_restart;
         let index = if is_repeated { index.0.max(self.store.applied_index() + 1) } else { index.0 };
         let before = self.store.revision();
-        let done = unless_damaged(self.store.apply(index, operation, batch.events()))?;
+        let done = self.with_first_outcome(|store| store.apply(index, operation, batch.events()))?;
         let after = self.store.revision();
         assert!(
             after == before || after == before + 1,
             "expected revision {before} or the next one after entry {index}, found {after}"
         );
+        self.note_outcome(if after == before {
+            FirstOutcome::Unchanged
+        } else {
+            FirstOutcome::of_change(&done.outcome)
+        });
         Ok(self.note_effects(operation, done, batch))
+    }
+
+    /// Applies the operation of the present entry, so that it ends as it did at first.
+    pub fn with_first_outcome<T>(
+        &mut self,
+        apply: impl FnOnce(&mut Store<K>) -> Result<T, StoreError>,
+    ) -> Result<T, Damaged> {
+        self.store.set_first_outcome(self.first_outcome(self.point.index));
+        let applied = apply(&mut self.store);
+        self.store.set_first_outcome(FirstOutcome::None);
+        unless_damaged(applied)
+    }
+
+    /// What an entry did when it was first applied.
+    pub fn first_outcome(&self, index: Index) -> FirstOutcome {
+        if self.has_damage_flaw(DamageFlaw::ReplayGuesses) {
+            return FirstOutcome::None;
+        }
+        self.outcomes.of(index)
+    }
+
+    /// Records the outcome of the present entry.
+    pub fn note_outcome(&mut self, outcome: FirstOutcome) {
+        self.outcomes.note(self.point.last_included(), outcome);
     }
 
     /// Counts an applied operation, and keeps its effects for watches and for the node.

@@ -20,6 +20,7 @@ use synod_storage::mvcc::{LeaseId, Store, StoreError};
 use self::cluster::Cluster;
 use self::holdings::Holdings;
 use self::lease_spans::LeaseSpans;
+use super::outcomes::FirstOutcomes;
 use super::{ReplicaConfig, ShardingConfig, Tally};
 use crate::auth::{AuthState, META_STATE};
 use crate::backup::records::hold_history;
@@ -58,6 +59,7 @@ pub(super) struct State<K: Kv> {
     pub compacting: bool,
     /// Whether damage has kept this member from taking up a shard that was given up.
     pub owes_abandoned: bool,
+    pub outcomes: FirstOutcomes,
     pub tally: Tally,
     /// The node's boot number. Clients wait for the proposals of this boot.
     pub boot: u64,
@@ -87,6 +89,7 @@ impl<K: Kv> State<K> {
             lease_spans: LeaseSpans::default(),
             compacting: true,
             owes_abandoned: false,
+            outcomes: FirstOutcomes::default(),
             tally: Tally::default(),
             boot: 0,
             now: Duration::ZERO,
@@ -119,6 +122,7 @@ impl<K: Kv> State<K> {
             }
             (self.point, self.cluster.own.level) = (point, level);
         }
+        self.outcomes.forget_through(self.point.index);
         self.cluster.load(&self.store)?;
         self.sessions = decode_stored(self.store.meta(META_SESSIONS)?, "sessions")?.unwrap_or_default();
         // The node has a boot number, unless it is just starting.

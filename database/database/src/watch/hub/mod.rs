@@ -156,11 +156,12 @@ impl Hub {
         self.streams.remove(&stream);
     }
 
-    /// Cancels the watches with keys of a span that has lost its history before the newest `revision`.
+    /// Cancels the watches with keys of a span that has lost its history before `compacted`.
     /// Returns their streams, whose requests for progress may have an answer now.
     pub(crate) fn cancel_within(
         &mut self,
         span: &Span,
+        compacted: Revision,
         revision: Revision,
         out: &mut HubOutput,
     ) -> Vec<RequestId> {
@@ -173,12 +174,15 @@ impl Hub {
                 .filter_map(|(id, serial)| self.wanted(*serial).map(|it| (id, it.range, it.from)));
             let concerned = local
                 .chain(remote)
-                .filter(|(_, range, next)| *next < revision && range.span().overlaps(span));
+                .filter(|(_, range, next)| *next < compacted && range.span().overlaps(span));
             lost.extend(concerned.map(|(id, ..)| (*stream, *id)));
         }
         for (stream, id) in lost.iter().copied() {
             self.remove((stream, id));
-            out.push((stream, WatchOutput::Canceled { id, revision, reason: WatchEnd::Compacted(revision) }));
+            out.push((
+                stream,
+                WatchOutput::Canceled { id, revision, reason: WatchEnd::Compacted(compacted) },
+            ));
         }
         lost.into_iter().map(|(stream, _)| stream).collect()
     }

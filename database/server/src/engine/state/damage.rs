@@ -95,6 +95,15 @@ fn describe(report: &DamageReport) -> Option<String> {
     let stalled = report.stalled_at.map(|entry| format!(", and {entry} waits for that")).unwrap_or_default();
     let next = match (report.is_unrepaired, report.is_last_copy) {
         _ if damage.lacks_room => "The repair needs room for a copy of its table: free some disk space",
+        _ if report.is_being_replaced => "The store is being replaced by that of a sound member",
+        (true, true) if report.is_follower && !is_only_past(report) => {
+            "The cluster that this one follows has a copy: if that one is sound, start this member on an \
+             empty directory"
+        }
+        (true, true) if report.is_outcome_unknown => {
+            "That entry may have been acknowledged before the last stop, and its outcome is not known. If the \
+             disk cannot give the data back, stop the member and run `synod salvage`"
+        }
         _ if is_only_past(report) => "The newest versions are sound, and a compaction ends this",
         (false, true) => "It is being examined",
         (false, false) => "It is being repaired",

@@ -30,6 +30,7 @@ use synod_database::backup::Record;
 use synod_database::node::Job;
 use synod_database::raft;
 use synod_datadir::lives::LivesFile;
+use synod_datadir::outcomes::OutcomesFile;
 use synod_datadir::{StoreView, panic_text};
 use synod_machine::{NodeId, RequestId};
 use synod_storage::kv::FjallViews;
@@ -89,6 +90,7 @@ pub struct Shared {
     pub moving: Moving,
     pub backups: Backups,
     pub lives: LivesFile,
+    pub outcomes: OutcomesFile,
     pub recovery: Recovery,
     pub freshness: Freshness,
     pub watch_backlogs: Backlogs,
@@ -157,6 +159,7 @@ impl Shared {
         members: Members,
         (shards, moving): (Shards, Moving),
         lives: LivesFile,
+        outcomes: OutcomesFile,
         freshness: Freshness,
         etcd_version: EtcdVersion,
     ) -> Shared {
@@ -179,6 +182,7 @@ impl Shared {
             moving,
             backups: Backups::default(),
             lives,
+            outcomes,
             recovery: Recovery::default(),
             freshness,
             watch_backlogs: Backlogs::default(),

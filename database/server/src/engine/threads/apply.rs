@@ -177,6 +177,7 @@ impl Applier {
         let changes = std::mem::replace(&mut self.published, applied) != applied || changes;
         if changes {
             shared.store.publish(replica.revision(), replica.compacted());
+            shared.outcomes.follow(replica.outcomes());
             shared.alarms.publish(replica);
             let has_changed = shared.auth.is_guarded() && shared.auth.publish(replica.auth(), applied);
             if has_changed && shared.auth.is_guarded() && !shared.freshness.is_current() {

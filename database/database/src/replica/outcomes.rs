@@ -1,0 +1,234 @@
+//! The outcomes of the entries that a crash would make a replica apply again.
+//!
+//! A sound store finds the same outcomes again by itself. A store that has lost a block meanwhile
+//! cannot, and if it is the last copy, nobody else can tell it. So the driver saves this record
+//! from time to time, and gives it to the replica at the next start. The newest entries may be
+//! missing in it. A replica that needs the outcome of such an entry stops there.
+
+use std::collections::VecDeque;
+
+use bytes::{BufMut, Bytes};
+use synod_raft::{EntryId, Index, Term};
+use synod_storage::mvcc::FirstOutcome;
+
+use crate::codec::{Codec, decode};
+
+/// The most runs. Beyond that, the oldest outcomes are forgotten.
+const RUNS_MAX: usize = 1 << 17;
+
+/// The stored forms of the outcomes that are no [`FirstOutcome::Changed`], whose failures have
+/// seven bits.
+const UNCHANGED: u8 = 0x80;
+const UNKNOWN: u8 = 0x81;
+
+/// The outcomes of consecutive entries. Those that are no operations on keys count as a part of the
+/// next run, since nobody asks for them.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Outcomes {
+    /// The entry before the first run.
+    after: Index,
+    /// Their last entries ascend.
+    runs: VecDeque<Run>,
+    /// The term of the last entry of the last run. A log that has that entry has all others too.
+    term: Term,
+}
+
+/// Entries with one outcome. Nearly all entries succeed, so runs are long.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Run {
+    last: Index,
+    outcome: FirstOutcome,
+}
+
+impl Outcomes {
+    /// The last entry with an outcome.
+    pub fn last(&self) -> Option<EntryId> {
+        self.runs.back().map(|run| EntryId { term: self.term, index: run.last })
+    }
+
+    /// Becomes equal to `source`, of which this is an earlier state. It copies only what is new.
+    pub fn follow(&mut self, source: &Outcomes) {
+        self.forget_through(source.after);
+        // The last run may have grown.
+        self.runs.pop_back();
+        let end = self.end();
+        let known = source.runs.partition_point(|run| run.last <= end);
+        self.runs.extend(source.runs.range(known..));
+        self.term = source.term;
+    }
+
+    fn end(&self) -> Index {
+        self.runs.back().map_or(self.after, |run| run.last)
+    }
+
+    fn get(&self, index: Index) -> Option<FirstOutcome> {
+        if index <= self.after {
+            return None;
+        }
+        let place = self.runs.partition_point(|run| run.last < index);
+        self.runs.get(place).map(|run| run.outcome)
+    }
+
+    fn push(&mut self, entry: EntryId, outcome: FirstOutcome) {
+        self.term = entry.term;
+        match self.runs.back_mut() {
+            Some(run) if run.outcome == outcome => run.last = entry.index,
+            _ => self.runs.push_back(Run { last: entry.index, outcome }),
+        }
+        if self.runs.len() > RUNS_MAX {
+            self.forget_through(self.runs[0].last);
+        }
+    }
+
+    fn forget_through(&mut self, index: Index) {
+        self.after = self.after.max(index);
+        let gone = self.runs.partition_point(|run| run.last <= index);
+        self.runs.drain(..gone);
+    }
+}
+
+impl Codec for Outcomes {
+    fn encode(&self, out: &mut impl BufMut) {
+        self.after.encode(out);
+        self.term.encode(out);
+        out.put_u32_le(self.runs.len() as u32);
+        let mut before = self.after;
+        for run in &self.runs {
+            // A store persists long before so many entries. If not, the rest has no record.
+            out.put_u32_le(u32::try_from(run.last.0 - before.0).unwrap_or(0));
+            out.put_u8(match run.outcome {
+                FirstOutcome::Changed { failures } => failures,
+                FirstOutcome::Unchanged => UNCHANGED,
+                FirstOutcome::None | FirstOutcome::Unknown => UNKNOWN,
+            });
+            before = run.last;
+        }
+    }
+
+    fn decode(bytes: &mut Bytes) -> Option<Outcomes> {
+        let after = decode(bytes)?;
+        let term = decode(bytes)?;
+        let mut outcomes = Outcomes { after, runs: VecDeque::new(), term };
+        for _ in 0..decode::<u32>(bytes)? {
+            let length = decode::<u32>(bytes).filter(|length| *length > 0)?;
+            let last = Index(outcomes.end().0.checked_add(length.into())?);
+            let outcome = match decode::<u8>(bytes)? {
+                UNCHANGED => FirstOutcome::Unchanged,
+                UNKNOWN => FirstOutcome::Unknown,
+                failures if failures < UNCHANGED => FirstOutcome::Changed { failures },
+                _ => return None,
+            };
+            outcomes.runs.push_back(Run { last, outcome });
+        }
+        Some(outcomes)
+    }
+}
+
+/// What a replica knows about earlier applications of its entries.
+#[derive(Default)]
+pub(super) struct FirstOutcomes {
+    pub recorded: Outcomes,
+    /// No later entry has been applied by an earlier life, or by a member that cannot be asked.
+    repeated_through: Index,
+    /// Whether the record has all operations that earlier lives have applied.
+    is_complete: bool,
+}
+
+impl FirstOutcomes {
+    /// What the entry did when it was first applied.
+    pub fn of(&self, index: Index) -> FirstOutcome {
+        if index > self.repeated_through {
+            return FirstOutcome::None;
+        }
+        self.recorded.get(index).unwrap_or(FirstOutcome::Unknown)
+    }
+
+    /// Takes the record of the earlier lives.
+    pub fn recall(&mut self, recorded: Outcomes, is_complete: bool) {
+        self.expect_repeats_through(recorded.end());
+        self.recorded = recorded;
+        self.is_complete = is_complete;
+    }
+
+    /// Notes the last entry that the earlier lives have left in the log.
+    pub fn inherit_log(&mut self, last: Index) {
+        if !self.is_complete {
+            self.expect_repeats_through(last);
+        }
+    }
+
+    /// Notes that the entries up to this one may have been applied before.
+    pub fn expect_repeats_through(&mut self, index: Index) {
+        self.repeated_through = self.repeated_through.max(index);
+    }
+
+    /// Records the outcome of the next operation, unless it has a record.
+    pub fn note(&mut self, entry: EntryId, outcome: FirstOutcome) {
+        if entry.index > self.recorded.end() {
+            self.recorded.push(entry, outcome);
+        }
+    }
+
+    /// Forgets the entries that are durable in the store, or that a snapshot has replaced.
+    pub fn forget_through(&mut self, index: Index) {
+        self.recorded.forget_through(index);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn outcome() -> impl Strategy<Value = FirstOutcome> {
+        prop_oneof![
+            4 => Just(FirstOutcome::Changed { failures: 0 }),
+            1 => (0..UNCHANGED).prop_map(|failures| FirstOutcome::Changed { failures }),
+            2 => Just(FirstOutcome::Unchanged),
+            1 => Just(FirstOutcome::Unknown),
+        ]
+    }
+
+    proptest! {
+        #[test]
+        fn a_saved_copy_has_each_outcome_that_is_not_forgotten(
+            steps in prop::collection::vec((1..4u64, outcome(), 0..10u8), 1..100),
+        ) {
+            let mut own = FirstOutcomes::default();
+            let mut copy = Outcomes::default();
+            let mut model = BTreeMap::new();
+            let mut index = Index(0);
+            for (distance, outcome, chance) in steps {
+                index.0 += distance;
+                own.note(EntryId { term: Term(index.0 / 9), index }, outcome);
+                model.insert(index, outcome);
+                if chance == 0 {
+                    let durable = Index(index.0.saturating_sub(3 * (distance - 1)));
+                    own.forget_through(durable);
+                    model.retain(|index, _| *index > durable);
+                }
+                if chance % 3 == 0 {
+                    copy.follow(&own.recorded);
+                    prop_assert_eq!(&copy, &own.recorded);
+                }
+            }
+            let saved = Outcomes::from_bytes(own.recorded.to_bytes()).expect("it was encoded just now");
+            for (index, outcome) in model {
+                prop_assert_eq!(saved.get(index), Some(outcome));
+            }
+            prop_assert_eq!(saved.get(index.next()), None);
+            prop_assert_eq!(saved.get(saved.after), None);
+        }
+
+        #[test]
+        fn arbitrary_bytes_do_no_harm(bytes: Vec<u8>) {
+            if let Some(outcomes) = Outcomes::from_bytes(bytes.clone().into()) {
+                prop_assert_eq!(outcomes.to_bytes(), bytes);
+            }
+        }
+    }
+}

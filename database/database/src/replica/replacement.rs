@@ -1,0 +1,208 @@
+//! Replaces a damaged store by the snapshot of a sound member, while the log and the vote stay.
+//!
+//! # Problem
+//! A replica waits at an entry for data that the sound members have compacted since. No repair can
+//! bring that data, but a snapshot has the entry's effect.
+//!
+//! # Rules
+//! 1. The damaged replica asks one sound member for one chunk after the other. It writes them
+//!    beside its store, which it keeps until the last chunk is there.
+//! 2. It takes only a snapshot of an entry that its node has passed to it. So to the node it looks
+//!    as if the entries up to there had been applied, and Raft takes no part in this.
+//! 3. A snapshot that the leader sends comes first.
+//!
+//! It needs no other damaged member, so two of them cannot wait for each other. It works only for a
+//! whole keyspace, because the snapshot of a divided one has no keys.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use synod_machine::{Mono, NodeId, Output};
+use synod_raft::{Index, SnapshotMeta};
+use synod_storage::kv::Kv;
+use synod_storage::mvcc::{SnapshotCursor, View};
+
+use super::base::Base;
+use super::sharding::Sharding;
+use super::snapshots::{Installation, Snapshots};
+use crate::node::{Done, Node, RepairMessage};
+use crate::repair_message::{ChunkRequest, Repair, StoreChunk};
+
+/// The first wait for a chunk. It doubles, in case the link or the member is only slow.
+const CHUNK_TIME: Duration = Duration::from_secs(1);
+/// A transfer fails when so many requests for one chunk have had no use.
+const REQUESTS_MAX: u32 = 5;
+/// A sender drops its view after this time without a request. It is longer than all waits together.
+const VIEW_TIME: Duration = Duration::from_secs(60);
+/// No transfer begins for so long after a chunk of the leader's snapshot.
+const LEADER_TIME: Duration = Duration::from_secs(10);
+
+/// The transfers of whole stores to and from this replica.
+pub(super) struct Replacement<K: Kv> {
+    fetch: Option<Fetch>,
+    /// The transfers that have failed since the store was last sound.
+    pub failures: u32,
+    /// The stores that have been replaced since the start.
+    pub successes: u64,
+    /// When the leader's last chunk came.
+    leader_chunk_at: Option<Mono>,
+    offers: BTreeMap<NodeId, Offer<K::Snapshot>>,
+}
+
+struct Fetch {
+    sender: NodeId,
+    request: ChunkRequest,
+    /// How often it has been sent, and when it is sent again.
+    sent: u32,
+    due: Mono,
+    /// Its chunk, while the node has yet to pass the snapshot's entry to the replica.
+    early: Option<StoreChunk>,
+}
+
+/// The snapshot that a damaged member is fetching.
+struct Offer<S> {
+    point: SnapshotMeta,
+    view: View<S>,
+    until: Mono,
+}
+
+impl<K: Kv> Default for Replacement<K> {
+    fn default() -> Self {
+        Replacement { fetch: None, failures: 0, successes: 0, leader_chunk_at: None, offers: BTreeMap::new() }
+    }
+}
+
+impl<K: Kv> Replacement<K> {
+    pub fn is_fetching(&self) -> bool {
+        self.fetch.is_some()
+    }
+
+    /// Begins to fetch the store of a sound member, unless a transfer is under way.
+    pub fn begin(&mut self, now: Mono, sender: NodeId) {
+        let is_leader_sending = self.leader_chunk_at.is_some_and(|at| now.since(at) < LEADER_TIME);
+        if self.fetch.is_none() && !is_leader_sending {
+            let request = ChunkRequest { snapshot: None, cursor: Bytes::new() };
+            self.fetch = Some(Fetch { sender, request, sent: 0, due: now, early: None });
+        }
+    }
+
+    /// Gives way to a snapshot of the leader.
+    pub fn yield_to_leader(&mut self, now: Mono) {
+        self.leader_chunk_at = Some(now);
+        self.fetch = None;
+    }
+
+    /// Sends a damaged member the chunk that it asks for, or says that there is none.
+    pub fn answer(
+        &mut self,
+        now: Mono,
+        base: &Base<K>,
+        from: NodeId,
+        request: ChunkRequest,
+        out: &mut Output<Node>,
+    ) {
+        let chunk = self.read_chunk(now, base, from, &request);
+        if chunk.as_ref().is_none_or(|chunk| chunk.next.is_none()) {
+            self.offers.remove(&from);
+        }
+        out.done(Done::RepairMessage { to: from, message: RepairMessage(Repair::Chunk(request, chunk)) });
+    }
+
+    fn read_chunk(
+        &mut self,
+        now: Mono,
+        base: &Base<K>,
+        peer: NodeId,
+        request: &ChunkRequest,
+    ) -> Option<StoreChunk> {
+        let state = &base.state;
+        if state.is_corrupt() || state.store.is_damaged() || state.map.is_divided() {
+            return None;
+        }
+        // A repeated first request gets the same snapshot, since the first answer may be on its way.
+        if request.snapshot.is_none() {
+            let new = || Offer { point: state.point.clone(), view: state.store.view(), until: now };
+            self.offers.entry(peer).or_insert_with(new);
+        }
+        let offer = self.offers.get_mut(&peer)?;
+        offer.until = now + VIEW_TIME;
+        let cursor = match request.snapshot {
+            None => SnapshotCursor::default(),
+            Some(index) if index == offer.point.index => {
+                SnapshotCursor::decode(request.cursor.clone()).ok()?
+            }
+            Some(_) => return None,
+        };
+        let chunk = offer.view.snapshot_chunk(&cursor, state.config.chunk_bytes).ok()?;
+        let next = chunk.next.map(|next| next.encode());
+        Some(StoreChunk { point: offer.point.clone(), data: chunk.bytes, next })
+    }
+
+    /// Takes the answer to a request. [`Replacement::step`] installs it.
+    pub fn receive(&mut self, from: NodeId, request: &ChunkRequest, chunk: Option<StoreChunk>) {
+        let Some(fetch) = &mut self.fetch else { return };
+        if fetch.sender != from || fetch.request != *request {
+            return;
+        }
+        match chunk {
+            Some(chunk) => fetch.early = Some(chunk),
+            None => fetch.sent = REQUESTS_MAX + 1,
+        }
+    }
+
+    /// Installs a chunk that has come, and asks for the next. Returns the time of the next step.
+    pub fn step(
+        &mut self,
+        now: Mono,
+        base: &mut Base<K>,
+        sharding: &mut Sharding,
+        snapshots: &mut Snapshots<K>,
+        out: &mut Output<Node>,
+    ) -> Option<Mono> {
+        if !self.offers.is_empty() {
+            // A view keeps dead files on the disk.
+            self.offers.retain(|_, offer| now < offer.until);
+        }
+        let mut fetch = self.fetch.take()?;
+        let Some(passed) = last_passed(base) else {
+            // A repair has helped after all.
+            snapshots.drop_incoming();
+            return None;
+        };
+        if let Some(chunk) = fetch.early.take_if(|chunk| chunk.point.index <= passed) {
+            let index = chunk.point.index;
+            match snapshots.install_repair(base, sharding, &fetch.request.cursor, chunk, out) {
+                Installation::Continues(cursor) => {
+                    fetch.request = ChunkRequest { snapshot: Some(index), cursor };
+                    fetch.sent = 0;
+                    fetch.due = now;
+                }
+                Installation::Done => {
+                    self.successes += 1;
+                    return None;
+                }
+                Installation::Failed => fetch.sent = REQUESTS_MAX + 1,
+            }
+        }
+        if fetch.due <= now {
+            fetch.due = now + CHUNK_TIME * (1 << fetch.sent);
+            fetch.sent += 1;
+            if fetch.early.is_none() && fetch.sent <= REQUESTS_MAX {
+                let message = RepairMessage(Repair::ChunkWanted(fetch.request.clone()));
+                out.done(Done::RepairMessage { to: fetch.sender, message });
+            }
+        }
+        if fetch.sent > REQUESTS_MAX {
+            self.failures += 1;
+            snapshots.drop_incoming();
+            return None;
+        }
+        Some(self.fetch.insert(fetch).due)
+    }
+}
+
+/// The last entry that the node has passed to a replica that waits for a repair.
+fn last_passed<K: Kv>(base: &Base<K>) -> Option<Index> {
+    base.impairment.stalled.as_ref()?.last().map(|entry| entry.index)
+}
