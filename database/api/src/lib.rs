@@ -9,6 +9,8 @@
 //!
 //! `bytes` fields are [`Bytes`](prost::bytes::Bytes): slices of the buffer that a message came in.
 
+#[doc(hidden)]
+pub mod incomplete;
 pub mod observers;
 mod released;
 mod rpcs;

@@ -80,6 +80,21 @@ impl Archive {
             .map(move |it| it.unwrap_or_else(failed))
     }
 
+    /// The words for each part that a snapshot lacks, from its `list`.
+    pub fn lacks(&self, list: &File) -> Vec<String> {
+        let mut download = Download { archive: self, file: list, at: 0, part: Bytes::new() };
+        let mut text = String::new();
+        let read = if list.is_encrypted() {
+            self.identities.open(download).and_then(|mut plain| plain.read_to_string(&mut text))
+        } else {
+            download.read_to_string(&mut text)
+        };
+        match read {
+            Ok(_) => text.lines().map(str::to_owned).collect(),
+            Err(error) => vec![format!("the keys in {}, which cannot be read: {error}", list.path)],
+        }
+    }
+
     /// The path of a plain snapshot file. Unless the target has one, it is made in `scratch`.
     pub fn snapshot(&self, file: &File, scratch: &Path) -> Result<PathBuf, Failure> {
         if let Some(directory) = self.target.directory.as_ref().filter(|_| !file.is_encrypted()) {

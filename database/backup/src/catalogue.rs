@@ -3,6 +3,7 @@
 //! ```text
 //! line-0001-5c1f09a2b7e4d630/                       a line of history: its number and its id
 //!     snapshot-REVISION-INDEX-TIME
+//!     lacks-REVISION-INDEX-TIME                     the keys that a damaged member left out of it
 //!     changes-REVISION-INDEX-REVISION-INDEX-TIME    a piece, from one position to another
 //!     hash-REVISION-COMPACTED-HASH
 //!     verified-TIME
@@ -70,6 +71,8 @@ pub struct Line {
     pub number: u64,
     pub id: u64,
     pub snapshots: Vec<File>,
+    /// The lists of what incomplete snapshots lack. Each is stored before its snapshot.
+    pub lacks: Vec<File>,
     pub pieces: Vec<File>,
     pub hashes: Vec<Hash>,
     /// The times of successful verifications.
@@ -121,6 +124,9 @@ impl Line {
             ("snapshot", &[revision, index, millis]) => {
                 self.snapshots.push(file(at(revision, index), at(revision, index), millis));
             }
+            ("lacks", &[revision, index, millis]) => {
+                self.lacks.push(file(at(revision, index), at(revision, index), millis));
+            }
             ("changes", &[after, first, until, last, millis]) => {
                 self.pieces.push(file(at(after, first), at(until, last), millis));
             }
@@ -140,6 +146,20 @@ impl Line {
     pub fn snapshot_path(&self, at: Position, millis: u64, is_encrypted: bool) -> String {
         let suffix = if is_encrypted { ENCRYPTED } else { "" };
         format!("{}/snapshot-{:012}-{}-{millis}{suffix}", self.folder(), at.revision, at.index)
+    }
+
+    pub fn lacks_path(&self, at: Position, millis: u64, is_encrypted: bool) -> String {
+        self.snapshot_path(at, millis, is_encrypted).replace("/snapshot-", "/lacks-")
+    }
+
+    /// The list of the keys that a snapshot lacks; `None` if it has all.
+    pub fn lacks_of(&self, snapshot: &File) -> Option<&File> {
+        self.lacks.iter().find(|list| list.to == snapshot.to && list.millis == snapshot.millis)
+    }
+
+    /// The newest snapshot that `fits` and has all keys.
+    pub fn last_complete(&self, fits: impl Fn(&File) -> bool) -> Option<usize> {
+        self.snapshots.iter().rposition(|file| self.lacks_of(file).is_none() && fits(file))
     }
 
     pub fn piece_path(&self, from: Position, to: Position, millis: u64, is_encrypted: bool) -> String {
@@ -198,7 +218,10 @@ impl Line {
     /// an interrupted removal leaves no gap. With `is_ended`, the newest snapshot may go too.
     pub fn expired(&self, millis: u64, is_ended: bool) -> Vec<String> {
         let all = Position { revision: Revision::MAX, index: u64::MAX };
-        let (count, base) = match self.snapshots.iter().rposition(|file| file.millis <= millis) {
+        let is_old = |file: &File| file.millis <= millis;
+        // An earlier snapshot may be the last copy of what a later one lacks.
+        let oldest_needed = self.last_complete(is_old).or_else(|| self.snapshots.iter().rposition(is_old));
+        let (count, base) = match oldest_needed {
             _ if is_ended && self.millis() < millis => (self.snapshots.len(), all),
             Some(newest) => (newest, self.snapshots[newest].to),
             None => return Vec::new(),
@@ -212,6 +235,7 @@ impl Line {
             self.verified.iter().rev().skip(usize::from(base != all)).map(|it| self.verified_path(*it));
         self.snapshots[..count]
             .iter()
+            .chain(self.snapshots[..count].iter().filter_map(|file| self.lacks_of(file)))
             .chain(pieces)
             .map(|file| file.path.clone())
             .chain(hashes)
@@ -286,6 +310,15 @@ mod tests {
             }
             prop_assert!(pruned.snapshots.iter().filter(|file| file.to.index <= kept_since).count() <= 1);
         }
+    }
+
+    // Guarantee (recovery): A snapshot that lacks keys does not make an earlier one expire.
+    #[test]
+    fn the_last_complete_snapshot_stays() {
+        let mut line = line_of(&[0, 2, 4], &[(0, 2), (2, 4), (4, 9)]);
+        let path = line.lacks_path(at(4), 4_000, false);
+        line.lacks = lines([(path, 1)]).remove(0).lacks;
+        assert_eq!(line.expired(9_001, false), [line.snapshots[0].path.clone(), line.pieces[0].path.clone()]);
     }
 
     #[test]

@@ -114,6 +114,10 @@ fn describe(line: &Line) -> String {
         text += &format!("  You can restore any moment from {from} to {to} ({revisions}).\n");
         text.extend(chain.gap().map(|gap| format!("  Then there is a gap: {gap}.\n")));
     }
+    for list in line.snapshots.iter().filter_map(|snapshot| line.lacks_of(snapshot)) {
+        let revision = list.to.revision;
+        text += &format!("  The snapshot of revision {revision} lacks the damaged keys in {}.\n", list.path);
+    }
     text
 }
 
@@ -130,6 +134,7 @@ fn line_json(line: &Line) -> Value {
     json!({
         "line": line.number,
         "snapshots": line.snapshots.len(),
+        "incomplete_snapshots": line.snapshots.iter().filter_map(|snapshot| line.lacks_of(snapshot)).count(),
         "snapshot_bytes": bytes_of(&line.snapshots),
         "change_bytes": bytes_of(&line.pieces),
         "verified": line.verified.last().copied().map(exact_time),

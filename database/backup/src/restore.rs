@@ -85,6 +85,12 @@ impl Restore {
         }
     }
 
+    /// The words for the keys that a damaged member has left out of the snapshot. Those that were
+    /// written again before the moment are there.
+    pub fn lacks(&self) -> Vec<String> {
+        self.line.lacks_of(&self.snapshot).map(|list| self.archive.lacks(list)).unwrap_or_default()
+    }
+
     /// The path of the snapshot, which may have to be copied into `scratch`.
     pub fn snapshot(&self, scratch: &Path) -> Result<PathBuf, Failure> {
         self.archive.snapshot(&self.snapshot, scratch)
@@ -116,6 +122,14 @@ impl Restore {
         parent: &Path,
         read: impl FnOnce(&Repetition<'_, FjallKv>) -> Result<T, Failure>,
     ) -> Result<T, Failure> {
+        // To the reader, a key that is left out would seem not to have existed.
+        let lacks = self.lacks();
+        if !lacks.is_empty() {
+            return Err(Failure::refused(format!(
+                "the backup of that moment lacks {}. Restore it into another cluster, and copy the keys from there",
+                lacks.join(", ")
+            )));
+        }
         let (_scratch, mut founding) = unpack(&self.archive, &self.snapshot, parent)?;
         let course = Course {
             goal: self.goal,
@@ -143,11 +157,26 @@ fn find(line: &Line, goal: Option<Moment>) -> Result<(&File, Moment), String> {
         Some(Moment::Time(millis)) => file.millis <= millis,
         None => true,
     };
-    let describe = |revision, millis| format!("revision {revision} of {}", format_time(millis));
     let Some(snapshot) = line.snapshots.iter().rfind(is_early) else {
         let first = &line.snapshots[0];
         return Err(format!("the backup begins with {}", describe(first.to.revision, first.millis)));
     };
+    let complete = line.last_complete(|file| is_early(&file)).map(|rank| &line.snapshots[rank]);
+    let from_complete = complete.and_then(|complete| reach(line, complete, goal).ok());
+    // The last moment must not be an older one than the newest snapshot gives.
+    let from_complete = from_complete.filter(|(_, found)| match found {
+        Moment::Revision(revision) => *revision >= snapshot.to.revision,
+        Moment::Time(_) => true,
+    });
+    from_complete.map_or_else(|| reach(line, snapshot, goal), Ok)
+}
+
+fn describe(revision: Revision, millis: u64) -> String {
+    format!("revision {revision} of {}", format_time(millis))
+}
+
+/// The snapshot and the goal for a moment, or why the pieces after that snapshot do not reach it.
+fn reach<'l>(line: &Line, snapshot: &'l File, goal: Option<Moment>) -> Result<(&'l File, Moment), String> {
     let chain = line.chain(snapshot.to, snapshot.millis);
     let end = describe(chain.end.revision, chain.millis);
     match (goal, chain.gap()) {
@@ -188,6 +217,9 @@ pub(crate) fn repeat<'f>(
     let (revision, _) = store.position();
     if revision != snapshot.to.revision {
         return Err(damaged_snapshot(snapshot, &format!("it has revision {revision}")));
+    }
+    if line.lacks_of(snapshot).is_some() {
+        store.expect_lacking_keys();
     }
     let (end, mut progress) = (line.chain(snapshot.to, 0).end, ProgressLine::new());
     let (until, millis) = match course.goal {

@@ -111,6 +111,10 @@ fn verify(
             |next: &File| format!("revisions after {} are missing before {}", chain.end.revision, next.path);
         finding.problems.extend(chain.gap().or(next.map(lost)));
     }
+    if let Some(list) = line.lacks_of(snapshot) {
+        let lacks = archive.lacks(list).join(", ");
+        finding.problems.push(format!("{} is from a damaged member, and lacks {lacks}", snapshot.path));
+    }
     let until = next.map_or(Revision::MAX, |next| next.to.revision).min(chain.end.revision);
     let what = format!("Unpacking revision {}", snapshot.to.revision);
     let (_scratch, mut founding) = show_time(&what, || unpack(archive, snapshot, directory))?;

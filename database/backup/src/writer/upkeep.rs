@@ -125,13 +125,20 @@ impl Writer<'_> {
             Ok(())
         };
         let left_out = download(channel.clone(), Form::Synod, None, write).await?;
-        match (named, upload) {
-            (Some((at, millis)), Some(upload)) if left_out.is_empty() => {
-                upload.write(&sealer.finish());
-                Ok((at, millis, bytes))
-            }
-            _ => Err(Failure::refused(format!("the member is damaged, and its snapshot lacks {left_out:?}"))),
+        let Some(((at, millis), upload)) = named.zip(upload.as_mut()) else {
+            return Err(Failure::refused("expected a snapshot from the member, found only its beginning"));
+        };
+        upload.write(&sealer.finish());
+        for part in &left_out.parts {
+            tracing::warn!("the member is damaged, and its snapshot lacks {part}");
         }
+        if left_out.has_keys() {
+            let mut sealer = Sealer::new(self.recipients);
+            let mut list = sealer.add(left_out.parts.join("\n").as_bytes());
+            list.extend(sealer.finish());
+            self.target.put(&self.line.lacks_path(at, millis, self.is_encrypted()), list).await?;
+        }
+        Ok((at, millis, bytes))
     }
 
     async fn save_hash(&self) -> Result<(), Failure> {
@@ -166,6 +173,7 @@ impl Writer<'_> {
         let own = lines.iter().find(|line| line.id == self.line.id);
         let chain = own.and_then(|line| Some(line.chain(line.snapshots.last()?.to, 0)));
         let is_whole = chain.as_ref().is_some_and(|chain| chain.end.revision >= saved);
+        let has_all_keys = own.is_some_and(|line| line.last_complete(|_| true).is_some());
         if known.is_some() && known == self.snapshot.get() && self.has_snapshot() && !is_whole {
             let gap =
                 chain.and_then(|it| it.gap()).unwrap_or_else(|| "its newest files are missing".to_owned());
@@ -181,7 +189,7 @@ impl Writer<'_> {
                 tracing::warn!("another cluster writes to {} too, as {}", self.target.name, line.folder());
             }
             // An earlier line may be the only one that can be restored.
-            let is_ended = is_other && is_whole;
+            let is_ended = is_other && is_whole && has_all_keys;
             self.target.delete(line.expired(since, is_ended)).await?;
             if is_ended && line.millis() < since {
                 self.target.remove_remains(line);

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use ring::digest;
 use synod_api::etcdserverpb::SnapshotRequest;
+use synod_api::incomplete::LeftOut;
 use synod_cli_support::progress::show_while;
 use synod_cli_support::{Exit, Failure, note, size};
 use synod_client::survey::{Freshness, Survey};
@@ -30,6 +31,9 @@ pub struct SaveArguments {
     /// Leave out the shards that no running member holds, in place of failing
     #[arg(long)]
     without_lost_shards: bool,
+    /// Leave out the keys that a damaged member has lost, in place of failing
+    #[arg(long)]
+    allow_incomplete: bool,
 }
 
 /// The format of a snapshot.
@@ -67,6 +71,13 @@ pub fn save(context: &Context, arguments: &SaveArguments) -> Result<Exit, Failur
             _ = tokio::signal::ctrl_c() => Err(Failure::refused("interrupted: no snapshot was saved")),
         }
     });
+    let copied = copied.and_then(|left_out| {
+        if left_out.has_keys() && !arguments.allow_incomplete {
+            return Err(Failure::refused(left_out.error_message()));
+        }
+        left_out.parts.iter().for_each(|part| note!("Left out: {part}"));
+        Ok(())
+    });
     let saved = copied.and_then(|()| file.sync_all().and_then(|()| fs::rename(&part, path)).map_err(failed));
     if saved.is_err() {
         // An incomplete copy is useless.
@@ -89,13 +100,13 @@ async fn lost_shards(context: &Context) -> Result<Option<MetadataValue<Ascii>>, 
 }
 
 /// Writes a member's snapshot to the file. Its last bytes must be the SHA-256 of the others, as in
-/// etcd's snapshots.
+/// etcd's snapshots. Returns what it lacks.
 pub(super) async fn copy(
     client: &Client,
     mut file: &File,
     (form, lost): (Form, Option<MetadataValue<Ascii>>),
     failed: impl Fn(io::Error) -> Failure,
-) -> Result<(), Failure> {
+) -> Result<LeftOut, Failure> {
     let (_, channel) = client.connect(0).await?;
     let saved = Cell::new(0);
     let copying = async {
@@ -108,19 +119,18 @@ pub(super) async fn copy(
             saved.set(saved.get() + piece.len() as u64);
             file.write_all(piece).map_err(&failed)
         };
-        download(channel, form, lost, write).await?.lines().for_each(|part| note!("Left out: {part}"));
-        Ok(())
+        download(channel, form, lost, write).await
     };
     show_while(|| format!("{} saved", size(saved.get() as i64)), copying).await
 }
 
-/// Passes a member's snapshot to `write`. Returns a line for each part that it lacks.
+/// Passes a member's snapshot to `write`. Returns what it lacks.
 pub async fn download(
     channel: Channel,
     form: Form,
     lost: Option<MetadataValue<Ascii>>,
     mut write: impl AsyncFnMut(&[u8]) -> Result<(), Failure>,
-) -> Result<String, Failure> {
+) -> Result<LeftOut, Failure> {
     let mut request = tonic::Request::new(SnapshotRequest {});
     let name = if form == Form::Etcd { "etcd" } else { "synod" };
     request.metadata_mut().insert("snapshot-format", MetadataValue::from_static(name));
@@ -128,19 +138,29 @@ pub async fn download(
     let pieces = client::maintenance(channel).snapshot(request).await;
     let mut pieces = pieces.map_err(|error| client::failure_of(&error))?.into_inner();
     let mut digest = Sha256Behind::default();
-    while let Some(piece) = pieces.message().await.map_err(|error| client::failure_of(&error))? {
-        write(&piece.blob).await?;
-        digest.update(&piece.blob);
-    }
+    let left_out = loop {
+        match pieces.message().await {
+            Ok(Some(piece)) => {
+                write(&piece.blob).await?;
+                digest.update(&piece.blob);
+            }
+            Ok(None) => {
+                let trailers = pieces.trailers().await.ok().flatten().unwrap_or_default();
+                let message =
+                    trailers.get("grpc-message").map(|text| percent_decode(text.as_encoded_bytes()));
+                break LeftOut::of_lines(&message.unwrap_or_default());
+            }
+            Err(error) => {
+                break LeftOut::of_error(error.message()).ok_or_else(|| client::failure_of(&error))?;
+            }
+        }
+    };
     if !digest.fits() {
         return Err(Failure::unreachable(
             "the snapshot is damaged (its SHA-256 does not match); save it again",
         ));
     }
-    // A damaged member names in its status what it has left out.
-    let trailers = pieces.trailers().await.ok().flatten().unwrap_or_default();
-    let left_out = trailers.get("grpc-message").map(|text| percent_decode(text.as_encoded_bytes()));
-    Ok(left_out.unwrap_or_default().to_string())
+    Ok(left_out)
 }
 
 /// The SHA-256 of a stream without its last bytes, which should be that hash.

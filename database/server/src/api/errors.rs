@@ -191,7 +191,13 @@ impl From<RequestError> for Status {
             }
             RequestError::Refused(text) => return Status::unknown(text),
             RequestError::Unsupported(what) => return unsupported(what),
-            RequestError::LeftOut(parts) => return Status::ok(parts),
+            RequestError::LeftOut(parts) => {
+                let left_out = synod_api::incomplete::LeftOut::of_lines(&parts);
+                if left_out.has_keys() {
+                    return Status::data_loss(left_out.error_message());
+                }
+                return Status::ok(parts);
+            }
             RequestError::Internal(text) => return Status::unknown(format!("synod: {text}")),
         };
         known.status()

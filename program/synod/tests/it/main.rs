@@ -10,6 +10,7 @@ mod etcdctl;
 mod full_disk;
 #[cfg(feature = "kdc")]
 mod kdc;
+mod last_copy;
 mod log;
 mod lost_data;
 mod machine;

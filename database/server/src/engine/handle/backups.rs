@@ -1,5 +1,6 @@
 //! Feeds continuous backups, and keeps their records.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
@@ -48,8 +49,22 @@ impl BackupApi for MemberHandle {
             }
             let read = move || {
                 let (mut frame, _permit) = (Frame::begin(&*view, &wanted, millis)?, permit);
+                let shared = Arc::clone(&handle.shared);
+                let compacted = StoreError::Compacted { requested: frame.after, compacted: view.revision() };
+                // Changes that no member has any more would stop the backup for good. So it gets a
+                // gap, and continues with a new snapshot.
+                let as_gap = |error| {
+                    let report = shared.damage.report();
+                    let is_lost = report.is_unrepaired && report.is_last_copy;
+                    match error {
+                        RequestError::Store(error) if error.is_damage() && is_lost => {
+                            compacted.clone().into()
+                        }
+                        error => error,
+                    }
+                };
                 let (mut pages, mut bytes) = (Pages::of_changes(handle, &view, frame.after)?, 0);
-                while let Some((encoded, page)) = pages.fetch()? {
+                while let Some((encoded, page)) = pages.fetch().map_err(as_gap)? {
                     bytes += encoded.len();
                     frame.add(&*view, encoded, &page)?;
                     if bytes >= FRAME_BYTES {

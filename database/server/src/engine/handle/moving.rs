@@ -189,6 +189,8 @@ impl MemberHandle {
             phase => phase.to_string(),
         };
         (moving.is_active() || state.phase != Phase::Idle || state.was_fenced()).then(|| {
+            let mut notes = state.notes.clone();
+            notes.extend(self.shared.damage.complaint().map(|text| ("damage".to_owned(), text)));
             json!({
                 "phase": phase,
                 "is_standby": self.source().is_standby(),
@@ -202,7 +204,7 @@ impl MemberHandle {
                 "equal_revision": state.equal.map(|(revision, _)| revision),
                 "equal_seconds_ago": state.equal.map(|(_, at)| host.unix_seconds().saturating_sub(at)),
                 "order": state.order.map(|order| order.to.to_string()),
-                "notes": state.notes,
+                "notes": notes,
             })
         })
     }

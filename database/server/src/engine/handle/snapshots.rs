@@ -150,6 +150,12 @@ fn readable(handle: &MemberHandle, mut view: Arc<StoreView>) -> Result<Readable,
                 Err(error) if error.is_damage() => continue,
                 salvaged => {
                     let salvaged = salvaged?;
+                    if salvaged.view().revision() > view.revision() {
+                        // A standby or a backup would skip the change that takes this revision here.
+                        return Err(RequestError::Internal(format!(
+                            "{error}. The newest revision is damaged: try again after the next change"
+                        )));
+                    }
                     salvaged.left_out.iter().for_each(|part| tracing::error!("the snapshot lacks {part}"));
                     return Ok(Readable::Salvaged(Box::new(salvaged)));
                 }

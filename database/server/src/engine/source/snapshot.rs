@@ -5,14 +5,18 @@ use std::ops::ControlFlow;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use futures_util::FutureExt as _;
 use synod_api::etcdserverpb::SnapshotRequest;
 use synod_api::etcdserverpb::full_maintenance_client::FullMaintenanceClient;
+use synod_api::incomplete::LeftOut;
 use synod_database::moving::{Changes, MoveError, Snapshot};
 use synod_datadir::RestoreError;
 use synod_datadir::etcd_files::Download;
 use synod_datadir::free_space::space_of;
+use synod_grpc::status::percent_decode;
 use synod_storage::mvcc::KeyChange;
 use tokio::sync::{mpsc, oneshot};
+use tonic::metadata::MetadataMap;
 
 use super::connection::{Connection, Connections};
 use crate::engine::background;
@@ -62,15 +66,39 @@ pub async fn download(
     };
     background::spawn("synod-copy", read).map_err(|_| thread_failed())?;
     let mut bytes = 0;
-    while let Some(piece) = connections.answer(&connection, patience, stream.message()).await? {
+    while let Some(piece) =
+        connections.answer(&connection, patience, stream.message()).await.map_err(explain)?
+    {
         bytes += piece.blob.len() as u64;
         if pieces.send(piece.blob).await.is_err() {
             break;
         }
     }
     drop(pieces);
+    let left_out = left_out_of(stream.trailers().now_or_never().and_then(Result::ok).flatten());
+    if left_out.has_keys() {
+        return Err(lacks_keys(&left_out));
+    }
     let (compacted, users) = head.await.map_err(|_| thread_failed())?.map_err(error_of)?;
     Ok(Snapshot { compacted, bytes, users, history: History(history) })
+}
+
+/// What a member of 0.1.4 names in the status OK.
+fn left_out_of(trailers: Option<MetadataMap>) -> LeftOut {
+    let message = trailers.as_ref().and_then(|trailers| trailers.get("grpc-message"));
+    message.map(|text| LeftOut::of_lines(&percent_decode(text.as_encoded_bytes()))).unwrap_or_default()
+}
+
+fn explain(error: MoveError) -> MoveError {
+    LeftOut::of_error(&error.to_string()).map_or(error, |left_out| lacks_keys(&left_out))
+}
+
+/// A copy without these keys would say that they do not exist.
+fn lacks_keys(left_out: &LeftOut) -> MoveError {
+    MoveError::Obstacle(format!(
+        "the source is damaged, and its snapshot lacks {}. Overwrite or delete these keys there",
+        left_out.parts.join(", ")
+    ))
 }
 
 fn thread_failed() -> MoveError {

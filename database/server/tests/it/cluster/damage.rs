@@ -83,8 +83,8 @@ async fn a_single_member_with_damage_goes_on() {
         assert!(answer.contains("200 OK"), "{path}: {answer}");
     }
     let mut pieces = ok(cluster.maintenance(0).await.snapshot(pb::SnapshotRequest {})).await;
-    let trailers = soon(pieces.trailers()).await.unwrap().unwrap();
-    assert_eq!(trailers.get("grpc-message").unwrap(), r#"the value of "large0""#);
+    let refusal = soon(pieces.trailers()).await.unwrap_err();
+    assert!(refusal.message().ends_with(r#"the value of "large0""#), "{refusal}");
     let new = pb::MemberAddRequest { peer_ur_ls: vec!["http://127.0.0.1:1".to_owned()], is_learner: false };
     let refusal = soon(cluster.membership(0).await.member_add(new)).await.unwrap_err();
     assert!(refusal.message().contains("has damaged data"), "{refusal}");

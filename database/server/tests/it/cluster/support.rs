@@ -303,8 +303,14 @@ impl Cluster {
             request.metadata_mut().insert(*name, value.parse().unwrap());
         }
         let (mut pieces, mut copy) = (ok(self.maintenance(member).await.snapshot(request)).await, Vec::new());
-        while let Some(piece) = soon(pieces.message()).await.unwrap() {
-            copy.extend_from_slice(&piece.blob);
+        loop {
+            match soon(pieces.message()).await {
+                Ok(Some(piece)) => copy.extend_from_slice(&piece.blob),
+                Ok(None) => break,
+                // A damaged member has sent all its sound keys.
+                Err(error) if error.code() == tonic::Code::DataLoss => break,
+                Err(error) => panic!("{error}"),
+            }
         }
         assert_eq!(copy.len() % 512, 32, "etcdctl requires room for a digest");
         copy

@@ -161,6 +161,11 @@ fn restore_backup(
     });
     std::fs::remove_dir_all(&scratch).map_err(unusable)?;
     let (revision, (restored, mut notes)) = (repeated?, restored?);
+    for part in restore.lacks() {
+        notes.push(format!(
+            "the member was damaged, so the backup lacks {part}, unless it was written again."
+        ));
+    }
     notes.push(format!(
         "the keys are those of revision {revision}. Give {} to the other members.",
         restore.flags()
