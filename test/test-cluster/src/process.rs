@@ -65,6 +65,15 @@ impl Process {
         })
     }
 
+    /// Whether a tracer has attached to all its threads.
+    pub fn is_traced(&self) -> bool {
+        let Ok(threads) = std::fs::read_dir(format!("/proc/{}/task", self.id())) else { return false };
+        // A thread that has ended meanwhile has no status.
+        let mut states =
+            threads.flatten().filter_map(|thread| std::fs::read_to_string(thread.path().join("status")).ok());
+        states.all(|status| !status.contains("TracerPid:\t0\n"))
+    }
+
     /// Sends it a signal.
     pub fn signal(&self, signal: Signal) -> anyhow::Result<()> {
         self.child.signal(signal).context("cannot send a signal to a process")

@@ -3,6 +3,7 @@
 
 pub mod backups;
 mod epochs;
+pub mod incidents;
 mod replicas;
 pub mod resources;
 pub mod standby;
@@ -19,6 +20,7 @@ use synod_test_cluster::{Place, Program, ServerKind};
 use tokio::task::JoinSet;
 
 use self::backups::Backup;
+use self::incidents::Series;
 use self::standby::Standby;
 use crate::connection::ANSWER_TIMEOUT;
 use crate::fault::FaultKind;
@@ -51,6 +53,8 @@ const LEASES_END_MAX: Duration = Duration::from_secs(20);
 /// Within this many windows the majority is lost once, the cluster is restored once, and the quota
 /// is tried once.
 const DISASTERS_EVERY: u128 = 8;
+/// An incident takes the place of one in this many windows.
+const INCIDENTS_EVERY: u128 = 3;
 
 /// Parameters of a run.
 #[derive(Clone, Debug)]
@@ -103,6 +107,7 @@ pub struct Campaign {
     pub nemesis: Nemesis,
     pub backup: Option<Backup>,
     pub standby: Option<Standby>,
+    pub incidents: Option<Series>,
     base: Replay,
     carried: Vec<KvOperation>,
     /// How many windows have begun.
@@ -121,6 +126,7 @@ impl Campaign {
             nemesis,
             backup: None,
             standby: None,
+            incidents: None,
             base: Replay::default(),
             carried: Vec::new(),
             windows: 0,
@@ -143,7 +149,15 @@ impl Campaign {
         }
         let quota_places = Place::on_loopback(MEMBERS)?;
         for number in 1.. {
-            self.window(&Action::InjectFaults).await?;
+            let has_only_incidents = number > 1 && self.nemesis.kinds().is_empty();
+            match &mut self.incidents {
+                Some(series) if number % INCIDENTS_EVERY == 0 || has_only_incidents => {
+                    series.run_next().await?
+                }
+                _ => {
+                    self.window(&Action::InjectFaults).await?;
+                }
+            }
             if self.plan.kinds.contains(&FaultKind::LostMajority) && number % DISASTERS_EVERY == 3 {
                 self.window(&Action::LoseMajority).await?;
                 self.window(&Action::Refill).await?;
@@ -155,7 +169,9 @@ impl Campaign {
                 self.near_quota(&quota_places).await?;
             }
             // On a slow machine a few faults can use up the time.
-            if stop.is_set() || (number >= windows && self.nemesis.has_injected_all_kinds()) {
+            let has_had_all_kinds = self.nemesis.has_injected_all_kinds()
+                && self.incidents.as_ref().is_none_or(Series::has_had_all_kinds);
+            if stop.is_set() || (number >= windows && has_had_all_kinds) {
                 break;
             }
         }

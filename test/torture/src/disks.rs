@@ -8,11 +8,13 @@
 //! # Faults
 //! - *Full*: one file takes all or nearly all of the space. Its blocks are allocated and not
 //!   written, so the image does not grow.
+//! - *Without inodes*: empty files take them all.
 //! - *Frozen*: the file system is frozen. Processes that write block, and cannot even be killed.
 //! - *Failed*: an error is reported to the file system, which then gives up its journal and refuses
 //!   every write. After a repair everything that was synced is there; other data may be gone.
 
 use std::fs;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -30,6 +32,10 @@ const FREE_BYTES_MIN: u64 = 16 << 10;
 const BUSY_MAX: Duration = Duration::from_secs(10);
 /// The file that fills the disk.
 const BALLAST: &str = "ballast";
+/// The folder with the files that take the inodes.
+const EMPTY_FILES: &str = "empty-files";
+/// Far more than a member needs, and few enough to take them all in a moment.
+const INODES: u32 = 8_192;
 
 #[derive(Debug)]
 pub struct Disks(Vec<Disk>);
@@ -86,21 +92,43 @@ impl Disks {
         }
     }
 
-    /// Whether some disk has the file that fills it.
-    pub fn is_any_filled(&self) -> bool {
-        self.0.iter().any(|disk| !disk.is_unusable() && disk.mount.join(BALLAST).exists())
+    /// Takes all free inodes of a disk.
+    pub fn take_inodes(&mut self, member: usize) -> anyhow::Result<()> {
+        let disk = &self.0[member];
+        if disk.is_unusable() {
+            return Ok(());
+        }
+        let folder = disk.mount.join(EMPTY_FILES);
+        fs::create_dir_all(&folder)?;
+        for number in 0..INODES {
+            match fs::File::create(folder.join(number.to_string())) {
+                Ok(_) => {}
+                Err(error) if error.kind() == ErrorKind::StorageFull => break,
+                Err(error) => return Err(error).context("the inodes of a disk cannot be taken"),
+            }
+        }
+        Ok(())
     }
 
-    /// Removes the file that fills the disk.
+    /// Whether some disk has the files that take its space or its inodes.
+    pub fn is_any_filled(&self) -> bool {
+        let is_filled =
+            |disk: &Disk| [BALLAST, EMPTY_FILES].iter().any(|name| disk.mount.join(name).exists());
+        self.0.iter().any(|disk| !disk.is_unusable() && is_filled(disk))
+    }
+
+    /// Removes the files that take the space or the inodes of a disk.
     pub fn unfill(&mut self, member: usize) -> anyhow::Result<()> {
         let disk = &self.0[member];
         if disk.is_unusable() {
             return Ok(());
         }
+        let folder = disk.mount.join(EMPTY_FILES);
+        if folder.exists() {
+            fs::remove_dir_all(folder).context("the inodes of a disk cannot be freed")?;
+        }
         match fs::remove_file(disk.mount.join(BALLAST)) {
-            Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-                Err(error).context("a disk cannot be freed")
-            }
+            Err(error) if error.kind() != ErrorKind::NotFound => Err(error).context("a disk cannot be freed"),
             _ => Ok(()),
         }
     }
@@ -144,16 +172,18 @@ impl Disks {
     /// Repairs a disk that no process uses.
     pub async fn repair(&mut self, member: usize) -> anyhow::Result<()> {
         let disk = &mut self.0[member];
-        let began = Instant::now();
-        while let Err(error) = run("umount", &disk.mount).await {
-            if began.elapsed() > BUSY_MAX {
-                return Err(error);
-            }
-            tokio::time::sleep(synod_test_cluster::POLL).await;
-        }
+        disk.unmount().await?;
         disk.check().await?;
         disk.mount()?;
         disk.has_failed = false;
+        Ok(())
+    }
+
+    /// Unmounts disks that no process uses. Their images stay.
+    pub async fn unmount(self) -> anyhow::Result<()> {
+        for disk in &self.0 {
+            disk.unmount().await?;
+        }
         Ok(())
     }
 }
@@ -163,7 +193,7 @@ impl Disk {
         let (image, mount) = (directory.join(format!("{name}.img")), directory.join(name));
         fs::create_dir_all(&mount)?;
         fs::File::create(&image)?.set_len(DISK_BYTES)?;
-        output(words("mkfs.ext4 -qF -m0 -Enodiscard").arg(&image))?;
+        output(words(&format!("mkfs.ext4 -qF -m0 -Enodiscard -N{INODES}")).arg(&image))?;
         let mut disk = Self { image, mount, device: String::new(), is_frozen: false, has_failed: false };
         disk.mount()?;
         Ok(disk)
@@ -175,6 +205,17 @@ impl Disk {
         let device = device.trim().rsplit('/').next().unwrap_or_default();
         ensure!(device.starts_with("loop"), "{} is mounted from {device:?}", self.mount.display());
         self.device = device.to_owned();
+        Ok(())
+    }
+
+    async fn unmount(&self) -> anyhow::Result<()> {
+        let began = Instant::now();
+        while let Err(error) = run("umount", &self.mount).await {
+            if began.elapsed() > BUSY_MAX {
+                return Err(error);
+            }
+            tokio::time::sleep(synod_test_cluster::POLL).await;
+        }
         Ok(())
     }
 

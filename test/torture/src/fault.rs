@@ -49,6 +49,11 @@ pub enum FaultKind {
     OldCopy,
     /// Remove a file of a member's store, flip a bit in a small one, or add a foreign one
     DamagedStore,
+    /// Fail a member's reads for a time (needs strace), or take its inodes (needs root). Also run
+    /// incidents with further faults of disks, at one member, at all and at a single one
+    SickDisk,
+    /// Run incidents in which an operator makes a mistake, and then follows the cluster's advice
+    Operator,
     /// Replace all members in turn
     RollingReplacement,
     /// Restore the cluster from a snapshot while an old member still runs or comes back
@@ -84,11 +89,16 @@ impl FaultKind {
                 self,
                 Self::Shards | Self::LostReplicas | Self::LostVoters | Self::BrokenLog | Self::Quota
             )
+            || self.has_incidents()
+    }
+
+    pub fn has_incidents(self) -> bool {
+        matches!(self, Self::SickDisk | Self::Operator)
     }
 
     /// Whether members need disks of their own for it.
     pub fn needs_disk(self) -> bool {
-        matches!(self, Self::FullDisk | Self::FailingDisk | Self::SlowDisk)
+        matches!(self, Self::FullDisk | Self::FailingDisk | Self::SlowDisk | Self::SickDisk)
     }
 }
 
@@ -173,6 +183,10 @@ pub enum Fault {
     Leftover,
     /// Flips bits and zeroes sectors in the tables and value files of a running member.
     Rot,
+    /// Fails the reads of a member's tables and value files for a time.
+    ReadErrors,
+    /// Takes all inodes of the disk for long.
+    NoInodes,
     /// Kills all replicas of a shard but one.
     KillMostReplicas,
     /// Kills all replicas of a shard.
@@ -203,6 +217,7 @@ impl Fault {
             (WipedDisk, &[WipeAfterOutage]),
             (OldCopy, &[StoppedCopy, FrozenCopy, LatestCopy]),
             (DamagedStore, &[MissingFile, MissingFile, FlippedBit, Leftover, Rot]),
+            (SickDisk, &[ReadErrors, NoInodes]),
             (LostReplicas, &[KillMostReplicas, KillAllReplicas]),
             (LostVoters, &[KillVotersInTurn]),
         ]
@@ -214,7 +229,7 @@ impl Fault {
 
     /// Whether members need disks of their own for it.
     pub fn needs_disk(self) -> bool {
-        self.kind().needs_disk() && self != Self::RefusedWrites
+        self.kind().needs_disk() && !matches!(self, Self::RefusedWrites | Self::ReadErrors)
     }
 
     /// Whether all members must serve when it begins.
@@ -225,7 +240,10 @@ impl Fault {
 
     /// Whether it shows its effect late.
     pub fn is_long(self) -> bool {
-        matches!(self, Self::FullForLong | Self::FillsByItself | Self::ReadOnly | Self::RefusedWrites)
+        matches!(
+            self,
+            Self::FullForLong | Self::FillsByItself | Self::ReadOnly | Self::RefusedWrites | Self::NoInodes
+        )
     }
 }
 

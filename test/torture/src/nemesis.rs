@@ -11,6 +11,7 @@ mod operator;
 mod outage;
 mod refusal;
 mod restore;
+mod sick_disk;
 mod stale_data;
 mod waiting;
 
@@ -28,6 +29,7 @@ use crate::journal::Shared;
 use crate::network::{Cut, Cuts};
 use crate::patience::Patience;
 use crate::probes::Probes;
+use crate::read_errors;
 use crate::reshaper::Reshaper;
 use crate::supervisor::Supervisor;
 use crate::testbed::Testbed;
@@ -98,8 +100,10 @@ impl Nemesis {
     /// Creates a nemesis for the faults of these kinds that the machine allows.
     pub fn new(testbed: Testbed, rng: Rng, kinds: &[FaultKind], pace: Pace) -> Self {
         let Testbed { shared, cluster, endpoints, cuts, disks, .. } = testbed;
-        let schedule = Schedule::new(kinds, |fault| {
-            (disks.is_some() || !fault.needs_disk()) && (cuts.is_some() || fault.kind() != FaultKind::Cut)
+        let schedule = Schedule::new(kinds, |fault| match fault {
+            Fault::ReadErrors => read_errors::check_possible().is_ok(),
+            _ if fault.needs_disk() => disks.is_some(),
+            _ => cuts.is_some() || fault.kind() != FaultKind::Cut,
         });
         let supervisor = Supervisor::new(shared.clone());
         Self {
@@ -260,9 +264,12 @@ impl Nemesis {
             Fault::KillVotersInTurn => self.lose_voters().await?,
             _ if fault.kind() == FaultKind::OldCopy => self.put_copy_back(fault, one).await?,
             Fault::Rot => self.rot(one).await?,
+            Fault::ReadErrors => self.fail_reads(one).await?,
             _ if fault.kind() == FaultKind::DamagedStore => self.damage_store(fault, one).await?,
             _ if fault.kind() == FaultKind::Cut => self.cut(&self.cluster.present(), one, fault)?,
-            _ if fault.needs_all_members() => self.change_members(fault, one).await?,
+            _ if fault.needs_all_members() && fault != Fault::NoInodes => {
+                self.change_members(fault, one).await?
+            }
             _ => {
                 self.supervisor.allow_exit(one, fault);
                 self.faulty.insert(one);
@@ -315,6 +322,7 @@ impl Nemesis {
         match fault {
             Fault::FullForLong => disks.fill(one, 0)?,
             Fault::FillsByItself => disks.fill(one, self.rng.below(LITTLE_ROOM_BYTES))?,
+            Fault::NoInodes => disks.take_inodes(one)?,
             Fault::ReadOnly => disks.fail(one)?,
             Fault::StandsStill => disks.freeze(one).await?,
             Fault::FullForMoments => {

@@ -4,6 +4,7 @@ use anyhow::ensure;
 
 use crate::campaign::Campaign;
 use crate::fault::FaultKind;
+use crate::incident::{DISK_FAULTS_PASSED, MISTAKES_PASSED};
 use crate::nemesis::list;
 
 /// How often each thing must happen in a run, or in a run with this kind of faults.
@@ -36,6 +37,8 @@ const MINIMUMS: &[(Option<FaultKind>, &str, u64)] = &[
     (Some(FaultKind::Shards), "shards split", 1),
     (Some(FaultKind::Shards), "replicas copied", 1),
     (Some(FaultKind::LostVoters), "voters replaced by observers", 1),
+    (Some(FaultKind::SickDisk), DISK_FAULTS_PASSED, 1),
+    (Some(FaultKind::Operator), MISTAKES_PASSED, 1),
     (Some(FaultKind::Proxy), "connections through proxies", 10),
 ];
 

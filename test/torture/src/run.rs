@@ -27,9 +27,12 @@
 //! As root, each member gets a network and a disk of its own, which are removed with the processes
 //! that use them. Other users share this machine's, and the report says which faults were left out.
 //!
+//! Between the windows of a long run come incidents, in which a disk gets sick or an operator makes
+//! a mistake. They have clusters and judges of their own (`incident/mod.rs`).
+//!
 //! `--corrupt` is a separate run: it damages the files of a stopped member, which must then serve
 //! the right data. etcd may also refuse them. `--sweep` damages every kind of file, also at all
-//! members and at a single one (`sweep.rs`).
+//! members and at a single one (`sweep.rs`), and then runs all incidents with sick disks.
 //!
 //! A third of the runs have authentication (`users.rs`): clients log in, one user is denied most
 //! keys, and a client without a login is denied everything (`stranger.rs`).
@@ -48,9 +51,12 @@ use synod_test_cluster::{Cluster, Place, Program, ServerKind};
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::campaign::backups::Backup;
+use crate::campaign::incidents::Series;
 use crate::campaign::standby::Standby;
 use crate::campaign::{Campaign, Plan};
 use crate::fault::FaultKind;
+use crate::incident::{Incident, Incidents};
+use crate::journal::Shared;
 use crate::nemesis::Pace;
 use crate::network::{Cuts, Network};
 use crate::report::{check_coverage, report};
@@ -118,9 +124,16 @@ pub struct Torture {
     #[arg(long, conflicts_with_all = ["partitions", "only", "shards", "members"])]
     corrupt: bool,
     /// Damage every kind of file in every way instead: at one of three members, at all three, and
-    /// at a single one. With --short, only some of these cases
+    /// at a single one. Then run all incidents with sick disks. With --short, only some of the
+    /// damage
     #[arg(long, conflicts_with_all = ["corrupt", "server", "partitions", "only", "shards", "members"])]
     sweep: bool,
+    /// Run only the incidents whose names contain one of these words, such as `operator`,
+    /// `disk/hiccup` or `/single`
+    #[arg(long, value_delimiter = ',', value_name = "NAME")]
+    #[arg(conflicts_with_all = ["corrupt", "sweep", "server", "short", "partitions", "only", "members"])]
+    #[arg(conflicts_with_all = ["planner", "backup", "standby"])]
+    incident: Vec<String>,
     /// Make the clients this many times slower, for a program that is not optimized or a busy
     /// machine
     #[arg(long, default_value_t = 1, value_name = "FACTOR", value_parser = clap::value_parser!(u32).range(1..=30))]
@@ -148,13 +161,15 @@ impl Torture {
             "etcd has no shards or observers"
         );
         ensure!(!self.shards || is_large, "--shards needs more than {VOTERS_MAX} members");
+        // A wrong name is refused before the program is built.
+        Incident::named(&self.incident, self.shards)?;
         let program = Program::find_checked(self.server, self.program.clone())?;
         if let Some(id) = self.inside {
             let network = Network::inside(id, self.size().machines);
             return self.run_here(&program, Some(network)).await;
         }
         let is_root = rustix::process::geteuid().is_root();
-        if self.corrupt || self.sweep || !(is_root || self.partitions) {
+        if self.corrupt || (self.sweep && self.short) || !(is_root || self.partitions) {
             return self.run_here(&program, None).await;
         }
         match Network::make(self.size().machines) {
@@ -224,21 +239,38 @@ impl Torture {
         stop: &StopFlag,
     ) -> anyhow::Result<()> {
         let seed = self.seed();
-        let say = |ready: Duration| {
-            println!(
-                "{} members serve clients after {:.2} s; seed {seed}",
-                self.members(),
-                ready.as_secs_f32()
-            )
-        };
+        // Only a process in the members' network has a mount namespace of its own.
+        let can_mount = network.is_some();
+        let incidents =
+            || Incidents::new(program, directory, &Shared::new(Vec::new()), self.shards, can_mount);
         if self.sweep {
-            return sweep::run(program, directory, seed, self.short).await;
+            sweep::run(program, directory, seed, self.short).await?;
+            if self.short {
+                return Ok(());
+            }
+            return incidents()?.run_each(Incident::disk_faults(false), seed, stop).await;
+        }
+        if !self.incident.is_empty() {
+            let chosen = Incident::named(&self.incident, self.shards)?;
+            return incidents()?.run_each(chosen, seed, stop).await;
         }
         if self.corrupt {
             let mut cluster = Cluster::new(program, directory, Place::on_loopback(MEMBERS)?);
-            say(cluster.start_all()?);
+            self.say_ready(cluster.start_all()?);
             return corrupt::run(cluster, seed, self.server).await;
         }
+        self.run_campaign(program, directory, network, stop).await
+    }
+
+    async fn run_campaign(
+        &self,
+        program: &Program,
+        directory: &Path,
+        network: Option<Cuts>,
+        stop: &StopFlag,
+    ) -> anyhow::Result<()> {
+        let seed = self.seed();
+        let can_mount = network.is_some();
         let mut kinds = self.kinds();
         let mut testbed = Testbed::new(program, directory, self.size(), &kinds, network, seed)?;
         // Clients log in often, so passwords get the cheapest hashes.
@@ -253,12 +285,12 @@ impl Torture {
         if self.shards && self.members() < MEMBERS_WITH_SHARDS {
             testbed.left_out.push("lost-majority: too few members would be left for three copies".to_owned());
         }
-        say(testbed.cluster.start_all()?);
+        self.say_ready(testbed.cluster.start_all()?);
         if kinds.contains(&FaultKind::Users) {
             users::enable(&testbed.shared).await?;
         }
         testbed.start_background_clients(&mut kinds, users::APPLICATION, seed)?;
-        let left_out = std::mem::take(&mut testbed.left_out);
+        let mut left_out = std::mem::take(&mut testbed.left_out);
         let (time, window, pace) = if self.short {
             (SHORT_TIME, SHORT_WINDOW, SHORT_PACE)
         } else {
@@ -284,6 +316,11 @@ impl Torture {
             campaign.standby =
                 Some(Standby::start(cluster, &directory.join("standby"), shared, Rng::new(seed, 3))?);
         }
+        if kinds.iter().any(|kind| kind.has_incidents()) {
+            let incidents = Incidents::new(program, directory, &campaign.shared, self.shards, can_mount)?;
+            left_out.extend(incidents.left_out.iter().cloned());
+            campaign.incidents = Some(Series::new(incidents, &kinds, self.shards, Rng::new(seed, 4)));
+        }
         if self.shards {
             campaign.begin_shards(self.planner);
         }
@@ -298,6 +335,11 @@ impl Torture {
         }
         outcome?;
         check_coverage(&campaign, &kinds)
+    }
+
+    fn say_ready(&self, after: Duration) {
+        let seconds = after.as_secs_f32();
+        println!("{} members serve clients after {seconds:.2} s; seed {}", self.members(), self.seed());
     }
 
     fn seed(&self) -> u64 {

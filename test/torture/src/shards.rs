@@ -90,7 +90,7 @@ impl Shards {
 }
 
 impl ShardList {
-    fn parse(text: &str) -> Option<Self> {
+    pub fn parse(text: &str) -> Option<Self> {
         let name = |name: &Value| name.as_str().map(str::to_owned);
         let names = |names: &Value| {
             let mut names: Vec<String> = names.as_array()?.iter().map(name).collect::<Option<_>>()?;

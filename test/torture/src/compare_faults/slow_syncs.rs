@@ -15,22 +15,16 @@ pub fn check_installed() -> anyhow::Result<()> {
 
 /// Delays each `fsync` and `fdatasync` of the member until the returned process is dropped.
 pub fn attach(member: &Member, time: Duration) -> anyhow::Result<Process> {
-    let id = member.process.as_ref().context("the member does not run")?.id();
+    let process = member.process.as_ref().context("the member does not run")?;
+    let id = process.id();
     let mut command = Command::new("strace");
     command.args(["-f", "-qq", "-o/dev/null", "--trace=fsync,fdatasync", &format!("--attach={id}")]);
     command.arg(format!("--inject=fsync,fdatasync:delay_enter={}", time.as_micros()));
     let tracer = Process::spawn(command.stdin(Stdio::null()).stderr(Stdio::null()))?;
     let began = Instant::now();
-    while !is_traced(id)? {
+    while !process.is_traced() {
         ensure!(began.elapsed() < ATTACH_WAIT_MAX, "strace did not attach to {}", member.name);
         std::thread::sleep(Duration::from_millis(1));
     }
     Ok(tracer)
-}
-
-/// Whether all threads of a process have a tracer.
-fn is_traced(id: u32) -> anyhow::Result<bool> {
-    let threads = std::fs::read_dir(format!("/proc/{id}/task"))?.flatten();
-    let mut states = threads.filter_map(|thread| std::fs::read_to_string(thread.path().join("status")).ok());
-    Ok(states.all(|status| !status.contains("TracerPid:\t0\n")))
 }

@@ -1,0 +1,128 @@
+//! Finds out which acknowledged writes can still be had from the disks.
+//!
+//! The members are paused while their directories are copied, so the copies are what a crash would
+//! leave. Each is salvaged, restored, started and read, until all writes are found. What a member
+//! has set aside counts too. `salvage` refuses a member with only some shards, so the members of a
+//! divided keyspace are asked instead.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context as _, ensure};
+use synod_check::specification::key_value::Span;
+use synod_load::convert::range;
+use synod_test_cluster::{Cluster, Origin, POLL};
+use tokio::time::{sleep, timeout};
+
+use super::judges::last_copy::{Content, judge_disks};
+use super::requests::content;
+use super::site::{STEP_MAX, Site, run};
+use crate::connection::{Access, Connection};
+use crate::damage::{directories_below, files_below};
+
+/// A member of a cluster has noted the last commit by then. `salvage` replays its log only so far.
+const COMMIT_NOTED: Duration = Duration::from_millis(1_500);
+
+impl Site {
+    /// Fails if an acknowledged write is on no disk.
+    pub async fn judge_last_copy(&mut self) -> anyhow::Result<()> {
+        let Some(copies) = self.census().await? else { return Ok(()) };
+        Ok(judge_disks(&self.ledger, &copies)?)
+    }
+
+    /// Reads copies until they have all acknowledged writes, or none is left. Returns `None` for a
+    /// divided keyspace that no member can list at present.
+    pub async fn census(&mut self) -> anyhow::Result<Option<Vec<Content>>> {
+        let mut copies = Vec::new();
+        if self.layout.is_divided {
+            for one in self.cluster.running() {
+                copies.extend(self.read(one, &Span::everything()).await.ok());
+            }
+            return Ok((!copies.is_empty()).then_some(copies));
+        }
+        sleep(COMMIT_NOTED).await;
+        let scratch = self.directory.join("census");
+        let running = self.cluster.running();
+        self.pause(&running).await?;
+        let directories = self.copy_directories(&scratch);
+        self.resume_all()?;
+        for directory in directories? {
+            if self.ledger.missing_from(&copies).is_empty() {
+                break;
+            }
+            let snapshot = directory.with_extension("db");
+            let mut salvage = self.program(["salvage", "--output"]);
+            salvage.arg(&snapshot).arg(&directory);
+            let reply = run(salvage).await?;
+            if !snapshot.exists() {
+                self.timeline.push(format!("a copy cannot be salvaged: {}", reply.errors));
+                continue;
+            }
+            match self.read_snapshot(&snapshot).await {
+                Ok(content) => copies.push(content),
+                Err(error) => self.timeline.push(format!("{error:#}")),
+            }
+            self.shared.count("last copy: directories salvaged and read");
+        }
+        fs::remove_dir_all(scratch)?;
+        // The pause may have caused an election.
+        self.rounds.clear();
+        Ok(Some(copies))
+    }
+
+    /// Copies each folder `member` of all machines into a data directory of its own.
+    fn copy_directories(&self, scratch: &Path) -> anyhow::Result<Vec<PathBuf>> {
+        fs::create_dir_all(scratch)?;
+        let mut copies = Vec::new();
+        for machine in self.cluster.members.iter().filter(|machine| machine.data.exists()) {
+            for folder in directories_below(&machine.data)? {
+                if folder.ends_with("member") {
+                    let copy = scratch.join(format!("{}-{}", machine.name, copies.len()));
+                    copy_without_reserve(&machine.data.join(folder), &copy.join("member"))?;
+                    copies.push(copy);
+                }
+            }
+        }
+        Ok(copies)
+    }
+
+    /// The keys in a snapshot.
+    pub async fn read_snapshot(&self, snapshot: &Path) -> anyhow::Result<Content> {
+        let directory = tempfile::tempdir_in(&self.directory)?;
+        let program = &self.cluster.members[0].program;
+        let mut reader = Cluster::new(program, directory.path(), vec![self.reader.clone()]);
+        let origin = Origin { initial_cluster: reader.initial_cluster(), joined: false };
+        let mut restore = self.program(["snapshot", "restore"]);
+        restore.arg(snapshot).args(reader.members[0].flags(&origin));
+        let reply = run(restore).await?;
+        ensure!(reply.is_success(), "{} cannot be restored: {}", snapshot.display(), reply.errors);
+        reader.start(0)?;
+        let reading = async {
+            while !reader.members[0].is_ready() {
+                reader.check_alive()?;
+                sleep(POLL).await;
+            }
+            let access = Access { grace: STEP_MAX, tls: None };
+            let mut member =
+                Connection::open_with(&reader.members[0].endpoint(), self.login, &access).await?;
+            anyhow::Ok(content(member.kv.range(range(&Span::everything())).await?))
+        };
+        let read = timeout(STEP_MAX, reading).await.unwrap_or_else(|late| Err(late.into()));
+        read.with_context(|| format!("the restore of {} cannot be read", snapshot.display()))
+    }
+}
+
+/// The reserve is large and has no content.
+pub fn copy_without_reserve(from: &Path, to: &Path) -> anyhow::Result<()> {
+    fs::create_dir_all(to)?;
+    for folder in directories_below(from)? {
+        fs::create_dir_all(to.join(folder))?;
+    }
+    for file in files_below(from)? {
+        if !file.ends_with("reserve") {
+            fs::copy(from.join(&file), to.join(&file)).with_context(|| file.display().to_string())?;
+        }
+    }
+    Ok(())
+}

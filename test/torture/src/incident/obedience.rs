@@ -1,0 +1,320 @@
+//! The operator follows the advice of the status and of the logs to the letter.
+
+use std::fs;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, bail, ensure};
+use synod_api::etcdserverpb as wire;
+use synod_check::specification::key_value::Span;
+use synod_test_cluster::Origin;
+use tokio::time::sleep;
+
+use super::advice::{self, Advice};
+use super::judges::advice::{Outcome, judge};
+use super::judges::last_copy::Content;
+use super::site::{RETRY, STEP_MAX, Site, run};
+use super::watching::Sight;
+
+/// How long advice must stand before it is followed. A member's first guess may be outdated soon.
+const ADVICE_MIN: Duration = Duration::from_secs(6);
+/// More pieces of advice in a row go in a circle.
+const STEPS_MAX: usize = 6;
+/// How often a command is tried, since an election can fail it.
+const ATTEMPTS_MAX: usize = 3;
+/// The commands that ask before they act.
+const ASKING: [&str; 6] =
+    ["shard rebalance", "shard copies", "shard move", "shard split", "shard merge", "shard abandon"];
+
+/// The words of a refusal, if there was one.
+type Refusal = Option<String>;
+
+/// The state in which a cluster stays if nobody acts.
+enum Rest {
+    Well,
+    Advised(Advice),
+    /// With the status.
+    Ill(String),
+}
+
+impl Site {
+    /// Follows advice until the cluster is as healthy as the machines that are not lost allow.
+    pub async fn follow_advice(&mut self, first: Option<Advice>) -> anyhow::Result<()> {
+        let mut rest = match first {
+            Some(advice) => Rest::Advised(advice),
+            None => self.wait_for_rest(None).await?,
+        };
+        for _ in 0..STEPS_MAX {
+            if matches!(rest, Rest::Well) {
+                return Ok(());
+            }
+            // What is gone already is not the fault of the advice.
+            self.judge_last_copy().await?;
+            let advice = match rest {
+                Rest::Advised(advice) => advice,
+                Rest::Ill(status) => {
+                    bail!("the cluster stays ill, and there is no advice to follow: {status}")
+                }
+                Rest::Well => return Ok(()),
+            };
+            let words = advice.to_string();
+            self.note(format!("as advised, {words}"));
+            self.shared.count("advice: pieces followed");
+            if let Some(refusal) = self.obey(&advice).await? {
+                judge(&words, &Outcome::Refused(refusal))?;
+            }
+            if let Some(copies) = self.census().await? {
+                judge(&words, &Outcome::Lost(self.ledger.missing_from(&copies)))?;
+            }
+            rest = match &advice {
+                Advice::Force(name) if let Some(next) = self.advice_after_force(self.index_of(name)?) => {
+                    Rest::Advised(next)
+                }
+                _ => self.wait_for_rest(Some(&advice)).await?,
+            };
+            let outcome = match &rest {
+                Rest::Well => Outcome::Health,
+                Rest::Advised(next) if *next == advice => Outcome::SameAdvice,
+                Rest::Advised(_) => Outcome::OtherAdvice,
+                Rest::Ill(status) => Outcome::NoAdvice(status.clone()),
+            };
+            judge(&words, &outcome)?;
+        }
+        ensure!(matches!(rest, Rest::Well), "{STEPS_MAX} pieces of advice have not led to health");
+        Ok(())
+    }
+
+    /// What the log of a member says to do after its forced start.
+    pub fn advice_after_force(&self, one: usize) -> Option<Advice> {
+        let member = &self.cluster.members[one];
+        let mut found = advice::read(&member.output(), Some(&member.name)).into_iter();
+        found.find(|advice| matches!(advice, Advice::AddOthersAgain(_)))
+    }
+
+    /// Watches until the cluster is well or advice stands. The advice that was `followed` gets all
+    /// the time to go away.
+    async fn wait_for_rest(&mut self, followed: Option<&Advice>) -> anyhow::Result<Rest> {
+        let began = Instant::now();
+        let mut standing = None;
+        let mut since = began;
+        loop {
+            let sight = self.look().await?;
+            if sight.is_well() {
+                return Ok(Rest::Well);
+            }
+            let advice = self.first_possible_advice(&sight);
+            if advice != standing {
+                standing = advice;
+                since = Instant::now();
+            }
+            let has_stood = since.elapsed() > ADVICE_MIN;
+            let is_late = began.elapsed() > STEP_MAX;
+            let lacks_only_machines = !self.lost.is_empty() && sight.failure.is_none();
+            match standing.clone() {
+                Some(advice) if is_late || (has_stood && Some(&advice) != followed) => {
+                    return Ok(Rest::Advised(advice));
+                }
+                None if has_stood && lacks_only_machines => return Ok(Rest::Well),
+                None if is_late => return Ok(Rest::Ill(sight.status.sentence)),
+                _ => {}
+            }
+        }
+    }
+
+    fn first_possible_advice(&self, sight: &Sight) -> Option<Advice> {
+        let mut found = advice::read(&sight.status.sentence, None);
+        for (&one, words) in &self.last_words {
+            found.extend(advice::read(words, Some(&self.name(one))));
+        }
+        let can_start = |name: &String| {
+            self.index_of(name)
+                .is_ok_and(|one| self.cluster.down().contains(&one) && !self.lost.contains(&one))
+        };
+        found.into_iter().find(|advice| match advice {
+            Advice::Start(names) => names.iter().all(can_start),
+            Advice::AddMemberAndRun(_) => !self.cluster.members[self.spare()].is_member,
+            // The status does not say which of several members to salvage.
+            Advice::Salvage => self.layout.members == 1,
+            _ => true,
+        })
+    }
+
+    async fn obey(&mut self, advice: &Advice) -> anyhow::Result<Refusal> {
+        match advice {
+            Advice::Start(names) => {
+                for name in names {
+                    self.start(self.index_of(name)?).await?;
+                }
+                Ok(None)
+            }
+            Advice::Run(line) => self.run_advised(line).await,
+            Advice::AddMemberAndRun(line) => match self.add(self.spare(), &self.cluster.running()).await? {
+                None => self.run_advised(line).await,
+                refusal => Ok(refusal),
+            },
+            Advice::Force(name) => {
+                let one = self.index_of(name)?;
+                self.stop(&[one]).await?;
+                self.start_forced(one).await?;
+                self.refusal(one, STEP_MAX).await
+            }
+            Advice::AddOthersAgain(name) => self.add_others_again(self.index_of(name)?).await,
+            Advice::KeepOneCluster => self.keep_one_cluster().await,
+            Advice::Salvage => self.salvage().await,
+        }
+    }
+
+    async fn run_advised(&mut self, line: &str) -> anyhow::Result<Refusal> {
+        let asks = ASKING.iter().any(|command| line.starts_with(command));
+        let line = if asks { format!("{line} --yes") } else { line.to_owned() };
+        let mut refusal = None;
+        for _ in 0..ATTEMPTS_MAX {
+            let reply = self.ask(&line).await?;
+            if reply.is_success() {
+                return Ok(None);
+            }
+            refusal = Some(reply.errors);
+            sleep(RETRY * 2).await;
+        }
+        Ok(refusal)
+    }
+
+    /// Deletes the data of the members that a forced one does not list, and adds them to it.
+    async fn add_others_again(&mut self, forced: usize) -> anyhow::Result<Refusal> {
+        let listed = self.listed_by(forced).await?;
+        let mut kept = self.cluster.present();
+        let mut others = kept.clone();
+        kept.retain(|&one| self.id_among(&listed, one).is_some());
+        others.retain(|one| !kept.contains(one));
+        self.replace(&others, kept).await
+    }
+
+    /// Keeps the cluster that has most of the acknowledged writes, among those that serve.
+    async fn keep_one_cluster(&mut self) -> anyhow::Result<Refusal> {
+        let mut sides = Vec::new();
+        for one in self.cluster.running() {
+            if let Ok(content) = self.read(one, &Span::everything()).await {
+                sides.push((one, content));
+            }
+        }
+        let lacking = |content: &Content| self.ledger.missing_from(std::slice::from_ref(content)).len();
+        let best = sides.iter().min_by_key(|(_, content)| lacking(content));
+        let (_, chosen) = best.context("none of the separate clusters serves")?;
+        // Each round has written other keys to each cluster, so equal keys mean the same cluster.
+        let kept: Vec<usize> =
+            sides.iter().filter(|(_, content)| content == chosen).map(|(one, _)| *one).collect();
+        // The advice names this loss: it says to save what is needed from the other clusters.
+        self.ledger.keep_only(chosen);
+        let mut others = self.cluster.present();
+        others.retain(|one| !kept.contains(one));
+        self.replace(&others, kept).await
+    }
+
+    /// Deletes the data of some members, and adds them to the cluster of the `kept` ones.
+    async fn replace(&mut self, members: &[usize], mut kept: Vec<usize>) -> anyhow::Result<Refusal> {
+        for &one in members {
+            self.wipe(one)?;
+        }
+        self.is_split = false;
+        for &one in members {
+            if let Some(id) = self.id_among(&self.listed_by(kept[0]).await?, one)
+                && let Some(refusal) = self.change_members(&format!("member remove {id:x}"), &kept).await?
+            {
+                return Ok(Some(refusal));
+            }
+        }
+        for &one in members {
+            if let Some(refusal) = self.add(one, &kept).await? {
+                return Ok(Some(refusal));
+            }
+            kept.push(one);
+        }
+        Ok(None)
+    }
+
+    /// Adds a machine with an empty directory to the cluster of some members, and starts it.
+    pub async fn add(&mut self, one: usize, through: &[usize]) -> anyhow::Result<Refusal> {
+        let line = self.adding(one);
+        let refusal = self.change_members(&line, &through[..1]).await?;
+        // Until the new member runs, there may be no majority for a linearizable list.
+        let listed = self.list_members(through[0], false).await?;
+        if self.id_among(&listed, one).is_none() {
+            return Ok(Some(refusal.context("the member was added, but is not listed")?));
+        }
+        self.join(one, &listed).await
+    }
+
+    /// The command that adds a machine.
+    pub fn adding(&self, one: usize) -> String {
+        format!("member add {} --peer-urls={}", self.name(one), self.cluster.members[one].place.peer_url())
+    }
+
+    /// Starts a machine that is among the listed members.
+    pub async fn join(&mut self, one: usize, listed: &[wire::Member]) -> anyhow::Result<Refusal> {
+        let mut entries = Vec::new();
+        for (index, machine) in self.cluster.members.iter().enumerate() {
+            if self.id_among(listed, index).is_some() {
+                entries.push(format!("{}={}", machine.name, machine.place.peer_url()));
+            }
+        }
+        let member = &mut self.cluster.members[one];
+        member.origin = Some(Origin { initial_cluster: entries.join(","), joined: true });
+        member.is_member = true;
+        self.start(one).await?;
+        self.refusal(one, STEP_MAX).await
+    }
+
+    /// Repeats a change of the members, which a cluster refuses for some seconds after another.
+    async fn change_members(&self, line: &str, through: &[usize]) -> anyhow::Result<Refusal> {
+        let began = Instant::now();
+        loop {
+            let reply = run(self.client(line, through)).await?;
+            if reply.is_success() {
+                return Ok(None);
+            }
+            if began.elapsed() > STEP_MAX {
+                return Ok(Some(reply.errors));
+            }
+            sleep(RETRY * 2).await;
+        }
+    }
+
+    pub async fn listed_by(&self, one: usize) -> anyhow::Result<Vec<wire::Member>> {
+        self.list_members(one, true).await
+    }
+
+    async fn list_members(&self, one: usize, linearizable: bool) -> anyhow::Result<Vec<wire::Member>> {
+        let request = wire::MemberListRequest { linearizable };
+        let answer = self.demand(one, async |mut member| member.cluster.member_list(request).await).await?;
+        Ok(answer.into_inner().members)
+    }
+
+    /// The id of the listed member on a machine.
+    pub fn id_among(&self, listed: &[wire::Member], one: usize) -> Option<u64> {
+        let url = self.cluster.members[one].place.peer_url();
+        listed.iter().find(|member| member.peer_ur_ls.contains(&url)).map(|member| member.id)
+    }
+
+    /// Replaces the directory of a single member by what can be saved of it.
+    async fn salvage(&mut self) -> anyhow::Result<Refusal> {
+        self.stop(&[0]).await?;
+        let snapshot = self.directory.join("salvaged.db");
+        let mut salvage = self.program(["salvage"]);
+        salvage.arg(&self.cluster.members[0].data);
+        let reply = run(salvage).await?;
+        if !snapshot.exists() {
+            return Ok(Some(reply.errors));
+        }
+        // A report that claims to be complete names no loss.
+        if !reply.output.contains("Nothing was left out") {
+            self.ledger.give_up_destroyed();
+        }
+        self.wipe(0)?;
+        let reply = run(self.restore(&snapshot, 0)).await?;
+        if !reply.is_success() {
+            return Ok(Some(reply.errors));
+        }
+        fs::remove_file(snapshot)?;
+        self.start(0).await?;
+        self.refusal(0, STEP_MAX).await
+    }
+}

@@ -1,0 +1,140 @@
+//! Compares the status with what works, round by round, and tries the losses that it allows.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, bail};
+use tokio::time::sleep;
+
+use super::judges::truth::{Round, judge_loss, judge_rounds};
+use super::site::{RETRY, STEP_MAX, Site, run};
+use super::status::Status;
+
+/// The exit code of a command that reaches no member.
+const UNAVAILABLE: i32 = 69;
+/// How long a claim about losses must stand before it is tried.
+const CLAIM_MIN: Duration = Duration::from_secs(2);
+
+/// The result of one round.
+#[derive(Clone, Debug)]
+pub struct Sight {
+    pub status: Status,
+    /// The first request that has failed.
+    pub failure: Option<String>,
+}
+
+impl Sight {
+    pub fn is_well(&self) -> bool {
+        self.status.is_healthy && self.failure.is_none()
+    }
+}
+
+impl Site {
+    /// Makes and judges one round.
+    pub async fn look(&mut self) -> anyhow::Result<Sight> {
+        sleep(RETRY).await;
+        self.restart_exited().await?;
+        let at = self.calm_since.elapsed();
+        let status = self.status().await?;
+        let failure = self.try_requests().await?;
+        let overlooked = self.overlooked(&status).await;
+        self.rounds.push(Round { at, is_healthy: status.is_healthy, failure: failure.clone(), overlooked });
+        self.shared.count(match (status.is_healthy, &failure) {
+            (true, None) => "truth: rounds that were healthy, and worked",
+            (true, Some(_)) => "truth: rounds that were healthy, and failed",
+            (false, None) => "truth: rounds that were not healthy, and worked",
+            (false, Some(_)) => "truth: rounds that were not healthy, and failed",
+        });
+        judge_rounds(&self.rounds).with_context(|| format!("the status says {:?}", status.sentence))?;
+        Ok(Sight { status, failure })
+    }
+
+    /// Makes rounds for a time.
+    pub async fn watch(&mut self, time: Duration) -> anyhow::Result<()> {
+        let began = Instant::now();
+        while began.elapsed() < time {
+            self.look().await?;
+        }
+        Ok(())
+    }
+
+    /// Waits until the cluster is healthy without any help.
+    pub async fn wait_until_well(&mut self) -> anyhow::Result<()> {
+        let began = Instant::now();
+        loop {
+            let sight = self.look().await?;
+            if sight.is_well() {
+                return Ok(());
+            }
+            if began.elapsed() > STEP_MAX {
+                // A loss is the worse news, and often the cause.
+                self.judge_last_copy().await?;
+                let failure = sight.failure.unwrap_or_else(|| "requests work".to_owned());
+                bail!("the cluster does not heal within {STEP_MAX:?}: {failure}; {}", sight.status.sentence);
+            }
+        }
+    }
+
+    /// Kills as many members as the status allows, or a zone, and starts them again.
+    pub async fn try_allowed_loss(&mut self) -> anyhow::Result<()> {
+        let first = self.look().await?.status;
+        self.watch(CLAIM_MIN).await?;
+        let second = self.look().await?.status;
+        let mut victims = self.shuffled();
+        victims.retain(|one| self.cluster.running().contains(one));
+        // The members that have had trouble shall show that they can serve.
+        victims.sort_by_key(|one| self.touched.contains(one));
+        if first.allows_loss_of_zone() && second.allows_loss_of_zone() {
+            let zone_of = |one: usize| self.layout.zones.get(one);
+            let size_of_zone =
+                |one: usize| victims.iter().filter(|&&other| zone_of(other) == zone_of(one)).count();
+            let largest = victims.iter().copied().max_by_key(|&one| size_of_zone(one)).and_then(zone_of);
+            victims.retain(|&one| zone_of(one) == largest);
+        } else {
+            victims.truncate(first.losses_allowed.min(second.losses_allowed));
+        }
+        if victims.is_empty() {
+            return Ok(());
+        }
+        self.note(format!("the status allows a loss, so kill {}", self.names(&victims).join(", ")));
+        self.kill(&victims);
+        self.judge_survival(&format!("the status said {:?}", second.sentence), &victims).await?;
+        self.start_each(&victims).await
+    }
+
+    /// Fails unless requests work without some members that are down, as was claimed.
+    pub async fn judge_survival(&mut self, claim: &str, down: &[usize]) -> anyhow::Result<()> {
+        let began = Instant::now();
+        let mut failure = self.look().await?.failure;
+        while failure.is_some() && began.elapsed() < STEP_MAX {
+            failure = self.look().await?.failure;
+        }
+        self.shared.count("truth: allowed losses tried");
+        Ok(judge_loss(claim, &self.names(down), failure.as_deref())?)
+    }
+
+    /// The status as an operator asks for it: with the endpoints of all members.
+    async fn status(&self) -> anyhow::Result<Status> {
+        let reply = run(self.client("status --json", &self.cluster.present())).await?;
+        match Status::parse(&reply.output) {
+            Some(status) => Ok(status),
+            None if reply.code == Some(UNAVAILABLE) || reply.output.is_empty() => {
+                Ok(Status { sentence: reply.errors, ..Status::default() })
+            }
+            None => bail!("expected the document of `synod status`, found {reply:?}"),
+        }
+    }
+
+    /// A member that the status shows without an answer, and that answers.
+    async fn overlooked(&self, status: &Status) -> Option<String> {
+        if status.silent.is_empty() {
+            return None;
+        }
+        for one in self.cluster.running() {
+            let Ok((own, _)) = self.request(one, async |it| it.summary().await).await else { continue };
+            if own.header.is_some_and(|header| status.silent.contains(&header.member_id)) {
+                return Some(self.name(one));
+            }
+        }
+        None
+    }
+}
