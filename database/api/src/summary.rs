@@ -80,7 +80,7 @@ pub struct Outlook {
     /// Whether the member reaches no replica of a shard that the leader reaches.
     #[prost(bool, tag = "5")]
     pub is_cut_off: bool,
-    /// The number of votes in one zone, if the loss of that zone leaves no majority of the votes.
+    /// The number of running voters in one zone, if the others would be no majority of the voters.
     /// It is 0 with fewer than three zones.
     #[prost(uint32, tag = "6")]
     pub votes_in_one_zone: u32,
@@ -96,20 +96,57 @@ pub struct Outlook {
     /// The share of its quota that each member's shards take, by its id.
     #[prost(btree_map = "uint64, uint64", tag = "10")]
     pub fill_percents: BTreeMap<u64, u64>,
-    /// The most shards that the loss of one zone would leave without a majority; absent without
-    /// zones.
+    /// The most shards that the loss of one zone would leave without a majority, or all if it would
+    /// leave the voters without one; absent without zones.
     #[prost(uint32, optional, tag = "11")]
     pub stopped_by_zone: Option<u32>,
     /// The most shards that it would leave without a running replica.
     #[prost(uint32, tag = "12")]
     pub lost_with_zone: u32,
+    /// Its view of the members, if it leads. Earlier versions have none.
+    #[prost(message, optional, tag = "13")]
+    pub assessment: Option<Assessment>,
+}
+
+/// The leader's view of the members of a divided keyspace, and its advice. Members are named by id.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+#[non_exhaustive]
+pub struct Assessment {
+    /// The members that are out of touch, in ascending order.
+    #[prost(uint64, repeated, tag = "1")]
+    pub absent: Vec<u64>,
+    /// Those of them whose whole zone is.
+    #[prost(uint64, repeated, tag = "2")]
+    pub absent_with_zone: Vec<u64>,
+    /// The names of these zones. With authentication there are none.
+    #[prost(string, repeated, tag = "3")]
+    pub absent_zones: Vec<String>,
+    /// The members that keep failing.
+    #[prost(uint64, repeated, tag = "4")]
+    pub failing: Vec<u64>,
+    /// The members in touch that are damaged or corrupt, stay behind, or keep failing.
+    #[prost(uint64, repeated, tag = "5")]
+    pub unreliable: Vec<u64>,
+    /// The members that take no further shards, because their quota or their disk is full.
+    #[prost(uint64, repeated, tag = "6")]
+    pub lack_room: Vec<u64>,
+    /// The most bytes that a member can hold, where its disk or its alarm sets a bound.
+    #[prost(btree_map = "uint64, uint64", tag = "7")]
+    pub room_bytes: BTreeMap<u64, u64>,
+    /// What brings missing copies back now: `rebalance`, `back`, `make_room` or `add_member`. It is
+    /// empty if none is missing, or if only the return of members helps.
+    #[prost(string, tag = "8")]
+    pub remedy: String,
+    /// The members for the remedy `back`.
+    #[prost(uint64, repeated, tag = "9")]
+    pub recalled: Vec<u64>,
 }
 
 /// Shards that need a step which the planner does not take.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 #[non_exhaustive]
 pub struct Obstacle {
-    /// What they need: `copy`, `evacuation`, `room` or `zone`.
+    /// What they need: `copy`, `evacuation`, `room`, `zone` or `load`.
     #[prost(string, tag = "1")]
     pub need: String,
     /// Why they wait, such as `no_room`. The manual's page on shards lists the reasons.

@@ -223,6 +223,29 @@ pub(crate) mod skipped {
     }
 }
 
+/// The last field of a message that travels alone, which earlier programs lack. It begins with a
+/// byte that is the tag of no message, so they stop reading there. The default has no bytes.
+pub(crate) mod trailing {
+    use super::*;
+
+    const MARK: u8 = 0xff;
+
+    pub fn encode<T: Codec + Default + PartialEq>(value: &T, out: &mut impl BufMut) {
+        if *value != T::default() {
+            out.put_u8(MARK);
+            value.encode(out);
+        }
+    }
+
+    pub fn decode<T: Codec + Default>(bytes: &mut Bytes) -> Option<T> {
+        if bytes.first() != Some(&MARK) {
+            return Some(T::default());
+        }
+        bytes.advance(1);
+        T::decode(bytes)
+    }
+}
+
 /// An option without its flag, where a tag shows that it has a value.
 pub(crate) mod present {
     use super::*;

@@ -4,7 +4,7 @@
 //! on that it does not know. So [`ShardMessage::Load`] and [`ShardMessage::Busy`] travel alone, and
 //! only a member that has sent its load gets [`Request::Narrowed`] and [`Request::CopyParts`].
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use bytes::{BufMut, Bytes};
@@ -70,6 +70,18 @@ pub(crate) struct LoadReport {
     pub is_cut_off: bool,
     /// The shards that it holds and has counted, by rank.
     pub shards: Vec<(u32, ShardLoad)>,
+    pub fitness: Fitness,
+}
+
+/// The last part of a [`LoadReport`]. Earlier programs neither send nor read it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Fitness {
+    /// The most bytes that its disk allows its store, if that is below its quota.
+    pub room_bytes: Option<u64>,
+    pub is_disk_full: bool,
+    pub is_damaged: bool,
+    /// The keys that divide the changes of its busy shards, by rank.
+    pub busy_cuts: BTreeMap<u32, Bytes>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -177,7 +189,8 @@ variants!(Response {
     21 => Piece { response, offset, bytes, is_last },
     30 => Narrowed { page, last },
 });
-record!(LoadReport { number, planned, zone, quota_bytes, lacks_room, in_touch, is_cut_off, shards });
+record!(LoadReport { number, planned, zone, quota_bytes, lacks_room, in_touch, is_cut_off, shards, fitness as trailing });
+record!(Fitness { room_bytes, is_disk_full, is_damaged, busy_cuts });
 record!(RangeRequest {
     range,
     limit,
@@ -344,4 +357,31 @@ impl Response {
 /// The memory that a key takes in a page.
 pub(crate) fn bytes_of(kv: &KeyValue) -> usize {
     kv.key.len() + kv.value.len() + KeyValue::OWN_BYTES
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_earlier_program_reads_a_load_report_up_to_its_fitness() {
+        let earlier = LoadReport {
+            number: (1, 2),
+            planned: Index(3),
+            zone: "a".to_owned(),
+            quota_bytes: 4,
+            lacks_room: false,
+            in_touch: [NodeId(5)].into(),
+            is_cut_off: false,
+            shards: vec![(0, ShardLoad::default())],
+            fitness: Fitness::default(),
+        };
+        let fitness =
+            Fitness { room_bytes: Some(6), busy_cuts: [(0, "k".into())].into(), ..Fitness::default() };
+        let messages = [earlier.clone(), LoadReport { fitness, ..earlier }].map(ShardMessage::Load);
+        let [short, long] = messages.each_ref().map(Codec::to_bytes);
+        assert!(long.starts_with(&short));
+        assert_eq!(ShardMessages(long.slice(short.len()..)).decode().count(), 0);
+        assert_eq!([short, long].map(ShardMessage::from_bytes), messages.map(Some));
+    }
 }

@@ -280,12 +280,10 @@ impl Report {
         let down = || self.members.iter().filter(|it| it.answer.is_err()).map(|it| &it.member);
         let outlook = self.outlooks.of(self.leader()).cloned().unwrap_or_default();
         let is_announced = down().count() > 0 && down().all(|it| outlook.away_seconds.contains_key(&it.id));
-        // A plain rebalance would give shards to the members that are leaving.
-        let without =
-            String::from_iter(outlook.leaving.iter().map(|id| format!(" --without {}", self.name_of(*id))));
-        let waits_for = |reason: &str| self.outlooks.waits(self.leader(), "copy", reason);
         match (self.failures_allowed(), self.leader()) {
-            (Some(_), Some(_)) if !is_announced => shards.text.clone() + &shards.advice(&without, &waits_for),
+            (Some(_), Some(_)) if !is_announced => {
+                shards.text.clone() + &shards.advice(&outlook, &|id| self.name_of(id))
+            }
             // Perhaps only this client does not reach the others.
             _ if self.answering().any(|(_, status)| status.leader != 0) => shards.text.clone(),
             (None, _) if down().count() > 0 => format!(

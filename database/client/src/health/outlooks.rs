@@ -61,4 +61,17 @@ mod tests {
         let text = " n3 and n4 are catching up. Next step, in 5 minutes: replace n3.";
         assert_eq!(said(&outlooks), (true, text.to_owned()));
     }
+
+    // Guarantee (shards): The status names an absent zone, and a member that keeps failing.
+    #[test]
+    fn the_leader_names_absent_zones_and_failing_members() {
+        let mut outlook = Outlook::default();
+        let assessment = outlook.assessment.get_or_insert_default();
+        assessment.absent_zones = vec!["c".to_owned()];
+        assessment.failing = vec![2];
+        assert_eq!(
+            Outlooks([(1, outlook)].into()).complaints(Some(1), &|id| format!("n{id}")),
+            " Zone c is absent. n2 keeps failing, so it gets no shards that others can take."
+        );
+    }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use synod_api::summary::{Obstacle, Outlook};
+use synod_api::summary::{Assessment, Obstacle, Outlook};
 
 use crate::words::{self, counted, listed, verb};
 
@@ -13,12 +13,8 @@ pub(super) const NEARLY_FULL_PERCENT: u64 = 90;
 
 /// The sentences for the leader's outlook, each with a space before it.
 pub(super) fn sentences(outlook: &Outlook, name: &dyn Fn(u64) -> String) -> String {
-    let are = |ids: &[u64]| {
-        let mut names = Vec::from_iter(ids.iter().copied().map(name));
-        names.sort();
-        format!("{} {}", listed(&names), verb(names.len(), "is", "are"))
-    };
-    let mut sentences = Vec::new();
+    let are = |ids: &[u64]| format!("{} {}", listed(&names(ids, name)), verb(ids.len(), "is", "are"));
+    let mut sentences = Vec::from_iter(outlook.assessment.iter().flat_map(|it| about_members(it, name)));
     sentences.extend((!outlook.behind.is_empty()).then(|| are(&outlook.behind) + " catching up"));
     sentences.extend((!outlook.leaving.is_empty()).then(|| are(&outlook.leaving) + " leaving"));
     let mut away = BTreeMap::<String, Vec<u64>>::new();
@@ -39,8 +35,8 @@ pub(super) fn sentences(outlook: &Outlook, name: &dyn Fn(u64) -> String) -> Stri
     }));
     if outlook.votes_in_one_zone > 0 {
         sentences.push(format!(
-            "One zone has {} votes, so its loss would stop the cluster",
-            outlook.votes_in_one_zone
+            "One zone has {}, so its loss would stop the cluster",
+            counted(outlook.votes_in_one_zone as usize, "vote")
         ));
     }
     let (full, fills): (Vec<u64>, Vec<u64>) =
@@ -61,6 +57,31 @@ pub(super) fn sentences(outlook: &Outlook, name: &dyn Fn(u64) -> String) -> Stri
     sentences.iter().map(|sentence| format!(" {sentence}.")).collect()
 }
 
+/// The names of members, in alphabetical order.
+pub(super) fn names(ids: &[u64], name: &dyn Fn(u64) -> String) -> Vec<String> {
+    let mut names = Vec::from_iter(ids.iter().copied().map(name));
+    names.sort();
+    names.dedup();
+    names
+}
+
+/// Sentences without full stops about absent zones, and about members that keep failing.
+fn about_members(assessment: &Assessment, name: &dyn Fn(u64) -> String) -> Vec<String> {
+    let mut sentences = Vec::new();
+    match &assessment.absent_zones[..] {
+        [] if assessment.absent_with_zone.is_empty() => {}
+        [] => sentences.push("A whole zone is absent".to_owned()),
+        [zone] => sentences.push(format!("Zone {zone} is absent")),
+        zones => sentences.push(format!("Zones {} are absent", listed(zones))),
+    }
+    if !assessment.failing.is_empty() {
+        let failing = names(&assessment.failing, name);
+        let keeps = verb(failing.len(), "keeps failing, so it gets", "keep failing, so they get");
+        sentences.push(format!("{} {keeps} no shards that others can take", listed(&failing)));
+    }
+    sentences
+}
+
 /// Such as `9 shards lack a copy: no member has room`.
 pub(super) fn obstacle(Obstacle { need, reason, ranks, key, .. }: &Obstacle) -> String {
     let form = |singular, plural| verb(ranks.len(), singular, plural);
@@ -73,9 +94,11 @@ pub(super) fn obstacle(Obstacle { need, reason, ranks, key, .. }: &Obstacle) -> 
         "copy" => form("lacks a copy", "lack a copy"),
         "evacuation" => form("has yet to leave a member", "have yet to leave a member"),
         "room" => form("stays at a member that is filling up", "stay at members that are filling up"),
+        "load" => form("gives its members too many changes", "give their members too many changes"),
         _ => form("has two copies in one zone", "have two copies in one zone"),
     };
     let cause = match reason.as_str() {
+        "off" if need == "load" => "the planner spreads load only in the mode `on`",
         "off" => "the planner is off",
         "unmeasured" => "the planner waits for the sizes of the shards",
         "away" => "the planner waits for the end of the absence",
@@ -86,6 +109,10 @@ pub(super) fn obstacle(Obstacle { need, reason, ranks, key, .. }: &Obstacle) -> 
         "no_member" => "no other member can take one",
         "no_room" if need == "zone" => "no member of another zone has room to spare",
         "no_room" => "no member has room",
+        "zone_out" => "a zone is out, and the others would become too full",
+        "indivisible" => "no key divides the changes, as with a single key or a queue",
+        "many_shards" => "there are too many shards for a further split",
+        "uneven" => "a move would make some members much fuller than others",
         other => other,
     };
     format!("{} {trouble}: {cause}", counted(ranks.len(), "shard"))

@@ -1,7 +1,11 @@
 //! The part of `synod status` that is about the copies of a divided keyspace.
 
-use synod_api::shards::{ListResponse, Shard};
+use std::collections::BTreeSet;
 
+use synod_api::shards::{ListResponse, Shard};
+use synod_api::summary::{Assessment, Outlook};
+
+use super::planner::names;
 use super::{MemberStatus, Verdict};
 use crate::json::Object;
 use crate::survey::{Peer, Survey, first_obstacle};
@@ -21,11 +25,12 @@ pub struct Health {
     pub text: String,
     /// The members of the shards without a running replica, and all holders that are down.
     lost: Vec<String>,
-    down: Vec<String>,
-    /// Whether the plan has too few copies of some shard, and whether too few members answer for
-    /// them.
+    down: Vec<u64>,
+    /// Whether the plan has too few copies of some shard.
     lacks_copies: bool,
-    lacks_members: bool,
+    /// The members that do not answer, in ascending order, and those that do and are no learners.
+    silent: Vec<u64>,
+    able: Vec<u64>,
     count: usize,
     copies: u32,
 }
@@ -90,40 +95,80 @@ impl Health {
         }
         let down = shards.iter().flat_map(|shard| &shard.target).filter(|id| survey.answer(**id).is_none());
         let able = survey.peers.iter().filter(|peer| peer.answer.is_ok() && !peer.member.is_learner);
+        let silent = survey.peers.iter().filter(|peer| peer.answer.is_err());
         Health {
             verdict,
             losses_allowed,
             text: text + &copying(survey),
             lost: survey.names(away.iter().flat_map(|rank| &shards[*rank].replicas)),
-            down: survey.names(down),
+            down: BTreeSet::from_iter(down.copied()).into_iter().collect(),
             lacks_copies: shards.iter().any(|shard| shard.target.len() < copies),
-            lacks_members: able.count() < copies,
+            silent: BTreeSet::from_iter(silent.map(|peer| peer.member.id)).into_iter().collect(),
+            able: able.map(|peer| peer.member.id).collect(),
             count: shards.len(),
             copies: survey.map.copies,
         }
     }
 
     /// A sentence about a step that can bring all copies back now, unless the present plan does
-    /// that. A rebalance gets `flags`. `waits_for` tells whether the planner gives a reason for
-    /// missing copies.
-    pub fn advice(&self, flags: &str, waits_for: &dyn Fn(&str) -> bool) -> String {
-        let cure = match () {
-            () if !self.lost.is_empty() => {
-                let lost = listed(&self.lost);
-                return format!(
-                    " Start {lost} again. For keys that are lost for good, see `synod shard abandon --help`."
-                );
-            }
-            () if waits_for("no_room") => "make room: compact the history, raise the quotas or add a member",
-            () if ["no_source", "unmeasured"].into_iter().any(waits_for) => return String::new(),
-            () if self.lacks_members => &format!("add a member and run `synod shard rebalance{flags}`"),
-            () => &format!("run `synod shard rebalance{flags}`"),
-        };
-        match (self.down.is_empty(), self.lacks_copies) {
-            (false, _) => format!(" Start {} again, or {cure}.", listed(&self.down)),
-            (true, true) => format!(" To get the missing copies, {cure}."),
-            (true, false) => String::new(),
+    /// that. The leader has tried the step with the function that would refuse it, and names it in
+    /// its `outlook`.
+    pub fn advice(&self, outlook: &Outlook, name: &dyn Fn(u64) -> String) -> String {
+        if !self.lost.is_empty() {
+            let lost = listed(&self.lost);
+            return format!(
+                " Start {lost} again. For keys that are lost for good, see `synod shard abandon --help`."
+            );
         }
+        let assessment = outlook.assessment.clone().unwrap_or_else(|| self.estimate(outlook));
+        let mut down = [&self.down[..], &assessment.absent_with_zone].concat();
+        down.retain(|id| self.silent.contains(id) && !outlook.away_seconds.contains_key(id));
+        let down = names(&down, name);
+        let cure = match assessment.remedy.as_str() {
+            // The leader has not noticed a change yet, or a command would not reach some member.
+            _ if assessment.absent != self.silent => None,
+            "rebalance" => {
+                // A plain rebalance would give shards to the members that are leaving.
+                let without = outlook.leaving.iter().map(|id| format!(" --without {}", name(*id)));
+                Some(format!("run `synod shard rebalance{}`", String::from_iter(without)))
+            }
+            "back" => Some(format!("run `synod shard back {}`", names(&assessment.recalled, name).join(" "))),
+            "make_room" => {
+                Some("make room: compact the history, free disk space or raise the quotas".to_owned())
+            }
+            // A cluster that lacks a voter may refuse a new one.
+            "add_member" if !down.is_empty() => {
+                let them = verb(down.len(), "it", "them");
+                Some(format!("remove {them} and add {}", verb(down.len(), "a member", "members")))
+            }
+            "add_member" => Some("add a member".to_owned()),
+            _ => None,
+        };
+        match cure {
+            Some(cure) if down.is_empty() => format!(" To get the missing copies, {cure}."),
+            Some(cure) => format!(" Start {} again, or {cure}.", listed(&down)),
+            None if down.is_empty() => String::new(),
+            None => format!(" Start {} again.", listed(&down)),
+        }
+    }
+
+    /// The remedy as far as it can be told without sizes. A leader of an earlier version names none.
+    fn estimate(&self, outlook: &Outlook) -> Assessment {
+        let waits_for = |reason| outlook.obstacles.iter().any(|it| it.need == "copy" && it.reason == reason);
+        let is_excused = |id: &u64| outlook.leaving.contains(id) || outlook.away_seconds.contains_key(id);
+        let mut assessment = Assessment::default();
+        assessment.absent.clone_from(&self.silent);
+        assessment.recalled.extend(self.able.iter().copied().filter(is_excused));
+        let copies = self.copies as usize;
+        assessment.remedy += match () {
+            () if self.down.is_empty() && !self.lacks_copies => "",
+            () if waits_for("no_room") => "make_room",
+            () if waits_for("no_source") || waits_for("unmeasured") => "",
+            () if self.able.len() < copies => "add_member",
+            () if self.able.len() - assessment.recalled.len() < copies => "back",
+            () => "rebalance",
+        };
+        assessment
     }
 
     /// The value of `shards` in the document of `synod status --json`.
@@ -140,5 +185,47 @@ fn copying(survey: &Survey) -> String {
         (0, _) => String::new(),
         (_, Some(obstacle)) => format!(" S{}.", &obstacle[1..]),
         (count, None) => format!(" {} {} being copied.", counted(count, "replica"), verb(count, "is", "are")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use synod_api::etcdserverpb::Member;
+
+    use super::*;
+
+    /// The advice for four members and a shard at the first three, while n3 does not answer.
+    fn advice(change: impl FnOnce(&mut Outlook)) -> String {
+        let shard = Shard { replicas: vec![1, 2, 3], target: vec![1, 2, 3], ..Shard::default() };
+        let map = ListResponse { divided: true, copies: 3, shards: vec![shard], ..ListResponse::default() };
+        let peer = |id| Peer {
+            member: Member { id, ..Member::default() },
+            answer: if id == 3 { Err("refused".to_owned()) } else { Ok(map.clone()) },
+        };
+        let health = Health::of(&Survey::new(map.clone(), (1..=4).map(peer).collect()));
+        let mut outlook = Outlook::default();
+        change(&mut outlook);
+        health.advice(&outlook, &|id| format!("n{id}"))
+    }
+
+    // Guarantee (shards): The status advises only the command that the leader has tried, and only if
+    // it reaches the same members.
+    #[test]
+    fn the_advice_is_the_leaders() {
+        let of_leader = |remedy: &str, absent: &[u64]| {
+            advice(|outlook| {
+                let assessment = outlook.assessment.insert(Assessment::default());
+                assessment.remedy = remedy.to_owned();
+                assessment.absent = absent.to_vec();
+                assessment.recalled = vec![4];
+            })
+        };
+        assert_eq!(of_leader("rebalance", &[3]), " Start n3 again, or run `synod shard rebalance`.");
+        assert_eq!(of_leader("back", &[3]), " Start n3 again, or run `synod shard back n4`.");
+        assert_eq!(of_leader("add_member", &[3]), " Start n3 again, or remove it and add a member.");
+        assert_eq!(of_leader("", &[3]), " Start n3 again.");
+        assert_eq!(of_leader("rebalance", &[]), " Start n3 again.");
+        let of_earlier_leader = advice(|outlook| outlook.leaving = vec![4]);
+        assert_eq!(of_earlier_leader, " Start n3 again, or run `synod shard back n4`.");
     }
 }

@@ -269,6 +269,7 @@ fn endpoints() {
              \"dbSizeInUse\":4096}}}}]\n"
         )
     );
+    assert_eq!(written(&statuses, Format::Fields).matches("RaftTerm").count(), 1);
     assert!(written(&statuses, Format::Fields).ends_with(
         "\"Errors\" : []\n\"Endpoint\" : \"127.0.0.1:23790\"\n\"DowngradeTargetVersion\" : \"\"\n\
          \"DowngradeEnabled\" : false\n\n"

@@ -5,6 +5,7 @@
 //! - **A slow leader** hands over when a write would have been twice as fast at another member for
 //!   four election timeouts, and faster by a twentieth of one. Each member reports the round trip
 //!   to its nearest majority and the lateness of its timers. The syncs are the same for any leader.
+//! - **A leader that is announced as away** hands over to a voter that is not.
 //! - **Leadership does not go round in a circle.** A cause that moves with it, such as the load, is
 //!   no reason: after any hand-over there is a pause, which doubles with each that follows soon.
 
@@ -76,6 +77,7 @@ impl Detector {
             (
                 is_lacking,
                 is_no_better,
+                self.away.contains(id),
                 has_failed,
                 delay.unwrap_or(u128::MAX),
                 Reverse((progress.matched, progress.heard)),
@@ -97,6 +99,14 @@ impl Detector {
                 && matches!(progress.mode, Mode::Replicate(_))
                 && progress.matched >= self.handover.commits.0
         }) && self.fresh_report(id, now).is_none_or(is_sound)
+    }
+
+    /// Whether a member is known to be stalled or damaged.
+    pub(crate) fn is_impaired(&self, id: NodeId, now: Mono) -> bool {
+        if id == self.me {
+            return self.own.is_stalled(now);
+        }
+        self.fresh_report(id, now).is_some_and(|report| report.is_stalled)
     }
 
     fn fresh_report(&self, id: NodeId, now: Mono) -> Option<Report> {
@@ -159,6 +169,10 @@ impl Detector {
             Motive::Unfit
         } else if self.sheds_clients && self.is_sound(to, now, raft) {
             Motive::SlowDisk(self.own.sync(now))
+        } else if self.away.contains(&to) {
+            return None;
+        } else if self.away.contains(&self.me) {
+            Motive::Away
         } else {
             let motive = self.compare(to, now, raft)?;
             let since = *self.handover.outdone_since.insert(since.unwrap_or(now));

@@ -29,7 +29,7 @@ mod peer;
 mod probes;
 mod report;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use synod_estimators::local_health::LocalHealth;
@@ -88,6 +88,8 @@ pub(crate) struct Detector {
     /// Why this node has begun to look for a leader.
     cause: Option<Cause>,
     handover: Handover,
+    /// The members that are announced as away, and so should not lead.
+    pub(crate) away: BTreeSet<NodeId>,
     timing: Timing,
     /// The longest recent transit to the leader, and when it was seen.
     transit: (Duration, Mono),
@@ -110,6 +112,7 @@ impl Detector {
             elections: LocalHealth::new(ELECTION_SCORE_MAX),
             cause: None,
             handover: Handover::default(),
+            away: BTreeSet::new(),
             timing: Timing::new(config),
             transit: (Duration::ZERO, Mono::ZERO),
             sheds_clients: false,

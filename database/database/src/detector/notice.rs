@@ -90,6 +90,8 @@ pub enum Motive {
         /// The same with the successor.
         there: Duration,
     },
+    /// It is announced as away.
+    Away,
 }
 
 impl Notice {
@@ -142,6 +144,7 @@ impl Motive {
         let millis = |time: Duration| format!("{:.0} ms", (time.as_secs_f64() * 1e3).ceil());
         match self {
             Motive::SlowDisk(sync) => format!("a sync of this member's log has taken {}", seconds(sync)),
+            Motive::Away => "this member is announced as away".to_owned(),
             Motive::Unfit => "this member is stalled".to_owned(),
             Motive::Slower { here, there } => {
                 format!("a write takes {} here and would take {} there", millis(here), millis(there))

@@ -267,6 +267,8 @@ pub struct ShardStatus {
     pub(crate) limits: Vec<Index>,
     /// The zones of the members that have one.
     pub(crate) zones: BTreeMap<NodeId, String>,
+    /// The members that are announced as away.
+    pub(crate) away: BTreeSet<NodeId>,
     /// The holders of the shards, without repetitions.
     pub(crate) holders: Vec<Holders>,
     /// Whether the members' reports confirm the complete replicas among them.

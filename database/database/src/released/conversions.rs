@@ -299,7 +299,8 @@ record!(ShardStatus {
     ignores_users,
     report_every,
     limits,
-    zones
+    zones,
+    away as skipped
 });
 
 impl Debug for GroupId {

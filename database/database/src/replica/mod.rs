@@ -51,10 +51,11 @@ use self::snapshots::Snapshots;
 use crate::auth::AuthState;
 use crate::move_state::MoveState;
 use crate::node::{Done, Job, Node, Reply, StartState, Write};
-use crate::quota::{Quota, Usage};
+use crate::quota::{DiskSpace, Quota, Usage};
 use crate::session::Sessions;
 use crate::shard_map::{
-    AutoMode, Condition, CopyProgress, Intents, Obstacles, Reason, Report, ShardLoad, ShardMap, SpanSet, Step,
+    Assessment, AutoMode, Condition, CopyProgress, Intents, Obstacles, Reason, Report, ShardLoad, ShardMap,
+    SpanSet, Step,
 };
 use crate::{Answer, Attributes, ClusterState, ListedMember, MemberList, Query, query};
 
@@ -265,7 +266,8 @@ impl<K: Kv> Replica<K> {
         self.base.state.usage()
     }
 
-    /// Whether the store is so close to its quota that this member takes no further shards.
+    /// Whether the store is so close to its quota, or the disk so full, that this
+    /// member takes no further shards.
     pub fn lacks_room_for_copies(&self) -> bool {
         self.base.state.lacks_room_for_copies()
     }
@@ -441,6 +443,17 @@ impl<K: Kv> Replica<K> {
     #[doc(hidden)]
     pub fn obstacles(&self) -> &Obstacles {
         &self.sharding.planning.obstacles
+    }
+
+    /// The leader's view of the members, and its advice; `None` at other members.
+    #[doc(hidden)]
+    pub fn assessment(&self) -> Option<&Assessment> {
+        self.sharding.planning.assessment.as_ref()
+    }
+
+    /// Tells the planner and the copies of shards how much space the disk has.
+    pub fn set_disk(&mut self, disk: DiskSpace) {
+        self.base.state.disk = disk;
     }
 
     /// The decisions of operators about members and shards.

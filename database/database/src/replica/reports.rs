@@ -309,7 +309,9 @@ impl Reports {
             return None;
         }
         let repair = is_log_large.then(|| self.repair(state)).flatten().map(ShardChange::Plan);
-        let settle = || state.map.settlement(&self.current(state, own), state.config.sharding.flaw);
+        let is_damaged = |id: &NodeId| self.load_of(*id).is_some_and(|load| load.fitness.is_damaged);
+        let damaged = state.point.configuration.members().filter(is_damaged).collect();
+        let settle = || state.map.settlement(&self.current(state, own), &damaged, state.config.sharding.flaw);
         let change = repair.or_else(|| settle().map(ShardChange::Settle))?;
         self.settles_at = state.now + state.config.sharding.report_every;
         Some(change)
@@ -349,6 +351,7 @@ impl Reports {
             unavailable: unavailable.collect(),
             limits: self.limits(state),
             zones: self.zones(state),
+            away: state.intents.away.keys().copied().collect(),
             holders: if trusts_absent { Vec::new() } else { map.holders() },
             are_holders_confirmed: trusts_absent || map.is_confirmed_by(&self.current(state, &own)),
             skips_validation: state.has(ShardFlaw::DecisionUnchecked),

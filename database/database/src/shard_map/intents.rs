@@ -30,8 +30,11 @@ pub struct Intents {
     pub boundaries: BTreeSet<Bytes>,
     /// The first keys of the shards that stay as and where they are, except for a repair.
     pub pinned: BTreeSet<Bytes>,
-    /// The entry from which the seconds of `away` count.
+    /// The entry from which earlier versions count the seconds of `away`.
     pub(crate) counted: Index,
+    /// The entry that has set each absence last. It is not stored, and only tells the planner of a
+    /// renewal for the same time.
+    pub(crate) announced: BTreeMap<NodeId, Index>,
 }
 
 /// A change of the [`Intents`].
@@ -47,7 +50,7 @@ pub struct IntentChange {
     pub added: Intents,
 }
 
-record!(Intents { leaving, away, boundaries, pinned, counted });
+record!(Intents { leaving, away, boundaries, pinned, counted, announced as skipped });
 record!(IntentChange { plan, removed, added });
 
 impl Intents {
@@ -67,6 +70,7 @@ impl Intents {
         self.away.retain(|member, _| !removed.away.contains_key(member));
         for (member, seconds) in added.away {
             self.away.insert(member, seconds.min(AWAY_SECONDS_MAX));
+            self.announced.insert(member, index);
             self.counted = index;
         }
     }
@@ -104,5 +108,6 @@ impl Intents {
         self.pinned.retain(is_start);
         self.leaving.retain(|member| members.contains(member));
         self.away.retain(|member, left| members.contains(member) && *left > 0);
+        self.announced.retain(|member, _| self.away.contains_key(member));
     }
 }

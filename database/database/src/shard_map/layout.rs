@@ -26,6 +26,8 @@ const TIGHT: i128 = 70 * PERCENT;
 const FREE_PERCENT_MIN: i128 = 60;
 /// A preference leaves a member so far from being tight, or a little growth would undo the move.
 const MARGIN: i128 = 3 * PERCENT;
+/// While a zone is out, a member gives up spare copies above this fill.
+const SHED: i128 = 80 * PERCENT;
 /// Members whose fills differ by less are even. A shard gives up a zone only for twice this gap.
 const GAP_MIN: i128 = 6 * PERCENT;
 /// For each other member, the leader's work for the log equals the work of storing this part of the
@@ -58,6 +60,8 @@ pub enum Aim {
     Zones,
     /// The members are equally full.
     Balance,
+    /// No member has far more changes than the others. The measure has no figure for it.
+    Load,
 }
 
 impl Aim {
@@ -73,7 +77,7 @@ pub enum Takes {
     Always,
     /// For a missing copy or a nearly full member, because it has failed lately.
     IfNeeded,
-    /// For a shard without a majority, because it is about to go.
+    /// For a shard without a majority or with a single copy, because it is about to go.
     ForMajority,
     Never,
 }
@@ -84,10 +88,22 @@ pub struct Member {
     pub zone: String,
     /// 0 for none.
     pub quota_bytes: u64,
+    /// The most bytes that its disk or its alarm allows, if they set a bound.
+    pub room_bytes: Option<u64>,
     pub takes: Takes,
     pub is_leaving: bool,
     /// Whether it refuses copies, whatever its shards add up to.
     pub lacks_room: bool,
+}
+
+impl Member {
+    /// The lower of its quota and its room, in bytes; 0 for no limit.
+    pub fn limit_bytes(&self) -> u64 {
+        match self.room_bytes.map(|bytes| bytes.max(1)) {
+            Some(room) if self.quota_bytes == 0 || room < self.quota_bytes => room,
+            _ => self.quota_bytes,
+        }
+    }
 }
 
 /// A shard that is to be placed.
@@ -103,6 +119,7 @@ pub struct Piece {
     pub target: BTreeSet<NodeId>,
     pub lacks_source: bool,
     pub lacks_majority: bool,
+    pub has_one_copy: bool,
     /// Whether an operator has chosen its places.
     pub is_pinned: bool,
 }
@@ -123,6 +140,8 @@ pub struct Layout {
     pub(super) targets: Vec<Vec<usize>>,
     pub(super) moves: Vec<Move>,
     pub(super) flaw: Option<ShardFlaw>,
+    /// Whether a zone has no member that takes shards now. See [`Layout::is_spare_in_vain`].
+    pub(super) is_zone_out: bool,
     sizes: Vec<Sizes>,
     copies: usize,
     /// The gap between two fills that is worth a copy.
@@ -171,7 +190,11 @@ impl Layout {
         let total = [NOW, PEAK].map(|when| sizes.iter().map(|sizes| sizes[when]).sum::<i128>());
         // A member without a quota is never more than half full.
         let unlimited = (2 * total[PEAK]).max(QUOTA_ASSUMED.into());
-        let quota = |it: &Member| if it.quota_bytes == 0 { unlimited } else { it.quota_bytes.into() };
+        let quota = |it: &Member| match it.limit_bytes() {
+            0 => unlimited,
+            limit if it.quota_bytes == 0 => unlimited.min(limit.into()),
+            limit => limit.into(),
+        };
         let room: i128 = members.values().filter(|member| !member.is_leaving).map(quota).sum();
         let mean = total.map(|bytes| bytes * copies.min(members.len()) as i128 * FULL / room.max(1));
         let tight = mean.map(|mean| (FULL - (FULL - mean) * FREE_PERCENT_MIN / 100).clamp(TIGHT, FILL_MAX));
@@ -245,7 +268,8 @@ impl Layout {
         for (_, aim, rank, from) in wanted {
             let moves = Vec::from_iter(self.moves_of(rank, from).filter(|it| self.is_welcome(*it, aim)));
             let is_made = self.make(self.best(moves.iter().copied().filter(|it| self.has_room(*it))));
-            if !is_made && failures < FAILED_SEARCHES_MAX && !moves.is_empty() {
+            // To make way for a copy that can wait would only turn other copies into spare ones.
+            if !is_made && failures < FAILED_SEARCHES_MAX && !moves.is_empty() && !self.can_wait(rank) {
                 failures += usize::from(!moves.into_iter().any(|it| self.make_way_for(it, aim)));
             }
         }
@@ -351,15 +375,52 @@ impl Layout {
         self.pieces[rank].is_pinned && aim >= Room && !from.is_some_and(|at| self.shares[at].is_nearly_full())
     }
 
-    pub(super) fn is_welcome(&self, Move { rank, from, to }: Move, aim: Aim) -> bool {
-        let lacks_majority = self.pieces[rank].lacks_majority && self.targets[rank].len() <= self.copies / 2;
+    pub(super) fn is_welcome(&self, it: Move, aim: Aim) -> bool {
+        let piece = &self.pieces[it.rank];
+        let found = self.targets[it.rank].len();
         let last_resort = match aim {
-            Copies if lacks_majority => Takes::ForMajority,
+            Copies if piece.lacks_majority && found <= self.copies / 2 => Takes::ForMajority,
+            Copies if piece.has_one_copy && found <= 1 => Takes::ForMajority,
             Copies => Takes::IfNeeded,
-            Room if from.is_some_and(|at| self.shares[at].is_nearly_full()) => Takes::IfNeeded,
+            Room if it.from.is_some_and(|at| self.shares[at].is_nearly_full()) => Takes::IfNeeded,
             _ => Takes::Always,
         };
-        self.shares[to].member.takes <= last_resort
+        self.shares[it.to].member.takes <= last_resort && !self.is_spare_in_vain(it)
+    }
+
+    /// Whether a copy costs more than it is worth. While a zone is out, the others may lack the room
+    /// for its copies, and full members take no puts. So a shard that has its majority gets a further
+    /// copy in one of its zones only at a member that stays far from full.
+    pub(super) fn is_spare_in_vain(&self, it: Move) -> bool {
+        let taker = &self.shares[it.to];
+        self.can_wait(it.rank)
+            && self.neighbours(it.rank, it.to, it.from) > 0
+            && taker.fill(taker.bytes[PEAK] + self.sizes[it.rank][PEAK]) > TIGHT - MARGIN
+    }
+
+    /// Whether a shard can do with its majority until a zone that is out returns.
+    fn can_wait(&self, rank: usize) -> bool {
+        self.is_zone_out && self.targets[rank].len() > self.copies / 2 && !self.pieces[rank].lacks_majority
+    }
+
+    /// Takes such copies away from the members that have filled up since, in the shards that
+    /// `may_shed` accepts. Returns these members.
+    pub(super) fn shed(&mut self, may_shed: impl Fn(usize) -> bool) -> BTreeSet<NodeId> {
+        let mut givers = BTreeSet::new();
+        for at in 0..self.shares.len() {
+            let mut ranks = Vec::from_iter(self.shares[at].ranks.iter().copied().filter(|it| may_shed(*it)));
+            ranks.sort_by_key(|rank| Reverse(self.sizes[*rank][NOW]));
+            for rank in ranks {
+                let giver = &self.shares[at];
+                let keeps_majority = self.targets[rank].len() - 1 > self.copies / 2;
+                let is_spare = keeps_majority && self.neighbours(rank, at, Some(at)) > 0;
+                if is_spare && giver.fill(giver.bytes[NOW]) > SHED {
+                    givers.insert(giver.id);
+                    self.shift(rank, Some(at), None);
+                }
+            }
+        }
+        givers
     }
 
     /// A replica needs no further room, unless it has just made way for another.
@@ -371,7 +432,10 @@ impl Layout {
 
     fn leaves_margin(&self, Move { rank, to, .. }: Move) -> bool {
         let taker = &self.shares[to];
-        taker.fill(taker.bound[PEAK] - taker.bytes[PEAK] - self.sizes[rank][PEAK]) >= MARGIN
+        let bytes = taker.bytes[PEAK] + self.sizes[rank][PEAK];
+        // A preference must not cost the receiver its spare copies either.
+        let would_shed = self.is_zone_out && taker.fill(bytes) > SHED - MARGIN;
+        taker.fill(taker.bound[PEAK] - bytes) >= MARGIN && !would_shed
     }
 
     /// The number of first moves whose receivers have room before any old replica is dropped.
@@ -483,4 +547,14 @@ impl Layout {
     fn is_roomy(&self) -> bool {
         self.shares.iter().all(|share| share.bytes[PEAK] <= share.quota / 2)
     }
+}
+
+/// Whether a zone has members, and none that serves. Each item has a member's zone, and whether it
+/// serves.
+pub(super) fn lacks_a_zone<'z>(members: impl Iterator<Item = (&'z String, bool)>) -> bool {
+    let mut zones = BTreeMap::<&String, bool>::new();
+    for (zone, serves) in members.filter(|(zone, _)| !zone.is_empty()) {
+        *zones.entry(zone).or_default() |= serves;
+    }
+    zones.values().any(|serves| !serves)
 }

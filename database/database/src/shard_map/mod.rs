@@ -22,6 +22,8 @@ mod members;
 pub mod placement;
 mod plan;
 pub(crate) mod planner;
+#[doc(hidden)]
+pub mod rebalance;
 mod settlement;
 mod spans;
 
@@ -46,6 +48,8 @@ pub use intents::{AWAY_SECONDS_MAX, IntentChange, Intents};
 pub(crate) use invariants::Positions;
 pub use plan::Plan;
 pub(crate) use planner::META_AUTO;
+#[doc(hidden)]
+pub use planner::{Assessment, Remedy};
 pub use planner::{AutoMode, Obstacle, Obstacles, PlannerConfig, Reason, ShardLoad, Step};
 pub(crate) use settlement::Holders;
 pub use settlement::{CopyProgress, Report, Settlement};
@@ -141,9 +145,10 @@ pub enum ShardChange {
     Auto(AutoMode),
     /// An operator gives up a lost shard.
     Abandon(Abandonment),
-    /// An operator changes the [`Intents`], perhaps together with the map.
+    /// An operator changes the [`Intents`], perhaps together with the map. The leader counts the
+    /// announced absences down in the same way.
     Intend(Box<IntentChange>),
-    /// The leader takes the seconds since this entry off the announced absences.
+    /// A leader of an earlier version takes the seconds since this entry off all announced absences.
     Elapse(Index, u64),
 }
 

@@ -20,6 +20,8 @@ const SHARDS_PER_MEMBER: usize = 8;
 pub const SAMPLES_PER_PIECE: usize = 64;
 /// The number of pieces whose first keys [`halve`] should get.
 pub(crate) const HALVING_PIECES: usize = 64;
+/// The fewest keys from which [`halve_changes`] finds a cut.
+const CHANGED_KEYS_MIN: usize = 32;
 
 /// A shard that is to be placed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -137,6 +139,24 @@ pub(crate) fn halve(start: &[u8], samples: &[Bytes]) -> Option<Bytes> {
     let large = &samples[samples.len() / 2];
     let beside = if large[..] > *start { large.clone() } else { successor(large) };
     best.map(|((key, _), _)| key).or(Some(beside).filter(|cut| cut.len() <= KEY_BYTES_MAX))
+}
+
+/// The key at which to split a busy shard, from the keys of some of its changes, the oldest first.
+/// There is none if one key has nearly all changes. Nor is there one for ascending keys, as in a
+/// queue, whose future changes would all be in one part.
+pub(crate) fn halve_changes(changed: &[Bytes]) -> Option<Bytes> {
+    if changed.len() < CHANGED_KEYS_MIN {
+        return None;
+    }
+    let mut sorted = changed.to_vec();
+    sorted.sort();
+    let cut = halve(b"", &sorted)?;
+    let is_divided = |keys: &[Bytes]| {
+        let below = keys.iter().filter(|key| **key < cut).count();
+        below.min(keys.len() - below) >= keys.len().div_ceil(16)
+    };
+    let (older, newer) = changed.split_at(changed.len() / 2);
+    (is_divided(older) && is_divided(newer)).then_some(cut)
 }
 
 /// A short prefix of `key` that is above `before`, and the number of prefixes ending in `/` that
@@ -282,6 +302,16 @@ mod tests {
         let halved =
             |events, pods| halve(b"", &Vec::from_iter(keys("events", events).chain(keys("pods", pods))));
         assert_eq!([halved(50, 13), halved(60, 3)], ["/r/pods/", "/r/events/31"].map(|key| Some(key.into())));
+    }
+
+    #[test]
+    fn changes_are_halved_only_if_both_parts_will_have_some() {
+        let keys =
+            |number: fn(u32) -> u32| Vec::from_iter((0..64).map(|n| format!("k{:02}", number(n)).into()));
+        assert_eq!(halve_changes(&keys(|n| n % 16)), Some("k08".into()));
+        assert_eq!(halve_changes(&keys(|n| n)), None, "a queue");
+        assert_eq!(halve_changes(&keys(|_| 7)), None, "a single key");
+        assert_eq!(halve_changes(&keys(|n| n % 16)[..16]), None, "too few samples");
     }
 
     #[test]

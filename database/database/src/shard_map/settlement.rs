@@ -93,10 +93,11 @@ impl CopyProgress {
 
 impl ShardMap {
     /// The next step towards the targets, or a later truncation point, if the reports of the
-    /// members that are in touch allow one.
+    /// members that are in touch allow one. The `damaged` members do not stand in for sound ones.
     pub(crate) fn settlement(
         &self,
         reports: &BTreeMap<NodeId, &Report>,
+        damaged: &BTreeSet<NodeId>,
         flaw: Option<ShardFlaw>,
     ) -> Option<Settlement> {
         let (least, mut truncation) = (Some(self.planned.max(self.truncation)), Index(u64::MAX));
@@ -104,7 +105,7 @@ impl ShardMap {
         for (span, shard) in self.iter() {
             let current = reports.iter().filter(|(_, report)| report.persisted_for(&span) >= least);
             let persisted: Persisted = current.map(|(id, report)| (*id, report.persisted)).collect();
-            let replicas = shard.next_replicas(&persisted, flaw);
+            let replicas = shard.next_replicas(&persisted, damaged, flaw);
             let of_replicas = replicas.iter().filter_map(|member| persisted.get(member).copied());
             let of_all = reports.values().map(|report| report.persisted);
             let most = replicas.len() / 2 + 1;
@@ -126,7 +127,11 @@ impl ShardMap {
             };
             let is_complete =
                 |member: &NodeId| persisted.get(member) >= Some(&truncation) || (!advances && stays(member));
-            let complete = replicas.iter().copied().filter(is_complete).collect();
+            let mut complete: BTreeSet<NodeId> = replicas.iter().copied().filter(is_complete).collect();
+            // So the last sound replica cannot be removed. Without one, damaged copies are the best.
+            if !complete.is_subset(damaged) {
+                complete.retain(|member| !damaged.contains(member));
+            }
             ((&replicas, &complete) != (&shard.replicas, &shard.complete))
                 .then_some((rank, Holders { replicas, complete }))
         });
@@ -162,11 +167,20 @@ impl ShardMap {
 
 impl Shard {
     /// The members of the target become replicas when they have their copies. The other replicas go
-    /// after the last of them, if most of the target have all that has left the log.
-    fn next_replicas(&self, persisted: &Persisted, flaw: Option<ShardFlaw>) -> BTreeSet<NodeId> {
+    /// after the last of them, if most of the target have all that has left the log, and if they are
+    /// not the last ones without damage.
+    fn next_replicas(
+        &self,
+        persisted: &Persisted,
+        damaged: &BTreeSet<NodeId>,
+        flaw: Option<ShardFlaw>,
+    ) -> BTreeSet<NodeId> {
         let ready = || self.target.iter().copied().filter(|member| persisted.contains_key(member));
         let replicas: BTreeSet<NodeId> = ready().chain(self.replicas.iter().copied()).collect();
-        let may_go = self.target.is_subset(&replicas) && ready().count() > self.target.len() / 2;
+        let keeps_sound_copy =
+            ready().any(|member| !damaged.contains(&member)) || (&replicas - &self.target).is_subset(damaged);
+        let may_go =
+            self.target.is_subset(&replicas) && ready().count() > self.target.len() / 2 && keeps_sound_copy;
         if may_go || flaw == Some(ShardFlaw::GivenUpUnchecked) { self.target.clone() } else { replicas }
     }
 }
@@ -176,4 +190,32 @@ fn reached_by(count: usize, indexes: impl Iterator<Item = Index>) -> Index {
     let mut indexes: Vec<Index> = indexes.collect();
     indexes.sort_unstable_by(|a, b| b.cmp(a));
     indexes.get(count - 1).copied().unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The first shard after a settlement. All members report that they hold it.
+    fn settled(replicas: &[u64], target: &[u64], damaged: &[u64]) -> ShardMap {
+        let ids = |ids: &[u64]| BTreeSet::from_iter(ids.iter().copied().map(NodeId));
+        let shard = Shard { replicas: ids(replicas), target: ids(target), ..Shard::default() };
+        let mut map = ShardMap { divided: Some(Index(1)), shards: vec![shard], ..ShardMap::default() };
+        let report = Report { persisted: Index(9), persisted_held: SpanSet::all(), ..Report::default() };
+        let reports = ids(replicas).into_iter().map(|id| (id, &report)).collect();
+        let settlement = map.settlement(&reports, &ids(damaged), None).expect("a settlement");
+        map.settle(settlement).expect("it fits the map");
+        map
+    }
+
+    // Guarantee (damage): Neither a move nor a removal takes away the last sound replica of a shard.
+    #[test]
+    fn the_last_sound_replica_stays() {
+        let replicas = |damaged| settled(&[1, 2, 3], &[1, 2], damaged).shards[0].replicas.len();
+        assert_eq!([replicas(&[1]), replicas(&[1, 2]), replicas(&[1, 2, 3])], [2, 3, 2]);
+        let map = settled(&[1, 2, 3], &[1, 2, 3], &[1, 2]);
+        assert_eq!(map.check_removal(NodeId(3)), Err(ShardError::OnlyReplica { shard: 1 }));
+        assert_eq!(map.check_removal(NodeId(1)), Ok(()));
+        assert_eq!(map.truncation, Index(9), "damage does not make the log grow");
+    }
 }

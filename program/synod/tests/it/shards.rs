@@ -47,7 +47,8 @@ fn keys_stay_while_an_operator_moves_their_shards() {
     assert_eq!(replicas(&machine), ["n1,n2,n3"; 2]);
     assert_shown("docs/operate/shards.md", "$ synod shard list", &machine.ok("synod shard list"), &[]);
     wait_until(|| {
-        machine.run("synod status").1.contains("n4 is leaving. Every shard survives the loss of a zone.")
+        let status = machine.run("synod status").1;
+        status.contains("n4 is leaving.") && status.contains("One zone has 2 votes, so its loss would stop")
     });
     machine.ok("synod shard move 2 --from n3 --to n4 --yes; synod shard away --zone c --for 30m");
     let list = machine.ok("synod shard list");

@@ -32,9 +32,14 @@ impl<'s> Abandonment<'s> {
                 rank + 1
             )));
         }
-        let able = survey.peers.iter().filter(|peer| peer.answer.is_ok() && !peer.member.is_learner);
+        let running = survey.peers.iter().filter(|peer| peer.answer.is_ok() && !peer.member.is_learner);
+        let mut able = Vec::from_iter(running.map(|peer| peer.member.id));
+        let stays = |id: &u64| !survey.intents.leaving.contains(id) && survey.away_seconds(*id).is_none();
+        if able.iter().filter(|id| stays(id)).count() >= survey.map.copies as usize {
+            able.retain(stays);
+        }
         let zones: BTreeMap<NodeId, String> =
-            able.map(|peer| (NodeId(peer.member.id), survey.zone(peer.member.id).to_owned())).collect();
+            able.into_iter().map(|id| (NodeId(id), survey.zone(id).to_owned())).collect();
         let load = |other: usize| {
             let holders =
                 survey.map.shards[other].target.iter().copied().map(NodeId).filter(|_| other != rank);

@@ -128,6 +128,7 @@ impl<'s> Removal<'s> {
         }
         let is_running = survey.answer(member).is_some();
         let mut proposal = Proposal::new(survey);
+        proposal.assessment = roll.outlook.assessment.clone().unwrap_or_default();
         proposal.last_aim = if is_running { Aim::Balance } else { Aim::RoomAtPeak };
         let planned = proposal.empty(member, roll.leader).and_then(|()| proposal.check());
         if is_running {

@@ -20,11 +20,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use clap::Subcommand;
 use synod_api::shards::{AutoRequest, CutRequest, ReplicasRequest};
+use synod_api::summary::Assessment;
 use synod_cli_support::go_syntax::duration;
 use synod_cli_support::{Exit, Failure, note};
 use synod_client::json::Object;
 use synod_client::survey::{self, Freshness, Survey};
-use synod_client::{self as client, Client, Options, Repeat, call};
+use synod_client::{self as client, Client, Options, Repeat, Summary, call};
 use synod_database::shard_map::placement;
 
 use super::stopping::Roll;
@@ -434,17 +435,37 @@ async fn change(
         note!("{}", format!("The cluster has accepted the plan. {GOES_ON} {merge}").trim_end());
         return Ok(Exit::Fine);
     }
-    let took = watch(options, (planned, &proposal), manner.patience.unwrap_or(PATIENCE))
-        .await
-        .map_err(unfinished)?;
-    if let Some(start) = &proposal.then_merge {
-        let survey = Survey::take(options, Freshness::Current).await.map_err(unfinished)?;
-        submit(options, &Proposal::finish_merge(&survey, start)?).await?;
-    }
+    let took = match finish(options, planned, &proposal, manner.patience.unwrap_or(PATIENCE)).await {
+        Ok(took) => took,
+        // The first step of a merge has pinned shards for the second.
+        Err(failure) if failure.exit == Exit::Bad && proposal.then_merge.is_some() => {
+            take_back(options, proposal.intents()).await;
+            return Err(failure);
+        }
+        Err(failure) => return Err(unfinished(failure)),
+    };
     if printer.format == Format::Simple {
         printer.line(format_args!("Done after {:.1} s.", took.as_secs_f64()))?;
     }
     Ok(Exit::Fine)
+}
+
+/// Waits until a plan is carried out, and then takes the second step of a merge. Returns the time.
+async fn finish(
+    options: &Options,
+    planned: u64,
+    proposal: &Proposal<'_>,
+    patience: Duration,
+) -> Result<Duration, Failure> {
+    let took = watch(options, (planned, proposal), patience).await?;
+    if let Some(start) = &proposal.then_merge {
+        insist(async || {
+            let survey = Survey::take(options, Freshness::Current).await?;
+            submit(options, &Proposal::finish_merge(&survey, start)?).await
+        })
+        .await?;
+    }
+    Ok(took)
 }
 
 const GOES_ON: &str = "The members go on by themselves; `synod shard list` shows their progress.";
@@ -456,6 +477,8 @@ async fn propose<'s>(
     action: &Action,
 ) -> Result<Proposal<'s>, Failure> {
     let mut proposal = Proposal::new(survey);
+    let leader = survey::leader(options).await;
+    proposal.assessment = assessment(options, survey, leader).await.unwrap_or_default();
     match action {
         Action::List
         | Action::Auto { .. }
@@ -470,7 +493,7 @@ async fn propose<'s>(
             if !keep_boundaries {
                 cut_large_shards(options, &mut proposal, members.len()).await?;
             }
-            proposal.spread(&members, survey::leader(options).await)?;
+            proposal.spread(&members, leader)?;
         }
         Action::Split { keys, .. } => {
             proposal.split(keys.iter().map(|key| Bytes::copy_from_slice(key.as_bytes())).collect())?;
@@ -482,10 +505,17 @@ async fn propose<'s>(
         Action::Copies { copies, .. } => {
             proposal.set_copies(*copies)?;
             let members = proposal.choose_members()?;
-            proposal.spread(&members, survey::leader(options).await)?;
+            proposal.spread(&members, leader)?;
         }
     }
     Ok(proposal)
+}
+
+/// The leader's view of the members, if the keyspace is divided and the leader has one.
+async fn assessment(options: &Options, survey: &Survey, leader: Option<u64>) -> Option<Assessment> {
+    let leader = survey.peer(leader?).filter(|peer| peer.answer.is_ok())?;
+    let client = Client::with_endpoints(options, &leader.member.client_ur_ls).ok()?;
+    client.call(Repeat::Allowed, Summary::ask).await.ok()?.outlook?.assessment
 }
 
 /// Cuts the shards that are too large for an even spread, at keys that a holder of each names.

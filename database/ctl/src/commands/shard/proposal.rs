@@ -4,12 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use synod_api::shards::{IntendRequest, IntentList, PlanRequest, PlannedShard, Zone};
+use synod_api::summary::Assessment;
 use synod_cli_support::Failure;
 use synod_client::json::{self, Object};
 use synod_client::survey::Survey;
 use synod_client::words::{self, counted, grouped, listed, size};
-use synod_database::shard_map::layout::{Aim, FILL_PERCENT_MAX, Layout, Member, Piece, Takes};
+use synod_database::shard_map::layout::{Aim, FILL_PERCENT_MAX, Member, Piece};
 use synod_database::shard_map::placement::NodeId;
+use synod_database::shard_map::rebalance::{Candidate, Rebalance, Refusal};
 use synod_database::shard_map::{KEY_BYTES_MAX, SHARDS_MAX};
 
 use crate::format::{Answer, Format, Printer};
@@ -47,6 +49,8 @@ pub struct Proposal<'s> {
     may_unpin: bool,
     /// The least important aim for which shards move.
     pub last_aim: Aim,
+    /// What only the leader knows about the members.
+    pub assessment: Assessment,
 }
 
 impl<'s> Proposal<'s> {
@@ -78,6 +82,7 @@ impl<'s> Proposal<'s> {
             boundaries: Vec::new(),
             may_unpin: false,
             last_aim: Aim::Balance,
+            assessment: Assessment::default(),
         }
     }
 
@@ -106,14 +111,9 @@ impl<'s> Proposal<'s> {
     /// The members that may hold shards.
     pub fn choose_members(&mut self) -> Result<Vec<u64>, Failure> {
         let members = self.available()?;
-        let all = self.survey.peers.iter().filter(|peer| !peer.member.is_learner).count();
         let stays_whole = !self.survey.map.divided && self.leaving.is_empty();
-        if !stays_whole && members.len() < all.min(self.copies as usize) {
-            let (copies, found) = (counted(self.copies as usize, "copy"), counted(members.len(), "member"));
-            return Err(Failure::refused(format!(
-                "each shard needs {copies}, but only {found} can hold shards: start or add a member, or \
-                 lower the number with `synod shard copies`"
-            )));
+        if !stays_whole {
+            self.rebalance(None).check_members(None).map_err(|refusal| self.explain(refusal))?;
         }
         if stays_whole && members.len() <= self.copies as usize {
             // A division would be for ever, and would relieve nobody.
@@ -153,9 +153,7 @@ impl<'s> Proposal<'s> {
     fn choose_heirs(&mut self, leaver: u64) -> Result<Vec<u64>, Failure> {
         let survey = self.survey;
         let heirs = self.available()?;
-        let others = survey.peers.iter().filter(|peer| !peer.member.is_learner && peer.member.id != leaver);
-        let needed = others.count().clamp(1, self.copies as usize);
-        if heirs.len() >= needed {
+        if self.rebalance(None).check_members(Some(NodeId(leaver))).is_ok() {
             return Ok(heirs);
         }
         if let Some(other) = self.leaving.iter().find(|id| **id != leaver && survey.is_up(**id)) {
@@ -166,15 +164,48 @@ impl<'s> Proposal<'s> {
             )));
         }
         Err(Failure::refused(format!(
-            "each shard needs {}, but only {} can hold shards: start the members that are down, or remove \
-             them first",
-            counted(needed, "copy"),
+            "only {} can hold shards, so the shards would lose copies: start the members that are down, or \
+             remove them first",
             counted(heirs.len(), "other member")
         )))
     }
 
+    /// The facts and the wishes from which the targets follow.
+    fn rebalance(&self, leader: Option<u64>) -> Rebalance {
+        let Proposal { survey, assessment, .. } = self;
+        let candidates = survey.peers.iter().map(|peer| {
+            let id = peer.member.id;
+            let candidate = Candidate {
+                member: self.member(id),
+                is_learner: peer.member.is_learner,
+                is_down: peer.answer.is_err(),
+                is_away: survey.away_seconds(id).is_some(),
+                is_unreliable: assessment.unreliable.contains(&id),
+            };
+            (NodeId(id), candidate)
+        });
+        Rebalance {
+            candidates: candidates.collect(),
+            copies: self.copies as usize,
+            leader: leader.map(NodeId),
+            last_aim: self.last_aim,
+            may_unpin: self.may_unpin,
+        }
+    }
+
+    fn member(&self, id: u64) -> Member {
+        Member {
+            zone: self.survey.zone(id).to_owned(),
+            quota_bytes: self.survey.answer(id).map_or(0, |own| own.quota_bytes),
+            room_bytes: self.assessment.room_bytes.get(&id).copied(),
+            is_leaving: self.leaving.contains(&id),
+            lacks_room: self.assessment.lack_room.contains(&id),
+            ..Member::default()
+        }
+    }
+
+    /// The members that may hold shards. The account says why others get none.
     fn available(&mut self) -> Result<Vec<u64>, Failure> {
-        let mut members = Vec::new();
         for peer in self.survey.peers.iter().filter(|peer| !self.leaving.contains(&peer.member.id)) {
             let (id, name) = (peer.member.id, self.survey.name(peer.member.id));
             let held = self.shards.iter().filter(|shard| shard.target.contains(&id)).count();
@@ -185,9 +216,14 @@ impl<'s> Proposal<'s> {
                 _ if self.survey.away_seconds(id).is_some() => {
                     self.lines
                         .push(format!("{name} is away, so it is not replaced and gets no further shards."));
-                    members.push(id);
                 }
-                Ok(_) => members.push(id),
+                Ok(_) if self.assessment.lack_room.contains(&id) => {
+                    self.lines.push(format!("{name} is full, and gets no further shards."));
+                }
+                Ok(_) if self.assessment.unreliable.contains(&id) => self.lines.push(format!(
+                    "{name} is damaged, stays behind or keeps failing, so it gets no shards that others can take."
+                )),
+                Ok(_) => {}
                 Err(reason) if self.survey.is_up(id) => {
                     return Err(Failure::refused(format!(
                         "{name} is in touch with the cluster, but does not answer this command ({reason}): \
@@ -201,7 +237,7 @@ impl<'s> Proposal<'s> {
                 Err(_) => self.lines.push(format!("{name} is down, and gets no shards.")),
             }
         }
-        Ok(members)
+        Ok(self.rebalance(None).holders().into_keys().map(|id| id.0).collect())
     }
 
     /// Replaces a shard by pieces, each given as its first key and its bytes.
@@ -219,51 +255,22 @@ impl<'s> Proposal<'s> {
             return Ok(());
         }
         let survey = self.survey;
-        let member = |id: &u64| Member {
-            zone: survey.zone(*id).to_owned(),
-            quota_bytes: survey.answer(*id).map_or(0, |own| own.quota_bytes),
-            takes: if survey.away_seconds(*id).is_some() { Takes::Never } else { Takes::Always },
-            ..Member::default()
-        };
-        let zones: BTreeMap<NodeId, Member> = members.iter().map(|id| (NodeId(*id), member(id))).collect();
         let ids = |ids: &BTreeSet<u64>| ids.iter().copied().map(NodeId).collect::<BTreeSet<_>>();
-        let mut targets = Vec::from_iter(self.shards.iter().map(|shard| ids(&shard.target)));
-        // A pinned shard moves only if the others cannot make up for it.
-        let may_unpin = self.may_unpin && self.shards.iter().any(|shard| shard.is_pinned);
-        for keeps_pins in [true].into_iter().chain(may_unpin.then_some(false)) {
-            let pieces = self.shards.iter().zip(targets).map(|(shard, target)| Piece {
-                bytes: shard.bytes,
-                changes: shard.changes,
-                replicas: ids(&shard.replicas),
-                target,
-                is_pinned: shard.is_pinned && keeps_pins,
-                ..Piece::default()
-            });
-            targets = Layout::new(pieces.collect(), zones.clone(), self.copies as usize)
-                .spread(leader.map(NodeId), self.last_aim);
-        }
-        if let Some(rank) =
-            targets.iter().position(|target| target.len() < members.len().min(self.copies as usize))
-        {
-            let is_away =
-                |id: &&u64| survey.away_seconds(**id).is_some() && !targets[rank].contains(&NodeId(**id));
-            if let Some(name) = members.iter().find(is_away).map(|id| survey.name(*id)) {
-                return Err(Failure::refused(format!(
-                    "too few members can take shards while {name} is away: wait, or run `synod shard back {name}`"
-                )));
-            }
-            return Err(Failure::refused(format!(
-                "no member has room for a further copy of the {} from {} within {FILL_PERCENT_MAX} % of its quota: \
-                 add members, compact the history, or raise --quota-backend-bytes",
-                size(self.shards[rank].bytes),
-                words::key(&self.shards[rank].start)
-            )));
-        }
+        let pieces = self.shards.iter().map(|shard| Piece {
+            bytes: shard.bytes,
+            changes: shard.changes,
+            replicas: ids(&shard.replicas),
+            target: ids(&shard.target),
+            is_pinned: shard.is_pinned,
+            ..Piece::default()
+        });
+        let rebalance = self.rebalance(leader);
+        let targets = rebalance.targets(pieces.collect()).map_err(|refusal| self.explain(refusal))?;
         let mut stranded = Vec::new();
         for (rank, (shard, target)) in self.shards.iter_mut().zip(targets).enumerate() {
             if shard.replicas.iter().any(|id| survey.is_up(*id)) || shard.target.is_empty() {
                 let is_undone = |id: &u64| members.contains(id) && !target.contains(&NodeId(*id));
-                if shard.is_pinned && may_unpin && shard.target.iter().any(is_undone) {
+                if shard.is_pinned && self.may_unpin && shard.target.iter().any(is_undone) {
                     self.lines.push(format!("Shard {} is unpinned, because it has to move.", rank + 1));
                     shard.is_pinned = false;
                 }
@@ -277,7 +284,9 @@ impl<'s> Proposal<'s> {
             self.lines
                 .push(format!("No member that holds {shards} is up, so there is nothing to copy from."));
         }
-        self.describe_spread(&zones.into_iter().map(|(id, member)| (id, member.zone)).collect());
+        self.describe_spread(
+            &rebalance.holders().into_iter().map(|(id, member)| (id, member.zone)).collect(),
+        );
         let least_of_others =
             |id| members.iter().filter(|other| **other != id).map(|other| self.share(*other)).min();
         let is_spared =
@@ -285,6 +294,34 @@ impl<'s> Proposal<'s> {
         let spared = leader.filter(is_spared).map(|id| survey.name(id));
         self.lines.extend(spared.map(|name| format!("{name} gets the least, because it leads.")));
         Ok(())
+    }
+
+    fn explain(&self, refusal: Refusal) -> Failure {
+        Failure::refused(match refusal {
+            Refusal::TooFewMembers(found) => format!(
+                "each shard needs {}, but only {} can hold shards: start or add a member, or lower the number \
+                 with `synod shard copies`",
+                counted(self.copies as usize, "copy"),
+                counted(found, "member")
+            ),
+            Refusal::Away(id) => {
+                let name = self.survey.name(id.0);
+                format!(
+                    "too few members can take shards while {name} is away: wait, or run `synod shard back {name}`"
+                )
+            }
+            Refusal::ZoneOut => {
+                "a zone is out, and the others would become too full with its copies: start its \
+                                 members, or remove them if they are lost for good"
+                    .to_owned()
+            }
+            Refusal::NoRoom(rank) => format!(
+                "no member has room for a further copy of the {} from {} within {FILL_PERCENT_MAX} % of its quota \
+                 and its disk: add members, compact the history, or raise --quota-backend-bytes",
+                size(self.shards[rank].bytes),
+                words::key(&self.shards[rank].start)
+            ),
+        })
     }
 
     fn describe_spread(&mut self, zones: &BTreeMap<NodeId, String>) {
@@ -357,8 +394,8 @@ impl<'s> Proposal<'s> {
             )));
         };
         self.focus = Some(vec![one.start.clone(), next.start.clone()]);
-        let (smaller, target) =
-            if one.bytes < next.bytes { (first, &next.target) } else { (second, &one.target) };
+        let (moved, other) = if one.bytes < next.bytes { (rank, rank + 1) } else { (rank + 1, rank) };
+        let target = &self.shards[other].target;
         let (target, bytes) = (target.clone(), one.bytes + next.bytes);
         let (start, holders) = (words::key(&one.start), listed(&self.survey.names(&target)));
         let line = format!("Shards {first} and {second} will be one shard of {} from {start}", size(bytes));
@@ -368,11 +405,49 @@ impl<'s> Proposal<'s> {
             self.shards[rank].bytes = bytes;
         } else {
             self.then_merge = Some(next.start.clone());
-            self.lines.push(format!("{line}. First shard {smaller} moves to {holders}."));
+            self.check_merge(moved, other)?;
+            self.lines.push(format!("{line}. First shard {} moves to {holders}.", moved + 1));
             self.shards[rank + 1].target.clone_from(&target);
             self.shards[rank + 1].is_pinned = true;
         }
         (self.shards[rank].target, self.shards[rank].is_pinned) = (target, self.survey.map.divided);
+        Ok(())
+    }
+
+    /// Asks all that could keep the shard `moved` from joining the other one once it has moved there.
+    fn check_merge(&self, moved: usize, other: usize) -> Result<(), Failure> {
+        let survey = self.survey;
+        let running = |ids: &BTreeSet<u64>| ids.iter().filter(|id| survey.is_up(**id)).count();
+        let refuse = |problem: String| {
+            Err(Failure::refused(format!(
+                "shard {} cannot move to shard {}: {problem}",
+                moved + 1,
+                other + 1
+            )))
+        };
+        for rank in [moved, other] {
+            let replicas = &self.shards[rank].replicas;
+            if running(replicas) <= replicas.len() / 2 {
+                return refuse(format!("most replicas of shard {} are down; start them first", rank + 1));
+            }
+        }
+        let shard = &self.shards[moved];
+        let target = &self.shards[other].target;
+        if target.len() < shard.target.len() || running(target) < running(&shard.target) {
+            return refuse("it would have fewer copies there; run `synod shard rebalance` first".to_owned());
+        }
+        for id in target.difference(&shard.target) {
+            let name = survey.name(*id);
+            let limit = i128::from(self.member(*id).limit_bytes());
+            if self.leaving.contains(id) || survey.away_seconds(*id).is_some() {
+                return refuse(format!("{name} is leaving or away; run `synod shard back {name}` first"));
+            } else if limit > 0 && i128::from(self.share(*id) + shard.bytes) * 100 > limit * FILL_PERCENT_MAX
+            {
+                return refuse(format!(
+                    "{name} would be more than {FILL_PERCENT_MAX} % full; make room first"
+                ));
+            }
+        }
         Ok(())
     }
 
@@ -445,7 +520,19 @@ impl<'s> Proposal<'s> {
                     size(self.share(id)),
                     size(own.quota_bytes)
                 ),
-                Ok(_) => continue,
+                Ok(_) if self.assessment.lack_room.contains(&id) => {
+                    format!(
+                        "{name} cannot take a shard, because it is full: compact the history, or free disk space"
+                    )
+                }
+                Ok(_) => match self.assessment.room_bytes.get(&id) {
+                    Some(room) if self.share(id) > *room => format!(
+                        "{name} would hold {}, but its disk has room for {}: free disk space, or add members",
+                        size(self.share(id)),
+                        size(*room)
+                    ),
+                    _ => continue,
+                },
             };
             return Err(Failure::refused(problem));
         }

@@ -179,7 +179,7 @@ fn a_removal_costs_no_copy() {
     };
     assert_eq!(plan(&roll(SPREAD, &[]), 1), Ok(Some((vec![vec![2, 3, 4]; 2], true))));
     assert_refused(plan(&roll(SPREAD, &[3, 4]), 2), "etcdserver: unhealthy cluster");
-    assert_refused(plan(&roll(SPREAD, &[4]), 2), "needs 3 copies, but only 2 other members");
+    assert_refused(plan(&roll(SPREAD, &[4]), 2), "only 2 other members can hold shards");
     assert_refused(plan(&roll(SPREAD, &[]), 5), "etcdserver: member not found");
     assert_refused(plan(&roll(&[("", 1, &[4], &[4])], &[4]), 4), "see `synod shard abandon --help`");
 
@@ -246,6 +246,37 @@ fn a_merge_first_moves_the_smaller_shard() {
     assert_eq!(targets(&Proposal::finish_merge(&together, &start).expect("a plan")), [[1, 2, 3]]);
 }
 
+// Guarantee (shards): A merge asks all that can refuse it before it moves a shard.
+#[test]
+fn a_merge_that_could_not_end_does_not_begin() {
+    let merge = |survey: &Survey| Proposal::new(survey).merge(0);
+    assert_refused(merge(&survey(&[("", 30, &[1, 2], &[1, 2]), SPREAD[1]], &[])), "fewer copies");
+    assert_refused(merge(&survey(SPREAD, &[1])), "fewer copies");
+    assert_refused(merge(&survey(SPREAD, &[3, 4])), "most replicas of shard 2 are down");
+    assert_refused(
+        merge(&survey(&[("", 85, &[1, 2, 3], &[1, 2, 3]), SPREAD[1]], &[])),
+        "n1 would be more than 90 %",
+    );
+    let mut leaving = survey(SPREAD, &[]);
+    leaving.intents.leaving = vec![1];
+    assert_refused(merge(&leaving), "run `synod shard back n1` first");
+}
+
+// Guarantee (shards): No command gives a shard to a member whose disk has no room for it.
+#[test]
+fn commands_see_the_disks() {
+    let survey = survey(SPREAD, &[]);
+    let with_small_disk = || {
+        let mut proposal = Proposal::new(&survey);
+        proposal.assessment.room_bytes.insert(4, 20 * MB);
+        proposal
+    };
+    let mut by_hand = with_small_disk();
+    by_hand.move_copy(0, 1, 4).expect("a valid move");
+    assert_refused(by_hand.check(), "n4 would hold 40 MB, but its disk has room for 20 MB");
+    assert_refused(with_small_disk().empty(1, None), "no member has room for a further copy of the 30 MB");
+}
+
 #[test]
 fn the_list_shows_copies_in_progress_and_missing_members() {
     let survey = survey(MOVING, &[3]);
@@ -291,8 +322,8 @@ fn the_status_names_the_shards_that_lack_replicas() {
             &[1, 2],
             Verdict::Unhealthy,
             " Shard 1 takes no changes: most of its replicas are down. Shard 2 has too few copies. The log \
-             is held back for the missing replicas: it has 50,000 entries. Start n1 and n2 again, or add a \
-             member and run `synod shard rebalance`.",
+             is held back for the missing replicas: it has 50,000 entries. Start n1 and n2 again, or remove \
+             them and add members.",
         ),
         (
             &[("", 1, &[1], &[1])],
@@ -306,7 +337,10 @@ fn the_status_names_the_shards_that_lack_replicas() {
     for (rows, down, verdict, text) in table {
         let health = Health::of(&survey(rows, down));
         assert_eq!(
-            (health.verdict, health.text.clone() + &health.advice("", &|_| false)),
+            (
+                health.verdict,
+                health.text.clone() + &health.advice(&Outlook::default(), &|id| format!("n{id}"))
+            ),
             (verdict, text.to_owned())
         );
     }

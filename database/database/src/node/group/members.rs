@@ -7,6 +7,8 @@
 //! election says nothing about that, and an answer of a second ago may be a member's last one. So
 //! the leader holds a change back until the members have answered a round of heartbeats that began
 //! after the change arrived. It checks once more before consensus gives up a voter.
+//!
+//! Damaged members need a sound one for their repair. So the last sound voter is not removed.
 
 use std::collections::BTreeSet;
 
@@ -18,6 +20,7 @@ use super::consensus::{Consensus, RaftRequest, internal, is_in_touch};
 use super::shards::Shards;
 use super::votes::{self, Votes};
 use crate::change::{Change, Envelope};
+use crate::detector::Detector;
 use crate::node::GroupConfig;
 use crate::node::effects::Fx;
 use crate::{MembershipAction, Observed, VoteConfig};
@@ -93,12 +96,24 @@ impl Members {
         cx: &Context<'_>,
         consensus: &mut Consensus,
         shards: &Shards,
+        detector: &Detector,
         fx: &mut Fx<'_, '_>,
     ) {
         for inquiry in std::mem::take(&mut self.inquiries) {
             let observed = self.observe(cx, fx.config, consensus, &inquiry);
             match observed.filter(|it| shards.is_map_ready_for(consensus, &inquiry.action, it)) {
-                Some(observed) => self.conclude(consensus, inquiry, observed, fx),
+                Some(mut observed) => {
+                    // In a divided keyspace, the map knows the sound replicas of each shard.
+                    if let MembershipAction::Remove(id) = inquiry.action
+                        && shards.status().is_none()
+                        && is_last_sound_member(cx, fx.config, consensus, detector, id)
+                    {
+                        // Replicas of all versions then refuse the removal, as one that costs the
+                        // majority.
+                        observed.in_touch = [id].into();
+                    }
+                    self.conclude(consensus, inquiry, observed, fx);
+                }
                 None => self.inquiries.push(inquiry),
             }
         }
@@ -232,6 +247,21 @@ impl Members {
         };
         (is_decided && consensus.raft.is_established()).then_some(observed)
     }
+}
+
+/// Whether a member is sound, and all others that are in touch are damaged or stalled.
+fn is_last_sound_member(
+    cx: &Context<'_>,
+    config: &GroupConfig,
+    consensus: &Consensus,
+    detector: &Detector,
+    member: NodeId,
+) -> bool {
+    let peers = consensus.raft.progress().into_iter().flatten();
+    let in_touch = peers.filter(|(_, peer)| is_in_touch(cx, config, peer)).map(|(id, _)| *id);
+    let (impaired, sound): (Vec<NodeId>, Vec<NodeId>) =
+        in_touch.chain([consensus.me]).partition(|id| detector.is_impaired(*id, cx.now));
+    sound == [member] && !impaired.is_empty()
 }
 
 /// Begins a round of heartbeats that goes to all members, and repeats it later.

@@ -212,6 +212,8 @@ impl Group {
             Done::LastBoot(boot) => self.recovery.take_last_boot(boot),
             Done::ShardStatus(status) => {
                 self.members.votes.zones.clone_from(&status.zones);
+                self.members.votes.away.clone_from(&status.away);
+                self.detector.away.clone_from(&status.away);
                 if shards.take_status(consensus, *status) {
                     self.tick(cx, fx);
                 }
@@ -223,7 +225,7 @@ impl Group {
                 fx.send(to, Message::Shards(messages));
             }
             Done::ShardChange(_) if consensus.established.is_none() => {}
-            Done::ShardChange(ShardChange::Elapse(..)) if !consensus.may_write(Level::INTENTS, fx) => {}
+            Done::ShardChange(ShardChange::Intend(_)) if !shards::may_count_down(consensus, fx) => {}
             Done::ShardChange(change) => {
                 consensus.propose_internal(RaftRequest::Untracked, Change::Shards(Caller::Member, change))
             }

@@ -37,7 +37,7 @@ impl Group {
             }
             let Group { consensus, shards, .. } = self;
             if consensus.inputs.is_empty() {
-                self.members.resume(cx, consensus, shards, fx);
+                self.members.resume(cx, consensus, shards, &self.detector, fx);
             }
             let Some(mut input) = consensus.inputs.pop_front() else {
                 return self.recovery.advance(consensus, fx);

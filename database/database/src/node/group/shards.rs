@@ -30,9 +30,9 @@ use crate::change::Change;
 use crate::codec::Codec;
 use crate::node::effects::Fx;
 use crate::node::{Message, ShardStatus};
-use crate::shard_map::{Holders, ShardError};
+use crate::shard_map::{Holders, ShardChange, ShardError};
 use crate::shard_messages::{ShardMessage, ShardMessages};
-use crate::{MembershipAction, Observed};
+use crate::{Level, MembershipAction, Observed};
 
 /// The log is large from its bound divided by this. The rest of it is the time for the copies.
 const LARGE_LOG_DIVISOR: u64 = 4;
@@ -157,6 +157,16 @@ impl Shards {
         let is_safe = status.are_holders_confirmed && status.holders.iter().all(has_successor);
         (is_refused || is_safe) && !may_change_map(consensus)
     }
+}
+
+/// Whether the leader may propose what its replica says is left of the announced absences. That must
+/// not overwrite an operator's change which the replica has yet to apply.
+pub(super) fn may_count_down(consensus: &Consensus, fx: &Fx<'_, '_>) -> bool {
+    let is_intent = |change| matches!(change, Change::Shards(_, ShardChange::Intend(_)));
+    consensus.may_write(Level::INTENTS, fx)
+        && consensus.leads_with_state()
+        && consensus.inputs.is_empty()
+        && !consensus.unapplied_changes().any(is_intent)
 }
 
 /// Whether the map may change before an entry that is proposed now.

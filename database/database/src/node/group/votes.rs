@@ -1,6 +1,6 @@
 //! The leader's care for the [votes](crate::votes): it gives those of silent members, and free
 //! ones, to observers. In a divided keyspace, whose members report their zones, it also spreads the
-//! votes over these.
+//! votes over these, and moves those of members that are announced as away.
 //!
 //! A new leader counts silence from its election, because it cannot know whom the last one heard.
 //! So it may replace a voter late, but never early. One vote moves at a time, and each move names
@@ -24,6 +24,8 @@ pub(in crate::node) struct Votes {
     pub config: VoteConfig,
     /// The zones of the members that have one.
     pub zones: BTreeMap<NodeId, String>,
+    /// The members that are announced as away.
+    pub away: BTreeSet<NodeId>,
     /// The version of the list of members, once the cluster may have observers.
     version: Index,
     /// The observers of that list.
@@ -37,6 +39,7 @@ impl Votes {
         Votes {
             config,
             zones: BTreeMap::new(),
+            away: BTreeSet::new(),
             version: Index(0),
             observers: BTreeSet::new(),
             proposed: None,
@@ -99,9 +102,12 @@ impl Votes {
         let limit = self.config.replace_after.max(election);
         let silent =
             voters.clone().filter(|(_, peer)| silence(peer) >= limit).min_by_key(|(_, peer)| peer.heard);
-        let from = match silent {
+        // A leader that is away hands over first, and its successor moves its vote.
+        let away = voters.clone().find(|(id, _)| self.away.contains(id));
+        let from = match silent.or(away) {
             _ if listed.voters.len() < VOTERS_MAX => None,
-            Some((silent, _)) => Some(silent),
+            _ if silent.is_none() && self.away.contains(&to) => return None,
+            Some((voter, _)) => Some(voter),
             None => {
                 let is_crowded =
                     |id: &NodeId| self.votes_in_zone(listed, *id) > self.votes_in_zone(listed, to) + 1;
@@ -125,9 +131,9 @@ impl Votes {
             .count()
     }
 
-    /// Of the observers that are in touch and have nearly all of the log, the one in the zone with
-    /// the fewest votes, and then the furthest. A voter without the log would be needed for
-    /// majorities that it cannot help to form.
+    /// Of the observers that are in touch and have nearly all of the log, one that is not away, then
+    /// one in the zone with the fewest votes, and then the furthest. A voter without the log would
+    /// be needed for majorities that it cannot help to form.
     fn best_observer(
         &self,
         cx: &Context<'_>,
@@ -147,7 +153,9 @@ impl Votes {
         };
         let ready = observers.filter(|(_, peer)| is_ready(peer));
         ready
-            .max_by_key(|(id, peer)| (Reverse(self.votes_in_zone(listed, *id)), peer.matched, peer.heard))
+            .max_by_key(|(id, peer)| {
+                (!self.away.contains(id), Reverse(self.votes_in_zone(listed, *id)), peer.matched, peer.heard)
+            })
             .map(|(id, _)| id)
     }
 }

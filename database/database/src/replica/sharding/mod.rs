@@ -7,7 +7,7 @@
 //! - [`watches`]: the events of watches, from the members that hold their keys;
 //! - [`backups`]: the pages of snapshots, from the members that hold the keys;
 //! - [`copies`]: shards on their way from other members to this one;
-//! - [`sizes`] and [`planning`]: the figures of the shards, and the leader's plans from them;
+//! - [`sizes`], [`busy_keys`] and [`planning`]: the figures of the shards, and the leader's plans;
 //! - [`pins`] and [`sweep_delay`]: the history that other members still need.
 //!
 //! [`apply`] applies the parts of an entry that concern the held shards, and [`serve`] reads the
@@ -16,6 +16,7 @@
 
 mod apply;
 mod backups;
+mod busy_keys;
 mod calls;
 mod copies;
 mod page_sizes;

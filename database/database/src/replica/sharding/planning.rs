@@ -5,13 +5,15 @@ use std::time::Duration;
 use synod_machine::{NodeId, Output};
 use synod_storage::kv::Kv;
 
+use super::busy_keys::BusyKeys;
 use super::calls::Calls;
 use super::sizes::Sizes;
 use crate::node::{Done, Node};
 use crate::replica::base::Base;
-use crate::shard_map::planner::{MemberSignals, Planner, ShardSignals, Signals, Situation, cut_bytes_min};
-use crate::shard_map::{AutoMode, Condition, Obstacles, ShardChange, ShardLoad, Step};
-use crate::shard_messages::{LoadReport, ShardMessage};
+use crate::shard_map::planner::{MemberSignals, Planner, Quotas, ShardSignals, Signals, Situation};
+use crate::shard_map::{Assessment, AutoMode, Condition, Obstacles, ShardChange, ShardLoad, Step};
+use crate::shard_messages::{Fitness, LoadReport, ShardMessage};
+use crate::{Alarm, AlarmKind};
 
 /// The reports of a member between two reports of its load.
 const REPORTS_BETWEEN: u32 = 2;
@@ -23,6 +25,9 @@ pub(in crate::replica) struct Planning {
     /// The next step and the obstacles to others, if this member leads.
     pub next: Option<Step>,
     pub obstacles: Obstacles,
+    /// `None` unless this member leads.
+    pub assessment: Option<Assessment>,
+    busy_keys: BusyKeys,
     due: Duration,
     sent: u64,
     /// Since when this member has been out of touch with a shard that the leader reaches.
@@ -33,7 +38,11 @@ impl Planning {
     /// Follows the map after a job. The planner waits for the members' figures about a new plan.
     pub fn follow_map<K: Kv>(&mut self, base: &mut Base<K>) {
         if self.sizes.follow_map(&mut base.state) {
-            (self.due, self.obstacles) = Default::default();
+            self.due = Duration::ZERO;
+            self.obstacles.clear();
+            if let Some(assessment) = &mut self.assessment {
+                assessment.remedy = None;
+            }
         }
     }
 
@@ -48,7 +57,9 @@ impl Planning {
     pub fn tick<K: Kv>(&mut self, base: &mut Base<K>, calls: &mut Calls, out: &mut Output<Node>) {
         let state = &base.state;
         if state.leader != Some(state.config.me) {
-            (self.next, self.obstacles) = Default::default();
+            self.next = None;
+            self.obstacles.clear();
+            self.assessment = None;
         }
         if state.now < self.due {
             return;
@@ -62,22 +73,26 @@ impl Planning {
         self.planner.observe(state.now, situation);
         if state.leader == Some(state.config.me) {
             (self.next, self.obstacles) = self.planner.advise(situation);
+            self.assessment = Some(self.planner.assess(situation));
             let due = self.next.iter().filter(|step| step.wait.is_zero());
             let changes =
-                due.map(|step| ShardChange::Plan(step.plan.clone())).chain(self.planner.countdown(intents));
+                due.map(|step| ShardChange::Plan(step.plan.clone())).chain(self.planner.countdown());
             out.done.extend(changes.map(Done::ShardChange));
         }
     }
 
-    fn report<K: Kv>(&mut self, Base { state, reports, .. }: &mut Base<K>, calls: &mut Calls) {
+    fn report<K: Kv>(&mut self, base: &mut Base<K>, calls: &mut Calls) {
+        let Base { state, reports, impairment, .. } = base;
         let (me, members) = (state.config.me, Vec::from_iter(state.point.configuration.members()));
-        let quotas =
-            members.iter().filter_map(|member| reports.load_of(*member)).map(|load| load.quota_bytes);
-        let cut_bytes_min = cut_bytes_min(quotas.chain([state.config.quota_bytes_max]));
+        let loads = members.iter().filter(|id| **id != me).filter_map(|id| reports.load_of(*id));
+        let quotas = loads.map(|load| load.quota_bytes).chain([state.config.quota_bytes_max]);
+        let cut_bytes_min = Quotas::of(quotas).cut_bytes_min();
+        let room_bytes = state.room_bytes();
         let is_sound = |id: &&NodeId| reports.condition(state, **id) == Condition::Sound;
         // In the mode `repair`, shards are split only if one has to move and fits nowhere.
         let may_split = state.auto == AutoMode::On
             || (1..state.usage().bytes / 2 * 3).contains(&state.config.quota_bytes_max)
+            || room_bytes.is_some_and(|room| room < state.usage().bytes / 2 * 3)
             || !state.intents.leaving.is_empty()
             || state
                 .map
@@ -85,6 +100,15 @@ impl Planning {
                 .iter()
                 .any(|shard| shard.target.iter().filter(is_sound).count() < state.map.copies as usize);
         let shards = self.sizes.measure(state, cut_bytes_min, may_split);
+        // The sample takes a minute, so it begins well before the planner needs it.
+        let changes = shards.iter().map(|(_, load)| load.changes).fold(0, u64::saturating_add);
+        let is_busy = state.auto == AutoMode::On && changes > state.config.sharding.planner.changes_min / 2;
+        let fitness = Fitness {
+            room_bytes,
+            is_disk_full: state.disk.is_full(),
+            is_damaged: state.store.is_damaged() || impairment.stalled.is_some(),
+            busy_cuts: self.busy_keys.cuts(state, is_busy),
+        };
         let of_leader =
             state.leader.filter(|id| reports.is_in_touch(state, *id)).and_then(|id| reports.load_of(id));
         let is_cut_off = of_leader.is_some_and(|leader| {
@@ -107,6 +131,7 @@ impl Planning {
                 .cut_off_since
                 .is_some_and(|since| state.now - since >= state.config.sharding.silence * 2),
             shards,
+            fitness,
         };
         for peer in members.into_iter().filter(|member| *member != me) {
             calls.send_alone(peer, &ShardMessage::Load(report.clone()));
@@ -124,13 +149,14 @@ pub(in crate::replica) fn shard_loads<K: Kv>(
         state.point.configuration.members().filter(|id| reports.condition(state, *id) == Condition::Sound);
     let current =
         sound.filter_map(|member| reports.load_of(member)).filter(|it| it.planned == state.map.planned);
-    for (rank, own) in current.flat_map(|report| &report.shards) {
+    for (report, (rank, own)) in current.flat_map(|report| report.shards.iter().map(move |it| (report, it))) {
         // A new replica has seen fewer peaks and fewer changes than an old one.
         let Some(load) = loads.get_mut(*rank as usize).map(Option::get_or_insert_default) else { continue };
         load.bytes = load.bytes.max(own.bytes);
         load.peak_bytes = load.peak_bytes.max(own.peak_bytes);
         load.changes = load.changes.max(own.changes);
         load.cut = load.cut.take().or_else(|| own.cut.clone());
+        load.busy_cut = load.busy_cut.take().or_else(|| report.fitness.busy_cuts.get(rank).cloned());
     }
     loads
 }
@@ -147,12 +173,16 @@ fn signals<K: Kv>(base: &Base<K>) -> Signals {
     };
     let members = state.point.configuration.members().filter(|id| !state.cluster.is_former(*id)).map(|id| {
         let load = reports.load_of(id);
+        let has_alarm = state.cluster.own.alarms.contains(&Alarm { member: id, kind: AlarmKind::NoSpace });
         let signals = MemberSignals {
             condition: condition(id),
             is_learner: state.cluster.is_learner(id),
             zone: zones.remove(&id).unwrap_or_default(),
             quota_bytes: load.map(|load| load.quota_bytes),
-            lacks_room: load.is_some_and(|load| load.lacks_room),
+            room_bytes: load.and_then(|load| room_bytes(load, has_alarm)),
+            lacks_room: has_alarm || load.is_some_and(|load| load.lacks_room),
+            is_disk_full: load.is_some_and(|load| load.fitness.is_disk_full),
+            is_damaged: load.is_some_and(|load| load.fitness.is_damaged),
         };
         (id, signals)
     });
@@ -161,4 +191,11 @@ fn signals<K: Kv>(base: &Base<K>) -> Signals {
         ShardSignals { has_sound_replica: shard.replicas.iter().any(is_sound), load }
     });
     Signals { leader, members: members.collect(), shards: shards.collect() }
+}
+
+/// A member with the alarm NOSPACE takes no puts, so it is full with whatever it has. That is all
+/// that the planner learns about the disk of an earlier program.
+fn room_bytes(load: &LoadReport, has_alarm: bool) -> Option<u64> {
+    let held = load.shards.iter().map(|(_, shard)| shard.bytes).fold(0, u64::saturating_add);
+    load.fitness.room_bytes.into_iter().chain(has_alarm.then_some(held)).min()
 }

@@ -122,7 +122,7 @@ impl Sizes {
             has_old_cut |= is_large && bytes > bytes_at_cut + bytes_at_cut / 4;
             let cut = cut.clone().filter(|_| is_large && bytes <= 2 * bytes_at_cut);
             let (peak_bytes, changes) = (shard.peaks[0].max(shard.peaks[1]), shard.rate.unwrap_or(0) / 1_000);
-            loads.push((rank as u32, ShardLoad { bytes, peak_bytes, changes, cut }));
+            loads.push((rank as u32, ShardLoad { bytes, peak_bytes, changes, cut, busy_cut: None }));
         }
         if has_old_cut && may_split && !state.store.has_census() {
             expect_engine(state.store.count_spans(state.store.counted_starts().to_vec()));

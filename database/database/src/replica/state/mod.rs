@@ -31,12 +31,15 @@ use crate::level::{exit_with, too_new};
 use crate::metadata::{self, META_POINT, META_SESSIONS};
 use crate::move_state::{META_MOVE, MoveState};
 use crate::node::{Applied, Done, Node};
-use crate::quota::{Quota, Usage};
+use crate::quota::{DiskSpace, Quota, Usage};
 use crate::session::Sessions;
 use crate::shard_map::{
     Abandoned, AutoMode, Intents, META_ABANDONED, META_AUTO, META_INTENTS, META_SHARDS, ShardMap,
 };
 use crate::{Level, Query};
+
+/// A disk needs about this multiple of the bytes that a quota counts, since merges copy them.
+const DISK_BYTES_FACTOR: u64 = 2;
 
 pub(super) struct State<K: Kv> {
     pub config: ReplicaConfig,
@@ -67,6 +70,8 @@ pub(super) struct State<K: Kv> {
     pub now: Duration,
     /// The leader that the node knew at the last tick.
     pub leader: Option<NodeId>,
+    /// The disk, as the driver of a divided keyspace has measured it last.
+    pub disk: DiskSpace,
 }
 
 impl<K: Kv> State<K> {
@@ -94,6 +99,7 @@ impl<K: Kv> State<K> {
             boot: 0,
             now: Duration::ZERO,
             leader: None,
+            disk: DiskSpace::default(),
         };
         state.load()?;
         if state.abandoned()?.iter().any(|(_, at)| *at == state.store.revision()) {
@@ -225,7 +231,23 @@ impl<K: Kv> State<K> {
     }
 
     pub fn lacks_room_for_copies(&self) -> bool {
-        self.quota().stops_copies(self.usage().bytes)
+        self.quota().stops_copies(self.usage().bytes) || self.disk.is_full()
+    }
+
+    /// The most bytes that the disk allows the store, if that is below the quota. On a full disk it
+    /// is less than the store has, by what the disk lacks.
+    pub fn room_bytes(&self) -> Option<u64> {
+        if self.disk.size_bytes == 0 {
+            return None;
+        }
+        let used = self.usage().bytes;
+        let room = if self.disk.is_full() {
+            used.saturating_sub(self.disk.free_bytes_min().saturating_sub(self.disk.free_bytes))
+        } else {
+            used.saturating_add((self.disk.free_bytes - self.disk.free_bytes_min()) / DISK_BYTES_FACTOR)
+        };
+        let quota = self.config.quota_bytes_max;
+        (quota == 0 || room < quota).then_some(room)
     }
 }
 

@@ -1,17 +1,36 @@
 //! The steps that the measure of a layout does not cover: splits, merges, and moves by load.
 
-use super::{MOVES_MAX, Reason, Situation, Step, quota_or_assumed};
+use bytes::Bytes;
+use synod_machine::NodeId;
+
+use super::{MOVES_MAX, Obstacle, Reason, Situation, Step};
 use crate::shard_map::layout::{Aim, Layout, Move};
 use crate::shard_map::{Condition, SHARDS_MAX, Shard, placement};
 
+/// A move by load is worth its copy if the shard has more changes than the gap between the two
+/// members divided by this. The second figure holds if neither such a move nor a split is possible.
+const WORTHWHILE_DIVISOR: i128 = 8;
+const LAST_RESORT_DIVISOR: i128 = 64;
+/// Load splits no shard once there are this many times as many as a rebalance would make.
+const BUSY_SHARDS_FACTOR_MAX: usize = 4;
+
 impl Situation<'_> {
-    /// Splits the shards that `is_due` accepts, if they have over `percent` of the usual size.
-    pub(super) fn split(self, layout: &Layout, percent: u64, is_due: impl Fn(usize) -> bool) -> Option<Step> {
-        let (limit, room) = (self.split_bytes(layout) / 100 * percent, SHARDS_MAX - layout.pieces.len());
-        let large = layout.ranks().filter(|rank| layout.pieces[*rank].peak_bytes > limit);
+    /// Splits the shards that `is_due` accepts, if they have more than `bytes_max`.
+    pub(super) fn split(
+        self,
+        layout: &Layout,
+        bytes_max: u64,
+        is_due: impl Fn(usize) -> bool,
+    ) -> Option<Step> {
+        let large = layout.ranks().filter(|rank| layout.pieces[*rank].peak_bytes > bytes_max);
         let cuts = large.filter_map(|rank| Some((rank, self.signals.shards[rank].load.clone()?.cut?)));
+        self.split_at(layout, cuts.filter(|(rank, _)| is_due(*rank)))
+    }
+
+    /// Splits shards at these keys, by ascending rank. A key outside its shard has no effect.
+    fn split_at(self, layout: &Layout, cuts: impl Iterator<Item = (usize, Bytes)>) -> Option<Step> {
         let cuts = cuts.filter(|(rank, cut)| self.map.rank(cut) == *rank && self.map.span(*rank).start < cut);
-        let cuts = Vec::from_iter(cuts.filter(|(rank, _)| is_due(*rank)).take(room));
+        let cuts = Vec::from_iter(cuts.take(SHARDS_MAX - layout.pieces.len()));
         cuts.first()?;
         let mut step = self.step_to(layout, Reason::Large(cuts.iter().map(|(rank, _)| *rank).collect()));
         for (rank, cut) in cuts.into_iter().rev() {
@@ -53,33 +72,55 @@ impl Situation<'_> {
     }
 
     /// Moves a shard away from a member with too many changes, or else splits its busiest shard.
-    pub(super) fn spread_load(self, layout: &Layout, from: usize) -> Option<Step> {
-        let (giver, changes) = (&layout.shares[from], |rank: usize| i128::from(layout.pieces[rank].changes));
+    pub(super) fn spread_load(self, layout: &Layout, from: usize) -> Result<Step, Obstacle> {
+        let giver = &layout.shares[from];
+        let changes = |rank: usize| i128::from(layout.pieces[rank].changes);
         let gap = |it: &Move| giver.changes - layout.shares[it.to].changes;
         let mut moves = Vec::from_iter(giver.ranks.iter().flat_map(|at| layout.moves_of(*at, Some(from))));
         moves.retain(|it| layout.crowding(*it) <= 0 && layout.is_harmless(*it));
         moves.sort_by_key(|it| (-gap(it), changes(it.rank).abs_diff(gap(it) / 2)));
-        let helps = |it: &&Move| (gap(it) / 8 + 1..=gap(it) / 4 * 3).contains(&changes(it.rank));
-        for it in moves.iter().filter(helps).take(MOVES_MAX) {
-            let mut after = layout.clone();
-            after.make(Some(*it));
-            let step = self.step_to(&after, Reason::Busy(giver.id, it.rank));
-            // Once it has moved, the shard must not be wanted back for the sake of the balance.
-            if after.sparing(self.signals.leader).move_by_size(Aim::Balance, 0).is_none() {
-                return Some(step);
-            }
+        let move_one = |divisor: i128| {
+            let helps = |it: &&Move| (gap(it) / divisor + 1..=gap(it) / 4 * 3).contains(&changes(it.rank));
+            moves.iter().filter(helps).take(MOVES_MAX).find_map(|it| self.move_by_load(layout, *it, giver.id))
+        };
+        if let Some(step) = move_one(WORTHWHILE_DIVISOR) {
+            return Ok(step);
         }
-        let busiest = moves.iter().min_by_key(|it| -changes(it.rank))?;
-        let is_too_busy = changes(busiest.rank) > gap(busiest) / 4 * 3;
-        let has_few = layout.pieces.len() < 4 * self.shards_wanted(layout);
-        let step = self.split(layout, 50, |rank| rank == busiest.rank && is_too_busy && has_few)?;
-        Some(Step { reason: Reason::BusyShard(giver.id, busiest.rank), ..step })
+        let rank = giver.ranks.iter().copied().max_by_key(|rank| changes(*rank)).ok_or(Obstacle::NoSource)?;
+        let obstacle = match moves.iter().find(|it| it.rank == rank) {
+            None if layout.pieces[rank].is_pinned => Obstacle::Pinned,
+            None => Obstacle::NoMember,
+            Some(best) if changes(rank) <= gap(best) / 4 * 3 => Obstacle::Uneven,
+            Some(_) if layout.pieces.len() >= BUSY_SHARDS_FACTOR_MAX * self.shards_wanted(layout) => {
+                Obstacle::ManyShards
+            }
+            Some(_) => match self.split_by_load(layout, rank) {
+                Some(step) => return Ok(Step { reason: Reason::BusyShard(giver.id, rank), ..step }),
+                None => Obstacle::Indivisible,
+            },
+        };
+        move_one(LAST_RESORT_DIVISOR).ok_or(obstacle)
+    }
+
+    fn move_by_load(self, layout: &Layout, it: Move, giver: NodeId) -> Option<Step> {
+        let mut after = layout.clone();
+        after.make(Some(it));
+        let step = self.step_to(&after, Reason::Busy(giver, it.rank));
+        // Once it has moved, the shard must not be wanted back for the sake of the balance.
+        after.sparing(self.signals.leader).move_by_size(Aim::Balance, 0).is_none().then_some(step)
+    }
+
+    /// Replicas of an earlier version know only the cut by bytes, which helps in a large shard.
+    fn split_by_load(self, layout: &Layout, rank: usize) -> Option<Step> {
+        let cut = self.signals.shards[rank].load.as_ref()?.busy_cut.clone();
+        let bytes_max = self.split_bytes(layout, layout.quotas().median) / 2;
+        self.split_at(layout, cut.into_iter().map(|cut| (rank, cut)))
+            .or_else(|| self.split(layout, bytes_max, |other| other == rank))
     }
 
     /// The usual size of a shard: an eighth of a member's mean share, so that moves can even it
-    /// out.
-    fn split_bytes(self, layout: &Layout) -> u64 {
-        let quota = layout.shares.iter().map(|it| quota_or_assumed(it.member.quota_bytes)).min().unwrap_or(0);
+    /// out. It is bounded by shares of `quota`.
+    pub(super) fn split_bytes(self, layout: &Layout, quota: u64) -> u64 {
         let total = layout.pieces.iter().map(|piece| piece.peak_bytes).fold(0, u64::saturating_add);
         let share = total.saturating_mul(self.map.copies.into()) / layout.shares.len().max(1) as u64;
         (share / 8).clamp(quota / 32, quota / 8)
@@ -93,7 +134,9 @@ impl Situation<'_> {
     /// The first ranks of pairs of neighbours that should be one shard, and that `fits` accepts. No
     /// two pairs overlap. A cluster keeps as many shards as a rebalance would make.
     fn small_pairs(self, layout: &Layout, mut fits: impl FnMut(usize) -> bool) -> Option<Vec<usize>> {
-        let (bytes_max, mut ranks) = (self.split_bytes(layout) / 2, Vec::new());
+        // A repair may split down to this measure, and a merge must not undo that.
+        let bytes_max = self.split_bytes(layout, layout.quotas().least) / 2;
+        let mut ranks = Vec::new();
         let is_sound = |it: &Shard| self.signals.those(&it.replicas, Condition::Sound).eq(it.target.clone());
         for (rank, [one, next]) in layout.pieces.array_windows().enumerate() {
             if self.shards_wanted(layout) + ranks.len() < layout.pieces.len()

@@ -5,19 +5,19 @@ use std::time::Duration;
 
 use synod_machine::NodeId;
 
-use super::{Planner, Reason, Situation, Step};
+use super::{MemberSignals, Planner, Reason, Situation, Step};
 use crate::ShardFlaw;
 use crate::quota::Quota;
 use crate::shard_map::Condition::{Absent, Sound};
 use crate::shard_map::Shard;
-use crate::shard_map::layout::{Aim, Layout, Member, Piece, Takes};
+use crate::shard_map::layout::{Aim, Layout, Member, Piece, Takes, lacks_a_zone};
 
 impl Planner {
     /// The times until a member is replaced: as failed, as behind, and where it holds a shard up.
     pub(super) fn deadlines(&self, it: Situation<'_>, member: NodeId) -> [Option<Duration>; 3] {
         let (timers, limit) =
             (self.timers.get(&member).copied().unwrap_or_default(), it.config.replace_after);
-        let later = |time: Duration| time.saturating_add(self.away_for(it, member).unwrap_or_default());
+        let later = |time: Duration| time.saturating_add(self.away_for(member).unwrap_or_default());
         let absent = timers.absent.until(it.config.replace_majority_after.min(limit));
         [timers.failed.until(limit).map(later), timers.behind.until(limit).map(later), absent]
     }
@@ -32,21 +32,21 @@ impl Planner {
             let is_leaving = intents.leaving.contains(id);
             let takes = match self.timers.get(id) {
                 _ if seen.is_learner || seen.condition != Sound => Takes::Never,
-                _ if is_leaving || self.away_for(it, *id).is_some() => Takes::ForMajority,
-                Some(timers) if timers.failed.sum > config.replace_after / 2 => Takes::IfNeeded,
+                _ if is_leaving || self.away_for(*id).is_some() => Takes::ForMajority,
+                _ if seen.is_damaged => Takes::IfNeeded,
+                Some(timers) if timers.is_suspect(config.replace_after) => Takes::IfNeeded,
                 _ => Takes::Always,
             };
             // A member that has not reported its quota is most likely like the others.
             let quota_bytes = seen.quota_bytes.or_else(|| signals.holders().find_map(|it| it.quota_bytes));
-            let (zone, quota_bytes, lacks_room) =
-                (seen.zone.clone(), quota_bytes.unwrap_or(0), seen.lacks_room);
+            let member = Member { quota_bytes: quota_bytes.unwrap_or(0), takes, is_leaving, ..seen.member() };
             let [failed, behind, _] = self.deadlines(it, *id);
             if !is_due(failed) && behind.is_none_or(|time| time > ahead.unwrap_or_default()) {
-                members.insert(*id, Member { zone, quota_bytes, takes, is_leaving, lacks_room });
+                members.insert(*id, member);
             }
         }
         let planned = it.sums(|load| load.bytes);
-        let quota = |id: &NodeId| Quota { limit_bytes: members[id].quota_bytes, flaw: None };
+        let quota = |id: &NodeId| Quota { limit_bytes: members[id].limit_bytes(), flaw: None };
         let is_full = |id: &NodeId| members[id].lacks_room || quota(id).stops_copies(planned[id]);
         // Peaks count as far as they came together. They do before a compaction, but not in a
         // queue.
@@ -63,25 +63,89 @@ impl Planner {
             let is_urgent = is_due(Some(self.rest(it))) || signals.those(&replicas, Sound).count() < copies;
             let is_gone = |id: &NodeId| is_due(self.deadlines(it, *id)[2]);
             let holds_up = |id: &NodeId| match lacks_majority {
-                true => is_gone(id),
+                // A copy to a full disk would stall its receiver.
+                true => is_gone(id) || (!replicas.contains(id) && signals.members[id].is_disk_full),
                 false => is_urgent && !replicas.contains(id) && (is_gone(id) || is_full(id)),
             };
             target.retain(|id| members.contains_key(id) && !holds_up(id));
             // A replica that was to go fills such a gap at no cost.
             target.extend(signals.those(&(&replicas - &shard.target), Sound).take(copies - target.len()));
             // Members that have announced their absence must not take a majority with them.
-            let away = Vec::from_iter(target.iter().copied().filter(|id| self.away_for(it, *id).is_some()));
+            let away = Vec::from_iter(target.iter().copied().filter(|id| self.away_for(*id).is_some()));
             away.iter().skip((copies.max(3) - 1) / 2).for_each(|id| _ = target.remove(id));
             let (lacks_source, is_pinned) = (!seen.has_sound_replica, intents.pinned.contains(&shard.start));
-            Piece { bytes, peak_bytes, changes, replicas, target, lacks_source, lacks_majority, is_pinned }
+            let has_one_copy = replicas.len() == 1;
+            Piece {
+                bytes,
+                peak_bytes,
+                changes,
+                replicas,
+                target,
+                lacks_source,
+                lacks_majority,
+                has_one_copy,
+                is_pinned,
+            }
         });
-        let mut layout = Layout::new(pieces.collect(), members, map.copies as usize).sparing(signals.leader);
+        let pieces = pieces.collect();
+        // A zone that has just returned is still out, or the others would fill up in its place.
+        let is_zone_out = it.lacks_a_zone(|id| members.get(&id).is_some_and(|it| it.takes == Takes::Always));
+        let mut layout = Layout::new(pieces, members, map.copies as usize).sparing(signals.leader);
         layout.flaw = flaw;
+        layout.is_zone_out = is_zone_out;
         layout
     }
 }
 
+impl MemberSignals {
+    /// The member in a layout, as far as its own report goes.
+    pub(super) fn member(&self) -> Member {
+        Member {
+            zone: self.zone.clone(),
+            quota_bytes: self.quota_bytes.unwrap_or(0),
+            room_bytes: self.room_bytes,
+            lacks_room: self.lacks_room,
+            ..Member::default()
+        }
+    }
+}
+
 impl Situation<'_> {
+    /// Whether a zone has members that are to hold shards, and none that `serves`.
+    fn lacks_a_zone(self, serves: impl Fn(NodeId) -> bool) -> bool {
+        let members = self.signals.members.iter();
+        let staying = members.filter(|(id, member)| !member.is_learner && !self.intents.leaving.contains(id));
+        lacks_a_zone(staying.map(|(id, member)| (&member.zone, serves(*id))))
+    }
+
+    /// The step that gives up copies which stand in for a lost zone, at members that are filling up.
+    /// A shard loses one only while all its replicas are in place, sound and undamaged.
+    pub(super) fn shed(self, layout: &Layout) -> Option<Step> {
+        let is_counted = |id| layout.shares.iter().any(|share| share.id == id);
+        if !self.lacks_a_zone(is_counted) || !self.signals.is_measured() {
+            return None;
+        }
+        let is_fit = |id: &NodeId| {
+            let share = layout.shares.iter().find(|share| share.id == *id);
+            share.is_some_and(|share| share.member.takes == Takes::Always)
+        };
+        let mut after = layout.clone();
+        let givers = after.shed(|rank| {
+            let Shard { replicas, target, complete, .. } = &self.map.shards[rank];
+            replicas == target && replicas == complete && replicas.iter().all(is_fit)
+        });
+        let mut step = self.step_to(layout, Reason::TooFewCopies(0));
+        let mut count = 0;
+        for rank in layout.ranks().filter(|rank| after.target(*rank) != layout.target(*rank)) {
+            let target = after.target(rank);
+            let majority = self.map.copies as usize / 2 + 1;
+            assert!(target.len() >= majority, "expected {majority} copies to stay, found {target:?}");
+            step.plan.shards[rank].1 = target;
+            count += 1;
+        }
+        (count > 0).then_some(Step { reason: Reason::Spare(givers, count), ..step })
+    }
+
     /// The step to a layout. A lost replica stays until another takes its place, since it may
     /// return.
     pub(super) fn step_to(self, layout: &Layout, reason: Reason) -> Step {

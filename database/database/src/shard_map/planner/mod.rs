@@ -11,6 +11,8 @@
 //! compactions do not make them swing. A merged shard has less than half the size at which a shard
 //! is split.
 
+mod absences;
+mod assessment;
 mod boundaries;
 mod draft;
 mod obstacles;
@@ -26,17 +28,21 @@ use bytes::Bytes;
 use synod_machine::NodeId;
 use synod_raft::Index;
 
+use self::absences::Absences;
+pub use self::assessment::{Assessment, Remedy};
 pub use self::obstacles::{Obstacle, Obstacles};
 use self::timers::Timers;
-use super::layout::{Aim, Move, QUOTA_ASSUMED, Share};
-use super::{Condition, Intents, Plan, Shard, ShardMap};
+use super::layout::{Aim, Layout, Move, QUOTA_ASSUMED, Share};
+use super::{Condition, Intents, Plan, Shard, ShardChange, ShardMap};
 use crate::ShardFlaw;
 use crate::codec::{record, variants};
 
 /// The name of the [`AutoMode`] among the store's metadata; missing until it is set.
 pub(crate) const META_AUTO: &[u8] = b"auto";
-/// No shard is split below the smallest quota divided by this.
+/// No shard is split below the smallest notable quota divided by this.
 const CUT_DIVISOR: u64 = 64;
+/// A quota is notable from the median quota divided by this.
+const NOTABLE_DIVISOR: u64 = 8;
 /// The most shards that one step moves for the balance or for merges, or tries for the load.
 const MOVES_MAX: usize = 8;
 /// The most moments for which one look computes the repairs.
@@ -120,9 +126,11 @@ pub struct ShardLoad {
     pub changes: u64,
     /// The key at which it should be split, if it is large enough for that.
     pub(crate) cut: Option<Bytes>,
+    /// The key that divides its changes, if it has many. A report has it in its last part.
+    pub(crate) busy_cut: Option<Bytes>,
 }
 
-record!(ShardLoad { bytes, peak_bytes, changes, cut });
+record!(ShardLoad { bytes, peak_bytes, changes, cut, busy_cut as skipped });
 
 /// A member's knowledge of the cluster.
 #[derive(Clone, Debug, Default)]
@@ -142,8 +150,12 @@ pub(crate) struct MemberSignals {
     pub zone: String,
     /// 0 for none; `None` for a member that has not reported its load.
     pub quota_bytes: Option<u64>,
-    /// Whether it has stopped copying shards, because it is nearly full.
+    /// See [`Member::room_bytes`](super::layout::Member::room_bytes).
+    pub room_bytes: Option<u64>,
+    /// Whether it shall copy no shards, because it is nearly full or has the alarm NOSPACE.
     pub lacks_room: bool,
+    pub is_disk_full: bool,
+    pub is_damaged: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -178,13 +190,28 @@ impl Signals {
     }
 }
 
-fn quota_or_assumed(quota_bytes: u64) -> u64 {
-    if quota_bytes == 0 { QUOTA_ASSUMED } else { quota_bytes }
+/// The quotas from which the sizes of shards follow, in bytes.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Quotas {
+    median: u64,
+    /// The smallest notable one. A much smaller member, such as a tie-breaker, can hold only a few
+    /// shards however they are cut.
+    least: u64,
 }
 
-/// The least size of a shard that the planner may split, in a cluster with these quotas.
-pub(crate) fn cut_bytes_min(quotas: impl Iterator<Item = u64>) -> u64 {
-    quotas.map(quota_or_assumed).min().unwrap_or(QUOTA_ASSUMED) / CUT_DIVISOR
+impl Quotas {
+    pub fn of(quotas: impl Iterator<Item = u64>) -> Quotas {
+        let mut quotas = Vec::from_iter(quotas.map(|quota| if quota == 0 { QUOTA_ASSUMED } else { quota }));
+        quotas.sort_unstable();
+        let median = quotas.get(quotas.len() / 2).copied().unwrap_or(QUOTA_ASSUMED);
+        let least = quotas.into_iter().find(|quota| *quota >= median / NOTABLE_DIVISOR).unwrap_or(median);
+        Quotas { median, least }
+    }
+
+    /// The least size of a shard that the planner may split by its bytes.
+    pub fn cut_bytes_min(self) -> u64 {
+        self.least / CUT_DIVISOR
+    }
 }
 
 /// The next change of the map that the planner intends.
@@ -224,6 +251,9 @@ pub enum Reason {
     BusyShard(NodeId, usize),
     /// These members are leaving or will be away, and give up this number of shards.
     Leaving(BTreeSet<NodeId>, usize),
+    /// These members are filling up while a zone is out. They give up this number of copies that
+    /// share a zone with another one.
+    Spare(BTreeSet<NodeId>, usize),
 }
 
 impl Reason {
@@ -243,6 +273,13 @@ impl Reason {
             }
             Reason::Leaving(members, count) => {
                 format!("take {} away from {}", counted(*count, "shard"), names(members))
+            }
+            Reason::Spare(members, count) => {
+                let shards = counted(*count, "shard");
+                format!(
+                    "give up a spare copy of {shards} to make room at {} while a zone is out",
+                    names(members)
+                )
             }
             Reason::NoRoom(members) => format!("give up the copies to {} for lack of room", names(members)),
             Reason::TooFewCopies(count) => format!("make the missing copies of {}", counted(*count, "shard")),
@@ -276,17 +313,26 @@ pub(crate) struct Planner {
     timers: BTreeMap<NodeId, Timers>,
     /// When the sizes of all shards were last known.
     measured_at: Option<Duration>,
-    /// The entry from which the announced absences count, and when it was first seen.
-    counted: (Index, Duration),
+    absences: Absences,
     /// The peaks of the bytes of all shards together, in this period and in the one before.
     peaks: [u64; 2],
     period_began: Duration,
-    /// The last plan, when it was first seen, and whether it is the planner's own.
-    last_plan: (Index, Duration, bool),
+    last_plan: LastPlan,
     /// The last step that was due.
     proposed: Option<Step>,
     /// The last step that has entered the map.
     pub taken: Option<Reason>,
+}
+
+/// The last plan that has entered the map.
+#[derive(Clone, Copy, Debug, Default)]
+struct LastPlan {
+    index: Index,
+    seen_at: Duration,
+    /// Whether this planner has made it.
+    is_own: bool,
+    /// Whether it has split a busy shard. The parts look idle until their changes are counted.
+    is_by_load: bool,
 }
 
 /// The facts about one moment that all rules go by.
@@ -337,8 +383,12 @@ impl Planner {
 
     /// The rest of the pause after an operator's plan.
     fn rest(&self, it: Situation<'_>) -> Duration {
-        let (_, since, is_own) = self.last_plan;
-        if is_own { Duration::ZERO } else { it.config.rest.saturating_sub(self.now - since) }
+        if self.last_plan.is_own { Duration::ZERO } else { self.pause(it) }
+    }
+
+    /// The same after any plan.
+    fn pause(&self, it: Situation<'_>) -> Duration {
+        it.config.rest.saturating_sub(self.now - self.last_plan.seen_at)
     }
 
     /// The first step for copies or for room.
@@ -354,37 +404,72 @@ impl Planner {
             // A smaller shard may fit where the whole does not.
             let is_stuck = |(aim, mut moves): (Aim, Vec<Move>)| {
                 moves.retain(|it| layout.is_welcome(*it, aim) && !layout.is_pinned(*it, aim));
-                aim <= Aim::Room && moves.iter().any(|it| !layout.shares[it.to].is_nearly_full())
+                let mut takers = moves.iter().map(|it| &layout.shares[it.to]);
+                aim <= Aim::Room && takers.any(|taker| !taker.is_nearly_full() && !taker.member.lacks_room)
             };
-            let split = || it.split(&layout, 100, |rank| layout.need(rank).is_some_and(is_stuck));
+            let bytes_max = it.split_bytes(&layout, layout.quotas().least);
+            let split = || it.split(&layout, bytes_max, |rank| layout.need(rank).is_some_and(is_stuck));
             // So may a part of a shard that is in its way.
             let need = |rank: usize| layout.need(rank).filter(|_| !layout.pieces[rank].lacks_source);
             let is_blocked = |rank| need(rank).filter(|need| need.0 < Aim::Room).is_some_and(is_stuck);
-            let split_any = || it.split(&layout, 100, |_| true).filter(|_| layout.ranks().any(is_blocked));
+            let split_any =
+                || it.split(&layout, bytes_max, |_| true).filter(|_| layout.ranks().any(is_blocked));
             let step = it.improve(&layout, Aim::RoomAtPeak, if is_measured { usize::MAX } else { 0 });
-            let step = step.or_else(|| split().or_else(split_any).filter(|_| !it.is_copying()))?;
-            let is_early = wait < self.rest(it) && matches!(step.reason, Reason::TooFewCopies(_));
+            let step = match step {
+                Some(step) => step,
+                None if it.is_copying() => return None,
+                None => it.shed(&layout).or_else(split).or_else(split_any)?,
+            };
+            // An operator may be about to add the missing copies, but a single one cannot wait.
+            let is_exposed = it.map.copies > 1 && layout.pieces.iter().any(|piece| piece.has_one_copy);
+            let is_early =
+                wait < self.rest(it) && matches!(step.reason, Reason::TooFewCopies(_)) && !is_exposed;
             (!is_early).then_some(Step { wait, ..step })
         })
     }
 
     /// The first step for a preference.
     fn upkeep(&self, it: Situation<'_>) -> Option<Step> {
-        let awaits_return = it.intents.away.keys().any(|id| self.away_for(it, *id).is_some());
-        let is_calm = it.signals.is_measured() && !it.is_copying() && !awaits_return;
-        let layout = &is_calm.then(|| self.layout(it, Some(Duration::ZERO)))?;
-        let wait = if layout.shares.iter().any(Share::is_tight) { Duration::ZERO } else { self.rest(it) };
+        if !it.signals.is_measured() || it.is_copying() || self.awaits_return() {
+            return None;
+        }
+        let layout = &self.layout(it, Some(Duration::ZERO));
+        let wait = match self.last_plan {
+            LastPlan { is_by_load: true, .. } => self.pause(it),
+            _ if layout.shares.iter().any(Share::is_tight) => Duration::ZERO,
+            _ => self.rest(it),
+        };
         if it.mode != AutoMode::On {
             return it.improve(layout, Aim::Zones, MOVES_MAX).map(|step| Step { wait, ..step });
         }
+        let bytes_max = it.split_bytes(layout, layout.quotas().median);
         let by_size = (it.merge(layout).or_else(|| it.improve(layout, Aim::Zones, MOVES_MAX)))
-            .or_else(|| it.split(layout, 100, |rank| !layout.pieces[rank].is_pinned))
+            .or_else(|| it.split(layout, bytes_max, |rank| !layout.pieces[rank].is_pinned))
             .or_else(|| it.gather(layout).or_else(|| it.improve(layout, Aim::Balance, MOVES_MAX)));
-        let pause = it.config.rest.saturating_sub(self.now - self.last_plan.1);
         let by_load = layout.shares.iter().enumerate().filter_map(|(at, share)| {
             let left = self.timers.get(&share.id)?.busy.until(it.config.load_lasts)?;
-            Some(Step { wait: left.max(pause), ..it.spread_load(layout, at)? })
+            Some(Step { wait: left.max(self.pause(it)), ..it.spread_load(layout, at).ok()? })
         });
         by_size.map(|step| Step { wait, ..step }).or_else(|| by_load.min_by_key(|step| step.wait))
+    }
+
+    /// The rest of a member's announced absence.
+    fn away_for(&self, member: NodeId) -> Option<Duration> {
+        self.absences.left(self.now, member)
+    }
+
+    fn awaits_return(&self) -> bool {
+        self.absences.members().any(|id| self.away_for(id).is_some())
+    }
+
+    /// The change that counts the announced absences down, if it is due.
+    pub fn countdown(&self) -> Option<ShardChange> {
+        self.absences.countdown(self.now)
+    }
+}
+
+impl Layout {
+    fn quotas(&self) -> Quotas {
+        Quotas::of(self.shares.iter().map(|share| share.member.quota_bytes))
     }
 }

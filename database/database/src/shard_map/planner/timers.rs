@@ -3,12 +3,9 @@
 
 use std::time::Duration;
 
-use synod_machine::NodeId;
-
-use super::{Planner, Situation};
+use super::{LastPlan, Planner, Reason, Situation};
 use crate::ShardFlaw;
 use crate::shard_map::Condition::{Absent, Behind};
-use crate::shard_map::{Intents, ShardChange};
 
 /// A whole zone is more likely cut off than lost, so its members get this multiple of the time.
 const ZONE_PATIENCE: u32 = 3;
@@ -16,8 +13,14 @@ const ZONE_PATIENCE: u32 = 3;
 const RELAPSE_DIVISOR: u32 = 10;
 /// Under a heavy load any member is often behind, so a second in which it is not outweighs so many.
 const CAUGHT_UP_FACTOR: u32 = 20;
-/// The leader counts the announced absences down at this interval.
-const COUNT_EVERY_SECONDS: u64 = 10;
+/// Each time that a member fails after it was trusted again, its probation grows by this factor, up
+/// to this number of times.
+const PROBATION_FACTOR: u32 = 4;
+const PROBATION_STEPS_MAX: u32 = 3;
+/// Failures are forgotten this multiple of the time until a replacement after their probation.
+const MEMORY_FACTOR: u32 = 12;
+/// A suspect member keeps failing if it has crashed so often soon after a return.
+const RELAPSES_NOTABLE: u32 = 2;
 
 /// The timers of one member.
 #[derive(Clone, Copy, Debug, Default)]
@@ -29,6 +32,64 @@ pub struct Timers {
     /// It runs while the member has more than one and a half times the mean number of changes.
     pub busy: Timer,
     returned_at: Option<Duration>,
+    failures: Failures,
+}
+
+/// A member's past failures. Without them, one that fails at intervals would be emptied and filled
+/// again each time.
+#[derive(Clone, Copy, Debug, Default)]
+struct Failures {
+    /// How often it was due for a replacement after it had been trusted.
+    count: u32,
+    /// Its crashes soon after a return.
+    relapses: u32,
+    is_on_probation: bool,
+    /// The time since it was last absent or corrupt.
+    sound_for: Duration,
+}
+
+impl Failures {
+    /// The time for which the member has to stay sound. `limit` is the time until a replacement.
+    fn probation(self, limit: Duration) -> Duration {
+        match self.count {
+            0 | 1 => Duration::ZERO,
+            count => limit.saturating_mul(PROBATION_FACTOR.pow(PROBATION_STEPS_MAX.min(count - 1))),
+        }
+    }
+}
+
+impl Timers {
+    /// Whether the member has failed too much lately to get shards that can go elsewhere.
+    pub fn is_suspect(&self, limit: Duration) -> bool {
+        let failures = self.failures;
+        self.failed.sum > limit / 2
+            || (failures.is_on_probation && failures.sound_for < failures.probation(limit))
+    }
+
+    /// Whether it is suspect for more than one failure.
+    pub fn keeps_failing(&self, limit: Duration) -> bool {
+        self.is_suspect(limit) && (self.failures.count > 1 || self.failures.relapses >= RELAPSES_NOTABLE)
+    }
+
+    /// Follows the timer `failed`. The member has been sound for `sound` since the last call.
+    fn note_failures(&mut self, sound: Option<Duration>, limit: Duration) {
+        let failures = &mut self.failures;
+        failures.sound_for = sound.map_or(Duration::ZERO, |time| failures.sound_for.saturating_add(time));
+        if failures.sound_for > failures.probation(limit).saturating_add(limit.saturating_mul(MEMORY_FACTOR))
+        {
+            *failures = Failures::default();
+        }
+        if self.failed.sum >= limit && sound.is_none() && !failures.is_on_probation {
+            failures.count = failures.count.saturating_add(1);
+            failures.is_on_probation = true;
+        }
+        if !self.is_suspect(limit) {
+            self.failures.is_on_probation = false;
+        }
+        if self.failed.sum.is_zero() && !self.failures.is_on_probation {
+            self.failures.relapses = 0;
+        }
+    }
 }
 
 /// The time for which something has held, less some time for which it has not.
@@ -57,12 +118,16 @@ impl Planner {
     pub fn observe(&mut self, now: Duration, it: Situation<'_>) {
         let (Situation { map, signals, config, .. }, passed) = (it, now - self.now);
         self.now = now;
-        if self.counted.0 != it.intents.counted {
-            self.counted = (it.intents.counted, now);
-        }
-        if self.last_plan.0 != map.planned {
+        self.absences.follow(now, it.intents);
+        if self.last_plan.index != map.planned {
             let own = self.proposed.take().filter(|step| step.plan.shards == map.unchanged().shards);
-            (self.last_plan, self.taken) = ((map.planned, now, own.is_some()), own.map(|step| step.reason));
+            self.taken = own.map(|step| step.reason);
+            self.last_plan = LastPlan {
+                index: map.planned,
+                seen_at: now,
+                is_own: self.taken.is_some(),
+                is_by_load: matches!(self.taken, Some(Reason::BusyShard(..))),
+            };
         }
         if now - self.period_began >= config.peak_period {
             (self.peaks, self.period_began) = ([0, self.peaks[0]], now);
@@ -81,8 +146,10 @@ impl Planner {
             let is_zone = !member.zone.is_empty() && zone.clone().count() > 1;
             let patience = if is_zone && zone.all(|it| it.condition == Absent) { ZONE_PATIENCE } else { 1 };
             let forgets = !is_absent && it.flaw == Some(ShardFlaw::PlannerForgetsCrashes);
-            let is_excused = forgets || self.away_for(it, *id).is_some();
-            let Timers { failed, absent, behind, busy, returned_at } = self.timers.entry(*id).or_default();
+            let is_excused = forgets || self.away_for(*id).is_some();
+            let timers = self.timers.entry(*id).or_default();
+            let Timers { failed, absent, behind, busy, returned_at, failures } = timers;
+            let has_stayed_sound = failed.divisor == 0 && member.condition <= Behind;
             let (limit, slowly) = (config.replace_after, (passed, passed / 2));
             if !is_absent && absent.divisor > 0 {
                 *returned_at = Some(now);
@@ -99,17 +166,12 @@ impl Planner {
             );
             let is_busy = if is_measured { changes.get(id) > Some(&usual) } else { busy.divisor > 0 };
             busy.run(slowly, config.load_lasts, is_busy.into());
+            failures.relapses = failures.relapses.saturating_add(is_relapse.into());
+            // An announced absence may be the repair, so the member begins anew.
+            if is_excused {
+                *failures = Failures::default();
+            }
+            timers.note_failures(has_stayed_sound.then_some(passed), limit);
         }
-    }
-
-    /// The rest of a member's announced absence.
-    pub(super) fn away_for(&self, it: Situation<'_>, member: NodeId) -> Option<Duration> {
-        Duration::from_secs(*it.intents.away.get(&member)?).checked_sub(self.now - self.counted.1)
-    }
-
-    /// The change that counts the announced absences down, if it is due.
-    pub fn countdown(&self, intents: &Intents) -> Option<ShardChange> {
-        let (seconds, least) = ((self.now - self.counted.1).as_secs(), *intents.away.values().min()?);
-        (seconds >= least.min(COUNT_EVERY_SECONDS)).then_some(ShardChange::Elapse(intents.counted, seconds))
     }
 }

@@ -156,3 +156,18 @@ fn a_forced_member_is_the_only_one_though_its_log_has_its_own_removal() {
     assert_eq!((list.configuration(), list.is_former(ME)), (raft::Configuration::of([ME]), false));
     assert_eq!(replica.point().configuration, list.configuration());
 }
+
+// Guarantee (damage): The leader refuses to remove the last sound member, whichever client asks.
+#[test]
+fn the_last_sound_member_is_not_removed() {
+    let mut world = World::new(1, Flaws::default());
+    FOUNDERS.into_iter().for_each(|id| world.publish(id));
+    FOUNDERS.into_iter().for_each(|id| world.hears_level(id, Level::NEWEST));
+    let (leader, [one, other]) = world.roles();
+    for id in [one, other] {
+        world.cluster.step(id, Input::Done(Done::Damage { is_damaged: true, tick_in: None }));
+    }
+    world.run(3_000);
+    assert_eq!(world.change(leader, MembershipAction::Remove(leader)), refused(MembershipRefusal::Unhealthy));
+    assert_eq!(world.change(leader, MembershipAction::Remove(one)), Reply::Membership(Ok(())));
+}

@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use synod_database::auth::Caller;
-use synod_database::shard_map::{ShardChange, ShardError};
+use synod_database::shard_map::{AutoMode, ShardChange, ShardError};
 use synod_machine::{Input, NodeId, Output, RequestId};
 use synod_sim::manual::{Cluster, Workers};
 use synod_storage::kv::MemoryKv;
@@ -204,6 +204,13 @@ impl World {
     /// Proposes a plan through the leader.
     fn plan(&mut self, shards: Shards) -> Reply {
         let leader = self.leader();
+        // The planner would give such a shard further copies at once.
+        if shards.iter().any(|(_, members)| members.len() == 1) {
+            self.ask(
+                leader,
+                Command::Propose(Change::Shards(Caller::Member, ShardChange::Auto(AutoMode::Off))),
+            );
+        }
         let mut plan = self.replica(leader).shard_map().unchanged();
         let ids = |members: &[u64]| members.iter().copied().map(NodeId).collect::<BTreeSet<_>>();
         plan.shards = shards.iter().map(|(start, members)| ((*start).into(), ids(members))).collect();

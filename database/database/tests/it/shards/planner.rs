@@ -1,5 +1,6 @@
 //! The planner and the votes, in a cluster that nobody looks after.
 
+use synod_database::maintenance::DiskSpace;
 use synod_database::shard_map::{AutoMode, IntentChange, Reason};
 use synod_storage::mvcc::PutRequest;
 
@@ -8,6 +9,13 @@ use super::*;
 impl World {
     pub(super) fn set_mode(&mut self, mode: AutoMode) {
         let change = Change::Shards(Caller::Member, ShardChange::Auto(mode));
+        assert_eq!(self.ask(1, Command::Propose(change)), Reply::Completed);
+    }
+
+    fn announce(&mut self, members: &[u64], seconds: u64) {
+        let mut change = IntentChange::default();
+        change.added.away.extend(members.iter().map(|id| (NodeId(*id), seconds)));
+        let change = Change::Shards(Caller::Member, ShardChange::Intend(change.into()));
         assert_eq!(self.ask(1, Command::Propose(change)), Reply::Completed);
     }
 }
@@ -38,10 +46,7 @@ fn a_lost_member_is_replaced_unless_the_planner_is_off() {
 #[test]
 fn an_absence_is_counted_down_in_the_log() {
     let mut world = World::divided(1, SPREAD, |config| config.planner.replace_after = Duration::from_secs(8));
-    let mut change = IntentChange::default();
-    change.added.away.insert(NodeId(2), 50);
-    let change = Change::Shards(Caller::Member, ShardChange::Intend(change.into()));
-    assert_eq!(world.ask(1, Command::Propose(change)), Reply::Completed);
+    world.announce(&[2], 50);
     world.crash(2);
     for id in [1, 3, 4, 5] {
         world.run(11_000);
@@ -111,4 +116,77 @@ fn votes_are_spread_over_zones() {
     let spread = voters(&world);
     world.run(20_000);
     assert_eq!(voters(&world), spread);
+}
+
+// Guarantee (shards): The renewal of one absence neither prolongs nor shortens another.
+#[test]
+fn each_absence_has_its_own_timer() {
+    let mut world = World::divided(1, SPREAD, |_| ());
+    world.announce(&[4], 15);
+    for second in 1..=20 {
+        world.announce(&[3], 5);
+        world.run(1_000);
+        let away = &world.replica(5).intents().away;
+        assert!(away.contains_key(&NodeId(3)), "after {second} s");
+        assert!(
+            away.contains_key(&NodeId(4)) == (second < 15) || (15..17).contains(&second),
+            "after {second} s"
+        );
+    }
+}
+
+// Guarantee (shards): The votes and the leadership leave the members that are announced as away.
+#[test]
+fn votes_and_the_leadership_leave_before_an_absence() {
+    let mut world = World::started(3, SPREAD);
+    for id in [6, 7] {
+        let added =
+            world.request_change(MembershipAction::Add(NodeId(id), super::members::listed(id, false)));
+        assert_eq!(world.wait(added), Reply::Membership(Ok(())));
+        world.start(id);
+        world.run(3_000);
+    }
+    world.elect(3);
+    world.announce(&[3, 4, 5], 600);
+    world.run(10_000);
+    let leader = world.leader();
+    let voters = &world.group(leader).raft().configuration().voters;
+    assert!([1, 2, 6, 7].contains(&leader), "n{leader} leads");
+    assert!([1, 2, 6, 7].iter().all(|id| voters.contains(&NodeId(*id))), "{voters:?}");
+}
+
+// Guarantee (shards): The planner learns of a full disk, and of a bare alarm NOSPACE, and moves the
+// shards of that member away.
+#[test]
+fn a_member_without_space_gives_its_shards_away() {
+    for is_measured in [true, false] {
+        let mut world = World::divided(1, &[("", &[1, 2, 3])], |_| ());
+        world.fill("a", 10);
+        if is_measured {
+            world.cluster.environment.0.get_mut(&NodeId(2)).unwrap().set_disk(DiskSpace::new(0, 1 << 30));
+        } else {
+            let alarm = Alarm { member: NodeId(2), kind: AlarmKind::NoSpace };
+            world.ask(1, Command::Propose(Change::Cluster(None, MemberChange::Raise(alarm))));
+        }
+        world.run_until("a move", |world| !world.replica(1).shard_map().shards[0].names(NodeId(2)));
+        assert_eq!(world.replica(1).shard_map().shards[0].replicas.len(), 3);
+    }
+}
+
+// Guarantee (shards): The replicas find the key that divides the changes of a small shard.
+#[test]
+fn a_busy_shard_is_cut_by_its_changes() {
+    let mut world = World::divided(1, &[("", &[1, 2, 3]), ("m", &[3, 4, 5])], |config| {
+        config.planner.changes_min = 10;
+        config.planner.load_lasts = Duration::from_secs(10);
+        config.planner.rest = Duration::from_secs(10);
+    });
+    world.set_mode(AutoMode::On);
+    world.fill("a", 40);
+    for _ in 0..60 {
+        world.fill("b", 10);
+        world.run(400);
+    }
+    let starts = Vec::from_iter(world.replica(1).shard_map().shards.iter().map(|shard| shard.start.clone()));
+    assert!(starts.iter().any(|start| start > "b0" && start <= "b9"), "{starts:?}");
 }

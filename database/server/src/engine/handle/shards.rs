@@ -144,6 +144,7 @@ impl MemberHandle {
         // Any client gets this answer.
         if self.shared.auth.state().version().enabled {
             outlook.obstacles.iter_mut().for_each(|obstacle| obstacle.key.clear());
+            outlook.assessment.iter_mut().for_each(|assessment| assessment.absent_zones.clear());
         }
         Some(outlook)
     }

@@ -23,8 +23,8 @@ use crate::proto::summary::Outlook;
 const RATE_PERIOD: Duration = Duration::from_secs(10);
 
 /// Why copies are suspended.
-pub(crate) const LACKS_ROOM: &str = "the store is too close to its quota; move the shard to another member, \
-    or make room: raise --quota-backend-bytes, or compact history";
+pub(crate) const LACKS_ROOM: &str = "the store is too close to its quota, or the disk is full; move the shard \
+    to another member, or make room: raise --quota-backend-bytes, compact history, or free disk space";
 
 /// The published state of the shards.
 #[derive(Default)]

@@ -1,11 +1,13 @@
 //! The planner in a model of a cluster.
 
+mod advice;
 mod model;
 mod worlds;
 
 use self::model::{Model, QUOTA_BYTES};
 use super::*;
 use crate::shard_map::placement;
+use crate::shard_map::rebalance::Refusal;
 
 fn two_shards() -> Model {
     Model::new(7, &[("", [1, 2, 3]), ("m", [3, 4, 5])])
@@ -267,4 +269,99 @@ fn lasting_load_is_spread() {
     }
     assert!(matches!(model.run()[0], (300, Reason::Busy(..))));
     assert!(model.peak_percent(|load| load.changes) <= 150, "{:?}", model.targets());
+}
+
+// Guarantee (shards): A small range with many changes is cut by its changes, and spread. If that
+// cannot help, the planner says why.
+#[test]
+fn a_small_busy_range_is_spread() {
+    let busy = |mode, keys, changes| {
+        let mut model = Model::new(6, &[("", [1, 2, 3]), ("m", [4, 5, 6])]).in_mode(mode);
+        model.put("leases/", keys, (10, changes));
+        let steps = model.run_for(Some(1_000), &|_, _| ());
+        (model, steps)
+    };
+    let (model, steps) = busy(AutoMode::On, 500, 1);
+    assert!(matches!(steps[..], [(300, Reason::BusyShard(..)), (360, Reason::Busy(..)), ..]), "{steps:?}");
+    assert!(model.peak_percent(|load| load.changes) <= 150, "{:?}", model.targets());
+    assert_eq!(model.waits(), []);
+    assert_eq!(busy(AutoMode::On, 1, 500).0.waits(), [(Aim::Load, Obstacle::Indivisible, 1)]);
+    assert_eq!(busy(AutoMode::Repair, 500, 1).0.waits(), [(Aim::Load, Obstacle::Off, 1)]);
+}
+
+// Guarantee (shards): A member with a full disk gives its shards away, and gets none in a repair.
+#[test]
+fn a_full_disk_is_emptied() {
+    let mut model = Model::new(5, &[("", [1, 2, 3]), ("m", [1, 4, 5])]).in_mode(AutoMode::Repair);
+    model.put("a", 10, (1_000, 0));
+    model.fill_disk(1);
+    assert!(matches!(model.run()[..], [(0, Reason::Full(NodeId(1), 2))]));
+    model.set(&[4], Condition::Absent);
+    model.run();
+    assert_eq!(model.targets(), [[2, 3, 5]; 2]);
+}
+
+// Guarantee (shards): A shard with one copy gets a second one at once, even on a member that is
+// leaving.
+#[test]
+fn a_single_copy_does_not_wait() {
+    let mut model = Model::new(4, &[("", [1, 2, 3])]).in_mode(AutoMode::Repair);
+    model.intend(|it| it.leaving.extend([2, 3, 4].map(NodeId)));
+    model.accept(Plan { shards: vec![(Bytes::new(), [NodeId(1)].into())], ..model.map.unchanged() });
+    model.copy();
+    assert_eq!(model.run(), [(0, Reason::TooFewCopies(1))]);
+    assert_eq!(model.targets()[0].len(), 2);
+    assert!(matches!(model.assessment.remedy, Some(Remedy::Back(_))));
+}
+
+// Guarantee (shards): The copies of a zone that is out make no other member tight, and are given up
+// when the members fill.
+#[test]
+fn a_lost_zone_does_not_fill_the_others() {
+    let mut model = Model::new(6, &[("", [1, 3, 5])]).in_zones("aabbcc");
+    model.put("a", 110, (10_000, 0));
+    model.run();
+    model.mode = AutoMode::Repair;
+    model.set(&[5, 6], Condition::Absent);
+    let fullest = |model: &Model| (1..=4).map(|id| model.fill_percent(id)).max().expect("members");
+    model.run();
+    assert!((60..=67).contains(&fullest(&model)), "{}", fullest(&model));
+    assert!(matches!(model.waits()[..], [(Aim::Copies, Obstacle::ZoneOut, _)]), "{:?}", model.waits());
+    assert_eq!((model.rebalance(), model.assessment.remedy.clone()), (Err(Refusal::ZoneOut), None));
+
+    model.put("a", 110, (13_000, 0));
+    assert!(matches!(model.run()[0], (0, Reason::Spare(..))));
+    assert!(fullest(&model) <= 80, "{}", fullest(&model));
+    model.set(&[5, 6], Condition::Sound);
+    model.run_for(Some(1_000), &|model, _| assert!(fullest(model) <= 80));
+    assert!(model.targets().iter().all(|target| target.len() == 3), "{:?}", model.targets());
+}
+
+// Guarantee (shards): One small member does not make the planner cut all shards down to its size.
+#[test]
+fn a_tie_breaker_splits_nothing() {
+    let mut model = Model::new(5, &[("", [1, 2, 3])]).in_zones("aabbc");
+    model.member(5).quota_bytes = Some(QUOTA_BYTES / 200);
+    model.put("a", 1_600, (100, 0));
+    model.run();
+    assert!(model.map.shards.len() <= 8, "{} shards", model.map.shards.len());
+}
+
+// Guarantee (shards): A member that fails again after it got its shards back has to stay sound for
+// longer each time.
+#[test]
+fn a_member_that_keeps_failing_is_refilled_ever_later() {
+    let mut model = Model::new(4, &[("", [1, 2, 3])]).in_zones("abcc").in_mode(AutoMode::Repair);
+    let refilled_after = |model: &mut Model| {
+        model.set(&[1], Condition::Absent);
+        model.run_for(Some(450), &|_, _| ());
+        model.set(&[1], Condition::Sound);
+        model.next();
+        let is_named = !model.assessment.failing.is_empty();
+        let minutes = (1..).find(|_| !model.run_for(Some(60), &|_, _| ()).is_empty());
+        (minutes.expect("it is refilled"), is_named)
+    };
+    assert_eq!([(); 3].map(|()| refilled_after(&mut model)), [(5, false), (20, true), (80, true)]);
+    model.run_for(Some(4_000), &|_, _| ());
+    assert_eq!(refilled_after(&mut model), (5, false), "old failures are forgotten");
 }

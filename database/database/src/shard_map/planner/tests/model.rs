@@ -3,6 +3,8 @@
 use std::ops::Range;
 
 use super::super::*;
+use crate::shard_map::layout::{Member, Piece};
+use crate::shard_map::rebalance::{Candidate, Rebalance, Refusal};
 use crate::shard_map::{IntentChange, ShardChange, placement};
 use crate::{ListedMember, MemberList};
 
@@ -19,6 +21,7 @@ pub struct Model {
     pub now: Duration,
     /// Those of the last look.
     pub obstacles: Obstacles,
+    pub assessment: Assessment,
     /// The bytes and the changes in a second of each key.
     keys: BTreeMap<Bytes, (u64, u64)>,
     /// By rank, with the time of the peak.
@@ -134,7 +137,16 @@ impl Model {
                 }
                 load.cut = placement::halve(&span.start, &samples);
             }
-            (load.bytes, load.changes) = (bytes, changes);
+            // Every key changes at a steady rate, so the older and the newer samples are alike.
+            let mut samples = Vec::new();
+            let mut reached = 0;
+            for (key, (_, own)) in keys().filter(|(_, (_, own))| *own > 0) {
+                reached += own;
+                samples.resize((reached * 32 / changes) as usize, key.clone());
+            }
+            load.busy_cut = placement::halve_changes(&[&samples[..], &samples].concat());
+            load.bytes = bytes;
+            load.changes = changes;
         }
     }
 
@@ -166,7 +178,83 @@ impl Model {
         self.planner.observe(self.now, it);
         let step;
         (step, self.obstacles) = self.planner.advise(it);
+        self.assessment = self.planner.assess(it);
         step
+    }
+
+    /// Does what `synod shard rebalance` does, without the members that are leaving.
+    pub fn rebalance(&mut self) -> Result<(), Refusal> {
+        let candidates = self.members.iter().map(|(id, seen)| {
+            let candidate = Candidate {
+                member: Member { is_leaving: self.intents.leaving.contains(id), ..seen.member() },
+                is_learner: seen.is_learner,
+                is_down: seen.condition == Condition::Absent,
+                is_away: self.intents.away.contains_key(id),
+                is_unreliable: self.assessment.unreliable.contains(id),
+            };
+            (*id, candidate)
+        });
+        let rebalance = Rebalance {
+            candidates: candidates.collect(),
+            copies: self.map.copies as usize,
+            leader: Some(NodeId(self.leader)),
+            last_aim: Aim::Balance,
+            may_unpin: true,
+        };
+        rebalance.check_members(None)?;
+        let has_source = |shard: &Shard| shard.replicas.iter().any(|id| self.is_sound(id));
+        let size = |rank: usize| if has_source(&self.map.shards[rank]) { self.load(rank).bytes } else { 0 };
+        let sizes = Vec::from_iter(self.ranks().map(size));
+        let counts = placement::pieces(&sizes, rebalance.holders().len(), rebalance.copies);
+        let mut starts = Vec::new();
+        let mut pieces = Vec::new();
+        for (rank, shard) in self.map.shards.iter().enumerate() {
+            let samples = self.samples(rank, counts[rank] * placement::SAMPLES_PER_PIECE);
+            for (start, bytes) in placement::cut(&shard.start, sizes[rank], &samples, counts[rank]) {
+                starts.push(start);
+                pieces.push(Piece {
+                    bytes,
+                    replicas: shard.replicas.clone(),
+                    target: shard.target.clone(),
+                    is_pinned: self.intents.pinned.contains(&shard.start),
+                    ..Piece::default()
+                });
+            }
+        }
+        let mut plan = Plan { shards: Vec::new(), ..self.map.unchanged() };
+        for (start, target) in starts.into_iter().zip(rebalance.targets(pieces)?) {
+            let shard = &self.map.shards[self.map.rank(&start)];
+            plan.shards.push((start, if has_source(shard) { target } else { shard.target.clone() }));
+        }
+        self.accept(plan);
+        Ok(())
+    }
+
+    /// The keys that divide the bytes of a shard evenly.
+    fn samples(&self, rank: usize, count: usize) -> Vec<Bytes> {
+        let span = self.map.span(rank);
+        let mut samples = Vec::new();
+        let mut reached = 0;
+        for (key, (bytes, _)) in self.keys.iter().filter(|(key, _)| span.contains(key)) {
+            reached += bytes;
+            samples.resize((reached * count as u64 / self.load(rank).bytes) as usize, key.clone());
+        }
+        samples
+    }
+
+    /// The share of its quota that a member's shards take, in percent.
+    pub fn fill_percent(&self, id: u64) -> u64 {
+        let held = self.ranks().filter(|rank| self.map.shards[*rank].target.contains(&NodeId(id)));
+        let quota = self.members[&NodeId(id)].quota_bytes.expect("a quota");
+        held.map(|rank| self.load(rank).bytes).sum::<u64>() * 100 / quota
+    }
+
+    /// Lets another program fill a member's disk.
+    pub fn fill_disk(&mut self, id: u64) {
+        let member = self.member(id);
+        member.room_bytes = Some(0);
+        member.lacks_room = true;
+        member.is_disk_full = true;
     }
 
     /// Takes all steps, each when it is due. Returns them with the seconds since the call.

@@ -85,8 +85,7 @@ fn live(seed: u64, flaw: Option<ShardFlaw>) {
         let seconds = if round == 9 { LONG_SECONDS } else { *draw.pick(&[20, 100, LONG_SECONDS]) };
         model.run_for(Some(seconds), &judge_step);
         if seconds == LONG_SECONDS {
-            model.run_for(None, &judge_step);
-            judge_rest(&model);
+            come_to_rest(&mut model);
         }
     }
     // An operator pins some shards, and then removes a member without emptying it.
@@ -97,10 +96,17 @@ fn live(seed: u64, flaw: Option<ShardFlaw>) {
         model.remove(victim);
     }
     model.run_for(Some(LONG_SECONDS), &judge_step);
-    model.run_for(None, &judge_step);
-    judge_rest(&model);
+    come_to_rest(&mut model);
     let spans = |spans: Vec<_>| SpanSet::from_iter(spans);
     assert_eq!(spans(model.intents.pinned_spans(&model.map)), spans(pinned), "the same keys are pinned");
+}
+
+fn come_to_rest(model: &mut Model) {
+    while model.assessment.failing.iter().any(|id| model.is_sound(id)) {
+        model.run_for(Some(LONG_SECONDS), &judge_step);
+    }
+    model.run_for(None, &judge_step);
+    judge_rest(model);
 }
 
 fn crash_loop(model: &mut Model, victim: u64) {
@@ -109,7 +115,7 @@ fn crash_loop(model: &mut Model, victim: u64) {
         model.run_for(Some(seconds), &judge_step);
     }
     let is_replaced = model.targets().iter().all(|target| !target.contains(&victim));
-    assert!(is_replaced || !is_placeable(model, 90), "n{victim} keeps crashing, and stays");
+    assert!(is_replaced || !has_room_for_copies(model), "n{victim} keeps crashing, and stays");
 }
 
 /// The planner moves nothing by size or by zone after the command.
@@ -156,13 +162,17 @@ fn judge_step(model: &Model, Step { plan, reason, .. }: &Step) {
         (fullest(|it| it.bytes).unwrap_or(0), fullest(|it| it.peak_bytes) >= Some(68));
     for rank in model.ranks().filter(|rank| before(*rank) != after(*rank)) {
         let replicas = &shards[rank].replicas;
-        assert!(sound(after(rank)) >= sound(&(before(rank) & replicas)), "{reason:?} takes a copy away");
+        let gives_way = lacks_zone(model) && fullest_now >= 80 && sound(after(rank)) == 2;
+        assert!(
+            sound(after(rank)) >= sound(&(before(rank) & replicas)) || gives_way,
+            "{reason:?} takes a copy away"
+        );
         assert!(
             zones(model, after(rank)) >= zones(model, before(rank)) || is_repair || was_tight,
             "{reason:?} gives up a zone in vain"
         );
         let is_pinned = model.intents.pinned.contains(&shards[rank].start);
-        assert!(!is_pinned || is_repair || fullest_now >= 90, "{reason:?} moves a pinned shard");
+        assert!(!is_pinned || is_repair || gives_way || fullest_now >= 90, "{reason:?} moves a pinned shard");
         for id in after(rank).iter().filter(|id| !shards[rank].names(**id)) {
             assert!(is_usable(model, id) || sound(replicas) * 2 <= replicas.len(), "{reason:?} refills {id}");
             let stored = percent(model, id, |it| it.bytes, &|rank| {
@@ -194,7 +204,7 @@ fn judge_rest(model: &Model) {
         let is_complete = is_complete(model, rank) && replicas == target;
         let has_source = replicas.iter().any(|id| model.is_sound(id));
         assert!(
-            is_complete || !has_source || !is_placeable(model, 90),
+            is_complete || !has_source || !has_room_for_copies(model),
             "shard {rank} lacks a copy: {}",
             state()
         );
@@ -208,6 +218,17 @@ fn judge_rest(model: &Model) {
             state()
         );
     }
+}
+
+/// The copies of a zone that is out must not make the other members tight.
+fn has_room_for_copies(model: &Model) -> bool {
+    is_placeable(model, if lacks_zone(model) { 55 } else { 90 })
+}
+
+fn lacks_zone(model: &Model) -> bool {
+    let staying = model.members.keys().copied().filter(|id| !model.intents.leaving.contains(id));
+    let staying = BTreeSet::from_iter(staying.filter(|id| !model.members[id].zone.is_empty()));
+    zones(model, &staying.iter().copied().filter(|id| model.is_sound(id)).collect()) < zones(model, &staying)
 }
 
 /// Whether some placement of all copies keeps the usable members within a share of their quotas. If

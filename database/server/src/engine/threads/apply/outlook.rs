@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use synod_database::replica::Replica;
 use synod_database::shard_map::layout::Aim;
-use synod_database::shard_map::{Condition, Obstacle, Shard};
+use synod_database::shard_map::{Assessment, Condition, Obstacle, Remedy, Shard};
 use synod_datadir::Engine;
 use synod_machine::NodeId;
 
@@ -33,8 +33,19 @@ pub fn outlook_of(replica: &Replica<Engine>) -> ShardsOutlook {
     }
     summary.behind.extend(behind);
     summary.is_cut_off = replica.is_cut_off();
-    summary.votes_in_one_zone = votes_in_one_zone(&zones, &replica.point().configuration.voters) as u32;
-    summary.stopped_by_zone = exposed.values().map(|counts| counts.0).max().filter(|_| !zones.is_empty());
+    if !zones.is_empty() {
+        let is_running = |id| replica.condition_of(id) <= Condition::Behind;
+        let votes = decisive_votes(&zones, &replica.point().configuration.voters, is_running);
+        // With fewer than three zones, one always has too many. That is no news.
+        if BTreeSet::from_iter(zones.values()).len() >= 3 {
+            summary.votes_in_one_zone = votes.unwrap_or(0) as u32;
+        }
+        summary.stopped_by_zone = match votes {
+            Some(_) => Some(shards.len() as u32),
+            None => exposed.values().map(|counts| counts.0).max(),
+        };
+    }
+    summary.assessment = replica.assessment().map(describe_members);
     summary.lost_with_zone = exposed.values().map(|counts| counts.1).max().unwrap_or(0);
     summary.leaving.extend(replica.intents().leaving.iter().map(|id| id.0));
     summary.away_seconds.extend(replica.intents().away.iter().map(|(id, seconds)| (id.0, *seconds)));
@@ -51,6 +62,7 @@ fn describe((aim, obstacle): (Aim, Obstacle), ranks: &[usize], shards: &[Shard])
         Aim::Evacuation => "evacuation",
         Aim::Room | Aim::RoomAtPeak | Aim::Balance => "room",
         Aim::Zones => "zone",
+        Aim::Load => "load",
     };
     described.reason += match obstacle {
         Obstacle::Off => "off",
@@ -63,6 +75,10 @@ fn describe((aim, obstacle): (Aim, Obstacle), ranks: &[usize], shards: &[Shard])
         Obstacle::NoMember => "no_member",
         Obstacle::NoRoom => "no_room",
         Obstacle::SingleKey => "single_key",
+        Obstacle::ZoneOut => "zone_out",
+        Obstacle::Indivisible => "indivisible",
+        Obstacle::ManyShards => "many_shards",
+        Obstacle::Uneven => "uneven",
     };
     described.ranks.extend(ranks.iter().map(|rank| *rank as u32));
     let first = ranks.first().and_then(|rank| shards.get(*rank)).filter(|_| obstacle == Obstacle::SingleKey);
@@ -70,10 +86,56 @@ fn describe((aim, obstacle): (Aim, Obstacle), ranks: &[usize], shards: &[Shard])
     described
 }
 
-/// The votes of a zone without which there is no majority; 0 if there is none. With fewer than
-/// three zones there always is one, so that is no news.
-fn votes_in_one_zone(zones: &BTreeMap<NodeId, String>, voters: &BTreeSet<NodeId>) -> usize {
-    let all: BTreeSet<&String> = zones.values().collect();
-    let votes = |zone: &&String| voters.iter().filter(|voter| zones.get(voter) == Some(zone)).count();
-    all.iter().map(votes).max().filter(|most| all.len() >= 3 && most * 2 >= voters.len()).unwrap_or(0)
+fn describe_members(assessment: &Assessment) -> summary::Assessment {
+    let ids = |members: &BTreeSet<NodeId>| Vec::from_iter(members.iter().map(|id| id.0));
+    let mut described = summary::Assessment::default();
+    described.absent = ids(&assessment.absent);
+    described.absent_with_zone.extend(assessment.absent_zones.values().flat_map(ids));
+    described.absent_zones.extend(assessment.absent_zones.keys().cloned());
+    described.failing = ids(&assessment.failing);
+    described.unreliable = ids(&assessment.unreliable);
+    described.lack_room = ids(&assessment.lack_room);
+    described.room_bytes.extend(assessment.room_bytes.iter().map(|(id, bytes)| (id.0, *bytes)));
+    described.remedy += match &assessment.remedy {
+        None => "",
+        Some(Remedy::Rebalance) => "rebalance",
+        Some(Remedy::Back(members)) => {
+            described.recalled = ids(members);
+            "back"
+        }
+        Some(Remedy::MakeRoom) => "make_room",
+        Some(Remedy::AddMember) => "add_member",
+    };
+    described
+}
+
+/// The most running voters of one zone, if the other running ones are no majority. A member without
+/// a zone is a zone by itself.
+fn decisive_votes(
+    zones: &BTreeMap<NodeId, String>,
+    voters: &BTreeSet<NodeId>,
+    is_running: impl Fn(NodeId) -> bool,
+) -> Option<usize> {
+    let mut by_zone = BTreeMap::<_, usize>::new();
+    for voter in voters.iter().filter(|voter| is_running(**voter)) {
+        *by_zone.entry(zones.get(voter).ok_or(voter)).or_default() += 1;
+    }
+    let running: usize = by_zone.values().sum();
+    let most = by_zone.into_values().max().unwrap_or(0);
+    (running - most <= voters.len() / 2).then_some(most)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    // Guarantee (shards): The status promises that the loss of a zone does no harm only if the
+    // running voters of the other zones are a majority.
+    #[test]
+    fn only_running_voters_outlast_a_zone() {
+        let zones = BTreeMap::from_iter((1..).map(NodeId).zip("aabbc".chars().map(String::from)));
+        let voters = zones.keys().copied().collect();
+        let without = |down: u64| decisive_votes(&zones, &voters, |id| id.0 != down);
+        assert_eq!([0, 3, 5].map(without), [None, Some(2), Some(2)]);
+    }
 }

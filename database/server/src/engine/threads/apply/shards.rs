@@ -30,6 +30,8 @@ pub struct Reporter {
     lacks_room: bool,
     map: Arc<ShardMap>,
     examined_at: Instant,
+    /// When the replica was last told about the disk.
+    disk_seen_at: Instant,
     /// The last outlook, with its time and the plan to which it belongs.
     outlook: (Arc<ShardsOutlook>, Instant, raft::Index),
     held: SpanSet,
@@ -48,6 +50,7 @@ impl Reporter {
             lacks_room: false,
             map: Arc::new(replica.shard_map().clone()),
             examined_at: Instant::now(),
+            disk_seen_at: Instant::now(),
             outlook: (Arc::default(), Instant::now(), raft::Index(0)),
             held: replica.held_keys().clone(),
             lacked: SpanSet::default(),
@@ -66,6 +69,10 @@ impl Reporter {
                 replica.attributes().get(&id).map_or_else(|| format!("{:x}", id.0), |it| it.name.clone())
             };
             tracing::info!("the planner has taken a step: {}", reason.text(&name));
+        }
+        if replica.is_divided() && now >= self.disk_seen_at + EXAMINE_EVERY {
+            self.disk_seen_at = now;
+            replica.set_disk(*shared.store.space.disk.borrow());
         }
         let map = replica.shard_map();
         shared.shards.set_may_be_divided(map.is_divided());

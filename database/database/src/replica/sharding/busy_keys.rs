@@ -1,0 +1,73 @@
+//! A sample of the keys that have changed lately, from which a busy shard gets a cut that divides its
+//! changes. The bytes of a shard say nothing about that: a few small keys may have them all.
+//!
+//! The sample comes from the history, so applying a change costs nothing more.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use bytes::Bytes;
+use synod_storage::kv::Kv;
+use synod_storage::mvcc::{HistoryLimits, KeyRange, Revision};
+
+use crate::replica::state::State;
+use crate::shard_map::placement::halve_changes;
+
+/// The revisions that each report of the load adds, and the size of the sample: about a minute.
+const SAMPLES_PER_REPORT: usize = 8;
+const SAMPLES_MAX: usize = 512;
+/// The sample has at most so many first bytes of a key.
+const PREFIX_BYTES_MAX: usize = 1_024;
+/// A page with these limits has one revision.
+const ONE_REVISION: HistoryLimits = HistoryLimits { events_max: 1, bytes_max: 1, changes_max: 1 };
+/// The multiples of this odd number are scattered, so no rhythm of the clients biases the sample.
+const SCATTER: u64 = 0x9e37_79b9_7f4a_7c15;
+
+#[derive(Default)]
+pub(super) struct BusyKeys {
+    /// The oldest first.
+    keys: VecDeque<Bytes>,
+    /// The store's revision at the last call.
+    revision: Revision,
+    draws: u64,
+}
+
+impl BusyKeys {
+    /// Extends the sample while this member `is_busy`. Returns the cuts that it gives, by rank.
+    pub fn cuts<K: Kv>(&mut self, state: &State<K>, is_busy: bool) -> BTreeMap<u32, Bytes> {
+        let before = std::mem::replace(&mut self.revision, state.store.revision());
+        if !is_busy {
+            self.keys.clear();
+            return BTreeMap::new();
+        }
+        self.sample(state, before.max(state.store.compacted()));
+        let mut by_rank = BTreeMap::<u32, Vec<Bytes>>::new();
+        for key in &self.keys {
+            by_rank.entry(state.map.rank(key) as u32).or_default().push(key.clone());
+        }
+        by_rank.into_iter().filter_map(|(rank, keys)| Some((rank, halve_changes(&keys)?))).collect()
+    }
+
+    /// Adds the keys of some revisions after this one.
+    fn sample<K: Kv>(&mut self, state: &State<K>, after: Revision) {
+        if self.revision <= after {
+            return;
+        }
+        let view = state.store.view();
+        for _ in 0..SAMPLES_PER_REPORT {
+            let revision = after + 1 + self.draw(self.revision.abs_diff(after)) as Revision;
+            // A sample can do without history that is damaged.
+            let Ok(page) = view.history(&KeyRange::all(), revision, false, ONE_REVISION) else { continue };
+            if let Some(event) = page.events.get(self.draw(page.events.len().max(1) as u64) as usize) {
+                let key = &event.kv.key;
+                self.keys.push_back(Bytes::copy_from_slice(&key[..key.len().min(PREFIX_BYTES_MAX)]));
+            }
+        }
+        self.keys.drain(..self.keys.len().saturating_sub(SAMPLES_MAX));
+    }
+
+    /// A number below `bound`.
+    fn draw(&mut self, bound: u64) -> u64 {
+        self.draws += 1;
+        ((u128::from(self.draws.wrapping_mul(SCATTER)) * u128::from(bound)) >> 64) as u64
+    }
+}

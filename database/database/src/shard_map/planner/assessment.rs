@@ -1,0 +1,160 @@
+//! What the leader tells operators about the members, and the command that it advises.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use synod_machine::NodeId;
+
+use super::{Planner, Situation};
+use crate::shard_map::Condition::{Absent, Behind, Corrupt};
+use crate::shard_map::layout::{Aim, Member, Piece};
+use crate::shard_map::rebalance::{Candidate, Rebalance, Refusal};
+
+/// Under load any member is behind now and then. Commands avoid one that stays so for this time.
+const BEHIND_NOTABLE: Duration = Duration::from_secs(30);
+/// The most members that an advice calls back.
+const RECALLED_MAX: usize = 8;
+
+/// The leader's view of the members.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Assessment {
+    pub absent: BTreeSet<NodeId>,
+    /// The zones whose members are all absent, with these members.
+    pub absent_zones: BTreeMap<String, BTreeSet<NodeId>>,
+    /// The members that keep failing.
+    pub failing: BTreeSet<NodeId>,
+    /// See [`Candidate::is_unreliable`].
+    pub unreliable: BTreeSet<NodeId>,
+    /// See [`Member::lacks_room`].
+    pub lack_room: BTreeSet<NodeId>,
+    /// See [`Member::room_bytes`].
+    pub room_bytes: BTreeMap<NodeId, u64>,
+    /// `None` if no copy is missing, or if only the return of members helps.
+    pub remedy: Option<Remedy>,
+}
+
+/// What an operator can do for the missing copies, other than start members.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Remedy {
+    /// A rebalance without the members that are leaving.
+    Rebalance,
+    /// These members run, and would take the copies if they were neither leaving nor away.
+    Back(BTreeSet<NodeId>),
+    MakeRoom,
+    AddMember,
+}
+
+impl Planner {
+    /// The assessment of the situation that was observed last.
+    pub fn assess(&self, it: Situation<'_>) -> Assessment {
+        let mut assessment = Assessment::default();
+        for (id, seen) in &it.signals.members {
+            let timers = self.timers.get(id).copied().unwrap_or_default();
+            let keeps_failing = timers.keeps_failing(it.config.replace_after);
+            if keeps_failing {
+                assessment.failing.insert(*id);
+            }
+            if seen.condition == Absent {
+                assessment.absent.insert(*id);
+                continue;
+            }
+            let stays_behind = seen.condition == Behind && timers.behind.sum >= BEHIND_NOTABLE;
+            if keeps_failing || stays_behind || seen.is_damaged || seen.condition == Corrupt {
+                assessment.unreliable.insert(*id);
+            }
+            assessment.lack_room.extend(seen.lacks_room.then_some(*id));
+            assessment.room_bytes.extend(seen.room_bytes.map(|bytes| (*id, bytes)));
+        }
+        for (id, seen) in it.signals.members.iter().filter(|(_, it)| !it.zone.is_empty() && !it.is_learner) {
+            assessment.absent_zones.entry(seen.zone.clone()).or_default().insert(*id);
+        }
+        assessment.absent_zones.retain(|_, members| members.is_subset(&assessment.absent));
+        assessment.remedy = remedy(it, &assessment);
+        assessment
+    }
+}
+
+/// Tries the commands with the function that would refuse them.
+fn remedy(it: Situation<'_>, assessment: &Assessment) -> Option<Remedy> {
+    let counts = |id: &&NodeId| !assessment.absent.contains(id) || it.intents.away.contains_key(id);
+    let lacks_copy = it.map.shards.iter().zip(&it.signals.shards).any(|(shard, seen)| {
+        seen.has_sound_replica && shard.target.iter().filter(counts).count() < it.map.copies as usize
+    });
+    if !lacks_copy || !it.signals.is_measured() {
+        return None;
+    }
+    let mut rebalance = it.rebalance(assessment);
+    let Err(refusal) = it.try_out(&rebalance) else { return Some(Remedy::Rebalance) };
+    let excused = it.intents.leaving.iter().chain(it.intents.away.keys());
+    let mut recalled = BTreeSet::new();
+    for id in excused.filter(|id| !assessment.absent.contains(id)).take(RECALLED_MAX) {
+        let Some(candidate) = rebalance.candidates.get_mut(id) else { continue };
+        candidate.member.is_leaving = false;
+        candidate.is_away = false;
+        recalled.insert(*id);
+        if it.try_out(&rebalance).is_ok() {
+            return Some(Remedy::Back(recalled));
+        }
+    }
+    match refusal {
+        Refusal::TooFewMembers(_) => Some(Remedy::AddMember),
+        Refusal::NoRoom(_) => Some(Remedy::MakeRoom),
+        Refusal::Away(_) | Refusal::ZoneOut => None,
+    }
+}
+
+impl Situation<'_> {
+    /// The rebalance that keeps the members leaving. Only the aim of the copies can refuse it, so it
+    /// leaves out the others, which take much longer.
+    fn rebalance(self, assessment: &Assessment) -> Rebalance {
+        let candidates = self.signals.members.iter().map(|(id, seen)| {
+            let candidate = Candidate {
+                member: Member { is_leaving: self.intents.leaving.contains(id), ..seen.member() },
+                is_learner: seen.is_learner,
+                is_down: seen.condition == Absent,
+                is_away: self.intents.away.contains_key(id),
+                is_unreliable: assessment.unreliable.contains(id),
+            };
+            (*id, candidate)
+        });
+        let copies = self.map.copies as usize;
+        Rebalance {
+            candidates: candidates.collect(),
+            copies,
+            leader: None,
+            last_aim: Aim::Copies,
+            may_unpin: true,
+        }
+    }
+
+    /// The shards as a command sees them.
+    fn pieces(self) -> Vec<Piece> {
+        let pieces = self.map.shards.iter().zip(&self.signals.shards).map(|(shard, seen)| Piece {
+            bytes: seen.load.as_ref().map_or(0, |load| load.bytes),
+            changes: seen.load.as_ref().map_or(0, |load| load.changes),
+            replicas: shard.replicas.clone(),
+            target: shard.target.clone(),
+            is_pinned: self.intents.pinned.contains(&shard.start),
+            ..Piece::default()
+        });
+        pieces.collect()
+    }
+
+    /// Checks that a rebalance is accepted, and gives each shard all its copies.
+    fn try_out(self, rebalance: &Rebalance) -> Result<(), Refusal> {
+        rebalance.check_members(None)?;
+        let targets = rebalance.targets(self.pieces())?;
+        // A corrupt member gets a copy as the last resort, but never completes it.
+        let mut receivers =
+            targets.iter().zip(&self.map.shards).flat_map(|(target, shard)| target - &shard.replicas);
+        let has_corrupt_receiver = receivers.any(|id| self.signals.condition(&id) == Corrupt);
+        let holders = rebalance.holders().len();
+        if holders < rebalance.copies || has_corrupt_receiver {
+            return Err(Refusal::TooFewMembers(holders));
+        }
+        Ok(())
+    }
+}
