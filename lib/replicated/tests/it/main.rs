@@ -295,3 +295,43 @@ fn the_data_of_the_released_machine_opens() {
         (0..40).for_each(|number| _ = group[1].call(number).unwrap());
     }
 }
+
+/// Each has three killed members of the example `counter`, with the sum 5050.
+const ARCHIVES: [&str; 1] = ["9368bcb-counter"];
+
+/// The state of the example `counter`.
+#[derive(Serialize, Deserialize)]
+struct Counter(u64);
+
+impl StateMachine for Counter {
+    type Command = u64;
+    type Output = u64;
+
+    fn apply(&mut self, amount: u64) -> u64 {
+        self.0 += amount;
+        self.0
+    }
+}
+
+// Guarantee (runtime): The members of a replicated state that a released version has stored go on
+// with that state.
+#[test]
+fn the_members_of_released_versions_go_on() {
+    for name in ARCHIVES {
+        let site = Site::new();
+        let archive = format!("{}/tests/released/{name}.tar.gz", env!("CARGO_MANIFEST_DIR"));
+        let status = std::process::Command::new("tar").args(["-xzf", &archive]).current_dir(&site.0).status();
+        assert!(status.unwrap().success(), "{name} cannot be unpacked");
+        let mut group: Vec<Replicated<Counter>> = Vec::new();
+        for number in 1..=3 {
+            let config =
+                Config::new("counter", number, site.path(&format!("counter{number}"))).timeout(LIMIT);
+            let config = config.seeds(group.iter().map(Replicated::address)).found(3);
+            group.push(config.start(Counter(0)).unwrap());
+        }
+        for member in &group {
+            assert_eq!(member.read(|counter| counter.0).unwrap(), 5_050);
+        }
+        assert_eq!(group[2].call(7).unwrap(), 5_057);
+    }
+}

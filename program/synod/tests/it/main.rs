@@ -22,6 +22,7 @@ mod pages;
 mod process;
 #[cfg(feature = "lab")]
 mod released;
+mod released_backups;
 mod serving;
 mod setups;
 mod shards;

@@ -11,7 +11,7 @@ use crate::available::{get, put, serve};
 use crate::machine::{Machine, wait_until};
 use crate::{kdc, node};
 
-const ARCHIVES: [&str; 1] = ["08adf66-services"];
+const ARCHIVES: [&str; 2] = ["08adf66-services", "9368bcb-services"];
 
 fn unpacked(name: &str, folders: &str) -> Machine {
     let machine = Machine::new();

@@ -34,8 +34,14 @@ use super::{FORMATS, has_format, start_as};
 use crate::cluster::support::{Cluster, Kv, get, put, soon, wait_for};
 
 /// Each archive, the number of its members, and the format of their stores.
-const ARCHIVES: [(&str, usize, u8); 4] =
-    [("059ca76", 1, 3), ("059ca76-shards", 6, 3), ("08adf66", 1, 4), ("08adf66-shards", 6, 4)];
+const ARCHIVES: [(&str, usize, u8); 6] = [
+    ("059ca76", 1, 3),
+    ("059ca76-shards", 6, 3),
+    ("08adf66", 1, 4),
+    ("08adf66-shards", 6, 4),
+    ("9368bcb", 1, 4),
+    ("9368bcb-shards", 6, 4),
+];
 
 /// An unpacked archive.
 struct Archive(TempDir);
