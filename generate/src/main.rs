@@ -27,6 +27,7 @@ const SOURCES: &[&str] = &[
     "moving.proto",
     "load.proto",
     "backup.proto",
+    "scrub.proto",
 ];
 /// The methods that came after the release of their service. Programs implement its trait without
 /// them, so they have a default body and no type of their own.
@@ -91,6 +92,7 @@ impl ServiceGenerator for Table {
             "Moving" => ("moving", "Moving"),
             "Load" => ("load", "Load"),
             "Backup" => ("backup", "Backup"),
+            "Scrub" => ("scrub", "Scrub"),
             _ => (package.as_str(), ""),
         };
         let (mut stem, mut name) = (name.to_lowercase(), name.clone());

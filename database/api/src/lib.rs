@@ -60,4 +60,6 @@ packages! {
     load = "generated/synod.load.rs";
     /// Synod's own service Backup with its messages.
     backup = "generated/synod.backup.rs";
+    /// Synod's own service Scrub with its messages.
+    scrub = "generated/synod.scrub.rs";
 }

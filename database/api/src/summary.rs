@@ -55,7 +55,47 @@ pub struct FullSummaryResponse {
     /// The time of its system's clock while it answered, in nanoseconds since 1970.
     #[prost(fixed64, optional, tag = "1007")]
     pub clock_nanoseconds: Option<u64>,
+    /// The format level that a program needs to read its log and its store.
+    #[prost(uint32, optional, tag = "1020")]
+    pub cluster_format_level: Option<u32>,
+    /// The end of its log.
+    #[prost(message, optional, tag = "1021")]
+    pub log_end: Option<LogEnd>,
+    /// The id of the member to start with `--force-new-cluster`, if those that this one does not
+    /// hear are lost for good. It is absent while each such start would be refused.
+    #[prost(uint64, optional, tag = "1022")]
+    pub member_to_force: Option<u64>,
+    /// How long ago the leader had entries that it still lacks. A short lag is absent.
+    #[prost(uint64, optional, tag = "1023")]
+    pub lag_seconds: Option<u64>,
+    /// Whether its disk has too few free bytes or inodes. A warning says which.
+    #[prost(bool, tag = "1024")]
+    pub is_disk_full: bool,
+    /// Its name. A list lacks that until the member has applied the entry with it.
+    #[prost(string, tag = "1025")]
+    pub name: String,
 }
+
+/// The last entry of a member's log, which need not be committed.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+#[non_exhaustive]
+pub struct LogEnd {
+    /// The term of the entry.
+    #[prost(uint64, tag = "1")]
+    pub term: u64,
+    /// Its index; 0 for an empty log.
+    #[prost(uint64, tag = "2")]
+    pub index: u64,
+    /// Whether the member has committed entries after a loss of data, so that its log is not the
+    /// cluster's.
+    #[prost(bool, tag = "3")]
+    pub is_diverged: bool,
+}
+
+/// The beginning of the error with which a member refuses a second voter until it has read its
+/// store. The request has had no effect, and can be repeated.
+#[doc(hidden)]
+pub const SCRUBBING: &str = "synod: the only voter is reading its store for damage";
 
 /// A continuous backup that is older than this is in trouble.
 #[doc(hidden)]

@@ -57,6 +57,7 @@ use synod_api::etcdserverpb::lease_client::LeaseClient;
 use synod_api::etcdserverpb::watch_client::WatchClient;
 use synod_api::load::load_client::LoadClient;
 use synod_api::observers::ObserversClient;
+use synod_api::scrub::scrub_client::ScrubClient;
 use synod_api::shards::shards_client::ShardsClient;
 use synod_cli_support::Failure;
 use synod_cli_support::go_syntax::duration;
@@ -300,7 +301,7 @@ impl Client {
                 biased;
                 Some((index, answer)) = sent.next() => {
                     let Err(status) = answer else { return Ok(()) };
-                    if lacks_replicas(&status) {
+                    if is_without_effect(&status) {
                         return Err(Failure::refused(reason(&status)));
                     }
                     if !is_lost_connection(&status) {
@@ -397,10 +398,11 @@ pub fn is_lost_connection(status: &Status) -> bool {
     matches!(status.code(), Code::Unavailable | Code::Cancelled) || status.source().is_some()
 }
 
-/// Whether a change was refused because its shard has too few replicas. It certainly has no effect,
-/// although the code is Unavailable.
-fn lacks_replicas(status: &Status) -> bool {
+/// Whether a change certainly has no effect, although the code is Unavailable: its shard has too
+/// few replicas, or it has to wait for a scrub.
+fn is_without_effect(status: &Status) -> bool {
     status.message().contains("replicas of this key's shard are in touch")
+        || status.message().starts_with(synod_api::summary::SCRUBBING)
 }
 
 /// The server's message, or the innermost cause if no server answered.
@@ -463,6 +465,11 @@ pub fn load(channel: Channel) -> LoadClient<Channel> {
 /// The stub for times and continuous backups, which only Synod has.
 pub fn backup(channel: Channel) -> BackupClient<Channel> {
     BackupClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX)
+}
+
+/// A stub of the service Scrub.
+pub fn scrub(channel: Channel) -> ScrubClient<Channel> {
+    ScrubClient::new(channel)
 }
 
 /// The stub for the shard map, which only Synod has.

@@ -4,7 +4,9 @@ use std::time::{Duration, Instant, SystemTime};
 
 use synod_api::etcdserverpb::{FullStatusResponse, MemberListRequest, MemberListResponse, StatusRequest};
 use synod_api::observers::{ListRequest, ListResponse};
-use synod_api::summary::{FullSummaryClient, FullSummaryResponse, Link, Outlook, Release, SummaryRequest};
+use synod_api::summary::{
+    FullSummaryClient, FullSummaryResponse, Link, LogEnd, Outlook, Release, SummaryRequest,
+};
 use synod_cli_support::Failure;
 use tonic::{Response, Status};
 
@@ -13,7 +15,7 @@ use crate::clock::ClockOffset;
 use crate::errors::{NOT_JOINED, PERMISSION_DENIED, USER_EMPTY};
 
 /// What one member says.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Summary {
     /// The answer to etcd's `Status`.
     pub status: FullStatusResponse,
@@ -29,25 +31,63 @@ pub struct Summary {
     pub(crate) backup_age_seconds: Option<f64>,
     /// `None` for etcd and earlier versions.
     pub(crate) clock: Option<ClockOffset>,
+    pub(crate) diagnosis: Diagnosis,
+}
+
+/// What a member says about its own data. etcd, and Synod before 0.1.5, say none of it.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Diagnosis {
+    pub cluster_format_level: Option<u32>,
+    pub log_end: Option<LogEnd>,
+    pub member_to_force: Option<u64>,
+    pub lag_seconds: Option<u64>,
+    pub is_disk_full: bool,
 }
 
 impl Summary {
+    /// The summary of a server that has only etcd's calls.
+    pub(crate) fn of_status(status: FullStatusResponse, list: Result<ListResponse, Status>) -> Summary {
+        Summary {
+            status,
+            list,
+            links: Vec::new(),
+            release: None,
+            outlook: None,
+            warnings: Vec::new(),
+            backup_age_seconds: None,
+            clock: None,
+            diagnosis: Diagnosis::default(),
+        }
+    }
+
     /// Asks in one request, and in two more if the server has no summaries.
     pub async fn ask(channel: Channel) -> Result<Response<Summary>, Status> {
         let (began, asked) = (Instant::now(), SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default());
         let response = FullSummaryClient::new(channel.clone()).summary(SummaryRequest::WANTED).await?;
         if let FullSummaryResponse {
             status: Some(status),
-            list: Some(list),
+            list: Some(mut list),
             links,
             release,
             outlook,
             warnings,
             backup_age_seconds,
             clock_nanoseconds,
+            cluster_format_level,
+            log_end,
+            member_to_force,
+            lag_seconds,
+            is_disk_full,
+            name,
             ..
         } = response.into_inner()
         {
+            let own = status.header.as_ref().map(|header| header.member_id);
+            for member in &mut list.members {
+                if Some(member.id) == own && member.name.is_empty() {
+                    member.name.clone_from(&name);
+                }
+            }
             let told = clock_nanoseconds.map(Duration::from_nanos);
             return Ok(Response::new(Summary {
                 status,
@@ -58,6 +98,13 @@ impl Summary {
                 warnings,
                 backup_age_seconds,
                 clock: told.map(|told| ClockOffset::of(asked, began.elapsed(), told)),
+                diagnosis: Diagnosis {
+                    cluster_format_level,
+                    log_end,
+                    member_to_force,
+                    lag_seconds,
+                    is_disk_full,
+                },
             }));
         }
         // etcd and earlier versions have no summary.
@@ -65,16 +112,7 @@ impl Summary {
         let request = ListRequest { linearizable: false, observers: true };
         let (status, list) =
             tokio::join!(maintenance.status(StatusRequest {}), observers.member_list(request));
-        Ok(status?.map(|status| Summary {
-            status,
-            list: list.map(Response::into_inner),
-            links: Vec::new(),
-            release: None,
-            outlook: None,
-            warnings: Vec::new(),
-            backup_age_seconds: None,
-            clock: None,
-        }))
+        Ok(status?.map(|status| Summary::of_status(status, list.map(Response::into_inner))))
     }
 
     /// Asks for the list alone.

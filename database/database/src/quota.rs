@@ -22,6 +22,8 @@ const COMPACTION_KEY_PERCENT_MAX: u64 = 250;
 const FREE_BYTES_MIN: u64 = 128 << 20;
 /// A small disk needs only one part in this many to be free.
 const FREE_SHARE: u64 = 8;
+/// A disk is also full with fewer free inodes. They are for the same work, which makes new files.
+const FREE_INODES_MIN: u64 = 128;
 
 /// The part of a replica's state that changes with each write.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -47,6 +49,10 @@ pub struct DiskSpace {
     pub free_bytes: u64,
     /// The size of the file system.
     pub size_bytes: u64,
+    /// The number of files that the member may still create.
+    pub free_inodes: u64,
+    /// The number of files that the file system can have; 0 if it has no such limit.
+    pub inodes: u64,
 }
 
 /// The quota of a replica.
@@ -68,12 +74,33 @@ impl Usage {
 impl DiskSpace {
     /// A disk of `size_bytes`, of which `free_bytes` are left.
     pub fn new(free_bytes: u64, size_bytes: u64) -> DiskSpace {
-        DiskSpace { free_bytes, size_bytes }
+        DiskSpace { free_bytes, size_bytes, free_inodes: 0, inodes: 0 }
+    }
+
+    /// This disk with a limit of `inodes`, of which `free_inodes` are left.
+    #[must_use]
+    pub fn with_inodes(self, free_inodes: u64, inodes: u64) -> DiskSpace {
+        DiskSpace { free_inodes, inodes, ..self }
     }
 
     /// Whether the member takes no changes that make its store grow.
     pub fn is_full(self) -> bool {
+        self.lacks_bytes() || self.lacks_inodes()
+    }
+
+    /// Whether it is full because too few bytes are free.
+    pub fn lacks_bytes(self) -> bool {
         self.free_bytes < self.free_bytes_min()
+    }
+
+    /// Whether it is full because too few inodes are free.
+    pub fn lacks_inodes(self) -> bool {
+        self.free_inodes < self.free_inodes_min()
+    }
+
+    /// The disk is full with fewer free inodes than this.
+    pub fn free_inodes_min(self) -> u64 {
+        FREE_INODES_MIN.min(self.inodes / FREE_SHARE)
     }
 
     /// The disk is full with fewer free bytes than this.
@@ -83,7 +110,7 @@ impl DiskSpace {
 
     /// At the limit itself the alarm would come and go with each segment of the log.
     fn has_room_again(self) -> bool {
-        self.free_bytes >= self.free_bytes_min() / 2 * 3
+        self.free_bytes >= self.free_bytes_min() / 2 * 3 && self.free_inodes >= self.free_inodes_min() / 2 * 3
     }
 }
 

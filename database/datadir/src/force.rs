@@ -8,9 +8,14 @@
 
 use std::collections::BTreeMap;
 
+use synod_database::guard::{Condition, LogEvidence, PeerData};
 use synod_database::node::Write;
+use synod_database::raft::Configuration;
+use synod_database::replica::last_entry;
 use synod_database::{ForceRefusal, Survivor};
 use synod_machine::NodeId;
+use synod_storage::kv::Space;
+use synod_storage::mvcc::meta_key;
 
 use crate::check::Checked;
 use crate::config::{MemberConfig, StartError};
@@ -21,6 +26,24 @@ use crate::{condition, peer_url};
 
 /// The other members of a divided keyspace that run, by their ids.
 pub type Survivors = BTreeMap<NodeId, Survivor>;
+
+/// How far the data of a stopped member reaches that a forced start would keep. Nothing is changed.
+///
+/// # Errors
+/// When the member could not start either.
+pub fn data_to_force(config: &MemberConfig) -> Result<PeerData, StartError> {
+    let checked = Checked::of(config, true)?;
+    let writes = checked.new_log.as_ref().map_or(&checked.log.found.writes, |new_log| &new_log.writes);
+    // A crash can leave the store ahead of the log.
+    let unusable = |source| StartError::Engine { path: config.data_dir.join("member/store"), source };
+    let meta = |name: &[u8]| checked.store.get(Space::Meta, &meta_key(name)).map_err(unusable);
+    let applied = LogEvidence::of_store(meta, Configuration::default())?.applied.last_included();
+    let mut data = PeerData::default();
+    data.last = Some(last_entry(writes).max(applied));
+    data.is_recovering = checked.lives.guard.condition != Condition::Sound;
+    data.is_diverged = checked.lives.guard.condition == Condition::Diverged;
+    Ok(data)
+}
 
 /// Makes the member of this directory the only one of its cluster. Returns `false`, and does
 /// nothing, unless [`can_be_forced`].

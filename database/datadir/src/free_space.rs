@@ -2,15 +2,17 @@
 //!
 //! Making room takes room: a start saves small files, and a deletion is flushed before anything is
 //! freed. Another program may leave none. So a member keeps a file without content, and removes it
-//! when it needs its space.
+//! when it needs its space. It keeps [inodes](crate::spare_inodes) for the same reason.
 
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
-use rustix::fs::FallocateFlags;
+use rustix::fs::{FallocateFlags, StatVfs, StatVfsMountFlags};
 use synod_database::maintenance::DiskSpace;
+
+use crate::spare_inodes::{Need, SpareInodes};
 
 /// The size of the reserve: a segment of the log, and the flushes of several memtables.
 const RESERVE_BYTES: u64 = 64 << 20;
@@ -33,9 +35,11 @@ impl Reserve {
     /// # Errors
     /// When the disk cannot be measured.
     pub fn disk(&self) -> io::Result<DiskSpace> {
-        let disk = space_of(&self.0.with_file_name(""))?;
-        let missing = wanted_bytes(disk).saturating_sub(bytes_on_disk(&self.0));
-        Ok(DiskSpace::new(disk.free_bytes.saturating_sub(missing), disk.size_bytes))
+        let mut disk = space_and_inodes_of(&self.0.with_file_name(""))?;
+        let missing_bytes = wanted_bytes(disk).saturating_sub(bytes_on_disk(&self.0));
+        disk.free_bytes = disk.free_bytes.saturating_sub(missing_bytes);
+        disk.free_inodes = disk.free_inodes.saturating_sub(self.inodes().missing(disk));
+        Ok(disk)
     }
 
     /// Makes the file unless the disk is full. A sparse copy of it gets its blocks back.
@@ -51,14 +55,38 @@ impl Reserve {
         Ok(rustix::fs::fallocate(file, FallocateFlags::empty(), 0, wanted_bytes(disk))?)
     }
 
-    /// Removes the file if the disk is full.
+    /// Frees some inodes if the disk has hardly any, and takes them back when it has more. A store
+    /// that `is_stuck` gets more of them.
+    pub fn balance_inodes(&self, is_stuck: bool) {
+        self.balance_inodes_for(if is_stuck { Need::Stuck } else { Need::Soon });
+    }
+
+    /// Frees the bytes and the inodes for a start or a defragmentation, if the disk lacks them.
     pub fn release(&self) {
-        if self.disk().is_ok_and(DiskSpace::is_full) && fs::remove_file(&self.0).is_ok() {
+        self.release_bytes();
+        if self.disk().is_ok_and(DiskSpace::lacks_inodes) {
+            self.balance_inodes_for(Need::Start);
+        }
+    }
+
+    /// Removes the file if the disk has too few free bytes.
+    pub fn release_bytes(&self) {
+        if self.disk().is_ok_and(DiskSpace::lacks_bytes) && fs::remove_file(&self.0).is_ok() {
             tracing::warn!(
                 file = %self.0.display(),
                 "the disk is nearly full, so the member uses its reserve; it makes a new one when there is room"
             );
         }
+    }
+
+    fn balance_inodes_for(&self, need: Need) {
+        if let Ok(disk) = space_and_inodes_of(&self.0.with_file_name("")) {
+            self.inodes().balance(disk, need);
+        }
+    }
+
+    fn inodes(&self) -> SpareInodes {
+        SpareInodes::at(self.0.with_extension("inodes"))
     }
 }
 
@@ -71,9 +99,51 @@ fn wanted_bytes(disk: DiskSpace) -> u64 {
 /// # Errors
 /// When it cannot be measured.
 pub fn space_of(directory: &Path) -> io::Result<DiskSpace> {
+    Ok(bytes_of(&rustix::fs::statvfs(directory)?))
+}
+
+/// The space and the inodes on the disk of a member's directory.
+///
+/// # Errors
+/// When it cannot be measured.
+pub fn space_and_inodes_of(directory: &Path) -> io::Result<DiskSpace> {
     let disk = rustix::fs::statvfs(directory)?;
+    // Some network file systems have no limit, and always report 0 free inodes.
+    if disk.f_files > 0 && disk.f_favail == 0 && gives_inode(directory) {
+        return Ok(bytes_of(&disk));
+    }
+    Ok(bytes_of(&disk).with_inodes(disk.f_favail, disk.f_files))
+}
+
+fn gives_inode(directory: &Path) -> bool {
+    let probe = directory.join("inode.probe");
+    let is_created = fs::create_dir(&probe).is_ok();
+    // A crash may have left it.
+    let _ = fs::remove_dir(&probe);
+    is_created
+}
+
+fn bytes_of(disk: &StatVfs) -> DiskSpace {
     let bytes = |blocks: u64| blocks.saturating_mul(disk.f_frsize);
-    Ok(DiskSpace::new(bytes(disk.f_bavail), bytes(disk.f_blocks)))
+    DiskSpace::new(bytes(disk.f_bavail), bytes(disk.f_blocks))
+}
+
+/// The directory of a member's store or log, if its file system has become read-only, as many do
+/// after an error. Nothing is written, so this costs an idle member no I/O.
+pub fn read_only_directory(data_dir: &Path) -> Option<PathBuf> {
+    let is_read_only = |directory: &Path, file: &str| {
+        let flags = rustix::fs::statvfs(directory).map(|disk| disk.f_flag);
+        // After an error, ext4 in newer kernels refuses writes without setting that flag.
+        let opened = File::options().write(true).open(directory.join(file));
+        flags.is_ok_and(|flags| flags.contains(StatVfsMountFlags::RDONLY))
+            || opened.is_err_and(|error| error.kind() == io::ErrorKind::ReadOnlyFilesystem)
+    };
+    let member = data_dir.join("member");
+    if is_read_only(&member, "identity") {
+        return Some(member);
+    }
+    let log = member.join("wal");
+    is_read_only(&log, "EXTENT").then_some(log)
 }
 
 pub(crate) fn free_bytes(directory: &Path) -> io::Result<u64> {

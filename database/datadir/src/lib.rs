@@ -42,13 +42,14 @@ pub mod salvage;
 pub mod scrub;
 pub mod set_aside;
 pub mod snapshot_file;
+mod spare_inodes;
 mod timed_kv;
 
 use std::any::Any;
 
 pub use config::{MemberConfig, PeerMember, StartError};
 pub use defragment::defragment_offline;
-pub use force::{Survivors, force_new_cluster, force_new_cluster_with};
+pub use force::{Survivors, data_to_force, force_new_cluster, force_new_cluster_with};
 pub use force_mark::{can_be_forced, forget_forced, mark_forced};
 pub use identity::cluster_id_of;
 pub use log_reading::{ReadLog, read_log};

@@ -16,6 +16,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use serde_json::{Value, json};
 use synod_database::Survivor;
 use synod_database::guard::{Condition, PeerData};
+use synod_database::raft::{EntryId, Index, Term};
 use synod_machine::NodeId;
 
 use crate::config::{MemberConfig, StartError, directory_error};
@@ -118,14 +119,24 @@ impl Membership {
     /// damaged.
     #[doc(hidden)]
     pub fn to_text_with(&self, data: &PeerData) -> String {
-        let mut document = to_json(self);
-        document["has_leader"] = data.has_leader.into();
-        document["is_recovering"] = data.is_recovering.into();
-        document["has_damage"] = data.has_damage.into();
-        document["voters"] = data.voters.iter().map(|voter| hex(voter.0)).collect();
-        document["survivor"] =
-            data.survivor.as_ref().map(|survivor| BASE64.encode(survivor.encoded())).into();
-        document.to_string()
+        with_data(to_json(self), data)
+    }
+
+    /// The text of a member that is about to be forced. It lists no members, because its list may
+    /// be outdated, and no node must join by it.
+    #[doc(hidden)]
+    pub fn text_of_forced(config: &MemberConfig, data: &PeerData) -> String {
+        with_data(json!({ "cluster_id": hex(config.cluster_id), "member_id": hex(config.member_id) }), data)
+    }
+
+    /// The member that gave one of these texts, if it belongs to this cluster.
+    #[doc(hidden)]
+    pub fn author(text: &[u8], cluster_id: u64) -> Option<NodeId> {
+        let document: Value = serde_json::from_slice(text).ok()?;
+        if id(&document["cluster_id"])? != cluster_id {
+            return None;
+        }
+        id(&document["member_id"]).map(NodeId)
     }
 
     /// What such a text says about the data of the member that gave it.
@@ -140,6 +151,11 @@ impl Membership {
             None => from_json(&document)?.members.iter().map(|member| NodeId(member.id)).collect(),
         };
         data.survivor = Membership::survivor(text);
+        data.is_diverged = document["is_diverged"] == true;
+        data.is_forcing = document["is_forcing"] == true;
+        if let (Some(term), Some(index)) = (id(&document["last_term"]), id(&document["last_index"])) {
+            data.last = Some(EntryId { term: Term(term), index: Index(index) });
+        }
         Some(data)
     }
 
@@ -231,6 +247,22 @@ fn to_json(membership: &Membership) -> Value {
         "members": membership.members.iter().map(member).collect::<Vec<_>>(),
         "founders": membership.founders.iter().copied().map(hex).collect::<Vec<_>>(),
     })
+}
+
+/// The text of a document, with what a member says about its data.
+fn with_data(mut document: Value, data: &PeerData) -> String {
+    document["has_leader"] = data.has_leader.into();
+    document["is_recovering"] = data.is_recovering.into();
+    document["is_diverged"] = data.is_diverged.into();
+    document["is_forcing"] = data.is_forcing.into();
+    document["has_damage"] = data.has_damage.into();
+    document["voters"] = data.voters.iter().map(|voter| hex(voter.0)).collect();
+    document["survivor"] = data.survivor.as_ref().map(|survivor| BASE64.encode(survivor.encoded())).into();
+    if let Some(last) = data.last {
+        document["last_term"] = hex(last.term.0).into();
+        document["last_index"] = hex(last.index.0).into();
+    }
+    document.to_string()
 }
 
 fn from_json(document: &Value) -> Option<Membership> {

@@ -34,6 +34,7 @@
 //! [`MemberApi::identify`] finds the caller, and [`MemberApi::for_caller`] binds it.
 
 mod backups;
+mod diagnosis;
 mod error;
 mod moves;
 
@@ -53,6 +54,7 @@ use synod_storage::mvcc::{
 use tokio::sync::mpsc;
 
 pub use self::backups::BackupApi;
+pub use self::diagnosis::DiagnosisApi;
 pub use self::error::RequestError;
 pub use self::moves::MoveApi;
 use crate::accounting::Account;
@@ -121,6 +123,12 @@ pub trait MemberApi: Send + Sync + 'static {
     /// Its part in continuous backups.
     #[doc(hidden)]
     fn backups(&self) -> Option<&dyn BackupApi> {
+        None
+    }
+
+    /// Its scrubber, and what it knows of its own troubles.
+    #[doc(hidden)]
+    fn diagnosis(&self) -> Option<&dyn DiagnosisApi> {
         None
     }
 

@@ -104,6 +104,17 @@ metrics! {
     is_observer: Gauge = "synod_server_is_observer";
     /// Whether this member has lost data, and has no vote until it has caught up.
     is_recovering: Gauge = "synod_server_is_recovering";
+    /// The format level that a program needs to read this member's log and store.
+    cluster_format_level: Gauge = "synod_cluster_format_level";
+    /// The highest format level that this program reads.
+    format_level_max: Gauge = "synod_server_format_level_max";
+    /// Whether this member's disk has too few free bytes or inodes for puts.
+    is_disk_full: Gauge = "synod_server_is_disk_full";
+    /// Seconds since the leader had entries that this member still lacks; 0 below five seconds.
+    lag_seconds: Gauge = "synod_server_lag_seconds";
+    /// Seconds for which the attempts at some work in the background have failed; 0 below five
+    /// seconds.
+    failing_seconds: Family<[(&'static str, &'static str); 1], Gauge> = "synod_server_work_failing_seconds";
     /// Members that vote.
     voters: Gauge = "synod_cluster_voters";
     /// Members that answer all requests without a vote.

@@ -7,7 +7,7 @@ use synod_api::{DESCRIPTORS, RpcMethod};
 pub use synod_api::{
     authpb, etcdserverpb, health, inspect, moving, mvccpb, observers, shards, summary, v3electionpb, v3lockpb,
 };
-pub(crate) use synod_api::{backup, load};
+pub(crate) use synod_api::{backup, load, scrub};
 
 static POOL: LazyLock<DescriptorPool> =
     LazyLock::new(|| DescriptorPool::decode(DESCRIPTORS).expect("the generator wrote valid descriptors"));

@@ -48,6 +48,7 @@ const KNOWN: &[(&str, usize, &str)] = &[
         1,
         "the keys are counted again for the next request",
     ),
+    ("database/server/src/engine/handle/diagnosis.rs", 1, "the progress of a scrub leaves out the log"),
     ("database/server/src/engine/handle/reads.rs", 1, "the request fails"),
     ("database/server/src/engine/handle/snapshots.rs", 1, "the request fails"),
     ("database/server/src/engine/handle/sums.rs", 1, "the member that asked gives up on the answer"),

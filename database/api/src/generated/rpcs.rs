@@ -168,4 +168,9 @@ rpcs! {
         /// Changes and returns the records of the backups. With authentication, it needs root.
         BackupRecords = "Records", Unary records(RecordsRequest) -> RecordsResponse [];
     }
+    /// Reads all files of one member from its disk. With authentication, it needs root.
+    service "synod.scrub.Scrub" in scrub: Scrub, scrub_client::ScrubClient, scrub_server::ScrubServer {
+        /// Begins a pass, or reports on one. It waits for the end of the pass for up to a second.
+        ScrubPass = "Pass", Unary pass(PassRequest) -> PassResponse [];
+    }
 }

@@ -3,10 +3,12 @@
 mod links;
 mod outlooks;
 mod planner;
+mod remarks;
+mod roll_call;
 mod shards;
 mod split;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io::{self, Write};
 
 use synod_api::etcdserverpb::{FullStatusResponse, Member};
@@ -15,24 +17,21 @@ use synod_cli_support::{Exit, size};
 
 use crate::Summary;
 use crate::clock::ClockOffset;
-use crate::errors::NO_LEADER;
 use crate::json::{self, Object};
+use crate::summary::Diagnosis;
 use crate::table::Table;
-use crate::words::{listed, name, verb};
+use crate::words::{listed, name};
 use links::Links;
 use outlooks::Outlooks;
+use remarks::Grouped;
 pub use shards::Health;
 use split::Views;
 
-/// Prefix of errors about a stalled part of a member.
-const STALLED: &str = "stalled: ";
-/// Prefix of the error of a member that has lost data, and has no vote until it has caught up.
-const RECOVERING: &str = "recovering:";
 /// The cause of the verdict on a split cluster.
 const SPLIT: &str = "but they form separate clusters, which accept different writes";
 
-/// If more members report the same alarms, the sentence gives only their number.
-const REPEATED_ALARMS_MAX: usize = 5;
+/// A sentence that would make the first line longer gets a line of its own.
+const FIRST_LINE_BYTES_MAX: usize = 300;
 
 /// Version of the JSON document. It changes when a field changes its meaning.
 const SCHEMA: &str = "synod.status/1";
@@ -46,20 +45,15 @@ pub struct MemberStatus {
     pub answer: Result<FullStatusResponse, String>,
 }
 
-impl MemberStatus {
-    /// A sentence about its stalled part or its recovery, with a space before it.
-    fn ailment(&self) -> Option<String> {
-        let errors = &self.answer.as_ref().ok()?.errors;
-        let said = errors.iter().find(|error| is_ailment(error))?;
-        Some(format!(" {} is {}.", name(&self.member), said.trim_end_matches('.')))
-    }
-}
-
 /// The members with their statuses.
 #[derive(Debug)]
 pub struct Report {
     /// Sorted by name.
     pub members: Vec<MemberStatus>,
+    /// The members that answer, although the cluster does not list them.
+    unlisted: Vec<MemberStatus>,
+    /// The user's endpoints that do not answer, although all members do.
+    silent_endpoints: Vec<String>,
     /// The ids of the members that have no vote and are no learners.
     pub observers: Vec<u64>,
     /// Present if the keyspace is divided.
@@ -72,8 +66,10 @@ pub struct Report {
     /// By id, for the members that tell their time.
     clocks: BTreeMap<u64, ClockOffset>,
     outlooks: Outlooks,
-    /// Sentences about troubles that cost no vote, each with a space before it.
-    warnings: String,
+    /// By id, for the members that answer.
+    diagnoses: BTreeMap<u64, Diagnosis>,
+    /// The troubles that cost no vote.
+    warnings: Grouped,
     /// The age of the oldest continuous backup, in seconds.
     backup_age: Option<f64>,
 }
@@ -106,6 +102,8 @@ impl Report {
     pub fn new(members: Vec<MemberStatus>, observers: Vec<u64>) -> Report {
         Report {
             members,
+            unlisted: Vec::new(),
+            silent_endpoints: Vec::new(),
             observers,
             shards: None,
             views: Views::default(),
@@ -113,7 +111,8 @@ impl Report {
             releases: BTreeMap::new(),
             clocks: BTreeMap::new(),
             outlooks: Outlooks::default(),
-            warnings: String::new(),
+            diagnoses: BTreeMap::new(),
+            warnings: Grouped::default(),
             backup_age: None,
         }
     }
@@ -131,14 +130,27 @@ impl Report {
                 if summary.status.leader == member.id {
                     report.backup_age = summary.backup_age_seconds;
                 }
-                report.warnings.extend(summary.warnings.iter().map(|it| format!(" {} {it}.", name(&member))));
+                for warning in &summary.warnings {
+                    report.warnings.add(name(&member), warning);
+                }
                 report.outlooks.0.extend(summary.outlook.clone().map(|outlook| (member.id, outlook)));
-                report.releases.extend(summary.release.clone().map(|release| (member.id, release)));
-                report.clocks.extend(summary.clock.map(|clock| (member.id, clock)));
+                report.note_details(member.id, summary);
             }
             report.members.push(MemberStatus { member, answer: answer.map(|summary| summary.status) });
         }
         report
+    }
+
+    /// Adds a member that counts for nothing, but is shown.
+    fn add_unlisted(&mut self, member: Member, summary: &Summary) {
+        self.note_details(member.id, summary);
+        self.unlisted.push(MemberStatus { member, answer: Ok(summary.status.clone()) });
+    }
+
+    fn note_details(&mut self, id: u64, summary: &Summary) {
+        self.releases.extend(summary.release.clone().map(|release| (id, release)));
+        self.clocks.extend(summary.clock.map(|clock| (id, clock)));
+        self.diagnoses.insert(id, summary.diagnosis);
     }
 
     /// The member to ask for the shard map: the one that has applied most.
@@ -154,12 +166,12 @@ impl Report {
     fn verdict_on_members(&self) -> Verdict {
         if self.failures_allowed().is_none() || self.leader().is_none() || !self.alarms().is_empty() {
             Verdict::Unhealthy
-        } else if self.views.complaint().is_some()
+        } else if !self.views.complaints().is_empty()
             || self.links.has_detour()
             || !self.warnings.is_empty()
             || self.backup_age.is_some_and(|age| age > BACKUP_AGE_MAX.as_secs_f64())
             || self.outlooks.show_trouble(self.leader())
-            || self.members.iter().any(|member| !self.is_working(member))
+            || self.members.iter().any(|member| !self.is_reliable(member))
         {
             Verdict::Degraded
         } else {
@@ -167,18 +179,35 @@ impl Report {
         }
     }
 
-    /// The cluster's health, and how many more members may fail.
+    /// The cluster's health, how many more members may fail, and all remarks.
     pub fn sentence(&self) -> String {
+        self.standing() + &self.complaints()
+    }
+
+    /// The same in lines. The first is short, and has as many remarks as fit.
+    fn lines(&self) -> Vec<String> {
+        let mut lines = vec![self.standing()];
+        for remark in self.remarks() {
+            if lines[0].len() + remark.len() < FIRST_LINE_BYTES_MAX {
+                lines[0] += &format!(" {remark}");
+            } else {
+                lines.push(remark);
+            }
+        }
+        lines.extend(self.advice());
+        lines
+    }
+
+    fn standing(&self) -> String {
         let counted = self.counted();
-        let standing = match (self.failures_allowed(), self.leader()) {
+        match (self.failures_allowed(), self.leader()) {
             (Some(allowed), Some(leader)) => {
                 let (verdict, leader) = (self.verdict(), self.name_of(leader));
                 let stop = if self.observers.is_empty() { ';' } else { '.' };
                 format!("{verdict:?}: {counted}, {leader} leads{stop} {}.", self.may_fail(allowed))
             }
             _ => format!("Unhealthy: {counted}, {}.", self.cause()),
-        };
-        standing + &self.complaints()
+        }
     }
 
     /// The same as [`Report::sentence`], as a heading and the text below it.
@@ -202,7 +231,18 @@ impl Report {
 
     /// Whether a member answers, has no ailment, and knows the leader if there is one.
     fn is_working(&self, member: &MemberStatus) -> bool {
-        member.answer.is_ok() && member.ailment().is_none() && !self.is_cut_off(member)
+        member.answer.is_ok() && !member.has_ailment() && !self.is_cut_off(member)
+    }
+
+    /// Whether a working member could also take the place of another: it has the recent entries,
+    /// and room for more.
+    fn is_reliable(&self, member: &MemberStatus) -> bool {
+        let diagnosis = self.diagnosis(member);
+        self.is_working(member) && diagnosis.lag_seconds.is_none() && !diagnosis.is_disk_full
+    }
+
+    fn diagnosis(&self, member: &MemberStatus) -> Diagnosis {
+        self.diagnoses.get(&member.member.id).copied().unwrap_or_default()
     }
 
     fn is_cut_off(&self, member: &MemberStatus) -> bool {
@@ -231,7 +271,7 @@ impl Report {
     fn may_fail(&self, allowed: usize) -> String {
         let of_shards = self.shards.as_ref().map_or(allowed, |shards| shards.losses_allowed.unwrap_or(0));
         if !self.observers.is_empty() && self.shards.is_none() {
-            let allowed = match (allowed, self.voters().all(|voter| self.is_working(voter))) {
+            let allowed = match (allowed, self.voters().all(|voter| self.is_reliable(voter))) {
                 (0, true) => "none".to_owned(),
                 (0, false) => "no more".to_owned(),
                 (allowed, true) => allowed.to_string(),
@@ -244,7 +284,7 @@ impl Report {
         } else {
             format!("{} vote; ", self.voters().count())
         };
-        let more = if self.members.iter().all(|member| self.is_working(member)) { "" } else { "more " };
+        let more = if self.members.iter().all(|member| self.is_reliable(member)) { "" } else { "more " };
         match allowed.min(of_shards) {
             0 => format!("{votes}no {more}member may fail"),
             1 => format!("{votes}1 {more}member may fail"),
@@ -252,27 +292,36 @@ impl Report {
         }
     }
 
-    /// Sentences about shards, single members and alarms, each with a space before it.
+    /// The remarks and the advice, each with a space before it.
     fn complaints(&self) -> String {
-        let cut_off = self.members.iter().filter(|member| self.is_cut_off(member) && !self.views.is_split());
-        let cut_off = cut_off.map(|member| match member.answer.as_ref().map_or(0, |status| status.leader) {
-            0 => format!(" {} knows no leader.", name(&member.member)),
-            former => format!(" {} takes {} for the leader.", name(&member.member), self.name_of(former)),
-        });
-        let ailments = self.members.iter().filter_map(MemberStatus::ailment);
-        let shards = self.shards.iter().map(|shards| self.about_shards(shards));
-        let members: String =
-            self.views.complaint().into_iter().chain(shards).chain(ailments).chain(cut_off).collect();
+        self.remarks().into_iter().chain(self.advice()).map(|remark| format!(" {remark}")).collect()
+    }
+
+    /// Sentences about shards, single members and alarms.
+    fn remarks(&self) -> Vec<String> {
         let name = |id| self.name_of(id);
-        let members = members
-            + &self.warnings
-            + &self.backup_age.map(|age| format!(" The backup is {age:.1} s old.")).unwrap_or_default()
-            + &self.links.complaints(&name)
-            + &self.outlooks.complaints(self.leader(), &name);
-        match self.alarms() {
-            alarms if alarms.is_empty() => members,
-            alarms => format!("{members} Alarm: {}.", alarms.join("; ")),
+        let mut remarks = self.views.complaints();
+        if let Some(shards) = &self.shards {
+            remarks.extend(sentences_of(&self.about_shards(shards)));
         }
+        remarks.extend(self.about_members());
+        remarks.extend(self.warnings.sentences());
+        remarks.extend(self.backup_age.map(|age| format!("The backup is {age:.1} s old.")));
+        remarks.extend(sentences_of(&self.links.complaints(&name)));
+        remarks.extend(sentences_of(&self.outlooks.complaints(self.leader(), &name)));
+        if !self.silent_endpoints.is_empty() {
+            remarks.push(format!("There is no answer at {}.", listed(&self.silent_endpoints)));
+        }
+        let alarms = self.alarms();
+        if !alarms.is_empty() {
+            remarks.push(format!("Alarm: {}.", alarms.join("; ")));
+        }
+        remarks
+    }
+
+    /// The steps that may give up data. They need some words, so they are never in the first line.
+    fn advice(&self) -> Option<String> {
+        self.views.advice().or_else(|| self.advice_on_forcing())
     }
 
     /// The sentences about the copies. Every cure but a restart needs a leader.
@@ -295,11 +344,17 @@ impl Report {
         }
     }
 
-    /// Writes the sentence, a table of the members, and one of their links.
+    /// Writes the sentences, a table of the members, the format level, and a table of the links.
     pub fn write(&self, out: &mut dyn Write, with_borders: bool) -> io::Result<()> {
-        writeln!(out, "{}\n", self.sentence())?;
+        writeln!(out, "{}\n", self.lines().join("\n"))?;
         let write = if with_borders { Table::write } else { Table::write_plain };
         write(&self.table(), out)?;
+        if let Some(level) = self.cluster_format_level() {
+            writeln!(
+                out,
+                "\nThe cluster's data has format level {level}. LEVEL is the highest that a program reads."
+            )?;
+        }
         let Some(links) = self.links.table(&|id| self.name_of(id), self.leader()) else { return Ok(()) };
         writeln!(out)?;
         write(&links, out)
@@ -320,6 +375,7 @@ impl Report {
             .number_always("voters", self.voters().count() as u64)
             .number_always("answering", self.answering().count() as u64)
             .raw("failures_allowed", &allowed)
+            .object("cluster_format_level", self.cluster_format_level().map(|level| level.to_string()))
             .object("backup_age_seconds", self.backup_age.map(|age| format!("{age:.3}")))
             .object("shards", self.shards.as_ref().map(Health::to_json))
             .object(
@@ -340,7 +396,13 @@ impl Report {
                 }),
             )
             .raw("members", &json::list(self.members.iter().map(|member| self.member_json(member))))
+            .list("unlisted", self.unlisted.iter().map(|member| self.member_json(member)))
             .finish()
+    }
+
+    /// The level of the member that has applied most, since it never falls.
+    fn cluster_format_level(&self) -> Option<u32> {
+        self.members.iter().filter_map(|member| self.diagnosis(member).cluster_format_level).max()
     }
 
     fn voters(&self) -> impl Iterator<Item = &MemberStatus> {
@@ -363,7 +425,10 @@ impl Report {
     /// cluster is split.
     fn failures_allowed(&self) -> Option<usize> {
         let majority = self.voters().count() / 2 + 1;
-        self.working_voters().checked_sub(majority).filter(|_| !self.views.is_split())
+        if self.working_voters() < majority || self.views.is_split() {
+            return None;
+        }
+        Some(self.voters().filter(|voter| self.is_reliable(voter)).count().saturating_sub(majority))
     }
 
     /// The leader of the newest known term, if it answers.
@@ -376,46 +441,18 @@ impl Report {
 
     /// The name of a member, or its id if it has none or is not listed.
     pub fn name_of(&self, id: u64) -> String {
-        let member = self.members.iter().find(|member| member.member.id == id);
+        let member = self.members.iter().chain(&self.unlisted).find(|member| member.member.id == id);
         member.map_or_else(|| format!("{id:x}"), |member| name(&member.member))
     }
 
-    fn alarms(&self) -> Vec<String> {
-        let of_member = |(member, status): (&Member, &FullStatusResponse)| {
-            let is_alarm = |error: &&String| !is_ailment(error) && *error != NO_LEADER;
-            let raised = status.errors.iter().filter(is_alarm);
-            let raised: Vec<&str> = raised.map(String::as_str).collect();
-            (!raised.is_empty()).then(|| (name(member), raised.join(", ")))
-        };
-        let all: Vec<(String, String)> = self.answering().filter_map(of_member).collect();
-        if let Some(full) = self.full_members().filter(|_| self.shards.is_some() && !all.is_empty()) {
-            let (are, their) = (verb(full.len(), "is", "are"), verb(full.len(), "its", "their"));
-            let waits_for = |reason| self.outlooks.waits(self.leader(), "room", reason);
-            let cure = match () {
-                () if self.failures_allowed().and(self.leader()).is_none() || waits_for("single_key") => "",
-                () if waits_for("off") => ". Compact the history, or run `synod shard auto repair`",
-                () => ". Compact the history, raise the quota, or add members",
-            };
-            return vec![format!(
-                "{} {are} full (NOSPACE), so {their} shards take no puts{cure}",
-                listed(&full)
-            )];
+    /// What makes room in a divided keyspace, as the end of the sentence about its alarm.
+    fn cure_for_room(&self) -> &'static str {
+        let waits_for = |reason| self.outlooks.waits(self.leader(), "room", reason);
+        match () {
+            () if self.failures_allowed().and(self.leader()).is_none() || waits_for("single_key") => "",
+            () if waits_for("off") => ". Compact the history, or run `synod shard auto repair`",
+            () => ". Compact the history, raise the quota, or add members",
         }
-        // Every member lists the alarms of the whole cluster.
-        if all.len() > REPEATED_ALARMS_MAX && all.iter().all(|(_, raised)| *raised == all[0].1) {
-            return vec![format!("{} members report {}", all.len(), all[0].1.trim_end())];
-        }
-        all.iter().map(|(name, raised)| format!("{name} reports {raised}")).collect()
-    }
-
-    /// The names of the members with the alarm NOSPACE; `None` if there is any other alarm.
-    fn full_members(&self) -> Option<Vec<String>> {
-        let errors = self.answering().flat_map(|(_, status)| &status.errors);
-        let full = errors.filter(|error| !is_ailment(error) && *error != NO_LEADER).map(|error| {
-            let id = error.strip_prefix("memberID:")?.trim_end().strip_suffix(" alarm:NOSPACE")?;
-            id.parse().ok().filter(|id| *id != 0).map(|id| self.name_of(id))
-        });
-        Some(full.collect::<Option<BTreeSet<String>>>()?.into_iter().collect())
     }
 
     /// The highest committed log index that any member knows.
@@ -423,10 +460,11 @@ impl Report {
         self.answering().map(|(_, status)| status.raft_index).max().unwrap_or(0)
     }
 
-    /// `leader`, `follower`, `observer`, `learner` or `no answer`.
+    /// `leader`, `follower`, `observer`, `learner`, `not listed` or `no answer`.
     pub fn role(&self, member: &MemberStatus) -> &'static str {
         match &member.answer {
             Err(_) => "no answer",
+            Ok(_) if self.unlisted.iter().any(|other| other.member.id == member.member.id) => "not listed",
             Ok(_) if member.member.is_learner => "learner",
             Ok(_) if self.leader() == Some(member.member.id) => "leader",
             Ok(status) if status.leader == member.member.id && self.views.is_split() => "leader",
@@ -450,7 +488,7 @@ impl Report {
                     release.map_or("-".into(), |release| release.version.clone()),
                     release.map_or("-".into(), |release| release.format_level.to_string()),
                     self.clocks.get(&member.member.id).map_or("-".into(), ClockOffset::to_string),
-                    status.errors.join(", "),
+                    member.note(),
                 ]),
                 Err(reason) => {
                     row.extend(std::iter::repeat_n("-".to_owned(), 8));
@@ -461,7 +499,7 @@ impl Report {
             row
         };
         let headings = "member,role,endpoint,term,applied,behind,size,version,synod,level,clock,note";
-        Table::new(headings, self.members.iter().map(row))
+        Table::new(headings, self.members.iter().chain(&self.unlisted).map(row))
     }
 
     fn member_json(&self, member: &MemberStatus) -> String {
@@ -474,6 +512,7 @@ impl Report {
         // A member that does not answer has no role.
         let fields = if self.is_observer(member) { fields.raw("observer", "true") } else { fields };
         let clock = self.clocks.get(&member.member.id);
+        let diagnosis = self.diagnosis(member);
         let fields = match &member.answer {
             Err(reason) => fields.text("reason", reason),
             Ok(status) => fields
@@ -484,6 +523,9 @@ impl Report {
                 .number_always("size_bytes", status.db_size)
                 .text("version", &status.version)
                 .raw("errors", &strings(&status.errors))
+                .object("last_term", diagnosis.log_end.map(|end| end.term.to_string()))
+                .object("last_index", diagnosis.log_end.map(|end| end.index.to_string()))
+                .object("lag_seconds", diagnosis.lag_seconds.map(|seconds| seconds.to_string()))
                 .object("clock_offset_seconds", clock.map(|clock| format!("{:.9}", clock.seconds)))
                 .object("clock_error_seconds", clock.map(|clock| format!("{:.9}", clock.error_seconds)))
                 .object("links", self.links.to_json(member.member.id)),
@@ -498,9 +540,9 @@ impl Report {
     }
 }
 
-/// Whether an error of a member says that it does not count for a majority now.
-fn is_ailment(error: &str) -> bool {
-    error.starts_with(STALLED) || error.starts_with(RECOVERING)
+/// The single sentences of a text.
+fn sentences_of(text: &str) -> impl Iterator<Item = String> {
+    text.trim_start().split_inclusive(". ").map(|sentence| sentence.trim_end().to_owned())
 }
 
 #[cfg(test)]

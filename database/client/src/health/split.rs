@@ -8,8 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::Summary;
 use crate::words::name;
 
-const ADVICE: &str = "Choose the cluster to keep. Save the writes that you need from the other, stop its \
-                      members, delete their data, and add them again: see \"A split cluster\" in docs/operate/recovery.md.";
+const MANUAL: &str = "see \"A split cluster\" in docs/operate/recovery.md";
 
 /// One member's view of its cluster.
 #[derive(Debug)]
@@ -19,6 +18,7 @@ struct View {
     /// 0 if it knows none.
     leader: u64,
     term: u64,
+    revision: i64,
     /// `None` if it does not tell.
     members: Option<BTreeSet<u64>>,
 }
@@ -53,7 +53,15 @@ impl Views {
         let named = listed.into_iter().flatten().filter(|member| !member.name.is_empty());
         self.names.extend(named.map(|member| (member.id, name(member))));
         let members = listed.map(|members| members.iter().map(|member| member.id).collect());
-        self.views.push(View { cluster, id, leader: status.leader, term: status.raft_term, members });
+        let revision = header.revision;
+        self.views.push(View {
+            cluster,
+            id,
+            leader: status.leader,
+            term: status.raft_term,
+            revision,
+            members,
+        });
     }
 
     /// Whether the members form more than one cluster.
@@ -61,44 +69,75 @@ impl Views {
         self.views.iter().any(|one| self.views.iter().any(|other| one.is_split_from(other)))
     }
 
-    /// Sentences about the members' disagreement and what to do, with a space before them.
-    pub fn complaint(&self) -> Option<String> {
+    /// Sentences about the members' disagreement.
+    pub fn complaints(&self) -> Vec<String> {
         if self.is_split() {
-            Some(format!(" {}. {ADVICE}", self.sides().join(". ")))
-        } else {
-            self.strangers()
+            return self.describe_sides();
         }
+        let Some((leader, strangers)) = self.strangers() else { return Vec::new() };
+        vec![format!("The leader {} does not list {}.", self.name_of(leader.id), self.names_of(&strangers))]
     }
 
-    /// A sentence for each group of members that agree on the cluster and its leader.
-    fn sides(&self) -> Vec<String> {
+    /// What to do about it. A member that is given up may have writes that no other has, so the
+    /// advice compares the revisions.
+    pub fn advice(&self) -> Option<String> {
+        if self.is_split() {
+            let newest =
+                self.sides().into_values().filter_map(|side| side.into_iter().max_by_key(|it| it.revision));
+            let mut revisions = Vec::from_iter(
+                newest.map(|view| format!("{} has revision {}", self.name_of(view.id), view.revision)),
+            );
+            revisions.sort();
+            return Some(format!(
+                "Choose the cluster to keep: {}, and each may have writes that the other lacks. Save those that you \
+                 need from the other, stop its members, delete their data, and add them again: {MANUAL}.",
+                revisions.join(", ")
+            ));
+        }
+        let (leader, strangers) = self.strangers()?;
+        let newest = strangers.into_iter().max_by_key(|view| view.revision)?;
+        if newest.revision <= leader.revision {
+            return Some(
+                "Stop every member that is not listed, because such members can form a second cluster. Keep their \
+                 data directories until you are sure that the cluster has all their writes."
+                    .to_owned(),
+            );
+        }
+        Some(format!(
+            "{0} has newer data than the cluster: revision {1}, where the leader has {2}. Keep its data directory. To \
+             go on from that, stop the others, and restart {0} once with --force-new-cluster. To give it up, stop {0}.",
+            self.name_of(newest.id),
+            newest.revision,
+            leader.revision
+        ))
+    }
+
+    /// The groups of members that agree on the cluster and its leader.
+    fn sides(&self) -> BTreeMap<(u64, u64), Vec<&View>> {
         let mut sides: BTreeMap<(u64, u64), Vec<&View>> = BTreeMap::new();
         for view in &self.views {
             sides.entry((view.cluster, view.leader)).or_default().push(view);
         }
+        sides
+    }
+
+    fn describe_sides(&self) -> Vec<String> {
         let has_one_id = self.views.iter().all(|view| view.cluster == self.views[0].cluster);
         let describe = |((cluster, leader), views): ((u64, u64), Vec<&View>)| {
             let leader = if leader == 0 { "Nobody".to_owned() } else { self.name_of(leader) };
             let id = if has_one_id { String::new() } else { format!(" in cluster {cluster:x}") };
-            format!("{leader} leads {}{id}", self.names_of(&views))
+            format!("{leader} leads {}{id}.", self.names_of(&views))
         };
-        let mut sides: Vec<String> = sides.into_iter().map(describe).collect();
+        let mut sides: Vec<String> = self.sides().into_iter().map(describe).collect();
         sides.sort();
         sides
     }
 
-    /// Sentences about members that run, although the leader does not list them.
-    fn strangers(&self) -> Option<String> {
+    /// The leader, and the members that run although it does not list them, if there are any.
+    fn strangers(&self) -> Option<(&View, Vec<&View>)> {
         let leader = self.views.iter().filter(|view| view.leader == view.id).max_by_key(|view| view.term)?;
         let strangers: Vec<&View> = self.views.iter().filter(|view| leader.lacks(view)).collect();
-        (!strangers.is_empty()).then(|| {
-            format!(
-                " The leader {} does not list {}. Stop every member that is not listed, because such members \
-                 can form a second cluster.",
-                self.name_of(leader.id),
-                self.names_of(&strangers)
-            )
-        })
+        (!strangers.is_empty()).then_some((leader, strangers))
     }
 
     fn names_of(&self, views: &[&View]) -> String {

@@ -1,9 +1,12 @@
 //! The verdicts and sentences for answers that are made up.
 
 use synod_api::etcdserverpb::ResponseHeader;
+use synod_api::observers;
 use synod_api::shards::{ListResponse, Shard};
 
+use super::roll_call::{Reply, RollCall};
 use super::*;
+use crate::errors::NO_LEADER;
 
 fn member(id: u64, answer: Result<FullStatusResponse, String>) -> MemberStatus {
     let member = Member {
@@ -55,7 +58,8 @@ fn observers_count_for_no_majority() {
     let mut full = nine(&[9]);
     let answers = full.members.iter_mut().filter_map(|member| member.answer.as_mut().ok());
     answers.for_each(|answer| answer.errors = vec!["alarm:NOSPACE ".into()]);
-    assert!(full.sentence().ends_with(" Alarm: 8 members report alarm:NOSPACE."), "{}", full.sentence());
+    let alarm = " Alarm: n1, n2, n3, n4, n5, n6, n7 and n8 report alarm:NOSPACE.";
+    assert!(full.sentence().ends_with(alarm), "{}", full.sentence());
     let json = nine(&[9]).to_json();
     assert!(json.contains(r#""voters":5,"#) && json.contains(r#""role":"observer","observer":true"#));
     assert!(json.contains(r#""role":"no answer","observer":true"#), "{json}");
@@ -197,19 +201,7 @@ fn of_views(views: [(u64, u64, u64, &[u64]); 3]) -> Report {
         status.raft_term = raft_term;
         let members = listed.iter().map(|id| member(*id, silent()).member).collect();
         let list = Ok(synod_server::proto::observers::ListResponse { members, ..Default::default() });
-        (
-            member(id, silent()).member,
-            Ok(Summary {
-                status,
-                list,
-                links: Vec::new(),
-                release: None,
-                clock: None,
-                outlook: None,
-                warnings: Vec::new(),
-                backup_age_seconds: None,
-            }),
-        )
+        (member(id, silent()).member, Ok(Summary::of_status(status, list)))
     };
     Report::of_summaries(views.into_iter().zip(1..).map(answer), Vec::new())
 }
@@ -274,19 +266,8 @@ fn a_release_and_a_clock_are_shown_for_the_members_that_report_them() {
     (release.version, release.format_level) = ("0.1.3".into(), 9);
     let answer = |(id, release)| {
         let (status, list) = (status(id, 1).expect("a status"), Err(tonic::Status::unavailable("")));
-        (
-            member(id, silent()).member,
-            Ok(Summary {
-                status,
-                list,
-                links: Vec::new(),
-                release,
-                clock: (id == 1).then_some(ClockOffset { seconds: -0.01234, error_seconds: 0.00029 }),
-                outlook: None,
-                warnings: Vec::new(),
-                backup_age_seconds: None,
-            }),
-        )
+        let clock = (id == 1).then_some(ClockOffset { seconds: -0.01234, error_seconds: 0.00029 });
+        (member(id, silent()).member, Ok(Summary { release, clock, ..Summary::of_status(status, list) }))
     };
     let report = Report::of_summaries([(1, Some(release)), (2, None)].into_iter().map(answer), Vec::new());
     let mut out = Vec::new();
@@ -322,4 +303,127 @@ fn the_document_says_the_same() {
             r#""reason":"Connection refused"}]}"#
         )
     );
+}
+
+/// The summary of a member that lists these members, and whose log ends at an index.
+fn summary(id: u64, leader: u64, listed: &[u64], last_index: u64) -> Summary {
+    let members = listed.iter().map(|id| member(*id, silent()).member).collect();
+    let list = observers::ListResponse { members, ..Default::default() };
+    let mut summary = Summary::of_status(status(id, leader).expect("a status"), Ok(list));
+    summary.diagnosis.log_end.get_or_insert_default().index = last_index;
+    summary
+}
+
+/// The answers at endpoints, of which the first gives the list.
+fn roll_call(summaries: impl IntoIterator<Item = Summary>) -> RollCall {
+    let reply = |summary| Reply { urls: vec!["endpoint".to_owned()], expected: None, answer: Ok(summary) };
+    let replies: Vec<Reply> = summaries.into_iter().map(reply).collect();
+    let first = replies[0].answer.clone().expect("an answer").list.expect("a list");
+    RollCall { first, replies }
+}
+
+// Guarantee (api): `synod status` shows every member that answers at an endpoint, whatever the
+// first one lists. It gives only the advice of the member with the newest log, and gives it once.
+#[test]
+fn the_member_with_the_only_copy_is_shown_and_advises() {
+    let advice = |name: &str| format!("too few members have all their data. Restart {name}");
+    let mut summaries = [1, 2, 3].map(|id| summary(id, 0, &[1, 2, 3], if id == 3 { 70 } else { 0 }));
+    for empty in &mut summaries[..2] {
+        empty.list.as_mut().expect("a list").members[2] = Member { id: 3, ..Member::default() };
+        empty.status.errors = vec!["recovering: it lost data".to_owned(), advice("n1")];
+    }
+    summaries[2].status.errors = vec![advice("n3")];
+    let report = roll_call(summaries).report();
+    assert_eq!(
+        report.lines(),
+        [
+            "Unhealthy: 3 of 3 members answer, but the cluster needs 2 voting members. \
+             Each of n1 and n2 is recovering: it lost data.",
+            "Too few members have all their data. Restart n3."
+        ]
+    );
+    assert_eq!([0, 2].map(|at| report.members[at].note()), ["recovering", ""]);
+}
+
+#[test]
+fn a_member_that_only_another_list_has_is_asked_too() {
+    let mut roll_call = roll_call([summary(1, 0, &[1], 9), summary(2, 0, &[1, 2, 3], 9)]);
+    assert_eq!(Vec::from_iter(roll_call.unasked().iter().map(|member| member.id)), [3]);
+    let urls = roll_call.unasked().remove(0).client_ur_ls;
+    roll_call.replies.push(Reply { urls, expected: Some(3), answer: Err("refused".to_owned()) });
+    assert_eq!(roll_call.unasked(), []);
+}
+
+#[test]
+fn a_member_does_not_answer_for_another() {
+    let mut roll_call = roll_call([summary(1, 1, &[1, 2], 9)]);
+    roll_call.replies.push(Reply {
+        urls: Vec::new(),
+        expected: Some(2),
+        answer: Ok(summary(1, 1, &[1, 2], 9)),
+    });
+    assert_eq!(roll_call.report().members[1].answer.as_ref().unwrap_err(), "n1 answers at its client URL");
+}
+
+// Guarantee (recovery): `synod status` never advises to stop the member with the newest data
+// without saying that it has them.
+#[test]
+fn advice_against_a_member_says_what_it_has() {
+    let report = |revision| {
+        let mut stranger = summary(1, 0, &[1, 2, 3], 9);
+        stranger.status.header.as_mut().expect("a header").revision = revision;
+        roll_call([stranger, summary(3, 3, &[3], 2)]).report()
+    };
+    let lines = report(50).lines();
+    assert!(lines[0].ends_with("The leader n3 does not list n1."), "{lines:?}");
+    assert!(lines[1].starts_with("n1 has newer data than the cluster: revision 50, where the leader has 9."));
+    assert!(report(9).lines()[1].starts_with("Stop every member that is not listed"));
+    assert!(report(9).to_json().contains(r#""unlisted":[{"id":"1","name":"n1""#));
+}
+
+#[test]
+fn a_forced_start_is_advised_only_while_no_member_knows_a_leader() {
+    let advice = |leader| {
+        let mut summaries = [summary(1, leader, &[1, 2, 3, 4, 5], 7), summary(2, 0, &[1, 2, 3, 4, 5], 8)];
+        summaries[0].diagnosis.member_to_force = Some(1);
+        summaries[1].diagnosis.member_to_force = Some(2);
+        roll_call(summaries).report().advice()
+    };
+    let given = advice(0).expect("advice");
+    assert!(
+        given.starts_with("Start n3, n4 and n5 again. If that is not possible, restart n2 once"),
+        "{given}"
+    );
+    assert_eq!(advice(3), None);
+}
+
+// Guarantee (api): A voter that is behind, or whose disk is full, does not count among those
+// that could replace a failed one.
+#[test]
+fn only_voters_that_could_take_over_let_another_fail() {
+    let sentence = |diagnosis| {
+        let mut summaries = [1, 2, 3].map(|id| summary(id, 1, &[1, 2, 3], 9));
+        summaries[2].diagnosis = diagnosis;
+        roll_call(summaries).report().sentence()
+    };
+    let degraded = "Degraded: 3 of 3 members answer, n1 leads; no more member may fail.";
+    assert_eq!(
+        sentence(Diagnosis { lag_seconds: Some(40), ..Diagnosis::default() }),
+        format!("{degraded} n3 lacks entries that the leader had 40 seconds ago.")
+    );
+    assert_eq!(sentence(Diagnosis { is_disk_full: true, ..Diagnosis::default() }), degraded);
+}
+
+#[test]
+fn an_alarm_is_named_once_and_a_long_remark_gets_its_own_line() {
+    let mut report = three([status(1, 1), status(2, 1), status(3, 1)]);
+    for status in report.members.iter_mut().filter_map(|member| member.answer.as_mut().ok()) {
+        status.errors = vec!["memberID:2 alarm:NOSPACE ".to_owned(), "memberID:3 alarm:CORRUPT ".to_owned()];
+    }
+    let stall = format!("stalled: {}", "x".repeat(FIRST_LINE_BYTES_MAX));
+    report.members[0].answer.as_mut().expect("answered").errors.push(stall.clone());
+    let lines = report.lines();
+    let alarm = " Alarm: n3 has the alarm CORRUPT; n2 is full (NOSPACE), so no member takes puts.";
+    assert!(lines[0].ends_with(alarm), "{lines:?}");
+    assert_eq!(lines[1..], [format!("n1 is {stall}.")]);
 }

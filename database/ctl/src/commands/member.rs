@@ -11,6 +11,7 @@ use synod_client::survey::{Freshness, Survey};
 use synod_client::{self as client, Client, Options, Repeat, errors};
 use tonic::Status;
 
+use super::scrub::after_scrub;
 use super::stopping::{Roll, Verdict};
 use super::{Context, block_on, shard};
 use crate::cli::example;
@@ -137,7 +138,7 @@ pub fn run(context: &Context, arguments: Arguments) -> Result<Exit, Failure> {
     macro_rules! change {
         ($method:ident, $request:expr) => {{
             let send = async |channel| client::cluster(channel).$method($request).await.map_err(as_refusal);
-            block_on(client.call(Repeat::Forbidden, send))?
+            block_on(after_scrub(async || client.call(Repeat::Forbidden, &send).await))?
         }};
     }
     match arguments.action {

@@ -20,6 +20,7 @@ pub mod move_leader;
 pub mod moving;
 pub mod put;
 pub mod role;
+pub mod scrub;
 mod session;
 pub mod shard;
 pub mod snapshot;

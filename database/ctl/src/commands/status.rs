@@ -1,18 +1,14 @@
 //! `synod status`: the health of the cluster in one sentence, and its members.
 //!
-//! Every listed member gets a status request, all concurrently. Members that do not respond in time
-//! stay in the table. Every endpoint is asked too, because a member that was forced to be a new
-//! cluster does not list the others.
+//! Every endpoint and every member that one of them lists gets a status request. Members that do not
+//! respond in time stay in the table.
 
 use std::io::Write as _;
 
-use futures_util::future::join_all;
-use synod_api::etcdserverpb::Member;
-use synod_api::observers::ListResponse;
 use synod_api::shards::ReplicasRequest;
 use synod_cli_support::{Exit, Failure};
 use synod_client::health::{Health, Report};
-use synod_client::{Client, Options, Repeat, Summary, call};
+use synod_client::{Client, Options, call};
 
 use super::{Context, block_on};
 use crate::format::Format;
@@ -42,17 +38,7 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     // The status needs no login, and a login would need a leader.
     let options = Options { user: None, ..context.client_options()? };
     let report = block_on(async {
-        let client = Client::new(&options)?;
-        let ListResponse { mut members, observers, .. } =
-            client.call(Repeat::Allowed, Summary::ask_list).await?;
-        members.sort_by(|one, other| (&one.name, one.id).cmp(&(&other.name, other.id)));
-        let of_endpoint = async |(_, one): (_, Client)| one.call(Repeat::Allowed, Summary::ask).await.ok();
-        let (answers, others) = tokio::join!(
-            join_all(members.iter().map(|member| ask(&options, member))),
-            join_all(client.each().map(of_endpoint))
-        );
-        let mut report = Report::of_summaries(members.into_iter().zip(answers), observers);
-        others.iter().flatten().for_each(|summary| report.views.add(summary));
+        let mut report = Report::gather(&options).await?;
         if let Some(informant) = report.informant() {
             let client = Client::with_endpoints(&options, &informant.client_ur_ls)?;
             // etcd and earlier versions have no such method.
@@ -70,15 +56,4 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     }
     out.flush()?;
     Ok(report.verdict().exit())
-}
-
-/// The member's own summary, or why it has none.
-async fn ask(options: &Options, member: &Member) -> Result<Summary, String> {
-    if member.client_ur_ls.is_empty() {
-        return Err("not started yet".into());
-    }
-    let asking = async {
-        Client::with_endpoints(options, &member.client_ur_ls)?.call(Repeat::Allowed, Summary::ask).await
-    };
-    asking.await.map_err(|failure| failure.message.unwrap_or_default())
 }

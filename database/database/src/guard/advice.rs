@@ -7,7 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use synod_machine::NodeId;
 
-use super::{Condition, Standing};
+use super::forcing::member_to_force;
+use super::{Condition, PeerData, Standing};
 
 /// The state of a cluster that cannot repair itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,6 +23,8 @@ pub struct Advice {
     /// The member with the newest log, which is the one to force. `None` if that is not known: a
     /// member has not reported its log, or all that have are empty.
     pub newest: Option<NodeId>,
+    /// Whether none of the members that were heard has an entry.
+    are_all_empty: bool,
 }
 
 /// The advice for a cluster of which these members were heard lately, this one included. `None`
@@ -30,7 +33,7 @@ pub struct Advice {
 pub fn advice(heard: &BTreeMap<NodeId, Option<Standing>>) -> Option<Advice> {
     let standings: BTreeMap<NodeId, &Standing> =
         heard.iter().filter_map(|(id, standing)| Some((*id, standing.as_ref()?))).collect();
-    let (newest, Standing { voters, last, .. }) = standings.iter().max_by_key(|(id, standing)| {
+    let (_, Standing { voters, .. }) = standings.iter().max_by_key(|(id, standing)| {
         let condition = standing.condition;
         (condition != Condition::Diverged, standing.last, condition == Condition::Sound, Reverse(**id))
     })?;
@@ -42,8 +45,28 @@ pub fn advice(heard: &BTreeMap<NodeId, Option<Standing>>) -> Option<Advice> {
     let has_majority = voters.len() - lost.len() - unheard.len() > voters.len() / 2;
     let has_leader = standings.values().any(|standing| standing.has_leader);
     let diverged = those(|condition| condition == Condition::Diverged);
-    let newest = (standings.len() == heard.len() && last.index.0 > 0).then_some(*newest);
-    (!lost.is_empty() && !has_majority && !has_leader).then_some(Advice { lost, diverged, unheard, newest })
+    if lost.is_empty() || has_majority || has_leader {
+        return None;
+    }
+    let is_empty = |standing: &Option<Standing>| standing.as_ref().is_some_and(|it| it.last.index.0 == 0);
+    let are_all_empty = heard.values().all(is_empty);
+    Some(Advice { lost, diverged, unheard, newest: advised_member(heard), are_all_empty })
+}
+
+/// The member to force if those that were not `heard` are lost for good. `None` if the start of each
+/// would be refused, or if one has not reported its log.
+pub fn advised_member(heard: &BTreeMap<NodeId, Option<Standing>>) -> Option<NodeId> {
+    let data_of = |standing: &Standing| PeerData {
+        has_leader: standing.has_leader,
+        is_recovering: standing.condition != Condition::Sound,
+        is_diverged: standing.condition == Condition::Diverged,
+        voters: standing.voters.clone(),
+        last: Some(standing.last),
+        ..PeerData::default()
+    };
+    let members =
+        heard.iter().map(|(id, standing)| (*id, standing.as_ref().map(data_of).unwrap_or_default()));
+    member_to_force(&members.collect())
 }
 
 impl Advice {
@@ -68,13 +91,17 @@ impl Advice {
                  that answer, and the writes that it lacks are lost",
                 name(newest)
             ),
-            None => "If that is not possible, restart the member with the newest data once with --force-new-cluster. \
+            None if self.are_all_empty => {
+                "If that is not possible, restore a backup: none of the members that answer has any data".to_owned()
+            }
+            None => "If that is not possible, stop the others, and restart the member with the newest data once with --force-new-cluster. \
                      `synod endpoint status` shows the index of each, and the writes that it lacks are lost"
                 .to_owned(),
         };
         if self.diverged.iter().any(|id| Some(*id) != self.newest) {
             text += &format!(
-                ". That includes the writes that were accepted after the loss, at {}: to keep those instead, force that member",
+                ". That includes the writes that were accepted after the loss, at {}: to keep those instead, stop the \
+                 others, and force that member",
                 names(&self.diverged)
             );
         }

@@ -22,9 +22,10 @@
 //!    without the old one ([`check_spare`]).
 //!
 //! Without a majority of sound members nothing can recover. Then [`advice`] tells the operator what
-//! to do, and a forced start overrules the guard.
+//! to do, and a forced start overrules the guard, if [`check_force`] permits it.
 
 mod advice;
+mod forcing;
 mod log_check;
 mod spare;
 
@@ -39,7 +40,11 @@ use crate::lives::{Credentials, Lives, Mismatch, Sighting};
 use crate::peers::Roster;
 
 pub use crate::remnant::Remnant;
+#[doc(hidden)]
+pub use advice::advised_member;
 pub use advice::{Advice, advice};
+#[doc(hidden)]
+pub use forcing::{Objection, check_force};
 pub use log_check::{FoundLog, LogEvidence, LogNote, LogVerdict, NewLog};
 #[doc(hidden)]
 pub use spare::{PeerData, StillNeeded, check_spare};

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use synod_machine::NodeId;
+use synod_raft::EntryId;
 
 use crate::Survivor;
 use crate::shard_map::SpanSet;
@@ -24,6 +25,12 @@ pub struct PeerData {
     pub voters: BTreeSet<NodeId>,
     /// Its state, if the keyspace is divided.
     pub survivor: Option<Survivor>,
+    /// The last entry of its log. Versions before 0.1.5 do not tell it.
+    pub last: Option<EntryId>,
+    /// Whether it has committed entries since it lost data.
+    pub is_diverged: bool,
+    /// Whether it does not run yet, because it was started with `--force-new-cluster`.
+    pub is_forcing: bool,
 }
 
 /// Why a member must keep its directory in place.
@@ -73,7 +80,7 @@ pub fn check_spare(peers: &BTreeMap<NodeId, PeerData>) -> Result<(), StillNeeded
 
 #[cfg(test)]
 mod tests {
-    use synod_raft::{EntryId, Index, Term};
+    use synod_raft::{Index, Term};
     use synod_storage::kv::Span;
 
     use super::*;

@@ -148,18 +148,30 @@ fn map_after<K: Kv>(state: &State<K>, entries: &[&Entry], members: &BTreeSet<Nod
     map
 }
 
-/// The last entry of a log, and the last term that the member has seen.
-fn log_end<K: Kv>(state: &State<K>, saved: &[Write]) -> (EntryId, Term) {
-    let (mut last, mut term) = (EntryId::default(), state.point.term);
+/// The last entry of the log that these writes make.
+pub fn last_entry(saved: &[Write]) -> EntryId {
+    let mut last = EntryId::default();
     for write in saved.iter().filter_map(Write::of_raft) {
         match write {
-            raft::Write::Vote { term: voted, .. } => term = term.max(*voted),
+            raft::Write::Vote { .. } => {}
             raft::Write::Append(entries) => last = entries.last().map_or(last, Entry::id),
             raft::Write::Base(point) if point.index <= last.index => {}
             raft::Write::Base(point) | raft::Write::Reset(point) => last = point.last_included(),
         }
     }
-    (last, term.max(last.term))
+    last
+}
+
+/// The last entry of a log, and the last term that the member has seen.
+fn log_end<K: Kv>(state: &State<K>, saved: &[Write]) -> (EntryId, Term) {
+    let last = last_entry(saved);
+    let mut term = state.point.term.max(last.term);
+    for write in saved.iter().filter_map(Write::of_raft) {
+        if let raft::Write::Vote { term: voted, .. } = write {
+            term = term.max(*voted);
+        }
+    }
+    (last, term)
 }
 
 /// Whether the store has entries that a log with this end lacks, or has in place of older ones.

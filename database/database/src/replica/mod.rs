@@ -60,6 +60,8 @@ use crate::shard_map::{
 use crate::{Answer, Attributes, ClusterState, ListedMember, MemberList, Query, query};
 
 pub use self::config::{ReplicaConfig, ShardingConfig};
+#[doc(hidden)]
+pub use self::force::last_entry;
 pub use self::force::{ForceRefusal, Survivor};
 #[doc(hidden)]
 pub use self::outcomes::Outcomes;

@@ -81,6 +81,8 @@ pub(super) struct EtcdLog {
     pub committed: u64,
     /// The last entry; 0 if there is none.
     pub last: u64,
+    /// The term of that entry.
+    pub last_term: u64,
     /// The log has all entries after this one.
     complete_after: u64,
     /// The snapshots, oldest first.
@@ -195,6 +197,7 @@ impl EtcdLog {
                     self.complete_after = before;
                 }
                 self.last = entry.index;
+                self.last_term = entry.term;
                 // An entry replaces all from its index on.
                 self.requests.truncate(self.requests.partition_point(|(index, _)| *index < entry.index));
                 let request = Request::decode(&entry, entry.index <= applied)?;

@@ -43,8 +43,8 @@ pub use import::{ImportProgress, RestoreOptions};
 pub(super) use replay::warn_of_log;
 pub use status::{SnapshotSummary, snapshot_status, snapshot_summary};
 pub use take_over::{
-    TakeOverError, TakeOverOptions, TakenOver, has_data_of_etcd, members_of_etcd, take_over_etcd,
-    take_over_etcd_with,
+    TakeOverError, TakeOverOptions, TakenOver, data_of_etcd, has_data_of_etcd, members_of_etcd,
+    take_over_etcd, take_over_etcd_with,
 };
 
 /// etcd creates all of them, in this order.

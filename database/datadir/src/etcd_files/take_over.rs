@@ -17,6 +17,7 @@ use std::io;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
+use synod_database::guard::PeerData;
 use synod_database::{Importing, ListedMember, MemberList, Restored, raft};
 use synod_machine::NodeId;
 use synod_storage::kv::FjallKv;
@@ -194,6 +195,21 @@ pub fn members_of_etcd(
     let Some((file, log)) = take_over.open(&mut |_| ControlFlow::Continue(()))? else { return Ok(None) };
     let cluster = EtcdCluster::read(&file, &log, &take_over.member.join("snap"))?;
     Ok(Some(Membership::of(&take_over.config(&log, &cluster))))
+}
+
+/// How far the data of an etcd in `data_dir` reaches that a forced take-over would keep; `None` if
+/// there is no such data. Nothing is changed.
+///
+/// # Errors
+/// [`TakeOverError`].
+pub fn data_of_etcd(data_dir: &Path, options: &TakeOverOptions) -> Result<Option<PeerData>, TakeOverError> {
+    let take_over = TakeOver::new(data_dir, options)?;
+    let Some((_, log)) = take_over.open(&mut |_| ControlFlow::Continue(()))? else { return Ok(None) };
+    let entry = |term, index| raft::EntryId { term: raft::Term(term), index: raft::Index(index) };
+    let snapshots = log.snapshots.iter().map(|mark| entry(mark.term, mark.index));
+    let mut data = PeerData::default();
+    data.last = Some(snapshots.fold(entry(log.last_term, log.last), Ord::max));
+    Ok(Some(data))
 }
 
 /// Fails if `rename` could not move etcd's directory, which is the last step of a take-over.

@@ -71,6 +71,9 @@ impl<B: MemberApi> ClusterService<B> {
         let release = summary.release.get_or_insert_default();
         super::VERSION.clone_into(&mut release.version);
         release.format_level = Level::NEWEST.0.into();
+        if let Some(member) = self.0.backend.diagnosis() {
+            member.diagnose(&mut summary);
+        }
         Ok(summary)
     }
 

@@ -24,6 +24,7 @@ mod maintenance;
 mod moving;
 mod queue;
 pub mod range_pieces;
+mod scrub;
 mod shards;
 pub mod watch;
 
@@ -43,6 +44,7 @@ pub use lock::LockService;
 pub use maintenance::MaintenanceService;
 pub(crate) use moving::MovingService;
 pub use queue::ClientGone;
+pub(crate) use scrub::ScrubService;
 pub use shards::ShardsService;
 
 #[allow(deprecated)]

@@ -152,8 +152,7 @@ pub async fn replace_damaged(
     let mut logged = None;
     loop {
         let ask = async |url: &String| {
-            let asking = ask_text(url, config.peer_tls.as_ref().map(|files| (files, tls)));
-            let text = tokio::time::timeout(FOUNDING_PATIENCE, asking).await.ok()?.ok()?;
+            let text = ask_briefly(url, config, tls).await?;
             let answer = Membership::parse(&text).filter(|answer| answer.cluster_id == config.cluster_id)?;
             Some((answer, Membership::peer_data(&text)?))
         };
@@ -240,8 +239,7 @@ async fn ask_all(
     tls: &TlsOptions,
 ) -> Vec<(Membership, bool)> {
     let ask = async |url: String| {
-        let asking = ask_text(&url, config.peer_tls.as_ref().map(|files| (files, tls)));
-        let text = tokio::time::timeout(FOUNDING_PATIENCE, asking).await.ok()?.ok()?;
+        let text = ask_briefly(&url, config, tls).await?;
         Some((Membership::parse(&text)?, Membership::has_leader(&text)))
     };
     let urls: Vec<String> = urls.cloned().collect();
@@ -258,8 +256,7 @@ fn started_before(membership: &Membership) -> JoinError {
 /// a new cluster would make two. Members that do not answer within a second are skipped.
 pub async fn serving_member(config: &MemberConfig, tls: &TlsOptions) -> Option<String> {
     for url in config.other_urls() {
-        let asking = ask_text(url, config.peer_tls.as_ref().map(|files| (files, tls)));
-        let Ok(Ok(text)) = tokio::time::timeout(FOUNDING_PATIENCE, asking).await else { continue };
+        let Some(text) = ask_briefly(url, config, tls).await else { continue };
         let is_same = Membership::parse(&text).is_some_and(|answer| answer.cluster_id == config.cluster_id);
         if is_same && Membership::has_leader(&text) {
             return Some(url.clone());
@@ -271,8 +268,7 @@ pub async fn serving_member(config: &MemberConfig, tls: &TlsOptions) -> Option<S
 /// The other members of this cluster that answer within a second, if their keyspace is divided.
 pub async fn survivors(config: &MemberConfig, tls: &TlsOptions) -> Survivors {
     let ask = async |url: &String| {
-        let asking = ask_text(url, config.peer_tls.as_ref().map(|files| (files, tls)));
-        let text = tokio::time::timeout(FOUNDING_PATIENCE, asking).await.ok()?.ok()?;
+        let text = ask_briefly(url, config, tls).await?;
         let Membership { cluster_id, member_id, .. } = Membership::parse(&text)?;
         let is_peer = cluster_id == config.cluster_id
             && member_id != config.member_id
@@ -280,6 +276,12 @@ pub async fn survivors(config: &MemberConfig, tls: &TlsOptions) -> Survivors {
         Some((NodeId(member_id), Membership::survivor(&text).filter(|_| is_peer)?))
     };
     join_all(config.other_urls().map(ask)).await.into_iter().flatten().collect()
+}
+
+/// The text with which the member at a peer URL describes itself, if that comes within a second.
+pub(super) async fn ask_briefly(url: &str, config: &MemberConfig, tls: &TlsOptions) -> Option<Bytes> {
+    let asking = ask_text(url, config.peer_tls.as_ref().map(|files| (files, tls)));
+    tokio::time::timeout(FOUNDING_PATIENCE, asking).await.ok()?.ok()
 }
 
 async fn ask(url: &str, tls: Option<(&TlsFiles, &TlsOptions)>) -> Result<Membership, String> {

@@ -10,7 +10,7 @@ use futures_util::future::BoxFuture;
 use synod_database::change::Change;
 use synod_database::guard::Condition;
 use synod_database::node::{Command, Message, Node, NodeConfig, Reply, Write};
-use synod_database::replica::Replica;
+use synod_database::replica::{Replica, last_entry};
 use synod_database::{Attributes, GroupConfig, raft};
 use synod_datadir::lives::LivesFile;
 use synod_datadir::outcomes::OutcomesFile;
@@ -118,6 +118,8 @@ impl Drop for Threads {
         // The watchdog ends last, since it reports a thread that hangs.
         while let Some((sender, monitor)) = self.monitors.pop() {
             drop(sender);
+            // The scrubber waits for requests too, so it does not wait on its channel.
+            monitor.thread().unpark();
             let _ = monitor.join();
         }
     }
@@ -211,6 +213,8 @@ impl Member {
         shared.recovery.set_recovering(is_recovering);
         shared.update_raft_status(|raft| {
             (raft.durable_records, raft.committed_at_start) = (records, replica.point().index);
+            // A peer that is being forced may ask before the node's first step.
+            raft.last = last_entry(&saved);
         });
         shared.store.publish(replica.revision(), replica.compacted());
         shared.alarms.publish(&replica);
@@ -228,12 +232,9 @@ impl Member {
         member.start_threads(node, saved, log, replica, reporter)?;
         member.start_watchdog([segment_progress, commit_progress], runtime)?;
         let rate = options.scrub_bytes_per_second.unwrap_or(SCRUB_BYTES_PER_SECOND);
-        if rate > 0 {
-            let data_dir = member.config.data_dir.clone();
-            member.start_monitor("synod-scrub", move |shared, ended| {
-                scrub::run(shared, &data_dir, rate, ended)
-            })?;
-        }
+        let data_dir = member.config.data_dir.clone();
+        member
+            .start_monitor("synod-scrub", move |shared, ended| scrub::run(shared, &data_dir, rate, ended))?;
         member.start_tasks(directory_id, tls, convert_after, runtime);
         let times = times::run(member.handle(), options.revision_times, is_founding && !is_recovering);
         member.spawn_task("recording times", times, runtime);

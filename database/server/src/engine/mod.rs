@@ -41,6 +41,7 @@
 
 mod auth;
 mod background;
+mod force_inquiry;
 mod handle;
 mod inspect;
 mod join;
@@ -53,6 +54,8 @@ mod threads;
 mod watchdog;
 
 pub use synod_database::Restored;
+#[doc(hidden)]
+pub use synod_database::guard::PeerData;
 pub use synod_datadir::etcd_files::{
     ImportProgress, RestoreOptions, SnapshotSummary, TakeOverError, TakeOverOptions, TakenOver,
     has_data_of_etcd, members_of_etcd, snapshot_status, snapshot_summary, take_over_etcd,
@@ -69,8 +72,12 @@ pub use synod_datadir::{
     check_restorable, cluster_id_of, defragment_offline, force_new_cluster, force_new_cluster_with,
     forget_forced, mark_forced, restore, restore_as, restore_with,
 };
+#[doc(hidden)]
+pub use synod_datadir::{data_to_force, etcd_files::data_of_etcd};
 
 pub use auth::{AuthOptions, Jwt, JwtError, JwtFiles, Kerberos, KerberosError};
+#[doc(hidden)]
+pub use force_inquiry::ForceInquiry;
 pub use handle::{MemberHandle, hash_file};
 #[doc(hidden)]
 pub use join::replace_damaged;

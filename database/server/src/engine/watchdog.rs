@@ -29,6 +29,7 @@ use tokio::runtime::Handle;
 
 use super::handle::MemberHandle;
 use super::state::inputs::CoreInput;
+use super::state::retries::Work;
 use crate::health::{Complaint, DATA_PART};
 
 const CHECK_EVERY: Duration = Duration::from_millis(500);
@@ -169,7 +170,10 @@ impl Watchdog {
         let (metrics, mut first) = (Arc::clone(&handle.shared.metrics), responses_of(runtime));
         let mut others = responses_of_all(move || metrics.health.io_threads().clone());
         let responses = now_and_then(move || first().or(others()));
+        let space = Arc::clone(&handle.shared.store.space);
         let parts = Parts(vec![
+            // An idle member would notice a read-only file system only at its next write.
+            Part::new("disk", "", long, || None).with_trouble(move || space.read_only_complaint()),
             Part::new("segments", "the disk has not prepared the log's next segment", long, move || {
                 segments.steps()
             }),
@@ -231,12 +235,23 @@ impl Watchdog {
         // This comes last: a program that embeds the member may write its log to the stalled disk.
         log_changes(&before, &complaints);
         self.check_collector();
+        self.check_lag(elapsed);
     }
 
-    /// No request waits for the collector, so its failure is no complaint.
+    fn check_lag(&self, elapsed: Duration) {
+        let shared = &self.handle.shared;
+        let raft = shared.raft_status();
+        let last_of = |leader| Some(shared.recovery.standings().get(&leader)?.0.as_ref()?.last);
+        let of_leader = raft.leader.and_then(last_of);
+        shared.lag().observe(elapsed, raft.last.index, of_leader);
+    }
+
+    /// No request waits for the collector, so its failure is no stall.
     fn check_collector(&mut self) {
         let trouble = self.handle.shared.store.views.collector_trouble();
         self.handle.shared.metrics.store_collector_failing.set(i64::from(trouble.is_some()));
+        let result = trouble.as_ref().map_or(Ok(()), |it| Err(format!("{}: {}", it.doing, it.cause)));
+        self.handle.shared.retries.note(Work::Collection, &result, Instant::now());
         match (std::mem::replace(&mut self.collector_fails, trouble.is_some()), trouble) {
             (false, Some(trouble)) => tracing::warn!(
                 "the store cannot move or remove values, and keeps trying: {}: {}",

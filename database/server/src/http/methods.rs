@@ -18,7 +18,7 @@ use tonic::Status;
 use crate::api::{
     AuthService, BackupService, ClientGone, ClusterService, Edge, ElectionService, HealthService,
     InspectService, KvService, LeaseService, LoadService, LockService, MaintenanceService, MovingService,
-    ShardsService,
+    ScrubService, ShardsService,
 };
 use crate::member_api::{Caller, Credentials, MemberApi, Need, RequestError};
 
@@ -197,6 +197,8 @@ table! {
     BackupFrame: Root, [], unary!(BackupService.frame);
     BackupRecords: Root, [], unary!(BackupService.records);
 
+    ScrubPass: Root, [], unary!(ScrubService.pass);
+
     HealthCheck: Anybody, [], Handler::Unary(check_health);
     HealthWatch: Anybody, [], Handler::HealthWatch;
 }
@@ -263,6 +265,7 @@ pub fn is_diagnostic(method: RpcMethod) -> bool {
             | RpcMethod::InspectMember
             | RpcMethod::InspectRecord
             | RpcMethod::LoadTraffic
+            | RpcMethod::ScrubPass
     )
 }
 
@@ -279,6 +282,7 @@ pub fn is_served_by_learners(method: RpcMethod) -> bool {
             | RpcMethod::InspectRecord
             | RpcMethod::LoadTraffic
             | RpcMethod::LoadSizes
+            | RpcMethod::ScrubPass
             | RpcMethod::ShardsList
             | RpcMethod::ShardsReplicas
             | RpcMethod::ShardsCut

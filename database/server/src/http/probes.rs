@@ -138,6 +138,10 @@ async fn check_health<B: MemberApi>(edge: &Edge<B>, uri: &Uri, serializable: boo
     if let Some(alarm) = edge.backend.alarms().iter().find(|alarm| counts(alarm.kind)) {
         return Err(format!("ALARM {}", alarm.kind));
     }
+    // Raising the alarm needs a leader, and members that all know alarms.
+    if counts(AlarmKind::NoSpace) && edge.backend.diagnosis().is_some_and(|member| member.is_disk_full()) {
+        return Err(format!("ALARM {}", AlarmKind::NoSpace));
+    }
     // The serializable form is a liveness probe, and a restart would lose the waiting lines.
     if let Some(refusal) = edge.backend.account().filter(|_| !serializable).and_then(|it| it.audit_refusal())
     {

@@ -249,7 +249,7 @@ const CLUSTER: &[Flag] = &[
     switch(
         "force-new-cluster",
         "Make this member the only member of its cluster, and keep its data. Use it when a majority of the \
-     members is permanently lost.",
+     members is permanently lost. It is refused while a member with newer data runs.",
     ),
     value(
         "initial-cluster-token",
@@ -333,7 +333,7 @@ const LIMITS: &[Flag] = &[
         "scrub-bytes-per-second",
         "16777216",
         "The rate at which the member reads its store from the disk to find damage. It pauses between two passes. \
-         0 turns that off.",
+         With 0 it makes only those that are requested.",
     ),
     value(
         "max-request-bytes",

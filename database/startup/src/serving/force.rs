@@ -2,11 +2,11 @@
 
 use synod_cli_support::Failure;
 use synod_server::engine::{
-    MemberConfig, Membership, PeerMember, can_be_forced, force_new_cluster_with, forget_forced, mark_forced,
-    serving_member, survivors,
+    ForceInquiry, MemberConfig, Membership, PeerData, PeerMember, can_be_forced, data_to_force,
+    force_new_cluster_with, forget_forced, mark_forced, survivors,
 };
 
-use super::{etcd_peers, member, peer_files, peer_options, refusal, runtime_to_ask};
+use super::{etcd_peers, member, peer_files, peer_options, refusal, runtime_to_ask, sockets};
 use crate::config::cluster::ClusterState;
 use crate::config::serve::ServeConfig;
 
@@ -29,16 +29,19 @@ pub fn force_new_cluster(config: &ServeConfig) -> Result<Option<&'static str>, F
         ));
     }
     let member = member(config)?;
-    let survivors = runtime_to_ask()?.block_on(survivors(&member, &peer_options(config)?));
-    refuse_if_served(config, &member)?;
-    force_new_cluster_with(&member, &survivors).map_err(|error| refusal(config, &error.into()))?;
+    let read = || data_to_force(&member).map_err(|error| refusal(config, &error.into()));
+    let survivors = unless_refused(config, &member, read, || {
+        let survivors = runtime_to_ask()?.block_on(survivors(&member, &peer_options(config)?));
+        force_new_cluster_with(&member, &survivors).map_err(|error| refusal(config, &error.into()))?;
+        Ok(survivors)
+    })?;
     Ok(Some(if survivors.is_empty() {
-        "--force-new-cluster: this member is now the only member of its cluster. Remove the flag, \
-         delete the data directories of the other members, and add them again"
+        "--force-new-cluster: this member is now the only member of its cluster. Remove the flag, and \
+         check its data. Then delete the data directories of the other members, and add them again"
     } else {
         "--force-new-cluster: this member is now the only voter. The other members that run stay in the \
-         cluster, and get votes when they have caught up. Remove the flag, delete the data directories of \
-         the members that `synod member list` lacks, and add them again"
+         cluster, and get votes when they have caught up. Remove the flag, and check the data. Then delete \
+         the data directories of the members that `synod member list` lacks, and add them again"
     }))
 }
 
@@ -57,8 +60,14 @@ pub fn check_forced(config: &ServeConfig) -> Result<(), Failure> {
     )))
 }
 
-/// Refuses a forced take-over while the other members in etcd's data serve.
-pub(super) fn check_take_over(config: &ServeConfig, etcd: &Membership) -> Result<(), Failure> {
+/// Calls `take_over` unless the other members in etcd's data object to a forced start. `read`
+/// returns how far that data reaches.
+pub(super) fn take_over_unless_refused<T>(
+    config: &ServeConfig,
+    etcd: &Membership,
+    read: impl FnOnce() -> Result<PeerData, Failure>,
+    take_over: impl FnOnce() -> Result<T, Failure>,
+) -> Result<T, Failure> {
     let members = etcd.members.iter().map(|known| PeerMember {
         id: known.id,
         name: known.name.clone(),
@@ -71,22 +80,57 @@ pub(super) fn check_take_over(config: &ServeConfig, etcd: &Membership) -> Result
         // The flags need not name the members that have TLS.
         member.peer_tls = config.peer_tls.as_ref().and_then(|files| peer_files(files, false).ok());
     }
-    refuse_if_served(config, &member)
+    unless_refused(config, &member, read, take_over)
 }
 
-/// Fails if the other members of a cluster serve without this one, whether they run Synod or etcd.
-fn refuse_if_served(config: &ServeConfig, member: &MemberConfig) -> Result<(), Failure> {
-    let tls = peer_options(config)?;
-    let asking = async { tokio::join!(serving_member(member, &tls), etcd_peers::serving(config, member)) };
-    let found = match runtime_to_ask()?.block_on(asking) {
-        (Some(url), _) => format!("the member at {url} still has a leader"),
-        (None, Some(url)) => format!("the etcd at {url} still has a leader or a majority"),
-        (None, None) => return Ok(()),
-    };
-    Err(Failure::usage(format!(
-        "--force-new-cluster: {found}, so this would create a second cluster. Remove the flag, or stop all \
-         other members first if you want to keep only this member's data"
-    )))
+/// Asks the other members, says what may be lost, and then calls `force`. `read` returns how far
+/// this member's data reaches.
+fn unless_refused<T>(
+    config: &ServeConfig,
+    member: &MemberConfig,
+    read: impl FnOnce() -> Result<PeerData, Failure>,
+    force: impl FnOnce() -> Result<T, Failure>,
+) -> Result<T, Failure> {
+    // No other member can have any data.
+    if member.members.iter().all(|other| other.id == member.member_id) {
+        return force();
+    }
+    // Its thread answers the other members while this one works on the disk.
+    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
+    let runtime = runtime.map_err(|error| Failure::internal(format!("cannot start a thread: {error}")))?;
+    let inquiry = ForceInquiry::open(
+        member.clone(),
+        peer_options(config)?,
+        &sockets::for_peers(config),
+        runtime.handle(),
+    )
+    .map_err(|error| refusal(config, &error.into()))?;
+    let decided = read().and_then(|own| {
+        let verdict = runtime.block_on(async {
+            refuse_beside_etcd(config, member).await?;
+            inquiry.decide(own).await
+        });
+        verdict.map_err(|reason| Failure::usage(format!("--force-new-cluster: {reason}")))
+    });
+    let forced = decided.and_then(|stakes| {
+        tracing::warn!("--force-new-cluster: {stakes}");
+        force()
+    });
+    runtime.block_on(inquiry.close());
+    // A look-up of a lost member's name may still hang.
+    runtime.shutdown_background();
+    forced
+}
+
+/// Fails if the other members run etcd, and serve without this one.
+async fn refuse_beside_etcd(config: &ServeConfig, member: &MemberConfig) -> Result<(), String> {
+    match etcd_peers::serving(config, member).await {
+        Some(url) => Err(format!(
+            "the etcd at {url} still has a leader or a majority, so this would create a second cluster. Remove \
+             the flag, or stop all other members first if you want to keep only this member's data"
+        )),
+        None => Ok(()),
+    }
 }
 
 /// Records whether a member has started with the flag, so that a flag that is left in place does

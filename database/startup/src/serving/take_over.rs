@@ -9,7 +9,8 @@ use std::time::{Duration, Instant};
 
 use synod_cli_support::{Exit, Failure, size};
 use synod_server::engine::{
-    ImportProgress, RestoreError, TakeOverError, TakeOverOptions, members_of_etcd, take_over_etcd_with,
+    ImportProgress, RestoreError, TakeOverError, TakeOverOptions, data_of_etcd, members_of_etcd,
+    take_over_etcd_with,
 };
 
 use super::shutdown::Shutdown;
@@ -30,12 +31,18 @@ pub fn take_over_etcd(config: &ServeConfig) -> Result<bool, Failure> {
     options.wal_dir.clone_from(&config.wal_dir);
     options.force_new_cluster = config.force_new_cluster;
     options.quota_bytes = config.quota_bytes.unwrap_or(0);
-    if config.force_new_cluster {
-        let etcd = members_of_etcd(&config.data_dir, &options).map_err(failure)?;
-        etcd.map_or(Ok(()), |etcd| force::check_take_over(config, &etcd))?;
+    if config.force_new_cluster
+        && let Some(etcd) = members_of_etcd(&config.data_dir, &options).map_err(failure)?
+    {
+        let read = || Ok(data_of_etcd(&config.data_dir, &options).map_err(failure)?.unwrap_or_default());
+        return force::take_over_unless_refused(config, &etcd, read, || take_over(config, &options));
     }
+    take_over(config, &options)
+}
+
+fn take_over(config: &ServeConfig, options: &TakeOverOptions) -> Result<bool, Failure> {
     let (mut shutdown, mut reported) = (None, None::<Instant>);
-    let taken = take_over_etcd_with(&config.data_dir, &options, |progress| {
+    let taken = take_over_etcd_with(&config.data_dir, options, |progress| {
         // Signals are caught only from here on. Before, there is no work to save, and a signal may
         // end the process at once.
         let shutdown = shutdown.get_or_insert_with(Shutdown::watch_signals);

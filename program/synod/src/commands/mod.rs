@@ -24,7 +24,7 @@ use synod_ctl::cli::go_flags::HELP;
 use synod_ctl::cli::{ETCD_VERSION, GlobalOptions, Program, TEMPLATE};
 use synod_ctl::{
     Context, alarm, auth, bench, compact, del, downgrade, elect, endpoint, get, lease, lock, make_mirror,
-    member, move_leader, put, role, shard, status, top, txn, user, watch,
+    member, move_leader, put, role, scrub, shard, status, top, txn, user, watch,
 };
 #[cfg(feature = "lab")]
 use synod_lab_cli as lab;
@@ -105,6 +105,8 @@ pub enum Command {
     Compact(compact::Arguments),
     /// Free the disk space that compacted data still occupies
     Defrag(defrag::Arguments),
+    /// Read all files of members from their disks, and repair the damage
+    Scrub(scrub::Arguments),
     /// List or clear the alarms that members have raised
     Alarm(alarm::Arguments),
     /// Manage users and their roles
@@ -223,6 +225,7 @@ fn run_in(context: Context, command: Command) -> Result<Exit, Failure> {
         Command::Dev(arguments) => dev::run(arguments),
         Command::Serve(arguments) => serve::run(arguments),
         Command::Status(arguments) => status::run(&context, &arguments),
+        Command::Scrub(arguments) => scrub::run(&context, &arguments),
         Command::Top(arguments) => top::run(&context, &arguments),
         Command::Get(arguments) => get::run(&context, &arguments),
         Command::Put(arguments) => put::run(&context, &arguments),

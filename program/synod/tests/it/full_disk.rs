@@ -6,11 +6,11 @@ use crate::machine::{Machine, Member, PEER, PLAIN, serve, wait_until};
 const INSIDE: &str = "nsenter --user --mount --preserve-credentials --wd --target $(cat holder)";
 const REFUSED: &str = "database space exceeded";
 
-/// A machine with a disk of 160 MiB, which lasts as long as the process. `None` where users may not
+/// A machine with a disk of 160 MiB and 2,000 inodes, which lasts as long as the process. `None` where users may not
 /// mount one.
 fn with_small_disk() -> Option<(Machine, Member)> {
     let (machine, apart) = (Machine::new(), "unshare --map-root-user --mount");
-    let mount = "mount -t tmpfs -o size=160m tmpfs disk";
+    let mount = "mount -t tmpfs -o size=160m,nr_inodes=2000 tmpfs disk";
     let (code, _, errors) = machine.run(&format!("mkdir disk; {apart} {mount}"));
     if code != 0 {
         println!("skipped, because no file system can be mounted: {errors}");
@@ -97,6 +97,47 @@ fn the_reserve_lets_a_member_work_on_a_full_disk() {
         wait_until(|| has_reserve() && !has_alarm(&machine));
         machine.ok("synod put after 1");
     }
+}
+
+// Guarantee (store): When another program has taken all inodes, a member raises `NOSPACE`, says why,
+// starts again, and takes puts once files are removed.
+#[test]
+fn a_member_without_inodes_refuses_puts_and_starts() {
+    let Some((machine, _disk)) = with_small_disk() else { return };
+    let member = start(&machine);
+    machine.ok(&format!("{}; {INSIDE} mkdir disk/foreign", puts(4)));
+    wait_until(|| machine.run(&format!("{INSIDE} test -d disk/a/member/reserve.inodes/95")).0 == 0);
+    let take_all = |prefix: &str| {
+        let touch = format!("seq -f disk/foreign/{prefix}%g 2000 | xargs touch");
+        machine.fails(&format!("{INSIDE} sh -c '{touch}'"), 123, "No space left");
+    };
+    take_all("first");
+    wait_until(|| has_alarm(&machine));
+    machine.fails("synod put k 1", 1, REFUSED);
+    let (code, status, _) = machine.run("synod status");
+    assert!(code == 1 && status.contains("free inodes"), "{status}");
+    drop(member);
+    take_all("second");
+    let _member = start(&machine);
+    delete_and_compact(&machine, "k0");
+    machine.ok(&format!("{INSIDE} rm -r disk/foreign"));
+    wait_until(|| !has_alarm(&machine));
+    machine.ok("synod put after 1");
+}
+
+// Guarantee (store): An idle member whose file system has become read-only fails its probes, and is
+// not healthy.
+#[test]
+fn a_read_only_mount_is_noticed_before_the_next_write() {
+    let Some((machine, _disk)) = with_small_disk() else { return };
+    let _member = start(&machine);
+    // A file system with open files cannot be made read-only, but it can be covered.
+    machine.ok(&format!("{INSIDE} mount --bind -o ro disk/a/member/wal disk/a/member/wal"));
+    wait_until(|| machine.http("CLIENT", "GET /readyz", "").contains("is read-only"));
+    let (code, status, _) = machine.run("synod status");
+    assert!(code != 0 && status.contains("is read-only"), "{status}");
+    machine.ok(&format!("{INSIDE} umount --lazy disk/a/member/wal"));
+    wait_until(|| machine.run("synod status").0 == 0);
 }
 
 // Guarantee (store): A read does not keep dead files on the disk.

@@ -1,11 +1,13 @@
 //! Tests that run the program as a process.
 
 mod accounting;
+mod alerts;
 #[cfg(feature = "available")]
 mod available;
 mod backup;
 mod check;
 mod etcdctl;
+mod force;
 #[cfg(target_os = "linux")]
 mod full_disk;
 #[cfg(feature = "kdc")]
@@ -23,6 +25,7 @@ mod process;
 #[cfg(feature = "lab")]
 mod released;
 mod released_backups;
+mod scrub;
 mod serving;
 mod setups;
 mod shards;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use synod_database::change::Change;
+use synod_database::guard::Condition;
 use synod_database::node::{Command, Reply};
 use synod_database::raft::Term;
 use synod_database::{MembershipAction, MembershipChange, MembershipRefusal, Observed, Survivor};
@@ -34,6 +35,9 @@ impl MemberHandle {
         self.wait_for(Consistency::Linearizable).await?;
         self.shared.auth.state().rights(&self.caller)?.all()?;
         let me = NodeId(self.config.member_id);
+        if self.adds_second_voter(&action) {
+            self.scrub_for_second_voter().await?;
+        }
         if action == MembershipAction::Remove(me) {
             // The others stop talking to a removed member, so it may never see its removal applied.
             tokio::select! {
@@ -48,6 +52,19 @@ impl MemberHandle {
         Ok(self.shared.members.state().all(&self.config))
     }
 
+    /// Whether this member is the only voter, and would cease to be.
+    fn adds_second_voter(&self, action: &MembershipAction) -> bool {
+        let state = self.shared.members.state();
+        let adds_voter = match action {
+            MembershipAction::Add(_, member) => !member.is_learner,
+            MembershipAction::Promote(id) => {
+                state.all(&self.config).iter().any(|member| member.id == id.0 && member.is_learner)
+            }
+            _ => false,
+        };
+        adds_voter && state.voters(&self.config).iter().eq([&NodeId(self.config.member_id)])
+    }
+
     /// Fails if the only member is damaged. It sends no snapshot, so a new voter would never catch
     /// up, and no change could be committed any more.
     fn check_source(&self) -> Result<(), RequestError> {
@@ -56,6 +73,8 @@ impl MemberHandle {
         if damage.is_none() || members.len() > 1 {
             return Ok(());
         }
+        // After the cure, the result of a scrub from before it must not refuse the next attempt.
+        self.shared.scrubs.forget_for_voter();
         Err(RequestError::Refused(
             "synod: the only member has damaged data, and cannot give a copy to a new one. Overwrite or delete \
              the damaged keys and compact the history, until `synod status` shows no damage"
@@ -180,7 +199,9 @@ impl MemberHandle {
             view.and_then(|view| Survivor::of(&view, Term(raft.term), raft.last_committed).ok()?);
         let mut data = synod_database::guard::PeerData::default();
         (data.has_leader, data.survivor) = (raft.leader.is_some(), survivor);
+        data.last = Some(raft.last);
         data.is_recovering = self.shared.recovery.is_recovering();
+        data.is_diverged = self.shared.lives.record().guard.condition == Condition::Diverged;
         data.has_damage =
             self.shared.store.views.damage().is_some() || !self.shared.damage.report().damage.is_none();
         data.voters.clone_from(&self.shared.members.state().configuration.voters);

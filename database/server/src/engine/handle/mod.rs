@@ -9,6 +9,7 @@ mod auth;
 mod backups;
 mod calls;
 mod description;
+mod diagnosis;
 mod gather;
 mod joining;
 mod leadership;
@@ -65,9 +66,9 @@ use super::state::inputs::{ClientCommand, CoreInput};
 use super::state::shards::HeldView;
 use crate::accounting::Account;
 use crate::member_api::{
-    Alarm, AlarmKind, Applied, BackupApi, Consistency, Credentials, HashKv, Identity, LeaseTimeToLive,
-    Member, MemberApi, MoveApi, Need, Pieces, Position, RangeView, Read, RequestError, SnapshotFormat,
-    Status, WatchStream,
+    Alarm, AlarmKind, Applied, BackupApi, Consistency, Credentials, DiagnosisApi, HashKv, Identity,
+    LeaseTimeToLive, Member, MemberApi, MoveApi, Need, Pieces, Position, RangeView, Read, RequestError,
+    SnapshotFormat, Status, WatchStream,
 };
 use crate::metrics::{Metrics, signed};
 use crate::proto::inspect::RecordRequest;
@@ -553,6 +554,7 @@ impl MemberApi for MemberHandle {
         metrics.backup_age.set(self.oldest_age().map_or(-1, |age| signed(age.as_secs())));
         metrics.observe_links(&self.links());
         self.measure_members(metrics);
+        self.measure_troubles(metrics);
     }
 
     fn links(&self) -> Vec<crate::proto::summary::Link> {
@@ -647,6 +649,10 @@ impl MemberApi for MemberHandle {
     }
 
     fn backups(&self) -> Option<&dyn BackupApi> {
+        Some(self)
+    }
+
+    fn diagnosis(&self) -> Option<&dyn DiagnosisApi> {
         Some(self)
     }
 

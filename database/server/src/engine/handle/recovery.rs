@@ -1,8 +1,9 @@
 //! What the owner and the operator of a member are told about lost data.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use synod_database::guard::{Condition, advice};
+use synod_database::guard::{Condition, Standing, advice, advised_member};
 use synod_machine::NodeId;
 
 use super::MemberHandle;
@@ -13,7 +14,8 @@ use crate::engine::state::recovery::RECOVERING;
 const HEARD_FOR: Duration = Duration::from_secs(10);
 /// What a diverged member says besides. It may wait for ever if no peer knows of its loss any more.
 const DIVERGED: &str = "this member has committed entries since its loss, and waits for a peer that has a leader. If \
-    the others have one and this does not end, start it on an empty directory";
+    the others have one and this does not end, keep its directory, which has the only copy of those entries, and start \
+    it on an empty one";
 
 impl MemberHandle {
     /// Whether the member has failed only because it has learned that it has lost data. Start it
@@ -33,6 +35,16 @@ impl MemberHandle {
 
     /// What the operator has to do, if the cluster cannot repair itself.
     pub(crate) fn advice(&self) -> Option<String> {
+        Some(advice(&self.standings_without_leader()?)?.sentences(|id| self.name_of(id)))
+    }
+
+    /// The member that may be forced, if those that this one does not hear are lost for good.
+    pub(super) fn member_to_force(&self) -> Option<NodeId> {
+        advised_member(&self.standings_without_leader()?)
+    }
+
+    /// The standings of this member and of those that it hears; `None` while it knows a leader.
+    fn standings_without_leader(&self) -> Option<BTreeMap<NodeId, Option<Standing>>> {
         let (shared, transport) = (&self.shared, self.transport.upgrade()?);
         if shared.raft_status().leader.is_some() {
             return None;
@@ -46,7 +58,7 @@ impl MemberHandle {
         let situation = shared.situation();
         let own = (NodeId(self.config.member_id), Some(shared.lives.record().guard.standing(&situation)));
         let standings = standings.into_iter().map(|(peer, (standing, _))| (peer, standing)).chain([own]);
-        Some(advice(&standings.collect())?.sentences(|id| self.name_of(id)))
+        Some(standings.collect())
     }
 
     /// A name that all members give a member, also those whose store is empty.

@@ -19,8 +19,8 @@ pub const TICK: Duration = Duration::from_millis(250);
 
 /// The message for an operator while [`Freshness::may_be_behind`].
 pub const BEHIND: &str = "this member's store may be behind its log, and clients have to wait until a leader confirms which \
-    entries count. Start most of the members. If they are lost for good, start this one with --force-new-cluster, which \
-    keeps every entry";
+    entries count. Start most of the members. If they are lost for good, `synod status` names the member with the \
+    newest data: start that one with --force-new-cluster, which keeps every entry";
 
 pub struct Freshness {
     /// Counts the losses of a leader and the pauses, from 1.

@@ -10,11 +10,14 @@ mod damage;
 pub mod freshness;
 mod hashes;
 pub mod inputs;
+mod lag;
 mod links;
 pub mod members;
 pub mod moving;
 pub mod questions;
 pub mod recovery;
+pub mod retries;
+pub mod scrubs;
 pub mod shards;
 mod space;
 pub mod store;
@@ -48,10 +51,13 @@ use self::damage::PublishedDamage;
 use self::freshness::Freshness;
 use self::hashes::AnsweredHashes;
 use self::inputs::{CoreInput, DiskWork};
+use self::lag::Lag;
 pub use self::links::Measurements;
 use self::members::Members;
 use self::moving::Moving;
 use self::recovery::Recovery;
+use self::retries::Retries;
+use self::scrubs::Scrubs;
 use self::shards::{HeldView, Shards};
 use self::store::PublishedStore;
 use super::auth::Auth;
@@ -83,6 +89,9 @@ pub struct Shared {
     pub etcd_version: EtcdVersion,
     pub store: PublishedStore,
     pub damage: PublishedDamage,
+    pub scrubs: Scrubs,
+    pub retries: Retries,
+    lag: Mutex<Lag>,
     pub alarms: Alarms,
     pub auth: Auth,
     pub members: Members,
@@ -175,6 +184,9 @@ impl Shared {
             etcd_version,
             store: PublishedStore::new(views),
             damage: PublishedDamage::default(),
+            scrubs: Scrubs::default(),
+            retries: Retries::default(),
+            lag: Mutex::default(),
             alarms: Alarms::default(),
             auth: Auth::default(),
             members,
@@ -197,6 +209,11 @@ impl Shared {
             own_lease_keys_until: Mutex::new(None),
             failure: watch::Sender::new(None),
         }
+    }
+
+    /// How far this member's log is behind the leader's.
+    pub fn lag(&self) -> MutexGuard<'_, Lag> {
+        self.lag.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Gives the core inputs. Unless the load is heavy, the caller runs the core's step on its own

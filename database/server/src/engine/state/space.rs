@@ -1,11 +1,12 @@
 //! The space on the member's disk, as it was measured last.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Mutex, PoisonError};
 
 use synod_database::maintenance::DiskSpace;
-use synod_datadir::free_space::{Reserve, bytes_on_disk, space_of};
+use synod_datadir::free_space::{Reserve, bytes_on_disk, read_only_directory, space_and_inodes_of};
 use synod_storage::kv::FjallViews;
 use tokio::sync::watch;
 
@@ -18,11 +19,33 @@ pub struct Space {
     files_bytes: AtomicU64,
     /// The space that is not for new data, because making room takes it.
     copy_bytes: AtomicU64,
+    /// A directory of the member whose file system is read-only.
+    read_only: Mutex<Option<PathBuf>>,
 }
 
 impl Space {
     pub fn is_full(&self) -> bool {
         self.is_full.load(Ordering::Acquire)
+    }
+
+    /// What the disk lacks and what to do, as the rest of a sentence about the member.
+    pub fn shortage(&self) -> Option<String> {
+        describe_shortage(*self.disk.borrow()).map(|shortage| format!("has a nearly full disk: {shortage}"))
+    }
+
+    /// The complaint about a file system that takes no writes.
+    pub fn read_only_complaint(&self) -> Option<String> {
+        let directory = self.read_only.lock().unwrap_or_else(PoisonError::into_inner).clone()?;
+        Some(format!(
+            "the file system of {} is read-only, so the next write will stop this member. Check the disk, and \
+             mount it again",
+            directory.display()
+        ))
+    }
+
+    pub fn check_mounts(&self, data_dir: &Path) {
+        let found = read_only_directory(data_dir);
+        *self.read_only.lock().unwrap_or_else(PoisonError::into_inner) = found;
     }
 
     /// The space of all files of the store, with those that only readers keep.
@@ -46,13 +69,12 @@ impl Space {
     /// Measures the disks of the store and of the log. Returns the bytes that the fuller one can
     /// take before it is full. A disk that cannot be measured counts as having room.
     pub fn measure_disk(&self, data_dir: &Path, views: &FjallViews) -> u64 {
-        let spare_bytes = |disk: &DiskSpace| disk.free_bytes.checked_sub(disk.free_bytes_min());
         let measure = || {
-            let copy_bytes = self.copy_bytes.load(Ordering::Relaxed);
-            let of_store = Reserve::of(data_dir)
-                .disk()
-                .map(|disk| DiskSpace::new(disk.free_bytes.saturating_sub(copy_bytes), disk.size_bytes));
-            let disks = [of_store, space_of(&data_dir.join("member/wal"))];
+            let mut of_store = Reserve::of(data_dir).disk();
+            if let Ok(disk) = &mut of_store {
+                disk.free_bytes = disk.free_bytes.saturating_sub(self.copy_bytes.load(Ordering::Relaxed));
+            }
+            let disks = [of_store, space_and_inodes_of(&data_dir.join("member/wal"))];
             disks.into_iter().flatten().filter(|disk| disk.size_bytes > 0).min_by_key(spare_bytes)
         };
         let mut fuller = measure();
@@ -65,15 +87,34 @@ impl Space {
         self.disk.send_if_modified(|published| {
             *published = disk;
             let has_changed = self.is_full.swap(disk.is_full(), Ordering::Release) != disk.is_full();
-            if has_changed && disk.is_full() {
-                tracing::warn!(
-                    "the disk is nearly full: expected {} MiB beside the member's reserve and room for a copy of its tables, found {}. Free some space",
-                    disk.free_bytes_min() >> 20,
-                    disk.free_bytes >> 20
-                );
+            if has_changed && let Some(shortage) = describe_shortage(disk) {
+                tracing::warn!("the disk is nearly full: {shortage}");
             }
             has_changed
         });
         fuller.map_or(u64::MAX, |disk| spare_bytes(&disk).unwrap_or(0))
+    }
+}
+
+/// The bytes that a disk can take before it is full; `None` if it is.
+fn spare_bytes(disk: &DiskSpace) -> Option<u64> {
+    if disk.is_full() { None } else { Some(disk.free_bytes - disk.free_bytes_min()) }
+}
+
+fn describe_shortage(disk: DiskSpace) -> Option<String> {
+    if disk.lacks_bytes() {
+        Some(format!(
+            "expected {} MiB beside the member's reserve and room for a copy of its tables, found {}. Free some space",
+            disk.free_bytes_min() >> 20,
+            disk.free_bytes >> 20
+        ))
+    } else if disk.lacks_inodes() {
+        Some(format!(
+            "expected {} free inodes beside the member's reserve, found {}. Remove some files",
+            disk.free_inodes_min(),
+            disk.free_inodes
+        ))
+    } else {
+        None
     }
 }

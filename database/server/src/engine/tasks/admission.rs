@@ -5,7 +5,7 @@
 //! and the end of a recovery.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use synod_database::codec::Codec;
@@ -16,6 +16,7 @@ use synod_machine::NodeId;
 use synod_transport::Greeter;
 
 use crate::engine::handle::MemberHandle;
+use crate::engine::state::retries::Work;
 use crate::engine::state::{Shared, recovery};
 
 /// The first byte of a frame with a [`Sighting`]. Those of the database begin with their version.
@@ -92,7 +93,8 @@ impl Admission {
             }
             Verdict::Foreign => Err(format!(
                 "{} knows this member with another data directory, so one of the two is left over from an earlier \
-                 cluster with the same id: stop that one, and delete its data directory",
+                 cluster with the same id. It may have the only copy of its writes: stop that one, and keep its data \
+                 directory until you are sure. `synod status` shows both if you give it all endpoints",
                 name()
             )),
             _ => Err(format!(
@@ -215,8 +217,9 @@ pub async fn note_progress(handle: MemberHandle) {
             saving = Some(tokio::task::spawn_blocking(move || {
                 // A peer that has recovered is in a life that no greeting has recorded.
                 peers.into_iter().for_each(|peer| save_life_of(&shared, peer));
-                let noted = shared.lives.save_recent();
-                noted.and(shared.outcomes.save(syncs))
+                let result = shared.lives.save_recent().and(shared.outcomes.save(syncs));
+                shared.retries.note(Work::Progress, &result, Instant::now());
+                result
             }));
         }
     }

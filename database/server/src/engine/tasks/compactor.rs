@@ -7,6 +7,7 @@ use synod_storage::mvcc::{Operation, Revision};
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use crate::engine::handle::MemberHandle;
+use crate::engine::state::retries::Work;
 use crate::member_api::MemberApi;
 
 /// Which revisions are compacted automatically.
@@ -52,13 +53,17 @@ pub async fn auto_compact(handle: MemberHandle, mode: AutoCompaction) {
         };
         let leads = handle.leads() && handle.shared.moving.state.borrow().takes_changes();
         if leads && target > handle.shared.store.compacted() {
-            match handle.propose(Operation::Compact { revision: target }).await {
+            let result = handle.propose(Operation::Compact { revision: target }).await;
+            handle.shared.retries.note(Work::Compaction, &result, now.into_std());
+            match result {
                 Ok(_) => {
                     schedule.compacted_at = Some(now);
                     tracing::info!(revision = target, "compacted history");
                 }
                 Err(error) => tracing::warn!(revision = target, %error, "history was not compacted"),
             }
+        } else {
+            handle.shared.retries.forget(Work::Compaction);
         }
     }
 }

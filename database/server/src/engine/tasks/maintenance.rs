@@ -68,7 +68,7 @@ async fn drive(handle: MemberHandle, mut maintenance: Maintenance) {
                 Action::Hash(job) => under_way.push(hash(&handle, job).map(Ended::Hash).boxed()),
                 Action::EndWatches => shared.clients.end_watches(),
                 Action::ConvertStore => {
-                    under_way.push(store_format::convert(&shared.store).map(Ended::Conversion).boxed());
+                    under_way.push(store_format::convert(shared).map(Ended::Conversion).boxed());
                 }
                 other => panic!("expected an action that this server knows, found {other:?}"),
             }

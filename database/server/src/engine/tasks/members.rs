@@ -4,7 +4,7 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use synod_datadir::StartError;
 use synod_datadir::membership::{self, Membership};
@@ -12,9 +12,12 @@ use synod_machine::NodeId;
 
 use super::votes;
 use crate::engine::handle::MemberHandle;
+use crate::engine::state::retries::Work;
 
 /// A removed member serves this much longer, so that the client that removed it gets an answer.
 const FAREWELL: Duration = Duration::from_secs(1);
+/// The pause after a failure to save the members.
+const SAVE_AGAIN_AFTER: Duration = Duration::from_secs(1);
 
 /// Follows the members until the member stops.
 pub async fn run(handle: MemberHandle) {
@@ -22,6 +25,7 @@ pub async fn run(handle: MemberHandle) {
     let (mut changes, mut reported) = (members.state.subscribe(), members.removal_reported.subscribe());
 
     let mut saved = None;
+    let mut has_failed = false;
     // After a crash the store may be behind the directory.
     let known = Membership::read(&handle.config.data_dir).ok().flatten().map_or(0, |known| known.index);
     let mut last_state = members.state();
@@ -46,10 +50,17 @@ pub async fn run(handle: MemberHandle) {
         }
         // A restart must not forget a removed member, or this one, while a majority may need it.
         let is_newer = is_removed || (membership.index >= known && !state.has_leaving());
-        if membership.index > 0 && is_newer && saved.as_ref() != Some(&membership) {
-            save(&handle, membership.clone()).await;
-            saved = Some(membership);
+        let is_due = membership.index > 0 && is_newer && saved.as_ref() != Some(&membership);
+        let result = if is_due { save(&handle, membership.clone()).await } else { Ok(()) };
+        handle.shared.retries.note(Work::Members, &result, Instant::now());
+        match &result {
+            Ok(()) if is_due => saved = Some(membership),
+            Err(error) if !has_failed => {
+                tracing::error!(%error, "cannot save the members for the next start; trying again");
+            }
+            _ => {}
         }
+        has_failed = result.is_err();
         if is_removed {
             // Start scripts wait for these words of etcd.
             tracing::warn!("the member has been permanently removed from the cluster");
@@ -60,14 +71,14 @@ pub async fn run(handle: MemberHandle) {
         tokio::select! {
             _ = changes.changed() => {}
             _ = reported.changed() => {}
+            () = tokio::time::sleep(SAVE_AGAIN_AFTER), if has_failed => {}
         }
     }
 }
 
-async fn save(handle: &MemberHandle, membership: Membership) {
+async fn save(handle: &MemberHandle, membership: Membership) -> Result<(), StartError> {
     let directory: PathBuf = handle.config.data_dir.join("member");
     let saving = tokio::task::spawn_blocking(move || membership::replace(&directory, &membership));
-    if let Ok(Err(error)) = saving.await {
-        tracing::error!(%error, "cannot save the members for the next start");
-    }
+    // The task is cancelled only when the process ends.
+    saving.await.unwrap_or(Ok(()))
 }

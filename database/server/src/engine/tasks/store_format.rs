@@ -1,13 +1,14 @@
 //! Gives the store its newest format, and logs the course of a conversion. The member's
 //! [maintenance](synod_database::maintenance) decides when that begins.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use synod_storage::kv::FjallViews;
 
 use crate::engine::background;
 use crate::engine::options::StoreFormat;
-use crate::engine::state::store::PublishedStore;
+use crate::engine::state::Shared;
+use crate::engine::state::retries::Work;
 
 /// The time in which an upgrade can be taken back.
 pub const CONVERT_AFTER: Duration = Duration::from_secs(24 * 60 * 60);
@@ -38,13 +39,15 @@ pub fn at_start(views: &FjallViews, format: StoreFormat, is_new: bool) -> Option
 }
 
 /// Converts the store. Returns false if that cannot begin.
-pub async fn convert(store: &PublishedStore) -> bool {
+pub async fn convert(shared: &Shared) -> bool {
+    let store = &shared.store;
     let engine = store.views.clone();
     let begun = match background::run("synod-convert", move || engine.separate_values()).await {
         Ok(Some(begun)) => begun.map_err(|error| error.to_string()),
         Ok(None) => Err("its thread has panicked".to_owned()),
         Err(error) => Err(error.to_string()),
     };
+    shared.retries.note(Work::Conversion, &begun, Instant::now());
     if let Err(error) = &begun {
         tracing::warn!(error, "cannot convert the store to format 4 now; trying again in ten minutes");
         return false;

@@ -1,7 +1,10 @@
 //! The scrubber's thread: it reads all files from the disk again and again, at a bounded rate.
+//!
+//! A pass that somebody has [asked for](crate::engine::state::scrubs) interrupts a regular one, and
+//! reads as fast as the thread's low priority permits.
 
 use std::path::Path;
-use std::sync::mpsc::{Receiver, RecvTimeoutError};
+use std::sync::mpsc::{Receiver, TryRecvError};
 use std::time::{Duration, Instant};
 
 use synod_database::node::Job;
@@ -10,6 +13,8 @@ use synod_storage::kv::{KvError, Scrubbed, lower_priority};
 
 use crate::engine::state::Shared;
 use crate::engine::state::inputs::CoreInput;
+use crate::engine::state::retries::Work;
+use crate::engine::state::scrubs::{PassReport, Scope};
 
 /// The default rate of a pass.
 pub const SCRUB_BYTES_PER_SECOND: u64 = 16 << 20;
@@ -21,62 +26,131 @@ const PAUSE_MIN: Duration = Duration::from_secs(30);
 const PAUSE_PER_PASS: u32 = 14;
 /// How often a pause checks whether damage was found elsewhere.
 const CHECK_EVERY: Duration = Duration::from_secs(2);
+/// How long the damage that a requested pass has found must stay away to count as repaired. It is
+/// in nobody's report while it passes from the engine to the replica.
+const REPAIRED_AFTER: Duration = Duration::from_secs(1);
+/// How long such a pass waits for the repair.
+const REPAIR_TIME_MAX: Duration = Duration::from_secs(10);
+const CHECK_REPAIR_EVERY: Duration = Duration::from_millis(50);
 
-/// Runs passes until the sender of `ended` is dropped. Damage seldom comes alone, so a pass follows
-/// each repair without a pause.
+/// Runs passes until the sender of `ended` is dropped and the thread is unparked. With a rate of 0
+/// it runs only those that are requested. Damage seldom comes alone, so a pass follows each repair
+/// without a pause.
 pub fn run(shared: &Shared, data_dir: &Path, bytes_per_second: u64, ended: &Receiver<()>) {
     lower_priority();
+    shared.scrubs.serve_here();
     let repairs = || (shared.damage.report().restored, shared.store.views.mended_tables());
-    let (metrics, mut due, mut seen) = (&shared.metrics, Instant::now() + FIRST_PASS_AFTER, repairs());
-    while ended.recv_timeout(CHECK_EVERY) == Err(RecvTimeoutError::Timeout) {
-        if Instant::now() < due && repairs() == seen {
-            continue;
-        }
-        seen = repairs();
-        let began = Instant::now();
-        let mut pass = Pass { shared, bytes_per_second, ended, began, bytes: 0, damaged: 0, is_ended: false };
-        match pass.read_store().map(|()| pass.read_other_files(data_dir)) {
-            _ if pass.is_ended => return,
-            Ok(()) => {
-                let Pass { damaged, bytes, .. } = pass;
-                if damaged > 0 || metrics.scrub_last_findings.get() > 0 || metrics.scrub_passes.get() == 0 {
-                    tracing::info!(damaged, bytes, "the scrubber has read all files");
-                }
-                metrics.scrub_last_findings.set(crate::metrics::signed(damaged));
-                metrics.scrub_passes.inc();
+    let mut seen = repairs();
+    let mut due = Instant::now() + FIRST_PASS_AFTER;
+    while !has_ended(ended) {
+        if let Some(scope) = shared.scrubs.begin() {
+            Pass::new(shared, None, ended).run_requested(scope, data_dir);
+        } else if bytes_per_second > 0 && (Instant::now() >= due || repairs() != seen) {
+            seen = repairs();
+            let mut pass = Pass::new(shared, Some(bytes_per_second), ended);
+            pass.read(Scope::AllFiles, data_dir);
+            if !pass.is_interrupted {
+                due = Instant::now() + PAUSE_MIN.max(pass.began.elapsed() * PAUSE_PER_PASS);
             }
-            Err(error) => tracing::warn!(%error, "the scrubber cannot read the store, and tries again later"),
         }
-        due = Instant::now() + PAUSE_MIN.max(began.elapsed() * PAUSE_PER_PASS);
+        if !shared.scrubs.is_wanted() && !has_ended(ended) {
+            std::thread::park_timeout(CHECK_EVERY);
+        }
     }
+}
+
+fn has_ended(ended: &Receiver<()>) -> bool {
+    ended.try_recv() != Err(TryRecvError::Empty)
 }
 
 struct Pass<'a> {
     shared: &'a Shared,
-    bytes_per_second: u64,
+    /// `None` for a requested pass.
+    bytes_per_second: Option<u64>,
     ended: &'a Receiver<()>,
     began: Instant,
-    bytes: u64,
-    damaged: u64,
-    is_ended: bool,
+    report: PassReport,
+    is_interrupted: bool,
 }
 
-impl Pass<'_> {
+impl<'a> Pass<'a> {
+    fn new(shared: &'a Shared, bytes_per_second: Option<u64>, ended: &'a Receiver<()>) -> Pass<'a> {
+        let report = PassReport::default();
+        Pass { shared, bytes_per_second, ended, began: Instant::now(), report, is_interrupted: false }
+    }
+
+    fn run_requested(mut self, scope: Scope, data_dir: &Path) {
+        self.read(scope, data_dir);
+        if self.report.findings > 0 {
+            self.wait_for_repair();
+        }
+        self.report.problems.extend(self.shared.known_damage());
+        if self.is_interrupted {
+            self.report.problems.push("the member has stopped before the end of the pass".to_owned());
+        }
+        self.report.ended_at = Some(Instant::now());
+        self.shared.scrubs.publish(self.report);
+    }
+
+    fn read(&mut self, scope: Scope, data_dir: &Path) {
+        let result = self.read_store();
+        if self.is_interrupted {
+            return;
+        }
+        self.shared.retries.note(Work::Scrub, &result, Instant::now());
+        if let Err(error) = result {
+            tracing::warn!(%error, "the scrubber cannot read the store, and tries again later");
+            self.report.problems.push(format!("the store cannot be read: {error}"));
+        } else if scope == Scope::AllFiles {
+            self.read_other_files(data_dir);
+            if !self.is_interrupted {
+                self.count_complete_pass();
+            }
+        }
+    }
+
     fn read_store(&mut self) -> Result<(), KvError> {
         let shared = self.shared;
         let mut follow = |so_far: Scrubbed| {
             shared.review_damage();
-            self.count(so_far.bytes - self.bytes, so_far.damaged - self.damaged)
+            self.count(so_far.bytes - self.report.read_bytes, so_far.damaged - self.report.findings)
         };
-        shared.store.views.scrub(&mut follow).map(|all| _ = follow(all))
+        let all = shared.store.views.scrub(&mut follow)?;
+        follow(all);
+        Ok(())
     }
 
     fn read_other_files(&mut self, data_dir: &Path) {
         for file in damaged_files(data_dir, |bytes| self.count(bytes, 0)) {
             let file = file.display();
             tracing::warn!(%file, "a file is damaged; check the disk. docs/operate/recovery.md says how the next start repairs it");
+            self.report.problems.push(format!("{file} is damaged, and only the next start can repair it"));
             self.shared.core.enqueue([CoreInput::Work(Job::Persist { id: None })]);
             self.count(0, 1);
+        }
+    }
+
+    fn count_complete_pass(&self) {
+        let metrics = &self.shared.metrics;
+        let PassReport { findings: damaged, read_bytes: bytes, .. } = self.report;
+        if damaged > 0 || metrics.scrub_last_findings.get() > 0 || metrics.scrub_passes.get() == 0 {
+            tracing::info!(damaged, bytes, "the scrubber has read all files");
+        }
+        metrics.scrub_last_findings.set(crate::metrics::signed(damaged));
+        metrics.scrub_passes.inc();
+    }
+
+    /// Waits until the damage is repaired, or is known to stay.
+    fn wait_for_repair(&mut self) {
+        let began = Instant::now();
+        let mut damaged_at = began;
+        while damaged_at.elapsed() < REPAIRED_AFTER && began.elapsed() < REPAIR_TIME_MAX {
+            if self.shared.damage.report().is_unrepaired || !self.pause(CHECK_REPAIR_EVERY) {
+                return;
+            }
+            if self.shared.known_damage().is_some() {
+                damaged_at = Instant::now();
+            }
         }
     }
 
@@ -84,10 +158,27 @@ impl Pass<'_> {
     fn count(&mut self, bytes: u64, damaged: u64) -> bool {
         self.shared.metrics.scrub_bytes.inc_by(bytes);
         self.shared.metrics.scrub_findings.inc_by(damaged);
-        (self.bytes, self.damaged) = (self.bytes + bytes, self.damaged + damaged);
-        let allowed = Duration::from_secs_f64(self.bytes as f64 / self.bytes_per_second as f64);
-        let pause = allowed.saturating_sub(self.began.elapsed());
-        self.is_ended = self.ended.recv_timeout(pause) != Err(RecvTimeoutError::Timeout);
-        !self.is_ended
+        self.report.read_bytes += bytes;
+        self.report.findings += damaged;
+        let Some(rate) = self.bytes_per_second else {
+            self.shared.scrubs.publish(self.report.clone());
+            return self.pause(Duration::ZERO);
+        };
+        let allowed = Duration::from_secs_f64(self.report.read_bytes as f64 / rate as f64);
+        self.pause(allowed.saturating_sub(self.began.elapsed()))
+    }
+
+    /// Waits, unless the pass is interrupted. Returns whether to go on.
+    fn pause(&mut self, time: Duration) -> bool {
+        let began = Instant::now();
+        loop {
+            let gives_way = self.bytes_per_second.is_some() && self.shared.scrubs.is_wanted();
+            self.is_interrupted |= gives_way || has_ended(self.ended);
+            let rest = time.saturating_sub(began.elapsed());
+            if self.is_interrupted || rest.is_zero() {
+                return !self.is_interrupted;
+            }
+            std::thread::park_timeout(rest);
+        }
     }
 }

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
+use synod_database::maintenance::DiskSpace;
 use synod_datadir::free_space::Reserve;
 
 use crate::engine::state::store::PublishedStore;
@@ -14,6 +15,7 @@ use crate::engine::state::store::PublishedStore;
 const UPKEEP_EVERY: Duration = Duration::from_secs(1);
 /// The disk is measured again before it can have become full at this pace.
 const FILLED_BYTES_PER_MS: u64 = 1 << 20;
+const FILLED_INODES_PER_MS: u64 = 64;
 const PAUSE_MIN: Duration = Duration::from_millis(20);
 const PAUSE_WHILE_FULL: Duration = Duration::from_millis(200);
 
@@ -25,25 +27,38 @@ pub fn run(store: &PublishedStore, data_dir: &Path, ended: &Receiver<()>) {
         let spare_bytes = space.measure_disk(data_dir, &store.views);
         // The reserve waits until the store needs it. Whatever fills the disk would take it too.
         let has_compacted = std::mem::replace(&mut compacted, store.compacted()) != compacted;
-        if space.is_full() && (has_compacted || store.views.trouble().is_some()) {
-            reserve.release();
+        if space.is_full() {
+            let is_stuck = store.views.trouble().is_some();
+            if has_compacted || is_stuck {
+                reserve.release_bytes();
+            }
+            reserve.balance_inodes(is_stuck);
         }
         if upkeep_at <= Instant::now() {
             upkeep_at = Instant::now() + UPKEEP_EVERY;
             store.release_files();
             space.measure_files(data_dir, &store.views);
+            space.check_mounts(data_dir);
+            reserve.balance_inodes(false);
             if let Err(error) = reserve.keep()
                 && !std::mem::replace(&mut has_warned, true)
             {
                 tracing::warn!(%error, "cannot keep a reserve on the disk: free some space if it gets full");
             }
         }
-        let pause = match space.is_full() {
-            true => PAUSE_WHILE_FULL,
-            false => Duration::from_millis(spare_bytes / FILLED_BYTES_PER_MS).clamp(PAUSE_MIN, UPKEEP_EVERY),
-        };
+        let disk = *space.disk.borrow();
+        let pause = if disk.is_full() { PAUSE_WHILE_FULL } else { time_to_fill(disk, spare_bytes) };
         if ended.recv_timeout(pause) != Err(RecvTimeoutError::Timeout) {
             return;
         }
     }
+}
+
+/// The time in which a disk cannot become full, within the bounds of a pause.
+fn time_to_fill(disk: DiskSpace, spare_bytes: u64) -> Duration {
+    let mut millis = spare_bytes / FILLED_BYTES_PER_MS;
+    if disk.inodes > 0 {
+        millis = millis.min(disk.free_inodes / FILLED_INODES_PER_MS);
+    }
+    Duration::from_millis(millis).clamp(PAUSE_MIN, UPKEEP_EVERY)
 }

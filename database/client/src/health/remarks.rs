@@ -1,0 +1,216 @@
+//! The sentences about the members' errors and warnings. Each is said once, however many members
+//! report it.
+
+use std::collections::BTreeSet;
+
+use super::{MemberStatus, Report};
+use crate::errors::NO_LEADER;
+use crate::words::{listed, name, time, verb};
+
+/// Prefix of errors about a stalled part of a member.
+const STALLED: &str = "stalled: ";
+/// Prefix of the error of a member that has lost data, and has no vote until it has caught up.
+const RECOVERING: &str = "recovering:";
+/// Prefix of the advice of a member whose cluster cannot repair itself.
+const ADVICE: &str = "too few members have all their data";
+
+/// The meaning of an error in a member's status.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Error<'e> {
+    NoLeader,
+    Stalled,
+    Recovering,
+    Advice,
+    /// Every member lists the alarms of the whole cluster.
+    Alarm {
+        member: u64,
+        kind: &'e str,
+    },
+    Other,
+}
+
+impl Error<'_> {
+    fn of(text: &str) -> Error<'_> {
+        let alarm = || {
+            let (member, kind) = text.strip_prefix("memberID:")?.trim_end().split_once(" alarm:")?;
+            Some(Error::Alarm { member: member.parse().ok()?, kind })
+        };
+        match text {
+            NO_LEADER => Error::NoLeader,
+            _ if text.starts_with(STALLED) => Error::Stalled,
+            _ if text.starts_with(RECOVERING) => Error::Recovering,
+            _ if text.starts_with(ADVICE) => Error::Advice,
+            _ => alarm().unwrap_or(Error::Other),
+        }
+    }
+
+    /// Whether the member does not count for a majority now.
+    fn is_ailment(self) -> bool {
+        matches!(self, Error::Stalled | Error::Recovering)
+    }
+}
+
+impl MemberStatus {
+    /// Whether it is stalled or recovering.
+    pub(super) fn has_ailment(&self) -> bool {
+        self.errors().any(|error| Error::of(error).is_ailment())
+    }
+
+    /// A word for each of its own errors, for its row in the table.
+    pub(super) fn note(&self) -> String {
+        let mut words = Vec::new();
+        for error in self.errors() {
+            let word = match Error::of(error) {
+                Error::NoLeader => "no leader",
+                Error::Stalled => "stalled",
+                Error::Recovering => "recovering",
+                Error::Alarm { member, kind } if member == self.member.id => kind,
+                Error::Alarm { .. } | Error::Advice | Error::Other => continue,
+            };
+            if !words.contains(&word) {
+                words.push(word);
+            }
+        }
+        words.join(", ")
+    }
+
+    fn errors(&self) -> impl Iterator<Item = &str> {
+        self.answer.iter().flat_map(|status| &status.errors).map(String::as_str)
+    }
+}
+
+/// Texts, each with the names of the members that it is about.
+#[derive(Debug, Default)]
+pub(super) struct Grouped(Vec<(String, Vec<String>)>);
+
+impl Grouped {
+    pub fn add(&mut self, name: String, text: &str) {
+        let text = text.trim_end().trim_end_matches('.');
+        match self.0.iter_mut().find(|(known, _)| known == text) {
+            Some((_, names)) => names.push(name),
+            None => self.0.push((text.to_owned(), vec![name])),
+        }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// A sentence for each text, which is the rest of a sentence about one member.
+    pub fn sentences(&self) -> impl Iterator<Item = String> {
+        self.0
+            .iter()
+            .map(|(text, names)| format!("{}{} {text}.", verb(names.len(), "", "Each of "), listed(names)))
+    }
+}
+
+impl Report {
+    /// Sentences about the members that are stalled, recovering, behind or cut off.
+    pub(super) fn about_members(&self) -> Vec<String> {
+        let mut said = Grouped::default();
+        for member in &self.members {
+            let mut say = |text: &str| said.add(name(&member.member), text);
+            for ailment in member.errors().filter(|error| Error::of(error).is_ailment()) {
+                say(&format!("is {ailment}"));
+            }
+            // An ailment explains the lag.
+            if let Some(seconds) = self.diagnosis(member).lag_seconds
+                && !member.has_ailment()
+            {
+                say(&format!("lacks entries that the leader had {} ago", time(seconds)));
+            }
+            if self.is_cut_off(member) && !self.views.is_split() {
+                match member.answer.as_ref().map_or(0, |status| status.leader) {
+                    0 => say("knows no leader"),
+                    former => say(&format!("takes {} for the leader", self.name_of(former))),
+                }
+            }
+        }
+        said.sentences().collect()
+    }
+
+    /// The alarms, and the errors that are as bad, as parts of a sentence.
+    pub(super) fn alarms(&self) -> Vec<String> {
+        let mut raised = BTreeSet::new();
+        let mut others = Grouped::default();
+        for member in &self.members {
+            for error in member.errors() {
+                match Error::of(error) {
+                    Error::Alarm { member, kind } => {
+                        raised.insert((kind, member));
+                    }
+                    Error::Other => others.add(name(&member.member), error),
+                    _ => {}
+                }
+            }
+        }
+        let mut alarms = Vec::new();
+        for kind in raised.iter().map(|(kind, _)| *kind).collect::<BTreeSet<_>>() {
+            let ids = raised.iter().filter(|(other, _)| *other == kind).map(|(_, id)| *id);
+            alarms.push(self.describe_alarm(kind, &Vec::from_iter(ids)));
+        }
+        for (text, names) in &others.0 {
+            alarms.push(format!("{} {} {text}", listed(names), verb(names.len(), "reports", "report")));
+        }
+        alarms
+    }
+
+    fn describe_alarm(&self, kind: &str, ids: &[u64]) -> String {
+        // The alarm of member 0 binds all members.
+        if ids.contains(&0) {
+            return format!("the whole cluster has the alarm {kind}");
+        }
+        let mut names = Vec::from_iter(ids.iter().map(|id| self.name_of(*id)));
+        names.sort();
+        let subject = listed(&names);
+        let are = verb(ids.len(), "is", "are");
+        match kind {
+            "NOSPACE" if self.shards.is_some() => {
+                let their = verb(ids.len(), "its", "their");
+                format!(
+                    "{subject} {are} full (NOSPACE), so {their} shards take no puts{}",
+                    self.cure_for_room()
+                )
+            }
+            "NOSPACE" => format!("{subject} {are} full (NOSPACE), so no member takes puts"),
+            _ => format!("{subject} {} the alarm {kind}", verb(ids.len(), "has", "have")),
+        }
+    }
+
+    /// What to do if no member can become the leader. Each member advises by those that it hears.
+    /// Only the one with the newest log cannot overlook that log, so its advice counts.
+    pub(super) fn advice_on_forcing(&self) -> Option<String> {
+        if self.answering().any(|(_, status)| status.leader != 0) || self.views.is_split() {
+            return None;
+        }
+        let recency = |member: &&MemberStatus| match self.diagnosis(member).log_end {
+            Some(end) => (end.index > 0, !end.is_diverged, end.term, end.index),
+            // An earlier version tells only its commit index.
+            None => {
+                let (term, index) = member.answer.as_ref().map_or((0, 0), |it| (it.raft_term, it.raft_index));
+                (index > 0, !member.has_ailment(), term, index)
+            }
+        };
+        let newest = self.members.iter().filter(|member| member.answer.is_ok()).max_by_key(recency)?;
+        if let Some(advice) = newest.errors().find(|error| Error::of(error) == Error::Advice) {
+            return Some(format!("T{}.", &advice[1..]));
+        }
+        let chosen = self.diagnosis(newest).member_to_force?;
+        let down =
+            Vec::from_iter(self.members.iter().filter(|it| it.answer.is_err()).map(|it| name(&it.member)));
+        let answers = self.answering().any(|(member, _)| member.id == chosen);
+        if down.is_empty() || !answers || self.failures_allowed().is_some() {
+            return None;
+        }
+        let chosen = self.name_of(chosen);
+        if self.shards.is_some() {
+            // The sentences about the shards have the rest.
+            return Some(format!("Of the members that answer, {chosen} has the newest data."));
+        }
+        Some(format!(
+            "Start {} again. If that is not possible, restart {chosen} once with --force-new-cluster. It has the \
+             newest data of the members that answer, and the writes that it lacks are lost.",
+            listed(&down)
+        ))
+    }
+}

@@ -1,0 +1,208 @@
+//! Whether a member may be forced to become the only voter of its cluster.
+//!
+//! A forced start gives up every write that the member lacks. So it overrules the silence of other
+//! members, but never an answer. To give up the data of a member that runs, the operator stops it.
+//!
+//! # Rules
+//! 1. No member that answers knows a leader, and those that run cannot elect one.
+//! 2. The member has entries.
+//! 3. No member that answers has a newer log. Logs are compared as in an election (Raft, §5.4.1),
+//!    since an entry may be acknowledged although its holder does not know that it is committed.
+//!    The entries of a diverged member are of another history, and count as older than any others.
+//! 4. Of several members with equal logs that are all being forced, one fixed member goes ahead.
+//!
+//! The same function decides about a start and chooses the member for the [advice](super::advice).
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use synod_machine::NodeId;
+use synod_raft::EntryId;
+
+use super::PeerData;
+
+/// Why a member is not forced.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Objection {
+    /// This peer knows a leader, or has been forced itself.
+    Leader(NodeId),
+    /// The peers that run with all their data are most of the voters.
+    MajorityRuns,
+    /// The member has no entries.
+    Empty,
+    /// This peer has the newest log of all that answer.
+    Newer(NodeId),
+    /// This peer has an equal log, is being forced too, and goes ahead.
+    Preferred(NodeId),
+    /// This peer does not say how far its log reaches.
+    Untold(NodeId),
+}
+
+/// The order of logs, from the oldest to the newest.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct LogRank {
+    has_entries: bool,
+    is_of_cluster: bool,
+    last: EntryId,
+}
+
+impl LogRank {
+    fn of(member: &PeerData) -> Option<LogRank> {
+        let last = member.last?;
+        Some(LogRank { has_entries: last.index.0 > 0, is_of_cluster: !member.is_diverged, last })
+    }
+}
+
+/// Checks whether the member `me` may be forced beside the `peers` that answer.
+///
+/// # Errors
+/// [`Objection`].
+pub fn check_force(me: NodeId, own: &PeerData, peers: &BTreeMap<NodeId, PeerData>) -> Result<(), Objection> {
+    assert!(!peers.contains_key(&me), "expected only the peers of {me}, found itself among them");
+    if let Some((id, _)) = peers.iter().find(|(_, peer)| peer.has_leader) {
+        return Err(Objection::Leader(*id));
+    }
+    if can_elect(peers) {
+        return Err(Objection::MajorityRuns);
+    }
+    let rank = LogRank::of(own).ok_or(Objection::Untold(me))?;
+    if !rank.has_entries {
+        return Err(Objection::Empty);
+    }
+    if let Some(newest) = newest_of(peers)
+        && LogRank::of(&peers[&newest]) > Some(rank)
+    {
+        return Err(Objection::Newer(newest));
+    }
+    for (id, peer) in peers {
+        if peer.is_forcing && precedence(*id, peer) > precedence(me, own) {
+            return Err(Objection::Preferred(*id));
+        }
+    }
+    match peers.iter().find(|(_, peer)| may_hide_newer_log(peer)) {
+        Some((id, _)) => Err(Objection::Untold(*id)),
+        None => Ok(()),
+    }
+}
+
+/// The one of the `members` that [`check_force`] accepts while all others run. `None` if it accepts
+/// none, or if the newest log is not known.
+pub fn member_to_force(members: &BTreeMap<NodeId, PeerData>) -> Option<NodeId> {
+    if members.values().any(|member| member.last.is_none()) {
+        return None;
+    }
+    let newest = newest_of(members)?;
+    let mut peers = members.clone();
+    let own = peers.remove(&newest)?;
+    check_force(newest, &own, &peers).is_ok().then_some(newest)
+}
+
+fn newest_of(members: &BTreeMap<NodeId, PeerData>) -> Option<NodeId> {
+    members.iter().max_by_key(|(id, member)| precedence(**id, member)).map(|(id, _)| *id)
+}
+
+/// A total order of members: by their logs, then a sound one before a recovering one, then by id.
+fn precedence(id: NodeId, member: &PeerData) -> impl Ord + use<> {
+    (LogRank::of(member), !member.is_recovering, Reverse(id))
+}
+
+/// Whether the peers that vote are a majority, as the newest of them knows the voters.
+fn can_elect(peers: &BTreeMap<NodeId, PeerData>) -> bool {
+    let mut voting = peers.clone();
+    voting.retain(|_, peer| !peer.is_recovering && !peer.is_forcing);
+    let Some(newest) = newest_of(&voting) else { return false };
+    let voters = &voting[&newest].voters;
+    voters.iter().filter(|voter| voting.contains_key(voter)).count() > voters.len() / 2
+}
+
+/// A peer does not tell its log while it reads that for a forced start, or if it runs a version
+/// before 0.1.5. Such a version is no obstacle if it has lost its data. Nor is it one in a divided
+/// keyspace, where it must run, and where the forced member checks its committed entries.
+fn may_hide_newer_log(peer: &PeerData) -> bool {
+    let is_checked_otherwise = peer.is_recovering || peer.survivor.is_some();
+    peer.last.is_none() && (peer.is_forcing || !is_checked_otherwise)
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+    use synod_raft::{Index, Term};
+
+    use super::*;
+
+    /// One of five voters, whose log ends with this entry.
+    fn member(term: u64, index: u64) -> PeerData {
+        let last = Some(EntryId { term: Term(term), index: Index(index) });
+        PeerData { last, voters: (1..=5).map(NodeId).collect(), ..PeerData::default() }
+    }
+
+    /// Forces member 2.
+    fn check(own: &PeerData, peers: &[(u64, &PeerData)]) -> Result<(), Objection> {
+        check_force(NodeId(2), own, &peers.iter().map(|(id, peer)| (NodeId(*id), (*peer).clone())).collect())
+    }
+
+    // Guarantee (recovery): `--force-new-cluster` is refused on a member without entries, and beside
+    // a member that answers and has a newer log.
+    #[test]
+    fn a_forced_start_overrules_silence_but_no_answer() {
+        let own = member(2, 10);
+        assert_eq!(check(&own, &[]), Ok(()));
+        assert_eq!(check(&member(0, 0), &[]), Err(Objection::Empty));
+        assert_eq!(check(&own, &[(1, &own), (3, &member(1, 99))]), Ok(()));
+        assert_eq!(check(&own, &[(1, &member(2, 11)), (3, &member(3, 9))]), Err(Objection::Newer(NodeId(3))));
+        let recovering = PeerData { is_recovering: true, ..member(2, 11) };
+        assert_eq!(check(&own, &[(1, &recovering)]), Err(Objection::Newer(NodeId(1))));
+        let led = PeerData { has_leader: true, ..member(1, 1) };
+        assert_eq!(check(&own, &[(1, &led)]), Err(Objection::Leader(NodeId(1))));
+        assert_eq!(check(&own, &[(1, &own), (3, &own), (4, &own)]), Err(Objection::MajorityRuns));
+    }
+
+    #[test]
+    fn a_diverged_log_is_older_than_any_other_with_entries() {
+        let diverged = PeerData { is_recovering: true, is_diverged: true, ..member(9, 99) };
+        assert_eq!(check(&member(1, 1), &[(1, &diverged)]), Ok(()));
+        assert_eq!(check(&diverged, &[(1, &member(1, 1))]), Err(Objection::Newer(NodeId(1))));
+        assert_eq!(check(&diverged, &[(1, &member(0, 0))]), Ok(()));
+    }
+
+    #[test]
+    fn a_peer_that_does_not_tell_its_log_counts_unless_it_has_lost_its_data() {
+        let silent = PeerData { last: None, ..member(0, 0) };
+        let recovering = PeerData { is_recovering: true, ..silent.clone() };
+        let reading = PeerData { is_forcing: true, ..recovering.clone() };
+        assert_eq!(check(&member(1, 1), &[(1, &silent)]), Err(Objection::Untold(NodeId(1))));
+        assert_eq!(check(&member(1, 1), &[(1, &recovering)]), Ok(()));
+        assert_eq!(check(&member(1, 1), &[(1, &reading)]), Err(Objection::Untold(NodeId(1))));
+    }
+
+    fn members() -> impl Strategy<Value = BTreeMap<NodeId, PeerData>> {
+        let one = (0..3_u64, 0..3_u64, 0..3_u8).prop_map(|(term, index, loss)| PeerData {
+            is_recovering: loss > 0,
+            is_diverged: loss > 1,
+            ..member(term, index)
+        });
+        prop::collection::btree_map((1..=5_u64).prop_map(NodeId), one, 1..=5)
+    }
+
+    proptest! {
+        // Guarantee (recovery): If all members get `--force-new-cluster` at once, at most one goes
+        // ahead, and it is the one that the advice names.
+        #[test]
+        fn of_members_that_are_all_forced_only_the_advised_one_goes_ahead(mut members in members()) {
+            let advised = member_to_force(&members);
+            let has_entries = members.values().any(|member| member.last.is_some_and(|last| last.index.0 > 0));
+            members.values_mut().for_each(|member| member.is_forcing = true);
+            let mut accepted = Vec::new();
+            for (id, own) in &members {
+                let mut peers = members.clone();
+                peers.remove(id);
+                if check_force(*id, own, &peers).is_ok() {
+                    accepted.push(*id);
+                }
+            }
+            prop_assert_eq!(accepted.len(), usize::from(has_entries));
+            prop_assert!(advised.is_none_or(|advised| accepted == [advised]));
+        }
+    }
+}

@@ -1,0 +1,212 @@
+//! Asks the other members before a forced start, and answers those that are being forced too.
+//!
+//! [`check_force`] has the rules. If all members get the flag at once, none of them runs, and each
+//! would take the others for lost. So a member first listens on its peer port, and only then asks.
+//! Of two members whose inquiries overlap, at least one therefore hears the other. A member that
+//! has decided says that it has a leader, which refuses every later one.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use synod_database::guard::{Objection, PeerData, check_force};
+use synod_datadir::membership::Membership;
+use synod_datadir::{MemberConfig, StartError};
+use synod_machine::NodeId;
+use synod_transport::{Introduction, ListenOptions, TlsOptions, Transport};
+use tokio::runtime::Handle;
+use tokio::time::Instant;
+
+use super::join::ask_briefly;
+
+/// How long a silent member is asked before it counts as lost. It may be starting too.
+const SILENCE_MAX: Duration = Duration::from_secs(5);
+/// How long another member that is being forced may take to read its log and to decide.
+const RIVAL_TIME_MAX: Duration = Duration::from_secs(60);
+const ASK_AGAIN_AFTER: Duration = Duration::from_millis(200);
+
+/// The inquiry of a member that is about to be forced. It answers on the peer port until it is
+/// closed.
+pub struct ForceInquiry {
+    config: MemberConfig,
+    tls: TlsOptions,
+    own: Arc<Mutex<PeerData>>,
+    transport: Transport,
+}
+
+impl ForceInquiry {
+    /// Begins to listen. `runtime` must run while the caller reads and changes the data directory.
+    ///
+    /// # Errors
+    /// When the member cannot listen for peers.
+    pub fn open(
+        config: MemberConfig,
+        tls: TlsOptions,
+        sockets: &ListenOptions,
+        runtime: &Handle,
+    ) -> Result<ForceInquiry, StartError> {
+        let mut own = PeerData::default();
+        own.is_forcing = true;
+        let own = Arc::new(Mutex::new(own));
+        let mut listening =
+            synod_transport::Config::new(config.cluster_id, config.member_id, config.listen_peers.clone());
+        listening.tls.clone_from(&config.peer_tls);
+        listening.tls_options = tls.clone();
+        let (author, told) = (config.clone(), Arc::clone(&own));
+        listening.introduction =
+            Introduction::new(move || Membership::text_of_forced(&author, &lock(&told)).into());
+        // It has no peers, so it admits no link, and nothing is delivered.
+        let transport = Transport::start_listening(listening, sockets, None, |_| {}, runtime)?;
+        Ok(ForceInquiry { config, tls, own, transport })
+    }
+
+    /// Decides whether the member may be forced with this data. Returns what may be lost by that,
+    /// in words.
+    ///
+    /// # Errors
+    /// The reason for the refusal, with what the operator can do.
+    pub async fn decide(&self, mut own: PeerData) -> Result<String, String> {
+        own.is_forcing = true;
+        *lock(&self.own) = own.clone();
+        let began = Instant::now();
+        loop {
+            // Only a round that begins after the wait shows that a member has stayed silent.
+            let waited = began.elapsed();
+            let peers = self.ask_all().await;
+            let rival = peers.iter().find(|(_, peer)| peer.is_forcing).map(|(id, _)| *id);
+            let patience = if rival.is_some() { RIVAL_TIME_MAX } else { SILENCE_MAX };
+            let is_last_round = waited >= patience;
+            let verdict = check_force(NodeId(self.config.member_id), &own, &peers);
+            match (verdict, rival) {
+                (Err(Objection::Untold(_)), Some(_)) if !is_last_round => {}
+                (Err(objection), _) => return Err(self.explain(objection, &own, &peers)),
+                // A rival that has not heard this member may still go ahead.
+                (Ok(()), Some(rival)) if is_last_round => {
+                    return Err(self.explain(Objection::Preferred(rival), &own, &peers));
+                }
+                (Ok(()), None) if is_last_round || self.silent(&peers).is_empty() => {
+                    lock(&self.own).has_leader = true;
+                    return Ok(self.describe_stakes(&own, &peers));
+                }
+                (Ok(()), _) => {}
+            }
+            tokio::time::sleep(ASK_AGAIN_AFTER).await;
+        }
+    }
+
+    /// Frees the peer port.
+    pub async fn close(self) {
+        self.transport.shutdown().await;
+    }
+
+    /// The answers of the other members of this cluster.
+    async fn ask_all(&self) -> BTreeMap<NodeId, PeerData> {
+        let ask = async |url: &String| {
+            let text = ask_briefly(url, &self.config, &self.tls).await?;
+            Some((Membership::author(&text, self.config.cluster_id)?, Membership::peer_data(&text)?))
+        };
+        let answers = join_all(self.config.other_urls().map(ask)).await;
+        answers.into_iter().flatten().filter(|(id, _)| id.0 != self.config.member_id).collect()
+    }
+
+    /// The other members that have not answered.
+    fn silent(&self, peers: &BTreeMap<NodeId, PeerData>) -> Vec<NodeId> {
+        let members = self.config.members.iter().map(|member| NodeId(member.id));
+        members.filter(|id| id.0 != self.config.member_id && !peers.contains_key(id)).collect()
+    }
+
+    fn explain(&self, objection: Objection, own: &PeerData, peers: &BTreeMap<NodeId, PeerData>) -> String {
+        match objection {
+            Objection::Leader(peer) => format!(
+                "the member at {} still has a leader, so this would create a second cluster. Remove the flag, or \
+                 stop all other members first if you want to keep only this member's data. Its log ends at \
+                 {}, and that of {} at {}",
+                self.url_of(peer),
+                describe_end(own),
+                self.name_of(peer),
+                describe_end(&peers[&peer])
+            ),
+            Objection::MajorityRuns => {
+                "most voters run, so they will elect a leader. Remove the flag".to_owned()
+            }
+            Objection::Empty => format!(
+                "{} contains no data, so the cluster would be empty. Is its disk mounted? Remove the flag here, \
+                 and give it to the member that `synod status` names. If no member has any data, restore a backup",
+                self.config.data_dir.display()
+            ),
+            Objection::Newer(peer) if own.is_diverged && !peers[&peer].is_diverged => format!(
+                "{0} has the cluster's data, and this member has only gone on from an empty disk or an older \
+                 copy. Remove the flag here, and give it to {0}. To give up the data of {0} instead, stop it first",
+                self.name_of(peer)
+            ),
+            Objection::Newer(peer) => format!(
+                "{0} has newer data: its log ends at {1}, and this member's at {2}. Remove the flag here, and give \
+                 it to {0}. To give up the writes that only {0} has, stop it first",
+                self.name_of(peer),
+                describe_end(&peers[&peer]),
+                describe_end(own)
+            ),
+            Objection::Preferred(peer) => format!(
+                "{} was started with this flag too, and only one member may have it. Remove the flag here",
+                self.name_of(peer)
+            ),
+            Objection::Untold(peer) => format!(
+                "{0} runs, but does not say how far its log reaches, and may have newer data. Compare the indexes \
+                 in `synod endpoint status`. If this member's is the highest, stop {0}, and try again",
+                self.name_of(peer)
+            ),
+            other => format!("{other:?}"),
+        }
+    }
+
+    fn describe_stakes(&self, own: &PeerData, peers: &BTreeMap<NodeId, PeerData>) -> String {
+        let mut text =
+            format!("the cluster goes on from this member's log, which ends at {}", describe_end(own));
+        if own.is_recovering {
+            text += ". This member has lost data before, so it may lack acknowledged writes";
+        }
+        let mut unknown = self.silent(peers);
+        unknown.extend(peers.iter().filter(|(_, peer)| peer.last.is_none()).map(|(id, _)| *id));
+        if !unknown.is_empty() {
+            text += &format!(
+                ". Nothing is known about the logs of {}: any writes that only they have are given up",
+                self.names_of(unknown)
+            );
+        }
+        let diverged = Vec::from_iter(peers.iter().filter(|(_, peer)| peer.is_diverged).map(|(id, _)| *id));
+        if !diverged.is_empty() {
+            text += &format!(
+                ". The writes that {} accepted after a loss of data are given up",
+                self.names_of(diverged)
+            );
+        }
+        text
+    }
+
+    fn names_of(&self, ids: Vec<NodeId>) -> String {
+        let mut names = Vec::from_iter(ids.into_iter().map(|id| self.name_of(id)));
+        names.sort();
+        names.join(", ")
+    }
+
+    fn name_of(&self, id: NodeId) -> String {
+        self.config.name_of(id.0)
+    }
+
+    fn url_of(&self, id: NodeId) -> &str {
+        let member = self.config.members.iter().find(|member| member.id == id.0);
+        member.and_then(|member| member.urls.first()).map_or("a former member's URL", String::as_str)
+    }
+}
+
+fn describe_end(data: &PeerData) -> String {
+    match data.last {
+        Some(last) => format!("entry {} of term {}", last.index.0, last.term.0),
+        None => "an unknown entry".to_owned(),
+    }
+}
+
+fn lock(data: &Mutex<PeerData>) -> MutexGuard<'_, PeerData> {
+    data.lock().unwrap_or_else(PoisonError::into_inner)
+}

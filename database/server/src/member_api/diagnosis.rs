@@ -1,0 +1,20 @@
+//! What a member finds out about its own disk and its place in the cluster.
+
+use futures_util::future::BoxFuture;
+
+use super::RequestError;
+use crate::proto::scrub::{PassRequest, PassResponse};
+use crate::proto::summary::FullSummaryResponse;
+
+/// The requests of the service Scrub, and the facts for probes and summaries.
+#[doc(hidden)]
+pub trait DiagnosisApi: Send + Sync {
+    /// Begins a pass over all files, or reports on one.
+    fn scrub(&self, request: PassRequest) -> BoxFuture<'_, Result<PassResponse, RequestError>>;
+
+    /// Whether the member refuses puts because of its disk, with or without an alarm.
+    fn is_disk_full(&self) -> bool;
+
+    /// Adds the member's warnings, its log, its lag and its format level to its summary.
+    fn diagnose(&self, summary: &mut FullSummaryResponse);
+}

@@ -1,0 +1,110 @@
+//! `--force-new-cluster` beside other members, and the advice that leads to it.
+
+use crate::machine::{Machine, Member, serve, wait_for};
+
+/// The name of each member, and the variables with its ports for clients and peers.
+const MEMBERS: [(&str, &str, &str); 3] =
+    [("a", "CLIENT", "PEER"), ("b", "CLIENT2", "PEER2"), ("c", "METRICS", "EXTRA")];
+const FORCE: &str = "--force-new-cluster";
+/// The member with the data is the last, so that the first endpoint knows little.
+const STATUS: &str = "unset ETCDCTL_ENDPOINTS; synod status --endpoints 127.0.0.1:$METRICS,127.0.0.1:$CLIENT2,127.0.0.1:$CLIENT";
+
+fn url(port: &str) -> String {
+    format!("http://127.0.0.1:${port}")
+}
+
+fn start(machine: &Machine, rank: usize, flags: &str) -> Member {
+    let (name, client, peer) = MEMBERS[rank];
+    let cluster = MEMBERS.map(|(name, _, peer)| format!("{name}={}", url(peer))).join(",");
+    let flags = format!("--initial-advertise-peer-urls {} --initial-cluster {cluster} {flags}", url(peer));
+    machine.start(&serve(name, &url(client), &url(peer), &flags))
+}
+
+fn ask(machine: &Machine, rank: usize, command: &str) -> String {
+    machine.ask(&url(MEMBERS[rank].1), command)
+}
+
+/// Three members that all have the key `old`.
+fn found(machine: &Machine) -> [Member; 3] {
+    let mut members = [0, 1, 2].map(|rank| start(machine, rank, ""));
+    for member in &mut members {
+        member.wait_for_words("published local member");
+    }
+    ask(machine, 0, "put old yes");
+    for rank in 0..MEMBERS.len() {
+        assert_eq!(ask(machine, rank, "get old --print-value-only"), "yes\n");
+    }
+    members
+}
+
+fn wait_for_status(machine: &Machine, words: &str) -> String {
+    wait_for(|| {
+        let (_, text, _) = machine.run(STATUS);
+        if text.contains(words) { Ok(text) } else { Err(text) }
+    })
+}
+
+fn assert_refused(mut member: Member, words: &str) {
+    member.wait_for_words(words);
+    assert_eq!(member.wait(), Some(64), "{}", member.log());
+}
+
+// Guarantee (recovery): After two of three disks are lost, a forced start is refused on the empty
+// members, and works on the one that `synod status` names.
+#[test]
+fn only_the_advised_member_is_forced_after_two_disks_are_lost() {
+    let machine = Machine::new();
+    let [a, b, c] = found(&machine);
+    drop((b, c));
+    machine.ok("rm -r b.etcd c.etcd");
+    let [_b, c] = [1, 2].map(|rank| start(&machine, rank, "--initial-cluster-state existing"));
+    let status = wait_for_status(&machine, "lost at b, c: if a disk is only not mounted");
+    assert_eq!(status.matches("restart a once with --force-new-cluster").count(), 1, "{status}");
+    assert!(status.starts_with("Unhealthy: 3 of 3") && status.find('\n') < Some(300), "{status}");
+    c.stop();
+    assert_refused(start(&machine, 2, FORCE), "contains no data");
+    a.stop();
+    let mut a = start(&machine, 0, FORCE);
+    a.wait_for_words("Nothing is known about the logs of c: any writes that only they have are given up");
+    assert_eq!(ask(&machine, 0, "get old --print-value-only"), "yes\n");
+}
+
+/// Stopped members, of which `c` lacks the key `new`.
+fn with_one_behind() -> Machine {
+    let machine = Machine::new();
+    let [a, b, c] = found(&machine);
+    c.stop();
+    ask(&machine, 0, "put new yes");
+    drop((a, b));
+    machine
+}
+
+// Guarantee (recovery): A member that lacks writes is forced only after the operator has stopped the
+// member that has them.
+#[test]
+fn stopping_the_newer_member_is_the_way_to_insist() {
+    let machine = with_one_behind();
+    let mut a = start(&machine, 0, "");
+    wait_for_status(&machine, "restart a once with --force-new-cluster");
+    assert_refused(start(&machine, 2, FORCE), "a has newer data");
+    assert!(!a.has_ended());
+    a.stop();
+    let _c = start(&machine, 2, FORCE);
+    assert_eq!(ask(&machine, 2, "get --prefix '' --keys-only"), "old\n\n");
+}
+
+// Guarantee (recovery): If all members are started with `--force-new-cluster` at once, one goes
+// ahead, and it has all acknowledged writes.
+#[test]
+fn one_of_three_members_with_the_flag_goes_ahead() {
+    let machine = with_one_behind();
+    let mut members = [2, 1, 0].map(|rank| (rank, start(&machine, rank, FORCE)));
+    let rank = wait_for(|| {
+        let running = members.iter_mut().filter_map(|(rank, member)| (!member.has_ended()).then_some(*rank));
+        match Vec::from_iter(running)[..] {
+            [rank] => Ok(rank),
+            ref ranks => Err(format!("expected one member that runs, found {ranks:?}")),
+        }
+    });
+    assert_eq!(ask(&machine, rank, "get new --print-value-only"), "yes\n");
+}
