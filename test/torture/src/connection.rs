@@ -168,6 +168,12 @@ impl Connection {
         Ok((self.maintenance.clone().status(StatusRequest {}).await?.into_inner(), Vec::new()))
     }
 
+    /// The term and the index of the member's last entry; zeros if its version does not tell them.
+    pub async fn log_end(&self) -> Result<(u64, u64), Status> {
+        let summary = FullSummaryClient::new(self.service.clone()).summary(SummaryRequest::WANTED).await?;
+        Ok(summary.into_inner().log_end.map_or((0, 0), |end| (end.term, end.index)))
+    }
+
     /// The number of keys in a span, by a linearizable read.
     pub async fn count(&mut self, span: &Span) -> Result<i64, Status> {
         Ok(self.kv.range(wire::RangeRequest { count_only: true, ..range(span) }).await?.into_inner().count)

@@ -99,9 +99,13 @@ impl Nemesis {
     pub async fn force_new_cluster(&mut self) -> anyhow::Result<u64> {
         let mut survivors = Vec::new();
         for one in self.cluster.present() {
-            survivors.push((self.last_progress(one).await?, one));
+            let progress = self.last_progress(one).await?;
+            // The flag is refused beside a longer log, even if its end is not known to be committed.
+            let log_end = Connection::open(&self.cluster.members[one].endpoint()).await?.log_end().await?;
+            survivors.push((log_end, progress, one));
         }
-        let &((_, applied), survivor) = survivors.iter().max().context("expected a member that is left")?;
+        let &(_, (_, applied), survivor) =
+            survivors.iter().max().context("expected a member that is left")?;
         let member = &self.cluster.members[survivor];
         let (endpoint, kind) = (member.endpoint(), member.program.kind);
         if self.rng.percent(50) {
