@@ -30,7 +30,12 @@ impl LeftOut {
 
     /// Whether a newest version is missing, and not only history.
     pub fn has_keys(&self) -> bool {
-        self.parts.iter().any(|part| !part.starts_with(HISTORY))
+        !self.keys().is_empty()
+    }
+
+    /// The parts that name keys.
+    pub fn keys(&self) -> Vec<&str> {
+        self.parts.iter().map(String::as_str).filter(|part| !part.starts_with(HISTORY)).collect()
     }
 
     /// The message of the error.

@@ -91,6 +91,12 @@ impl Restore {
         self.line.lacks_of(&self.snapshot).map(|list| self.archive.lacks(list)).unwrap_or_default()
     }
 
+    /// The last revision before the moment that the backup has with all keys, if there is one.
+    pub fn last_complete_revision(&self) -> Option<Revision> {
+        let complete = &self.line.snapshots[self.line.last_complete(|file| file.to <= self.snapshot.to)?];
+        Some(self.line.chain(complete.to, 0).end.revision)
+    }
+
     /// The path of the snapshot, which may have to be copied into `scratch`.
     pub fn snapshot(&self, scratch: &Path) -> Result<PathBuf, Failure> {
         self.archive.snapshot(&self.snapshot, scratch)

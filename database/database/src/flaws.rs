@@ -107,4 +107,8 @@ pub enum DamageFlaw {
     /// The last copy refuses an entry that depends on lost data, although it has applied that entry
     /// before its crash.
     ReplayGuesses,
+    /// The replica looks at the engine's findings only when an entry waits.
+    ReadsHideDamage,
+    /// A member takes the data of a sound member only if no other member is damaged.
+    NeedsAllOthersSound,
 }

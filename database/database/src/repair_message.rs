@@ -55,7 +55,8 @@ pub(crate) enum Response {
     Later,
     /// The sender does not have it, or cannot read it.
     Lacking(Standing),
-    /// No sender: the node has no link to that member, or it runs an older version.
+    /// The member counts as silent: the node has no link to it, it runs an older version, or it has
+    /// lost its data.
     Unreachable,
 }
 

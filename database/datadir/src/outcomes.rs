@@ -1,13 +1,16 @@
-//! The file `outcomes`, with the [`Outcomes`] of the entries that a start would apply again.
+//! The files `outcomes.0` and `outcomes.1`, with the [`Outcomes`] of the entries that a start would
+//! apply again.
 //!
-//! It is overwritten in place. A member needs it only if its store is damaged after a crash, so one
-//! that is missing, torn or old is no error.
+//! They are overwritten in turn, so a write that a power failure tears leaves the other one. A member
+//! needs them only if its store is damaged after a crash, so it starts without them too.
 
 use std::fs;
 use std::io;
 use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -18,26 +21,40 @@ use synod_storage::kv::Kv;
 
 use crate::checked_file;
 
-const FILE: &str = "outcomes";
-/// The first byte.
+const FILES: [&str; 2] = ["outcomes.0", "outcomes.1"];
+/// The first byte of each.
 const VERSION: u8 = 1;
+/// How long the outcomes of an only copy may stay in the page cache.
+const SYNC_AFTER: Duration = Duration::from_millis(700);
 
-/// The content of the file.
+/// The content of a file.
 struct Saved {
-    outcomes: Outcomes,
+    /// It is higher in the file that was written later.
+    sequence: u64,
     /// The records in the log, if the member has stopped in order and applied no further entry.
     stopped_at: Option<u64>,
+    outcomes: Outcomes,
 }
 
 impl Saved {
-    fn read(directory: &Path) -> Option<Saved> {
-        let content = fs::read_to_string(directory.join(FILE)).ok()?;
+    /// The newer one of the sound files, with its place in [`FILES`].
+    fn newest(directory: &Path) -> Option<(usize, Saved)> {
+        let sound = FILES
+            .iter()
+            .enumerate()
+            .filter_map(|(slot, name)| Some((slot, Saved::read(&directory.join(name))?)));
+        sound.max_by_key(|(_, saved)| saved.sequence)
+    }
+
+    fn read(path: &Path) -> Option<Saved> {
+        let content = fs::read_to_string(path).ok()?;
         let mut bytes = STANDARD.decode(checked_file::verify(&content)?).ok()?.into();
         if u8::decode(&mut bytes)? != VERSION {
             return None;
         }
+        let sequence = Codec::decode(&mut bytes)?;
         let stopped_at = Codec::decode(&mut bytes)?;
-        Some(Saved { outcomes: Outcomes::decode(&mut bytes)?, stopped_at })
+        Some(Saved { sequence, stopped_at, outcomes: Outcomes::decode(&mut bytes)? })
     }
 }
 
@@ -49,53 +66,90 @@ pub(crate) fn recall<K: Kv>(
     log: &[Write],
     stopped_at: Option<u64>,
 ) {
-    if let Some(saved) = Saved::read(directory) {
+    if let Some((_, saved)) = Saved::newest(directory) {
         let is_complete = stopped_at.is_some() && saved.stopped_at == stopped_at;
         replica.recall_outcomes(saved.outcomes, log, is_complete);
     }
 }
 
-/// The file of a running member.
+/// The files of a running member.
 pub struct OutcomesFile {
-    path: PathBuf,
+    directory: PathBuf,
     newest: Mutex<Outcomes>,
+    /// Whether a write or a sync may be due.
+    is_unsaved: AtomicBool,
+    /// Only such a member has no other way to learn the outcomes after a power failure.
+    is_only_copy: AtomicBool,
     /// Held while writing, so that the replica never waits for the disk.
     written: Mutex<Written>,
 }
 
-#[derive(Default)]
 struct Written {
-    bytes: Vec<u8>,
-    is_durable: bool,
+    sequence: u64,
+    /// The file to write next. An only copy stays with one until it has synced that.
+    slot: usize,
+    /// The last content, without its sequence number.
+    content: Vec<u8>,
+    /// The time of the first write since the last sync, at an only copy.
+    unsynced_since: Option<Instant>,
+    has_synced_names: [bool; 2],
     /// The member has ended, and its directory may belong to the next one.
     is_closed: bool,
 }
 
 impl OutcomesFile {
-    /// The file in a member's `directory`, for a replica that has these outcomes.
+    /// The files in a member's `directory`, for a replica that has these outcomes.
     pub fn new(directory: &Path, outcomes: Outcomes) -> OutcomesFile {
-        OutcomesFile { path: directory.join(FILE), newest: Mutex::new(outcomes), written: Mutex::default() }
+        let found = Saved::newest(directory);
+        let written = Written {
+            sequence: found.as_ref().map_or(0, |(_, saved)| saved.sequence),
+            slot: found.map_or(0, |(slot, _)| 1 - slot),
+            content: Vec::new(),
+            unsynced_since: None,
+            has_synced_names: [false; 2],
+            is_closed: false,
+        };
+        OutcomesFile {
+            directory: directory.to_owned(),
+            newest: Mutex::new(outcomes),
+            is_unsaved: AtomicBool::new(true),
+            is_only_copy: AtomicBool::new(false),
+            written: Mutex::new(written),
+        }
     }
 
     /// Takes the replica's newest outcomes, without writing them.
     pub fn follow(&self, outcomes: &Outcomes) {
         lock(&self.newest).follow(outcomes);
+        self.is_unsaved.store(true, Ordering::Release);
     }
 
-    /// Writes the outcomes if they have changed. With `syncs` they also survive a power failure.
+    /// Says whether the member has the only copy of some keys.
+    pub fn set_only_copy(&self, is_only_copy: bool) {
+        self.is_only_copy.store(is_only_copy, Ordering::Release);
+    }
+
+    /// Whether [`OutcomesFile::save`] may have something to do.
+    pub fn is_unsaved(&self) -> bool {
+        self.is_unsaved.load(Ordering::Acquire)
+    }
+
+    /// Writes the outcomes if they have changed, and syncs them if that is due.
     ///
     /// # Errors
-    /// When the file cannot be written.
-    pub fn save(&self, syncs: bool) -> io::Result<()> {
-        self.write(None, syncs)
+    /// When a file cannot be written.
+    pub fn save(&self) -> io::Result<()> {
+        self.save_with(None)
     }
 
     /// Writes the outcomes of a member that has stopped in order with so many `records` in its log.
     ///
     /// # Errors
-    /// When the file cannot be written.
+    /// When a file cannot be written.
     pub fn save_last(&self, records: u64) -> io::Result<()> {
-        self.write(Some(records), false)
+        let saved = self.save_with(Some(records));
+        self.close();
+        saved
     }
 
     /// Nothing is written after this.
@@ -103,31 +157,51 @@ impl OutcomesFile {
         lock(&self.written).is_closed = true;
     }
 
-    fn write(&self, stopped_at: Option<u64>, syncs: bool) -> io::Result<()> {
+    fn save_with(&self, stopped_at: Option<u64>) -> io::Result<()> {
         let mut written = lock(&self.written);
-        let mut bytes = vec![VERSION];
-        stopped_at.encode(&mut bytes);
-        lock(&self.newest).encode(&mut bytes);
-        let has_changed = bytes != written.bytes;
-        if written.is_closed || (!has_changed && (written.is_durable || !syncs)) {
+        if written.is_closed {
             return Ok(());
         }
-        let file =
-            fs::OpenOptions::new().write(true).create(true).truncate(false).mode(0o600).open(&self.path)?;
-        if has_changed {
-            let text = checked_file::with_checksum(&STANDARD.encode(&bytes));
-            let has_same_length = bytes.len() == written.bytes.len();
-            written.bytes.clear();
-            written.is_durable = false;
-            file.write_all_at(text.as_bytes(), 0)?;
-            if !has_same_length {
-                file.set_len(text.len() as u64)?;
-            }
-            written.bytes = bytes;
+        self.is_unsaved.store(false, Ordering::Release);
+        let mut content = Vec::new();
+        stopped_at.encode(&mut content);
+        lock(&self.newest).encode(&mut content);
+        let saved = self.write_and_sync(&mut written, content);
+        if saved.is_err() || written.unsynced_since.is_some() {
+            self.is_unsaved.store(true, Ordering::Release);
         }
-        if syncs {
+        saved
+    }
+
+    fn write_and_sync(&self, written: &mut Written, content: Vec<u8>) -> io::Result<()> {
+        let has_changed = content != written.content;
+        let is_sync_due = written.unsynced_since.is_some_and(|since| since.elapsed() >= SYNC_AFTER);
+        if !has_changed && !is_sync_due {
+            return Ok(());
+        }
+        let mut options = fs::OpenOptions::new();
+        options.write(true).create(true).truncate(false).mode(0o600);
+        let file = options.open(self.directory.join(FILES[written.slot]))?;
+        if has_changed {
+            written.sequence += 1;
+            let bytes = [&[VERSION], &written.sequence.to_bytes()[..], &content].concat();
+            let text = checked_file::with_checksum(&STANDARD.encode(bytes));
+            file.write_all_at(text.as_bytes(), 0)?;
+            file.set_len(text.len() as u64)?;
+            written.content = content;
+        }
+        if is_sync_due {
             file.sync_data()?;
-            written.is_durable = true;
+            if !written.has_synced_names[written.slot] {
+                fs::File::open(&self.directory)?.sync_all()?;
+                written.has_synced_names[written.slot] = true;
+            }
+            written.unsynced_since = None;
+        } else if self.is_only_copy.load(Ordering::Acquire) {
+            written.unsynced_since.get_or_insert_with(Instant::now);
+        }
+        if written.unsynced_since.is_none() {
+            written.slot = 1 - written.slot;
         }
         Ok(())
     }
@@ -135,4 +209,21 @@ impl OutcomesFile {
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_torn_file_leaves_the_one_before() {
+        let directory = tempfile::tempdir().unwrap();
+        let stopped_at = || Saved::newest(directory.path()).map(|(_, saved)| saved.stopped_at);
+        for records in [1, 2, 3] {
+            OutcomesFile::new(directory.path(), Outcomes::default()).save_last(records).unwrap();
+            assert_eq!(stopped_at(), Some(Some(records)));
+        }
+        fs::write(directory.path().join(FILES[0]), "torn").unwrap();
+        assert_eq!(stopped_at(), Some(Some(2)));
+    }
 }

@@ -128,7 +128,10 @@ impl Checks<'_> {
         let hash = show_while(|| "Waiting for etcd's hash".to_owned(), self.hash()).await;
         let failed = |error| Failure::usage(format!("{}: {error}", path.display()));
         let file = File::create_new(path).map_err(failed)?;
-        snapshot::copy(&self.member, &file, (snapshot::Form::Etcd, None), failed).await?;
+        let left_out = snapshot::copy(&self.member, &file, (snapshot::Form::Etcd, None), failed).await?;
+        if left_out.has_keys() {
+            return Err(Failure::refused(left_out.error_message()));
+        }
         self.report.add(Verdict::Passed, "rights", "this client may take a snapshot");
         Ok(Some(Download { hash }))
     }

@@ -1,7 +1,9 @@
 //! Repeats the source's revisions in this cluster, each as one entry.
 
 use futures_util::FutureExt as _;
-use synod_storage::mvcc::{KeyChange, Revision, StoreError};
+use synod_storage::mvcc::{
+    KeyChange, KeyRange, Operation, RangeRequest, RequestOp, Revision, StoreError, TxnRequest,
+};
 
 use super::host::{Changes as _, Host, MoveError, Source as _, race};
 use super::leader::Leader;
@@ -24,19 +26,65 @@ impl<H: Host> Leader<'_, H> {
     pub async fn feed(&self) -> Result<(), MoveError> {
         match self.follow_watch().await {
             Err(MoveError::Store(StoreError::Compacted { compacted, .. })) => {
+                self.check_whole_source().await?;
                 self.commit(&[Step::Overtaken { compacted }]).await
             }
             result => result,
         }
     }
 
+    /// Fails while a primary has lost keys. Its standby may have their last copy, so that stays as
+    /// it is: readable, and able to lead.
+    async fn check_whole_source(&self) -> Result<(), MoveError> {
+        if !self.is_standby() {
+            return Ok(());
+        }
+        let count = RangeRequest { range: KeyRange::all(), count_only: true, ..RangeRequest::default() };
+        let count =
+            Operation::Txn(TxnRequest { success: vec![RequestOp::Range(count)], ..TxnRequest::default() });
+        let Err(error) = self.source().execute(&count).await else { return Ok(()) };
+        let text = format!(
+            "the primary's history has a break, and it cannot count its keys: {error}. This standby stays at \
+             revision {}, and may have the last copy of lost keys. Read them here with --consistency s, or stop \
+             the primary and force a switch. A new copy begins when the primary's range is deleted",
+            self.progress()?.revision
+        );
+        self.note("feed", text.clone()).await;
+        self.host.sleep(self.host.config().unit).await;
+        Err(MoveError::Obstacle(text))
+    }
+
+    /// Follows a watch that begins with the copy's newest revision, or else right after it.
     async fn follow_watch(&self) -> Result<(), MoveError> {
         // etcd may omit deletions at its compacted revision, so the first one must not be needed.
-        let first = self.progress()?.revision;
-        let (mut watch, mut is_unchecked) = (self.source().watch(first).await?, self.is_standby());
+        let newest = self.progress()?.revision;
+        match self.follow_from(newest, self.is_standby()).await {
+            // The copy is from a snapshot of the very revision at which the primary gave up keys.
+            Err(MoveError::Store(StoreError::Compacted { compacted, .. }))
+                if self.is_standby()
+                    && compacted == newest + 1
+                    && self.progress()?.compacted == newest
+                    && !self.source().is_compacted(newest).await? =>
+            {
+                self.follow_from(compacted, false).await
+            }
+            result => result,
+        }
+    }
+
+    /// Follows a watch from the revision `first`. If that `is_unchecked`, it is compared with the copy.
+    async fn follow_from(&self, first: Revision, mut is_unchecked: bool) -> Result<(), MoveError> {
+        let mut watch = self.source().watch(first).await?;
+        // A watch that is refused at once must not take back the note of that.
+        let first_changes =
+            race(watch.next().map(Some), self.host.sleep(self.host.config().unit / 10).map(|()| None));
+        let mut first_changes = first_changes.await.transpose()?;
         self.note("feed", String::new()).await;
         loop {
-            let mut changes = race(watch.next(), self.stalled_watch().map(Err)).await?;
+            let mut changes = match first_changes.take() {
+                Some(changes) => changes,
+                None => race(watch.next(), self.stalled_watch().map(Err)).await?,
+            };
             let mut bytes = bytes_of(&changes);
             while bytes < BATCH_BYTES_MAX
                 && changes.len() < BATCH_ENTRIES_MAX

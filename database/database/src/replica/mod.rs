@@ -119,6 +119,15 @@ impl<K: Kv> Replica<K> {
         &self.base.state.outcomes.recorded
     }
 
+    /// Whether no other member has some of this one's keys.
+    #[doc(hidden)]
+    pub fn has_only_copy(&self) -> bool {
+        let me = self.node();
+        let is_alone = self.point().configuration.members().all(|member| member == me);
+        let mut shards = self.shard_map().shards.iter();
+        is_alone || (self.is_divided() && shards.any(|shard| shard.replicas.iter().eq([&me])))
+    }
+
     /// Replays the log into a damaged store that no other member will repair. A single voter
     /// applies its whole log. It ends before an entry whose first outcome it cannot find, and
     /// returns the number of changes that are left out for this.

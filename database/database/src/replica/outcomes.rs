@@ -4,6 +4,10 @@
 //! cannot, and if it is the last copy, nobody else can tell it. So the driver saves this record
 //! from time to time, and gives it to the replica at the next start. The newest entries may be
 //! missing in it. A replica that needs the outcome of such an entry stops there.
+//!
+//! That is not necessary if the keys were lost before the crash already, and the store had that on
+//! disk. An entry that needed them was then refused or had not been applied, and a refusal is
+//! durable before its reply. So the record also names the lost keys with which the replica has run.
 
 use std::collections::VecDeque;
 
@@ -32,6 +36,8 @@ pub struct Outcomes {
     runs: VecDeque<Run>,
     /// The term of the last entry of the last run. A log that has that entry has all others too.
     term: Term,
+    /// A hash of the lost keys, if all entries after the durable ones were applied without them.
+    lost_keys: Option<u64>,
 }
 
 /// Entries with one outcome. Nearly all entries succeed, so runs are long.
@@ -56,6 +62,7 @@ impl Outcomes {
         let known = source.runs.partition_point(|run| run.last <= end);
         self.runs.extend(source.runs.range(known..));
         self.term = source.term;
+        self.lost_keys = source.lost_keys;
     }
 
     fn end(&self) -> Index {
@@ -92,6 +99,7 @@ impl Codec for Outcomes {
     fn encode(&self, out: &mut impl BufMut) {
         self.after.encode(out);
         self.term.encode(out);
+        self.lost_keys.encode(out);
         out.put_u32_le(self.runs.len() as u32);
         let mut before = self.after;
         for run in &self.runs {
@@ -109,7 +117,8 @@ impl Codec for Outcomes {
     fn decode(bytes: &mut Bytes) -> Option<Outcomes> {
         let after = decode(bytes)?;
         let term = decode(bytes)?;
-        let mut outcomes = Outcomes { after, runs: VecDeque::new(), term };
+        let lost_keys = decode(bytes)?;
+        let mut outcomes = Outcomes { after, runs: VecDeque::new(), term, lost_keys };
         for _ in 0..decode::<u32>(bytes)? {
             let length = decode::<u32>(bytes).filter(|length| *length > 0)?;
             let last = Index(outcomes.end().0.checked_add(length.into())?);
@@ -133,19 +142,46 @@ pub(super) struct FirstOutcomes {
     repeated_through: Index,
     /// Whether the record has all operations that earlier lives have applied.
     is_complete: bool,
+    /// The lost keys with which the last life has ended, if the store had them at the start too.
+    inherited_loss: Option<u64>,
 }
 
 impl FirstOutcomes {
-    /// What the entry did when it was first applied.
-    pub fn of(&self, index: Index) -> FirstOutcome {
+    /// What the entry did when it was first applied. `lost_keys` gives the hash of those now.
+    pub fn of(&self, index: Index, lost_keys: impl FnOnce() -> Option<u64>) -> FirstOutcome {
         if index > self.repeated_through {
             return FirstOutcome::None;
         }
-        self.recorded.get(index).unwrap_or(FirstOutcome::Unknown)
+        match self.recorded.get(index) {
+            Some(outcome) => outcome,
+            // The replica decides as it would have done before the crash.
+            None if self.inherited_loss.is_some() && self.inherited_loss == lost_keys() => FirstOutcome::None,
+            None => FirstOutcome::Unknown,
+        }
     }
 
-    /// Takes the record of the earlier lives.
-    pub fn recall(&mut self, recorded: Outcomes, is_complete: bool) {
+    /// The lost keys that the record may name for a store that has these, and has `applied` so much.
+    pub fn lost_keys_to_record(&self, lost_keys: Option<u64>, applied: Index) -> Option<u64> {
+        let is_past_doubt = applied >= self.repeated_through || lost_keys == self.inherited_loss;
+        if is_past_doubt { lost_keys } else { None }
+    }
+
+    /// The lost keys that the record names.
+    pub fn lost_keys(&self) -> Option<u64> {
+        self.recorded.lost_keys
+    }
+
+    /// Names the lost keys of a store that has just been made durable.
+    pub fn set_lost_keys(&mut self, lost_keys: Option<u64>) {
+        self.recorded.lost_keys = lost_keys;
+    }
+
+    /// Takes the record of the earlier lives, for a store that has started with these `lost_keys`.
+    pub fn recall(&mut self, mut recorded: Outcomes, is_complete: bool, lost_keys: Option<u64>) {
+        if recorded.lost_keys != lost_keys {
+            recorded.lost_keys = None;
+        }
+        self.inherited_loss = recorded.lost_keys;
         self.expect_repeats_through(recorded.end());
         self.recorded = recorded;
         self.is_complete = is_complete;

@@ -68,6 +68,8 @@ pub struct DamageReport {
     pub is_unrepaired: bool,
     /// Whether this member has the only copy of its keys.
     pub is_last_copy: bool,
+    /// Whether the keyspace is divided.
+    pub is_divided: bool,
     /// Whether the keys are a copy of another cluster's, so that clients cannot change them here.
     pub is_follower: bool,
     /// The committed entry that waits for the repair.
@@ -155,6 +157,7 @@ impl<K: Kv> Repairs<K> {
             is_unrepaired: is_given_up && (is_last_copy || !damage.awaits_sweep),
             damage,
             is_last_copy,
+            is_divided: state.map.is_divided(),
             is_follower: !state.moving.phase.takes_changes(),
             stalled_at,
             is_outcome_unknown: stalled_at.is_some_and(|at| state.first_outcome(at) != FirstOutcome::None),
@@ -241,12 +244,10 @@ impl Questions {
 
     fn answer<K: Kv>(&self, state: &State<K>, question: &Bytes) -> Response {
         let is_sound = !state.store.is_damaged() && !state.is_corrupt();
-        // A member that recovers has no boot number. No other must give up its vote meanwhile.
-        let lacking = Response::Lacking(Standing {
-            applied: state.point.index,
-            is_sound: is_sound && state.boot > 0,
-            stuck_at: self.stuck_at,
-        });
+        let standing = Standing { applied: state.point.index, is_sound, stuck_at: self.stuck_at };
+        // A member that recovers has no boot number and no vote. It counts as silent, so that no
+        // other gives up its vote meanwhile.
+        let lacking = if state.boot == 0 { Response::Unreachable } else { Response::Lacking(standing) };
         // Corrupt data must not spread.
         if state.is_corrupt() || (!is_sound && state.has_damage_flaw(DamageFlaw::DamagedMemberHelpsNobody)) {
             return lacking;
@@ -267,6 +268,12 @@ impl Questions {
         sharding: &mut Sharding,
         out: &mut Output<Node>,
     ) -> bool {
+        if base.state.has_damage_flaw(DamageFlaw::ReadsHideDamage)
+            && base.impairment.stalled.is_none()
+            && !self.is_reported
+        {
+            return false;
+        }
         let is_news = expect_engine(base.state.store.review_damage());
         let impairment = &base.impairment;
         let is_impaired =
@@ -287,6 +294,7 @@ impl Questions {
         }
         let is_ticking = self.tick_at.take_if(|at| *at <= now).is_none() && self.tick_at.is_some();
         let wake_at = self.advance(now, base, sharding, out).into_iter().chain(fetch_at).min();
+        record_lost_keys(base, out);
         let damage = base.state.store.damage();
         base.impairment.has_holes = damage.has_gaps || damage.has_bad_blocks;
         let is_damaged = !damage.is_none() || base.impairment.stalled.is_some();
@@ -322,6 +330,7 @@ impl Questions {
         (self.retry_at, base.impairment.tolerance, base.impairment.is_lost) =
             (None, Tolerance::Strict, false);
         self.refusals.clear();
+        self.may_recover = false;
         // The record of the damage has to survive a crash.
         if base.state.store.is_damaged() {
             base.begin_persist(out);
@@ -475,7 +484,9 @@ impl Questions {
             }
             let is_refused =
                 (is_last_copy && is_first_time) || (is_final && are_all_stuck && self.stuck_at == entry);
-            self.look_for_sound_copy(base, entry);
+            if is_new_round {
+                self.look_for_sound_copy(base, entry);
+            }
             if is_refused {
                 resume(base, sharding, Tolerance::Refusing, out);
                 self.refused += u64::from(base.state.point.index >= entry);
@@ -491,6 +502,10 @@ impl Questions {
     /// Decides how to get past an `entry` with the data of members that have applied it.
     fn look_for_sound_copy<K: Kv>(&mut self, base: &Base<K>, entry: Index) {
         let is_past = |peer: &Standing| peer.is_sound && peer.applied >= entry;
+        if base.state.has_damage_flaw(DamageFlaw::NeedsAllOthersSound) && !self.all_say(|_, it| is_past(&it))
+        {
+            return;
+        }
         let past = self.refusals.iter().filter(|(_, standing)| standing.as_ref().is_some_and(is_past));
         let past = Vec::from_iter(past.map(|(peer, _)| *peer));
         if !base.state.map.is_divided() && !past.is_empty() {
@@ -498,9 +513,8 @@ impl Questions {
             self.rounds += 1;
             self.sound_peer = Some(past[self.rounds % past.len()]);
         }
-        // A member that has applied the entry and is not sound may be recovering.
         let me = base.state.config.me;
-        let waits_for_me = |id: NodeId, peer: &Standing| id > me && !peer.is_sound && peer.applied < entry;
+        let waits_for_me = |id: NodeId, peer: &Standing| id > me && !peer.is_sound;
         let is_my_turn = self.all_say(|id, peer| is_past(&peer) || waits_for_me(id, &peer));
         self.may_recover = !past.is_empty() && is_my_turn && has_other_copies(base, &past);
     }
@@ -512,6 +526,7 @@ fn resume<K: Kv>(base: &mut Base<K>, sharding: &mut Sharding, tolerance: Toleran
     let Some(mut first) = base.impairment.stalled.take() else { return };
     first.retain(|entry| entry.index > base.state.point.index);
     let rest = first.split_off(first.len().min(1));
+    record_lost_keys(base, out);
     let entry = base.state.point.index.next();
     let is_first_time = base.state.first_outcome(entry) == FirstOutcome::None;
     base.impairment.has_given_up_keys = false;
@@ -524,6 +539,18 @@ fn resume<K: Kv>(base: &mut Base<K>, sharding: &mut Sharding, tolerance: Toleran
         base.persist(out);
     }
     apply(base, sharding, base.state.boot, rest, out);
+}
+
+/// Notes with which lost keys the last copy applies its next entries. A change of them is durable
+/// first, so that a replay finds the store as these entries have found it.
+fn record_lost_keys<K: Kv>(base: &mut Base<K>, out: &mut Output<Node>) {
+    let state = &base.state;
+    let lost_keys = if is_last_copy(base) { state.lost_keys() } else { None };
+    let lost_keys = state.outcomes.lost_keys_to_record(lost_keys, state.point.index);
+    if lost_keys != state.outcomes.lost_keys() {
+        base.persist(out);
+        base.state.outcomes.set_lost_keys(lost_keys);
+    }
 }
 
 /// The members that can help. A replica that waits at an entry has not applied the later changes.

@@ -81,7 +81,8 @@ pub(super) fn recall_outcomes<K: Kv>(
         |last: EntryId| last.index <= state.point.index || log.iter().any(|it| it.id() == last);
     // A forced start on a shortened log gives its indexes to other entries.
     if outcomes.last().is_none_or(is_of_this_log) {
-        state.outcomes.recall(outcomes, is_complete);
+        let lost_keys = state.lost_keys();
+        state.outcomes.recall(outcomes, is_complete, lost_keys);
         state.outcomes.forget_through(state.point.index);
     }
 }

@@ -99,7 +99,7 @@ impl Threads {
         }
         let stopped_at = lives.record().stopped_at;
         let outcomes = &self.shared.outcomes;
-        if let Err(error) = stopped_at.map_or_else(|| outcomes.save(false), |at| outcomes.save_last(at)) {
+        if let Err(error) = stopped_at.map_or_else(|| outcomes.save(), |at| outcomes.save_last(at)) {
             tracing::warn!(%error, "cannot note the outcomes of the last changes");
         }
         if let Err(error) = lives.save() {

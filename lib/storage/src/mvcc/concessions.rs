@@ -13,7 +13,7 @@ use super::{
     record::{Position, milestone_span, split_lease_key},
     versions::newest_without_value,
 };
-use crate::kv::{Direction, Kv, Reader, Space, Span};
+use crate::kv::{Blocks, Direction, Kv, Reader, Space, Span};
 
 impl<K> Overlay<K> {
     /// Notes that the present operation changes the keys of a span, although some may be missing.
@@ -42,6 +42,14 @@ impl<K: Kv> Store<K> {
     #[doc(hidden)]
     pub fn take_broken_history(&mut self) -> Vec<Span> {
         std::mem::take(&mut self.broken_history)
+    }
+
+    /// The spans in which keys may be missing, unless other damage can make an operation fail too.
+    #[doc(hidden)]
+    pub fn only_lost_keys(&self) -> Option<Vec<Span>> {
+        let lost = Vec::from_iter(self.overlay.gaps.of(Space::Current).map(|gap| gap.span.clone()));
+        let has_damaged_value = self.values.entries.iter().any(|(space, _)| *space == Space::Current);
+        (!lost.is_empty() && !has_damaged_value && self.blocks == Blocks::Sound).then_some(lost)
     }
 
     /// The revision of an operation on a whole keyspace whose changes have `revision`. One that

@@ -96,7 +96,7 @@ fn crash_and_lose_a_block(machine: &Machine) -> i64 {
     update(machine, "k00001", "second");
     let last = revision(machine, "synod");
     // A change of another outcome shows when the record has reached this point.
-    let length = || fs::metadata(machine.path("a.etcd/member/outcomes")).map_or(0, |file| file.len());
+    let length = || fs::metadata(machine.path("a.etcd/member/outcomes.0")).map_or(0, |file| file.len());
     let before = wait_for(|| Some(length()).filter(|length| *length > 0).ok_or_else(String::new));
     wait_until(|| {
         machine.ok("synod del none; synod put mark 2");
@@ -152,13 +152,42 @@ fn a_replay_has_its_first_outcomes() {
 fn an_unknown_outcome_is_not_guessed() {
     let machine = Machine::new();
     let last = crash_and_lose_a_block(&machine);
-    machine.ok("rm a.etcd/member/outcomes");
+    machine.ok("rm a.etcd/member/outcomes.*");
     let said = machine.ok("synod salvage a.etcd --output rest");
     assert!(said.contains(&format!("Left out: all changes after revision {} ", last - 3)), "{said}");
     let mut member = start(&machine);
     member.wait_for_words("its outcome is not known");
     let read = machine.run("synod get k00001 --consistency s --command-timeout 300ms");
     assert!(read.0 != 0, "an old value is served: {read:?}");
+}
+
+// Guarantee (damage): A single member that has run without some keys is not stopped by a crash
+// while clients try to change them.
+#[test]
+fn a_loss_from_before_the_crash_leaves_no_doubt() {
+    let machine = Machine::new();
+    fill(&machine);
+    lose(&machine, &small_value(LOST));
+    let mut member = start_and_wait(&machine);
+    let changes = format!("mod(\"k{LOST:05}\") = \"0\"\n\nput k{LOST:05} new\n\n\n");
+    fs::write(machine.path("create"), changes).expect("a file");
+    machine.fails("synod txn < create", 1, "may be missing");
+    // Two further writes of the record show that it names the loss.
+    for slot in ["outcomes.0", "outcomes.1"] {
+        let path = machine.path("a.etcd/member").join(slot);
+        let before = fs::read(&path).ok();
+        wait_until(|| {
+            machine.ok("synod put mark 2");
+            fs::read(&path).ok() != before
+        });
+    }
+    let _clients = [(); 2].map(|()| machine.start("while :; do synod txn < create || :; done"));
+    for round in 0..3 {
+        machine.ask(PLAIN, &format!("put round {round}"));
+        drop(member);
+        member = start(&machine);
+        assert_eq!(machine.ask(PLAIN, "get round --print-value-only"), format!("{round}\n"));
+    }
 }
 
 // Guarantee (damage): When lost keys are deleted, their watches end, and a standby and a backup
@@ -182,10 +211,17 @@ fn giving_up_keys_is_never_silent() {
     machine.ok("synod put k00001 seen");
     watch.wait_for_words("seen");
 
-    machine.ok("synod del k00100 k01100");
+    // While the primary lacks keys, the standby keeps their last copy.
+    machine.ok(&format!("synod put k{:05} again", LOST + 1));
     watch.wait_for_words("compacted");
+    wait_for_words(&machine, &format!("{OTHER} move status"), "may have the last copy");
+    assert!(machine.ok(&format!("{OTHER} {lost_key}")).contains(&small_value(LOST)));
+    machine.ok(&format!("{OTHER} snapshot save kept"));
+
+    machine.ok("synod del k00100 k01100");
     wait_for_words(&machine, &format!("synod watch --prefix k --rev {since}"), "compacted");
     wait_until(|| machine.run(&format!("{OTHER} {lost_key}")) == (0, String::new(), String::new()));
+    wait_for_words(&machine, &format!("{OTHER} move status"), "following: ");
     machine.ok("synod put after 1");
     wait_for_words(&machine, &format!("{OTHER} get after --consistency s"), "after\n1\n");
     let all = "get --prefix '' -w fields | grep -v -e ID -e Term -e '\"Revision'";

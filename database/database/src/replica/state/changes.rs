@@ -2,9 +2,10 @@
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
+use std::hash::Hasher as _;
 
 use bytes::Bytes;
-use synod_machine::NodeId;
+use synod_machine::{Fingerprint, NodeId};
 use synod_raft::Index;
 use synod_storage::kv::{Kv, Span};
 use synod_storage::mvcc::{self, FirstOutcome, LeaseId, Operation, Outcome, Store, StoreError};
@@ -184,7 +185,14 @@ impl<K: Kv> State<K> {
         if self.has_damage_flaw(DamageFlaw::ReplayGuesses) {
             return FirstOutcome::None;
         }
-        self.outcomes.of(index)
+        self.outcomes.of(index, || self.lost_keys())
+    }
+
+    /// A hash of the spans in which keys may be missing, if these are the only damage of keys.
+    pub fn lost_keys(&self) -> Option<u64> {
+        let mut hasher = Fingerprint::default();
+        hasher.write(&self.store.only_lost_keys()?.to_bytes());
+        Some(hasher.finish())
     }
 
     /// Records the outcome of the present entry.

@@ -82,7 +82,8 @@ impl Pages {
                 Err(error) if self.is_continuous => return Err(error),
                 Err(RequestError::Store(StoreError::Compacted { .. })) => {
                     let text = "the replicas have compacted the history that the snapshot needs. Try again at a \
-                                member that is not behind, and read the snapshot without long pauses";
+                                member that is not behind, and read the snapshot without long pauses. If a \
+                                shard's only copy has given up lost keys, compact the history first";
                     return Err(RequestError::Refused(text.to_owned()));
                 }
                 Err(error) if !is_passing(&error) => return Err(error),

@@ -96,7 +96,7 @@ fn explain(error: MoveError) -> MoveError {
 /// A copy without these keys would say that they do not exist.
 fn lacks_keys(left_out: &LeftOut) -> MoveError {
     MoveError::Obstacle(format!(
-        "the source is damaged, and its snapshot lacks {}. Overwrite or delete these keys there",
+        "the source is damaged, and its snapshot lacks {}. A copy can begin when they are repaired or given up there",
         left_out.parts.join(", ")
     ))
 }

@@ -158,18 +158,12 @@ impl Greeter for Admission {
     }
 }
 
-/// How long the outcomes of a single member's changes may stay in the page cache.
-const SYNC_OUTCOMES_AFTER: Duration = Duration::from_millis(700);
-
 /// Sends this member's progress to the peers, and saves theirs with its own, until the member
 /// stops.
 pub async fn note_progress(handle: MemberHandle) {
     let shared = &handle.shared;
-    let me = handle.config.member_id;
     let (mut sent, mut noted, mut has_failed) = (Bytes::new(), None, false);
     let mut saving: Option<tokio::task::JoinHandle<std::io::Result<()>>> = None;
-    // The oldest write of the outcomes that is not durable.
-    let mut unsynced_since: Option<std::time::Instant> = None;
     loop {
         crate::ticks::next(NOTE_PROGRESS_EVERY).await;
         let (status, situation) = (shared.raft_status(), shared.situation());
@@ -203,21 +197,14 @@ pub async fn note_progress(handle: MemberHandle) {
             }
         }
         let peers: Vec<NodeId> = sightings.keys().copied().collect();
-        let progress = Some((status.last_committed, status.applied, status.durable_records, sightings));
-        let syncs = unsynced_since.is_some_and(|since| since.elapsed() >= SYNC_OUTCOMES_AFTER);
-        if saving.is_none() && (noted != progress || syncs) {
+        let progress = Some((status.last_committed, status.durable_records, sightings));
+        if saving.is_none() && (noted != progress || shared.outcomes.is_unsaved()) {
             noted = progress;
-            // Only a member without peers has no other way to learn them after a power failure.
-            if syncs {
-                unsynced_since = None;
-            } else if shared.members.with_peers(|peers| peers.members().keys().all(|id| id.0 == me)) {
-                unsynced_since.get_or_insert_with(std::time::Instant::now);
-            }
             let shared = Arc::clone(shared);
             saving = Some(tokio::task::spawn_blocking(move || {
                 // A peer that has recovered is in a life that no greeting has recorded.
                 peers.into_iter().for_each(|peer| save_life_of(&shared, peer));
-                let result = shared.lives.save_recent().and(shared.outcomes.save(syncs));
+                let result = shared.lives.save_recent().and(shared.outcomes.save());
                 shared.retries.note(Work::Progress, &result, Instant::now());
                 result
             }));

@@ -55,6 +55,8 @@ pub struct Applier {
     published: raft::Index,
     /// Whether the last report of the replica had damage.
     is_damaged: bool,
+    /// The versions of the members and of the shard map as of that entry.
+    layout: Option<(u64, raft::Index)>,
     data_dir: PathBuf,
     began: Instant,
     /// The replica has work for when no jobs wait.
@@ -110,6 +112,7 @@ impl Applier {
     ) -> Applier {
         Applier {
             is_damaged: false,
+            layout: None,
             data_dir,
             replica,
             reporter,
@@ -178,6 +181,10 @@ impl Applier {
         if changes {
             shared.store.publish(replica.revision(), replica.compacted());
             shared.outcomes.follow(replica.outcomes());
+            let layout = Some((replica.members_changed(), replica.shard_map().version));
+            if std::mem::replace(&mut self.layout, layout) != layout {
+                shared.outcomes.set_only_copy(replica.has_only_copy());
+            }
             shared.alarms.publish(replica);
             let has_changed = shared.auth.is_guarded() && shared.auth.publish(replica.auth(), applied);
             if has_changed && shared.auth.is_guarded() && !shared.freshness.is_current() {

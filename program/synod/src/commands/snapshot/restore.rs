@@ -161,10 +161,14 @@ fn restore_backup(
     });
     std::fs::remove_dir_all(&scratch).map_err(unusable)?;
     let (revision, (restored, mut notes)) = (repeated?, restored?);
-    for part in restore.lacks() {
+    let lacks = restore.lacks();
+    for part in &lacks {
         notes.push(format!(
             "the member was damaged, so the backup lacks {part}, unless it was written again."
         ));
+    }
+    if let Some(earlier) = restore.last_complete_revision().filter(|_| !lacks.is_empty()) {
+        notes.push(format!("with --to {earlier}, a restore gives an earlier moment that has all keys."));
     }
     notes.push(format!(
         "the keys are those of revision {revision}. Give {} to the other members.",
