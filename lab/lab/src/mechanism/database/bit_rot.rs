@@ -1,8 +1,9 @@
 //! [`BitRot`]: damages the stores of running members, such that every item keeps a sound copy.
 //!
 //! In half of these worlds all members have damaged values at once, each in other keys. In the
-//! others, one member after the other loses values and whole blocks of any space. A scrubber finds
-//! the damage after some time, unless a read, an entry or a snapshot has met it before.
+//! others, one member after the other loses values and whole blocks of any space, or all members
+//! but one lose the same keys. A scrubber finds the damage after some time, unless a read, an entry
+//! or a snapshot has met it before.
 //!
 //! Two checks are relaxed for these worlds. A read may fail at a member that has had damage, and a
 //! write may lack its answer there. And a shard may be left with only a damaged holder, because
@@ -11,7 +12,7 @@
 //! snapshot. Then an item has no sound copy: no repair is required, and a watch may end with an
 //! error. The check of quotas allows for lost blocks in every world, because they take no room.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use synod_database::node::{Node, Reply};
@@ -22,24 +23,35 @@ use synod_sim::{Clients, Plan, Stream};
 
 use super::driver::{Driver, Start};
 use super::nodes::Nodes;
+use super::operator::changes_members;
 use super::rot_orders::{Order, Orders, is_sound};
-use super::scenario::Scenario;
+use super::scenario::{Scenario, has_shards};
 
 /// Whether all members of a plan with bit rot are damaged at once.
 pub fn is_everywhere(plan: &Plan) -> bool {
     Stream::named(plan.workload, "rot everywhere").below(2) == 0
 }
 
+/// Whether all members but one lose the same keys in a plan with bit rot. The spared one must keep
+/// all keys, so it is neither removed nor without some shard.
+pub fn is_shared(plan: &Plan) -> bool {
+    let is_drawn = Stream::named(plan.workload, "shared rot").below(2) == 0;
+    is_drawn && !is_everywhere(plan) && !has_shards(plan) && !changes_members(plan)
+}
+
 /// The damage of a run.
 pub struct BitRot {
     pub orders: Orders,
     is_everywhere: bool,
+    is_shared: bool,
     /// One tick in this many brings damage, and one in this many a scrub.
     ticks_between: (u64, u64),
     /// The member that was damaged last.
     victim: Option<NodeId>,
     /// All that were.
     damaged: BTreeSet<NodeId>,
+    /// How often the store of each has been replaced in its present life.
+    replaced: BTreeMap<NodeId, u64>,
     /// The result of [`lacks_sound_copy`] at the last tick.
     lacks_copy: bool,
     draw: Stream,
@@ -52,9 +64,11 @@ impl BitRot {
         (Scenario::of(plan) == Scenario::BitRot).then(|| BitRot {
             orders: Orders::default(),
             is_everywhere: is_everywhere(plan),
+            is_shared: is_shared(plan),
             ticks_between: (*draw.pick(&[1, 2, 6]), *draw.pick(&[2, 8, 40])),
             victim: None,
             damaged: BTreeSet::new(),
+            replaced: BTreeMap::new(),
             lacks_copy: false,
             draw,
         })
@@ -71,6 +85,7 @@ impl BitRot {
     ) {
         self.lacks_copy = lacks_sound_copy(view, members);
         let nodes = view.ids();
+        self.count_replacements(view, driver);
         for (node, replica) in nodes.iter().filter_map(|node| Some((*node, view.replica(*node)?))) {
             if replica.is_damaged() && replica.damage().must_recover {
                 driver.count("damage.directories given up");
@@ -87,6 +102,12 @@ impl BitRot {
             return;
         }
         let is_over = |node: NodeId| view.replica(node).is_some_and(is_sound) && !self.orders.waits_for(node);
+        if self.is_shared {
+            if members.iter().all(|node| is_over(*node)) && self.draw.below(self.ticks_between.0 * 2) == 0 {
+                self.strike_all_but_one(members, driver);
+            }
+            return;
+        }
         let victim = self.victim.filter(|victim| !self.is_everywhere && !is_over(*victim));
         let node = victim.unwrap_or_else(|| *self.draw.pick(members));
         // A member that is damaged again and again would never be the only one.
@@ -104,6 +125,25 @@ impl BitRot {
         }
         self.victim = Some(node);
         self.damaged.insert(node);
+    }
+
+    fn count_replacements(&mut self, view: &dyn Nodes, driver: &mut Driver) {
+        for node in &self.damaged {
+            let replaced = view.replica(*node).map_or(0, |replica| replica.damage().replaced);
+            if self.replaced.insert(*node, replaced).unwrap_or(0) < replaced {
+                driver.count("damage.stores replaced");
+            }
+        }
+    }
+
+    fn strike_all_but_one(&mut self, members: &[NodeId], driver: &mut Driver) {
+        let spared = *self.draw.pick(members);
+        let seed = self.draw.bits();
+        for node in members.iter().filter(|node| **node != spared) {
+            self.orders.add(*node, Order::Keys, seed);
+            self.damaged.insert(*node);
+        }
+        driver.count("damage.blocks at all members but one");
     }
 
     fn order(&mut self, node: NodeId, order: Order) {

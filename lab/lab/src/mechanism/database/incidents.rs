@@ -14,6 +14,7 @@ use synod_machine::NodeId;
 use synod_sim::{Clients, Plan, Stream};
 
 use super::driver::{Backup, DirectoryCopy, Driver, Start, votes};
+use super::judges::forced_start::{Outage, Reaction};
 use super::nodes::Nodes;
 use super::operator::{Operator, VOTERS_MIN};
 use super::scenario::Scenario;
@@ -29,7 +30,14 @@ pub struct Incidents {
     spares: Vec<NodeId>,
     /// Whether members lose parts of their logs instead of whole directories.
     damages_logs: bool,
+    /// Whether a forced start follows the loss of most disks, and not the operator's whim.
+    has_outage: bool,
     draw: Stream,
+}
+
+/// Whether the forced start of a plan, if it has one, follows the loss of most disks.
+pub fn has_outage(plan: &Plan) -> bool {
+    Stream::named(plan.workload, "outage").below(2) == 0
 }
 
 /// The stage of an incident.
@@ -55,6 +63,7 @@ impl Incidents {
             next_at: draw.duration(Duration::from_millis(500), Duration::from_secs(4)),
             spares: (founders as u64 + 1..=plan.nodes).rev().map(NodeId).collect(),
             damages_logs: Stream::named(plan.workload, "damaged logs").below(3) == 0,
+            has_outage: has_outage(plan),
             draw,
         }
     }
@@ -244,11 +253,12 @@ impl Incidents {
         if driver.laggard.is_none() && view.time() < self.next_at * 3 / 2 {
             return Stage::Calm;
         }
-        let survivor = driver.laggard.unwrap_or_else(|| *self.draw.pick(&operator.members));
+        let after_outage = self.force_after_outage(view, driver, operator);
+        let survivor = after_outage.or(driver.laggard).unwrap_or_else(|| *self.draw.pick(&operator.members));
         if !driver.is_current(survivor) || !driver.has_joined(survivor) {
             return Stage::Calm;
         }
-        if self.draw.below(3) == 0 {
+        if self.draw.below(3) == 0 || after_outage.is_some() {
             let others = clients.nodes().filter(|node| *node != survivor && driver.has_joined(*node));
             others.collect::<Vec<_>>().into_iter().for_each(|node| driver.retire(node));
         }
@@ -261,6 +271,27 @@ impl Incidents {
             operator.add(*spare, self.draw.below(2) == 0);
         }
         Stage::Over
+    }
+
+    /// Lets most voters lose their disks. Returns the member that the operator gets to force.
+    fn force_after_outage(
+        &mut self,
+        view: &dyn Nodes,
+        driver: &mut Driver,
+        operator: &Operator,
+    ) -> Option<NodeId> {
+        let voters = &operator.members;
+        if !self.has_outage || !(VOTERS_MIN as usize..=VOTERS_MAX).contains(&voters.len()) {
+            return None;
+        }
+        let outage = Outage::draw(view, voters, driver.flaw, &mut self.draw)?;
+        let reaction =
+            *self.draw.pick(&[Reaction::Obeys, Reaction::ForcesEachInTurn, Reaction::ForcesAllAtOnce]);
+        driver.count(match reaction {
+            Reaction::Obeys => "start.forced as advised",
+            _ => "start.forced at all members",
+        });
+        outage.forced_member(reaction, &mut self.draw).map_err(|violation| driver.report(violation)).ok()
     }
 
     fn lose_majority(&mut self, view: &dyn Nodes, driver: &mut Driver, operator: &mut Operator) -> Stage {

@@ -69,7 +69,14 @@
 //! # Bit rot
 //! In about 8 % of the worlds, and with `--set rot=true`, the stores of running members lose values
 //! and blocks. While every item has a sound copy, all of the above must hold, and in the end no
-//! store has any damage.
+//! store has any damage. In some of them, all members but one lose the same keys at once.
+//!
+//! # The last copy, the truth and advice
+//! - After each crash, a copy of the member's disk loses a block, and applies the log without any
+//!   peer. It may stop, but it has no revision and no readable key that clients have not seen.
+//! - When most disks are lost, the operator obeys the advice or forces all members. One start goes
+//!   ahead, the advised one if there is advice, and it has the committed entries of all that answer.
+//! - Requests do not keep failing while every member says that it is healthy.
 //!
 //! # Quotas and comparisons
 //! Some worlds have quotas that hold a few dozen versions, and a third compare their replicas. Each
@@ -96,6 +103,7 @@ mod driver;
 mod guarded_reads;
 mod illness;
 mod incidents;
+mod judges;
 mod leases;
 mod logins;
 mod maintenance;
@@ -197,6 +205,9 @@ impl DatabaseMechanism {
         database.detector_flaw = bug.and_then(Planted::detector_flaw);
         database.damage_flaw = bug.and_then(Planted::damage_flaw);
         database.sharding.flaw = bug.and_then(Planted::shard_flaw);
+        if let Some(bug) = bug {
+            database.keep_judges_of(bug.breaks);
+        }
         database
     }
 }

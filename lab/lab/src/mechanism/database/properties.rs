@@ -34,6 +34,9 @@ pub const LIMITS: &str = "writes and messages fit their limits";
 pub const STABLE_LEADER: &str = "slow is not dead";
 pub const RELIEF: &str = "an ill member is relieved";
 pub const SENT_ONCE: &str = "a link that delivers carries no copies";
+pub const LAST_COPY: &str = "the last copy is never given up";
+pub const ADVICE: &str = "advice works";
+pub const TRUTH: &str = "health tells the truth";
 pub const LIVENESS: &str = "liveness";
 
 pub const PROPERTIES: &[Property] = properties![
@@ -115,6 +118,13 @@ pub const PROPERTIES: &[Property] = properties![
     new(RELIEF, "the failure detector"),
     /// A large entry that needs seconds on a thin link is sent to each follower once.
     new(SENT_ONCE, "the failure detector"),
+    /// Only a fault takes an acknowledged write from the disks, or a forced start that has found no
+    /// newer member.
+    new(LAST_COPY, "the repair of damage, and forced starts"),
+    /// Requests do not fail for more than 4 s while no member reports any trouble.
+    new(TRUTH, "the probes of a member"),
+    /// After the loss of most disks, the advice names a member whose forced start is accepted.
+    new(ADVICE, "forced starts"),
     /// When the faults are over, everything works again within a minute, and every shard has all
     /// its copies. With sizes, a connected majority answers within a bound from its speeds.
     new(LIVENESS, "Raft, section 5.4.3"),

@@ -19,6 +19,8 @@ pub enum Order {
     /// A value is damaged, of those whose last byte has this remainder and divisor.
     Value(u64, u64),
     Block,
+    /// A block of the newest versions is lost.
+    Keys,
     Scrub,
 }
 
@@ -44,7 +46,8 @@ impl Orders {
         let orders = self.0.borrow_mut().remove(&replica.node());
         for (order, seed) in orders.into_iter().flatten() {
             let (engine, mut draw) = (replica.engine_mut(), Stream::named(seed, "place"));
-            let space = *draw.pick(&SPACES);
+            let drawn = *draw.pick(&SPACES);
+            let space = if matches!(order, Order::Keys) { Space::Current } else { drawn };
             // A scan of the engine itself would find the damage that is there already.
             let mut entries =
                 Vec::from_iter(engine.without_faults().scan(space, Span::ALL, Direction::Forward).flatten());
@@ -58,9 +61,9 @@ impl Orders {
             match order {
                 Order::Value(..) => _ = key(at).map(|key| engine.damage_value(space, &key)),
                 // An engine that has not written anything has no blocks.
-                Order::Block if engine.scan(Space::Count, Span::ALL, Direction::Forward).next().is_none() => {
-                }
-                Order::Block => {
+                Order::Block | Order::Keys
+                    if engine.scan(Space::Count, Span::ALL, Direction::Forward).next().is_none() => {}
+                Order::Block | Order::Keys => {
                     let end = key(at + 1 + draw.below(12) as usize);
                     engine.damage_block(space, Span { start: key(at).unwrap_or_default(), end });
                 }

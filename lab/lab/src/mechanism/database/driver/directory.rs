@@ -8,6 +8,7 @@ use synod_database::guard::{Guard, LogNote, Situation, Verdict};
 use synod_database::lives::Lives;
 use synod_database::peers::Roster;
 use synod_database::raft::{Configuration, EntryId, Index};
+use synod_database::replica::Outcomes;
 use synod_database::shard_map::Division;
 use synod_machine::{Fingerprint, NodeId};
 use synod_sim::Intervention;
@@ -33,6 +34,8 @@ pub(super) struct Directory {
     pub committed: EntryId,
     /// The note of the log that was written with it.
     pub log: Option<LogNote>,
+    /// The outcomes of entries that were written with it.
+    pub outcomes: Outcomes,
     /// The cluster that it truly belongs to. Only checks know this.
     pub epoch: u32,
     /// Whether it has replaced a newer directory of the same member. Only checks know this.
@@ -67,6 +70,7 @@ impl Directory {
             roster: Roster::new(Index(0), members.collect()),
             committed: EntryId::default(),
             log: None,
+            outcomes: Outcomes::default(),
             epoch: 0,
             loss: None,
         }

@@ -35,7 +35,7 @@ use directory::Directory;
 use votes::Votes;
 
 pub use directory::{Backup, DirectoryCopy};
-pub use start::{Inheritance, Start};
+pub use start::{Inheritance, Start, entries_after};
 
 /// How often a driver notes its commit index, and sends its progress to its peers.
 pub const NOTE_EVERY: Duration = Duration::from_millis(250);
@@ -67,6 +67,10 @@ pub enum DriverFlaw {
     IgnoresShorterLog,
     /// The leader gives a vote to any observer. The driver only passes this switch on.
     VoteIgnoresLog,
+    /// A forced start asks its peers only whether they have a leader.
+    ForceAsksOnlyForLeader,
+    /// The advice names any member that has its disk.
+    AdviceIgnoresLogs,
     /// A bug of a recovering member. The driver only passes this switch on.
     Recovery(RecoveryFlaw),
 }
@@ -250,6 +254,7 @@ impl Driver {
             {
                 directory.committed = EntryId { term, index: raft.commit() };
                 directory.log = Some(LogNote::of(group, view.records(*node)));
+                directory.outcomes = view.replica(*node).map(Replica::outcomes).cloned().unwrap_or_default();
             }
             if self.processes.get(node).is_some_and(|process| process.is_behind) {
                 self.readers.push(*node);
@@ -277,6 +282,11 @@ impl Driver {
 
     fn directory(&mut self, node: NodeId) -> &mut Directory {
         self.directories.get_mut(&node).expect("every node has a directory")
+    }
+
+    /// Ends the run with a violation that an incident has found.
+    pub fn report(&mut self, violation: Violation) {
+        self.violation = Some(violation);
     }
 
     /// Counts an event for the report of a hunt.

@@ -8,7 +8,7 @@ use synod_database::lives::Lives;
 use synod_database::node::Write;
 use synod_database::peers::Peers;
 use synod_database::raft::{self, Configuration, Entry, EntryId, Index};
-use synod_database::replica::{Replica, ReplicaConfig};
+use synod_database::replica::{Outcomes, Replica, ReplicaConfig};
 use synod_machine::NodeId;
 use synod_sim::SavedLog;
 use synod_storage::kv::MemoryKv;
@@ -61,6 +61,13 @@ impl Driver {
     /// The history of a new cluster whose first member has just started.
     pub fn take_inheritance(&mut self) -> Option<Inheritance> {
         self.inheritance.take()
+    }
+
+    /// The outcomes that a node has saved, if it is about to start on its own directory.
+    pub fn outcomes_at_start(&self, node: NodeId) -> Option<Outcomes> {
+        let is_ordinary = self.starts.get(&node).is_none_or(|start| matches!(start, Start::Ordinary));
+        let is_own = is_ordinary && self.is_current(node) && !self.has_lost_data(node);
+        is_own.then(|| self.directories[&node].outcomes.clone())
     }
 
     /// Opens a node's replica, and begins a life.
@@ -125,6 +132,7 @@ impl Driver {
                 let guard = Guard::new(Lives::new(self.draw.bits()));
                 let directory = self.directory(me);
                 (directory.guard, directory.committed, directory.log) = (guard, EntryId::default(), None);
+                directory.outcomes = Outcomes::default();
                 directory.loss = Some(Loss::Unnoticed);
                 if matches!(start, Start::Rejoined) {
                     directory.guard.condition = Condition::Recovering;
@@ -182,7 +190,9 @@ impl Driver {
         if self.flaw == Some(DriverFlaw::StartsFromStoreAlone) {
             return false;
         }
-        let replayed = replica.replay(saved, self.directories[&replica.node()].committed);
+        let directory = &self.directories[&replica.node()];
+        replica.recall_outcomes(directory.outcomes.clone(), saved, false);
+        let replayed = replica.replay(saved, directory.committed);
         *self.counts.entry("start.entries replayed").or_default() += replayed.entries as u64;
         if replayed.may_be_behind {
             self.count("start.clients wait for a leader");
@@ -209,7 +219,7 @@ impl Driver {
 }
 
 /// The entries of a log after `index`. The oracle must not get them from the product.
-fn entries_after(index: Index, saved: &[Write]) -> Vec<Entry> {
+pub fn entries_after(index: Index, saved: &[Write]) -> Vec<Entry> {
     let mut log = BTreeMap::new();
     for write in saved {
         match write {

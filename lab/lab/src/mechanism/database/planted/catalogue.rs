@@ -6,12 +6,12 @@ use synod_sim::{Delay, FaultKind};
 use super::Planted;
 use super::focus::{
     busy_readers, contested, flooded, installing, isolated, leased_reads, losses_among_elections, ms, only,
-    quiet, repeat_fault, replicated,
+    outage, quiet, repeat_fault, replicated,
 };
 use crate::mechanism::database::driver::DriverFlaw;
 use crate::mechanism::database::properties::{
-    ADMISSION, AUTHORIZATION, EQUAL_REPLICAS, LEASES, LIMITS, LINEARIZABILITY, LIVENESS, LOG_INTEGRITY,
-    NO_LOST_WRITE, PROGRESS, VOTES, WATCHES,
+    ADMISSION, ADVICE, AUTHORIZATION, EQUAL_REPLICAS, LAST_COPY, LEASES, LIMITS, LINEARIZABILITY, LIVENESS,
+    LOG_INTEGRITY, NO_LOST_WRITE, PROGRESS, VOTES, WATCHES,
 };
 use crate::mechanism::database::run_config::NEVER;
 use crate::mechanism::database::scenario::Scenario;
@@ -377,6 +377,22 @@ pub const BUGS: &[Planted] = &[
         },
         setting: |_| {},
     },
+    Planted {
+        name: "empty-member-forced",
+        sentence: "A forced start asks only for a leader, so a member on an empty disk becomes the cluster.",
+        breaks: &[LAST_COPY],
+        space: |space| space.nodes = vec![4],
+        plan: outage,
+        setting: |_| {},
+    },
+    Planted {
+        name: "advice-ignores-logs",
+        sentence: "The advice names a member to force that has its disk, but not the newest log.",
+        breaks: &[ADVICE],
+        space: |space| space.nodes = vec![6],
+        plan: outage,
+        setting: |setting| setting.load.think = ms(10),
+    },
 ];
 
 /// The bugs that are switched on in the driver.
@@ -394,4 +410,6 @@ pub const DRIVER_FLAWS: &[(&str, DriverFlaw)] = &[
     ("observer-votes-without-log", DriverFlaw::VoteIgnoresLog),
     ("restored-members-disagree", DriverFlaw::RestoredMembersDisagree),
     ("damaged-store-opened", DriverFlaw::OpensDamagedStore),
+    ("empty-member-forced", DriverFlaw::ForceAsksOnlyForLeader),
+    ("advice-ignores-logs", DriverFlaw::AdviceIgnoresLogs),
 ];

@@ -4,11 +4,11 @@ use synod_database::DamageFlaw;
 use synod_sim::{Delay, FaultKind, Plan};
 
 use super::Planted;
-use super::focus::{installing, isolated, ms, only, repeat_fault, replicated};
+use super::focus::{installing, isolated, ms, only, quiet, repeat_fault, replicated};
 use crate::mechanism::consensus::raft::guarantees::NO_PANIC;
-use crate::mechanism::database::bit_rot::is_everywhere;
+use crate::mechanism::database::bit_rot::{is_everywhere, is_shared};
 use crate::mechanism::database::properties::{
-    DENSE_REVISIONS, EQUAL_REPLICAS, FITTING_ANSWERS, LINEARIZABILITY, LIVENESS, WATCHES,
+    DENSE_REVISIONS, EQUAL_REPLICAS, FITTING_ANSWERS, LAST_COPY, LINEARIZABILITY, LIVENESS, TRUTH, WATCHES,
 };
 use crate::mechanism::database::scenario::Scenario;
 
@@ -54,6 +54,51 @@ pub const BUGS: &[(DamageFlaw, Planted)] = &[
                 repeat_fault(plan, ms(2_000), ms(2_500), isolated(plan.nodes));
             },
             setting: |setting| setting.load.think = ms(20),
+        },
+    ),
+    (
+        DamageFlaw::ReplayGuesses,
+        Planted {
+            name: "replay-guesses",
+            sentence: "After a crash, the only copy decides an entry anew that depends on a lost key.",
+            breaks: &[LAST_COPY],
+            space: |space| space.nodes = vec![1],
+            plan: |plan| {
+                quiet(plan);
+                repeat_fault(plan, ms(1_000), ms(200), FaultKind::Kill);
+            },
+            setting: |setting| setting.load.think = ms(10),
+        },
+    ),
+    (
+        DamageFlaw::ReadsHideDamage,
+        Planted {
+            name: "failed-reads-are-not-reported",
+            sentence: "A member reports damage only when a change meets it, so its probes pass while reads fail.",
+            breaks: &[TRUTH],
+            space: replicated,
+            plan: |plan| rotting(plan, true),
+            setting: |setting| setting.load.think = ms(100),
+        },
+    ),
+    (
+        DamageFlaw::NeedsAllOthersSound,
+        Planted {
+            name: "damaged-members-wait-for-each-other",
+            sentence: "A member takes a sound store only if all others are sound, so two damaged ones both wait.",
+            breaks: &[LIVENESS],
+            space: replicated,
+            plan: |plan| {
+                while !is_shared(plan) || Scenario::drawn(plan) != Scenario::BitRot {
+                    plan.workload = plan.workload.wrapping_add(1);
+                }
+                only(plan, Scenario::BitRot);
+                plan.network.delay = Delay::micros(30_000, 40_000);
+            },
+            setting: |setting| {
+                setting.load.think = ms(10);
+                setting.load.mix.compact = 30;
+            },
         },
     ),
 ];

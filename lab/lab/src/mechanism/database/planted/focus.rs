@@ -5,6 +5,7 @@ use std::time::Duration;
 use synod_machine::NodeId;
 use synod_sim::{Delay, Fault, FaultKind, NetworkShape, Plan, Script, Stream, Swarm};
 
+use crate::mechanism::database::incidents::has_outage;
 use crate::mechanism::database::scenario::Scenario;
 use crate::mechanism::database::sizes::{SCALE, Sizes};
 use crate::mechanism::database::{Mix, RunConfig};
@@ -98,6 +99,15 @@ pub fn only(plan: &mut Plan, scenario: Scenario) {
     quiet(plan);
     plan.network.link_notice.get_or_insert(Delay::micros(200, 100_000));
     scenario.impose(plan);
+}
+
+/// Most disks are lost while one node after the other is cut off, so that logs differ.
+pub fn outage(plan: &mut Plan) {
+    while !has_outage(plan) || Scenario::drawn(plan) != Scenario::ForcedNewCluster {
+        plan.workload = plan.workload.wrapping_add(1);
+    }
+    only(plan, Scenario::ForcedNewCluster);
+    repeat_fault(plan, ms(700), ms(700), isolated(plan.nodes));
 }
 
 /// Members lose their data while one node after the other is cut off, so that logs differ.

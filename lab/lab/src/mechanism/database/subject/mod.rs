@@ -28,12 +28,15 @@ use super::driver::{Driver, DriverFlaw};
 use super::guarded_reads::GuardedReplica;
 use super::illness::Illness;
 use super::incidents::Incidents;
+use super::judges::last_copy::{Disk, LastCopyJudge};
+use super::judges::truth::TruthJudge;
 use super::leases::Leases;
 use super::maintenance::Maintainers;
 use super::nodes::Nodes;
 use super::operator::Operator;
 use super::oracle::{Horizon, MARKED_KEYS_MIN, Oracle};
 use super::progress::ProgressJudge;
+use super::properties::{LAST_COPY, TRUTH};
 use super::recovery::{Recovery, probes};
 use super::replicas::ReplicaComparison;
 use super::run_config::RunConfig;
@@ -92,6 +95,10 @@ pub struct DatabaseSubject {
     illness: Option<Illness>,
     strain: Option<Strain>,
     rot: Option<BitRot>,
+    last_copy: Option<LastCopyJudge>,
+    truth: Option<TruthJudge>,
+    /// What a check has found while a node started.
+    violation: Option<Violation>,
     pub(super) damage_flaw: Option<DamageFlaw>,
     /// Whether a cluster that will be restored stays whole until then.
     is_restored_whole: bool,
@@ -141,7 +148,12 @@ impl DatabaseSubject {
             (_, Some(strain)) => strain.sharding(),
             _ => shards::draw_config(plan, &mut config),
         };
+        let illness = Illness::of(plan);
+        let is_quick = sizes.is_none() && strain.is_none() && illness.is_none();
         DatabaseSubject {
+            last_copy: Some(LastCopyJudge::new(plan)),
+            truth: Some(TruthJudge::new(plan, is_quick)),
+            violation: None,
             driver: Driver::new(plan, operator.bootstrap()),
             maintainers: Maintainers::new(plan, &mut config, &operator),
             is_tick_due: false,
@@ -161,7 +173,7 @@ impl DatabaseSubject {
             is_restored_whole: Stream::named(plan.workload, "restored whole").below(2) == 0,
             sizes,
             judge,
-            illness: Illness::of(plan),
+            illness,
             detector_flaw: None,
             rot: BitRot::of(plan),
             damage_flaw: None,
@@ -181,6 +193,17 @@ impl DatabaseSubject {
         }
     }
 
+    /// Drops the judges of the last copy and of the truth, unless they judge one of `properties`.
+    /// They would notice many planted bugs before the check that is meant to.
+    pub(super) fn keep_judges_of(&mut self, properties: &[&str]) {
+        if !properties.contains(&LAST_COPY) {
+            self.last_copy = None;
+        }
+        if !properties.contains(&TRUTH) {
+            self.truth = None;
+        }
+    }
+
     /// The history of operations on keys.
     pub fn client_history(&mut self) -> &mut ClientHistory {
         &mut self.pool.client_history
@@ -192,9 +215,15 @@ impl DatabaseSubject {
         view: &dyn Nodes,
         clients: &mut Clients<Node>,
     ) -> Result<Option<Intervention>, Violation> {
+        if let Some(violation) = self.violation.take() {
+            return Err(violation);
+        }
         let is_tick_due = std::mem::take(&mut self.is_tick_due);
         if is_tick_due {
             self.driver.tick(view);
+            if let Some(truth) = &mut self.truth {
+                truth.look(view, &self.operator.members);
+            }
             if let Some(rot) = &mut self.rot {
                 rot.tick(view, &self.operator.members, self.recovery.is_some(), &mut self.driver, clients);
             }
@@ -295,6 +324,9 @@ impl DatabaseSubject {
         self.driver.stepped(view.replica(step.node).expect("a node that steps is up"), step);
         self.illness.iter_mut().try_for_each(|illness| illness.check_step(step))?;
         self.driver.follow_detours(view, step);
+        if let Some(truth) = &mut self.truth {
+            truth.look_at(view, step.node);
+        }
         if self.driver.is_in_epoch(step.node) { self.check_step(view, step) } else { Ok(()) }
     }
 
@@ -397,7 +429,13 @@ impl Subject for DatabaseSubject {
         log: &mut SavedLog<Write>,
     ) -> Result<(Node, GuardedReplica), String> {
         let config = self.replica_config(boot.node);
-        let replica = self.driver.open(config, boot.persisted.unwrap_or_default(), log)?;
+        let engine = boot.persisted.unwrap_or_default();
+        if let Some((judge, outcomes)) = self.last_copy.as_mut().zip(self.driver.outcomes_at_start(boot.node))
+        {
+            let disk = Disk { config: config.clone(), engine: &engine, log: log.writes(), outcomes };
+            self.violation = self.violation.take().or(judge.judge(disk, &self.oracle).err());
+        }
+        let replica = self.driver.open(config, engine, log)?;
         Ok(self.start(replica))
     }
 
@@ -434,6 +472,12 @@ impl Subject for DatabaseSubject {
         crash: Crash,
         draw: &mut Stream,
     ) -> MemoryKv {
+        if let Some(judge) = &mut self.last_copy {
+            judge.crashed(&worker.replica);
+        }
+        if let Some(truth) = &mut self.truth {
+            truth.forgive();
+        }
         self.driver.crashed(node);
         self.maintainers.crashed(node);
         self.watchers.node_gone(node);
@@ -480,6 +524,9 @@ impl Subject for DatabaseSubject {
         }
         if self.maintainers.takes_reply(id, &reply, clients.now()) || self.driver.takes_reply(from, id) {
             return Ok(());
+        }
+        if let Some(truth) = self.truth.as_mut().filter(|_| self.operator.members.contains(&from)) {
+            truth.hear(clients.now().since_start(), from, &reply, has_met_damage)?;
         }
         if has_met_damage {
             self.driver.count("damage.requests failed");
@@ -571,6 +618,12 @@ impl Subject for DatabaseSubject {
         counts.extend(self.pool.bursts.as_ref().map(|bursts| ("client.bursts", bursts.count)));
         counts.extend(self.judge.as_ref().map(|judge| ("client.rounds of probes in time", judge.rounds)));
         counts.extend(self.illness.as_ref().map(|it| ("client.rounds of probes in an ill world", it.rounds)));
+        if let Some(judge) = &self.last_copy {
+            counts.push(("damage.replays on a damaged copy", judge.replays));
+            counts.push(("damage.replays on a damaged copy, to the end", judge.whole_replays));
+        }
+        counts
+            .extend(self.truth.as_ref().map(|truth| ("client.answers of a healthy cluster", truth.replies)));
         counts.extend(self.maintainers.counts.clone());
         counts.extend(self.driver.counts.clone());
         counts
