@@ -207,6 +207,17 @@ pub enum StartError {
 }
 
 impl StartError {
+    /// Whether the store has damage that may end by itself: a file is unreadable or missing.
+    #[doc(hidden)]
+    pub fn may_pass(&self) -> bool {
+        matches!(self, StartError::Engine { source, .. } if source.may_pass())
+    }
+
+    /// Whether the system has given an error for a file of the store.
+    pub(crate) fn is_unreadable(&self) -> bool {
+        matches!(self, StartError::Engine { source, .. } if source.is_unreadable())
+    }
+
     /// Whether the directory has damage that only the data of other members makes up for.
     #[doc(hidden)]
     pub fn is_damage(&self) -> bool {

@@ -13,7 +13,9 @@ use synod_storage::wal::{CheckedLog, Log, LogError, RecordNumber, Remains, TornT
 
 use crate::config::StartError;
 use crate::log_compression::Decompressor;
+use crate::log_inspection::InspectedDirectory;
 use crate::padding;
+use crate::read_retries::ReadRetries;
 
 /// A log that was read. Its directory is locked while this value exists.
 #[derive(Default)]
@@ -35,11 +37,35 @@ pub struct ReadLog {
 /// # Errors
 /// When its member runs, when a file cannot be read, or when another version has written it.
 pub fn read_log(data_dir: &Path) -> Result<ReadLog, StartError> {
-    let (path, mut read) = (data_dir.join("member").join("wal"), ReadLog::default());
+    let mut retries = ReadRetries::default();
+    loop {
+        let read = read_log_in(data_dir, DiskDirectory::open)?;
+        match &read.damage {
+            Some(error @ LogError::Io { .. }) if retries.should_retry(error) => {}
+            _ => return Ok(read),
+        }
+    }
+}
+
+/// The same without any write, not even to the lock file. A file that cannot be read counts as
+/// damaged.
+///
+/// # Errors
+/// When its member runs, or when another version has written it.
+pub(crate) fn inspect_log(data_dir: &Path) -> Result<ReadLog, StartError> {
+    read_log_in(data_dir, InspectedDirectory::open)
+}
+
+fn read_log_in<D: Directory + 'static>(
+    data_dir: &Path,
+    open: fn(&Path) -> Result<D, LogError>,
+) -> Result<ReadLog, StartError> {
+    let path = data_dir.join("member").join("wal");
+    let mut read = ReadLog::default();
     if !has_segments(&path) {
         return Ok(read);
     }
-    let directory: Arc<dyn Directory> = Arc::new(DiskDirectory::open(&path)?);
+    let directory: Arc<dyn Directory> = Arc::new(open(&path)?);
     read.directory = Some(Arc::clone(&directory));
     match read.read_whole(&directory) {
         Err(StartError::Log(damage)) if damage.is_damage() => {

@@ -13,7 +13,7 @@ use synod_database::replica::{Replica, ReplicaConfig};
 use synod_database::{Level, raft};
 use synod_machine::NodeId;
 use synod_storage::Progress;
-use synod_storage::kv::{CheckedStore, FjallOptions, FjallViews, correct_flipped_bits};
+use synod_storage::kv::{CheckedStore, FjallOptions, FjallViews, restore_tables};
 use synod_storage::mvcc::StoreError;
 use synod_storage::wal::directory::{Directory, DiskDirectory};
 use synod_storage::wal::{Log, LogOptions, RecordNumber, replace_damaged};
@@ -24,6 +24,7 @@ use crate::free_space::Reserve;
 use crate::lives::LivesRecord;
 use crate::log_reading::ReadLog;
 use crate::membership::{self, Membership};
+use crate::read_retries::ReadRetries;
 use crate::timed_kv::{Engine, TimedKv};
 use crate::{condition, identity, panic_text, placeholder, salvage};
 
@@ -69,12 +70,16 @@ pub fn open(
         let on_commit = Arc::clone(&on_commit);
         open_checked(config, Checked::of(config, false)?, move |took| on_commit(took))
     };
-    match attempt() {
-        Err(damage) if damage.is_damage() && correct_flipped_bits(&store).is_ok_and(|bits| bits > 0) => {
-            tracing::warn!(%damage, "corrected flipped bits in the store; check the disk");
-            attempt()
+    let mut retries = ReadRetries::default();
+    loop {
+        match attempt() {
+            Err(error) if error.is_unreadable() && retries.should_retry(&error) => {}
+            Err(damage) if damage.is_damage() && restore_tables(&store).is_ok_and(|tables| tables > 0) => {
+                tracing::warn!(%damage, "restored damaged tables of the store without a loss; check the disk");
+                return attempt();
+            }
+            opened => return opened,
         }
-        opened => opened,
     }
 }
 

@@ -9,13 +9,13 @@ use synod_database::node::Write;
 use synod_database::raft::Configuration;
 use synod_database::replica::{Replica, ReplicaConfig};
 use synod_machine::NodeId;
-use synod_storage::kv::{FjallKv, KvError, Remains, correct_flipped_bits};
+use synod_storage::kv::{FjallKv, KvError, Remains};
 use synod_storage::mvcc::{KeyRange, RangeRequest, Revision, Store, StoreError};
 use tempfile::TempDir;
 
 use crate::config::{StartError, directory_error};
 use crate::lives::LivesRecord;
-use crate::log_reading::{ReadLog, read_log};
+use crate::log_reading::{ReadLog, inspect_log};
 use crate::membership::Membership;
 use crate::new_member::open_engine;
 use crate::snapshot_file;
@@ -66,9 +66,9 @@ pub struct SalvageReport {
     pub left_out: Vec<String>,
 }
 
-/// Writes a snapshot with all that can be read of a stopped member's store and log. The directory
-/// stays as it is, except that flipped bits in its tables are corrected. The directory of `output`
-/// needs room for twice the store.
+/// Writes a snapshot with all that can be read of a stopped member's store and log. It writes nothing
+/// in `data_dir`, and goes on past files that cannot be read. The directory of `output` needs room
+/// for twice the store.
 ///
 /// # Errors
 /// When the member runs or holds only some shards, when `output` exists or cannot be written, or
@@ -83,12 +83,13 @@ pub fn salvage_offline(data_dir: &Path, output: &Path) -> Result<SalvageReport, 
         return refused(output, "it exists: move it away, or name another file with --output");
     }
     let scratch = TempDir::with_prefix_in(PREFIX, &parent).map_err(directory_error(&parent))?;
-    let (store, mut log) = (member.join("store"), read_log(data_dir)?);
-    correct_flipped_bits(&store).map_err(directory_error(&store))?;
-    let membership = Membership::read_if_sound(&member)?;
+    let store = member.join("store");
+    let mut log = inspect_log(data_dir)?;
+    // The store and the log have all that a snapshot needs of the small files.
+    let membership = Membership::read_if_sound(&member).unwrap_or_default();
     let founders = membership.iter().flat_map(|it| it.founders.iter().copied().map(NodeId));
     let (founders, me) = (Configuration::of(founders), membership.as_ref().map_or(0, |it| it.member_id));
-    let lives = LivesRecord::directory_id(&member).map(|id| LivesRecord::read(&member, id)).transpose()?;
+    let lives = LivesRecord::directory_id(&member).and_then(|id| LivesRecord::read(&member, id).ok());
     let lives = lives.unwrap_or_default();
     let mut open = |name, keeps_blocks| {
         SoundParts::open(&store, &scratch.path().join(name), keeps_blocks, (&mut log, &founders, &lives))
@@ -157,6 +158,12 @@ impl SoundParts {
         let mut store = Store::open_remains(engine)?;
         store.engine().views().scrub(|_| true).map_err(unusable)?;
         store.review_damage()?;
+        if store.damage().has_bad_blocks
+            && let Some(damage) = store.engine().views().damage()
+        {
+            return Err(unusable(damage));
+        }
+        store.repair_alone()?;
         let lost = if keeps_blocks { &lost[..] } else { &[] };
         let (has_fitted, left_out) =
             if tables.is_empty() { (true, Vec::new()) } else { store.reconcile(lost)? };

@@ -6,7 +6,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use synod_storage::kv::{damaged_small_files, read_from_disk, read_from_disk_into};
+use synod_storage::kv::{damaged_small_files, read_error_of, read_from_disk, read_from_disk_into};
 use synod_storage::wal::format::{RecordNumber, SegmentHeader};
 use synod_storage::wal::scan::scan;
 
@@ -14,6 +14,8 @@ use crate::checked_file;
 
 /// The small files that have a checksum, and are replaced as a whole.
 const CHECKED_FILES: [&str; 4] = ["identity", "membership", "lives", "lives.copy"];
+/// Those that may be missing or half written, so that only an error of the system counts.
+const OTHER_FILES: [&str; 3] = ["condition", "lives.recent", "wal/EXTENT"];
 static ZEROS: [u8; 4096] = [0; 4096];
 
 /// Reads these files of a running member. `pace` is told the bytes of each, and returns whether to
@@ -27,12 +29,15 @@ pub fn damaged_files(data_dir: &Path, mut pace: impl FnMut(u64) -> bool) -> Vec<
     // A file that is being written looks damaged, but not twice at one place.
     let (mut damaged, mut next) = (damaged_small_files(&member.join("store")), None);
     damaged.retain(|path| damaged_small_files(&member.join("store")).contains(path));
+    let others = OTHER_FILES.iter().map(|name| member.join(name));
+    damaged.extend(others.filter(|path| read_error_of(path).is_some()));
     let mut buffer = Vec::new();
     for path in CHECKED_FILES.iter().map(|name| member.join(name)).chain(segments) {
-        let bytes = read_from_disk_into(&path, &mut buffer).unwrap_or_default();
+        let (bytes, has_failed) = read_from_disk_into(&path, &mut buffer);
         let place = find_damage(&path, bytes, next);
         let is_still_there = || find_damage(&path, &read_from_disk(&path).unwrap_or_default(), next) == place;
-        if place.is_some() && is_still_there() && path.exists() {
+        let is_unreadable = has_failed && read_error_of(&path).is_some();
+        if is_unreadable || (place.is_some() && is_still_there() && path.exists()) {
             damaged.push(path.clone());
             next = None;
         }

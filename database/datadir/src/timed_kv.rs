@@ -142,6 +142,22 @@ impl Kv for TimedKv {
         self.timed(|engine| engine.excise(record))
     }
 
+    fn originals(&self) -> usize {
+        self.engine.originals()
+    }
+
+    fn original(&self, age: usize) -> Option<Self::Snapshot> {
+        self.engine.original(age)
+    }
+
+    fn next_block(original: &Self::Snapshot, space: Space, key: &[u8]) -> Option<Bytes> {
+        FjallKv::next_block(original, space, key)
+    }
+
+    fn release_originals(&mut self) {
+        self.engine.release_originals();
+    }
+
     fn set_layout(&mut self, layout: Layout) {
         self.engine.set_layout(layout);
     }

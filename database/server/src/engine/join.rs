@@ -28,6 +28,8 @@ const PATIENCE: Duration = Duration::from_secs(10);
 const LAG_MAX: Duration = Duration::from_secs(3);
 /// How long a member may take to answer a founder, which is seldom late.
 const FOUNDING_PATIENCE: Duration = Duration::from_secs(1);
+/// How long a member that cannot read a file waits for the others, before it starts again.
+const READ_AGAIN_AFTER: Duration = Duration::from_secs(5);
 const ASK_AGAIN_AFTER: Duration = Duration::from_millis(250);
 
 /// Why a process cannot become a member.
@@ -140,7 +142,8 @@ pub async fn rejoin(
 
 /// Waits until the other members can do without the data of this one, which cannot start because
 /// of `damage`. Then prepares a new directory, in which its next start recovers. That start keeps
-/// the old one as `diverged-N`.
+/// the old one as `diverged-N`. If the damage may pass, it returns after some time without that, so
+/// that the next start reads the old one again.
 ///
 /// # Errors
 /// When the new directory cannot be written.
@@ -150,7 +153,11 @@ pub async fn replace_damaged(
     damage: &StartError,
 ) -> Result<(), StartError> {
     let mut logged = None;
+    let began = Instant::now();
     loop {
+        if damage.may_pass() && began.elapsed() >= READ_AGAIN_AFTER {
+            return Ok(());
+        }
         let ask = async |url: &String| {
             let text = ask_briefly(url, config, tls).await?;
             let answer = Membership::parse(&text).filter(|answer| answer.cluster_id == config.cluster_id)?;

@@ -4,6 +4,25 @@ use bytes::Bytes;
 
 use super::{Batch, KvError, Space, Span};
 
+/// The words in the cause of damage for which the system has given an error, and for a missing
+/// file. The released type cannot take another variant.
+pub(super) const UNREADABLE: &str = "cannot be read";
+pub(super) const MISSING: &str = "is missing";
+
+impl KvError {
+    /// Whether it is damage for which the system has given an error, and no wrong bytes.
+    #[doc(hidden)]
+    pub fn is_unreadable(&self) -> bool {
+        matches!(self, KvError::Damaged { cause, .. } if cause.contains(UNREADABLE))
+    }
+
+    /// Whether it is damage that may end by itself: a file is unreadable or missing.
+    #[doc(hidden)]
+    pub fn may_pass(&self) -> bool {
+        self.is_unreadable() || matches!(self, KvError::Damaged { cause, .. } if cause.contains(MISSING))
+    }
+}
+
 /// What an engine has found since it was last asked.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]

@@ -44,7 +44,7 @@ pub use self::fjall::{
 #[cfg(feature = "disk")]
 #[doc(hidden)]
 pub use self::fjall::{
-    Job, Remains, correct_flipped_bits, damaged_small_files, read_from_disk, read_from_disk_into,
+    Job, Remains, damaged_small_files, read_error_of, read_from_disk, read_from_disk_into, restore_tables,
 };
 pub use self::heads::Head;
 pub(crate) use self::heads::HeadReader;
@@ -373,6 +373,31 @@ pub trait Kv: Reader + Sized {
     fn excise(&mut self, _record: RecordLoss<'_>) -> Result<(), KvError> {
         Ok(())
     }
+
+    /// The number of *originals*: the contents from before each [`Kv::excise`], which are kept
+    /// because an error may pass. If there are any, the last excision has kept one.
+    #[doc(hidden)]
+    fn originals(&self) -> usize {
+        0
+    }
+
+    /// An original, if it can be opened now. The newest has the `age` 0.
+    #[doc(hidden)]
+    fn original(&self, _age: usize) -> Option<Self::Snapshot> {
+        None
+    }
+
+    /// The first key after `key` that may be in other blocks of an original. A reader goes on there
+    /// after an error. `None` stands for the end of the space.
+    #[doc(hidden)]
+    fn next_block(_original: &Self::Snapshot, _space: Space, _key: &[u8]) -> Option<Bytes> {
+        None
+    }
+
+    /// Gives up the originals, once everything written so far is durable. That must have closed all
+    /// gaps which they could fill.
+    #[doc(hidden)]
+    fn release_originals(&mut self) {}
 }
 
 /// New content that is written beside the present one, see [`Kv::stage`].

@@ -157,6 +157,7 @@ impl<K: Kv> Store<K> {
         self.overlay.note_passed(|| done.clone());
         self.overlay.tombstones.shrink(next);
         self.counts.merge_small(&mut self.overlay, &done);
+        self.overlay.record_deletion(&done, position.main);
         Ok(())
     }
 

@@ -16,6 +16,7 @@ use bytes::Bytes;
 use super::{
     Store, StoreError, View,
     damage_record::{RESIDENT, Tolerance, VALUES_KEY},
+    deletions::Deletions,
     gaps::{GAPS_KEY, Gap, Gaps, revision_of, revisions},
     state::{STATE_KEY, State},
 };
@@ -59,6 +60,7 @@ impl<K: Kv> Store<K> {
     /// A fatal one of the engine.
     #[doc(hidden)]
     pub fn review_damage(&mut self) -> Result<bool, StoreError> {
+        self.review_originals();
         let mut findings = self.overlay.engine.take_findings();
         let (known, was_sound) = (self.values.entries.len(), self.blocks == Blocks::Sound);
         self.values.entries.extend(findings.values.drain(..).take(VALUES_MAX.saturating_sub(known)));
@@ -125,14 +127,45 @@ impl<K: Kv> Store<K> {
         self.state.has_gaps = !self.overlay.gaps.is_empty();
         if self.overlay.gaps != self.flushed_gaps {
             self.overlay.change(Space::Meta, GAPS_KEY, self.overlay.gaps.encode());
+            if self.overlay.gaps.of(Space::Current).next().is_none() {
+                self.deletion_records().into_iter().for_each(|key| self.overlay.remove(Space::Meta, key));
+            }
         }
         if std::mem::take(&mut self.values.has_changed) {
             self.overlay.change(Space::Meta, VALUES_KEY, self.values.encode());
         }
     }
 
+    /// Releases the originals once they have nothing left to supply. The other gaps are closed from
+    /// what the store itself has.
+    fn review_originals(&mut self) {
+        if !self.overlay.has_originals {
+            return;
+        }
+        self.overlay.has_originals = self.overlay.engine.originals() > 0;
+        let needs_original = |gap: &Gap| matches!(gap.space, Space::Current | Space::Log | Space::Past);
+        let is_needed = |gaps: &Gaps| gaps.iter().any(needs_original);
+        // Only what is flushed becomes durable.
+        let has_gaps = is_needed(&self.overlay.gaps) || is_needed(&self.flushed_gaps);
+        if !has_gaps
+            && self.values.entries.is_empty()
+            && !self.values.has_changed
+            && self.blocks == Blocks::Sound
+        {
+            self.overlay.engine.release_originals();
+        }
+    }
+
+    /// The keys of the records of deletions within gaps.
+    fn deletion_records(&self) -> Vec<Bytes> {
+        let records = self.overlay.resident_entries(Space::Meta, Deletions::all_records());
+        records.into_iter().flatten().map(|(key, _)| key).collect()
+    }
+
     fn excise(&mut self) -> Result<(), StoreError> {
         self.flush()?;
+        // These stay in the original, to whose gaps they belong.
+        let records = self.deletion_records();
         let (overlay, counts, state) = (&mut self.overlay, &self.counts, self.state);
         let (mut gaps, mut is_done) = (overlay.gaps.clone(), false);
         overlay.engine.excise(&mut |lost| {
@@ -157,6 +190,15 @@ impl<K: Kv> Store<K> {
                     gaps.add(space, Span { start: span.start.max(Bytes::from_static(&[0])), ..span }, 0);
                 }
             }
+            records.iter().for_each(|key| batch.push(Space::Meta, key.clone(), None));
+            for gap in gaps.iter() {
+                let has_copy = RESIDENT.contains(&gap.space) || gap.space == Space::Count;
+                assert!(!has_copy, "expected no gap in what is also in memory, found {gap:?}");
+            }
+            for old in overlay.gaps.iter() {
+                let stays = gaps.of(old.space).any(|gap| gap.span.covers(&old.span));
+                assert!(stays, "expected an excision to close no gap, found {old:?} missing in {gaps:?}");
+            }
             let state = State { has_gaps: !gaps.is_empty(), ..state };
             batch.push(Space::Meta, GAPS_KEY, gaps.encode());
             batch.push(Space::Meta, STATE_KEY, Some(state.encode_with(&overlay.tombstones)));
@@ -166,9 +208,13 @@ impl<K: Kv> Store<K> {
             return Ok(());
         }
         overlay.set_gaps(gaps);
+        overlay.has_originals = overlay.engine.originals() > 0;
+        records.into_iter().for_each(|key| overlay.remove(Space::Meta, key));
         self.repair = Default::default();
         // A count that is under way reads the lost blocks.
-        self.restart_count()
+        self.restart_count()?;
+        // The originals are released by the flushed gaps.
+        self.flush()
     }
 }
 

@@ -83,6 +83,10 @@ impl Gaps {
     fn set(&mut self, mut gaps: Vec<Gap>) {
         gaps.retain(|gap| !gap.span.is_empty());
         gaps.sort_by(|one, other| (one.space, &one.span.start).cmp(&(other.space, &other.span.start)));
+        for (one, next) in gaps.iter().zip(gaps.iter().skip(1)) {
+            let overlaps = one.space == next.space && one.span.overlaps(&next.span);
+            assert!(!overlaps, "expected gaps that do not overlap, found {one:?} and {next:?}");
+        }
         self.0 = (!gaps.is_empty()).then(|| Arc::new(gaps));
     }
 

@@ -12,6 +12,7 @@ use super::{
     changes::place_in,
     copy::put_change,
     damage_record::VALUES_KEY,
+    deletions::DELETIONS_PREFIX,
     gaps::GAPS_KEY,
     quota::SIZE_KEY,
     record::{Position, Version},
@@ -122,7 +123,8 @@ impl<S: Reader> View<S> {
             for entry in self.live().scan(space, Span::ALL, Direction::Forward) {
                 let (key, value) = entry?;
                 if space != Space::Meta
-                    || ![STATE_KEY, BASES_KEY, SIZE_KEY, GAPS_KEY, VALUES_KEY].contains(&key)
+                    || !([STATE_KEY, BASES_KEY, SIZE_KEY, GAPS_KEY, VALUES_KEY].contains(&key)
+                        || key[0] == DELETIONS_PREFIX)
                 {
                     hasher.bytes(&key);
                     hasher.bytes(&value);

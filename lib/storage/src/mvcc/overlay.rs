@@ -11,9 +11,10 @@ use std::{collections::BTreeMap, ops::Bound};
 use bytes::Bytes;
 
 use super::{
-    FirstOutcome, StoreError, Tolerance,
+    FirstOutcome, Revision, StoreError, Tolerance,
     census::SpanSums,
     damage_record::{Concessions, RESIDENT},
+    deletions::Deletions,
     gaps::Gaps,
     range_tombstones::{LiveReader, RangeTombstones},
     recent_events::RecentEvents,
@@ -52,6 +53,8 @@ pub(super) struct Overlay<K> {
     pub arena: Arena,
     pub tombstones: RangeTombstones,
     pub gaps: Gaps,
+    /// Whether the engine keeps originals, for which the deletions within gaps are recorded.
+    pub has_originals: bool,
     pub ignored: Ignored,
     pub tolerance: Tolerance,
     pub first_outcome: FirstOutcome,
@@ -90,6 +93,7 @@ impl<K> Overlay<K> {
             arena: Arena::default(),
             tombstones: RangeTombstones::default(),
             gaps: Gaps::default(),
+            has_originals: false,
             ignored: Ignored::None,
             tolerance: Tolerance::Strict,
             first_outcome: FirstOutcome::None,
@@ -165,6 +169,11 @@ impl<K> Overlay<K> {
     }
 
     pub fn change(&mut self, space: Space, key: Bytes, value: Option<Bytes>) {
+        if self.has_originals && space == Space::Current && value.is_none() && self.gaps.contains(space, &key)
+        {
+            let (record, content) = Deletions::record_of_key(&key);
+            self.put(Space::Meta, record, content);
+        }
         let changes = &mut self.changes[space as usize];
         match &mut self.undo {
             None => drop(changes.insert(key, value)),
@@ -259,8 +268,23 @@ impl<K> Overlay<K> {
     /// Notes that no key of a span exists any more, whatever a gap has lost there.
     pub fn note_deleted(&mut self, span: impl FnOnce() -> Span) {
         if !self.gaps.is_empty() {
-            self.concessions.deleted.push(span());
+            let span = span();
+            self.record_deletion(&span, Revision::MAX);
+            self.concessions.deleted.push(span);
         }
+    }
+
+    /// Keeps the originals from bringing back the versions of a span from before a revision.
+    pub fn record_deletion(&mut self, span: &Span, before: Revision) {
+        if self.has_originals && self.gaps.check(Space::Current, span).is_err() {
+            let (record, content) = Deletions::record_of_range(span, before);
+            self.put(Space::Meta, record, content);
+        }
+    }
+
+    /// The changes of a space that are not flushed yet.
+    pub fn unflushed(&self, space: Space) -> impl Iterator<Item = (&Bytes, &Option<Bytes>)> {
+        self.changes[space as usize].iter()
     }
 
     /// The gaps that reads of a space must not pass.

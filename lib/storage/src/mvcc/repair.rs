@@ -14,6 +14,8 @@
 //! | a gap in `Milestone` | none: `Log` has the pointers | the milestones |
 //! | a gap in `LeaseKey` | none: `Current` has the leases | the attachments |
 //!
+//! The store's own originals are tried before any peer (`repair_originals.rs`).
+//!
 //! A question about a gap lists the entries that are still there, so only missing ones are sent.
 //!
 //! # Why it is safe beside operations
@@ -31,15 +33,16 @@ use super::{
     Store, StoreError,
     copy::CopiedChange,
     encoding::DecodeError,
-    gaps::{revision_of, revisions},
+    gaps::{Gaps, revision_of, revisions},
     import::COMPACTED_VERSION,
     overlay::Ignored,
     record::{
-        LoggedChange, Position, Version, VersionPointer, attachment_key, damaged, milestone_key,
+        LoggedChange, Position, Version, VersionPointer, attachment_key, damaged, meta_key, milestone_key,
         split_lease_key,
     },
     repair_messages::{Answer, Question, Wanted, fingerprint},
-    repair_progress::{Fill, Walk},
+    repair_originals::OriginalKeys,
+    repair_progress::{Fill, PointerSearch, Walk},
     state::State,
     versions::version_at,
 };
@@ -80,11 +83,15 @@ impl<K: Kv> Store<K> {
         }
         let has_worked = self.repair.asked.is_some()
             || self.repairing(|store| {
-                Ok(store.check_values()?
+                let has_worked = store.take_keys_of_originals(held)?
+                    || store.search_pointers()?
+                    || store.check_values()?
                     || store.ask_for_keys(held)?
                     || store.restore_attachments()?
                     || store.ask_for_changes(held)?
-                    || store.walk_history(held)?)
+                    || store.walk_history(held)?;
+                store.ask_originals()?;
+                Ok(has_worked)
             })?;
         let worked = if has_worked { RepairStep::Worked } else { RepairStep::Idle };
         Ok(self.repair.asked.as_ref().map_or(worked, |question| RepairStep::Ask(question.encode())))
@@ -98,13 +105,27 @@ impl<K: Kv> Store<K> {
     pub fn take_repair(&mut self, question: &Bytes, answer: &Bytes) -> Result<bool, StoreError> {
         let asked = self.repair.asked.clone().filter(|asked| asked.encode() == *question);
         let Some((asked, answer)) = asked.zip(Answer::decode(answer).ok()) else { return Ok(false) };
-        let is_useful = self.repairing(|store| match asked {
-            Question::Versions(wanted) => store.take_versions(&wanted, answer),
-            Question::Keys { span, .. } => store.take_keys(span, answer),
-            Question::Changes { changes, keys, .. } => store.take_changes(&changes, &keys, answer),
-        })?;
-        self.repair.asked.take_if(|_| is_useful);
-        Ok(is_useful)
+        self.repairing(|store| store.take_answer(asked, answer))
+    }
+
+    /// Repairs as much as the store can without another one, and flushes.
+    ///
+    /// # Errors
+    /// A fatal one of the engine.
+    #[doc(hidden)]
+    pub fn repair_alone(&mut self) -> Result<(), StoreError> {
+        self.review_damage()?;
+        while self.overlay.has_originals {
+            match self.repair_step(&[Span::ALL]) {
+                Ok(RepairStep::Idle) => break,
+                Ok(RepairStep::Ask(_)) => self.postpone_repair(),
+                Ok(RepairStep::Worked) => {}
+                Err(error) if error.is_damage() && self.review_damage()? => {}
+                Err(error) if error.is_damage() => break,
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
     }
 
     /// Gives up the open question for now, and continues with the other damage.
@@ -133,11 +154,12 @@ impl<K: Kv> Store<K> {
     }
 
     /// Tries the postponed values again, which may have been overwritten or compacted. With
-    /// `asks_again` the gaps, too.
+    /// `asks_again` the gaps, too. The originals are read again in any case.
     #[doc(hidden)]
     pub fn retry_repairs(&mut self, asks_again: bool) {
         self.repair.recheck_values();
-        if asks_again {
+        self.repair.reread_originals();
+        if asks_again || self.overlay.has_originals {
             self.repair.postponed = (Vec::new(), self.state.compacted);
         }
     }
@@ -158,26 +180,177 @@ impl<K: Kv> Store<K> {
         self.flush()?;
         self.overlay.begin(false);
         self.overlay.ignored = Ignored::All;
+        let before = self.state;
+        let gaps_before = self.overlay.gaps.clone();
         // What a failing step has restored until then is right, too.
         let result = work(self);
         self.overlay.ignored = Ignored::None;
+        self.assert_only_repaired(&before, &gaps_before);
         self.flush()?;
         result
     }
 
+    /// A repair may add missing keys and restore values, and changes nothing that a client can read.
+    fn assert_only_repaired(&self, before: &State, gaps_before: &Gaps) {
+        let position = |state: &State| (state.applied_index, state.revision, state.compacted);
+        assert_eq!(position(&self.state), position(before), "expected a repair to keep index and revisions");
+        for gap in self.overlay.gaps.of(Space::Current) {
+            let was_there = gaps_before.of(Space::Current).any(|old| old.span.covers(&gap.span));
+            assert!(was_there, "expected a repair to lose no keys, found {}", gap.describe());
+        }
+        for (key, entry) in self.overlay.unflushed(Space::Current) {
+            let Some(entry) = entry else { panic!("expected a repair to delete no key, found {key:?}") };
+            let is_allowed = match self.overlay.engine.get_head(Space::Current, key) {
+                Ok(None) => gaps_before.contains(Space::Current, key),
+                Ok(Some(head)) => entry.starts_with(&head.bytes),
+                // The step has just read it, and the next one meets this error.
+                Err(_) => true,
+            };
+            assert!(is_allowed, "expected a repair to write only missing keys and values, found {key:?}");
+        }
+        let leases = self.overlay.unflushed(Space::Lease);
+        let owned = self.overlay.unflushed(Space::Meta).filter(|(key, _)| key.starts_with(&meta_key(&[])));
+        let changed = leases.chain(owned).next();
+        assert_eq!(changed, None, "expected a repair to keep the leases and the owner's entries");
+    }
+
+    /// Takes an answer to the open question. Returns whether it was of any use.
+    fn take_answer(&mut self, asked: Question, answer: Answer) -> Result<bool, StoreError> {
+        let is_useful = match asked {
+            Question::Versions(wanted) => self.take_versions(&wanted, answer)?,
+            Question::Keys { span, .. } => self.take_keys(span, answer)?,
+            Question::Changes { changes, keys, .. } => self.take_changes(&changes, &keys, answer)?,
+        };
+        if is_useful {
+            self.repair.asked = None;
+        }
+        Ok(is_useful)
+    }
+
+    /// Puts a new question to the originals.
+    fn ask_originals(&mut self) -> Result<(), StoreError> {
+        let Some(asked) = self.repair.asked.clone() else { return Ok(()) };
+        for answer in self.answers_of_originals(&asked) {
+            if self.take_answer(asked.clone(), answer)? {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Restores the next missing keys that an original has. Returns whether any were left to try.
+    fn take_keys_of_originals(&mut self, held: &[Span]) -> Result<bool, StoreError> {
+        if !self.overlay.has_originals || self.repair.has_read_originals {
+            return Ok(false);
+        }
+        let rest = Span { start: self.repair.next_original.clone(), end: None };
+        let gaps = self.overlay.gaps.of(Space::Current).map(|gap| gap.span.intersection(&rest));
+        let next =
+            gaps.flat_map(|gap| held.iter().map(move |own| own.intersection(&gap))).find(|it| !it.is_empty());
+        let found = next.clone().map(|span| self.keys_of_originals(span)).transpose()?.flatten();
+        let Some((asked, OriginalKeys { span, versions, is_complete })) = next.zip(found) else {
+            self.repair.has_read_originals = true;
+            return Ok(false);
+        };
+        let is_beginning = span.start == asked.start && !span.is_empty() && asked.covers(&span);
+        assert!(is_beginning, "expected the beginning of {asked:?}, found {span:?}");
+        self.restore_keys(&span, versions)?;
+        if is_complete {
+            self.forget_unrestored(&span)?;
+            self.close_keys(&span);
+            // The attachments and the history may have waited for these keys.
+            self.repair.postponed.0.retain(|gap| gap.space == Space::Current);
+        }
+        self.repair.has_read_originals = span.end.is_none();
+        self.repair.next_original = span.end.unwrap_or_default();
+        Ok(true)
+    }
+
+    /// Takes a step of the search for pointers. At its end, the entries without one are removed.
+    fn search_pointers(&mut self) -> Result<bool, StoreError> {
+        let Some(mut search) = self.repair.search.take() else { return Ok(false) };
+        let rest = Span { start: search.next.clone(), end: None };
+        let entries =
+            self.overlay.scan_heads(Space::Log, rest.clone(), Direction::Forward).take(STEP_ENTRIES);
+        let entries = entries.collect::<Result<Vec<_>, _>>()?;
+        if self.overlay.gaps.check(Space::Log, &rest).is_err() {
+            // A lost change may point to any of them.
+            return Ok(true);
+        }
+        let Some((last, _)) = entries.last() else {
+            search.unused.into_iter().for_each(|(space, key)| self.give_up_compacted(space, key));
+            return Ok(true);
+        };
+        search.next = successor(last);
+        for entry in entries {
+            if let Some(pointer) = LoggedChange::decode_head(entry).map_err(damaged(Space::Log))?.previous {
+                let space = if pointer.in_past { Space::Past } else { Space::Log };
+                search.unused.remove(&(space, pointer.position.key()));
+            }
+        }
+        if !search.unused.is_empty() {
+            self.repair.search = Some(search);
+        }
+        Ok(true)
+    }
+
+    /// The sweep never removes a version whose pointer was lost, and nobody else has kept it. So a
+    /// compacted one that nobody has supplied is removed, and the walk for a gap finds out whether
+    /// a pointer still leads there. If its error may pass, that has to be known first.
+    fn review_unanswered(&mut self) -> Result<(), StoreError> {
+        let passed = self.state.compacted.min(self.state.swept.main);
+        let mut search = PointerSearch { next: revisions(passed, passed).start, ..PointerSearch::default() };
+        for (space, key) in std::mem::take(&mut self.repair.unanswered) {
+            if space == Space::Current || revision_of(&key) >= passed {
+                continue;
+            }
+            match self.overlay.engine.get(space, &key) {
+                Err(error) if error.may_pass() => {
+                    if !self.is_newest_version(space, &key)? {
+                        search.unused.insert((space, key));
+                    }
+                }
+                Err(_) => self.give_up_compacted(space, key),
+                Ok(_) => self.values.has_changed |= self.values.entries.remove(&(space, key)),
+            }
+        }
+        if !search.unused.is_empty() {
+            self.repair.search = Some(search);
+        }
+        Ok(())
+    }
+
+    /// Whether a damaged entry may be the change that has written the newest version of its key.
+    fn is_newest_version(&self, space: Space, key: &Bytes) -> Result<bool, StoreError> {
+        let Some((_, user_key, version)) = self.head_of_damaged(space, key)? else { return Ok(true) };
+        if space != Space::Log {
+            return Ok(false);
+        }
+        Ok(match self.overlay.newest(&user_key, false)? {
+            Some(newest) => {
+                Version::decode_position(&newest).map_err(damaged(Space::Current))? == version.position
+            }
+            None => self.overlay.gaps.contains(Space::Current, &user_key),
+        })
+    }
+
+    fn give_up_compacted(&mut self, space: Space, key: Bytes) {
+        let revision = revision_of(&key);
+        let compacted = self.state.compacted;
+        assert!(
+            matches!(space, Space::Log | Space::Past) && revision < compacted,
+            "expected history from before revision {compacted}, found revision {revision} in {space:?}"
+        );
+        self.overlay.remove(space, key.clone());
+        self.add_past_gap(revisions(revision, revision + 1));
+        self.values.has_changed |= self.values.entries.remove(&(space, key));
+    }
+
     /// Drops the next values that are no longer damaged, and asks for the others.
     fn check_values(&mut self) -> Result<bool, StoreError> {
-        // The sweep never removes a version whose pointer was lost, and nobody else has kept it.
-        // The walk for a gap finds out whether a pointer still leads there.
-        let passed = self.state.compacted.min(self.state.swept.main);
-        for (space, key) in std::mem::take(&mut self.repair.unanswered) {
-            if let Some(revision) =
-                Some(revision_of(&key)).filter(|it| space != Space::Current && *it < passed)
-            {
-                self.overlay.remove(space, key.clone());
-                self.add_past_gap(revisions(revision, revision + 1));
-                self.values.has_changed |= self.values.entries.remove(&(space, key));
-            }
+        self.review_unanswered()?;
+        if self.repair.search.is_some() {
+            return Ok(true);
         }
         let after = self.repair.last_value.clone().map_or(Bound::Unbounded, Bound::Excluded);
         let entries = self.values.entries.range((after, Bound::Unbounded)).take(VERSIONS_MAX);
@@ -313,8 +486,23 @@ impl<K: Kv> Store<K> {
 
     fn take_keys(&mut self, span: Span, answer: Answer) -> Result<bool, StoreError> {
         let Some(span) = answer.covered(&span) else { return Ok(false) };
-        for (CopiedChange { key, version, .. }, _) in answer.changes {
-            let Some(version) = version.filter(|_| span.contains(&key)) else { continue };
+        self.restore_keys(&span, answer.changes.into_iter().map(|(change, _)| change))?;
+        self.forget_unrestored(&span)?;
+        self.close_keys(&span);
+        Ok(true)
+    }
+
+    /// Writes the versions whose keys are in a span, and are still missing.
+    fn restore_keys(
+        &mut self,
+        span: &Span,
+        versions: impl IntoIterator<Item = CopiedChange>,
+    ) -> Result<(), StoreError> {
+        for CopiedChange { key, version, .. } in versions {
+            let Some(version) = version else { continue };
+            if !span.contains(&key) {
+                continue;
+            }
             let (key, entry) = (Bytes::copy_from_slice(&key), version.encode_current());
             let is_expanded =
                 match self.overlay.tombstones.deletion(&key, &entry).map_err(damaged(Space::Current))? {
@@ -335,9 +523,7 @@ impl<K: Kv> Store<K> {
                 self.restored += 1;
             }
         }
-        self.forget_unrestored(&span)?;
-        self.close_keys(&span);
-        Ok(true)
+        Ok(())
     }
 
     /// A key that a compacted range tombstone hides is not restored. So no expansion detaches it

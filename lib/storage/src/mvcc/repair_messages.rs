@@ -14,7 +14,7 @@ use super::{
     encoding::{
         DecodeError, Decoder, put_bytes, put_signed, put_span, put_varint, with_checksum, without_checksum,
     },
-    gaps::revision_of,
+    gaps::{revision_of, revisions},
     record::{LoggedChange, Position, Version, VersionPointer, damaged},
     versions::{keys_with_versions_at, newest_version, superseded_version, written_version},
 };
@@ -217,6 +217,28 @@ impl<S: Reader> View<S> {
             Err(_) => None,
         };
         answer.map_or(RepairAnswer::Lacking, |answer| RepairAnswer::Found(answer.encode()))
+    }
+
+    /// The same for an original of the store that asks, which will never have later revisions. It
+    /// answers no question about keys (`repair_originals.rs`).
+    pub(super) fn answer_as_original(&self, question: &Question) -> Option<Answer> {
+        match question {
+            Question::Versions(wanted) => self.find_versions(wanted),
+            Question::Keys { .. } => None,
+            Question::Changes { changes, keys, compacted, known } => {
+                let from = revision_of(&changes.start);
+                let complete =
+                    self.tombstones.first_overlapping(keys, from).unwrap_or(self.state.revision + 1);
+                let within = changes.intersection(&revisions(0, complete));
+                if within.is_empty() || self.oldest_revision(keys).ok()? > *compacted {
+                    return None;
+                }
+                let mut answer =
+                    self.find_changes(within.clone(), keys.clone(), &known.iter().copied().collect());
+                answer.next = answer.next.or(within.end);
+                answer.covered(changes).map(|_| answer)
+            }
+        }
     }
 
     fn find_versions(&self, wanted: &[Wanted]) -> Option<Answer> {

@@ -1,5 +1,7 @@
 //! How far the repair of a store has come (`repair.rs`).
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 
 use super::{Revision, gaps::Gap, repair_messages::Question};
@@ -19,6 +21,18 @@ pub(super) struct Repair {
     /// The next key of the walk over `Current` for the attachments.
     pub next_attached: Bytes,
     pub walk: Option<Walk>,
+    /// The next key to look for in the originals, and whether all gaps have been tried.
+    pub next_original: Bytes,
+    pub has_read_originals: bool,
+    pub search: Option<PointerSearch>,
+}
+
+/// A walk over `Log` for the pointers to compacted versions whose values cannot be read.
+#[derive(Clone, Debug, Default)]
+pub(super) struct PointerSearch {
+    /// The entries to which no pointer has been found yet.
+    pub unused: BTreeSet<(Space, Bytes)>,
+    pub next: Bytes,
 }
 
 /// A gap of `Log` that is being filled, for one span of keys after the other.
@@ -46,6 +60,13 @@ pub(super) struct Walk {
 impl Repair {
     pub fn recheck_values(&mut self) {
         self.last_value = None;
+    }
+
+    /// Tries the originals again, unless that is under way.
+    pub fn reread_originals(&mut self) {
+        if std::mem::take(&mut self.has_read_originals) {
+            self.next_original = Bytes::new();
+        }
     }
 
     pub fn is_due(&self, gap: &Gap) -> bool {

@@ -125,6 +125,7 @@ impl<K: Kv> Store<K> {
         let (state, tombstones) = load_state(&engine)?;
         let mut overlay = Overlay::new(engine);
         overlay.tombstones = tombstones.clone();
+        overlay.has_originals = overlay.engine.originals() > 0;
         overlay.resident = Some(load_resident(&overlay.engine)?);
         overlay.gaps = if state.has_gaps { Gaps::load(&overlay.engine)? } else { Gaps::default() };
         let counts = KeyCounts::load(&mut overlay)?;
@@ -266,6 +267,8 @@ impl<K: Kv> Store<K> {
             return Ok(error);
         }
         self.state.applied_index = before.applied_index;
+        // No key is given up while an original that has it can be read.
+        self.repair.reread_originals();
         Err(error)
     }
 

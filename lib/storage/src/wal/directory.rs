@@ -100,7 +100,9 @@ pub struct DiskDirectory {
     direct: bool,
 }
 
-const LOCK_NAME: &str = "LOCK";
+/// The file on which a log holds an exclusive lock.
+#[doc(hidden)]
+pub const LOCK_NAME: &str = "LOCK";
 /// The permissions of a new directory: the log contains all data that clients write.
 const PRIVATE_DIRECTORY: u32 = 0o700;
 

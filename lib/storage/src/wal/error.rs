@@ -104,7 +104,24 @@ impl LogError {
     }
 }
 
-/// Whether the disk has reported that it cannot read, as it does for a bad sector.
+/// The errors by which a disk or a file system reports damage. Beside `EIO`, they stand for a wrong
+/// checksum in ext4 and XFS, a medium error, a failed integrity check, a device that is gone, and a
+/// file that an NFS server has lost.
+const DAMAGE_CODES: &[i32] = &[
+    libc::EIO,
+    libc::EBADMSG,
+    libc::ENODATA,
+    libc::EILSEQ,
+    libc::ENXIO,
+    libc::ESTALE,
+    #[cfg(target_os = "linux")]
+    libc::EUCLEAN,
+    #[cfg(target_os = "linux")]
+    libc::EREMOTEIO,
+];
+
+/// Whether the disk or its file system has reported that it cannot read, as for a bad sector or a
+/// damaged inode.
 pub fn is_bad_sector(error: &io::Error) -> bool {
-    error.raw_os_error() == Some(libc::EIO)
+    error.raw_os_error().is_some_and(|code| DAMAGE_CODES.contains(&code))
 }

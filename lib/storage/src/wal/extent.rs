@@ -10,6 +10,7 @@
 
 use super::buffer::AlignedBuffer;
 use super::directory::{Directory, read_start, write_blocks};
+use super::error::is_bad_sector;
 use super::format::{BLOCK_BYTES, LogId};
 use std::io;
 
@@ -29,18 +30,21 @@ pub(super) struct Extent {
 }
 
 impl Extent {
-    /// `None` if the file is missing or damaged.
+    /// `None` if the file is missing, damaged or unreadable.
     pub fn read(directory: &dyn Directory) -> io::Result<Option<Extent>> {
-        match directory.open_to_read(EXTENT_NAME) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            file => Ok(Extent::decode(&read_start(&*file?, CONTENT_BYTES)?)),
+        match directory.open_to_read(EXTENT_NAME).and_then(|file| read_start(&*file, CONTENT_BYTES)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound || is_unusable(&error) => Ok(None),
+            bytes => Ok(Extent::decode(&bytes?)),
         }
     }
 
-    /// Writes the file durably. The caller syncs the directory if the file may be new.
+    /// Writes the file durably, unless it cannot be opened any more. The caller syncs the directory
+    /// if the file may be new.
     pub fn write(&self, directory: &dyn Directory) -> io::Result<()> {
         let file = match directory.open_to_write(EXTENT_NAME) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => directory.create(EXTENT_NAME)?,
+            // It is then as outdated as after an earlier version.
+            Err(error) if is_unusable(&error) => return Ok(()),
             file => file?,
         };
         let mut block = AlignedBuffer::zeroed(BLOCK_BYTES);
@@ -67,4 +71,8 @@ impl Extent {
         };
         (extent.encode() == bytes).then_some(extent)
     }
+}
+
+fn is_unusable(error: &io::Error) -> bool {
+    is_bad_sector(error) || error.kind() == io::ErrorKind::PermissionDenied
 }

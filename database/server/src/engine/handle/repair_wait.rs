@@ -7,8 +7,9 @@ use crate::member_api::RequestError;
 
 /// How long a read waits for a repair. That leaves a client time to ask another member.
 const REPAIR_WAIT: Duration = Duration::from_secs(3);
-/// The first pause before a read is repeated. Each further one is twice as long.
+/// The first pause before a read is repeated. Each further one is twice as long, up to the limit.
 const REPAIR_PAUSE_MIN: Duration = Duration::from_millis(2);
+const REPAIR_PAUSE_MAX: Duration = Duration::from_millis(200);
 
 /// The patience of one read with damage.
 #[derive(Default)]
@@ -20,14 +21,19 @@ pub(super) struct RepairWait {
 impl RepairWait {
     /// Whether a read with this error should be repeated, on a new view. It has paused then.
     pub async fn repeats(&mut self, shared: &Shared, error: Option<&RequestError>) -> bool {
-        if !matches!(error, Some(RequestError::Store(error)) if error.is_damage()) {
+        let Some(RequestError::Store(error)) = error else { return false };
+        if !error.is_damage() {
             return false;
         }
         // The report may be older than the damage that the first attempt has met.
         let is_hopeless = self.pauses > 1 && shared.damage.report().is_unrepaired;
         shared.review_damage();
-        let pause = REPAIR_PAUSE_MIN * (1 << self.pauses);
-        if is_hopeless || self.began.get_or_insert_with(Instant::now).elapsed() + pause > REPAIR_WAIT {
+        if is_hopeless {
+            return false;
+        }
+        let pause = REPAIR_PAUSE_MIN.saturating_mul(2_u32.saturating_pow(self.pauses)).min(REPAIR_PAUSE_MAX);
+        if self.began.get_or_insert_with(Instant::now).elapsed() + pause > REPAIR_WAIT {
+            shared.damage.note_failed_read(error, Instant::now());
             return false;
         }
         self.pauses += 1;

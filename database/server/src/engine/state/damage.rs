@@ -1,11 +1,14 @@
 //! The damage of the store as the replica reports it, for probes, the status, readers and the log.
 
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use synod_database::node::Job;
 use synod_database::replica::DamageReport;
-use synod_storage::mvcc::Damage;
+use synod_storage::kv::read_error_of;
+use synod_storage::mvcc::{Damage, StoreError};
 
 use super::Shared;
 use super::inputs::CoreInput;
@@ -13,28 +16,50 @@ use crate::metrics::{Metrics, signed};
 
 /// A repair that takes longer than this is a complaint.
 const COMPLAINT_AFTER: Duration = Duration::from_secs(1);
+/// So are this many reads that have waited for a repair in vain, each within the time below of the
+/// one before. Repairs that each end in time may still be too slow for a list.
+const FAILED_READS_MIN: u32 = 2;
+const FAILED_READS_WITHIN: Duration = Duration::from_secs(10);
 
-/// The last report of the replica, and since when it has had damage.
+/// What is known of the member's damage.
 #[derive(Default)]
-pub struct PublishedDamage(Mutex<(DamageReport, Option<Instant>)>);
+pub struct PublishedDamage(Mutex<Known>);
+
+#[derive(Default)]
+struct Known {
+    /// The last report of the replica, and since when it has had damage.
+    report: DamageReport,
+    since: Option<Instant>,
+    failed_reads: Option<FailedReads>,
+    /// The files beside the store's content that the scrubber has found damaged. Each has the error
+    /// of the system once a later read has failed too.
+    files: BTreeMap<PathBuf, Option<String>>,
+}
+
+struct FailedReads {
+    count: u32,
+    last_at: Instant,
+    last_error: String,
+}
 
 impl PublishedDamage {
-    fn lock(&self) -> MutexGuard<'_, (DamageReport, Option<Instant>)> {
+    fn lock(&self) -> MutexGuard<'_, Known> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub fn report(&self) -> DamageReport {
-        self.lock().0.clone()
+        self.lock().report.clone()
     }
 
     /// Replaces the report, and logs what has changed.
     pub fn publish(&self, report: DamageReport, metrics: &Metrics) {
-        let mut published = self.lock();
-        let since = is_damaged(&report).then(|| published.1.unwrap_or_else(Instant::now));
-        let (before, was_damaged) = std::mem::replace(&mut *published, (report.clone(), since));
-        drop(published);
-        let Damage { newest, history, has_bad_blocks, lacks_room, .. } = report.damage;
-        metrics.damaged_items.set(signed(newest + history + u64::from(has_bad_blocks)));
+        let mut known = self.lock();
+        let was_damaged = known.since;
+        known.since = is_damaged(&report).then(|| was_damaged.unwrap_or_else(Instant::now));
+        let before = std::mem::replace(&mut known.report, report.clone());
+        metrics.damaged_items.set(signed(known.items()));
+        drop(known);
+        let lacks_room = report.damage.lacks_room;
         if report.refused > before.refused {
             tracing::error!("refused a committed change, because it depends on a value that is lost");
         }
@@ -52,17 +77,72 @@ impl PublishedDamage {
         }
     }
 
-    /// The damage, if clients may notice it.
+    /// Notes a read that has waited for a repair in vain.
+    pub fn note_failed_read(&self, error: &StoreError, now: Instant) {
+        let mut known = self.lock();
+        let count = known.recent_failures(now).map_or(0, |failed| failed.count).saturating_add(1);
+        known.failed_reads = Some(FailedReads { count, last_at: now, last_error: error.to_string() });
+    }
+
+    /// Notes a damaged file beside the store's content, for [`PublishedDamage::read_files_again`].
+    pub fn note_file(&self, path: &Path) {
+        self.lock().files.entry(path.to_owned()).or_default();
+    }
+
+    /// Reads the files that were noted, and forgets those for which the system gives no error.
+    pub fn read_files_again(&self, metrics: &Metrics) {
+        let paths = Vec::from_iter(self.lock().files.keys().cloned());
+        for path in paths {
+            // The read may take long, so the lock is not held.
+            let error = read_error_of(&path).map(|error| error.to_string());
+            let mut known = self.lock();
+            if error.is_some() {
+                known.files.insert(path, error);
+            } else {
+                known.files.remove(&path);
+            }
+            metrics.damaged_items.set(signed(known.items()));
+        }
+    }
+
+    /// The damage, if clients may notice it or a file stays unreadable.
     pub fn complaint(&self) -> Option<String> {
-        let (report, since) = &*self.lock();
-        let lasts = report.is_unrepaired || since.is_some_and(|since| since.elapsed() >= COMPLAINT_AFTER);
-        describe(report).filter(|_| lasts && !is_only_past(report))
+        self.lock().complaint(Instant::now())
     }
 
     /// The damage that is no complaint, because nothing but time can end it.
     pub fn remark(&self) -> Option<String> {
-        let report = &self.lock().0;
+        let report = &self.lock().report;
         describe(report).filter(|_| is_only_past(report))
+    }
+}
+
+impl Known {
+    fn items(&self) -> u64 {
+        let Damage { newest, history, has_bad_blocks, .. } = self.report.damage;
+        newest + history + u64::from(has_bad_blocks) + self.files.values().flatten().count() as u64
+    }
+
+    fn complaint(&self, now: Instant) -> Option<String> {
+        let lasts = self.since.is_some_and(|since| now - since >= COMPLAINT_AFTER);
+        if (lasts || self.report.is_unrepaired)
+            && !is_only_past(&self.report)
+            && let Some(text) = describe(&self.report)
+        {
+            return Some(text);
+        }
+        if let Some(FailedReads { count, last_error, .. }) = self.recent_failures(now)
+            && *count >= FAILED_READS_MIN
+        {
+            return Some(format!("{count} reads have waited for a repair in vain: {last_error}"));
+        }
+        self.files.iter().find_map(|(path, error)| {
+            Some(format!("{} cannot be read: {}. Check the disk", path.display(), error.as_ref()?))
+        })
+    }
+
+    fn recent_failures(&self, now: Instant) -> Option<&FailedReads> {
+        self.failed_reads.as_ref().filter(|failed| now - failed.last_at < FAILED_READS_WITHIN)
     }
 }
 
@@ -111,8 +191,50 @@ fn describe(report: &DamageReport) -> Option<String> {
             "No other member has supplied it: start those that are down, or overwrite or delete the keys"
         }
         (true, true) => {
-            "There is no other copy: overwrite or delete the keys, or stop the member and run `synod salvage`"
+            "There is no other copy. If a file cannot be read or is missing, mend that, and the keys come back. \
+             Otherwise overwrite or delete the keys, or stop the member and run `synod salvage`"
         }
     };
     is_damaged(report).then(|| format!("{what}{stalled}. {next}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    // Guarantee (damage): Reads that keep failing are a complaint, also if each repair is quick.
+    #[test]
+    fn repeated_failed_reads_are_a_complaint_until_they_stop() {
+        let damage = PublishedDamage::default();
+        let error = StoreError::Engine("a bad value".to_owned());
+        let mut now = Instant::now();
+        let mut complains_after = |pause| {
+            now += pause;
+            damage.note_failed_read(&error, now);
+            damage.lock().complaint(now).is_some_and(|text| text.contains("a bad value"))
+        };
+        let pauses = [Duration::ZERO, FAILED_READS_WITHIN, FAILED_READS_WITHIN / 2];
+        assert_eq!(pauses.map(&mut complains_after), [false, false, true]);
+        assert_eq!(damage.lock().complaint(now + FAILED_READS_WITHIN), None);
+    }
+
+    // Guarantee (damage): A file that stays unreadable is a complaint, until it can be read again.
+    #[test]
+    fn an_unreadable_file_is_a_complaint_while_that_lasts() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("EXTENT");
+        let damage = PublishedDamage::default();
+        let metrics = Metrics::new();
+        // A link to itself cannot be opened, not even by root.
+        std::os::unix::fs::symlink(&path, &path).unwrap();
+        damage.note_file(&path);
+        assert_eq!(damage.complaint(), None, "the error may pass");
+        damage.read_files_again(&metrics);
+        assert!(damage.complaint().is_some_and(|text| text.contains("EXTENT cannot be read")));
+        assert_eq!(metrics.damaged_items.get(), 1);
+        std::fs::remove_file(&path).unwrap();
+        std::fs::write(&path, "sound").unwrap();
+        damage.read_files_again(&metrics);
+        assert_eq!((damage.complaint(), metrics.damaged_items.get()), (None, 0));
+    }
 }

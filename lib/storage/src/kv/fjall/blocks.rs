@@ -1,99 +1,129 @@
-//! Reads the blocks of a table without its index, and corrects single flipped bits in them.
+//! Finds the blocks of a damaged table that can be trusted, and corrects single flipped bits.
 //!
+//! # Flipped bits
 //! A block has a header with a checksum of its own, and a payload with one of 128 bits. If exactly
 //! one bit is wrong, trying each bit finds it, and the checksum confirms the result. That takes
 //! about 10 ms for a block of 4 kB, and needs no other copy.
+//!
+//! # Trust
+//! A block is trusted if the table's list has it at its offset (`block_checksums.rs`). A table that
+//! was damaged before it had a list, as under an earlier version, has only the checksum of its
+//! file. Its sound blocks are trusted if flipped bits and zeros explain why that fails. Anything
+//! else may be the edge of a lost write, between whose edges old blocks look sound.
 
-use std::{
-    fs::{self, File},
-    io,
-    ops::Range,
-    os::unix::fs::FileExt as _,
-    path::Path,
-};
+use std::{fs::File, io, ops::Range, os::unix::fs::FileExt as _, path::Path};
 
 use lsm_tree::{
-    CompressionType, InternalValue,
-    coding::Decode as _,
+    CompressionType, InternalValue, SeqNo,
     file::MAGIC_BYTES,
     table::{
-        Block, DataBlock, Writer,
-        block::{BlockType, Header, decoder::ParsedItem as _},
+        Block, DataBlock, IndexBlock, Writer,
+        block::{BlockType, decoder::ParsedItem as _},
     },
 };
-use xxhash_rust::xxh3::xxh3_128;
+use xxhash_rust::xxh3::{Xxh3Default, xxh3_128};
 
-use super::{KvError, Span, errors::tree_error, successor, tolerant_read::read_from_disk};
+use super::{
+    KvError, Span,
+    block_checksums::{BlockChecksums, HEADER_BYTES, header_of},
+    current_file::replace_file,
+    errors::tree_error,
+    successor,
+    tree_format::has_sound_contents,
+};
 
-const HEADER_BYTES: usize = Header::serialized_len();
 /// The time of a search grows with the square of the size, to some seconds for this one.
-const SEARCHED_BYTES_MAX: usize = 96 << 10;
+const SEARCHED_DATA_BYTES_MAX: usize = 96 << 10;
+/// A larger filter or index is rebuilt sooner than it is searched.
+const SEARCHED_BYTES_MAX: usize = 16 << 10;
+/// So many zeros in a row show that the disk has lost a sector.
+const ZEROS_MIN: usize = 64;
 
-/// The places of the sound blocks of a table, in order. Corrects flipped bits on the way.
-pub fn sound_blocks(table: &mut [u8]) -> Vec<Range<usize>> {
-    let (mut blocks, mut offset) = (Vec::new(), 0);
-    while offset < table.len() {
-        let rest = &mut table[offset..];
-        let header = header_of(rest).or_else(|| {
-            flip_until(rest.get_mut(..HEADER_BYTES)?, |header| header_of(header).is_some());
-            header_of(rest)
-        });
-        let Some(header) = header else {
-            let next = rest[1..].windows(MAGIC_BYTES.len()).position(|bytes| bytes == MAGIC_BYTES);
-            offset += next.map_or(rest.len(), |next| next + 1);
-            continue;
-        };
-        let length = HEADER_BYTES + header.data_length as usize;
-        let is_sound = |payload: &[u8]| xxh3_128(payload) == header.checksum.into_u128();
-        if rest.get_mut(HEADER_BYTES..length).is_some_and(|it| is_sound(it) || flip_until(it, is_sound)) {
-            blocks.push(offset..offset + length);
-        }
-        offset += length;
-    }
-    blocks
+/// What an inspection has found.
+pub enum Inspection {
+    /// The bytes have the table's checksum, possibly after corrections.
+    Sound(BlockChecksums),
+    Damaged(Remnant),
 }
 
-/// Whether a block is lost before the last sound one. A few bytes between blocks are usual.
-pub fn has_holes(table: &mut [u8]) -> bool {
-    let mut end = 0;
-    sound_blocks(table)
-        .iter()
-        .any(|place| place.start >= std::mem::replace(&mut end, place.end) + HEADER_BYTES)
+/// The sound blocks of a damaged table.
+pub struct Remnant {
+    /// Their places, in order.
+    pub blocks: Vec<Range<usize>>,
+    /// Whether they are known to be the table's own.
+    pub is_trusted: bool,
+    /// The length of the blocks with entries, if that is known.
+    data_bytes: Option<usize>,
 }
 
-/// The offset of the first sound block that has no entries, such as the index.
-pub fn data_bytes(table: &mut [u8]) -> Option<usize> {
-    let mut starts = sound_blocks(table).into_iter().map(|place| place.start);
-    starts.find(|at| header_of(&table[*at..]).is_some_and(|header| header.block_type != BlockType::Data))
+/// The entries of a table that are left.
+pub struct Entries {
+    pub sound: Vec<InternalValue>,
+    /// The keys of the tree that the lost blocks may have had.
+    pub lost: Vec<Span>,
 }
 
-/// The entries of the sound blocks in the `data` of a table with these `keys`, and the spans where
-/// blocks are lost. A user's value in a damaged block may look like a block, so `is_real` is asked
-/// about the entries behind a hole.
-pub fn sound_entries(
-    data: &mut [u8],
-    keys: Span,
-    is_real: impl Fn(&InternalValue) -> bool,
-) -> (Vec<InternalValue>, Vec<Span>) {
-    let (mut entries, mut lost, mut expected, mut start) = (Vec::new(), Vec::new(), 0, keys.start);
-    for place in sound_blocks(data) {
-        let block = Block::from_reader(&mut &data[place.clone()], CompressionType::None);
-        let Ok(block) = block.map(DataBlock::new) else { continue };
-        let found = Vec::from_iter(block.iter().map(|item| item.materialize(block.as_slice())));
-        let (Some(first), Some(last)) = (found.first(), found.last()) else { continue };
-        if *first.key.user_key < *start || (place.start > expected && !found.iter().all(&is_real)) {
-            continue;
+/// Compares the content of a table with its `checksum`, and corrects it in memory where it can.
+pub fn inspect(table: &mut Vec<u8>, checksum: u128, list: Option<&BlockChecksums>) -> Inspection {
+    let remnant = match list {
+        Some(list) => {
+            table.resize(list.file_bytes as usize, 0);
+            listed_blocks(table, list)
         }
-        if place.start > expected {
-            lost.push(Span { start, end: Some(first.key.user_key.to_vec().into()) });
+        None => unlisted_blocks(table),
+    };
+    let sound = BlockChecksums::of_bytes(table, checksum).or_else(|| {
+        correct_end(table, remnant.blocks.last().map_or(0, |last| last.end), checksum);
+        BlockChecksums::of_bytes(table, checksum)
+    });
+    sound.map_or(Inspection::Damaged(remnant), Inspection::Sound)
+}
+
+impl Inspection {
+    /// The blocks that are sound, also if these are all.
+    pub fn into_remnant(self) -> Remnant {
+        match self {
+            Inspection::Damaged(remnant) => remnant,
+            Inspection::Sound(list) => Remnant {
+                blocks: list.places().collect(),
+                is_trusted: true,
+                data_bytes: Some(list.data_bytes as usize),
+            },
         }
-        (start, expected) = (successor(&last.key.user_key), place.end);
-        entries.extend(found);
     }
-    if expected < data.len() {
-        lost.push(Span { start, end: keys.end });
+}
+
+impl Remnant {
+    /// The entries of the sound blocks of a `table` that has had no other keys than `keys`.
+    pub fn entries(&self, table: &[u8], keys: Span) -> Entries {
+        let mut entries = Entries { sound: Vec::new(), lost: Vec::new() };
+        let mut rest = keys;
+        let mut expected_offset = 0;
+        for place in &self.blocks {
+            let Some(block) = block_at(table, place, BlockType::Data).map(DataBlock::new) else { continue };
+            let found = Vec::from_iter(block.iter().map(|item| item.materialize(block.as_slice())));
+            let Some((first, last)) = found.first().zip(found.last()) else { continue };
+            if !rest.contains(&first.key.user_key) || !rest.contains(&last.key.user_key) {
+                continue;
+            }
+            if place.start > expected_offset {
+                let end = Some(first.key.user_key.to_vec().into());
+                entries.lost.push(Span { start: rest.start, end });
+            }
+            rest.start = successor(&last.key.user_key);
+            expected_offset = place.end;
+            entries.sound.extend(found);
+        }
+        if self.data_bytes != Some(expected_offset) {
+            entries.lost.push(rest);
+        }
+        entries
     }
-    (entries, lost)
+
+    /// The number that the table's metadata gives it, if that block is sound.
+    pub fn table_id(&self, table: &[u8]) -> Option<u64> {
+        metadata(table, &self.blocks, b"table_id")
+    }
 }
 
 /// Writes a new table with at least one entry, and returns its checksum.
@@ -105,45 +135,163 @@ pub fn write_table(path: &Path, id: u64, entries: Vec<InternalValue>) -> Result<
     Ok(checksum.into_u128())
 }
 
-/// Corrects the flipped bits in the tables below a directory. Returns their number.
-///
-/// # Errors
-/// When a directory cannot be read.
-pub fn correct_flipped_bits(directory: &Path) -> io::Result<usize> {
-    let mut corrected = 0;
-    for entry in fs::read_dir(directory)? {
-        let entry = entry?;
-        if entry.file_type()?.is_dir() {
-            corrected += correct_flipped_bits(&entry.path())?;
-        } else if directory.ends_with("tables") {
-            let found = read_from_disk(&entry.path()).unwrap_or_default();
-            let mut table = found.clone();
-            sound_blocks(&mut table);
-            for offset in (0..table.len()).filter(|offset| table[*offset] != found[*offset]) {
-                // The disk may be read-only by now.
-                corrected +=
-                    usize::from(overwrite(&entry.path(), offset as u64, &table[offset..=offset]).is_ok());
-            }
-        }
+/// Gives a table the content that it was written with, durably.
+pub fn restore_table(path: &Path, content: &[u8], checksum: u128) -> io::Result<()> {
+    let found = xxh3_128(content);
+    assert_eq!(found, checksum, "expected the checksum of {}, found another", path.display());
+    if path.is_symlink() {
+        // A salvage works on links, and must not write where they lead.
+        return replace_file(path, content);
     }
-    Ok(corrected)
-}
-
-/// Writes the bytes that a file should have at an offset, durably.
-pub fn overwrite(path: &Path, offset: u64, bytes: &[u8]) -> io::Result<()> {
     let file = File::options().write(true).open(path)?;
-    file.write_all_at(bytes, offset)?;
+    file.write_all_at(content, 0)?;
+    file.set_len(content.len() as u64)?;
     file.sync_data()
 }
 
-fn header_of(mut bytes: &[u8]) -> Option<Header> {
-    Header::decode_from(&mut bytes).ok()
+fn listed_blocks(table: &mut [u8], list: &BlockChecksums) -> Remnant {
+    let mut blocks = Vec::new();
+    for place in list.places() {
+        let block = &mut table[place.clone()];
+        let is_listed = |header: &[u8]| header_of(header).is_some_and(|it| list.has(place.start as u64, &it));
+        if correct_header(block, is_listed) && correct_payload(block) {
+            blocks.push(place);
+        }
+    }
+    Remnant { blocks, is_trusted: true, data_bytes: Some(list.data_bytes as usize) }
+}
+
+fn unlisted_blocks(table: &mut [u8]) -> Remnant {
+    let mut blocks = sound_blocks(table);
+    drop_unindexed(table, &mut blocks);
+    let data_bytes = metadata(table, &blocks, b"file_size").map(|bytes| bytes as usize).or_else(|| {
+        let is_data = |place: &Range<usize>| block_type(table, place) == Some(BlockType::Data);
+        let after = blocks.iter().position(|place| !is_data(place))?;
+        let end = blocks[..after].last()?.end;
+        (blocks[after].start == end).then_some(end)
+    });
+    let is_trusted = is_explained(table, &blocks);
+    Remnant { blocks, is_trusted, data_bytes }
+}
+
+/// The places of the blocks whose own checksums match, in order.
+fn sound_blocks(table: &mut [u8]) -> Vec<Range<usize>> {
+    let mut blocks = Vec::new();
+    let mut offset = 0;
+    while offset < table.len() {
+        let rest = &mut table[offset..];
+        correct_header(rest, |header| header_of(header).is_some());
+        let Some(header) = header_of(rest) else {
+            let next = rest[1..].windows(MAGIC_BYTES.len()).position(|bytes| bytes == MAGIC_BYTES);
+            offset += next.map_or(rest.len(), |next| next + 1);
+            continue;
+        };
+        let length = HEADER_BYTES + header.data_length as usize;
+        if rest.get_mut(..length).is_some_and(correct_payload) {
+            blocks.push(offset..offset + length);
+        }
+        offset += length;
+    }
+    blocks
+}
+
+/// A user's value in a damaged block may look like a block, but no index leads there.
+fn drop_unindexed(table: &[u8], blocks: &mut Vec<Range<usize>>) {
+    let indexes = blocks.iter().filter_map(|place| block_at(table, place, BlockType::Index));
+    let mut indexed = Vec::new();
+    for index in indexes.map(IndexBlock::new) {
+        indexed.extend(
+            index.iter().map(|item| *item.offset as usize..*item.offset as usize + item.size as usize),
+        );
+    }
+    indexed.sort_by_key(|place| place.start);
+    blocks.retain(|place| {
+        let before = indexed[..indexed.partition_point(|other| other.start < place.start)].last();
+        before.is_none_or(|other| other.end <= place.start)
+    });
+}
+
+/// Whether a table has damage between its sound `blocks` or behind them, and all of it is zeros, a
+/// cut, or within the payload of a filter or an index.
+fn is_explained(table: &[u8], blocks: &[Range<usize>]) -> bool {
+    let has_zeros = |bytes: &[u8]| bytes.split(|byte| *byte != 0).any(|zeros| zeros.len() >= ZEROS_MIN);
+    let mut holes = Vec::new();
+    let mut end = 0;
+    for place in blocks {
+        // The byte with the table's version is between two blocks.
+        if place.start >= end + HEADER_BYTES {
+            holes.push(&table[end..place.start]);
+        }
+        end = place.end;
+    }
+    let is_derived = |hole: &[u8]| {
+        // The byte with the table's version follows the last filter.
+        header_of(hole).is_some_and(|header| {
+            let length = HEADER_BYTES + header.data_length as usize;
+            header.block_type != BlockType::Data && [length, length + 1].contains(&hole.len())
+        })
+    };
+    if !holes.iter().all(|hole| has_zeros(hole) || is_derived(hole)) {
+        return false;
+    }
+    let ends_with_metadata =
+        blocks.last().is_some_and(|last| block_type(table, last) == Some(BlockType::Meta));
+    match (has_sound_contents(table), ends_with_metadata) {
+        (false, _) => true,
+        (true, true) => !holes.is_empty(),
+        (true, false) => has_zeros(&table[end..]),
+    }
+}
+
+fn metadata(table: &[u8], blocks: &[Range<usize>], name: &[u8]) -> Option<u64> {
+    let block = DataBlock::new(block_at(table, blocks.last()?, BlockType::Meta)?);
+    Some(u64::from_le_bytes(*block.point_read(name, SeqNo::MAX)?.value.first_chunk()?))
+}
+
+fn block_type(table: &[u8], place: &Range<usize>) -> Option<BlockType> {
+    Some(header_of(&table[place.clone()])?.block_type)
+}
+
+fn block_at(table: &[u8], place: &Range<usize>, expected: BlockType) -> Option<Block> {
+    if block_type(table, place) != Some(expected) {
+        return None;
+    }
+    Block::from_reader(&mut &table[place.clone()], CompressionType::None).ok()
+}
+
+/// Returns whether the header with which `bytes` begin is sound now.
+fn correct_header(bytes: &mut [u8], is_sound: impl Fn(&[u8]) -> bool) -> bool {
+    bytes.get_mut(..HEADER_BYTES).is_some_and(|header| is_sound(header) || flip_until(header, is_sound))
+}
+
+/// Returns whether the payload of a block with a sound header is sound now.
+fn correct_payload(block: &mut [u8]) -> bool {
+    let Some(header) = header_of(block) else { return false };
+    let is_sound = |payload: &[u8]| xxh3_128(payload) == header.checksum.into_u128();
+    let is_data = header.block_type == BlockType::Data;
+    let bytes_max = if is_data { SEARCHED_DATA_BYTES_MAX } else { SEARCHED_BYTES_MAX };
+    let payload = &mut block[HEADER_BYTES..];
+    is_sound(payload) || (payload.len() <= bytes_max && flip_until(payload, is_sound))
+}
+
+/// Corrects one bit from `offset` on, if the table then has its checksum.
+fn correct_end(table: &mut [u8], offset: usize, checksum: u128) {
+    let (before, end) = table.split_at_mut(offset);
+    if end.len() > SEARCHED_BYTES_MAX {
+        return;
+    }
+    let mut hasher = Xxh3Default::new();
+    hasher.update(before);
+    flip_until(end, |end| {
+        let mut hasher = hasher.clone();
+        hasher.update(end);
+        hasher.digest128() == checksum
+    });
 }
 
 /// Flips the one bit with which `bytes` are sound. Returns whether there is one.
 fn flip_until(bytes: &mut [u8], is_sound: impl Fn(&[u8]) -> bool) -> bool {
-    let bits = if bytes.len() <= SEARCHED_BYTES_MAX { 8 * bytes.len() } else { 0 };
-    for bit in 0..bits {
+    for bit in 0..8 * bytes.len() {
         bytes[bit / 8] ^= 1 << (bit % 8);
         if is_sound(bytes) {
             return true;

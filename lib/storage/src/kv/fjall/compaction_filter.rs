@@ -39,6 +39,11 @@ impl WriteControl {
         self.interrupted.store(true, Ordering::Relaxed);
     }
 
+    /// Allows compactions again.
+    pub fn resume(&self) {
+        self.interrupted.store(false, Ordering::Relaxed);
+    }
+
     pub fn is_interrupted(&self) -> bool {
         self.interrupted.load(Ordering::Relaxed)
     }

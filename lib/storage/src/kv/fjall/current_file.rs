@@ -1,6 +1,7 @@
 //! The file `CURRENT`, which names the live generation, and the directories of generations.
 
 use std::{
+    collections::BTreeSet,
     fs::{self, File},
     io::{self, Write as _},
     path::{Path, PathBuf},
@@ -9,6 +10,7 @@ use std::{
 use super::{
     KvError,
     errors::{failed, failure, is_bad_sector},
+    removal::{GenerationProof, remove_generation},
 };
 
 /// The file's name.
@@ -108,6 +110,11 @@ pub fn generation_path(directory: &Path, number: u64) -> PathBuf {
     directory.join(format!("{GENERATION_PREFIX}{number}"))
 }
 
+/// A number after that of each generation in `directory`, and after `used`.
+pub fn unused_generation(directory: &Path, used: u64) -> Result<u64, KvError> {
+    Ok(generations(directory)?.last().map_or(used, |last| used.max(*last)) + 1)
+}
+
 pub fn generations(directory: &Path) -> Result<Vec<u64>, KvError> {
     let mut numbers = Vec::new();
     if !directory.try_exists().map_err(failed("listing", directory))? {
@@ -123,11 +130,13 @@ pub fn generations(directory: &Path) -> Result<Vec<u64>, KvError> {
     Ok(numbers)
 }
 
-pub fn remove_generations(directory: &Path, but: Option<u64>) -> Result<(), KvError> {
+/// Removes all generations but the `needed` ones. One that resists, as a damaged file may, is tried
+/// again at the next opening.
+pub fn remove_generations(directory: &Path, needed: &BTreeSet<u64>) -> Result<(), KvError> {
     for number in generations(directory)? {
-        if Some(number) != but {
+        if !needed.contains(&number) {
             let path = generation_path(directory, number);
-            fs::remove_dir_all(&path).map_err(failed("removing", &path))?;
+            let _ = remove_generation(&path, GenerationProof::NotNeeded(needed));
         }
     }
     Ok(())

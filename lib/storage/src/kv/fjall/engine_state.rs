@@ -16,6 +16,7 @@ use super::{
     Batch, KvError, Space,
     generation::Generation,
     memtable::Memtable,
+    originals::Originals,
     retired::Retired,
     slow_reads::SlowReads,
     snapshot::{FjallSnapshot, Lookup},
@@ -55,6 +56,7 @@ pub type ManualJob = Box<dyn FnMut(&EngineState) -> Duration + Send>;
 pub struct EngineState {
     visible: RwLock<Visible>,
     retired: Retired,
+    originals: Originals,
     slow_reads: Mutex<SlowReads>,
     status: Mutex<Status>,
     /// Notified whenever `status` changes.
@@ -112,6 +114,7 @@ impl EngineState {
         Self {
             visible: RwLock::new(Visible { snapshot, written: 0, frozen: 0 }),
             retired: Retired::default(),
+            originals: Originals::default(),
             slow_reads: Mutex::default(),
             status: Mutex::default(),
             changed: Condvar::new(),
@@ -148,6 +151,10 @@ impl EngineState {
     /// Looks for a key in the memtables. The lock is released before a file is read.
     pub fn look_up(&self, space: Space, key: &[u8]) -> Lookup<Arc<Tables>> {
         self.visible().snapshot.look_up(space, key).map_err(Arc::clone)
+    }
+
+    pub fn originals(&self) -> &Originals {
+        &self.originals
     }
 
     pub fn slow_reads(&self) -> MutexGuard<'_, SlowReads> {

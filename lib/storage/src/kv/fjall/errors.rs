@@ -3,6 +3,7 @@
 use std::{fmt::Display, io, path::Path};
 
 use super::KvError;
+use crate::kv::damage::{MISSING, UNREADABLE};
 pub use crate::wal::is_bad_sector;
 
 const ADVICE: &str = "check the disk";
@@ -25,13 +26,20 @@ pub fn damaged(path: &Path, evidence: impl Display) -> KvError {
     damage(path, format!("{evidence}; {ADVICE}"))
 }
 
-/// Whether a file that is cut, missing or unreadable explains an error.
+/// Whether the error of a read is the file's, and not that of the process. A sick file system gives
+/// nearly any error, so the others are listed.
+pub fn is_unreadable(error: &io::Error) -> bool {
+    error.raw_os_error().is_some_and(|code| ![libc::EMFILE, libc::ENFILE, libc::EINTR].contains(&code))
+}
+
+/// Whether a file that is cut, missing or unreadable explains an error of work that also writes.
 pub fn may_be_damage(error: &io::Error) -> bool {
-    is_bad_sector(error) || matches!(error.kind(), io::ErrorKind::UnexpectedEof | io::ErrorKind::NotFound)
+    use io::ErrorKind::{NotFound, PermissionDenied, UnexpectedEof};
+    is_bad_sector(error) || matches!(error.kind(), UnexpectedEof | NotFound | PermissionDenied)
 }
 
 pub fn missing(path: &Path) -> KvError {
-    damage(path, "it is missing; put it back if you have it")
+    damage(path, format!("it {MISSING}; put it back if you have it"))
 }
 
 pub fn foreign(path: &Path) -> KvError {
@@ -42,7 +50,11 @@ pub fn foreign(path: &Path) -> KvError {
 pub fn unreadable(path: &Path) -> impl Fn(io::Error) -> KvError {
     move |error| match error.kind() {
         io::ErrorKind::NotFound => missing(path),
-        _ if is_bad_sector(&error) => damaged(path, error),
+        io::ErrorKind::PermissionDenied => {
+            damage(path, format!("it {UNREADABLE}: {error}; check its owner and its permissions"))
+        }
+        _ if is_unreadable(&error) => damaged(path, format!("it {UNREADABLE}: {error}")),
+        io::ErrorKind::UnexpectedEof => damaged(path, "it is cut off"),
         _ => failed("reading", path)(error),
     }
 }
@@ -58,11 +70,7 @@ pub fn table_error(path: &Path) -> impl Fn(lsm_tree::Error) -> KvError {
 /// Describes an error in reading the entries of the tree in `path`. It does not name the table.
 pub fn entry_error(path: &Path, error: lsm_tree::Error) -> KvError {
     match error {
-        lsm_tree::Error::Io(error)
-            if error.raw_os_error().is_some()
-                && !is_bad_sector(&error)
-                && error.kind() != io::ErrorKind::NotFound =>
-        {
+        lsm_tree::Error::Io(error) if error.raw_os_error().is_some() && !is_unreadable(&error) => {
             failed("reading a table in", path)(error)
         }
         error => {
@@ -73,6 +81,7 @@ pub fn entry_error(path: &Path, error: lsm_tree::Error) -> KvError {
 
 fn evidence_of(error: lsm_tree::Error) -> String {
     match error {
+        lsm_tree::Error::Io(error) if is_unreadable(&error) => format!("it {UNREADABLE}: {error}"),
         lsm_tree::Error::Io(error) => error.to_string(),
         lsm_tree::Error::ChecksumMismatch { .. } => "a checksum does not match".to_owned(),
         error => format!("expected a part of a table, found {error:?}"),

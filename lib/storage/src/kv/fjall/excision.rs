@@ -2,15 +2,21 @@
 //!
 //! # How it works
 //! lsm-tree cannot replace a table. So the engine makes a new generation of hard links to the files
-//! of the present one, in which each broken table is written again from its sound blocks. `CURRENT`
-//! switches to it atomically, and old snapshots keep their files and their errors.
+//! of the present one, in which each broken table is written again from its trusted blocks.
+//! `CURRENT` switches to it atomically, and old snapshots keep their files and their errors. If
+//! entries are left out, the old generation is kept (`originals.rs`).
 //!
 //! A lost block may have overwritten or removed entries of older tables, which would show again.
 //! Those that its table's filter does not rule out get a tombstone. Afterwards, an entry that is
 //! there is right, and only the absence of one in a lost span means nothing. The owner records
 //! these spans in the new generation before the switch.
+//!
+//! # Failures
+//! The preparation reads many files of a sick disk. If it fails, the old generation goes on, and is
+//! examined again. Only the last flush and the switch end the engine when they fail.
 
 use std::{
+    collections::BTreeSet,
     fs::{self, File},
     io,
     path::Path,
@@ -18,183 +24,308 @@ use std::{
 };
 
 use bytes::Bytes;
-use lsm_tree::{AbstractTree as _, InternalValue, SeqNo, Slice, Table, table::filter::standard_bloom};
+use lsm_tree::InternalValue;
 
 use super::{
-    BackgroundThreads, Batch, FjallKv, FjallSnapshot, KvError, RecordLoss, Space, Span,
-    blocks::{sound_entries, write_table},
-    current_file::{generation_path, replace_file, sync_directory},
-    errors::{damaged, failed, tree_error},
+    BackgroundThreads, Batch, Direction, FjallKv, FjallSnapshot, KvError, RecordLoss, Space, Span,
+    blocks::{Entries, inspect, write_table},
+    checksum_files::verify,
+    current_file::{generation_path, replace_file, replace_file_through, sync_directory, unused_generation},
+    errors::{damaged, entry_error, failed},
     generation::{Generation, LEDGER_KEY},
     make_live,
     memtable::Memtable,
+    merged_scan::MergedScan,
     open::new_catalog,
+    original_marks::{is_mark, mark},
     recovery_check::CheckedGeneration,
-    scrub::{read_table, tables_of},
-    separation, spare_manifest, successor,
+    removal::{GenerationProof, Proof, remove_file, remove_generation},
+    separation,
+    spare_manifest::{self, SPARE},
+    successor,
+    table_reader::{Run, TableReader, look_up},
     tables::Tables,
-    tree_format::{TREE_POINTER, encode_pointer, with_checksum},
+    tolerant_read::read_whole,
+    tree_format::{TABLES, TREE_POINTER, encode_pointer, with_checksum},
 };
 
 /// A broken table that was written again.
 struct Rewritten {
-    broken: Table,
+    broken: Arc<TableReader>,
     checksum: u128,
     /// The keys of the tree that its lost blocks may have had.
     lost: Vec<Span>,
+}
+
+/// A generation without the lost blocks, which lacks only its last flush.
+struct Prepared {
+    number: u64,
+    generation: Arc<Generation>,
+    /// The tombstones for older entries, and the changes that were only in memory.
+    changes: Batch,
+    lost: Vec<(Space, Span)>,
+    /// Whether the old generation becomes an original.
+    keeps_old: bool,
 }
 
 impl FjallKv {
     /// See [`Kv::excise`](super::Kv::excise).
     pub(super) fn excise_tables(&mut self, record: RecordLoss<'_>) -> Result<(), KvError> {
         let old = Arc::clone(self.state.tables().generation());
-        let (ids, mut broken) = (old.found().broken(), tables_of(&old));
-        broken.retain(|table| ids.contains(&table.id()));
+        let broken = broken_tables(&old);
         if broken.is_empty() {
             old.found().forget_broken();
             return Ok(());
         }
         let FjallSnapshot { flushing, memtable, .. } = &self.state.snapshot();
         let memtables = flushing.iter().chain([memtable]).map(Memtable::bytes);
-        let bytes: u64 = broken.iter().map(|table| table.metadata.file_size).chain(memtables).sum();
+        let bytes: u64 = broken.iter().map(|reader| reader.table.metadata.file_size).chain(memtables).sum();
         let room = old.check_room("replacing a damaged table", 2 * (bytes + self.options.layer_bytes));
-        // The background threads cannot be started again, so this must not fail halfway.
         if !old.found().allows_excision(room.is_ok()) {
             return Ok(());
         }
+        drop(broken);
         self.background.stop();
-        self.newest += 1;
+        // A merge may have ended meanwhile.
+        self.state.install_compacted(&old);
+        match self.prepare(&old) {
+            Ok(Some(prepared)) => self.switch_to(prepared, &old, record)?,
+            Ok(None) => old.found().forget_broken(),
+            Err(error) => old.found().note_failed_excision(error),
+        }
+        let live = Arc::clone(self.state.tables().generation());
+        self.background =
+            BackgroundThreads::start(&self.state, &live, self.options.layer_bytes, self.manual)?;
+        Ok(())
+    }
+
+    /// `None` if no table is broken any more. After a failure nothing is left of the attempt.
+    fn prepare(&mut self, old: &Arc<Generation>) -> Result<Option<Prepared>, KvError> {
+        let mut broken = broken_tables(old);
+        broken.retain(|reader| verify(&reader.table).map(|checksums| reader.trust(checksums)).is_err());
+        if broken.is_empty() {
+            return Ok(None);
+        }
+        self.newest = unused_generation(&self.directory, self.newest)?;
         let path = generation_path(&self.directory, self.newest);
-        let rewritten = copy_without(&old, &broken, &path)?;
-        // Nothing has read the small files since the start. A new catalog takes the next number.
-        CheckedGeneration::of(&path)?.repair(|| new_catalog(&self.directory, &self.options, &self.format))?;
-        let new = Generation::open(path, &self.options, &self.format)?;
-        let (mut changes, mut lost) = (Batch::default(), Vec::new());
+        let prepared = self.prepare_in(&path, old, &broken);
+        if prepared.is_err() {
+            // The next opening tries again.
+            let _ = remove_generation(&path, GenerationProof::Retired);
+        }
+        prepared.map(Some)
+    }
+
+    fn prepare_in(
+        &self,
+        path: &Path,
+        old: &Arc<Generation>,
+        broken: &[Arc<TableReader>],
+    ) -> Result<Prepared, KvError> {
+        let rewritten = copy_without(old, broken, path)?;
+        // Nothing has read the small files since the start.
+        CheckedGeneration::of(path)?.repair(|| new_catalog(&self.directory, &self.options, &self.format))?;
+        let generation = Generation::open(path.to_owned(), &self.options, &self.format)?;
+        let expected = table_ids(old);
+        let found = table_ids(&generation);
+        assert_eq!(found, expected, "expected the same tables in the same order");
+        let mut changes = Batch::default();
+        let mut lost = Vec::new();
         for table in &rewritten {
-            hide_older(&tables_of(&new), table, &mut changes)?;
+            hide_older(&generation, table, &mut changes)?;
             lost.extend(table.lost.iter().flat_map(by_space));
         }
-        let (mut memtable, visible) = (Memtable::default(), self.state.snapshot());
+        let visible = self.state.snapshot();
         for write in visible.flushing.iter().chain([&visible.memtable]).flat_map(Memtable::writes) {
             changes.push(write.space, write.key, write.value);
         }
+        // The store reads the originals as a chain, in which none may be left out.
+        let keeps_old = !lost.is_empty()
+            || generation.lacks_value_files(visible.tables.files())
+            || self.state.originals().count() > 0;
+        if keeps_old {
+            self.flush_all(old)?;
+        }
+        Ok(Prepared { number: self.newest, generation, changes, lost, keeps_old })
+    }
+
+    /// Flushes both memtables, in place of the flusher. An original that lacked a deletion would
+    /// bring its key back.
+    fn flush_all(&self, old: &Arc<Generation>) -> Result<(), KvError> {
+        let batches = self.state.request_flush();
+        while let Some(frozen) = self.state.freeze(u64::MAX) {
+            separation::flush(&frozen.tables, &frozen.memtable, &BTreeSet::new(), true)?;
+            self.state.install_flushed(frozen, Tables::of(old));
+        }
+        let durable = self.state.durable()?;
+        assert_eq!(durable, batches, "expected the original to have all batches");
+        Ok(())
+    }
+
+    fn switch_to(
+        &mut self,
+        prepared: Prepared,
+        old: &Arc<Generation>,
+        record: RecordLoss<'_>,
+    ) -> Result<(), KvError> {
+        let Prepared { number, generation, changes, lost, keeps_old } = prepared;
+        assert!(keeps_old || lost.is_empty(), "expected an original for {lost:?}, found none");
+        let mut memtable = Memtable::default();
         memtable.apply(changes);
         memtable.apply(record(&lost));
-        separation::flush(&Tables::of(&new), &memtable, &Default::default(), true)?;
+        separation::flush(&Tables::of(&generation), &memtable, &BTreeSet::new(), true)?;
         sync_directory(&self.directory)?;
-        make_live(self.newest, &new)?;
-        self.newest += 1;
-        old.retire(true);
-        self.state.count_mended(rewritten.len());
-        self.state.replace(FjallSnapshot::of(&new));
-        self.background = BackgroundThreads::start(&self.state, &new, self.options.layer_bytes, self.manual)?;
-        Ok(())
+        if keeps_old {
+            // From its mark on, an opening takes the new generation for the live one.
+            generation.retire(false);
+            mark(generation.path(), self.format.live())?;
+        }
+        make_live(number, &generation)?;
+        old.retire(!keeps_old);
+        self.state.count_mended(old.found().broken().len());
+        self.state.replace(FjallSnapshot::of(&generation));
+        self.state.originals().adopt(&generation, Some(old))
     }
 }
 
-/// Makes a durable copy of a generation at `path`, with the sound blocks of the `broken` tables.
-fn copy_without(old: &Generation, broken: &[Table], path: &Path) -> Result<Vec<Rewritten>, KvError> {
-    let tree = old.tree().tree_config().path.as_path();
-    // The generation is the parent of `keyspaces/<n>`.
-    let root = tree.ancestors().nth(2).expect("a tree is within its generation");
-    let tree = path.join(tree.strip_prefix(root).expect("it is an ancestor"));
-    link_all(root, path, broken).map_err(failed("linking the files of", root))?;
-    let (version, ledger) = (old.version(), old.values().ledger().encode(0));
-    let ledger = old.format().separates_values().then_some(&ledger[..]);
+fn broken_tables(generation: &Generation) -> Vec<Arc<TableReader>> {
+    let ids = generation.found().broken();
+    let mut tables = readers_of(&generation.runs());
+    tables.retain(|reader| ids.contains(&reader.table.id()));
+    tables
+}
+
+fn table_ids(generation: &Generation) -> Vec<u64> {
+    readers_of(&generation.runs()).iter().map(|reader| reader.table.id()).collect()
+}
+
+fn readers_of(runs: &[Run]) -> Vec<Arc<TableReader>> {
+    runs.iter().flat_map(|run| run.iter().cloned()).collect()
+}
+
+/// Makes a durable copy of a generation at `path`, with the trusted blocks of the `broken` tables.
+fn copy_without(
+    old: &Generation,
+    broken: &[Arc<TableReader>],
+    path: &Path,
+) -> Result<Vec<Rewritten>, KvError> {
+    let old_tree = old.path().join(old.tree_name());
+    let tree = path.join(old.tree_name());
+    let table_path =
+        |tree: &Path, reader: &TableReader| tree.join(TABLES).join(reader.table.id().to_string());
+    // The spare manifest is overwritten in place, so two generations cannot share it.
+    let mut left_out = vec![old_tree.join(SPARE)];
+    left_out.extend(broken.iter().map(|reader| table_path(&old_tree, reader)));
+    link_all(old.path(), path, &|file| left_out.iter().any(|it| it == file))
+        .map_err(failed("linking the files of", old.path()))?;
+    let version = old.version();
+    let ledger = old.format().separates_values().then(|| old.values().ledger().encode(0));
     let manifest_path = tree.join(format!("v{version}"));
-    let manifest = spare_manifest::sound_manifest(&tree, version);
-    let mut manifest = manifest.ok_or_else(|| damaged(&manifest_path, "its checksum does not match"))?;
-    let (live, mut rewritten) = (tables_of(old), Vec::new());
-    for table in broken.iter().filter(|table| live.iter().any(|live| live.id() == table.id())) {
-        let new = rewrite(table, &tree.join(format!("tables/{}", table.id())), ledger)?;
-        manifest = with_checksum(&manifest, table.checksum().into_u128(), new.checksum)
+    let manifest = spare_manifest::sound_manifest(&old_tree, version);
+    let mut manifest = manifest.ok_or_else(|| damaged(&old_tree, "expected a sound manifest, found none"))?;
+    let mut rewritten = Vec::new();
+    for reader in broken {
+        let new = rewrite(reader, &table_path(&tree, reader), ledger.as_deref())?;
+        manifest = with_checksum(&manifest, reader.file_checksum(), new.checksum)
             .ok_or_else(|| damaged(&manifest_path, "expected the checksum of a table, found none"))?;
         rewritten.push(new);
     }
-    replace_file(&manifest_path, &manifest)
+    replace_file_through(&path.join("manifest.new"), &manifest_path, &manifest)
         .and_then(|()| replace_file(&tree.join(TREE_POINTER), &encode_pointer(version, &manifest)))
         .map_err(failed("writing", &manifest_path))?;
     Ok(rewritten)
 }
 
-fn link_all(from: &Path, to: &Path, left_out: &[Table]) -> io::Result<()> {
+fn link_all(from: &Path, to: &Path, is_left_out: &dyn Fn(&Path) -> bool) -> io::Result<()> {
     fs::create_dir(to)?;
     for entry in fs::read_dir(from)? {
-        let (source, name) = entry.map(|entry| (entry.path(), entry.file_name()))?;
+        let entry = entry?;
+        let source = entry.path();
+        let name = entry.file_name();
         let target = to.join(&name);
-        let linked = if source.is_dir() {
-            link_all(&source, &target, left_out)
-        } else if left_out.iter().any(|table| *table.path == source) {
-            Ok(())
-        } else if name == "lock" || source.extension().is_some_and(|extension| extension == "jnl") {
-            // The old generation still holds its lock, and the journal is empty.
-            File::create_new(&target).map(drop)
-        } else {
-            let copy = |_| {
-                let (mut source, mut target) = (File::open(&source)?, File::create_new(&target)?);
-                io::copy(&mut source, &mut target).and_then(|_| target.sync_all())
-            };
-            fs::hard_link(&source, &target).or_else(copy)
-        };
-        // A table that was merged away may have been removed meanwhile.
-        linked.or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })?;
+        if source.is_dir() {
+            link_all(&source, &target, is_left_out)?;
+        } else if name == "lock" || is_mark(&name) || source.extension().is_some_and(|it| it == "jnl") {
+            // The old generation still holds its lock, and the others are empty.
+            File::create_new(&target)?;
+        } else if !is_left_out(&source) && link_or_copy(&source, &target).is_err() {
+            // The check of the copy misses a table and rebuilds a small file. A value file is read
+            // from the original.
+            remove_file(&target, Proof::NeverFinished)?;
+        }
     }
     File::open(to)?.sync_all()
 }
 
-/// Writes the sound entries of a table to `path`, with the `ledger` if that may be lost.
-fn rewrite(table: &Table, path: &Path, ledger: Option<&[u8]>) -> Result<Rewritten, KvError> {
-    let (mut entries, lost) = remaining_entries(table)?;
-    let newest = table.get_highest_seqno() - table.global_seqno();
-    // Without the newest ledger, the new generation would drop value files.
-    if let Some(ledger) = ledger.filter(|_| lost.iter().any(|span| span.contains(&LEDGER_KEY))) {
-        let entry = InternalValue::from_components(LEDGER_KEY, ledger, newest, lsm_tree::ValueType::Value);
-        entries.push(entry);
-    }
-    if entries.is_empty() {
-        entries.push(InternalValue::new_tombstone(table.metadata.key_range.min().clone(), newest));
-    }
-    Ok(Rewritten { broken: table.clone(), checksum: write_table(path, table.id(), entries)?, lost })
+fn link_or_copy(source: &Path, target: &Path) -> io::Result<()> {
+    fs::hard_link(source, target).or_else(|_| {
+        let mut source = File::open(source)?;
+        let mut target = File::create_new(target)?;
+        io::copy(&mut source, &mut target)?;
+        target.sync_all()
+    })
 }
 
-/// The entries of a table's sound blocks, and the spans between them where blocks are lost.
-fn remaining_entries(table: &Table) -> Result<(Vec<InternalValue>, Vec<Span>), KvError> {
-    let (mut bytes, regions, keys) = (read_table(table, false)?, &table.regions, &table.metadata.key_range);
-    let others = [Some(regions.tli), regions.index, regions.filter, regions.filter_tli];
-    bytes.resize(others.into_iter().flatten().map(|region| *region.offset() as usize).min().unwrap_or(0), 0);
-    // The index leads only to real entries.
-    let is_real = |entry: &InternalValue| matches!(get(table, &entry.key.user_key), Ok(Some(real)) if real.value == entry.value);
-    let keys = Span { start: keys.min().clone().into(), end: Some(successor(keys.max())) };
-    Ok(sound_entries(&mut bytes, keys, is_real))
+/// Writes the trusted entries of a table to `path`, with the `ledger` if that may be lost.
+fn rewrite(broken: &Arc<TableReader>, path: &Path, ledger: Option<&[u8]>) -> Result<Rewritten, KvError> {
+    let table = &broken.table;
+    let Entries { mut sound, lost } = remaining_entries(broken)?;
+    let newest = table.get_highest_seqno() - table.global_seqno();
+    // Without the newest ledger, the new generation would drop value files.
+    if let Some(ledger) = ledger
+        && lost.iter().any(|span| span.contains(&LEDGER_KEY))
+    {
+        sound.push(InternalValue::from_components(LEDGER_KEY, ledger, newest, lsm_tree::ValueType::Value));
+    }
+    if sound.is_empty() {
+        sound.push(InternalValue::new_tombstone(broken.first_key(), newest));
+    }
+    Ok(Rewritten { broken: Arc::clone(broken), checksum: write_table(path, table.id(), sound)?, lost })
+}
+
+fn remaining_entries(broken: &TableReader) -> Result<Entries, KvError> {
+    let path = &broken.table.path;
+    let keys =
+        Span { start: Bytes::copy_from_slice(broken.first_key()), end: Some(successor(broken.last_key())) };
+    let mut bytes = read_whole(path, false).map_err(failed("reading", path))?.bytes;
+    let remnant = inspect(&mut bytes, broken.file_checksum(), broken.checksums()).into_remnant();
+    if !remnant.is_trusted {
+        return Ok(Entries { sound: Vec::new(), lost: vec![keys] });
+    }
+    let mut entries = remnant.entries(&bytes, keys.clone());
+    entries.lost.retain(|span| !span.is_empty());
+    for span in &entries.lost {
+        assert!(keys.covers(span), "expected a loss within {keys:?}, found {span:?}");
+    }
+    if entries.sound.is_empty() {
+        assert_eq!(entries.lost, [keys], "expected all keys to be lost with all entries");
+    }
+    Ok(entries)
 }
 
 /// Removes the entries of older tables that a lost block may have hidden.
-fn hide_older(tables: &[Table], rewritten: &Rewritten, changes: &mut Batch) -> Result<(), KvError> {
+fn hide_older(generation: &Generation, rewritten: &Rewritten, changes: &mut Batch) -> Result<(), KvError> {
     let Rewritten { broken, lost, .. } = rewritten;
-    let place = tables.iter().position(|table| table.id() == broken.id()).expect("it has its old place");
-    let (newer, older) = (&tables[..place], &tables[place + 1..]);
-    for (table, span) in older.iter().flat_map(|table| lost.iter().map(move |span| (table, span))) {
-        let bounds = Slice::from(span.start.clone())..span.end.clone().unwrap_or_default().into();
-        for entry in table.range(bounds) {
-            let failed = |error| tree_error(format!("reading {}", table.path.display()), error);
-            let key = entry.map_err(failed)?.key.user_key;
-            let has_key = |table: &Table| get(table, &key).is_ok_and(|found| found.is_some());
+    let runs = generation.runs();
+    let has_broken = |run: &Run| run.iter().any(|reader| reader.table.id() == broken.table.id());
+    let place = runs.iter().position(has_broken).expect("it has its old place");
+    let original: [Run; 1] = [[Arc::clone(broken)].into()];
+    let limits = generation.format().limits();
+    let failed = |error| entry_error(generation.path(), error);
+    for span in lost {
+        let keys = span.start.clone()..span.end.clone().expect("a table has a last key");
+        let mut older = MergedScan::new(&runs[place + 1..], keys, Direction::Forward);
+        while let Some((key, _)) = older.advance().map_err(failed)? {
+            assert!(span.contains(&key), "expected to hide keys of {span:?}, found {key:?}");
             if let Some(space) = Space::from_number(key[0])
-                && !matches!(get(broken, &key), Ok(None))
-                && !newer.iter().any(has_key)
+                && look_up(&runs[..place], &key, limits).map_err(failed)?.is_none()
+                && !matches!(look_up(&original, &key, limits), Ok(None))
             {
                 changes.push(space, Bytes::copy_from_slice(&key[1..]), None);
             }
         }
     }
     Ok(())
-}
-
-fn get(table: &Table, key: &[u8]) -> lsm_tree::Result<Option<InternalValue>> {
-    if !table.metadata.key_range.contains_key(key) {
-        return Ok(None);
-    }
-    table.get(key, SeqNo::MAX, standard_bloom::Builder::get_hash(key))
 }
 
 /// The parts of a span of the tree's keys, without the numbers of their spaces.

@@ -8,14 +8,32 @@ use std::{
 
 use bytes::Bytes;
 
-use super::{Blocks, Findings, KvError, Space};
+use super::{Blocks, Findings, KvError, Space, value_pointer::Pointer};
 
 /// The most values that wait for the store. The scrubber finds further ones again.
 const VALUES_MAX: usize = 1 << 16;
 
+/// The most places of damaged values that are remembered.
+const FAILED_VALUES_MAX: usize = 4 * VALUES_MAX;
+
 /// The findings of a generation.
 #[derive(Default)]
 pub struct Found(Mutex<State>);
+
+/// Why the tables are examined.
+pub struct Suspicion {
+    /// A table has failed near this key of the tree.
+    pub near: Bytes,
+    /// The excisions that have failed in this generation.
+    pub failed_excisions: u32,
+}
+
+/// The place of a value.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Place {
+    file: u64,
+    offset: u64,
+}
 
 #[derive(Default)]
 struct State {
@@ -28,6 +46,13 @@ struct State {
     broken: BTreeSet<u64>,
     /// Their excision was put off, because the disk had no room.
     lacks_room: bool,
+    failed_excisions: u32,
+    /// The values that have failed before, and so are no reason to check their files again.
+    failed_values: BTreeSet<Place>,
+    /// The value files in which other values have failed since the last check began.
+    suspect_files: BTreeSet<u64>,
+    /// The value files that are being checked.
+    checked_files: BTreeSet<u64>,
 }
 
 impl Found {
@@ -51,13 +76,41 @@ impl Found {
     }
 
     /// The same for the value of an entry.
-    pub fn note_value(&self, space: Space, key: &[u8], error: KvError) -> KvError {
+    pub fn note_value(&self, space: Space, key: &[u8], pointer: Option<Pointer>, error: KvError) -> KvError {
         let mut state = self.state();
-        if matches!(error, KvError::Damaged { .. }) && state.values.len() < VALUES_MAX {
-            state.last = Some(error.clone());
-            state.values.insert((space, Bytes::copy_from_slice(key)));
+        if !matches!(error, KvError::Damaged { .. }) || state.values.len() >= VALUES_MAX {
+            return error;
+        }
+        state.last = Some(error.clone());
+        state.values.insert((space, Bytes::copy_from_slice(key)));
+        if let Some(Pointer { file, tail, .. }) = pointer {
+            if state.failed_values.len() >= FAILED_VALUES_MAX {
+                state.failed_values.clear();
+            }
+            let is_new = state.failed_values.insert(Place { file, offset: tail.offset });
+            if is_new && !state.checked_files.contains(&file) {
+                state.suspect_files.insert(file);
+            }
         }
         error
+    }
+
+    /// Begins the check of the value files in which values have failed, if one is due.
+    pub fn begin_checking_files(&self) -> Option<BTreeSet<u64>> {
+        let mut state = self.state();
+        // The check reads the pointers, which needs sound tables.
+        if state.suspect_files.is_empty()
+            || !state.checked_files.is_empty()
+            || state.blocks() != Blocks::Sound
+        {
+            return None;
+        }
+        state.checked_files = std::mem::take(&mut state.suspect_files);
+        Some(state.checked_files.clone())
+    }
+
+    pub fn end_checking_files(&self) {
+        self.state().checked_files.clear();
     }
 
     /// Asks for an examination.
@@ -84,20 +137,30 @@ impl Found {
         self.state().broken.clone()
     }
 
-    /// Forgets broken tables that no longer exist.
+    /// Forgets broken tables that no longer exist, or are sound again.
     pub fn forget_broken(&self) {
         self.state().broken.clear();
     }
 
-    /// Begins an examination if one is due, and returns the key at which to look first. Broken
-    /// tables fail until they are excised, so these come first.
-    pub fn begin_examination(&self) -> Option<Bytes> {
+    /// Asks for another examination, because further damage or a failed write has stopped an
+    /// excision.
+    pub fn note_failed_excision(&self, error: KvError) {
+        let mut state = self.state();
+        state.broken.clear();
+        state.suspicion = Some(Bytes::new());
+        state.failed_excisions += 1;
+        state.last = Some(error);
+    }
+
+    /// Begins an examination if one is due. Broken tables fail until they are excised, so that
+    /// comes first.
+    pub fn begin_examination(&self) -> Option<Suspicion> {
         let mut state = self.state();
         if state.is_examining || !state.broken.is_empty() {
             return None;
         }
         state.is_examining = state.suspicion.is_some();
-        state.suspicion.take()
+        Some(Suspicion { near: state.suspicion.take()?, failed_excisions: state.failed_excisions })
     }
 
     pub fn end_examination(&self) {

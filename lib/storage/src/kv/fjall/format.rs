@@ -55,6 +55,11 @@ impl Format {
         self.limits.get_or_init(|| limits);
     }
 
+    /// The generation that `CURRENT` names.
+    pub fn live(&self) -> u64 {
+        *self.live.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Makes `CURRENT` name a generation.
     pub fn make_live(&self, number: u64) -> Result<(), KvError> {
         let mut live = self.live.lock().unwrap_or_else(PoisonError::into_inner);

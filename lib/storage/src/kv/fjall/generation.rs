@@ -33,21 +33,26 @@ use std::{
 
 use bytes::Bytes;
 use fjall::{Database, Keyspace, KeyspaceCreateOptions, PersistMode};
-use lsm_tree::{AbstractTree as _, AnyTree, SeqNo};
+use lsm_tree::{
+    AbstractTree as _, AnyTree, Cache, DescriptorTable, InternalValue, SeqNo, Table,
+    compaction::{Choice, CompactionStrategy as _, Leveled},
+};
 
 use super::{
     FjallOptions, KvError, Space, Write,
+    checksum_files::{ChecksumFiles, verify},
     compaction_filter::{FilterFactory, WriteControl},
-    current_file::{replace_file, sync_directory},
+    current_file::{generation_path, replace_file, sync_directory},
     errors::{database_error, entry_error, failed, failure, may_be_damage, tree_error},
     findings::Found,
     format::Format,
     levels::Levels,
     panics::catch_panic,
-    pinned::PinnedTables,
+    removal::{GenerationProof, Proof, remove_file, remove_generation},
     spare_manifest,
-    tree_format::{CONTENT, KEYSPACES, TREE_POINTER, encode_pointer},
-    value_set::ValueSet,
+    table_reader::{OpenTables, Run, look_up},
+    tree_format::{CONTENT, KEYSPACES, TABLES, TREE_POINTER, encode_pointer},
+    value_set::{Files, ValueSet},
 };
 use crate::arena::Arena;
 
@@ -62,6 +67,9 @@ const DEAD_FRACTION_MIN: u64 = 4;
 const RESERVE_BYTES: u64 = 256 << 20;
 /// The number of table files that are kept open.
 const OPEN_FILES_MAX: usize = 64;
+/// The open files and the bytes of the cache of an original, which is seldom read.
+const ORIGINAL_FILES_MAX: usize = 8;
+const ORIGINAL_CACHE_BYTES: u64 = 8 << 20;
 /// The key of the size of the live data. It is behind all spaces, so scans do not reach it.
 pub const LIVE_BYTES_KEY: [u8; 1] = [Space::COUNT as u8];
 /// The key of the ledger of value files (`value_set.rs`).
@@ -71,6 +79,7 @@ const UNKNOWN: u64 = u64::MAX;
 
 /// One fjall database. If it is retired, its files are removed with its last user.
 pub struct Generation {
+    /// `None` in an original (`originals.rs`), which is only read.
     open: Option<(Database, Keyspace)>,
     path: PathBuf,
     /// Whether `CURRENT` names another generation.
@@ -93,7 +102,8 @@ pub struct Generation {
     format: Arc<Format>,
     values: ValueSet,
     found: Found,
-    pinned: PinnedTables,
+    open_tables: OpenTables,
+    checksum_files: ChecksumFiles,
 }
 
 impl Generation {
@@ -125,32 +135,99 @@ impl Generation {
         sync_directory(&path.join(KEYSPACES))?;
         control.begin(open.1.path());
         spare_manifest::renew(open.1.path());
+        let tree = &open.1.tree;
+        let config = tree.tree_config();
+        let files = config.descriptor_table.clone().expect("the number of open files is limited");
+        let open_tables = OpenTables::new(tree.id(), Arc::clone(&config.cache), files);
+        let runs = runs_of(tree, &open_tables);
         // An error here means damage, which the readers of other entries will report.
-        let live_bytes = match open.1.tree.table_count() {
+        let live_bytes = match tree.table_count() {
             0 => Some(0),
-            _ => read_live_bytes(&open.1.tree).ok().flatten(),
+            _ => {
+                look_up(&runs, &LIVE_BYTES_KEY, format.limits()).ok().and_then(|it| live_bytes_of(tree, it?))
+            }
         };
-        let unread = |error| entry_error(&path, error);
-        let ledger = format.separates_values().then(|| open.1.tree.get(LEDGER_KEY, SeqNo::MAX));
-        let values = ValueSet::open(&path, ledger.transpose().map_err(unread)?.flatten().as_deref(), format)?;
-        values.ledger().is_converted |= format.separates_values() && open.1.tree.table_count() == 0;
-        Ok(Arc::new(Self {
-            format: Arc::clone(format),
-            values,
+        let values = ValueSet::open(&path, read_ledger(&path, &runs, format)?.as_deref(), format)?;
+        values.remove_unlisted()?;
+        values.ledger().is_converted |= format.separates_values() && tree.table_count() == 0;
+        let generation = Self {
+            checksum_files: ChecksumFiles::open(&config.path),
             open: Some(open),
-            path,
             retired: AtomicBool::new(true),
             control,
-            writing: RwLock::default(),
-            has_leftovers: AtomicBool::new(false),
-            readers: Mutex::default(),
             live_bytes: AtomicU64::new(live_bytes.unwrap_or(UNKNOWN)),
             table_bytes,
             levels,
+            writing: RwLock::default(),
+            has_leftovers: AtomicBool::new(false),
+            readers: Mutex::default(),
             is_merging_all: AtomicBool::new(false),
+            format: Arc::clone(format),
+            values,
             found: Found::default(),
-            pinned: PinnedTables::default(),
-        }))
+            open_tables,
+            path,
+        };
+        generation.list_checksums();
+        Ok(Arc::new(generation))
+    }
+
+    /// Opens the original in `path` with its `tables`, and changes nothing there. Returns it with
+    /// its runs.
+    pub fn open_original(
+        path: PathBuf,
+        tables: &[Table],
+        live: &Generation,
+    ) -> Result<(Arc<Self>, Vec<Run>), KvError> {
+        let cache = Arc::new(Cache::with_capacity_bytes(ORIGINAL_CACHE_BYTES));
+        let open_tables = OpenTables::new(0, cache, Arc::new(DescriptorTable::new(ORIGINAL_FILES_MAX)));
+        let runs = open_tables.of(tables.chunks(1));
+        let ledger = read_ledger(&path, &runs, &live.format)?;
+        let generation = Self {
+            checksum_files: ChecksumFiles::open(&path.join(live.tree_name())),
+            open: None,
+            retired: AtomicBool::new(false),
+            control: Arc::default(),
+            live_bytes: AtomicU64::new(UNKNOWN),
+            table_bytes: live.table_bytes,
+            levels: Levels::new(live.table_bytes),
+            writing: RwLock::default(),
+            has_leftovers: AtomicBool::new(false),
+            readers: Mutex::default(),
+            is_merging_all: AtomicBool::new(false),
+            format: Arc::clone(&live.format),
+            values: ValueSet::open(&path, ledger.as_deref(), &live.format)?,
+            found: Found::default(),
+            open_tables,
+            path,
+        };
+        Ok((Arc::new(generation), runs))
+    }
+
+    /// Its directory.
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// The directory of another generation of the engine.
+    pub fn sibling(&self, number: u64) -> PathBuf {
+        generation_path(self.path.parent().expect("a generation is within its engine"), number)
+    }
+
+    /// The directory of the tree, relative to the generation's.
+    pub fn tree_name(&self) -> PathBuf {
+        let tree = &self.tree().tree_config().path;
+        Path::new(KEYSPACES).join(tree.file_name().expect("a keyspace has a number"))
+    }
+
+    /// The tables of the newest version, from the newest run to the oldest.
+    pub fn runs(&self) -> Vec<Run> {
+        runs_of(self.tree(), &self.open_tables)
+    }
+
+    /// Whether one of these value files is not in its directory.
+    pub fn lacks_value_files(&self, files: &Files) -> bool {
+        files.keys().any(|number| self.values.folder.file_path(*number).symlink_metadata().is_err())
     }
 
     /// The damage that has been found in it.
@@ -198,8 +275,8 @@ impl Generation {
         &self.format
     }
 
-    pub fn pinned(&self) -> &PinnedTables {
-        &self.pinned
+    pub fn open_tables(&self) -> &OpenTables {
+        &self.open_tables
     }
 
     pub fn values(&self) -> &ValueSet {
@@ -257,11 +334,48 @@ impl Generation {
 
     /// Runs the next compaction that the levels need, if there is one.
     pub fn compact(&self) -> Result<(), KvError> {
-        self.write("merging tables", |tree| match self.levels.next(tree) {
-            // Old versions of a key are not needed: readers hold on to their tables.
-            Some(strategy) => tree.compact(Arc::new(strategy), SeqNo::MAX),
-            None => Ok(()),
-        })
+        let Some(strategy) = self.verify_next_merge()? else { return Ok(()) };
+        // Old versions of a key are not needed: readers hold on to their tables.
+        self.write("merging tables", |tree| tree.compact(Arc::new(strategy), SeqNo::MAX))
+    }
+
+    /// The strategy for the next compaction, if one is due. Its input is verified.
+    fn verify_next_merge(&self) -> Result<Option<Leveled>, KvError> {
+        let mut verified = BTreeSet::new();
+        // A flush meanwhile may change the choice.
+        loop {
+            let Some(strategy) = self.levels.next(self.tree()) else { return Ok(None) };
+            let version = self.tree().current_version();
+            let input = match strategy.choose(&version, self.tree().tree_config(), &Default::default()) {
+                Choice::DoNothing => return Ok(None),
+                Choice::Merge(input) => input.table_ids,
+                Choice::Move(_) | Choice::Drop(_) => Default::default(),
+            };
+            let tables = version.iter_tables().filter(|table| input.contains(&table.id()));
+            if self.verify_input(tables, &mut verified)? == 0 && version.id() == self.version() {
+                return Ok(Some(strategy));
+            }
+        }
+    }
+
+    /// Reads the tables of a merge that are not `verified` yet, and returns their number. lsm-tree
+    /// would take a block in the wrong place for sound, and give it new checksums.
+    fn verify_input<'t>(
+        &self,
+        tables: impl Iterator<Item = &'t Table>,
+        verified: &mut BTreeSet<u64>,
+    ) -> Result<usize, KvError> {
+        let before = verified.len();
+        for table in tables {
+            if self.is_interrupted() {
+                return Err(failure("merging tables", "it was interrupted"));
+            }
+            if verified.insert(table.id()) {
+                let near = table.metadata.key_range.min().clone().into();
+                verify(table).map_err(|error| self.found.note_table(near, error))?;
+            }
+        }
+        Ok(verified.len() - before)
     }
 
     /// Merges all tables into the last level, without the dead data.
@@ -273,8 +387,11 @@ impl Generation {
         if upper > 0 || tree.tombstone_count() > 0 {
             self.check_room("merging all tables", before.unwrap_or(UNKNOWN).min(tree.disk_space()))?;
             self.is_merging_all.store(true, Ordering::Relaxed);
-            let merged =
-                self.write("merging all tables", |tree| tree.major_compact(self.table_bytes, SeqNo::MAX));
+            // Each flush meanwhile verifies its own table.
+            let verified = self.verify_input(tree.current_version().iter_tables(), &mut BTreeSet::new());
+            let merged = verified.and_then(|_| {
+                self.write("merging all tables", |tree| tree.major_compact(self.table_bytes, SeqNo::MAX))
+            });
             self.is_merging_all.store(false, Ordering::Relaxed);
             merged?;
         }
@@ -323,6 +440,11 @@ impl Generation {
         self.control.interrupt();
     }
 
+    /// Allows compactions again.
+    pub fn resume(&self) {
+        self.control.resume();
+    }
+
     pub fn is_interrupted(&self) -> bool {
         self.control.is_interrupted()
     }
@@ -340,7 +462,7 @@ impl Generation {
     }
 
     pub fn tree(&self) -> &AnyTree {
-        &self.open.as_ref().expect("a generation is closed only when it is dropped").1.tree
+        &self.open.as_ref().expect("only an original has no tree").1.tree
     }
 
     fn write(
@@ -361,6 +483,7 @@ impl Generation {
             let _ = self.remove_leftovers();
         } else if self.version() != before {
             spare_manifest::renew(&self.tree().tree_config().path);
+            self.list_checksums();
         }
         result.map_err(|error| {
             // A merge reads tables too, and a false suspicion costs only an examination.
@@ -369,6 +492,13 @@ impl Generation {
             }
             self.found.note_table(Bytes::new(), failed(error))
         })
+    }
+
+    /// Gives each new table its list of checksums.
+    fn list_checksums(&self) {
+        if let Err(error) = self.checksum_files.follow(self.tree()) {
+            self.found.note_table(Bytes::new(), error);
+        }
     }
 
     /// Removes the files of failed attempts: incomplete tables, and complete ones that no version
@@ -382,24 +512,24 @@ impl Generation {
             Ok(alone) => alone,
             // The files of the other writer look like leftovers, so the removal has to wait. A
             // wrong pointer cannot wait.
-            Err(_) if is_pointer_at(folder, self.version())? => return Ok(()),
+            Err(_) if is_pointer_at(folder, self.version()) => return Ok(()),
             Err(_) => self.writing.write().unwrap_or_else(PoisonError::into_inner),
         };
         let readers = self.readers();
         let version = self.tree().current_version();
-        if !is_pointer_at(folder, version.id())? {
+        if !is_pointer_at(folder, version.id()) {
             point_back_to(folder, version.id())?;
         }
         let mut known: BTreeSet<u64> = version.iter_tables().map(|table| table.id()).collect();
         known.extend(readers.iter().filter_map(Weak::upgrade).flat_map(|ids| ids.to_vec()));
-        for file in fs::read_dir(folder.join("tables"))? {
+        for file in fs::read_dir(folder.join(TABLES))? {
             let file = file?;
             let id = file.file_name().to_str().and_then(|name| name.parse().ok());
             if id.is_some_and(|id| !known.contains(&id)) {
-                remove_if_there(&file.path())?;
+                remove_file(&file.path(), Proof::NotListed(&known))?;
             }
         }
-        remove_if_there(&folder.join(format!("v{}", version.id() + 1)))?;
+        remove_file(&folder.join(format!("v{}", version.id() + 1)), Proof::NeverFinished)?;
         self.has_leftovers.store(false, Ordering::Relaxed);
         drop((readers, alone));
         Ok(())
@@ -411,7 +541,7 @@ impl Drop for Generation {
         drop(self.open.take());
         if self.retired.load(Ordering::Relaxed) {
             // Remaining files are removed at the next start.
-            let _ = fs::remove_dir_all(&self.path);
+            let _ = remove_generation(&self.path, GenerationProof::Retired);
         }
     }
 }
@@ -424,17 +554,33 @@ fn should_merge_all(live: u64, dead: u64, needed: u64, free: u64) -> bool {
     free > room && (dead > live || is_last_chance)
 }
 
-/// The size of the live data, if the newest flush has written it. Another program may have written
-/// after that.
-fn read_live_bytes(tree: &AnyTree) -> lsm_tree::Result<Option<u64>> {
-    let entry = tree.get_internal_entry(&LIVE_BYTES_KEY, SeqNo::MAX)?;
-    let newest = entry.filter(|entry| Some(entry.key.seqno) == tree.get_highest_persisted_seqno());
-    Ok(newest.and_then(|entry| Some(u64::from_le_bytes(entry.value.as_ref().try_into().ok()?))))
+fn runs_of(tree: &AnyTree, open_tables: &OpenTables) -> Vec<Run> {
+    let version = tree.current_version();
+    open_tables.of(version.iter_levels().flat_map(|level| level.iter()).map(|run| &run[..]))
 }
 
-/// Whether the tree's own pointer names `version`. It decides which version is opened.
-fn is_pointer_at(folder: &Path, version: u64) -> io::Result<bool> {
-    Ok(fs::read(folder.join(TREE_POINTER))?.starts_with(&version.to_le_bytes()))
+/// The encoded ledger of the generation in `path`, if it has one.
+fn read_ledger(path: &Path, runs: &[Run], format: &Format) -> Result<Option<Bytes>, KvError> {
+    if !format.separates_values() {
+        return Ok(None);
+    }
+    let found = look_up(runs, &LEDGER_KEY, format.limits()).map_err(|error| entry_error(path, error))?;
+    Ok(found.filter(|entry| !entry.is_tombstone()).map(|entry| entry.value.into()))
+}
+
+/// The size of the live data, if the newest flush has written this entry. Another program may have
+/// written after that.
+fn live_bytes_of(tree: &AnyTree, entry: InternalValue) -> Option<u64> {
+    if Some(entry.key.seqno) != tree.get_highest_persisted_seqno() {
+        return None;
+    }
+    Some(u64::from_le_bytes(entry.value.as_ref().try_into().ok()?))
+}
+
+/// Whether the tree's own pointer can be read, and names `version`. It decides which version is
+/// opened.
+fn is_pointer_at(folder: &Path, version: u64) -> bool {
+    fs::read(folder.join(TREE_POINTER)).is_ok_and(|pointer| pointer.starts_with(&version.to_le_bytes()))
 }
 
 /// Makes the pointer name `version` again. An attempt can fail after it has changed the pointer,
@@ -442,13 +588,6 @@ fn is_pointer_at(folder: &Path, version: u64) -> io::Result<bool> {
 fn point_back_to(folder: &Path, version: u64) -> io::Result<()> {
     let manifest = fs::read(folder.join(format!("v{version}")))?;
     replace_file(&folder.join(TREE_POINTER), &encode_pointer(version, &manifest))
-}
-
-fn remove_if_there(file: &Path) -> io::Result<()> {
-    fs::remove_file(file).or_else(|error| match error.kind() {
-        io::ErrorKind::NotFound => Ok(()),
-        _ => Err(error),
-    })
 }
 
 /// The key in the tree: the number of the space, then the key.

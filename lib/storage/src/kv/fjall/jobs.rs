@@ -126,6 +126,10 @@ impl BackgroundJob {
     }
 
     fn flush(&mut self, state: &EngineState) -> Next {
+        if let Ok(durable) = state.durable() {
+            // The next step tries again.
+            let _ = state.originals().remove_released(&state.tables(), durable);
+        }
         if self.generation.has_compaction_backlog() {
             return Next::Wait;
         }
@@ -237,6 +241,7 @@ pub struct BackgroundThreads {
     state: Arc<EngineState>,
     generation: Arc<Generation>,
     threads: Vec<JoinHandle<()>>,
+    is_stopped: bool,
 }
 
 impl BackgroundThreads {
@@ -247,9 +252,10 @@ impl BackgroundThreads {
         flushed_at: u64,
         manual: bool,
     ) -> Result<Self, KvError> {
+        generation.resume();
         let background_job = |job| BackgroundJob::new(job, generation, flushed_at);
         let (state, generation) = (Arc::clone(state), Arc::clone(generation));
-        let mut background = Self { state, generation, threads: Vec::new() };
+        let mut background = Self { state, generation, threads: Vec::new(), is_stopped: false };
         if manual {
             let jobs = [Job::Flush, Job::Compact].map(|job| background_job(job).into_manual());
             background.state.set_manual_jobs(Some(jobs));
@@ -280,7 +286,7 @@ impl BackgroundThreads {
 
     /// Stops both jobs.
     pub fn stop(&mut self) {
-        if self.generation.is_interrupted() {
+        if std::mem::replace(&mut self.is_stopped, true) {
             return;
         }
         self.generation.interrupt();

@@ -33,11 +33,12 @@
 //! <directory>/CURRENT                     names the live generation and the format
 //! <directory>/generation-<n>/             one fjall database
 //! <directory>/generation-<n>/values/<n>   large values, in format 4 (`separation.rs`)
+//! <directory>/generation-<n>/original-<n> keeps an earlier generation (`originals.rs`)
 //! ```
 //! A snapshot from another replica, which replaces the whole store, is written to a new generation.
 //! [`Kv::switch`] makes it durable, then renames a new `CURRENT` into place, then releases the old
-//! generation. Opening the engine removes all generations that `CURRENT` does not name, such as
-//! those of an interrupted transfer. The files of the old generation stay until its last snapshot
+//! generation. Opening the engine removes all generations but the live one and its originals, such
+//! as those of an interrupted transfer. The files of the old generation stay until its last snapshot
 //! is dropped.
 //!
 //! `CURRENT` says `creating` while the first generation is created. So a lost `CURRENT` beside
@@ -63,13 +64,15 @@
 //! Tables and versions have checksums. Damaged data is refused when it is opened or read, and never
 //! replaced by other data. fjall does not ensure that by itself, so its files are checked before it
 //! opens them (`recovery_check.rs`). [`CheckedStore`] rebuilds those that follow from the others.
-//! The scrubber finds damage early and corrects flipped bits (`scrub.rs`), and lost blocks are cut
-//! out of their tables (`excision.rs`).
+//! Each block is bound to its place (`block_checksums.rs`). The scrubber finds damage early
+//! (`scrub.rs`), an examination retries reads and corrects flipped bits (`examination.rs`), and lost
+//! blocks are cut out of their tables (`excision.rs`). No file is removed without a proof
+//! (`removal.rs`).
 //!
 //! # Memory
 //! Two memtables, or up to [`MEMTABLES_MAX`] of the usual size if the disk is slow (then the writer
 //! waits), one cache of blocks, the cache of scans (`scan_cache.rs`), and filters and indexes
-//! (`pinned.rs`). A value from a read is a slice of its block, and a written value may be a slice
+//! (`table_reader.rs`). A value from a read is a slice of its block, and a written value may be a slice
 //! of a larger buffer: keeping the value keeps that in memory. A large store with memory to spare
 //! has larger memtables (`tables.rs`).
 //!
@@ -81,13 +84,16 @@
 //! disk: 98 against 272 MiB. Resident memory: 144 against 75 MiB. Applying is the bottleneck of a
 //! database, and disk space costs money.
 
+mod block_checksums;
 mod blocks;
+mod checksum_files;
 mod collector;
 mod compaction_filter;
 mod current_file;
 mod early_writeback;
 mod engine_state;
 mod errors;
+mod examination;
 mod excision;
 mod findings;
 mod format;
@@ -96,14 +102,18 @@ mod jobs;
 mod levels;
 mod limits;
 mod liveness;
+mod merged_scan;
 mod open;
+mod original_marks;
+mod originals;
 mod panics;
-mod pinned;
 mod priority;
 mod read_tails;
 mod reads;
 mod recovery_check;
 mod remains;
+mod removal;
+mod restoration;
 mod retired;
 mod retries;
 mod scan_cache;
@@ -113,6 +123,7 @@ mod slow_reads;
 mod small_files;
 mod snapshot;
 mod spare_manifest;
+mod table_reader;
 mod tables;
 mod tolerant_read;
 mod tree_format;
@@ -130,18 +141,8 @@ use std::{
 
 use bytes::Bytes;
 
-pub use self::{
-    blocks::correct_flipped_bits,
-    engine_state::{EngineTrouble, Job},
-    open::CheckedStore,
-    priority::lower_priority,
-    remains::Remains,
-    scrub::Scrubbed,
-    small_files::damaged_small_files,
-    tolerant_read::{read_from_disk, read_from_disk_into},
-};
 use self::{
-    current_file::{generation_path, sync_directory},
+    current_file::{generation_path, sync_directory, unused_generation},
     engine_state::EngineState,
     errors::failure,
     format::Format,
@@ -151,6 +152,16 @@ use self::{
     snapshot::FjallSnapshot,
     tables::Tables,
     value_pointer::Stored,
+};
+pub use self::{
+    engine_state::{EngineTrouble, Job},
+    open::CheckedStore,
+    priority::lower_priority,
+    remains::Remains,
+    restoration::restore_tables,
+    scrub::Scrubbed,
+    small_files::damaged_small_files,
+    tolerant_read::{read_error_of, read_from_disk, read_from_disk_into},
 };
 use super::{
     Batch, Blocks, Direction, Entry, Findings, Head, Kv, KvError, Layout, Reader, RecordLoss, Space, Span,
@@ -282,7 +293,7 @@ impl FjallViews {
     /// sleep, and ends the pass by returning `false`.
     ///
     /// # Errors
-    /// When a file cannot be read for another reason than damage.
+    /// When the process has too many open files.
     pub fn scrub(&self, mut pace: impl FnMut(Scrubbed) -> bool) -> Result<Scrubbed, KvError> {
         scrub::scrub(&self.state, &mut pace)
     }
@@ -376,7 +387,7 @@ impl Kv for FjallKv {
     }
 
     fn stage(&mut self) -> Result<FjallStaging, KvError> {
-        self.newest += 1;
+        self.newest = unused_generation(&self.directory, self.newest)?;
         let path = generation_path(&self.directory, self.newest);
         let generation = Generation::open(path, &self.options, &self.format)?;
         let view = FjallSnapshot::of(&generation);
@@ -390,6 +401,7 @@ impl Kv for FjallKv {
         self.state.with_snapshot(|visible| visible.tables.generation().retire(true));
         self.background.stop();
         self.state.replace(staged.view);
+        self.state.originals().adopt(&staged.generation, None)?;
         self.background =
             BackgroundThreads::start(&self.state, &staged.generation, self.options.layer_bytes, self.manual)?;
         Ok(())
@@ -400,11 +412,29 @@ impl Kv for FjallKv {
     }
 
     fn take_findings(&mut self) -> Findings {
-        scrub::take_findings(&self.state, &mut self.background, self.manual)
+        examination::take_findings(&self.state, &mut self.background, self.manual)
     }
 
     fn excise(&mut self, record: RecordLoss<'_>) -> Result<(), KvError> {
         self.excise_tables(record).inspect_err(|error| self.state.fail(error.clone()))
+    }
+
+    fn originals(&self) -> usize {
+        self.state.originals().count()
+    }
+
+    fn original(&self, age: usize) -> Option<FjallSnapshot> {
+        self.state.originals().open(self.state.tables().generation(), age)
+    }
+
+    fn next_block(original: &FjallSnapshot, space: Space, key: &[u8]) -> Option<Bytes> {
+        original.tables.next_block(space, key)
+    }
+
+    fn release_originals(&mut self) {
+        if self.state.originals().release(self.state.written()) {
+            self.state.request_flush();
+        }
     }
 
     fn set_layout(&mut self, layout: Layout) {

@@ -4,6 +4,7 @@
 //! last word on the format, and no generation with content is discarded as an unfinished first one.
 
 use std::{
+    collections::BTreeSet,
     fs,
     path::{Path, PathBuf},
     sync::{Arc, Mutex},
@@ -15,7 +16,7 @@ use super::{
     FjallKv, FjallOptions, KvError, Space,
     current_file::{
         CURRENT, Current, GENERATION_PREFIX, generation_path, generations, point_to, point_to_none,
-        read_current, remove_generations, sync_directory,
+        read_current, remove_generations, sync_directory, unused_generation,
     },
     engine_state::EngineState,
     errors::{damage, failed},
@@ -23,6 +24,7 @@ use super::{
     generation::{Generation, LEDGER_KEY, LIVE_BYTES_KEY, prefixed},
     jobs::BackgroundThreads,
     make_live,
+    original_marks::marked,
     recovery_check::{CheckedGeneration, has_content},
     snapshot::FjallSnapshot,
     tree_format::KEYSPACES,
@@ -59,7 +61,15 @@ impl CheckedStore {
         let filled = numbers.iter().find(|number| has_content(&generation_path(directory, **number)));
         let live = match (read_current(directory)?, numbers.first(), filled) {
             (Current::Generation { number, separates_values }, ..) if numbers.contains(&number) => {
-                Some(Live::check(directory, number, separates_values)?)
+                Some(match successor_of(directory, &numbers, number) {
+                    // The write of `CURRENT` was lost, or a crash came just before it.
+                    Some(successor) => {
+                        let error =
+                            damage(&current, format!("it names an original of generation {successor}"));
+                        Live { misnamed: Some(error), ..Live::check(directory, successor, separates_values)? }
+                    }
+                    None => Live::check(directory, number, separates_values)?,
+                })
             }
             (Current::Missing, None, _) | (Current::Creating, _, None) => None,
             (found, first, _) => {
@@ -117,6 +127,7 @@ impl CheckedStore {
             None => create_first(&directory, &options, &format)?,
         };
         let state = Arc::new(EngineState::new(FjallSnapshot::of(&live)));
+        state.originals().adopt(&live, None)?;
         let background = BackgroundThreads::start(&state, &live, options.layer_bytes, manual)?;
         Ok(FjallKv {
             directory,
@@ -150,7 +161,7 @@ impl Live {
 
     /// Finds the live generation without `CURRENT`, whose `error` stands if there is none.
     fn newest_complete(directory: &Path, numbers: &[u64], error: KvError) -> Result<Self, KvError> {
-        for number in numbers.iter().rev() {
+        for number in numbers.iter().rev().filter(|it| successor_of(directory, numbers, **it).is_none()) {
             match Live::check(directory, *number, false) {
                 // Only the last flush of a transfer writes this key.
                 Ok(live)
@@ -180,9 +191,20 @@ impl Live {
         }
         // A `CURRENT` whose sync has failed could still go back to another generation.
         sync_directory(directory)?;
-        remove_generations(directory, Some(self.number))?;
+        let mut needed = marked(live.path())?;
+        needed.insert(self.number);
+        remove_generations(directory, &needed)?;
         Ok(live)
     }
+}
+
+/// The generation that has taken over from this one, and keeps it as an original. It was complete
+/// before it got that mark. Attempts that have failed since then only have a copy of the mark.
+fn successor_of(directory: &Path, numbers: &[u64], original: u64) -> Option<u64> {
+    let is_successor = |number: &u64| {
+        marked(&generation_path(directory, *number)).is_ok_and(|marks| marks.last() == Some(&original))
+    };
+    numbers.iter().copied().find(is_successor)
 }
 
 /// Creates an empty generation, and returns the directory of its catalog. Like any generation that
@@ -192,8 +214,7 @@ pub fn new_catalog(
     options: &FjallOptions,
     format: &Arc<Format>,
 ) -> Result<PathBuf, KvError> {
-    let unused = generations(directory)?.last().map_or(FIRST_GENERATION, |last| last + 1);
-    let path = generation_path(directory, unused);
+    let path = generation_path(directory, unused_generation(directory, FIRST_GENERATION)?);
     Generation::open(path.clone(), options, format)?.retire(false);
     Ok(path.join(KEYSPACES).join("0"))
 }
@@ -204,7 +225,7 @@ fn create_first(
     format: &Arc<Format>,
 ) -> Result<Arc<Generation>, KvError> {
     fs::create_dir_all(directory).map_err(failed("creating", directory))?;
-    remove_generations(directory, None)?;
+    remove_generations(directory, &BTreeSet::new())?;
     point_to_none(directory)?;
     let generation = Generation::open(generation_path(directory, FIRST_GENERATION), options, format)?;
     sync_directory(directory)?;

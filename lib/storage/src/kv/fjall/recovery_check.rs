@@ -22,42 +22,44 @@
 //!
 //! # Left out
 //! The blocks of the content: reading them all would delay each start, and each is checked when it
-//! is read. An older version of a tree that is complete: it is a state that the store once had.
+//! is read. Only a table without a list of checksums is read whole, as at the first start after an
+//! earlier version. An older version of a tree that is complete: it is a state that the store once
+//! had.
 
 use std::{
     fs::{self, File, TryLockError},
     io::{self, Read as _},
-    os::unix::fs::FileExt as _,
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{Arc, LazyLock},
     thread,
     time::Duration,
 };
 
 use bytes::Bytes;
-use lsm_tree::{Cache, Checksum, KeyRange, SeqNo, Table, table::filter::standard_bloom};
-use xxhash_rust::xxh3::xxh3_128;
+use lsm_tree::{Cache, Checksum, DescriptorTable, Table};
 
 use super::{
     KvError,
+    block_checksums::BlockChecksums,
+    blocks::{Inspection, inspect},
     current_file::{replace_file_through, sync_directory},
-    errors::{damage, damaged, failed, foreign, missing, table_error, unreadable},
+    errors::{damage, damaged, failed, foreign, is_bad_sector, missing, table_error, unreadable},
+    limits::Limits,
     panics::catch_panic,
+    removal::{Proof, remove_file},
     spare_manifest,
+    table_reader::{OpenTables, Run, look_up},
+    tolerant_read::read_whole,
     tree_format::{
-        CONTENT, KEYSPACES, ListedTable, TRAILER_BYTES, TREE_POINTER, Trailer, decode_manifest,
-        encode_pointer,
+        CONTENT, KEYSPACES, ListedTable, TABLES, TREE_POINTER, decode_manifest, encode_pointer,
+        has_sound_contents,
     },
 };
 
 /// The content of the file `version`.
 pub const FORMAT_MARKER: &[u8] = b"FJL\x03";
-/// How the error begins if a file has another table than its name says.
-pub const OTHER_TABLE: &str = "expected table";
-/// Tables of the catalog up to this size are checked whole: fjall panics about anything unexpected.
-const SMALL_TABLE_BYTES: u64 = 64 << 10;
-/// Ample for the table of contents and the trailer, which take about 200 bytes.
-const TABLE_END_BYTES: u64 = 4 << 10;
+/// The tables that a check keeps open.
+const OPEN_FILES_MAX: usize = 8;
 /// The beginnings of the names that NFS and FUSE give to a file that is removed while it is open.
 const REMOVED_FILE_PREFIXES: [&str; 2] = [".nfs", ".fuse_hidden"];
 /// The lock is retried briefly, as in fjall: its process may be about to end.
@@ -91,7 +93,7 @@ impl CheckedGeneration {
         let (lock, version) = (generation.join("lock"), generation.join("version"));
         let _lock = or_mend(Lock::acquire(&lock), Mend::File(lock, Vec::new()), &mut mends)?;
         or_mend(check_format(&version), Mend::File(version, FORMAT_MARKER.to_vec()), &mut mends)?;
-        let has_journal = check_journals(generation)?;
+        let has_journal = check_journals(generation, &mut mends)?;
         let keyspaces = generation.join(KEYSPACES);
         let catalog = Tree::check(keyspaces.join("0"), read_manifest)
             .and_then(|catalog| Ok((content_keyspace(&keyspaces, &catalog)?, catalog.leftovers)));
@@ -137,7 +139,12 @@ impl CheckedGeneration {
             }
         }
         for leftover in &self.leftovers {
-            fs::remove_file(leftover).map_err(failed("removing", leftover))?;
+            remove_file(leftover, Proof::RemovedBefore).map_err(failed("removing", leftover))?;
+        }
+        for table in &self.content.tables {
+            if let Some(checksums) = &table.new_checksums {
+                checksums.save(&table.table.path, table.table.checksum().into_u128());
+            }
         }
         if !self.has_journal {
             let journal = self.path.join("0.jnl");
@@ -188,6 +195,7 @@ impl Lock {
                 path,
                 "it is missing; make sure that no process uses the store, and create it as an empty file",
             ),
+            _ if is_bad_sector(&error) => unreadable(path)(error),
             _ => failed("opening", path)(error),
         })?;
         for retries in 0..=LOCK_RETRIES_MAX {
@@ -219,7 +227,7 @@ fn check_format(path: &Path) -> Result<(), KvError> {
 }
 
 /// Returns whether there is a journal.
-fn check_journals(generation: &Path) -> Result<bool, KvError> {
+fn check_journals(generation: &Path, mends: &mut Vec<(Mend, KvError)>) -> Result<bool, KvError> {
     let mut has_journal = false;
     for entry in list(generation)? {
         let name = entry.path.file_name().and_then(|name| name.to_str());
@@ -231,9 +239,10 @@ fn check_journals(generation: &Path) -> Result<bool, KvError> {
         }
         // fjall stops reading at a zero, and would apply other records on top of the tables.
         let mut first = [0];
-        File::open(&entry.path)
-            .and_then(|mut file| file.read(&mut first))
-            .map_err(unreadable(&entry.path))?;
+        if let Err(error) = File::open(&entry.path).and_then(|mut file| file.read(&mut first)) {
+            let error = unreadable(&entry.path)(error);
+            or_mend::<()>(Err(error), Mend::File(entry.path.clone(), Vec::new()), mends)?;
+        }
         if first != [0] {
             let advice = "the store does not need it: move it out of the data directory";
             return Err(damage(&entry.path, format!("expected an empty journal, found data; {advice}")));
@@ -264,9 +273,10 @@ fn content_keyspace(keyspaces: &Path, catalog: &Tree) -> Result<PathBuf, KvError
 /// A tree whose files have passed the checks.
 struct Tree {
     directory: PathBuf,
-    tables: Vec<ListedTable>,
-    /// The keys of each table.
-    keys: Vec<KeyRange>,
+    /// In the order in which a read of one key looks into them.
+    tables: Vec<CheckedTable>,
+    /// A run for each table.
+    runs: Vec<Run>,
     /// Removed tables that the file system has kept under another name.
     leftovers: Vec<PathBuf>,
 }
@@ -283,59 +293,24 @@ impl Tree {
                 return Err(foreign(&path));
             }
         }
-        let tables = list_tables(&directory)?;
-        let leftovers = check_table_names(&directory.join("tables"))?;
-        let mut tree = Self { directory, tables, keys: Vec::new(), leftovers };
-        tree.keys = tree.check_tables()?;
-        Ok(tree)
-    }
-
-    /// Checks each table, and their order: a read of one key takes the value of the first table, a
-    /// scan or a merge the one with the highest sequence number, and both must be the same.
-    fn check_tables(&self) -> Result<Vec<KeyRange>, KvError> {
-        let mut ranges = Vec::new();
-        let mut first_level: Vec<(u64, KeyRange, SeqNo)> = Vec::new();
-        for listed in &self.tables {
-            let table = self.open_table(listed)?;
-            let (keys, sequence) = (&table.metadata.key_range, table.get_highest_seqno());
-            // Merges take the whole first level, so its tables are newer than all behind them.
-            let stale = first_level.iter().find(|(_, newer_keys, newer_sequence)| {
-                *newer_sequence <= sequence && newer_keys.overlaps_with_key_range(keys)
-            });
-            if let Some((id, _, found)) = stale {
-                let evidence = format!(
-                    "expected a sequence number above {sequence} of the older table {}, found {found}, as \
-                     after a start without the journal",
-                    listed.id
-                );
-                return Err(damaged(&self.table_path(*id), evidence));
+        let listed = list_tables(&directory)?;
+        let leftovers = check_table_names(&directory.join(TABLES))?;
+        let is_catalog = directory.ends_with("0");
+        let check = |listed| CheckedTable::of(&directory, listed, is_catalog)?.with_pinned_blocks(listed);
+        let tables: Vec<CheckedTable> = listed.iter().map(check).collect::<Result<_, _>>()?;
+        check_order(&tables)?;
+        let readers = OpenTables::new(
+            0,
+            Arc::new(Cache::with_capacity_bytes(0)),
+            Arc::new(DescriptorTable::new(OPEN_FILES_MAX)),
+        );
+        let runs = readers.of(tables.iter().map(|checked| std::slice::from_ref(&checked.table)));
+        for (run, checked) in runs.iter().zip(&tables) {
+            if let Some(checksums) = &checked.new_checksums {
+                run[0].trust(checksums.clone());
             }
-            if listed.level == 0 {
-                first_level.push((listed.id, keys.clone(), sequence));
-            }
-            ranges.push(keys.clone());
         }
-        Ok(ranges)
-    }
-
-    /// Opens a table as fjall will, but outside its locks and with the file's name in errors.
-    fn open_table(&self, listed: &ListedTable) -> Result<Table, KvError> {
-        let path = self.table_path(listed.id);
-        let catalog = self.directory.ends_with("0").then_some(listed.checksum);
-        if !has_right_checksum(&path, catalog).map_err(unreadable(&path))? {
-            return Err(damaged(&path, "its checksum does not match"));
-        }
-        let (checksum, cache) =
-            (Checksum::from_raw(listed.checksum), Arc::new(Cache::with_capacity_bytes(0)));
-        // fjall reads the filter and the index at once in the upper levels only.
-        let pins = listed.level <= 1;
-        let open =
-            || Table::recover(path.clone(), checksum, listed.sequence_offset, 0, cache, None, pins, pins);
-        let table = catch_panic(&path, open)?.map_err(table_error(&path))?;
-        match table.id() {
-            id if id == listed.id => Ok(table),
-            id => Err(damaged(&path, format!("{OTHER_TABLE} {}, found table {id}", listed.id))),
-        }
+        Ok(Self { directory, tables, runs, leftovers })
     }
 
     /// Whether this tree, the catalog, says that keyspace `id` has the content.
@@ -345,19 +320,126 @@ impl Tree {
     }
 
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, KvError> {
-        for (listed, _) in self.tables.iter().zip(&self.keys).filter(|(_, keys)| keys.contains_key(key)) {
-            let (table, path) = (self.open_table(listed)?, self.table_path(listed.id));
-            let get = || table.get(key, SeqNo::MAX, standard_bloom::Builder::get_hash(key));
-            if let Some(found) = catch_panic(&path, get)?.map_err(table_error(&path))? {
+        for run in self.runs.chunks(1) {
+            let path = &run[0][0].table.path;
+            if let Some(found) = look_up(run, key, Limits::DEFAULT).map_err(table_error(path))? {
                 return Ok((!found.key.is_tombstone()).then(|| Bytes::copy_from_slice(&found.value)));
             }
         }
         Ok(None)
     }
+}
 
-    fn table_path(&self, id: u64) -> PathBuf {
-        self.directory.join(format!("tables/{id}"))
+/// A table that lsm-tree can open, and whose metadata is its own.
+struct CheckedTable {
+    table: Table,
+    level: u8,
+    /// The list of its blocks, if none is saved.
+    new_checksums: Option<BlockChecksums>,
+}
+
+impl CheckedTable {
+    /// A table that `must_be_sound` is read whole: fjall panics about anything unexpected in its
+    /// catalog.
+    fn of(tree: &Path, listed: &ListedTable, must_be_sound: bool) -> Result<Self, KvError> {
+        let path = tree.join(TABLES).join(listed.id.to_string());
+        let mut new_checksums = None;
+        // lsm-tree allocates by a count in the end of a table before it compares a checksum, which
+        // can abort the process.
+        let has_own_end = match BlockChecksums::load(&path, listed.checksum) {
+            Some(saved) if !must_be_sound => saved.has_end_of(&path).map_err(unreadable(&path))?,
+            _ => match BlockChecksums::of_file(&path, listed.checksum) {
+                Ok(Some(checksums)) => {
+                    new_checksums = Some(checksums);
+                    true
+                }
+                Ok(None) if must_be_sound => false,
+                Err(error) if must_be_sound => return Err(unreadable(&path)(error)),
+                Ok(None) | Err(_) => has_trusted_end(&path, listed.checksum)?,
+            },
+        };
+        if !has_own_end {
+            return Err(damaged(&path, "its checksum does not match"));
+        }
+        Ok(Self { table: open_table(&path, listed, false)?, level: listed.level, new_checksums })
     }
+
+    /// Checks the filter and the index too, if fjall reads them when it opens the table.
+    fn with_pinned_blocks(self, listed: &ListedTable) -> Result<Self, KvError> {
+        if listed.level <= 1 {
+            open_table(&self.table.path, listed, true)?;
+        }
+        Ok(self)
+    }
+}
+
+/// Opens the tables of the tree of an original, in the order of its manifest.
+pub fn open_tables(tree: &Path) -> Result<Vec<Table>, KvError> {
+    let listed = read_manifest(tree).or_else(|error| Ok(spare_manifest::mend(tree).ok_or(error)?.2))?;
+    listed.iter().map(|listed| Ok(CheckedTable::of(tree, listed, false)?.table)).collect()
+}
+
+/// Whether the end of a damaged table without a list of checksums can be read and trusted.
+fn has_trusted_end(path: &Path, checksum: u128) -> Result<bool, KvError> {
+    let mut content = read_whole(path, false).map_err(unreadable(path))?;
+    let has_contents = has_sound_contents(&content.bytes);
+    let is_trusted = match inspect(&mut content.bytes, checksum, None) {
+        Inspection::Sound(_) => true,
+        Inspection::Damaged(remnant) => remnant.is_trusted,
+    };
+    match content.error {
+        Some(error) if !has_contents || !is_trusted => Err(unreadable(path)(error)),
+        _ => Ok(has_contents && is_trusted),
+    }
+}
+
+/// Opens a table as fjall will, but outside its locks and with the file's name in errors.
+fn open_table(path: &Path, listed: &ListedTable, pins: bool) -> Result<Table, KvError> {
+    let checksum = Checksum::from_raw(listed.checksum);
+    // With these, the table keeps no file open. Nothing reads through them.
+    static FILES: LazyLock<Arc<DescriptorTable>> = LazyLock::new(|| Arc::new(DescriptorTable::new(1)));
+    let files = Some(Arc::clone(&FILES));
+    let open = || {
+        Table::recover(path.to_owned(), checksum, listed.sequence_offset, 0, no_cache(), files, pins, pins)
+    };
+    let table = catch_panic(path, open)?.map_err(table_error(path))?;
+    match table.id() {
+        id if id == listed.id => Ok(table),
+        id => Err(damaged(path, format!("expected table {}, found table {id}", listed.id))),
+    }
+}
+
+/// The cache for tables whose blocks lsm-tree does not read.
+fn no_cache() -> Arc<Cache> {
+    static EMPTY: LazyLock<Arc<Cache>> = LazyLock::new(|| Arc::new(Cache::with_capacity_bytes(0)));
+    Arc::clone(&EMPTY)
+}
+
+/// A read takes the value of the first table, and a merge the one with the highest sequence number.
+/// Both must be the same.
+fn check_order(tables: &[CheckedTable]) -> Result<(), KvError> {
+    let mut first_level: Vec<&Table> = Vec::new();
+    for CheckedTable { table, level, .. } in tables {
+        let keys = &table.metadata.key_range;
+        let sequence = table.get_highest_seqno();
+        // Merges take the whole first level, so its tables are newer than all behind them.
+        let stale = first_level.iter().find(|newer| {
+            newer.get_highest_seqno() <= sequence && newer.metadata.key_range.overlaps_with_key_range(keys)
+        });
+        if let Some(newer) = stale {
+            let evidence = format!(
+                "expected a sequence number above {sequence} of the older table {}, found {}, as after a start \
+                 without the journal",
+                table.id(),
+                newer.get_highest_seqno()
+            );
+            return Err(damaged(&newer.path, evidence));
+        }
+        if *level == 0 {
+            first_level.push(table);
+        }
+    }
+    Ok(())
 }
 
 fn read_manifest(tree: &Path) -> Result<Vec<ListedTable>, KvError> {
@@ -395,27 +477,6 @@ fn check_table_names(tables: &Path) -> Result<Vec<PathBuf>, KvError> {
         }
     }
     Ok(leftovers)
-}
-
-/// Compares the checksum of a table of the catalog, or that of another's table of contents.
-/// lsm-tree allocates by a count in the latter before it compares, which can abort the process.
-pub fn has_right_checksum(path: &Path, catalog: Option<u128>) -> io::Result<bool> {
-    let file = File::open(path)?;
-    let length = file.metadata()?.len();
-    let is_whole = catalog.is_some() && length <= SMALL_TABLE_BYTES;
-    let end_offset = if is_whole { 0 } else { length.saturating_sub(TABLE_END_BYTES) };
-    let mut end = vec![0; (length - end_offset) as usize];
-    file.read_exact_at(&mut end, end_offset)?;
-    if is_whole {
-        return Ok(Some(xxh3_128(&end)) == catalog);
-    }
-    let Some(trailer) = Trailer::decode(&end) else { return Ok(false) };
-    let before_trailer = &end[..end.len() - TRAILER_BYTES];
-    let Some(start) = (before_trailer.len() as u64).checked_sub(trailer.contents_bytes) else {
-        return Ok(false);
-    };
-    Ok(trailer.contents_offset == end_offset + start
-        && xxh3_128(&before_trailer[start as usize..]) == trailer.contents_checksum)
 }
 
 /// An entry of a directory.

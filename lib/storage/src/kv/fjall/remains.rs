@@ -1,7 +1,8 @@
 //! Opens what is left of a damaged engine, and leaves its directory as it is.
 //!
 //! The engine runs in a scratch directory, with copies of the small files and links to the large.
-//! A table that keeps it from opening is written anew there, from its sound blocks.
+//! A file that cannot be read becomes an empty one. A table that keeps the engine from opening is
+//! written anew there, from its sound blocks.
 
 use std::{
     collections::BTreeSet,
@@ -14,16 +15,20 @@ use bytes::Bytes;
 
 use super::{
     CheckedStore, FjallKv, FjallOptions, FjallSnapshot, KvError, Space, Span,
-    blocks::{data_bytes, has_holes, sound_entries, write_table},
-    current_file::{generation_path, replace_file},
+    block_checksums::BlockChecksums,
+    blocks::{Entries, inspect, write_table},
+    current_file::{generation_path, generations, replace_file},
     errors::{damaged, failed},
     excision::by_space,
     memtable::Memtable,
-    read_from_disk,
-    recovery_check::OTHER_TABLE,
+    original_marks::marked,
+    removal::{Proof, remove_file},
+    restoration::restore_tables,
     separation, spare_manifest,
     tables::Tables,
-    tree_format::{TREE_POINTER, decode_manifest, encode_pointer, with_checksum, without_table},
+    tolerant_read::read_whole,
+    tree_format::{TABLES, TREE_POINTER, decode_manifest, encode_pointer, with_checksum, without_table},
+    value_set::VALUES,
 };
 use crate::kv::{Direction, Reader as _};
 
@@ -46,10 +51,11 @@ impl Remains {
     /// it leaves out the whole of each table that is in the way.
     ///
     /// # Errors
-    /// When it is unknown which tables count, or a file cannot be read or written.
+    /// When it is unknown which tables count, or `scratch` cannot be written.
     pub fn open(directory: &Path, scratch: &Path, keeps_blocks: bool) -> Result<Self, KvError> {
         let mut links = Vec::new();
         mirror(directory, scratch, &mut links).map_err(failed("copying", directory))?;
+        restore_tables(scratch)?;
         let original = |path: &Path| path.strip_prefix(scratch).map(|name| directory.join(name)).ok();
         let (mut tables, mut lost, mut are_flushes) = (BTreeSet::new(), Vec::new(), true);
         let mut engine = loop {
@@ -59,16 +65,24 @@ impl Remains {
                 Err(error) => return Err(error),
             };
             // The error of a read does not name its table.
-            let is_broken = |table: &PathBuf| read_from_disk(table).is_ok_and(|mut it| has_holes(&mut it));
+            let is_broken = |table: &Path| {
+                let is_sound =
+                    |it: Listed<'_>| matches!(BlockChecksums::of_file(table, it.checksum), Ok(Some(_)));
+                Listed::of(table).is_some_and(|listed| !is_sound(listed))
+            };
             let broken = match is_table(&what) {
                 true => vec![what.clone()],
-                false => links.iter().filter(|it| is_table(it) && is_broken(it)).cloned().collect(),
+                false => links
+                    .iter()
+                    .filter(|it| is_table(it) && !is_in_original(it, scratch) && is_broken(it))
+                    .cloned()
+                    .collect(),
             };
             let mut has_changed = false;
             for (table, name) in broken.iter().filter_map(|table| Some((table, original(table)?))) {
                 let Some(listed) = Listed::of(table) else { continue };
-                // The blocks of another table are of no use, nor those that have failed before.
-                let keeps_blocks = keeps_blocks && !cause.starts_with(OTHER_TABLE) && !tables.contains(&name);
+                // Blocks that have failed before are of no use.
+                let keeps_blocks = keeps_blocks && !tables.contains(&name);
                 are_flushes &= listed.is_flush;
                 lost.extend(replace_table(table, listed, keeps_blocks)?.iter().flat_map(by_space));
                 tables.insert(name);
@@ -90,7 +104,7 @@ impl FjallKv {
     /// Takes over all value files of the `original` directory, because their ledger may be lost.
     fn adopt_values(&mut self, original: &Path) -> Result<(), KvError> {
         let generation = self.state.tables().generation().clone();
-        let from = generation_path(original, self.newest).join("values");
+        let from = generation_path(original, self.format.live()).join(VALUES);
         if from.is_dir() {
             mirror(&from, generation.values().folder.path(), &mut Vec::new())
                 .map_err(failed("copying", &from))?;
@@ -114,42 +128,64 @@ fn open_with_metadata(directory: &Path) -> Result<FjallKv, KvError> {
 
 fn mirror(from: &Path, to: &Path, links: &mut Vec<PathBuf>) -> io::Result<()> {
     fs::create_dir_all(to)?;
-    for entry in fs::read_dir(from)? {
-        let entry = entry?;
-        let (path, copy) = (entry.path(), to.join(entry.file_name()));
+    // The opening misses what cannot be listed, and says whether it needs that.
+    for entry in fs::read_dir(from).into_iter().flatten().map_while(Result::ok) {
+        let path = entry.path();
+        let copy = to.join(entry.file_name());
         if path.is_dir() {
             mirror(&path, &copy, links)?;
-        } else if from.ends_with("tables") || from.ends_with("values") {
+        } else if from.ends_with(TABLES) || from.ends_with(VALUES) {
             if !copy.is_symlink() {
                 symlink(std::path::absolute(path)?, &copy)?;
             }
             links.push(copy);
         } else if path.extension().is_none_or(|extension| extension != "jnl") {
-            replace_file(&copy, &fs::read(path)?)?;
+            match fs::read(path) {
+                Ok(content) => fs::write(&copy, content)?,
+                // It may be a directory, which a file in its place would keep from being made.
+                Err(_) if entry.file_type().is_ok_and(|kind| kind.is_dir()) => fs::create_dir_all(&copy)?,
+                Err(_) => fs::write(&copy, [])?,
+            }
         }
     }
     Ok(())
 }
 
 fn is_table(path: &Path) -> bool {
-    path.parent().is_some_and(|tables| tables.ends_with("tables"))
+    path.parent().is_some_and(|tables| tables.ends_with(TABLES))
+}
+
+/// Whether a file of the engine in `directory` belongs to an original, whose damage is known.
+fn is_in_original(path: &Path, directory: &Path) -> bool {
+    let numbers = generations(directory).unwrap_or_default();
+    let marks = numbers.iter().filter_map(|number| marked(&generation_path(directory, *number)).ok());
+    marks.flatten().any(|original| path.starts_with(generation_path(directory, original)))
 }
 
 /// Writes a table anew, or removes it from its tree. Returns the keys that it may have lost.
 fn replace_table(table: &Path, listed: Listed<'_>, keeps_blocks: bool) -> Result<Vec<Span>, KvError> {
     let Listed { tree, version, manifest, id, checksum, .. } = listed;
     let all = Span { start: Bytes::from_static(&[0]), end: None };
-    let mut bytes = if keeps_blocks { read_from_disk(table)? } else { Vec::new() };
-    // Without a sound block behind the data, more of it may have followed.
-    let length = data_bytes(&mut bytes).unwrap_or(bytes.len() + 1);
-    bytes.resize(length, 0);
-    let (entries, lost) = sound_entries(&mut bytes, all, |_| true);
-    let changed = if entries.is_empty() {
+    let mut bytes = Vec::new();
+    if keeps_blocks {
+        bytes = read_whole(table, false).map_err(failed("reading", table))?.bytes;
+    }
+    let remnant =
+        inspect(&mut bytes, checksum, BlockChecksums::load(table, checksum).as_ref()).into_remnant();
+    let Entries { mut sound, mut lost } = remnant.entries(&bytes, all.clone());
+    if remnant.table_id(&bytes).is_some_and(|found| found != id) {
+        sound.clear();
+    }
+    // Blocks that may be of another time are better than none, if the report says so.
+    if sound.is_empty() || !remnant.is_trusted {
+        lost = vec![all];
+    }
+    let changed = if sound.is_empty() {
         without_table(&manifest, id)
     } else {
         // It is a link to the original.
-        fs::remove_file(table).map_err(failed("removing", table))?;
-        with_checksum(&manifest, checksum, write_table(table, id, entries)?)
+        remove_file(table, Proof::FollowsFromOthers).map_err(failed("removing", table))?;
+        with_checksum(&manifest, checksum, write_table(table, id, sound)?)
     };
     let manifest = changed.ok_or_else(|| damaged(tree, "expected a list of tables, found none"))?;
     replace_file(&tree.join(TREE_POINTER), &encode_pointer(version, &manifest))

@@ -1,5 +1,4 @@
-//! The scrubber, which finds damage before a client needs the data, and the examination of tables
-//! after a read has failed.
+//! The scrubber, which finds damage before a client needs the data.
 //!
 //! A table is compared with the checksum that the manifest has for the whole file. A value file has
 //! no checksums of its own: the scrubber collects them from the pointers, and then reads the files
@@ -8,23 +7,23 @@
 
 use std::{
     collections::BTreeSet,
+    ops::Range,
     sync::{Arc, Weak},
-    thread,
 };
 
 use bytes::Bytes;
-use lsm_tree::{AbstractTree as _, Table};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
 use super::{
-    BackgroundThreads, Findings, KvError, Space,
-    blocks::{overwrite, sound_blocks},
+    KvError, Space,
+    blocks::{Inspection, inspect, restore_table},
     engine_state::EngineState,
-    errors::damaged,
+    errors::{damaged, failed, unreadable},
     generation::Generation,
     liveness::Cursor,
+    table_reader::TableReader,
     tables::Tables,
-    tolerant_read::{PIECE_BYTES, read},
+    tolerant_read::{PIECE_BYTES, read, read_whole},
     value_pointer::{Extent, Stored},
 };
 
@@ -49,8 +48,14 @@ pub struct Scrubbed {
     pub damaged: u64,
 }
 
-/// The file, offset, length and checksum of a tail.
-type Tail = (u64, u64, u32, u32);
+/// The bytes of a value in its file.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Tail {
+    file: u64,
+    offset: u64,
+    bytes: u32,
+    checksum: u32,
+}
 
 /// Is told the result so far. It may pause, and returns whether to go on.
 type Pace<'p> = &'p mut dyn FnMut(Scrubbed) -> bool;
@@ -66,83 +71,35 @@ struct Pass<'p> {
 pub fn scrub(state: &EngineState, pace: Pace<'_>) -> Result<Scrubbed, KvError> {
     let mut pass = Pass { state, pace, result: Scrubbed::default(), is_ended: false };
     pass.check_tables()?;
-    let generation = Arc::clone(state.tables().generation());
-    let memory = generation.table_bytes().max(generation.format().limits().pinned_bytes / 2);
-    let (mut after, mut tails_max) = (None, (memory / BYTES_PER_TAIL).max(1) as usize);
-    drop(generation);
-    loop {
-        let (mut tails, walked) = (BTreeSet::new(), Arc::downgrade(state.tables().generation()));
-        let mut pointers = 0;
-        pass.walk(|_, _, _, stored| {
-            pointers += usize::from(stored.tail.is_some());
-            for tail in tails_of(&stored).filter(|tail| Some(*tail) > after) {
-                if tails.len() < tails_max {
-                    tails.insert(tail);
-                } else if tails.last().is_some_and(|last| tail < *last) && tails.insert(tail) {
-                    tails.pop_last();
-                }
-            }
-        })?;
-        let damaged = pass.check_tails(&Vec::from_iter(tails.iter().copied()), &walked)?;
-        if !is_of(&state.tables(), &walked) && !pass.is_ended {
-            continue;
-        }
-        if !damaged.is_empty() {
-            pass.walk(|tables, space, key, stored| {
-                if tails_of(&stored).any(|tail| damaged.contains(&tail)) {
-                    // The read notes the entry.
-                    let _ = tables.value(space, key, stored);
-                }
-            })?;
-        }
-        if tails.len() < tails_max || pass.is_ended {
-            return Ok(pass.result);
-        }
-        (after, tails_max) = (tails.last().copied(), tails_max.max(pointers / WALKS_MAX));
+    pass.check_values(|_| true)?;
+    Ok(pass.result)
+}
+
+/// Reads the values in use that these files have.
+pub fn check_value_files(state: &EngineState, files: &BTreeSet<u64>, pace: Pace<'_>) -> Result<(), KvError> {
+    let mut pass = Pass { state, pace, result: Scrubbed::default(), is_ended: false };
+    pass.check_values(|file| files.contains(&file))
+}
+
+/// Writes a damaged table again if its content can be restored. Returns whether it is sound now.
+pub fn mend(state: &EngineState, reader: &TableReader) -> bool {
+    let path = &reader.table.path;
+    let Ok(mut content) = read_whole(path, false) else { return false };
+    if content.error.is_some() {
+        return false;
     }
-}
-
-/// What the engine has found. Begins an examination if that is due, on a thread of its own unless
-/// the engine is `manual`.
-pub fn take_findings(state: &Arc<EngineState>, background: &mut BackgroundThreads, manual: bool) -> Findings {
-    let generation = Arc::clone(state.tables().generation());
-    if let Some(near) = generation.found().begin_examination() {
-        let (state, examined) = (Arc::clone(state), Arc::clone(&generation));
-        let run = move || examine(&state, &examined, &near);
-        if manual {
-            run();
-        } else if let Ok(thread) = thread::Builder::new().name("synod-examine".to_owned()).spawn(run) {
-            background.add(thread);
-        } else {
-            generation.found().end_examination();
-        }
+    let Inspection::Sound(checksums) =
+        inspect(&mut content.bytes, reader.file_checksum(), reader.checksums())
+    else {
+        return false;
+    };
+    if restore_table(path, &content.bytes, reader.file_checksum()).is_err() {
+        return false;
     }
-    generation.found().take()
-}
-
-/// Looks for the tables that make reads fail, beginning with those that may have the key `near`.
-fn examine(state: &EngineState, generation: &Generation, near: &Bytes) {
-    let mut tables = tables_of(generation);
-    tables.sort_by_key(|table| !table.metadata.key_range.contains_key(near));
-    for table in tables.iter().take_while(|_| !generation.is_interrupted()) {
-        // After a failure that is no damage, the next read asks for another examination.
-        if read_table(table, false).is_ok_and(|bytes| !is_sound(table, &bytes))
-            && mend(state, table) == Ok(false)
-        {
-            generation.found().note_broken(table.id());
-        }
-    }
-    generation.found().end_examination();
-}
-
-/// The tables of the newest version, in the order in which a read looks into them.
-pub fn tables_of(generation: &Generation) -> Vec<Table> {
-    generation.tree().current_version().iter_tables().cloned().collect()
-}
-
-/// The content of a table, with zeros for what is missing or cannot be read.
-pub fn read_table(table: &Table, is_direct: bool) -> Result<Vec<u8>, KvError> {
-    read(&table.path, 0..table.path.metadata().map_or(0, |found| found.len()), is_direct)
+    checksums.save(path, reader.file_checksum());
+    reader.trust(checksums);
+    state.count_mended(1);
+    true
 }
 
 impl Pass<'_> {
@@ -155,26 +112,75 @@ impl Pass<'_> {
 
     fn check_tables(&mut self) -> Result<(), KvError> {
         // A table that is held during a pause would keep its space after a merge.
-        let ids = Vec::from_iter(tables_of(self.state.tables().generation()).iter().map(Table::id));
+        let ids = Vec::from_iter(self.state.tables().readers().map(|reader| reader.table.id()));
         for id in ids {
-            let generation = Arc::clone(self.state.tables().generation());
-            let Some(table) = tables_of(&generation).into_iter().find(|it| it.id() == id) else { continue };
-            let bytes = read_table(&table, true)?;
-            if !is_sound(&table, &bytes) {
-                self.result.damaged += 1;
-                // The examination looks at all tables, since an excision needs sound older ones.
-                if !mend(self.state, &table)? {
-                    let error = damaged(&table.path, "its checksum does not match");
-                    generation.found().note_table(Bytes::new(), error);
-                }
-            }
-            let length = bytes.len() as u64;
-            drop((bytes, table, generation));
+            let tables = self.state.tables();
+            let Some(reader) = tables.readers().find(|reader| reader.table.id() == id) else { continue };
+            let length = self.check_table(tables.generation(), reader)?;
+            drop(tables);
             if !self.count(length) {
                 break;
             }
         }
         Ok(())
+    }
+
+    /// Returns the bytes that it has read.
+    fn check_table(&mut self, generation: &Generation, reader: &TableReader) -> Result<u64, KvError> {
+        let path = &reader.table.path;
+        let content = read_whole(path, true).map_err(failed("reading", path))?;
+        if content.error.is_some() || xxh3_128(&content.bytes) != reader.file_checksum() {
+            self.result.damaged += 1;
+            if !mend(self.state, reader) {
+                let error = match content.error {
+                    Some(error) => unreadable(path)(error),
+                    None => damaged(path, "its checksum does not match"),
+                };
+                generation.found().note_table(Bytes::new(), error);
+            }
+        }
+        Ok(content.bytes.len() as u64)
+    }
+
+    /// Reads the values in the files that are `wanted`, and notes the entries of the damaged ones.
+    fn check_values(&mut self, is_wanted: impl Fn(u64) -> bool) -> Result<(), KvError> {
+        let generation = Arc::clone(self.state.tables().generation());
+        let memory = generation.table_bytes().max(generation.format().limits().pinned_bytes / 2);
+        let mut tails_max = (memory / BYTES_PER_TAIL).max(1) as usize;
+        let mut after = None;
+        drop(generation);
+        loop {
+            let walked = Arc::downgrade(self.state.tables().generation());
+            let mut tails = BTreeSet::new();
+            let mut pointers = 0;
+            self.walk(|_, _, _, stored| {
+                pointers += usize::from(stored.tail.is_some());
+                for tail in tails_of(&stored).filter(|tail| is_wanted(tail.file) && Some(*tail) > after) {
+                    if tails.len() < tails_max {
+                        tails.insert(tail);
+                    } else if tails.last().is_some_and(|last| tail < *last) && tails.insert(tail) {
+                        tails.pop_last();
+                    }
+                }
+            })?;
+            let damaged = self.check_tails(&Vec::from_iter(tails.iter().copied()), &walked)?;
+            if !is_of(&self.state.tables(), &walked) && !self.is_ended {
+                continue;
+            }
+            if !damaged.is_empty() {
+                self.walk(|tables, space, key, stored| {
+                    if tails_of(&stored).any(|tail| damaged.contains(&tail)) {
+                        // The read notes the entry.
+                        let _ = tables.value(space, key, stored);
+                    }
+                })?;
+            }
+            if tails.len() < tails_max || self.is_ended {
+                return Ok(());
+            }
+            after = tails.last().copied();
+            tails_max = tails_max.max(pointers / WALKS_MAX);
+        }
     }
 
     /// Visits the entries that may have pointers. It ends early at a damaged table, which the next
@@ -207,27 +213,29 @@ impl Pass<'_> {
         walked: &Weak<Generation>,
     ) -> Result<BTreeSet<Tail>, KvError> {
         let mut damaged = BTreeSet::new();
-        let place = |(_, offset, bytes, _): &Tail| *offset..offset + u64::from(*bytes);
-        while let Some(&(file, start, ..)) = tails.first() {
-            let near = tails.partition_point(|tail| (tail.0, tail.1) < (file, start + PIECE_BYTES));
+        while let Some(&Tail { file, offset: start, .. }) = tails.first() {
+            let near = tails.partition_point(|tail| tail.file == file && tail.offset < start + PIECE_BYTES);
             let (piece, rest) = tails.split_at(near);
-            let (tables, end) = (self.state.tables(), piece.iter().map(|tail| place(tail).end).max());
             tails = rest;
+            let tables = self.state.tables();
             if !tables.files().contains_key(&file) || !is_of(&tables, walked) {
                 continue;
             }
-            let path = tables.generation().values().folder.file_path(file);
-            let bytes = read(&path, start..end.unwrap_or(start), true)?;
+            let folder = &tables.generation().values().folder;
+            let path = folder.file_path(file);
+            let end = piece.iter().map(|tail| tail.place().end).max().unwrap_or(start);
+            let bytes = read(&path, start..end, true).map_err(failed("reading", &path))?.bytes;
             for tail in piece {
-                let is_sound = |bytes: &[u8]| xxh3_64(bytes) as u32 == tail.3;
-                if is_sound(&bytes[(tail.1 - start) as usize..][..tail.2 as usize]) {
+                if tail.matches(&bytes[(tail.offset - start) as usize..][..tail.bytes as usize]) {
                     continue;
                 }
                 self.result.damaged += 1;
-                let cached = read(&path, place(tail), false)?;
-                if !is_sound(&cached) || overwrite(&path, tail.1, &cached).is_err() {
+                let cached = read(&path, tail.place(), false).map_err(failed("reading", &path))?.bytes;
+                if !tail.matches(&cached)
+                    || folder.restore(file, tail.offset, &cached, tail.checksum).is_err()
+                {
                     // A file that was deleted can still be read while it is open.
-                    tables.generation().values().folder.close(file);
+                    folder.close(file);
                     damaged.insert(*tail);
                 }
             }
@@ -240,25 +248,23 @@ impl Pass<'_> {
     }
 }
 
+impl Tail {
+    fn place(&self) -> Range<u64> {
+        self.offset..self.offset + u64::from(self.bytes)
+    }
+
+    fn matches(&self, stored: &[u8]) -> bool {
+        xxh3_64(stored) as u32 == self.checksum
+    }
+}
+
 /// Another generation has other files with the same numbers.
 fn is_of(tables: &Tables, generation: &Weak<Generation>) -> bool {
     Arc::as_ptr(tables.generation()) == generation.as_ptr()
 }
 
 fn tails_of(stored: &Stored) -> impl Iterator<Item = Tail> + use<> {
-    let tail = |file, it: Extent| (file, it.offset, it.stored_bytes, it.checksum);
+    let tail =
+        |file, it: Extent| Tail { file, offset: it.offset, bytes: it.stored_bytes, checksum: it.checksum };
     stored.tail.into_iter().flat_map(move |pointer| pointer.extents().map(move |it| tail(pointer.file, it)))
-}
-
-fn is_sound(table: &Table, bytes: &[u8]) -> bool {
-    xxh3_128(bytes) == table.checksum().into_u128()
-}
-
-/// Writes a damaged table again if its content can be restored. Returns whether it is sound now.
-fn mend(state: &EngineState, table: &Table) -> Result<bool, KvError> {
-    let mut bytes = read_table(table, false)?;
-    sound_blocks(&mut bytes);
-    let is_mended = is_sound(table, &bytes) && overwrite(&table.path, 0, &bytes).is_ok();
-    state.count_mended(usize::from(is_mended));
-    Ok(is_mended)
 }

@@ -6,9 +6,9 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::{
     current_file::{CURRENT, Current, generation_path, parse_current},
-    read_from_disk,
+    read_error_of, read_from_disk,
     recovery_check::FORMAT_MARKER,
-    spare_manifest::{read_both, verify},
+    spare_manifest::{SPARE, read_both, verify},
     tree_format::{KEYSPACES, TREE_POINTER, decode_manifest},
 };
 
@@ -24,6 +24,10 @@ pub fn damaged_small_files(directory: &Path) -> Vec<PathBuf> {
     let version = Some(generation.join("version"));
     let mut damaged = Vec::from_iter(version.filter(|path| read(path).is_none_or(|it| it != FORMAT_MARKER)));
     for tree in trees.flatten().map(|entry| entry.path()).filter(|path| path.is_dir()) {
+        // It may be old or torn, so only an error counts.
+        if read_error_of(&tree.join(SPARE)).is_some() {
+            damaged.push(tree.join(SPARE));
+        }
         match read_both(&tree, read).and_then(|both| decode_manifest(verify(&both)?.2)) {
             None => damaged.push(tree.join(TREE_POINTER)),
             // These are the tables of the catalog.

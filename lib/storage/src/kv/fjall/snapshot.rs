@@ -23,7 +23,11 @@ pub struct FjallSnapshot {
 
 impl FjallSnapshot {
     pub fn of(generation: &Arc<Generation>) -> Self {
-        Self { memtable: Memtable::default(), flushing: None, tables: Tables::of(generation) }
+        Self::of_tables(Tables::of(generation))
+    }
+
+    pub fn of_tables(tables: Arc<Tables>) -> Self {
+        Self { memtable: Memtable::default(), flushing: None, tables }
     }
 
     /// The size of its tables and memtables.

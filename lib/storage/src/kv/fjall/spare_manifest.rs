@@ -18,7 +18,7 @@ use std::{
 use super::tree_format::{ListedTable, TREE_POINTER, decode_manifest, encode_pointer};
 
 /// The file's name in the directory of the tree.
-const SPARE: &str = "spare";
+pub const SPARE: &str = "spare";
 const POINTER_BYTES: usize = 25;
 
 /// Keeps a flush and a merge from writing their copies in the wrong order.

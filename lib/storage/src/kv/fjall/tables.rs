@@ -4,24 +4,25 @@
 //! They look up the current tables each time, behind a lock that a flush or a compaction holds
 //! while it syncs. Reads would wait for that, and so would most writes, because they read first.
 //! Also, they always read the newest tables, while a snapshot needs those of its own time. So the
-//! tables are taken once and read directly. These parts of lsm-tree are not documented: its version
-//! is pinned, and only this file and `walk.rs` read the content with them.
+//! tables are taken once and read directly. These parts of lsm-tree are not documented, so its
+//! version is pinned. `table_reader.rs` reads their blocks.
 
-use std::{ops::Bound, sync::Arc};
+use std::{path::PathBuf, sync::Arc};
 
-use bytes::Bytes;
-use lsm_tree::{AbstractTree as _, InternalValue, SeqNo, table::filter::standard_bloom};
+use bytes::{Buf as _, Bytes};
+use lsm_tree::{AbstractTree as _, SeqNo, Table};
 
 use super::{
     Direction, Entry, KvError, Space, Span, TailName, Write,
     errors::damaged,
     generation::{Generation, prefixed},
     memtable::sample,
+    merged_scan::MergedScan,
     name_value,
-    pinned::PinnedTable,
     retries::Retries,
     scan_cache::{CachedScan, ScanCache},
     successor,
+    table_reader::{Run, TableReader, look_up},
     value_pointer::Stored,
     value_set::{Files, bytes_of},
     walk::Walk,
@@ -42,9 +43,6 @@ const LARGE_STORE_MEMTABLES: u64 = 32;
 /// It is below `MEMTABLES_MAX`, so a writer never waits for a flush that is not due.
 const LARGE_MEMTABLE_FACTOR: u64 = 5;
 
-type Bounds = (Bound<Bytes>, Bound<Bytes>);
-type RawScan = Box<dyn DoubleEndedIterator<Item = lsm_tree::Result<InternalValue>> + Send>;
-
 /// The tables of a version. They keep their files on disk.
 pub struct Tables {
     version: u64,
@@ -59,8 +57,7 @@ pub struct Tables {
     _ids: Arc<[u64]>,
     newest: Option<SeqNo>,
     /// From the newest run to the oldest. The tables of a run are sorted and do not overlap.
-    runs: Vec<Vec<Arc<PinnedTable>>>,
-    scan: Box<dyn Fn(Bounds) -> RawScan + Send + Sync>,
+    runs: Vec<Run>,
     cache: Arc<ScanCache>,
     /// Dropped last: this may remove the files.
     generation: Arc<Generation>,
@@ -84,14 +81,7 @@ impl Tables {
         // A file is listed before a table points to it, and until none does. So the list has all
         // files of any version that is read while it cannot change.
         let ledger = generation.values().ledger();
-        // Both must be of the same version.
-        let (tables, to_scan) = loop {
-            let tables = tree.current_version();
-            let to_scan = tree.get_version_history_lock().latest_version();
-            if tree.current_version().id() == tables.id() {
-                break (tables, to_scan);
-            }
-        };
+        let tables = tree.current_version();
         let (files, dead_file_bytes, is_converted) =
             (Arc::clone(&ledger.files), ledger.dead_bytes, ledger.is_converted);
         drop(ledger);
@@ -108,14 +98,51 @@ impl Tables {
             _ids: ids,
             newest: tables.iter_tables().map(|table| table.get_highest_seqno()).max(),
             runs: generation
-                .pinned()
+                .open_tables()
                 .of(tables.iter_levels().flat_map(|level| level.iter()).map(|run| &run[..])),
-            scan: Box::new(move |bounds| {
-                Box::new(lsm_tree::Tree::create_internal_range(to_scan.clone(), &bounds, SeqNo::MAX, None))
-            }),
             cache: Arc::default(),
             generation: Arc::clone(generation),
         })
+    }
+
+    /// The `tables` of the original in `path`, in the order of its manifest.
+    pub fn of_original(path: PathBuf, tables: &[Table], live: &Generation) -> Result<Arc<Self>, KvError> {
+        let (generation, runs) = Generation::open_original(path, tables, live)?;
+        let files = Arc::clone(&generation.values().ledger().files);
+        Ok(Arc::new(Self {
+            version: 0,
+            table_bytes: tables.iter().map(|table| table.metadata.file_size).sum(),
+            file_bytes: bytes_of(&files),
+            files,
+            dead_file_bytes: 0,
+            is_converted: false,
+            _ids: Arc::default(),
+            newest: tables.iter().map(Table::get_highest_seqno).max(),
+            runs,
+            cache: Arc::default(),
+            generation,
+        }))
+    }
+
+    /// The tables, in the order in which a read looks into them.
+    pub fn readers(&self) -> impl Iterator<Item = &Arc<TableReader>> {
+        self.runs.iter().flat_map(|run| run.iter())
+    }
+
+    /// See [`Kv::next_block`](super::Kv::next_block).
+    pub fn next_block(&self, space: Space, key: &[u8]) -> Option<Bytes> {
+        let key = prefixed(space, key);
+        let boundary = |table: &Arc<TableReader>| {
+            if *key < *table.first_key() {
+                return Bytes::copy_from_slice(table.first_key());
+            }
+            match table.locate(&key) {
+                Ok(Some(block)) => successor(&block.last_key),
+                Ok(None) | Err(_) => successor(table.last_key()),
+            }
+        };
+        let next = self.readers().filter(|table| *key <= *table.last_key()).map(boundary).min()?;
+        (next[0] == space as u8).then(|| next.slice(1..))
     }
 
     /// The number of the version. It grows within a generation.
@@ -223,9 +250,10 @@ impl Tables {
 
     /// The same for an entry whose damage is noted, so that it gets repaired.
     pub fn value(&self, space: Space, key: &[u8], stored: Stored) -> Result<Bytes, KvError> {
+        let pointer = stored.tail;
         let note = |error| {
             self.generation.values().read_tails.take();
-            self.generation.found().note_value(space, key, name_value(error, space, key))
+            self.generation.found().note_value(space, key, pointer, name_value(error, space, key))
         };
         self.whole(stored).map_err(note)
     }
@@ -272,18 +300,8 @@ impl Tables {
                 &long[..]
             }
         };
-        let (hash, tree) = (standard_bloom::Builder::get_hash(key), self.generation.tree());
-        let limits = self.generation.format().limits();
-        // The first table that has the key has its newest value.
-        for run in &self.runs {
-            let at = run.partition_point(|it| it.table.metadata.key_range.max().as_ref() < key);
-            if let Some(table) = run.get(at).filter(|it| it.table.metadata.key_range.min().as_ref() <= key)
-                && let Some(found) = table.for_lookup(tree, limits).get(key, SeqNo::MAX, hash)?
-            {
-                return Ok((!found.is_tombstone()).then(|| found.value.into()));
-            }
-        }
-        Ok(None)
+        let found = look_up(&self.runs, key, self.generation.format().limits())?;
+        Ok(found.filter(|entry| !entry.is_tombstone()).map(|entry| entry.value.into()))
     }
 
     /// Visits the entries of a space from `start` on, until `visit` returns false. Returns the key
@@ -328,7 +346,7 @@ impl Tables {
 
 /// A scan. It ends after an error.
 pub struct Scan {
-    found: Option<RawScan>,
+    found: Option<MergedScan>,
     space: Space,
     span: Span,
     direction: Direction,
@@ -353,7 +371,7 @@ impl Scan {
                 Some(end) => prefixed(self.space, end),
                 None => Bytes::copy_from_slice(&[self.space as u8 + 1]),
             };
-            (self.tables.scan)((Bound::Included(prefixed(self.space, &span.start)), Bound::Excluded(end)))
+            MergedScan::new(&self.tables.runs, prefixed(self.space, &span.start)..end, self.direction)
         });
     }
 }
@@ -363,16 +381,11 @@ impl Iterator for Scan {
 
     fn next(&mut self) -> Option<Self::Item> {
         loop {
-            let found = self.found.as_mut()?;
-            let found = match self.direction {
-                Direction::Forward => found.next(),
-                Direction::Backward => found.next_back(),
-            };
-            match found {
-                Some(Ok(found)) => {
-                    let key = Bytes::from(found.key.user_key).slice(1..);
+            match self.found.as_mut()?.advance().transpose() {
+                Some(Ok((mut key, value))) => {
+                    key.advance(1);
                     self.last = Some(key.clone());
-                    return Some(Ok((key, found.value.into())));
+                    return Some(Ok((key, value)));
                 }
                 Some(Err(error)) if should_retry(&mut self.retries, &error) => self.seek(),
                 Some(Err(error)) => {

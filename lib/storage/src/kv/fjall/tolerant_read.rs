@@ -1,54 +1,72 @@
-//! Reads files that may be damaged: around bad sectors, and past the page cache.
+//! Reads files that may be damaged: around what cannot be read, and past the page cache.
 
 use std::{fs::File, io, ops::Range, os::unix::fs::FileExt as _, path::Path};
 
 use super::{
     KvError,
-    errors::{failed, is_bad_sector},
+    errors::{failed, is_unreadable},
 };
 use crate::wal::{directory::request_direct, format::BLOCK_BYTES};
 
 /// The bytes of one read.
 pub const PIECE_BYTES: u64 = 1 << 20;
 
-/// The content of a file on the disk itself, with zeros for its bad sectors.
+/// What was read of a file.
+pub struct Content {
+    /// With zeros for what is missing or cannot be read.
+    pub bytes: Vec<u8>,
+    /// The last error of the system. It may pass, and then these zeros are other bytes.
+    pub error: Option<io::Error>,
+}
+
+/// What was read into a buffer.
+struct Buffered {
+    place: Range<usize>,
+    error: Option<io::Error>,
+}
+
+/// The content of a file on the disk itself, with zeros for what cannot be read.
 ///
 /// # Errors
-/// When it cannot be opened, or the disk fails as a whole.
+/// When the process has too many open files.
 pub fn read_from_disk(path: &Path) -> Result<Vec<u8>, KvError> {
-    read(path, whole(path), true)
+    Ok(read_whole(path, true).map_err(failed("reading", path))?.bytes)
 }
 
 /// Like [`read_from_disk`], but into a `buffer` that serves many files. New memory costs more CPU
-/// time than the read itself.
-///
-/// # Errors
-/// When the file cannot be opened, or the disk fails as a whole.
-pub fn read_from_disk_into<'b>(path: &Path, buffer: &'b mut Vec<u8>) -> Result<&'b [u8], KvError> {
-    read_into(buffer, path, whole(path), true).map(|place| &buffer[place])
+/// time than the read itself. Also returns whether the system has given an error.
+pub fn read_from_disk_into<'b>(path: &Path, buffer: &'b mut Vec<u8>) -> (&'b [u8], bool) {
+    match path.metadata().and_then(|found| read_into(buffer, path, 0..found.len(), true)) {
+        Ok(read) => (&buffer[read.place], read.error.is_some()),
+        Err(_) => (&[], true),
+    }
 }
 
-fn whole(path: &Path) -> Range<u64> {
-    0..path.metadata().map_or(0, |found| found.len())
+/// The error that the system gives for some part of a file that exists, past the page cache.
+pub fn read_error_of(path: &Path) -> Option<io::Error> {
+    read_whole(path, true).ok()?.error.filter(|error| error.kind() != io::ErrorKind::NotFound)
 }
 
-/// Reads a part of a file, with zeros for what is missing or cannot be read.
-pub fn read(path: &Path, part: Range<u64>, is_direct: bool) -> Result<Vec<u8>, KvError> {
-    let mut buffer = Vec::new();
-    let place = read_into(&mut buffer, path, part, is_direct)?;
-    buffer.truncate(place.end);
-    buffer.drain(..place.start);
-    Ok(buffer)
+/// Reads a file. It fails only if the process has too many open files.
+pub fn read_whole(path: &Path, is_direct: bool) -> io::Result<Content> {
+    match path.metadata() {
+        Ok(found) => read(path, 0..found.len(), is_direct),
+        Err(error) => Ok(Content { bytes: Vec::new(), error: Some(error) }),
+    }
 }
 
-/// Returns the place of the part in `buffer`.
-fn read_into(
-    buffer: &mut Vec<u8>,
-    path: &Path,
-    part: Range<u64>,
-    is_direct: bool,
-) -> Result<Range<usize>, KvError> {
-    let (skipped, length) = (part.start as usize % BLOCK_BYTES, (part.end - part.start) as usize);
+/// The same for a part of a file.
+pub fn read(path: &Path, part: Range<u64>, is_direct: bool) -> io::Result<Content> {
+    let mut bytes = Vec::new();
+    let Buffered { place, error } = read_into(&mut bytes, path, part, is_direct)?;
+    bytes.truncate(place.end);
+    bytes.drain(..place.start);
+    Ok(Content { bytes, error })
+}
+
+fn read_into(buffer: &mut Vec<u8>, path: &Path, part: Range<u64>, is_direct: bool) -> io::Result<Buffered> {
+    let skipped = part.start as usize % BLOCK_BYTES;
+    let length = (part.end - part.start) as usize;
     let whole = (skipped + length).next_multiple_of(BLOCK_BYTES);
     if buffer.len() < whole + BLOCK_BYTES {
         *buffer = vec![0; whole + BLOCK_BYTES];
@@ -59,39 +77,59 @@ fn read_into(
         request_direct(&mut options);
     }
     let blocks = &mut buffer[aligned..][..whole];
-    match options.read(true).open(path).and_then(|file| fill(&file, part.start - skipped as u64, blocks)) {
-        // Some file systems have no direct reads.
-        Err(error) if is_direct && error.kind() == io::ErrorKind::InvalidInput => {
-            return read_into(buffer, path, part, false);
+    let error = match options.read(true).open(path) {
+        Ok(file) => fill(&file, part.start - skipped as u64, blocks),
+        Err(error) if is_unreadable(&error) => {
+            blocks.fill(0);
+            Some(error)
         }
-        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(failed("reading", path)(error)),
-        Err(_) => blocks.fill(0),
-        Ok(()) => {}
+        Err(error) => return Err(error),
+    };
+    // Some file systems have no direct reads.
+    if is_direct && error.as_ref().is_some_and(|error| error.kind() == io::ErrorKind::InvalidInput) {
+        return read_into(buffer, path, part, false);
     }
-    Ok(aligned + skipped..aligned + skipped + length)
+    Ok(Buffered { place: aligned + skipped..aligned + skipped + length, error })
 }
 
-fn fill(file: &File, offset: u64, blocks: &mut [u8]) -> io::Result<()> {
-    let (mut done, mut piece) = (0, PIECE_BYTES as usize);
+/// Returns the last error.
+fn fill(file: &File, offset: u64, blocks: &mut [u8]) -> Option<io::Error> {
+    let mut done = 0;
+    let mut piece = PIECE_BYTES as usize;
+    let mut last_error = None;
     while done < blocks.len() {
         let end = blocks.len().min(done + piece);
         match file.read_at(&mut blocks[done..end], offset + done as u64) {
-            Ok(read) if read == 0 || read % BLOCK_BYTES != 0 => {
+            Ok(0) => {
+                blocks[done..].fill(0);
+                break;
+            }
+            // A read also ends early before a bad sector, so only the length tells the file's end.
+            Ok(read) if read % BLOCK_BYTES != 0 && is_at_end(file, offset + (done + read) as u64) => {
                 blocks[done + read..].fill(0);
                 break;
             }
             Ok(read) => done += read,
             Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-            Err(error) if !is_bad_sector(&error) => return Err(error),
+            Err(error) if error.kind() == io::ErrorKind::InvalidInput => {
+                blocks[done..].fill(0);
+                return Some(error);
+            }
             // A bad sector costs only its block.
             Err(_) if piece > BLOCK_BYTES => piece = BLOCK_BYTES,
-            Err(_) => {
+            Err(error) => {
+                let end = (done + 1).next_multiple_of(BLOCK_BYTES);
                 blocks[done..end].fill(0);
                 done = end;
+                last_error = Some(error);
             }
         }
     }
-    Ok(())
+    last_error
+}
+
+fn is_at_end(file: &File, offset: u64) -> bool {
+    file.metadata().is_ok_and(|found| found.len() <= offset)
 }
 
 #[cfg(test)]
@@ -106,9 +144,10 @@ mod tests {
         std::fs::write(&short, [1; 5_000]).unwrap();
         let mut buffer = Vec::new();
         for (path, kept) in [(&short, 5_000), (&folder.path().join("missing"), 0)] {
-            assert_eq!(read_from_disk_into(&long, &mut buffer).unwrap(), [7; 20_000]);
-            let place = read_into(&mut buffer, path, 0..20_000, true).unwrap();
-            assert_eq!(buffer[place], [vec![1; kept], vec![0; 20_000 - kept]].concat());
+            assert_eq!(read_from_disk_into(&long, &mut buffer), (&[7; 20_000][..], false));
+            let read = read_into(&mut buffer, path, 0..20_000, true).unwrap();
+            assert_eq!(read.error.is_some(), kept == 0);
+            assert_eq!(buffer[read.place], [vec![1; kept], vec![0; 20_000 - kept]].concat());
         }
     }
 }

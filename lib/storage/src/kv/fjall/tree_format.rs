@@ -17,6 +17,8 @@ pub const CONTENT: &str = "content";
 pub const KEYSPACES: &str = "keyspaces";
 /// The file in which lsm-tree names the newest version of a tree.
 pub const TREE_POINTER: &str = "current";
+/// The directory of a tree's tables.
+pub const TABLES: &str = "tables";
 /// The length of an archive's trailer.
 pub const TRAILER_BYTES: usize = 38;
 /// The length of a table's id, kind of checksum, checksum and sequence offset in a manifest.
@@ -46,6 +48,15 @@ impl Trailer {
             contents_bytes: rest.get_u64_le(),
         })
     }
+}
+
+/// Whether an archive ends with a table of contents and a trailer that fit together.
+pub fn has_sound_contents(archive: &[u8]) -> bool {
+    let Some(trailer) = Trailer::decode(archive) else { return false };
+    let contents = archive[..archive.len() - TRAILER_BYTES].get(trailer.contents_offset as usize..);
+    contents.is_some_and(|contents| {
+        contents.len() as u64 == trailer.contents_bytes && xxh3_128(contents) == trailer.contents_checksum
+    })
 }
 
 /// A table in a manifest.
@@ -79,6 +90,15 @@ pub fn decode_manifest(manifest: &[u8]) -> Option<Vec<ListedTable>> {
 pub fn with_checksum(manifest: &[u8], old: u128, new: u128) -> Option<Vec<u8>> {
     let at = manifest.windows(size_of::<u128>()).position(|bytes| bytes == old.to_le_bytes())?;
     Some([&manifest[..at], &new.to_le_bytes(), &manifest[at + size_of::<u128>()..]].concat())
+}
+
+/// A manifest that has the table `id` with this `checksum` in the place of an `old` one. `None` if
+/// it has not listed that.
+pub fn with_table(manifest: &[u8], old: &ListedTable, id: u64, checksum: u128) -> Option<Vec<u8>> {
+    let encode = |id: u64, checksum: u128| [&id.to_le_bytes()[..], &[XXH3], &checksum.to_le_bytes()].concat();
+    let old = encode(old.id, old.checksum);
+    let at = manifest.windows(old.len()).position(|bytes| bytes == old)?;
+    Some([&manifest[..at], &encode(id, checksum), &manifest[at + old.len()..]].concat())
 }
 
 /// A manifest that no longer lists this table. `None` if it has not listed it.

@@ -2,7 +2,7 @@
 //! synced, and has no header or index, because the pointers say everything.
 
 use std::{
-    fs::{self, File},
+    fs::File,
     io::{self, Write as _},
     os::unix::fs::FileExt as _,
     path::{Path, PathBuf},
@@ -16,13 +16,15 @@ use super::{
     KvError,
     current_file::sync_directory,
     early_writeback::{PIECE_BYTES, begin_writing_range},
-    errors::{damage, failed, is_bad_sector},
+    errors::{damage, failed, is_unreadable},
     format::Format,
     limits::{Limits, VALUE_FILES_MAX},
+    removal::{Proof, remove_file},
     retries::open_file,
     value_compression::{Compressor, Form, decompress},
     value_pointer::{Extent, Pointer},
 };
+use crate::kv::damage::{MISSING, UNREADABLE};
 
 /// The directory of a generation's value files, and the files that are open.
 pub struct Folder {
@@ -66,12 +68,23 @@ impl Folder {
     }
 
     /// Closes and removes a file.
-    pub fn remove(&self, number: u64) -> io::Result<()> {
+    pub fn remove(&self, number: u64, proof: Proof<'_>) -> io::Result<()> {
         self.close(number);
-        match fs::remove_file(self.file_path(number)) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-            _ => Ok(()),
+        remove_file(&self.file_path(number), proof)
+    }
+
+    /// Writes the bytes that a file had at an offset again, durably. They must have this `checksum`.
+    pub fn restore(&self, number: u64, offset: u64, stored: &[u8], checksum: u32) -> io::Result<()> {
+        let found = xxh3_64(stored) as u32;
+        assert_eq!(found, checksum, "expected the checksum of offset {offset} in value file {number}");
+        let path = self.file_path(number);
+        if path.is_symlink() {
+            // A salvage works on links, and must not write where they lead.
+            return Err(io::ErrorKind::ReadOnlyFilesystem.into());
         }
+        let file = File::options().write(true).open(path)?;
+        file.write_all_at(stored, offset)?;
+        file.sync_data()
     }
 
     fn append_tail(
@@ -97,20 +110,17 @@ impl Folder {
     }
 
     fn read_stored(&self, number: u64, extent: &Extent, stored: &mut [u8]) -> Result<(), KvError> {
-        match self.open(number).and_then(|file| file.read_exact_at(stored, extent.offset)) {
-            Ok(()) if xxh3_64(stored) as u32 == extent.checksum => Ok(()),
-            Ok(()) => Err(self.damage(number, extent, "does not match its checksum")),
-            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
-                Err(self.damage(number, extent, "is cut off"))
-            }
-            Err(error) if is_bad_sector(&error) => {
-                Err(self.damage(number, extent, &format!("cannot be read: {error}")))
-            }
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                Err(self.damage(number, extent, "is missing with its file"))
-            }
-            Err(error) => Err(failed("reading", &self.file_path(number))(error)),
-        }
+        let evidence = match self.open(number).and_then(|file| file.read_exact_at(stored, extent.offset)) {
+            Ok(()) if xxh3_64(stored) as u32 == extent.checksum => return Ok(()),
+            Ok(()) => "does not match its checksum".to_owned(),
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => "is cut off".to_owned(),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => format!("{MISSING} with its file"),
+            Err(error) if is_unreadable(&error) => format!("{UNREADABLE}: {error}"),
+            Err(error) => return Err(failed("reading", &self.file_path(number))(error)),
+        };
+        // The file may be put back, or its handle may be stale.
+        self.close(number);
+        Err(self.damage(number, extent, &evidence))
     }
 
     fn open(&self, number: u64) -> io::Result<Arc<File>> {
@@ -224,7 +234,7 @@ impl Drop for Writer<'_> {
     fn drop(&mut self) {
         if self.file.take().is_some() {
             // If this fails, the next start removes the file.
-            let _ = self.folder.remove(self.number);
+            let _ = self.folder.remove(self.number, Proof::NeverFinished);
         }
     }
 }

@@ -9,7 +9,7 @@
 //! ```
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fs,
     path::Path,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -24,11 +24,12 @@ use super::{
     errors::{damaged, failed, unreadable},
     format::Format,
     read_tails::ReadTails,
+    removal::Proof,
     value_file::Folder,
 };
 
 /// The name of the directory in a generation.
-const VALUES: &str = "values";
+pub const VALUES: &str = "values";
 const LEDGER_HEAD_BYTES: usize = 17;
 const LEDGER_FILE_BYTES: usize = 16;
 
@@ -65,21 +66,29 @@ pub struct Ledger {
 }
 
 impl ValueSet {
-    /// Removes the files that `encoded` does not list. One that is missing or too short costs only
-    /// its values, when they are read.
+    /// Changes nothing. A listed file that is missing or too short costs only its values, when they
+    /// are read.
     pub fn open(generation: &Path, encoded: Option<&[u8]>, format: &Arc<Format>) -> Result<Self, KvError> {
         let folder = Folder::new(generation.join(VALUES), format);
         let unknown = || damaged(generation, "expected a list of value files, found other bytes");
         let mut ledger = encoded.map_or(Some(Ledger::default()), Ledger::decode).ok_or_else(unknown)?;
         // A listed file may be missing, and its number is still taken.
         ledger.next_number = ledger.files.keys().last().map_or(0, |last| last.saturating_add(1));
-        for number in numbers_in(folder.path())? {
+        Ok(Self { folder, read_tails: ReadTails::default(), ledger: Mutex::new(ledger) })
+    }
+
+    /// Removes the files that the ledger, which was just read, does not list.
+    pub fn remove_unlisted(&self) -> Result<(), KvError> {
+        let mut ledger = self.ledger();
+        let listed = BTreeSet::from_iter(ledger.files.keys().copied());
+        for number in numbers_in(self.folder.path())? {
             ledger.next_number = ledger.next_number.max(number.saturating_add(1));
-            if !ledger.files.contains_key(&number) {
-                folder.remove(number).map_err(failed("removing", &folder.file_path(number)))?;
+            if !listed.contains(&number) {
+                // A damaged file may resist, and only takes room.
+                let _ = self.folder.remove(number, Proof::NotListed(&listed));
             }
         }
-        Ok(Self { folder, read_tails: ReadTails::default(), ledger: Mutex::new(ledger) })
+        Ok(())
     }
 
     /// Adds every file in the folder to the ledger.
@@ -117,9 +126,18 @@ impl ValueSet {
     pub fn remove_obsolete(&self, files_max: usize) -> Result<usize, KvError> {
         let unused = |(number, bytes): (&u64, &Arc<u64>)| (Arc::strong_count(bytes) == 1).then_some(*number);
         let numbers: Vec<u64> = self.ledger().obsolete.iter().filter_map(unused).take(files_max).collect();
+        if numbers.is_empty() {
+            return Ok(0);
+        }
+        let listed = {
+            let ledger = self.ledger();
+            BTreeSet::from_iter(ledger.files.keys().chain(ledger.unlisted.keys()).copied())
+        };
         for number in &numbers {
-            self.folder.remove(*number).map_err(failed("removing", &self.folder.file_path(*number)))?;
+            let removed = self.folder.remove(*number, Proof::NotListed(&listed));
+            // A damaged file that resists must not keep the others. The next opening tries again.
             self.ledger().obsolete.remove(number);
+            removed.map_err(failed("removing", &self.folder.file_path(*number)))?;
         }
         Ok(numbers.len())
     }
@@ -188,8 +206,8 @@ fn numbers_in(folder: &Path) -> Result<Vec<u64>, KvError> {
         return Ok(Vec::new());
     }
     let mut numbers = Vec::new();
-    for entry in fs::read_dir(folder).map_err(failed("listing", folder))? {
-        let name = entry.map_err(failed("listing", folder))?.file_name();
+    for entry in fs::read_dir(folder).map_err(unreadable(folder))? {
+        let name = entry.map_err(unreadable(folder))?.file_name();
         numbers.extend(name.to_str().and_then(|name| name.parse::<u64>().ok()));
     }
     Ok(numbers)

@@ -1,14 +1,14 @@
 //! Reads the entries of all tables in order, for the collector and the scrubber.
 //!
-//! They visit millions of entries and keep hardly any. lsm-tree's scan allocates each key, moves it
-//! through a heap, and displaces the blocks that clients need from the cache. A walk merges the
-//! entries in their blocks, and keeps no file open.
+//! They visit millions of entries and keep hardly any. A scan allocates each key, and displaces the
+//! blocks that clients need from the cache. A walk merges the entries in their blocks, and reads
+//! many blocks at once.
 
-use std::{fs::File, io, ops::Range, os::unix::fs::FileExt as _, sync::Arc};
+use std::{io, ops::Range, os::unix::fs::FileExt as _, sync::Arc};
 
 use bytes::{Buf as _, Bytes};
 use lsm_tree::{
-    CompressionType, Result, Table,
+    CompressionType, Result,
     table::{
         Block, BlockHandle, DataBlock, IndexBlock,
         block::{BlockType, decoder::ParsedItem as _},
@@ -16,7 +16,10 @@ use lsm_tree::{
     },
 };
 
-use super::{pinned::PinnedTable, retries::open_file};
+use super::{
+    retries::{Retries, open_file},
+    table_reader::{self, TableReader},
+};
 
 /// A read takes the blocks that begin within this many bytes.
 const PIECE_BYTES: u64 = 64 << 10;
@@ -35,11 +38,13 @@ pub struct Walk<'t> {
 struct Run<'t> {
     start: &'t [u8],
     end: &'t [u8],
-    later: &'t [Arc<PinnedTable>],
-    table: Option<&'t Table>,
+    later: &'t [Arc<TableReader>],
+    table: Option<&'t TableReader>,
     /// The table's blocks that are not read yet, and those that are read but not decoded.
     unread: Vec<BlockHandle>,
     piece: Bytes,
+    /// The offset of `piece` in the table.
+    offset: u64,
     block: Bytes,
     items: std::vec::IntoIter<DataBlockParsedItem>,
     key: Vec<u8>,
@@ -49,10 +54,10 @@ struct Run<'t> {
 
 impl<'t> Walk<'t> {
     /// `runs` go from the newest to the oldest. The keys have their spaces in front.
-    pub fn new(runs: &'t [Vec<Arc<PinnedTable>>], Range { start, end }: Range<&'t [u8]>) -> Result<Self> {
+    pub fn new(runs: &'t [table_reader::Run], Range { start, end }: Range<&'t [u8]>) -> Result<Self> {
         let mut walk = Self { runs: Vec::new(), order: Vec::new(), key: Vec::new() };
         for tables in runs {
-            let first = tables.partition_point(|it| it.table.metadata.key_range.max().as_ref() < start);
+            let first = tables.partition_point(|it| it.last_key() < start);
             let mut run = Run { start, end, later: &tables[first..], ..Run::default() };
             while run.advance()? {
                 if *run.key >= *start {
@@ -101,21 +106,27 @@ impl Run<'_> {
                 self.value = item.value.filter(|_| !item.value_type.is_tombstone()).map(|it| it.0..it.1);
                 return Ok(*self.key < *self.end);
             }
-            if !self.piece.is_empty() {
+            if let Some(table) = self.table
+                && !self.piece.is_empty()
+            {
+                let before = self.piece.len();
                 let block = Block::from_reader(&mut (&mut self.piece).reader(), CompressionType::None)?;
-                let block = DataBlock::new(of_type(block, BlockType::Data)?);
+                let block = DataBlock::new(table.verify(self.offset, block, BlockType::Data)?);
+                self.offset += (before - self.piece.len()) as u64;
                 self.items = Vec::from_iter(block.iter()).into_iter();
                 self.block = block.inner.data.into();
             } else if let (Some(table), Some(first)) = (self.table, self.unread.first()) {
                 let offset = *first.offset();
                 let count = self.unread.partition_point(|block| *block.offset() < offset + PIECE_BYTES);
                 let mut piece = vec![0; self.unread.drain(..count).map(|block| block.size() as usize).sum()];
-                open_file(&table.path)?.read_exact_at(&mut piece, offset)?;
+                open_file(&table.table.path)?.read_exact_at(&mut piece, offset)?;
+                self.offset = offset;
                 self.piece = piece.into();
             } else if let Some(next) = self.later.split_off_first()
-                && next.table.metadata.key_range.min().as_ref() < self.end
+                && next.first_key() < self.end
             {
-                (self.table, self.unread) = (Some(&next.table), data_blocks(&next.table, self.start)?);
+                self.table = Some(next);
+                self.unread = data_blocks(next, self.start)?;
             } else {
                 return Ok(false);
             }
@@ -124,23 +135,23 @@ impl Run<'_> {
 }
 
 /// The blocks that have keys from `start` on. The table must have such a key.
-fn data_blocks(table: &Table, start: &[u8]) -> Result<Vec<BlockHandle>> {
-    let (file, mut blocks) = (open_file(&table.path)?, vec![table.regions.tli]);
+fn data_blocks(table: &TableReader, start: &[u8]) -> Result<Vec<BlockHandle>> {
+    let regions = &table.table.regions;
+    let mut blocks = vec![regions.tli];
     // A partitioned index has two levels.
-    for _ in 0..=usize::from(table.regions.index.is_some()) {
-        blocks = children(table, &file, &blocks, start)?;
+    for _ in 0..=usize::from(regions.index.is_some()) {
+        blocks = children(table, &blocks, start)?;
     }
     Ok(blocks)
 }
 
-fn children(table: &Table, file: &File, indexes: &[BlockHandle], start: &[u8]) -> Result<Vec<BlockHandle>> {
+fn children(table: &TableReader, indexes: &[BlockHandle], start: &[u8]) -> Result<Vec<BlockHandle>> {
     let (mut blocks, mut is_complete) = (Vec::new(), false);
     for handle in indexes {
-        let index = Block::from_file(file, *handle, CompressionType::None)?;
-        let index = IndexBlock::new(of_type(index, BlockType::Index)?);
+        let index = read_index(table, *handle)?;
         for item in index.iter().skip_while(|item| item.compare_key(start, index.as_slice()).is_lt()) {
             blocks.push(BlockHandle::new(item.offset, item.size));
-            is_complete = item.compare_key(table.metadata.key_range.max(), index.as_slice()).is_eq();
+            is_complete = item.compare_key(table.last_key(), index.as_slice()).is_eq();
         }
     }
     // The collector would take the values of missing entries for dead.
@@ -151,11 +162,12 @@ fn children(table: &Table, file: &File, indexes: &[BlockHandle], start: &[u8]) -
     }
 }
 
-fn of_type(block: Block, expected: BlockType) -> Result<Block> {
-    match block.header.block_type {
-        found if found == expected => Ok(block),
-        found => {
-            Err(io::Error::other(format!("expected a block of type {expected:?}, found {found:?}")).into())
+fn read_index(table: &TableReader, handle: BlockHandle) -> Result<IndexBlock> {
+    let mut retries = Retries::default();
+    loop {
+        match table.read_block(handle, BlockType::Index) {
+            Err(lsm_tree::Error::Io(error)) if retries.should_retry(&error) => {}
+            read => return read.map(IndexBlock::new),
         }
     }
 }
@@ -164,13 +176,16 @@ fn of_type(block: Block, expected: BlockType) -> Result<Block> {
 mod tests {
     use std::collections::BTreeMap;
 
-    use lsm_tree::{Cache, InternalValue, ValueType, table::Writer};
+    use lsm_tree::{Cache, InternalValue, Table, ValueType, table::Writer};
     use proptest::{
         collection::{btree_map, vec},
         prelude::*,
     };
 
-    use super::{super::pinned::PinnedTables, *};
+    use super::{
+        super::{Direction, limits::Limits, merged_scan::MergedScan, table_reader::OpenTables},
+        *,
+    };
 
     #[test]
     fn a_table_with_other_keys_under_the_same_name_is_an_error() {
@@ -183,15 +198,18 @@ mod tests {
         let table =
             Table::recover(path, checksum, 0, 0, Cache::with_capacity_bytes(0).into(), None, false, false)
                 .unwrap();
-        assert!(data_blocks(&table, b"").is_ok());
+        let blocks = || {
+            data_blocks(&OpenTables::for_tests().of([std::slice::from_ref(&table)].into_iter())[0][0], b"")
+        };
+        assert!(blocks().is_ok());
         std::fs::rename(other, &*table.path).unwrap();
-        assert!(data_blocks(&table, b"").is_err_and(|error| error.to_string().contains("last key")));
+        assert!(blocks().is_err_and(|error| error.to_string().contains("was not written there")));
     }
 
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(24))]
 
-        // Guarantee (store): The search for dead values sees exactly the newest entry of each key.
+        // Guarantee (store): Reads and the search for dead values see the newest entry of each key.
         /// A key has up to two versions in a run, with these lengths. The first is the newer one.
         #[test]
         fn it_gives_the_newest_entries_of_a_span(
@@ -204,7 +222,7 @@ mod tests {
                 let path = directory.path().join(id.to_string());
                 let mut writer = Writer::new(path.clone(), id, 0)?;
                 if id % 2 == 0 {
-                    writer = writer.use_partitioned_index().use_meta_partition_size(200);
+                    writer = writer.use_partitioned_index().use_partitioned_filter().use_meta_partition_size(200);
                 }
                 for (key, lengths) in entries {
                     for (length, seqno) in lengths.iter().zip([1, 0]) {
@@ -219,13 +237,23 @@ mod tests {
             };
             let runs = runs.iter().map(|run| Vec::from_iter(run).chunks(80).map(&mut write).collect());
             let runs: Vec<Vec<Table>> = runs.collect::<Result<_>>()?;
-            let runs = PinnedTables::default().of(runs.iter().map(Vec::as_slice));
+            let runs = OpenTables::for_tests().of(runs.iter().map(Vec::as_slice));
             for [start, end] in spans.into_iter().map(|span| span.map(u16::to_be_bytes)) {
                 let mut walk = Walk::new(&runs, &start[..]..&end)?;
                 for (key, value) in model.iter().filter(|(key, value)| (start..end).contains(key) && value.is_some()) {
                     prop_assert_eq!((&walk.advance()?, &walk.key[..]), (value, &key[..]));
                 }
                 prop_assert_eq!(walk.advance()?, None);
+                let within = model.iter().filter(|(key, _)| (start..end).contains(key));
+                let mut expected = Vec::from_iter(within.filter_map(|(key, value)| Some((key.to_vec().into(), value.clone()?))));
+                for direction in [Direction::Forward, Direction::Backward] {
+                    let mut scan = MergedScan::new(&runs, start.to_vec().into()..end.to_vec().into(), direction);
+                    let found: Result<Vec<_>> = std::iter::from_fn(|| scan.advance().transpose()).collect();
+                    prop_assert_eq!(&found?, &expected);
+                    expected.reverse();
+                }
+                let found = table_reader::look_up(&runs, &start, Limits::DEFAULT)?.filter(|entry| !entry.is_tombstone());
+                prop_assert_eq!(found.map(|entry| Bytes::from(entry.value)), model.get(&start).cloned().flatten());
             }
         }
     }

@@ -1,0 +1,127 @@
+//! Finds out how far damage reaches, after a read, a merge or the scrubber has met some.
+//!
+//! All tables are read, because an excision needs sound older ones. A table that gives errors is
+//! read again with pauses, since most errors of a network disk pass within seconds. One with wrong
+//! bytes is corrected if that is possible (`blocks.rs`). Any other is *broken*, and is replaced
+//! (`excision.rs`).
+//!
+//! The first damaged value of a file has all values of that file checked, so that they are repaired
+//! together.
+
+use std::{
+    collections::BTreeSet,
+    sync::Arc,
+    thread,
+    time::{Duration, Instant},
+};
+
+use super::{
+    BackgroundThreads, Findings,
+    block_checksums::BlockChecksums,
+    engine_state::EngineState,
+    errors::is_unreadable,
+    findings::Suspicion,
+    generation::Generation,
+    scrub::{check_value_files, mend},
+    table_reader::TableReader,
+};
+
+/// How long a table may give errors before it counts as broken.
+const PATIENCE: Duration = Duration::from_secs(5);
+/// The first pause before a table is read again. Each further one is twice as long.
+const PAUSE_MIN: Duration = Duration::from_millis(50);
+const PAUSE_MAX: Duration = Duration::from_secs(1);
+/// The pause before an examination grows by this for each excision that has failed, up to a limit.
+const PAUSE_PER_FAILURE: Duration = Duration::from_secs(1);
+const FAILURES_MAX: u32 = 10;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Condition {
+    Sound,
+    /// The system gives an error for a part of it.
+    Unreadable,
+    Broken,
+}
+
+/// What the engine has found. Begins the examinations that are due, on threads of their own unless
+/// the engine is `manual`. Such an engine makes no pauses.
+pub fn take_findings(state: &Arc<EngineState>, background: &mut BackgroundThreads, manual: bool) -> Findings {
+    let generation = Arc::clone(state.tables().generation());
+    let mut run = |work: Box<dyn FnOnce(&EngineState) + Send>| {
+        if manual {
+            work(state);
+            return true;
+        }
+        let state = Arc::clone(state);
+        let spawned = thread::Builder::new().name("synod-examine".to_owned()).spawn(move || work(&state));
+        spawned.map(|thread| background.add(thread)).is_ok()
+    };
+    if let Some(suspicion) = generation.found().begin_examination() {
+        let examined = Arc::clone(&generation);
+        if !run(Box::new(move |state| examine(state, &examined, &suspicion, !manual))) {
+            generation.found().end_examination();
+        }
+    }
+    if let Some(files) = generation.found().begin_checking_files() {
+        let examined = Arc::clone(&generation);
+        if !run(Box::new(move |state| examine_files(state, &examined, &files))) {
+            generation.found().end_checking_files();
+        }
+    }
+    generation.found().take()
+}
+
+/// Looks for the tables that make reads fail.
+fn examine(state: &EngineState, generation: &Generation, suspicion: &Suspicion, pauses: bool) {
+    let pause = |time| {
+        state.wait_for_changes(time, |_| generation.is_interrupted());
+    };
+    if pauses && suspicion.failed_excisions > 0 {
+        pause(PAUSE_PER_FAILURE * suspicion.failed_excisions.min(FAILURES_MAX));
+    }
+    let mut tables = Vec::from_iter(generation.runs().iter().flat_map(|run| run.iter().cloned()));
+    tables.sort_by_key(|reader| !reader.table.metadata.key_range.contains_key(&suspicion.near));
+    let began = Instant::now();
+    let mut next_pause = PAUSE_MIN;
+    while !tables.is_empty() && !generation.is_interrupted() {
+        let is_last = !pauses || began.elapsed() >= PATIENCE;
+        tables.retain(|reader| {
+            if generation.is_interrupted() {
+                return false;
+            }
+            match check(state, reader) {
+                Condition::Sound => false,
+                Condition::Unreadable if !is_last => true,
+                Condition::Unreadable | Condition::Broken => {
+                    generation.found().note_broken(reader.table.id());
+                    false
+                }
+            }
+        });
+        if !tables.is_empty() {
+            pause(next_pause);
+            next_pause = (2 * next_pause).min(PAUSE_MAX);
+        }
+    }
+    generation.found().end_examination();
+}
+
+fn check(state: &EngineState, reader: &TableReader) -> Condition {
+    match BlockChecksums::of_file(&reader.table.path, reader.file_checksum()) {
+        Ok(Some(checksums)) => {
+            reader.trust(checksums);
+            Condition::Sound
+        }
+        Err(error) if is_unreadable(&error) => Condition::Unreadable,
+        // The process has too many open files. The next read asks for another examination.
+        Err(error) if error.raw_os_error().is_some() => Condition::Sound,
+        Ok(None) | Err(_) if mend(state, reader) => Condition::Sound,
+        Ok(None) | Err(_) => Condition::Broken,
+    }
+}
+
+fn examine_files(state: &EngineState, generation: &Generation, files: &BTreeSet<u64>) {
+    // After a failure, reads and the scrubber still find each damaged value.
+    let _ = check_value_files(state, files, &mut |_| !generation.is_interrupted());
+    generation.found().end_checking_files();
+}

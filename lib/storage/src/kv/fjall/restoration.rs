@@ -1,0 +1,120 @@
+//! Restores the damaged tables of an engine that cannot be opened, where that loses nothing.
+//!
+//! A flipped bit is corrected in place. A table whose entries are all sound is written again, since
+//! its filter, its index and its trailer follow from them. The new table has a new number, so that
+//! one change of the tree's pointer replaces the old one. The next opening removes that.
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
+
+use super::{
+    KvError, Span,
+    block_checksums::BlockChecksums,
+    blocks::{Entries, Inspection, inspect, restore_table, write_table},
+    current_file::{generation_path, generations, replace_file, replace_file_through},
+    errors::{damaged, failed},
+    original_marks::marked,
+    spare_manifest::{self, read_both, verify},
+    tolerant_read::read_whole,
+    tree_format::{
+        KEYSPACES, ListedTable, TABLES, TREE_POINTER, decode_manifest, encode_pointer, with_table,
+    },
+};
+
+/// Restores the tables of the engine in `directory`, which no process may have open. Returns their
+/// number. A table that cannot be restored, or not be written, stays as it is.
+///
+/// # Errors
+/// When `directory` cannot be read.
+pub fn restore_tables(directory: &Path) -> Result<usize, KvError> {
+    let numbers = generations(directory)?;
+    let marks = numbers.iter().filter_map(|number| marked(&generation_path(directory, *number)).ok());
+    let originals = Vec::from_iter(marks.flatten());
+    let mut restored = 0;
+    for number in numbers.iter().filter(|number| !originals.contains(number)) {
+        let keyspaces = generation_path(directory, *number).join(KEYSPACES);
+        let trees = fs::read_dir(keyspaces).into_iter().flatten().flatten();
+        // The catalog is rebuilt as a whole.
+        for tree in trees.filter(|tree| tree.file_name() != "0").map(|tree| tree.path()) {
+            let Some(mut manifest) = Manifest::of(tree) else { continue };
+            for table in decode_manifest(&manifest.bytes).unwrap_or_default() {
+                restored += usize::from(manifest.restore(&table) == Ok(true));
+            }
+        }
+    }
+    Ok(restored)
+}
+
+/// The newest version of a tree.
+struct Manifest {
+    tree: PathBuf,
+    version: u64,
+    bytes: Vec<u8>,
+}
+
+impl Manifest {
+    fn of(tree: PathBuf) -> Option<Self> {
+        let read = |path: &Path| fs::read(path).ok();
+        let mut both = read_both(&tree, read).filter(|both| verify(both).is_some());
+        if both.is_none() && spare_manifest::mend(&tree).is_some() {
+            both = read(&tree.join(spare_manifest::SPARE));
+        }
+        let both = both?;
+        let (version, _, bytes) = verify(&both)?;
+        Some(Self { tree, version, bytes: bytes.to_vec() })
+    }
+
+    /// Returns whether the table was damaged, and is sound now.
+    fn restore(&mut self, listed: &ListedTable) -> Result<bool, KvError> {
+        let path = self.table_path(listed.id);
+        if let Ok(Some(_)) = BlockChecksums::of_file(&path, listed.checksum) {
+            return Ok(false);
+        }
+        let mut content = read_whole(&path, false).map_err(failed("reading", &path))?;
+        let checksums = BlockChecksums::load(&path, listed.checksum);
+        let inspection = inspect(&mut content.bytes, listed.checksum, checksums.as_ref());
+        if matches!(inspection, Inspection::Sound(_))
+            && content.error.is_none()
+            && restore_table(&path, &content.bytes, listed.checksum).is_ok()
+        {
+            return Ok(true);
+        }
+        let remnant = inspection.into_remnant();
+        let Entries { sound, lost } = remnant.entries(&content.bytes, Span::ALL);
+        let is_own = remnant.is_trusted && remnant.table_id(&content.bytes).is_none_or(|id| id == listed.id);
+        if !is_own || !lost.is_empty() || sound.is_empty() {
+            return Ok(false);
+        }
+        let id = self.unused_id()?;
+        let checksum = write_table(&self.table_path(id), id, sound)?;
+        let bytes = with_table(&self.bytes, listed, id, checksum);
+        self.replace(bytes.ok_or_else(|| damaged(&self.tree, "expected a list of tables, found none"))?)?;
+        Ok(true)
+    }
+
+    fn unused_id(&self) -> Result<u64, KvError> {
+        let folder = self.tree.join(TABLES);
+        let files = fs::read_dir(&folder).map_err(failed("listing", &folder))?.flatten();
+        let present = files.filter_map(|file| file.file_name().to_str()?.parse::<u64>().ok());
+        let listed = decode_manifest(&self.bytes).unwrap_or_default().into_iter().map(|table| table.id);
+        Ok(present.chain(listed).max().map_or(0, |last| last + 1))
+    }
+
+    /// Makes the next version the newest one, atomically and durably.
+    fn replace(&mut self, bytes: Vec<u8>) -> Result<(), KvError> {
+        let version = self.version + 1;
+        // The usual name of a temporary file would look like a manifest.
+        replace_file_through(&self.tree.join("manifest.new"), &self.tree.join(format!("v{version}")), &bytes)
+            .and_then(|()| replace_file(&self.tree.join(TREE_POINTER), &encode_pointer(version, &bytes)))
+            .map_err(failed("writing", &self.tree))?;
+        self.version = version;
+        self.bytes = bytes;
+        Ok(())
+    }
+
+    fn table_path(&self, id: u64) -> PathBuf {
+        self.tree.join(TABLES).join(id.to_string())
+    }
+}

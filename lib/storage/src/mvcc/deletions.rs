@@ -1,0 +1,90 @@
+//! The deletions within gaps, which keep an original (`repair_originals.rs`) from bringing back a
+//! key that was deleted after it was set aside.
+//!
+//! A deletion also closes its part of a gap, but not always: the number of gaps is limited. The
+//! records are in `Meta`. Each excision begins a new list, and leaves the old one in its original.
+//!
+//! ```text
+//! 8 · 0 · key                 → nothing
+//! 8 · 1 · hash of the value   → span · revision before which its versions are deleted
+//! ```
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use xxhash_rust::xxh3::xxh3_128;
+
+use super::{
+    Revision, StoreError,
+    encoding::{Decoder, put_signed, put_span},
+    record::damaged,
+};
+use crate::kv::{Entry, Space, Span, successor};
+
+/// The first byte of the records' keys.
+pub(super) const DELETIONS_PREFIX: u8 = 8;
+const OF_KEY: u8 = 0;
+const OF_RANGE: u8 = 1;
+
+/// The deletions of some keys.
+#[derive(Debug, Default)]
+pub(super) struct Deletions {
+    keys: BTreeSet<Bytes>,
+    ranges: Vec<DeletedRange>,
+}
+
+#[derive(Debug)]
+struct DeletedRange {
+    span: Span,
+    before: Revision,
+}
+
+impl Deletions {
+    /// The keys of `Meta` that all records have.
+    pub fn all_records() -> Span {
+        Span::prefix(Bytes::from_static(&[DELETIONS_PREFIX]))
+    }
+
+    /// The keys of `Meta` that the records for some `keys` have.
+    pub fn records_for(keys: &Span) -> [Span; 2] {
+        let ranges = Span::prefix(Bytes::from_static(&[DELETIONS_PREFIX, OF_RANGE]));
+        let end = keys.end.as_ref().map_or(ranges.start.clone(), |end| Self::record_of_key(end).0);
+        [Span { start: Self::record_of_key(&keys.start).0, end: Some(end) }, ranges]
+    }
+
+    pub fn record_of_key(key: &[u8]) -> Entry {
+        ([&[DELETIONS_PREFIX, OF_KEY], key].concat().into(), Bytes::new())
+    }
+
+    /// The record for the versions of a span that are older than the revision `before`.
+    pub fn record_of_range(span: &Span, before: Revision) -> Entry {
+        let is_single = span.end == Some(successor(&span.start)) && span.start.len() <= super::KEY_BYTES_MAX;
+        if is_single && before == Revision::MAX {
+            return Self::record_of_key(&span.start);
+        }
+        let mut value = Vec::new();
+        put_span(&mut value, span);
+        put_signed(&mut value, before);
+        ([&[DELETIONS_PREFIX, OF_RANGE][..], &xxh3_128(&value).to_be_bytes()].concat().into(), value.into())
+    }
+
+    /// Adds a record.
+    pub fn add(&mut self, (key, value): Entry) -> Result<(), StoreError> {
+        const WHAT: &str = "a deletion within a gap";
+        if key.starts_with(&[DELETIONS_PREFIX, OF_KEY]) {
+            self.keys.insert(key.slice(2..));
+            return Ok(());
+        }
+        let mut decoder = Decoder::new(value);
+        let span = decoder.span(WHAT).map_err(damaged(Space::Meta))?;
+        let before = decoder.signed(WHAT).map_err(damaged(Space::Meta))?;
+        self.ranges.push(DeletedRange { span, before });
+        Ok(())
+    }
+
+    /// Whether the version that a key got at `revision` was deleted.
+    pub fn contains(&self, key: &[u8], revision: Revision) -> bool {
+        self.keys.contains(key)
+            || self.ranges.iter().any(|range| revision < range.before && range.span.contains(key))
+    }
+}

@@ -1,0 +1,158 @@
+//! Reads what a store has lost from the originals that its engine keeps ([`Kv::originals`]).
+//!
+//! An original is the whole store as it was just before blocks were cut out, and the error that
+//! hid them may have passed since. It is tried before any peer, and again with each retry.
+//!
+//! # Versions and changes
+//! These are the same at all times, so any original answers questions about them as a peer does.
+//!
+//! # Keys
+//! A key that is missing in a gap has not been put since the last excision, or it would be there.
+//! So it has the version of the newest original, unless it was deleted since (`deletions.rs`). If
+//! that original lacks it within a gap of its own, the same holds for the next older one.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+
+use super::{
+    Store, StoreError, View,
+    copy::CopiedChange,
+    deletions::Deletions,
+    gaps::Gaps,
+    record::Version,
+    repair_messages::{Answer, Question},
+};
+use crate::kv::{Direction, Kv, Reader, Space, Span, successor};
+
+/// The keys and the bytes that a step reads from one original.
+const STEP_KEYS: usize = 1_024;
+const STEP_BYTES: usize = 1 << 20;
+
+/// What the originals have of some keys.
+pub(super) struct OriginalKeys {
+    /// The beginning of the span that was asked for.
+    pub span: Span,
+    /// The newest versions that were not deleted since.
+    pub versions: Vec<CopiedChange>,
+    /// Whether the span has had no other keys.
+    pub is_complete: bool,
+}
+
+impl<K: Kv> Store<K> {
+    /// The answers that the originals have for a question about versions or changes.
+    pub(super) fn answers_of_originals(&self, question: &Question) -> Vec<Answer> {
+        let views = (0..self.overlay.engine.originals()).filter_map(|age| self.original(age));
+        views.filter_map(|view| view.answer_as_original(question)).collect()
+    }
+
+    /// Reads the beginning of a span within a gap. `None` if the newest original cannot be opened.
+    pub(super) fn keys_of_originals(&self, mut span: Span) -> Result<Option<OriginalKeys>, StoreError> {
+        let mut deletions = Deletions::default();
+        for records in Deletions::records_for(&span) {
+            let records = self.overlay.resident_entries(Space::Meta, records)?;
+            records.into_iter().try_for_each(|record| deletions.add(record))?;
+        }
+        let mut found = BTreeMap::new();
+        let mut is_complete = false;
+        for age in 0..self.overlay.engine.originals() {
+            let Some(original) = self.original(age) else {
+                if age == 0 {
+                    return Ok(None);
+                }
+                break;
+            };
+            let is_in_gap = limit_to_one_side(&mut span, &original.snapshot.gaps);
+            let Some(versions) = read_beginning::<K>(&original.snapshot.inner, &mut span) else { break };
+            for (key, version) in versions {
+                let is_deleted = deletions.contains(&key, version.position.main);
+                found.entry(key).or_insert((!is_deleted).then_some(version));
+            }
+            is_complete = !is_in_gap;
+            if is_complete || add_deletions(&original.snapshot.inner, &span, &mut deletions).is_err() {
+                break;
+            }
+        }
+        let mut versions = Vec::new();
+        for (key, version) in found.into_iter().filter(|(key, _)| span.contains(key)) {
+            // The end of a lease cannot delete a key whose attachment was lost with it.
+            if let Some(version) = version
+                && (version.lease == 0 || self.has_lease(version.lease)?)
+            {
+                versions.push(CopiedChange { key, position: version.position, version: Some(version) });
+            }
+        }
+        Ok(Some(OriginalKeys { span, versions, is_complete }))
+    }
+
+    fn original(&self, age: usize) -> Option<View<K::Snapshot>> {
+        let view = View::of(self.overlay.engine.original(age)?).ok()?;
+        // A salvage may have left out the newest tables.
+        (view.state.applied_index <= self.state.applied_index).then_some(view)
+    }
+}
+
+/// Shortens a span until it is all within a gap, or all outside of them. Returns which it is.
+fn limit_to_one_side(span: &mut Span, gaps: &Gaps) -> bool {
+    let Some(gap) = gaps.of(Space::Current).find(|gap| gap.span.overlaps(span)) else { return false };
+    if gap.span.contains(&span.start) {
+        *span = span.intersection(&gap.span);
+        return true;
+    }
+    span.end = Some(gap.span.start.clone());
+    false
+}
+
+/// Reads the versions at the beginning of a span, and shortens it to what was read. `None` if the
+/// beginning cannot be read. Then the span is shortened to the part that is skipped.
+fn read_beginning<K: Kv>(original: &K::Snapshot, span: &mut Span) -> Option<Vec<(Bytes, Version)>> {
+    read_versions(original, span).or_else(|| {
+        // The error may be that of a later block of another table.
+        let end = K::next_block(original, Space::Current, &span.start);
+        *span = span.intersection(&Span { start: Bytes::new(), end });
+        read_versions(original, span)
+    })
+}
+
+fn read_versions(original: &impl Reader, span: &mut Span) -> Option<Vec<(Bytes, Version)>> {
+    let mut versions: Vec<(Bytes, Version)> = Vec::new();
+    let mut bytes = 0;
+    for entry in original.scan_heads(Space::Current, span.clone(), Direction::Forward) {
+        let Ok((key, _)) = entry else {
+            span.end = Some(successor(&versions.last()?.0));
+            break;
+        };
+        if versions.len() == STEP_KEYS || bytes >= STEP_BYTES {
+            span.end = Some(key);
+            break;
+        }
+        match read_version(original, &key) {
+            Some(version) => {
+                bytes += version.value.len();
+                versions.push((key, version));
+            }
+            None if key == span.start => {
+                span.end = Some(successor(&key));
+                return None;
+            }
+            None => {
+                span.end = Some(key);
+                break;
+            }
+        }
+    }
+    Some(versions)
+}
+
+fn read_version(original: &impl Reader, key: &[u8]) -> Option<Version> {
+    Version::decode_current(original.get(Space::Current, key).ok()??).ok()
+}
+
+fn add_deletions(original: &impl Reader, span: &Span, deletions: &mut Deletions) -> Result<(), StoreError> {
+    for records in Deletions::records_for(span) {
+        for record in original.scan(Space::Meta, records, Direction::Forward) {
+            deletions.add(record?)?;
+        }
+    }
+    Ok(())
+}
