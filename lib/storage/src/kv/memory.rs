@@ -25,6 +25,10 @@ pub struct MemoryKv {
     /// Written since, oldest first.
     pending: VecDeque<Batch>,
     layout: Option<Layout>,
+    /// From the newest to the oldest. Only a fault that may pass begins this list.
+    originals: VecDeque<MemorySnapshot>,
+    /// Whether they go with the next persist.
+    are_originals_released: bool,
 }
 
 impl MemoryKv {
@@ -41,6 +45,7 @@ impl MemoryKv {
     /// Simulates a power cut: of the batches since the last persist only the first `keep` survive.
     pub fn crash(&mut self, keep: usize) {
         self.pending.truncate(keep);
+        self.are_originals_released = false;
         self.live = self.persisted.clone();
         for batch in &self.pending {
             self.live.apply(batch);
@@ -65,6 +70,22 @@ impl MemoryKv {
     #[doc(hidden)]
     pub fn damage_block(&mut self, space: Space, span: Span) {
         self.add_fault(Fault::block(space, span));
+    }
+
+    /// As [`MemoryKv::damage_block`], but only until [`MemoryKv::end_read_errors`].
+    #[doc(hidden)]
+    pub fn make_unreadable(&mut self, space: Space, span: Span) {
+        let mut fault = Fault::block(space, span);
+        fault.may_pass = true;
+        self.add_fault(fault);
+    }
+
+    /// Makes those blocks readable again, also in the originals.
+    #[doc(hidden)]
+    pub fn end_read_errors(&mut self) {
+        for content in [&mut self.live, &mut self.persisted].into_iter().chain(&mut self.originals) {
+            content.faults.retain(|fault| !fault.may_pass);
+        }
     }
 
     /// Finds all damage, as a scrubber does. Returns whether there is any.
@@ -108,6 +129,9 @@ impl Kv for MemoryKv {
     }
 
     fn persist(&mut self) -> Result<(), KvError> {
+        if std::mem::take(&mut self.are_originals_released) {
+            self.originals.clear();
+        }
         self.persisted = self.live.clone();
         self.pending.clear();
         Ok(())
@@ -127,6 +151,7 @@ impl Kv for MemoryKv {
 
     fn switch(&mut self, staged: MemorySnapshot) -> Result<(), KvError> {
         self.live = staged;
+        self.originals.clear();
         self.persist()
     }
 
@@ -149,6 +174,10 @@ impl Kv for MemoryKv {
     }
 
     fn excise(&mut self, record: RecordLoss<'_>) -> Result<(), KvError> {
+        self.are_originals_released = false;
+        if !self.originals.is_empty() || self.live.faults.iter().any(|fault| fault.may_pass) {
+            self.originals.push_front(self.live.clone());
+        }
         let lost = Vec::from_iter(self.live.faults.extract_if(.., |fault| fault.head_bytes.is_none()));
         for fault in &lost {
             for (key, _) in
@@ -161,6 +190,24 @@ impl Kv for MemoryKv {
         }
         self.live.apply(&record(&Vec::from_iter(lost.into_iter().map(|fault| (fault.space, fault.span)))));
         self.persist()
+    }
+
+    fn originals(&self) -> usize {
+        self.originals.len()
+    }
+
+    fn original(&self, age: usize) -> Option<MemorySnapshot> {
+        self.originals.get(age).cloned()
+    }
+
+    fn next_block(original: &MemorySnapshot, space: Space, key: &[u8]) -> Option<Bytes> {
+        let spans = original.faults.iter().filter(|fault| fault.space == space).map(|fault| &fault.span);
+        let bounds = spans.flat_map(|span| span.end.iter().chain([&span.start]));
+        bounds.filter(|bound| ***bound > *key).min().cloned()
+    }
+
+    fn release_originals(&mut self) {
+        self.are_originals_released = true;
     }
 }
 

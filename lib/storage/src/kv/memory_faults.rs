@@ -16,6 +16,8 @@ pub(super) struct Fault {
     pub span: Span,
     /// The length of the head that can still be read; `None` for a block.
     pub head_bytes: Option<usize>,
+    /// Whether it is an error of reading, which may pass.
+    pub may_pass: bool,
     /// The keys that were written since, and so are in other blocks.
     pub newer: Tree<Option<Bytes>>,
     /// Snapshots share it, so that the engine learns what their readers have met.
@@ -24,7 +26,7 @@ pub(super) struct Fault {
 
 impl Fault {
     pub fn block(space: Space, span: Span) -> Self {
-        Self { space, span, head_bytes: None, newer: Tree::default(), is_found: Arc::default() }
+        Self { space, span, head_bytes: None, may_pass: false, newer: Tree::default(), is_found: Arc::default() }
     }
 
     pub fn value(space: Space, key: Bytes, head_bytes: usize) -> Self {

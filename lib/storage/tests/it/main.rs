@@ -5,6 +5,7 @@ mod engine;
 mod etcd_semantics;
 mod fjall_power_loss;
 mod last_copy;
+mod originals;
 mod quota;
 mod repair;
 mod spans;

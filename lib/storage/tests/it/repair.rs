@@ -18,7 +18,7 @@ fn key(random: &mut Random) -> Bytes {
     format!("k{:02}", random.below(KEYS)).into()
 }
 
-fn operation(random: &mut Random, revision: Revision, value_bytes: u64) -> Operation {
+pub fn operation(random: &mut Random, revision: Revision, value_bytes: u64) -> Operation {
     let write = |random: &mut Random| {
         let (lease, bytes) = ((random.below(9) as i64 - 5).max(0), 1 + random.below(value_bytes));
         let request =
@@ -50,18 +50,18 @@ fn operation(random: &mut Random, revision: Revision, value_bytes: u64) -> Opera
     }
 }
 
-fn open<K: Kv>(engine: K) -> Store<K> {
+pub fn open<K: Kv>(engine: K) -> Store<K> {
     let mut store = Store::open(engine).unwrap();
     store.set_range_tombstone_keys_min(4);
     store
 }
 
-fn unless_damaged<T>(result: Result<T, StoreError>) -> Option<T> {
+pub fn unless_damaged<T>(result: Result<T, StoreError>) -> Option<T> {
     result.inspect_err(|error| assert!(error.is_damage(), "{error}")).ok()
 }
 
 /// One step of the repair. The peer answers for one half of the keys, as the replica of a shard.
-fn repair_step<K: Kv>(store: &mut Store<K>, peer: Option<&Store<MemoryKv>>) -> bool {
+pub fn repair_step<K: Kv>(store: &mut Store<K>, peer: Option<&Store<MemoryKv>>) -> bool {
     store.review_damage().unwrap();
     let question = match unless_damaged(store.repair_step(&[Span::ALL])) {
         Some(RepairStep::Ask(question)) => question,
@@ -99,7 +99,7 @@ fn repair<K: Kv>(store: &mut Store<K>, peer: &mut Store<MemoryKv>) {
 }
 
 /// Compares all that can be read. Returns whether all could be.
-fn compare(found: &View<impl Reader>, sound: &View<impl Reader>, random: &mut Random) -> bool {
+pub fn compare(found: &View<impl Reader>, sound: &View<impl Reader>, random: &mut Random) -> bool {
     fn same<T: PartialEq + std::fmt::Debug>(
         found: Result<T, StoreError>,
         sound: Result<T, StoreError>,
@@ -214,7 +214,7 @@ fn harm_in_memory(store: &mut Store<MemoryKv>, random: &mut Random) {
 }
 
 /// The seeds. `SYNOD_REPAIR_SEEDS=1000..5000` chooses others.
-fn runs(usual: u64) -> impl Iterator<Item = u64> {
+pub fn runs(usual: u64) -> impl Iterator<Item = u64> {
     let chosen = std::env::var("SYNOD_REPAIR_SEEDS").unwrap_or(format!("0..{usual}"));
     let (first, end) = chosen.split_once("..").expect("a range such as 1000..5000");
     (first.parse().unwrap()..end.parse().unwrap()).inspect(|seed| println!("seed {seed}"))
@@ -233,7 +233,7 @@ fn a_store_in_memory_is_repaired() {
     assert!(restored > 1_000, "expected many repairs, found {restored}");
 }
 
-fn open_on_disk(directory: &Path) -> FjallKv {
+pub fn open_on_disk(directory: &Path) -> FjallKv {
     let options = FjallOptions { layer_bytes: 64 << 10, cache_bytes: 0 };
     let engine = FjallKv::open_without_threads(directory, options).unwrap();
     engine.views().separate_values().unwrap();
@@ -241,7 +241,7 @@ fn open_on_disk(directory: &Path) -> FjallKv {
 }
 
 /// The tables of the content, or the value files, of the live generation.
-fn files(directory: &Path, are_tables: bool) -> Vec<PathBuf> {
+pub fn files(directory: &Path, are_tables: bool) -> Vec<PathBuf> {
     let current = fs::read_to_string(directory.join("CURRENT")).unwrap();
     let generation = directory.join(format!("generation-{}", current.split(' ').nth(1).unwrap()));
     let folder = generation.join(if are_tables { "keyspaces/1/tables" } else { "values" });

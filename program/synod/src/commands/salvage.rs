@@ -12,9 +12,9 @@ Examples:
   synod salvage /var/lib/synod
   synod salvage /var/lib/synod --output /mnt/other/rest.db
 
-It writes a snapshot, and lists what that lacks. The data directory stays as it
-is, except that flipped bits are corrected. A member of a cluster needs none of
-this while the others have its data.
+It writes a snapshot, and lists what that lacks. It writes nothing in the data
+directory, which may be read-only, and goes on past files that cannot be read.
+A member of a cluster needs none of this while the others have its data.
 ";
 
 #[derive(Debug, clap::Args)]

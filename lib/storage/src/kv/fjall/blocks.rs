@@ -73,7 +73,9 @@ pub fn inspect(table: &mut Vec<u8>, checksum: u128, list: Option<&BlockChecksums
         None => unlisted_blocks(table),
     };
     let sound = BlockChecksums::of_bytes(table, checksum).or_else(|| {
-        correct_end(table, remnant.blocks.last().map_or(0, |last| last.end), checksum);
+        let is_before_end = |place: &&Range<usize>| block_type(table, place) != Some(BlockType::Meta);
+        let end = remnant.blocks.iter().rfind(is_before_end).map_or(0, |last| last.end);
+        correct_end(table, end, checksum);
         BlockChecksums::of_bytes(table, checksum)
     });
     sound.map_or(Inspection::Damaged(remnant), Inspection::Sound)

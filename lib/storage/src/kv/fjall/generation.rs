@@ -172,8 +172,7 @@ impl Generation {
         Ok(Arc::new(generation))
     }
 
-    /// Opens the original in `path` with its `tables`, and changes nothing there. Returns it with
-    /// its runs.
+    /// Opens the original in `path` with its `tables`, and returns it with its runs.
     pub fn open_original(
         path: PathBuf,
         tables: &[Table],
@@ -225,9 +224,9 @@ impl Generation {
         runs_of(self.tree(), &self.open_tables)
     }
 
-    /// Whether one of these value files is not in its directory.
+    /// Whether one of these value files is not in its directory, and cannot be linked there.
     pub fn lacks_value_files(&self, files: &Files) -> bool {
-        files.keys().any(|number| self.values.folder.file_path(*number).symlink_metadata().is_err())
+        files.keys().any(|number| !self.values.folder.has_or_links(*number))
     }
 
     /// The damage that has been found in it.

@@ -104,8 +104,7 @@ impl Originals {
         if self.state().released_at.is_none_or(|batches| durable < batches) {
             return Ok(());
         }
-        // A value file that could not be linked is only in an original, and the store learns of its
-        // values only when it reads them.
+        // A value file that could not be linked may still come back to an original.
         if live.generation().lacks_value_files(live.files()) {
             return Ok(());
         }

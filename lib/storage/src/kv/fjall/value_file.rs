@@ -2,7 +2,7 @@
 //! synced, and has no header or index, because the pointers say everything.
 
 use std::{
-    fs::File,
+    fs::{self, File},
     io::{self, Write as _},
     os::unix::fs::FileExt as _,
     path::{Path, PathBuf},
@@ -14,11 +14,12 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::{
     KvError,
-    current_file::sync_directory,
+    current_file::{generation_path, sync_directory},
     early_writeback::{PIECE_BYTES, begin_writing_range},
     errors::{damage, failed, is_unreadable},
     format::Format,
     limits::{Limits, VALUE_FILES_MAX},
+    original_marks::marked,
     removal::{Proof, remove_file},
     retries::open_file,
     value_compression::{Compressor, Form, decompress},
@@ -71,6 +72,12 @@ impl Folder {
     pub fn remove(&self, number: u64, proof: Proof<'_>) -> io::Result<()> {
         self.close(number);
         remove_file(&self.file_path(number), proof)
+    }
+
+    /// Whether a file is here, or can be linked from an original now. An excision leaves out the
+    /// files that are missing or unreadable at that moment.
+    pub fn has_or_links(&self, number: u64) -> bool {
+        self.file_path(number).symlink_metadata().is_ok() || self.link_from_original(number)
     }
 
     /// Writes the bytes that a file had at an offset again, durably. They must have this `checksum`.
@@ -128,9 +135,25 @@ impl Folder {
         if let Some((_, file)) = self.slot(number, limits).as_ref().filter(|(open, _)| *open == number) {
             return Ok(Arc::clone(file));
         }
-        let file = Arc::new(open_file(&self.file_path(number))?);
+        let path = self.file_path(number);
+        let file = Arc::new(match open_file(&path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound && self.link_from_original(number) => {
+                open_file(&path)?
+            }
+            opened => opened?,
+        });
         *self.slot(number, limits) = Some((number, Arc::clone(&file)));
         Ok(file)
+    }
+
+    fn link_from_original(&self, number: u64) -> bool {
+        let Some(generation) = self.path.parent() else { return false };
+        let Some((directory, name)) = generation.parent().zip(self.path.file_name()) else { return false };
+        let is_linked = |original: &u64| {
+            let source = generation_path(directory, *original).join(name).join(number.to_string());
+            fs::hard_link(source, self.file_path(number)).is_ok()
+        };
+        marked(generation).unwrap_or_default().iter().rev().any(is_linked) && sync_directory(&self.path).is_ok()
     }
 
     fn slot(&self, number: u64, limits: Limits) -> MutexGuard<'_, Option<(u64, Arc<File>)>> {

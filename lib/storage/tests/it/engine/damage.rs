@@ -22,6 +22,7 @@ const FLUSHES: u8 = 4;
 const JOURNAL: &str = "generation-1/0.jnl";
 const CATALOG: &str = "generation-1/keyspaces/0";
 const CONTENT: &str = "generation-1/keyspaces/1";
+const CHECKSUMS: &str = "generation-1/keyspaces/1/checksums";
 const SPARE: &str = "generation-1/keyspaces/1/spare";
 
 /// Files with their content, and directories, by their relative paths.
@@ -173,7 +174,10 @@ impl Store {
 fn each_flipped_bit_of_a_pointer_or_a_manifest_is_refused() {
     let store = Store::new(8);
     let mut bits = 0;
-    for (name, length) in store.lengths(false).filter(|(name, _)| *name != Path::new(SPARE)) {
+    for (name, length) in store.lengths(false) {
+        if name == Path::new(SPARE) || name.starts_with(CHECKSUMS) {
+            continue;
+        }
         for bit in 0..8 * length {
             assert!(store.is_flip_refused(name, bit), "bit {bit} of {} was accepted", name.display());
             bits += 1;
@@ -244,6 +248,7 @@ fn each_missing_file_or_directory_is_refused_except_the_journal() {
         }
         store.restore();
     }
+    assert_eq!(accepted.extract_if(.., |name| name.starts_with(CHECKSUMS)).count(), 1 + usize::from(FLUSHES));
     assert_eq!(accepted, [JOURNAL, SPARE, "generation-4"]);
 }
 

@@ -10,6 +10,7 @@ mod faults;
 mod history;
 mod limits;
 mod lookups;
+mod misplaced;
 mod model;
 mod room;
 mod values;

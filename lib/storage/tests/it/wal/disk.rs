@@ -45,6 +45,8 @@ pub struct Faults {
     pub stuck_name: Option<String>,
     /// No file can be read at this offset.
     pub bad_sector: Option<u64>,
+    /// Opening the file with this name fails with this code of the system.
+    pub bad_inode: Option<(&'static str, i32)>,
 }
 
 #[derive(Clone, Debug, Default)]
