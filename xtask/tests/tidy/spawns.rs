@@ -73,7 +73,7 @@ const KNOWN: &[(&str, usize, &str)] = &[
     ("database/server/src/serve.rs", 3, "the start or the member fails"),
     ("lib/storage/src/kv/fjall/jobs.rs", 1, "the engine fails, and the member at its next write"),
     ("lib/storage/src/kv/fjall/panics.rs", 1, "the sentence about the damage is not printed"),
-    ("lib/storage/src/kv/fjall/scrub.rs", 1, "the member reports damage until its next start"),
+    ("lib/storage/src/kv/fjall/examination.rs", 1, "the member reports damage until its next start"),
     (
         "lib/storage/src/wal/segment_pool.rs",
         1,

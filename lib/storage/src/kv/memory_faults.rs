@@ -26,7 +26,14 @@ pub(super) struct Fault {
 
 impl Fault {
     pub fn block(space: Space, span: Span) -> Self {
-        Self { space, span, head_bytes: None, may_pass: false, newer: Tree::default(), is_found: Arc::default() }
+        Self {
+            space,
+            span,
+            head_bytes: None,
+            may_pass: false,
+            newer: Tree::default(),
+            is_found: Arc::default(),
+        }
     }
 
     pub fn value(space: Space, key: Bytes, head_bytes: usize) -> Self {

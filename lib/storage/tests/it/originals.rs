@@ -281,10 +281,14 @@ fn a_salvage_has_the_keys_of_an_original() {
     member.store = None;
     member.put_back();
     let scratch = quick_directory();
-    let mut store = Store::open_remains(Remains::open(member.path(), scratch.path(), true).unwrap().engine).unwrap();
+    let mut store =
+        Store::open_remains(Remains::open(member.path(), scratch.path(), true).unwrap().engine).unwrap();
     store.repair_alone().unwrap();
     let (salvaged, left_out) = store.view().salvage(MemoryKv::new()).unwrap();
-    assert_eq!((salvaged.view().range(&reading(KeyRange::all())).unwrap().count, left_out), (301, Vec::new()));
+    assert_eq!(
+        (salvaged.view().range(&reading(KeyRange::all())).unwrap().count, left_out),
+        (301, Vec::new())
+    );
 }
 
 // Guarantee (recovery): An old `CURRENT` does not make an original the live store.
@@ -404,12 +408,20 @@ fn the_same_holds_for_any_block() {
         let keys = Vec::from_iter(entries.map(|entry| entry.unwrap().0));
         let first = random.below(keys.len() as u64 + 1) as usize;
         let end = keys.get(first + 1 + random.below(8) as usize).cloned();
-        store.engine_mut().make_unreadable(space, Span { start: keys.get(first).cloned().unwrap_or_default(), end });
+        store
+            .engine_mut()
+            .make_unreadable(space, Span { start: keys.get(first).cloned().unwrap_or_default(), end });
         store.engine().scrub();
         while repair_step(store, None) {}
     };
     for seed in runs(150) {
-        wait_for_errors(seed, open(MemoryKv::new()), |store| store, harm, |store| store.engine_mut().end_read_errors());
+        wait_for_errors(
+            seed,
+            open(MemoryKv::new()),
+            |store| store,
+            harm,
+            |store| store.engine_mut().end_read_errors(),
+        );
     }
 }
 
@@ -441,7 +453,10 @@ fn nothing_that_was_written_since_is_undone() {
                 7 => {
                     let range = KeyRange { key: key(number), end: key(number + 8) };
                     model.retain(|key, _| !range.span().contains(key));
-                    member.apply(&Operation::Delete(DeleteRequest { range, prev_kv: false })).outcome.unwrap();
+                    member
+                        .apply(&Operation::Delete(DeleteRequest { range, prev_kv: false }))
+                        .outcome
+                        .unwrap();
                 }
                 8..14 => {
                     member.apply(&delete(key(number))).outcome.unwrap();
@@ -451,18 +466,28 @@ fn nothing_that_was_written_since_is_undone() {
                     let bytes = 1 + random.below(800);
                     let value = random.bytes(bytes);
                     let lease = if random.one_in(3) { lease } else { 0 };
-                    member.apply(&Operation::Put(PutRequest { lease, ..put(key(number), value.clone()) })).outcome.unwrap();
+                    member
+                        .apply(&Operation::Put(PutRequest { lease, ..put(key(number), value.clone()) }))
+                        .outcome
+                        .unwrap();
                     model.insert(key(number), (value, lease));
                 }
             }
             let expected = model.get(&key(number)).map(|(value, _)| value.clone());
-            assert!(member.get(&key(number)).is_none_or(|found| found == expected), "seed {seed}, key {number}");
+            assert!(
+                member.get(&key(number)).is_none_or(|found| found == expected),
+                "seed {seed}, key {number}"
+            );
         }
         member.put_back();
         member.notice();
         for key in (0..KEYS).map(key) {
             let expected = model.get(&key).map(|(value, _)| value.clone());
-            assert!(member.get(&key) == Some(expected), "seed {seed}, {key:?}: {:?}", member.store().damage());
+            assert!(
+                member.get(&key) == Some(expected),
+                "seed {seed}, {key:?}: {:?}",
+                member.store().damage()
+            );
         }
         member.compact();
         assert!(!member.store().is_damaged(), "seed {seed}: {:?}", member.store().damage());

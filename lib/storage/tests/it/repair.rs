@@ -196,7 +196,8 @@ fn run<K: Kv>(
         |view: &View<_>| view.history(&KeyRange::all(), sound.compacted(), true, HistoryLimits::default());
     let found = store.view().history(&KeyRange::all(), sound.compacted(), true, HistoryLimits::default());
     assert!(found == history(&sound.view()), "seed {seed}: the events differ");
-    while store.count_step(1_000).unwrap() == Sweep::Unfinished {}
+    // A count begins anew if its old snapshot has a damaged table.
+    while unless_damaged(store.count_step(1_000)) != Some(Sweep::Done) {}
     assert!(store.quota_bytes() <= recount(&store.view()) * 2 + 1_000, "seed {seed}: the size has drifted");
     restored + store.take_restored()
 }

@@ -191,8 +191,8 @@ fn describe(report: &DamageReport) -> Option<String> {
             "No other member has supplied it: start those that are down, or overwrite or delete the keys"
         }
         (true, true) => {
-            "There is no other copy. If a file cannot be read or is missing, mend that, and the keys come back. \
-             Otherwise overwrite or delete the keys, or stop the member and run `synod salvage`"
+            "There is no other copy. The keys come back if their file can be read again. If it cannot, \
+             overwrite or delete the keys, or stop the member and run `synod salvage`"
         }
     };
     is_damaged(report).then(|| format!("{what}{stalled}. {next}"))

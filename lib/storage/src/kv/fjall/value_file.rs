@@ -153,7 +153,8 @@ impl Folder {
             let source = generation_path(directory, *original).join(name).join(number.to_string());
             fs::hard_link(source, self.file_path(number)).is_ok()
         };
-        marked(generation).unwrap_or_default().iter().rev().any(is_linked) && sync_directory(&self.path).is_ok()
+        marked(generation).unwrap_or_default().iter().rev().any(is_linked)
+            && sync_directory(&self.path).is_ok()
     }
 
     fn slot(&self, number: u64, limits: Limits) -> MutexGuard<'_, Option<(u64, Arc<File>)>> {

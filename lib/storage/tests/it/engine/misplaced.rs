@@ -8,7 +8,8 @@ use std::{
 
 use bytes::Bytes;
 use synod_storage::kv::{
-    Batch, Blocks, Direction, FjallKv, FjallOptions, Job, Kv, KvError, Reader, Remains, Space, Span, restore_tables,
+    Batch, Blocks, Direction, FjallKv, FjallOptions, Job, Kv, KvError, Reader, Remains, Space, Span,
+    restore_tables,
 };
 use tempfile::TempDir;
 
@@ -124,7 +125,8 @@ fn a_merge_refuses_old_blocks() {
     for is_full in [false, true] {
         let directory = written(KEYS, 2);
         let content = fs::read(table(&directory)).unwrap();
-        let third_block = (0..content.len()).filter(|at| content[*at..].starts_with(b"LSM\x03")).nth(2).unwrap();
+        let third_block =
+            (0..content.len()).filter(|at| content[*at..].starts_with(b"LSM\x03")).nth(2).unwrap();
         let mut kv = open(directory.path()).unwrap();
         lose_write(&directory, 0..third_block);
         if is_full {
@@ -188,7 +190,8 @@ fn the_remains_name_old_blocks() {
         if !has_lists {
             remove_lists(&directory);
         }
-        let Remains { mut engine, mut lost, .. } = Remains::open(directory.path(), scratch.path(), true).unwrap();
+        let Remains { mut engine, mut lost, .. } =
+            Remains::open(directory.path(), scratch.path(), true).unwrap();
         engine.views().scrub(|_| true).unwrap();
         if has_lists {
             lost.extend(excise(&mut engine));

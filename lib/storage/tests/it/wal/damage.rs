@@ -304,6 +304,23 @@ fn what_is_sound_of_a_damaged_log_remains() {
     assert!((80..120).contains(&numbers.len()) && next.is_none(), "{numbers:?} {next:?}");
 }
 
+// Guarantee (log): The errors of a sick file system are damage, and in `EXTENT` they cost nothing.
+#[test]
+fn a_file_that_cannot_be_opened_is_damaged() {
+    use rustix::io::Errno;
+    let (disk, payloads, _) = several_segments();
+    for code in [Errno::IO, Errno::BADMSG, Errno::NODATA, Errno::ILSEQ, Errno::STALE] {
+        let with_bad = |name| {
+            let copy = disk.image();
+            copy.set_faults(Faults { bad_inode: Some((name, code.raw_os_error())), ..Faults::default() });
+            copy
+        };
+        assert_eq!(reopen(&with_bad("EXTENT")).unwrap().1, payloads, "{code}");
+        assert!(refusal(&with_bad(SEGMENT)).unwrap().is_damage(), "{code}");
+        assert_eq!(remaining(&with_bad(SEGMENT), &payloads).1, Some(121), "{code}");
+    }
+}
+
 // Guarantee (log): An interrupted replacement of a damaged log leaves the old records or the new.
 #[test]
 fn a_damaged_log_is_replaced_as_a_whole() {

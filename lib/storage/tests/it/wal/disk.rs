@@ -132,6 +132,11 @@ impl MemoryDirectory {
 
     fn open(&self, name: &str) -> io::Result<Box<dyn File>> {
         let state = self.state();
+        if let Some((bad, code)) = state.faults.bad_inode
+            && bad == name
+        {
+            return Err(io::Error::from_raw_os_error(code));
+        }
         let id = *state.names.get(name).ok_or(io::ErrorKind::NotFound)?;
         Ok(Box::new(MemoryFile { state: self.state.clone(), id }))
     }
