@@ -43,6 +43,7 @@ pub fn run(shared: &Shared, data_dir: &Path, bytes_per_second: u64, ended: &Rece
     let mut seen = repairs();
     let mut due = Instant::now() + FIRST_PASS_AFTER;
     while !has_ended(ended) {
+        shared.damage.read_files_again(&shared.metrics);
         if let Some(scope) = shared.scrubs.begin() {
             Pass::new(shared, None, ended).run_requested(scope, data_dir);
         } else if bytes_per_second > 0 && (Instant::now() >= due || repairs() != seen) {
@@ -122,6 +123,7 @@ impl<'a> Pass<'a> {
 
     fn read_other_files(&mut self, data_dir: &Path) {
         for file in damaged_files(data_dir, |bytes| self.count(bytes, 0)) {
+            self.shared.damage.note_file(&file);
             let file = file.display();
             tracing::warn!(%file, "a file is damaged; check the disk. docs/operate/recovery.md says how the next start repairs it");
             self.report.problems.push(format!("{file} is damaged, and only the next start can repair it"));

@@ -171,6 +171,44 @@ async fn lost_blocks_are_repaired() {
     assert_eq!(cluster.hash_kv(0, revision).await.hash, cluster.hash_kv(1, revision).await.hash);
 }
 
+// Guarantee (damage): A single member whose tables are moved away for a while loses no key.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn tables_can_be_put_back() {
+    let mut cluster = cluster_with_values(1).await;
+    cluster.start_all().await;
+    let original = cluster.directory(0).join("member/store/generation-1");
+    let mut moved = Vec::new();
+    for table in fs::read_dir(original.join("keyspaces/1/tables")).unwrap() {
+        let path = table.unwrap().path();
+        moved.push((fs::read(&path).unwrap(), path.clone()));
+        fs::remove_file(path).unwrap();
+    }
+    let health = async || cluster.fetch(0, "/health").await;
+    wait_until("the scrubber", async || health().await.contains("503 ")).await;
+    wait_until("the loss", async || health().await.contains("the disk has lost the keys")).await;
+    for (content, path) in moved {
+        fs::write(path, content).unwrap();
+    }
+    wait_until("the removal of the original", async || !original.exists()).await;
+    wait_until("health", async || health().await.contains("200 ")).await;
+    assert_eq!(cluster.value(0, "large0").await.unwrap(), large(0));
+}
+
+// Guarantee (damage): A salvage needs no write on the member's disk, and none of the small files.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_salvage_goes_past_unreadable_files() {
+    let cluster = cluster_with_values(1).await;
+    let member = cluster.directory(0).join("member");
+    for name in ["identity", "membership", "lives", "wal/LOCK", "wal/EXTENT", "store/CURRENT"] {
+        // A link to itself can be neither read nor written, not even by root.
+        fs::remove_file(member.join(name)).unwrap();
+        std::os::unix::fs::symlink(member.join(name), member.join(name)).unwrap();
+    }
+    let output = tempfile::tempdir().unwrap();
+    let report = salvage_offline(&cluster.directory(0), &output.path().join("rest.db")).unwrap();
+    assert_eq!((report.keys, report.left_out), (2, Vec::new()));
+}
+
 // Guarantee (damage): The scrubber finds damage in the log and in the small files, and a start
 // repairs it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
