@@ -138,7 +138,7 @@ impl<K: Kv> Store<K> {
 
     /// Releases the originals once they have nothing left to supply. The other gaps are closed from
     /// what the store itself has.
-    fn review_originals(&mut self) {
+    pub(super) fn review_originals(&mut self) {
         if !self.overlay.has_originals {
             return;
         }

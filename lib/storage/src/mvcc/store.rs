@@ -359,6 +359,7 @@ impl<K: Kv> Store<K> {
         if is_whole_again {
             self.begin_count();
         }
+        self.review_originals();
         Ok(())
     }
 

@@ -129,7 +129,6 @@ impl Member {
 
     /// The number of generations, after the flusher has done its work.
     fn generations(&mut self) -> usize {
-        self.store().review_damage().unwrap();
         (0..3).for_each(|_| self.store().engine().step(Job::Flush));
         let entries = fs::read_dir(self.path()).unwrap();
         entries.filter(|entry| entry.as_ref().unwrap().path().is_dir()).count()

@@ -141,10 +141,10 @@ fn mirror(from: &Path, to: &Path, links: &mut Vec<PathBuf>) -> io::Result<()> {
             links.push(copy);
         } else if path.extension().is_none_or(|extension| extension != "jnl") {
             match fs::read(path) {
-                Ok(content) => fs::write(&copy, content)?,
+                Ok(content) => replace_file(&copy, &content)?,
                 // It may be a directory, which a file in its place would keep from being made.
                 Err(_) if entry.file_type().is_ok_and(|kind| kind.is_dir()) => fs::create_dir_all(&copy)?,
-                Err(_) => fs::write(&copy, [])?,
+                Err(_) => replace_file(&copy, &[])?,
             }
         }
     }
