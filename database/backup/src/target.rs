@@ -28,6 +28,16 @@ pub struct Target {
     pub directory: Option<PathBuf>,
 }
 
+/// Why files of a backup may be deleted.
+#[derive(Debug)]
+pub enum Proof {
+    /// This piece is stored, and has all their changes.
+    MergedInto(String),
+    /// They are older than `--keep`, and the target lists this snapshot of their line, or of
+    /// the line that has replaced it.
+    Expired { newest_snapshot: String },
+}
+
 /// Whether a path names a continuous backup, and not a snapshot or a data directory.
 pub fn is_target(path: &Path) -> bool {
     let is_line = |entry: fs::DirEntry| entry.file_name().to_string_lossy().starts_with("line-");
@@ -105,7 +115,19 @@ impl Target {
         self.store.put(&path.into(), bytes.into()).await.map(drop).map_err(|error| self.failure(error))
     }
 
-    pub async fn delete(&self, paths: Vec<String>) -> Result<(), Failure> {
+    /// Deletes files that the `proof` shows to be needless.
+    ///
+    /// # Panics
+    /// If it does not.
+    pub async fn delete(&self, paths: Vec<String>, proof: Proof) -> Result<(), Failure> {
+        let (kept, kind) = match &proof {
+            Proof::MergedInto(piece) => (piece, "/changes-"),
+            Proof::Expired { newest_snapshot } => (newest_snapshot, "/"),
+        };
+        assert!(
+            paths.iter().all(|path| path != kept && path.contains(kind)),
+            "expected only files that {proof:?} replaces, found {paths:?}"
+        );
         let paths = stream::iter(paths).map(|path| Ok(path.into())).boxed();
         let mut results = self.store.delete_stream(paths);
         while let Some(result) = results.next().await {

@@ -11,8 +11,9 @@ use synod_database::guard::Condition;
 
 use crate::checked_file;
 use crate::config::{StartError, directory_error};
+use crate::removal::{self, Proof};
 
-const FILE: &str = "condition";
+const FILE: &str = removal::CONDITION;
 const RECOVERING: &str = "recovering";
 
 /// The condition of the member in this directory. The `copy` in its lives counts if the file is
@@ -30,7 +31,7 @@ pub fn read(directory: &Path, copy: Condition) -> Result<Condition, StartError> 
 /// Saves a condition, durably.
 pub fn write(directory: &Path, condition: Condition) -> Result<(), StartError> {
     match condition {
-        Condition::Sound => match fs::remove_file(directory.join(FILE)) {
+        Condition::Sound => match removal::remove(&directory.join(FILE), Proof::HoldsNoData) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
             removed => removed.and_then(|()| fs::File::open(directory)?.sync_all()),
         }

@@ -10,8 +10,9 @@ use std::path::{Path, PathBuf};
 
 use crate::checked_file;
 use crate::config::{StartError, directory_error};
+use crate::removal::{self, Proof};
 
-const MARK: &str = "forced";
+const MARK: &str = removal::FORCED;
 
 /// Whether a member has started in this directory without the flag since it was last forced, or
 /// since it was restored.
@@ -46,7 +47,7 @@ pub fn mark_forced(data_dir: &Path) -> Result<(), StartError> {
 /// When the directory cannot be written.
 pub fn forget_forced(data_dir: &Path) -> Result<(), StartError> {
     let directory = data_dir.join("member");
-    match fs::remove_file(directory.join(MARK)) {
+    match removal::remove(&directory.join(MARK), Proof::HoldsNoData) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         removed => {
             removed.and_then(|()| fs::File::open(&directory)?.sync_all()).map_err(directory_error(&directory))

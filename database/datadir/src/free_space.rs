@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{FallocateFlags, StatVfs, StatVfsMountFlags};
 use synod_database::maintenance::DiskSpace;
 
+use crate::removal::{self, Proof};
 use crate::spare_inodes::{Need, SpareInodes};
 
 /// The size of the reserve: a segment of the log, and the flushes of several memtables.
@@ -27,7 +28,7 @@ pub struct Reserve(PathBuf);
 impl Reserve {
     /// The reserve of the member in `data_dir`, which may be missing.
     pub fn of(data_dir: &Path) -> Reserve {
-        Reserve(data_dir.join("member").join("reserve"))
+        Reserve(data_dir.join("member").join(removal::RESERVE))
     }
 
     /// The disk as it is with the whole reserve. The space of a released one is not for new data.
@@ -71,7 +72,9 @@ impl Reserve {
 
     /// Removes the file if the disk has too few free bytes.
     pub fn release_bytes(&self) {
-        if self.disk().is_ok_and(DiskSpace::lacks_bytes) && fs::remove_file(&self.0).is_ok() {
+        if self.disk().is_ok_and(DiskSpace::lacks_bytes)
+            && removal::remove(&self.0, Proof::HoldsNoData).is_ok()
+        {
             tracing::warn!(
                 file = %self.0.display(),
                 "the disk is nearly full, so the member uses its reserve; it makes a new one when there is room"

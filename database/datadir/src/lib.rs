@@ -36,6 +36,7 @@ pub mod peer_url;
 mod placeholder;
 mod read_retries;
 mod rehearsal;
+mod removal;
 pub mod requests;
 mod restore;
 mod restore_error;

@@ -9,6 +9,7 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
 use crate::checked_file;
+use crate::removal::{self, Proof};
 use crate::restore_error::{RestoreError, file_error, sync_directory};
 
 /// A directory for the log other than `member/wal`.
@@ -86,7 +87,7 @@ impl LogDirectory {
         }
         target.ancestors().take(2).try_for_each(sync_directory)?;
         if log.exists() {
-            fs::remove_dir_all(&log).map_err(file_error(&log))?;
+            removal::remove(&log, Proof::Unfinished).map_err(file_error(&log))?;
         }
         symlink(&self.path, &log).map_err(file_error(&log))?;
         sync_directory(fresh)

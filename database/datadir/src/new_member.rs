@@ -11,16 +11,17 @@ use synod_storage::wal::{Log, LogError, LogOptions};
 
 use crate::config::MemberConfig;
 use crate::lives::LivesRecord;
+use crate::removal::{self, Proof};
 use crate::restore_error::{RestoreError, file_error};
 use crate::{force_mark, identity, placeholder};
 
 /// The entries that one step counts or sweeps.
 pub(crate) const STEP_ENTRIES: usize = 10_000;
 
-/// Makes `directory` an empty directory.
+/// Makes the temporary `directory` an empty directory.
 pub(crate) fn clear(directory: &Path) -> Result<(), RestoreError> {
     if directory.exists() {
-        fs::remove_dir_all(directory).map_err(file_error(directory))?;
+        removal::remove(directory, Proof::Unfinished).map_err(file_error(directory))?;
     }
     fs::create_dir_all(directory).map_err(file_error(directory))
 }

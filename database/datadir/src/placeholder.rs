@@ -14,10 +14,11 @@ use std::io::{self, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 
 use crate::config::{StartError, directory_error};
+use crate::removal::{self, Proof};
 
 const FILE: &str = "db";
 /// The name while the member can return to the first released version.
-const POSTPONED: &str = "db.postponed";
+const POSTPONED: &str = removal::POSTPONED;
 /// Where another file of that name is moved.
 const FOREIGN: &str = "db.unused";
 /// The file begins with this line in all versions.
@@ -46,7 +47,7 @@ pub fn is_placeholder(path: &Path) -> bool {
 pub fn create(member: &Path) -> Result<(), StartError> {
     write(member, FILE)?;
     // It exists only in directories of the first released version.
-    let _ = fs::remove_file(member.join("snap").join(POSTPONED));
+    let _ = removal::remove(&member.join("snap").join(POSTPONED), Proof::HoldsNoData);
     Ok(())
 }
 
@@ -73,7 +74,11 @@ fn write(member: &Path, name: &str) -> Result<(), StartError> {
         file.write_all([TITLE, EXPLANATION].concat().as_bytes())?;
         file.sync_all()?;
         if path.exists() {
-            let moved = snap.join(FOREIGN);
+            // An earlier file of that name may be a backup too.
+            let names =
+                [FOREIGN.to_owned()].into_iter().chain((2..).map(|number| format!("{FOREIGN}.{number}")));
+            let moved =
+                names.map(|name| snap.join(name)).find(|path| !path.exists()).expect("numbers do not end");
             fs::rename(&path, &moved)?;
             tracing::warn!(
                 path = %moved.display(),
@@ -113,5 +118,9 @@ mod tests {
             assert!(is_placeholder(&path(member.path())));
             assert_eq!(fs::read(member.path().join("snap").join(FOREIGN)).unwrap(), b"a backup");
         }
+        fs::write(path(member.path()), "another").unwrap();
+        create(member.path()).unwrap();
+        assert_eq!(fs::read(member.path().join("snap").join(FOREIGN)).unwrap(), b"a backup");
+        assert_eq!(fs::read(member.path().join("snap/db.unused.2")).unwrap(), b"another");
     }
 }

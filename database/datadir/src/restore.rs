@@ -20,6 +20,7 @@ use crate::config::{MemberConfig, StartError};
 use crate::etcd_files::{EtcdFile, RestoreOptions, warn_of_log};
 use crate::log_directory::LogDirectory;
 use crate::new_member;
+use crate::removal::{self, Proof};
 use crate::restore_error::{RestoreError, file_error, sync_directory};
 use crate::snapshot_file::SnapshotFile;
 
@@ -114,7 +115,7 @@ pub fn restore_and_continue(
         }
         None => Source::Synod(Box::new(SnapshotFile::open(path, !plan.options.skip_hash_check)?)),
     };
-    let fresh = config.data_dir.join("member.restoring");
+    let fresh = config.data_dir.join(removal::RESTORING);
     new_member::clear(&fresh)?;
     let created = create(config, &fresh, (&mut source, later), plan, &mut notes).and_then(|restored| {
         log_directory.map_or(Ok(()), |directory| directory.receive_log(&fresh))?;
@@ -122,7 +123,7 @@ pub fn restore_and_continue(
     });
     let restored = created.inspect_err(|_| {
         // The next attempt removes the remains.
-        let _ = fs::remove_dir_all(&fresh);
+        let _ = removal::remove(&fresh, Proof::Unfinished);
     })?;
     fs::rename(&fresh, &member).map_err(file_error(&member))?;
     sync_directory(&config.data_dir)?;

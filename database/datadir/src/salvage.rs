@@ -18,11 +18,12 @@ use crate::lives::LivesRecord;
 use crate::log_reading::{ReadLog, inspect_log};
 use crate::membership::Membership;
 use crate::new_member::open_engine;
+use crate::removal::{self, Proof};
 use crate::snapshot_file;
 use crate::timed_kv::StoreView;
 
 /// The beginning of the names of temporary directories.
-const PREFIX: &str = "salvage-";
+const PREFIX: &str = removal::SALVAGE_PREFIX;
 
 /// A sound store in a temporary directory, with all that could be read of a damaged one.
 pub struct Salvaged {
@@ -205,7 +206,7 @@ pub(crate) fn remove_leftovers(parent: &Path) {
     for entry in fs::read_dir(parent).into_iter().flatten().flatten() {
         if entry.file_name().to_string_lossy().starts_with(PREFIX) {
             // It only takes room.
-            let _ = fs::remove_dir_all(entry.path());
+            let _ = removal::remove(&entry.path(), Proof::Unfinished);
         }
     }
 }

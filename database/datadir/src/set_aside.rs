@@ -12,6 +12,7 @@ use std::path::Path;
 use crate::config::{StartError, directory_error};
 use crate::force_mark;
 use crate::membership::{self, Membership};
+use crate::removal::{self, Proof};
 
 const NEXT: &str = "member.next";
 
@@ -87,7 +88,7 @@ fn move_linked_log(member: &Path, next: &Path, name: &str) -> io::Result<()> {
 
 fn replace_link(link: &Path, target: &Path) -> io::Result<()> {
     if link.is_symlink() {
-        fs::remove_file(link)?;
+        removal::remove(link, Proof::HoldsNoData)?;
     }
     symlink(target, link)
 }

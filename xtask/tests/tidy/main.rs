@@ -7,6 +7,7 @@
 mod boundaries;
 mod circles;
 mod deprecations;
+mod destruction;
 mod drivers;
 mod durability;
 mod figures;
@@ -49,6 +50,13 @@ fn every_driver_uses_the_runner() {
 #[test]
 fn durable_files_are_synced_where_they_are_written() {
     apply(&[durability::unsynced_writes]);
+}
+
+// Guarantee (recovery): Only the acts in the manual's table delete, overwrite or forget data.
+#[test]
+fn every_act_that_destroys_data_is_listed() {
+    apply(&[destruction::unlisted_callers]);
+    judge(destruction::stale_callers(source::repository()));
 }
 
 #[test]

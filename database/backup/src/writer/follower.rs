@@ -15,6 +15,7 @@ use tokio::time::{Instant, sleep_until};
 use super::{End, RETRY_AFTER, Trouble, Writer};
 use crate::catalogue::Position;
 use crate::encryption::Sealer;
+use crate::target::Proof;
 use crate::{cluster, piece};
 
 /// An idle cluster gets an empty piece so often, which shows that the backup is complete.
@@ -206,7 +207,7 @@ impl<'w> Follower<'w> {
             let (merged, _) = self.put(from, to, millis, &frames).await?;
             paths.retain(|path| *path != merged);
             let target = self.writer.target.clone();
-            tokio::spawn(async move { drop(target.delete(paths).await) });
+            tokio::spawn(async move { drop(target.delete(paths, Proof::MergedInto(merged)).await) });
         }
         Ok(())
     }

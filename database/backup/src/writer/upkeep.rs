@@ -17,6 +17,7 @@ use super::{End, RETRY_AFTER, Trouble, Writer};
 use crate::catalogue::{Hash, Position};
 use crate::cluster;
 use crate::encryption::Sealer;
+use crate::target::Proof;
 
 /// S3 takes 10,000 parts, so a snapshot there may have 320 GiB.
 const PART_BYTES: usize = 32 << 20;
@@ -134,7 +135,7 @@ impl Writer<'_> {
         }
         if left_out.has_keys() {
             let mut sealer = Sealer::new(self.recipients);
-            let mut list = sealer.add(left_out.parts.join("\n").as_bytes());
+            let mut list = sealer.add(left_out.keys().join("\n").as_bytes());
             list.extend(sealer.finish());
             self.target.put(&self.line.lacks_path(at, millis, self.is_encrypted()), list).await?;
         }
@@ -190,7 +191,10 @@ impl Writer<'_> {
             }
             // An earlier line may be the only one that can be restored.
             let is_ended = is_other && is_whole && has_all_keys;
-            self.target.delete(line.expired(since, is_ended)).await?;
+            let successor = if is_ended { own } else { Some(line) };
+            let Some(newest) = successor.and_then(|it| it.snapshots.last()) else { continue };
+            let proof = Proof::Expired { newest_snapshot: newest.path.clone() };
+            self.target.delete(line.expired(since, is_ended), proof).await?;
             if is_ended && line.millis() < since {
                 self.target.remove_remains(line);
             }

@@ -29,11 +29,12 @@ use super::replay;
 use crate::config::{MemberConfig, PeerMember};
 use crate::log_directory::LogDirectory;
 use crate::membership::{self, Membership};
+use crate::removal::{self, Proof};
 use crate::restore_error::{RestoreError, file_error, sync_directory};
 use crate::{checked_file, identity, new_member, placeholder};
 
 /// Where the new member is made.
-const FRESH: &str = "member.from-etcd";
+const FRESH: &str = removal::FROM_ETCD;
 /// Where etcd's files are afterwards, in the data directory and in that of the log.
 const KEPT: &str = "member.etcd";
 /// A directory that exists for a moment, to find out whether etcd's can be renamed.
@@ -280,7 +281,7 @@ impl<'a> TakeOver<'a> {
         let restored = self.create(&file, &log, &cluster, observer, &mut notes).inspect_err(|error| {
             if !matches!(error, TakeOverError::Interrupted) {
                 // It may have filled the disk. The next attempt removes what is left.
-                let _ = fs::remove_dir_all(&self.fresh);
+                let _ = removal::remove(&self.fresh, Proof::Unfinished);
             }
         })?;
         if self.wal_dir.is_none() && self.member.join("wal").is_symlink() {
@@ -421,7 +422,7 @@ impl<'a> TakeOver<'a> {
             new_member::check_new_store(engine, self.quota_bytes).map_err(|error| file.refused(error))?,
         );
         let source = self.fresh.join(SOURCE);
-        fs::remove_file(&source).map_err(file_error(&source))?;
+        removal::remove(&source, Proof::Unfinished).map_err(file_error(&source))?;
         let config = self.config(log, cluster);
         if has_learners {
             let founders = restored.point.configuration.voters.iter().map(|id| id.0).collect();
