@@ -63,6 +63,9 @@ impl PublishedDamage {
         if report.refused > before.refused {
             tracing::error!("refused a committed change, because it depends on a value that is lost");
         }
+        if report.replaced > before.replaced {
+            tracing::warn!("replaced the damaged store by the snapshot of a sound member");
+        }
         let is_worse =
             (report.is_unrepaired && !before.is_unrepaired) || (lacks_room && !before.damage.lacks_room);
         metrics.repaired_entries.inc_by(report.restored - before.restored);
@@ -180,6 +183,11 @@ fn describe(report: &DamageReport) -> Option<String> {
             "The cluster that this one follows has a copy: if that one is sound, start this member on an \
              empty directory"
         }
+        (true, true) if report.is_outcome_unknown && report.is_divided => {
+            "That entry may have been acknowledged before the last stop, and its outcome is not known. If the \
+             disk cannot give the data back, restore a backup, or stop the member and run \
+             `synod shard abandon` for the shards that only it holds"
+        }
         (true, true) if report.is_outcome_unknown => {
             "That entry may have been acknowledged before the last stop, and its outcome is not known. If the \
              disk cannot give the data back, stop the member and run `synod salvage`"
@@ -187,6 +195,11 @@ fn describe(report: &DamageReport) -> Option<String> {
         _ if is_only_past(report) => "The newest versions are sound, and a compaction ends this",
         (false, true) => "It is being examined",
         (false, false) => "It is being repaired",
+        // No change is applied behind the entry that waits, so overwriting would not help.
+        (true, false) if report.stalled_at.is_some() => {
+            "No other member has supplied it: start those that are down. If all of them have lost it, \
+             restore a backup"
+        }
         (true, false) => {
             "No other member has supplied it: start those that are down, or overwrite or delete the keys"
         }

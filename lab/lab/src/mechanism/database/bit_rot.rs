@@ -3,7 +3,8 @@
 //! In half of these worlds all members have damaged values at once, each in other keys. In the
 //! others, one member after the other loses values and whole blocks of any space, or all members
 //! but one lose the same keys. A scrubber finds the damage after some time, unless a read, an entry
-//! or a snapshot has met it before.
+//! or a snapshot has met it before. A quarter of the worlds have hiccups instead: the same blocks
+//! cannot be read at any member for a while, so that only the originals can bring them back.
 //!
 //! Two checks are relaxed for these worlds. A read may fail at a member that has had damage, and a
 //! write may lack its answer there. And a shard may be left with only a damaged holder, because
@@ -39,11 +40,19 @@ pub fn is_shared(plan: &Plan) -> bool {
     is_drawn && !is_everywhere(plan) && !has_shards(plan) && !changes_members(plan)
 }
 
+/// Whether a plan with bit rot has read errors that pass, in place of damage that stays.
+pub fn has_hiccups(plan: &Plan) -> bool {
+    Stream::named(plan.workload, "hiccups").below(4) == 0
+}
+
 /// The damage of a run.
 pub struct BitRot {
     pub orders: Orders,
     is_everywhere: bool,
     is_shared: bool,
+    has_hiccups: bool,
+    /// When the present hiccup ends.
+    hiccup_ends: Option<Duration>,
     /// One tick in this many brings damage, and one in this many a scrub.
     ticks_between: (u64, u64),
     /// The member that was damaged last.
@@ -65,6 +74,8 @@ impl BitRot {
             orders: Orders::default(),
             is_everywhere: is_everywhere(plan),
             is_shared: is_shared(plan),
+            has_hiccups: has_hiccups(plan),
+            hiccup_ends: None,
             ticks_between: (*draw.pick(&[1, 2, 6]), *draw.pick(&[2, 8, 40])),
             victim: None,
             damaged: BTreeSet::new(),
@@ -85,6 +96,9 @@ impl BitRot {
     ) {
         self.lacks_copy = lacks_sound_copy(view, members);
         let nodes = view.ids();
+        if self.hiccup_ends.take_if(|end| heals || *end <= view.time()).is_some() {
+            nodes.iter().for_each(|node| self.order(*node, Order::EndOfHiccup));
+        }
         self.count_replacements(view, driver);
         for (node, replica) in nodes.iter().filter_map(|node| Some((*node, view.replica(*node)?))) {
             if replica.is_damaged() && replica.damage().must_recover {
@@ -102,6 +116,12 @@ impl BitRot {
             return;
         }
         let is_over = |node: NodeId| view.replica(node).is_some_and(is_sound) && !self.orders.waits_for(node);
+        if self.has_hiccups {
+            if self.hiccup_ends.is_none() && members.iter().all(|node| is_over(*node)) {
+                self.begin_hiccup(view.time(), members, driver);
+            }
+            return;
+        }
         if self.is_shared {
             if members.iter().all(|node| is_over(*node)) && self.draw.below(self.ticks_between.0 * 2) == 0 {
                 self.strike_all_but_one(members, driver);
@@ -144,6 +164,16 @@ impl BitRot {
             self.damaged.insert(*node);
         }
         driver.count("damage.blocks at all members but one");
+    }
+
+    fn begin_hiccup(&mut self, now: Duration, members: &[NodeId], driver: &mut Driver) {
+        for _ in 0..self.draw.between(1, 3) {
+            let seed = self.draw.bits();
+            members.iter().for_each(|node| self.orders.add(*node, Order::Hiccup, seed));
+        }
+        self.damaged.extend(members);
+        self.hiccup_ends = Some(now + Duration::from_millis(*self.draw.pick(&[200, 1_000, 4_000])));
+        driver.count("damage.hiccups at all members");
     }
 
     fn order(&mut self, node: NodeId, order: Order) {

@@ -69,7 +69,8 @@
 //! # Bit rot
 //! In about 8 % of the worlds, and with `--set rot=true`, the stores of running members lose values
 //! and blocks. While every item has a sound copy, all of the above must hold, and in the end no
-//! store has any damage. In some of them, all members but one lose the same keys at once.
+//! store has any damage. In some of them, all members but one lose the same keys at once. In others,
+//! no member can read the same blocks for up to four seconds, and nothing may be lost by that.
 //!
 //! # The last copy, the truth and advice
 //! - After each crash, a copy of the member's disk loses a block, and applies the log without any

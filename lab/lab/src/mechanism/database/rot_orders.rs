@@ -21,6 +21,9 @@ pub enum Order {
     Block,
     /// A block of the newest versions is lost.
     Keys,
+    /// A block cannot be read until [`Order::EndOfHiccup`].
+    Hiccup,
+    EndOfHiccup,
     Scrub,
 }
 
@@ -58,15 +61,18 @@ impl Orders {
             }
             let at = draw.below(entries.len() as u64 + 1) as usize;
             let key = |at: usize| entries.get(at).map(|(key, _)| key.clone());
+            let block = |draw: &mut Stream| Span {
+                start: key(at).unwrap_or_default(),
+                end: key(at + 1 + draw.below(12) as usize),
+            };
             match order {
                 Order::Value(..) => _ = key(at).map(|key| engine.damage_value(space, &key)),
                 // An engine that has not written anything has no blocks.
-                Order::Block | Order::Keys
+                Order::Block | Order::Keys | Order::Hiccup
                     if engine.scan(Space::Count, Span::ALL, Direction::Forward).next().is_none() => {}
-                Order::Block | Order::Keys => {
-                    let end = key(at + 1 + draw.below(12) as usize);
-                    engine.damage_block(space, Span { start: key(at).unwrap_or_default(), end });
-                }
+                Order::Block | Order::Keys => engine.damage_block(space, block(&mut draw)),
+                Order::Hiccup => engine.make_unreadable(space, block(&mut draw)),
+                Order::EndOfHiccup => engine.end_read_errors(),
                 Order::Scrub => _ = engine.scrub(),
             }
         }

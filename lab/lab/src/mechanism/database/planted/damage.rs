@@ -6,7 +6,7 @@ use synod_sim::{Delay, FaultKind, Plan};
 use super::Planted;
 use super::focus::{installing, isolated, ms, only, quiet, repeat_fault, replicated};
 use crate::mechanism::consensus::raft::guarantees::NO_PANIC;
-use crate::mechanism::database::bit_rot::{is_everywhere, is_shared};
+use crate::mechanism::database::bit_rot::{has_hiccups, is_everywhere, is_shared};
 use crate::mechanism::database::properties::{
     DENSE_REVISIONS, EQUAL_REPLICAS, FITTING_ANSWERS, LAST_COPY, LINEARIZABILITY, LIVENESS, TRUTH, WATCHES,
 };
@@ -89,7 +89,7 @@ pub const BUGS: &[(DamageFlaw, Planted)] = &[
             breaks: &[LIVENESS],
             space: replicated,
             plan: |plan| {
-                while !is_shared(plan) || Scenario::drawn(plan) != Scenario::BitRot {
+                while !is_shared(plan) || !has_lasting_damage(plan) {
                     plan.workload = plan.workload.wrapping_add(1);
                 }
                 only(plan, Scenario::BitRot);
@@ -105,8 +105,12 @@ pub const BUGS: &[(DamageFlaw, Planted)] = &[
 
 /// A quiet world with bit rot, at all members at once or at one after the other.
 fn rotting(plan: &mut Plan, everywhere: bool) {
-    while is_everywhere(plan) != everywhere || Scenario::drawn(plan) != Scenario::BitRot {
+    while is_everywhere(plan) != everywhere || !has_lasting_damage(plan) {
         plan.workload = plan.workload.wrapping_add(1);
     }
     only(plan, Scenario::BitRot);
+}
+
+fn has_lasting_damage(plan: &Plan) -> bool {
+    Scenario::drawn(plan) == Scenario::BitRot && !has_hiccups(plan)
 }
