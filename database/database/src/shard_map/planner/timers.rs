@@ -44,7 +44,7 @@ struct Failures {
     /// Its crashes soon after a return.
     relapses: u32,
     is_on_probation: bool,
-    /// The time since it was last absent or corrupt.
+    /// The time since it was last absent, corrupt, or behind for too long.
     sound_for: Duration,
 }
 
@@ -71,19 +71,24 @@ impl Timers {
         self.is_suspect(limit) && (self.failures.count > 1 || self.failures.relapses >= RELAPSES_NOTABLE)
     }
 
-    /// Follows the timer `failed`. The member has been sound for `sound` since the last call.
+    /// Follows the timers. The member has been neither absent nor corrupt for `sound` since the last
+    /// call. One that is too slow for its shards catches up without them, so that is a failure too.
     fn note_failures(&mut self, sound: Option<Duration>, limit: Duration) {
+        let is_due = (self.failed.sum >= limit && sound.is_none()) || self.behind.sum >= limit;
         let failures = &mut self.failures;
-        failures.sound_for = sound.map_or(Duration::ZERO, |time| failures.sound_for.saturating_add(time));
+        failures.sound_for = match sound {
+            Some(time) if !is_due => failures.sound_for.saturating_add(time),
+            _ => Duration::ZERO,
+        };
         if failures.sound_for > failures.probation(limit).saturating_add(limit.saturating_mul(MEMORY_FACTOR))
         {
             *failures = Failures::default();
         }
-        if self.failed.sum >= limit && sound.is_none() && !failures.is_on_probation {
+        if is_due && !failures.is_on_probation {
             failures.count = failures.count.saturating_add(1);
             failures.is_on_probation = true;
         }
-        if !self.is_suspect(limit) {
+        if !is_due && !self.is_suspect(limit) {
             self.failures.is_on_probation = false;
         }
         if self.failed.sum.is_zero() && !self.failures.is_on_probation {

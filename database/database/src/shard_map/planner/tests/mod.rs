@@ -365,3 +365,15 @@ fn a_member_that_keeps_failing_is_refilled_ever_later() {
     model.run_for(Some(4_000), &|_, _| ());
     assert_eq!(refilled_after(&mut model), (5, false), "old failures are forgotten");
 }
+
+#[test]
+fn a_member_that_keeps_falling_behind_is_not_refilled_each_time() {
+    let mut model = Model::new(4, &[("", [1, 2, 3])]).in_zones("abcc").in_mode(AutoMode::Repair);
+    let mut reasons = Vec::new();
+    for (condition, seconds) in [(Condition::Behind, 400), (Condition::Sound, 100)].repeat(5) {
+        model.set(&[1], condition);
+        reasons.extend(model.run_for(Some(seconds), &|_, _| ()).into_iter().map(|(_, reason)| reason));
+    }
+    assert_eq!(reasons, [unsound(&[1], 1), Reason::TooFewZones(1), unsound(&[1], 1)]);
+    assert_eq!(model.assessment.failing, [NodeId(1)].into());
+}
