@@ -450,6 +450,8 @@ impl Report {
         let waits_for = |reason| self.outlooks.waits(self.leader(), "room", reason);
         match () {
             () if self.failures_allowed().and(self.leader()).is_none() || waits_for("single_key") => "",
+            // A warning names the disk, and says what it lacks.
+            () if self.diagnoses.values().any(|diagnosis| diagnosis.is_disk_full) => "",
             () if waits_for("off") => ". Compact the history, or run `synod shard auto repair`",
             () => ". Compact the history, raise the quota, or add members",
         }

@@ -42,11 +42,18 @@ impl Health {
             member: status.member.clone(),
             answer: status.answer.as_ref().map(|_| ListResponse::default()).map_err(String::clone),
         };
-        map.divided.then(|| Health::of(&Survey::new(map, members.iter().map(peer).collect())))
+        let ailing = Vec::from_iter(members.iter().filter(|it| it.has_ailment()).map(|it| it.member.id));
+        map.divided
+            .then(|| Health::with_ailing(&Survey::new(map, members.iter().map(peer).collect()), &ailing))
     }
 
     /// The state according to the answers of all members.
     pub fn of(survey: &Survey) -> Health {
+        Health::with_ailing(survey, &[])
+    }
+
+    /// The `ailing` members may serve now, but they cannot stand in for a replica that is lost.
+    fn with_ailing(survey: &Survey, ailing: &[u64]) -> Health {
         let shards = &survey.map.shards;
         let copies = survey.map.copies as usize;
         let ranks = |is: &dyn Fn(usize, &Shard) -> bool| -> Vec<usize> {
@@ -55,7 +62,9 @@ impl Health {
         // A replica that catches up counts, as it does for the members that take changes.
         let up = |shard: &Shard| shard.replicas.iter().filter(|id| survey.answer(**id).is_some()).count();
         let spare = |shard: &Shard| up(shard).checked_sub(shard.replicas.len() / 2 + 1);
-        let losses_allowed = shards.iter().map(spare).min().flatten();
+        let weak = |shard: &Shard| shard.replicas.iter().filter(|id| ailing.contains(id)).count();
+        let losses_allowed =
+            shards.iter().map(|shard| Some(spare(shard)?.saturating_sub(weak(shard)))).min().flatten();
         let away = ranks(&|_, shard| up(shard) == 0);
         let frozen = ranks(&|_, shard| up(shard) > 0 && spare(shard).is_none());
         let short = ranks(&|_, shard| spare(shard).is_some() && up(shard) < copies);
@@ -190,7 +199,7 @@ fn copying(survey: &Survey) -> String {
 
 #[cfg(test)]
 mod tests {
-    use synod_api::etcdserverpb::Member;
+    use synod_api::etcdserverpb::{FullStatusResponse, Member};
 
     use super::*;
 
@@ -206,6 +215,21 @@ mod tests {
         let mut outlook = Outlook::default();
         change(&mut outlook);
         health.advice(&outlook, &|id| format!("n{id}"))
+    }
+
+    #[test]
+    fn a_damaged_replica_leaves_no_other_to_spare() {
+        let shard = Shard { replicas: vec![1, 2, 3], target: vec![1, 2, 3], ..Shard::default() };
+        let map = ListResponse { divided: true, copies: 3, shards: vec![shard], ..ListResponse::default() };
+        let member = |id| {
+            let mut status = FullStatusResponse::default();
+            if id == 3 {
+                status.errors.push("stalled: the disk has lost a block".to_owned());
+            }
+            MemberStatus { member: Member { id, ..Member::default() }, answer: Ok(status) }
+        };
+        let health = Health::new(map, &[1, 2, 3].map(member)).expect("a divided keyspace");
+        assert_eq!(health.text, " Each key has 3 copies; none may be lost.");
     }
 
     // Guarantee (shards): The status advises only the command that the leader has tried, and only if

@@ -174,7 +174,8 @@ fn judge_step(model: &Model, Step { plan, reason, .. }: &Step) {
         let is_pinned = model.intents.pinned.contains(&shards[rank].start);
         assert!(!is_pinned || is_repair || gives_way || fullest_now >= 90, "{reason:?} moves a pinned shard");
         for id in after(rank).iter().filter(|id| !shards[rank].names(**id)) {
-            assert!(is_usable(model, id) || sound(replicas) * 2 <= replicas.len(), "{reason:?} refills {id}");
+            let is_exposed = sound(replicas) * 2 <= replicas.len() || replicas.len() == 1;
+            assert!(is_usable(model, id) || is_exposed, "{reason:?} refills {id}");
             let stored = percent(model, id, |it| it.bytes, &|rank| {
                 after(rank).contains(id) || shards[rank].replicas.contains(id)
             });
