@@ -376,6 +376,11 @@ impl Layout {
     }
 
     pub(super) fn is_welcome(&self, it: Move, aim: Aim) -> bool {
+        self.is_taken(it, aim) && !self.is_spare_in_vain(it)
+    }
+
+    /// Whether the receiver takes a shard for an aim, whatever its size.
+    pub(super) fn is_taken(&self, it: Move, aim: Aim) -> bool {
         let piece = &self.pieces[it.rank];
         let found = self.targets[it.rank].len();
         let last_resort = match aim {
@@ -385,7 +390,7 @@ impl Layout {
             Room if it.from.is_some_and(|at| self.shares[at].is_nearly_full()) => Takes::IfNeeded,
             _ => Takes::Always,
         };
-        self.shares[it.to].member.takes <= last_resort && !self.is_spare_in_vain(it)
+        self.shares[it.to].member.takes <= last_resort
     }
 
     /// Whether a copy costs more than it is worth. While a zone is out, the others may lack the room

@@ -104,6 +104,8 @@ fn a_refused_removal_changes_nothing() {
         code == 1 && answer.contains(r#""ok":false"#) && answer.contains("n3 does not answer"),
         "{answer}"
     );
+    let (_, answer, _) = machine.run("synod member ok-to-stop n2");
+    assert_shown("docs/operate/commands.md", "$ synod member ok-to-stop", &answer, &[]);
     for flag in [" --dry-run", ""] {
         let (code, _, error) = machine.run(&(remove("n2") + flag));
         assert!(code == 1 && error.ends_with("Error: etcdserver: unhealthy cluster\n"), "{error}");

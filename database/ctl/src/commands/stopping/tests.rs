@@ -43,7 +43,7 @@ fn damaged() -> Trouble {
     Trouble::Ailing("stalled: the disk has lost a block".to_owned())
 }
 
-// Guarantee (members): `member ok-to-stop` counts only members that answer, have caught up and have
+// Guarantee (recovery): `member ok-to-stop` counts only members that answer, have caught up and have
 // no damage.
 #[test]
 fn only_working_members_count() {
@@ -107,7 +107,7 @@ fn both_kinds_of_majorities_are_checked() {
     assert_eq!(json["not_counted"][1]["name"], "n7");
 }
 
-// Guarantee (members): `member remove` does not take away the last sound copy, but it removes a
+// Guarantee (damage): `member remove` does not take away the last sound copy, but it removes a
 // broken member from a cluster that has other troubles too.
 #[test]
 fn a_removal_keeps_a_sound_copy() {

@@ -403,7 +403,7 @@ impl Planner {
             let layout = self.layout(it, Some(wait));
             // A smaller shard may fit where the whole does not.
             let is_stuck = |(aim, mut moves): (Aim, Vec<Move>)| {
-                moves.retain(|it| layout.is_welcome(*it, aim) && !layout.is_pinned(*it, aim));
+                moves.retain(|it| layout.is_taken(*it, aim) && !layout.is_pinned(*it, aim));
                 let mut takers = moves.iter().map(|it| &layout.shares[it.to]);
                 aim <= Aim::Room && takers.any(|taker| !taker.is_nearly_full() && !taker.member.lacks_room)
             };

@@ -17,7 +17,11 @@ const LONG_SECONDS: u64 = 1_000;
 // shard then has its copies if there is room for them, or else the planner gives a reason.
 #[test]
 fn no_step_makes_a_cluster_worse() {
-    lives([2_838, 3_227, 3_264, 3_744, 4_689, 4_912, 1_799_002_972].into_iter().chain(0..80));
+    lives(
+        [2_838, 3_227, 3_264, 3_744, 4_689, 4_912, 5_034, 5_685, 5_827, 1_799_002_972]
+            .into_iter()
+            .chain(0..80),
+    );
 }
 
 #[test]
@@ -177,7 +181,9 @@ fn judge_step(model: &Model, Step { plan, reason, .. }: &Step) {
             let is_exposed = sound(replicas) * 2 <= replicas.len() || replicas.len() == 1;
             assert!(is_usable(model, id) || is_exposed, "{reason:?} refills {id}");
             let stored = percent(model, id, |it| it.bytes, &|rank| {
-                after(rank).contains(id) || shards[rank].replicas.contains(id)
+                // A shard without a source has no known size, and is not copied.
+                let replicas = &shards[rank].replicas;
+                (after(rank).contains(id) && sound(replicas) > 0) || replicas.contains(id)
             });
             assert!(stored <= 90, "{reason:?} fills {id} to {stored} %");
             let kept = percent(model, id, |it| it.bytes, &|rank| after(rank).contains(id));
