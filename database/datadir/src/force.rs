@@ -8,7 +8,7 @@
 
 use std::collections::BTreeMap;
 
-use synod_database::guard::{Condition, LogEvidence, PeerData};
+use synod_database::guard::{Condition, Lineage, LogEvidence, PeerData};
 use synod_database::node::Write;
 use synod_database::raft::Configuration;
 use synod_database::replica::last_entry;
@@ -42,6 +42,7 @@ pub fn data_to_force(config: &MemberConfig) -> Result<PeerData, StartError> {
     data.last = Some(last_entry(writes).max(applied));
     data.is_recovering = checked.lives.guard.condition != Condition::Sound;
     data.is_diverged = checked.lives.guard.condition == Condition::Diverged;
+    data.lineage = Some(Lineage::of(&checked.lives.guard));
     Ok(data)
 }
 

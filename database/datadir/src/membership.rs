@@ -15,7 +15,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use serde_json::{Value, json};
 use synod_database::Survivor;
-use synod_database::guard::{Condition, PeerData};
+use synod_database::guard::{Condition, Lineage, PeerData};
 use synod_database::raft::{EntryId, Index, Term};
 use synod_machine::NodeId;
 
@@ -153,6 +153,8 @@ impl Membership {
         data.survivor = Membership::survivor(text);
         data.is_diverged = document["is_diverged"] == true;
         data.is_forcing = document["is_forcing"] == true;
+        data.lineage =
+            document["lineage"].as_str().and_then(|text| Lineage::decoded(BASE64.decode(text).ok()?));
         if let (Some(term), Some(index)) = (id(&document["last_term"]), id(&document["last_index"])) {
             data.last = Some(EntryId { term: Term(term), index: Index(index) });
         }
@@ -258,6 +260,9 @@ fn with_data(mut document: Value, data: &PeerData) -> String {
     document["has_damage"] = data.has_damage.into();
     document["voters"] = data.voters.iter().map(|voter| hex(voter.0)).collect();
     document["survivor"] = data.survivor.as_ref().map(|survivor| BASE64.encode(survivor.encoded())).into();
+    if let Some(lineage) = &data.lineage {
+        document["lineage"] = BASE64.encode(lineage.encoded()).into();
+    }
     if let Some(last) = data.last {
         document["last_term"] = hex(last.term.0).into();
         document["last_index"] = hex(last.index.0).into();

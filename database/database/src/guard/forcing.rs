@@ -9,7 +9,9 @@
 //! 3. No member that answers has a newer log. Logs are compared as in an election (Raft, §5.4.1),
 //!    since an entry may be acknowledged although its holder does not know that it is committed.
 //!    The entries of a diverged member are of another history, and count as older than any others.
-//! 4. Of several members with equal logs that are all being forced, one fixed member goes ahead.
+//! 4. No member that answers knows of a loss of this member's data that this one has yet to learn
+//!    of. Its log may then be of another history, however new it looks.
+//! 5. Of several members with equal logs that are all being forced, one fixed member goes ahead.
 //!
 //! The same function decides about a start and chooses the member for the [advice](super::advice).
 
@@ -20,6 +22,7 @@ use synod_machine::NodeId;
 use synod_raft::EntryId;
 
 use super::PeerData;
+use crate::lives::Mismatch;
 
 /// Why a member is not forced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,6 +34,9 @@ pub enum Objection {
     MajorityRuns,
     /// The member has no entries.
     Empty,
+    /// The member or this peer has lost data, and only the other knows it. So their logs cannot be
+    /// compared.
+    UnnoticedLoss(NodeId),
     /// This peer has the newest log of all that answer.
     Newer(NodeId),
     /// This peer has an equal log, is being forced too, and goes ahead.
@@ -70,9 +76,17 @@ pub fn check_force(me: NodeId, own: &PeerData, peers: &BTreeMap<NodeId, PeerData
     if !rank.has_entries {
         return Err(Objection::Empty);
     }
+    if let Some((id, _)) = peers.iter().find(|(_, peer)| unnoticed_loss(me, own, peer).is_some()) {
+        return Err(Objection::UnnoticedLoss(*id));
+    }
+    let peers = &as_known_to(own, peers);
     if let Some(newest) = newest_of(peers)
         && LogRank::of(&peers[&newest]) > Some(rank)
     {
+        // An older copy may have gone on with another history, or may still be ahead in this one.
+        if unnoticed_loss(newest, &peers[&newest], own).is_some() {
+            return Err(Objection::UnnoticedLoss(newest));
+        }
         return Err(Objection::Newer(newest));
     }
     for (id, peer) in peers {
@@ -84,6 +98,28 @@ pub fn check_force(me: NodeId, own: &PeerData, peers: &BTreeMap<NodeId, PeerData
         Some((id, _)) => Err(Objection::Untold(*id)),
         None => Ok(()),
     }
+}
+
+/// The `peers`, of which those count as diverged that have entries in another directory than the
+/// member with the data `own` has seen them with.
+pub fn as_known_to(own: &PeerData, peers: &BTreeMap<NodeId, PeerData>) -> BTreeMap<NodeId, PeerData> {
+    let mut peers = peers.clone();
+    for (id, peer) in &mut peers {
+        let has_entries = LogRank::of(peer).is_some_and(|rank| rank.has_entries);
+        if has_entries && unnoticed_loss(*id, peer, own) == Some(Mismatch::OtherDirectory) {
+            peer.is_diverged = true;
+        }
+    }
+    peers
+}
+
+/// The loss that a `member` would learn of in a handshake with a `witness`.
+fn unnoticed_loss(id: NodeId, member: &PeerData, witness: &PeerData) -> Option<Mismatch> {
+    // The sightings of a diverged member may be of members that have diverged with it.
+    if member.is_recovering || witness.is_diverged {
+        return None;
+    }
+    member.lineage.as_ref()?.loss_known_to(id, witness.lineage.as_ref()?)
 }
 
 /// The one of the `members` that [`check_force`] accepts while all others run. `None` if it accepts
@@ -130,6 +166,8 @@ mod tests {
     use synod_raft::{Index, Term};
 
     use super::*;
+    use crate::guard::{Guard, Lineage};
+    use crate::lives::Lives;
 
     /// One of five voters, whose log ends with this entry.
     fn member(term: u64, index: u64) -> PeerData {
@@ -174,6 +212,55 @@ mod tests {
         assert_eq!(check(&member(1, 1), &[(1, &silent)]), Err(Objection::Untold(NodeId(1))));
         assert_eq!(check(&member(1, 1), &[(1, &recovering)]), Ok(()));
         assert_eq!(check(&member(1, 1), &[(1, &reading)]), Err(Objection::Untold(NodeId(1))));
+    }
+
+    /// The guard of a directory in which a member has started once.
+    fn started(directory: u64) -> Guard {
+        let mut guard = Guard::new(Lives::new(directory));
+        guard.begin(1, 0);
+        guard
+    }
+
+    /// The guard of a member that has seen member `id` with this guard.
+    fn witness_of(id: u64, seen: &Guard) -> Guard {
+        let mut guard = started(100);
+        guard.note_sighting(NodeId(id), seen.lives.present(0), Index(0));
+        guard
+    }
+
+    fn with(guard: &Guard, data: PeerData) -> PeerData {
+        PeerData { lineage: Lineage::decoded(Lineage::of(guard).encoded()), ..data }
+    }
+
+    // Guarantee (recovery): A member that has gone on from an empty disk is not forced beside one that
+    // knows its former disk, even if its term is higher, and does not keep that one from being forced.
+    #[test]
+    fn a_log_from_an_empty_disk_is_not_newer() {
+        let mut guard = started(8);
+        let emptied = with(&guard, member(3, 8));
+        let knows_me = with(&witness_of(2, &started(7)), member(1, 50));
+        assert_eq!(check(&emptied, &[(1, &knows_me)]), Err(Objection::UnnoticedLoss(NodeId(1))));
+        let knows_peer = with(&witness_of(1, &started(7)), member(1, 50));
+        assert_eq!(check(&knows_peer, &[(1, &emptied)]), Ok(()));
+
+        let diverged = PeerData { is_recovering: true, is_diverged: true, ..knows_me.clone() };
+        assert_eq!(check(&emptied, &[(1, &diverged)]), Ok(()));
+        guard.reinstate(Index(60));
+        let recovered = with(&guard, member(3, 70));
+        assert_eq!(check(&recovered, &[(1, &knows_me)]), Ok(()));
+        assert_eq!(check(&knows_peer, &[(1, &recovered)]), Err(Objection::Newer(NodeId(1))));
+    }
+
+    #[test]
+    fn the_log_of_an_older_copy_is_not_given_up_or_preferred_on_a_guess() {
+        let mut original = started(7);
+        let copy = with(&original, member(3, 8));
+        original.begin(2, 0);
+        let undecided = Err(Objection::UnnoticedLoss(NodeId(1)));
+        assert_eq!(check(&copy, &[(1, &with(&witness_of(2, &original), member(2, 50)))]), undecided);
+        let witness = witness_of(1, &original);
+        assert_eq!(check(&with(&witness, member(2, 50)), &[(1, &copy)]), undecided);
+        assert_eq!(check(&with(&witness, member(3, 50)), &[(1, &copy)]), Ok(()));
     }
 
     fn members() -> impl Strategy<Value = BTreeMap<NodeId, PeerData>> {

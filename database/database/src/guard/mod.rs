@@ -26,6 +26,7 @@
 
 mod advice;
 mod forcing;
+mod lineage;
 mod log_check;
 mod spare;
 
@@ -44,7 +45,9 @@ pub use crate::remnant::Remnant;
 pub use advice::advised_member;
 pub use advice::{Advice, advice};
 #[doc(hidden)]
-pub use forcing::{Objection, check_force};
+pub use forcing::{Objection, as_known_to, check_force};
+#[doc(hidden)]
+pub use lineage::Lineage;
 pub use log_check::{FoundLog, LogEvidence, LogNote, LogVerdict, NewLog};
 #[doc(hidden)]
 pub use spare::{PeerData, StillNeeded, check_spare};

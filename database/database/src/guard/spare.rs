@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use synod_machine::NodeId;
 use synod_raft::EntryId;
 
+use super::Lineage;
 use crate::Survivor;
 use crate::shard_map::SpanSet;
 
@@ -31,6 +32,8 @@ pub struct PeerData {
     pub is_diverged: bool,
     /// Whether it does not run yet, because it was started with `--force-new-cluster`.
     pub is_forcing: bool,
+    /// Its lives and its sightings of the others. Versions before 0.1.5 do not tell them.
+    pub lineage: Option<Lineage>,
 }
 
 /// Why a member must keep its directory in place.

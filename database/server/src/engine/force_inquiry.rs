@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use synod_database::guard::{Objection, PeerData, check_force};
+use synod_database::guard::{Objection, PeerData, as_known_to, check_force};
 use synod_datadir::membership::Membership;
 use synod_datadir::{MemberConfig, StartError};
 use synod_machine::NodeId;
@@ -87,7 +87,7 @@ impl ForceInquiry {
                 }
                 (Ok(()), None) if is_last_round || self.silent(&peers).is_empty() => {
                     lock(&self.own).has_leader = true;
-                    return Ok(self.describe_stakes(&own, &peers));
+                    return Ok(self.describe_stakes(&own, &as_known_to(&own, &peers)));
                 }
                 (Ok(()), _) => {}
             }
@@ -128,8 +128,16 @@ impl ForceInquiry {
                 describe_end(&peers[&peer])
             ),
             Objection::MajorityRuns => {
-                "most voters run, so they will elect a leader. Remove the flag".to_owned()
+                "most voters run, so they will elect a leader. Remove the flag, or stop all other members first if \
+                 you want to keep only this member's data"
+                    .to_owned()
             }
+            Objection::UnnoticedLoss(peer) => format!(
+                "this member or {0} has gone on from an empty disk or an older copy, so their logs cannot be \
+                 compared. Start both without the flag, and give it to the member that `synod status` names then. \
+                 To give up the data of {0} instead, stop it first",
+                self.name_of(peer)
+            ),
             Objection::Empty => format!(
                 "{} contains no data, so the cluster would be empty. Is its disk mounted? Remove the flag here, \
                  and give it to the member that `synod status` names. If no member has any data, restore a backup",
@@ -152,8 +160,9 @@ impl ForceInquiry {
                 self.name_of(peer)
             ),
             Objection::Untold(peer) => format!(
-                "{0} runs, but does not say how far its log reaches, and may have newer data. Compare the indexes \
-                 in `synod endpoint status`. If this member's is the highest, stop {0}, and try again",
+                "{0} runs, but does not say how far its log reaches, and may have newer data. Start this member \
+                 without the flag, and compare the indexes in `synod endpoint status`. If this member's is the \
+                 highest, stop {0}, and try again",
                 self.name_of(peer)
             ),
             other => format!("{other:?}"),

@@ -56,6 +56,10 @@ fn only_the_advised_member_is_forced_after_two_disks_are_lost() {
     let machine = Machine::new();
     let [a, b, c] = found(&machine);
     drop((b, c));
+    // As a leader that has not stepped down yet, it would fill the empty members.
+    a.stop();
+    let a = start(&machine, 0, "");
+    wait_for_status(&machine, "1 of 3 members answers");
     machine.ok("rm -r b.etcd c.etcd");
     let [_b, c] = [1, 2].map(|rank| start(&machine, rank, "--initial-cluster-state existing"));
     let status = wait_for_status(&machine, "lost at b, c: if a disk is only not mounted");
@@ -66,6 +70,28 @@ fn only_the_advised_member_is_forced_after_two_disks_are_lost() {
     a.stop();
     let mut a = start(&machine, 0, FORCE);
     a.wait_for_words("Nothing is known about the logs of c: any writes that only they have are given up");
+    assert_eq!(ask(&machine, 0, "get old --print-value-only"), "yes\n");
+}
+
+// Guarantee (recovery): After two empty disks have founded a cluster, their members are not forced
+// beside the one with the data, although their term is higher.
+#[test]
+fn a_cluster_from_empty_disks_does_not_displace_the_only_copy() {
+    let machine = Machine::new();
+    drop(found(&machine));
+    machine.ok("rm -r b.etcd c.etcd");
+    for _term in 0..3 {
+        let _others = [1, 2].map(|rank| start(&machine, rank, ""));
+        ask(&machine, 1, "put other history");
+    }
+    let a = start(&machine, 0, "");
+    wait_for_status(&machine, "1 of 3 members answers");
+    assert_refused(start(&machine, 1, FORCE), "their logs cannot be compared");
+    a.stop();
+    let _b = start(&machine, 1, "");
+    wait_for_status(&machine, "1 of 3 members answers");
+    let mut a = start(&machine, 0, FORCE);
+    a.wait_for_words("The writes that b accepted after a loss of data are given up");
     assert_eq!(ask(&machine, 0, "get old --print-value-only"), "yes\n");
 }
 

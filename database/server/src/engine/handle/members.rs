@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use synod_database::change::Change;
-use synod_database::guard::Condition;
+use synod_database::guard::{Condition, Lineage};
 use synod_database::node::{Command, Reply};
 use synod_database::raft::Term;
 use synod_database::{MembershipAction, MembershipChange, MembershipRefusal, Observed, Survivor};
@@ -202,6 +202,7 @@ impl MemberHandle {
         data.last = Some(raft.last);
         data.is_recovering = self.shared.recovery.is_recovering();
         data.is_diverged = self.shared.lives.record().guard.condition == Condition::Diverged;
+        data.lineage = Some(Lineage::of(&self.shared.lives.record().guard));
         data.has_damage =
             self.shared.store.views.damage().is_some() || !self.shared.damage.report().damage.is_none();
         data.voters.clone_from(&self.shared.members.state().configuration.voters);

@@ -1,0 +1,48 @@
+//! The evidence of lost data between members that have not met since the loss.
+//!
+//! A member learns of its loss in a handshake. One that is being forced makes none, and its log may
+//! be of a cluster that two empty disks have founded. So the members compare the same facts before
+//! they compare their logs.
+
+use synod_machine::NodeId;
+
+use super::{Guard, Incarnations};
+use crate::codec::{Codec, record};
+use crate::lives::{Lives, Mismatch};
+
+/// A member's own lives, and what it has seen of those of its peers.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Lineage {
+    lives: Lives,
+    incarnations: Incarnations,
+}
+
+record!(Lineage { lives, incarnations });
+
+impl Lineage {
+    /// The lineage of the member with this guard.
+    pub fn of(guard: &Guard) -> Lineage {
+        Lineage { lives: guard.lives.clone(), incarnations: guard.incarnations.clone() }
+    }
+
+    /// The binary form.
+    pub fn encoded(&self) -> Vec<u8> {
+        self.to_bytes().into()
+    }
+
+    /// Reads the binary form; `None` for anything else.
+    pub fn decoded(bytes: Vec<u8>) -> Option<Lineage> {
+        Lineage::from_bytes(bytes.into())
+    }
+
+    /// How the member `id` with this lineage differs from the one that `witness` has seen, unless it
+    /// has recovered since.
+    pub(super) fn loss_known_to(&self, id: NodeId, witness: &Lineage) -> Option<Mismatch> {
+        let seen = witness.incarnations.seen.get(&id).copied().unwrap_or_default();
+        if self.incarnations.own > seen {
+            return None;
+        }
+        let own = self.lives.credentials(id, None, 0);
+        own.check(&witness.lives.credentials(id, None, 0)).err()
+    }
+}
