@@ -96,7 +96,7 @@ pub(super) enum CallState<B: MemberApi> {
     Recording,
     /// The user of the call is not known yet.
     Identifying(StreamingCall),
-    /// Waits for a lock or for leadership. Dropping this ends the wait.
+    /// Waits for a lock, for leadership or for a scrub. Dropping this ends the wait.
     InLine {
         _client: oneshot::Sender<()>,
     },

@@ -33,7 +33,7 @@ pub type ResponseFuture = BoxFuture<'static, Result<Bytes, Status>>;
 pub enum Handler<B> {
     /// The function takes the encoded request.
     Unary(fn(Arc<Edge<B>>, Bytes) -> ResponseFuture),
-    /// The call waits in a queue, for as long as its client stays.
+    /// The call waits in a queue or for a scrub, for as long as its client stays.
     InLine(fn(Arc<Edge<B>>, Bytes, ClientGone) -> ResponseFuture),
     Range,
     RangeStream,
@@ -70,6 +70,24 @@ macro_rules! in_line {
     ($service:ident . $method:ident) => {
         Handler::InLine(|edge, message, client| {
             Box::pin(async move { encode($service(edge).$method(decode(message)?, client).await) })
+        })
+    };
+}
+
+/// For a change that may wait for a scrub. It must not take effect long after its client has given
+/// up: nobody would start the new voter, and the cluster would have no majority.
+macro_rules! while_wanted {
+    ($service:ident . $method:ident) => {
+        Handler::InLine(|edge, message, client| {
+            Box::pin(async move {
+                let service = $service(edge);
+                let request = decode(message)?;
+                tokio::select! {
+                    biased;
+                    _ = client => Err(Status::cancelled("the client has gone away")),
+                    response = service.$method(request) => encode(response),
+                }
+            })
         })
     };
 }
@@ -123,11 +141,11 @@ table! {
         unary!(LeaseService.lease_time_to_live);
     LeaseLeases: Users, ["lease/leases", "kv/lease/leases"], unary!(LeaseService.lease_leases);
 
-    MemberAdd: Root, ["cluster/member/add"], unary!(ClusterService.member_add);
+    MemberAdd: Root, ["cluster/member/add"], while_wanted!(ClusterService.member_add);
     MemberRemove: Root, ["cluster/member/remove"], unary!(ClusterService.member_remove);
     MemberUpdate: Root, ["cluster/member/update"], unary!(ClusterService.member_update);
     MemberList: KnownUsers, ["cluster/member/list"], unary!(ClusterService.member_list_with_observers);
-    MemberPromote: Root, ["cluster/member/promote"], unary!(ClusterService.member_promote);
+    MemberPromote: Root, ["cluster/member/promote"], while_wanted!(ClusterService.member_promote);
 
     // The service lets only root change alarms.
     Alarm: KnownUsers, ["maintenance/alarm"], unary!(MaintenanceService.alarm);

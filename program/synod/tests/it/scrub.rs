@@ -60,3 +60,24 @@ fn a_second_voter_waits_for_a_sound_store() {
     wait_until(|| machine.run("synod scrub").0 == 0);
     machine.ok(ADD);
 }
+
+// Guarantee (damage): A client that polls until a learner is in sync causes only one scrub.
+#[test]
+fn refused_promotions_share_one_scrub() {
+    let machine = Machine::new();
+    let _member = with_large_value(&machine);
+    machine.ok(&format!("{ADD} --learner"));
+    let read_after_attempt = || {
+        machine.fails(
+            "synod member promote $(synod member list | grep unstarted | cut -d, -f1)",
+            1,
+            "in sync",
+        );
+        let metrics = machine.http("CLIENT", "GET /metrics", "");
+        let bytes = metrics.lines().find_map(|line| line.strip_prefix("synod_scrub_read_bytes_total "));
+        bytes.expect("the metric").parse::<u64>().expect("a number")
+    };
+    let first = read_after_attempt();
+    assert!(first > 0);
+    assert_eq!(read_after_attempt(), first);
+}

@@ -40,14 +40,15 @@ impl MemberHandle {
             );
             return Err(RequestError::Status(Code::Unavailable.into(), text));
         }
+        let Some(problem) = self.shared.known_damage().or(report.problems.into_iter().next()) else {
+            return Ok(());
+        };
+        // This result must not refuse an attempt after the cure.
         scrubs.forget_for_voter();
-        match self.shared.known_damage().or(report.problems.into_iter().next()) {
-            Some(problem) => Err(RequestError::Refused(format!(
-                "synod: the only voter has damaged data, and cannot give a copy to a second one: {problem}. Compact \
-                 the history afterwards, and try again when `synod scrub` finds nothing"
-            ))),
-            None => Ok(()),
-        }
+        Err(RequestError::Refused(format!(
+            "synod: the only voter has damaged data, and cannot give a copy to a second one: {problem}. Compact \
+             the history afterwards, and try again when `synod scrub` finds nothing"
+        )))
     }
 
     /// Updates the metrics of what [`DiagnosisApi::diagnose`] reports.

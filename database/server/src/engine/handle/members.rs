@@ -35,7 +35,8 @@ impl MemberHandle {
         self.wait_for(Consistency::Linearizable).await?;
         self.shared.auth.state().rights(&self.caller)?.all()?;
         let me = NodeId(self.config.member_id);
-        if self.adds_second_voter(&action) {
+        let adds_second_voter = self.adds_second_voter(&action);
+        if adds_second_voter {
             self.scrub_for_second_voter().await?;
         }
         if action == MembershipAction::Remove(me) {
@@ -49,6 +50,10 @@ impl MemberHandle {
             return Ok(members);
         }
         self.carry_out(action).await?;
+        // A refused attempt leaves the scrub to the next. Clients poll until a learner is in sync.
+        if adds_second_voter {
+            self.shared.scrubs.forget_for_voter();
+        }
         Ok(self.shared.members.state().all(&self.config))
     }
 

@@ -14,9 +14,9 @@ use synod_storage::mvcc::{
 use tokio::sync::{mpsc, oneshot};
 
 use crate::member_api::{
-    Applied, Consistency, Credentials, HashKv, Identity, LeaseTimeToLive, Member, MemberApi, Need, Pieces,
-    Position, RangeView, Read, RequestError, STREAM_OUTPUTS_MAX, SnapshotFormat, Status, WatchControl,
-    WatchControls, WatchId, WatchOutput, WatchStream,
+    Applied, Consistency, Credentials, HashKv, Identity, LeaseTimeToLive, Member, MemberApi,
+    MembershipAction, Need, Pieces, Position, RangeView, Read, RequestError, STREAM_OUTPUTS_MAX,
+    SnapshotFormat, Status, WatchControl, WatchControls, WatchId, WatchOutput, WatchStream,
 };
 
 #[derive(Default)]
@@ -228,6 +228,11 @@ impl MemberApi for Scripted {
     }
 
     async fn members(&self, _consistency: Consistency) -> Result<Vec<Member>, RequestError> {
+        Ok(Vec::new())
+    }
+
+    async fn change_members(&self, _action: MembershipAction) -> Result<Vec<Member>, RequestError> {
+        self.answer().await?;
         Ok(Vec::new())
     }
 
