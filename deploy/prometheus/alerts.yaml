@@ -12,6 +12,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not answer."
           description: "`synod status` says how many more members may fail. See docs/operate/recovery.md."
+      - alert: SynodAllMembersDown
+        expr: max by (job) (up{job="synod"}) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "No member answers."
+          description: "Check the machines and the members' logs. See docs/operate/recovery.md."
       - alert: SynodNoLeader
         expr: etcd_server_has_leader{job="synod"} == 0
         for: 1m

@@ -193,7 +193,7 @@ impl Report {
         };
         let newest = self.members.iter().filter(|member| member.answer.is_ok()).max_by_key(recency)?;
         if let Some(advice) = newest.errors().find(|error| Error::of(error) == Error::Advice) {
-            return Some(format!("T{}.", &advice[1..]));
+            return Some(format!("T{}.{}", &advice[1..], self.advice_on_older_versions(newest)));
         }
         let chosen = self.diagnosis(newest).member_to_force?;
         let down =
@@ -209,8 +209,33 @@ impl Report {
         }
         Some(format!(
             "Start {} again. If that is not possible, restart {chosen} once with --force-new-cluster. It has the \
-             newest data of the members that answer, and the writes that it lacks are lost.",
-            listed(&down)
+             newest data of the members that answer, and the writes that it lacks are lost.{}",
+            listed(&down),
+            self.advice_on_older_versions(newest)
         ))
+    }
+
+    /// A sentence about the members beside which the `newest` would not be forced, because they do
+    /// not tell it the ends of their logs. It is empty, or has a space before it.
+    fn advice_on_older_versions(&self, newest: &MemberStatus) -> String {
+        let diagnosis = self.diagnosis(newest);
+        // In a divided keyspace they must run, and are checked in another way.
+        if diagnosis.member_to_force.is_none() || self.shards.is_some() {
+            return String::new();
+        }
+        let mut older = Vec::new();
+        for member in &self.members {
+            let is_recovering = member.errors().any(|error| Error::of(error) == Error::Recovering);
+            if member.answer.is_ok() && self.diagnosis(member).log_end.is_none() && !is_recovering {
+                older.push(member);
+            }
+        }
+        // An older version accepts the flag beside any member without a leader.
+        if older.is_empty() || older.iter().any(|member| Some(member.member.id) == diagnosis.member_to_force)
+        {
+            return String::new();
+        }
+        let names = Vec::from_iter(older.iter().map(|member| name(&member.member)));
+        format!(" Before that, stop {}, because the flag is refused beside an older version.", listed(&names))
     }
 }

@@ -19,6 +19,8 @@ struct View {
     leader: u64,
     term: u64,
     revision: i64,
+    /// The end of its log; `None` if it does not tell.
+    last_index: Option<u64>,
     /// `None` if it does not tell.
     members: Option<BTreeSet<u64>>,
 }
@@ -43,7 +45,7 @@ pub struct Views {
 
 impl Views {
     /// Adds a member's view, unless it has answered before.
-    pub fn add(&mut self, Summary { status, list, .. }: &Summary) {
+    pub fn add(&mut self, Summary { status, list, diagnosis, .. }: &Summary) {
         let Some(header) = &status.header else { return };
         let (cluster, id) = (header.cluster_id, header.member_id);
         if self.views.iter().any(|view| (view.cluster, view.id) == (cluster, id)) {
@@ -60,6 +62,7 @@ impl Views {
             leader: status.leader,
             term: status.raft_term,
             revision,
+            last_index: diagnosis.log_end.map(|end| end.index),
             members,
         });
     }
@@ -95,8 +98,20 @@ impl Views {
             ));
         }
         let (leader, strangers) = self.strangers()?;
-        let newest = strangers.into_iter().max_by_key(|view| view.revision)?;
+        let newest = strangers.iter().max_by_key(|view| view.revision)?;
         if newest.revision <= leader.revision {
+            // Without a leader, a member does not apply the last entries that it had before a crash.
+            if let Some(longest) = strangers.iter().max_by_key(|view| view.last_index)
+                && let (Some(theirs), Some(own)) = (longest.last_index, leader.last_index)
+                && theirs > own
+            {
+                return Some(format!(
+                    "{0} may have newer data than the cluster: its log ends at entry {theirs}, and the leader's at \
+                     {own}. Stop every member that is not listed, because such members can form a second cluster, and \
+                     keep the data directory of {0}.",
+                    self.name_of(longest.id)
+                ));
+            }
             return Some(
                 "Stop every member that is not listed, because such members can form a second cluster. Keep their \
                  data directories until you are sure that the cluster has all their writes."
@@ -105,7 +120,8 @@ impl Views {
         }
         Some(format!(
             "{0} has newer data than the cluster: revision {1}, where the leader has {2}. Keep its data directory. To \
-             go on from that, stop the others, and restart {0} once with --force-new-cluster. To give it up, stop {0}.",
+             go on from that, stop the others, and restart {0} once with --force-new-cluster. That gives up the writes \
+             that the cluster has accepted without {0}. To give up the data of {0} instead, stop it.",
             self.name_of(newest.id),
             newest.revision,
             leader.revision

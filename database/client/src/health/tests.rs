@@ -377,7 +377,12 @@ fn advice_against_a_member_says_what_it_has() {
     let lines = report(50).lines();
     assert!(lines[0].ends_with("The leader n3 does not list n1."), "{lines:?}");
     assert!(lines[1].starts_with("n1 has newer data than the cluster: revision 50, where the leader has 9."));
-    assert!(report(9).lines()[1].starts_with("Stop every member that is not listed"));
+    assert!(lines[1].contains("gives up the writes that the cluster has accepted without n1."));
+    assert!(
+        report(9).lines()[1].starts_with("n1 may have newer data than the cluster: its log ends at entry 9,")
+    );
+    let behind = roll_call([summary(1, 0, &[1, 2, 3], 9), summary(3, 3, &[3], 11)]).report();
+    assert!(behind.lines()[1].starts_with("Stop every member that is not listed"));
     assert!(report(9).to_json().contains(r#""unlisted":[{"id":"1","name":"n1""#));
 }
 
@@ -395,6 +400,23 @@ fn a_forced_start_is_advised_only_while_no_member_knows_a_leader() {
         "{given}"
     );
     assert_eq!(advice(3), None);
+}
+
+#[test]
+fn the_advice_to_force_names_the_older_versions_that_would_prevent_it() {
+    let advice = |chosen| {
+        let mut summaries = [1, 2].map(|id| summary(id, 0, &[1, 2, 3, 4, 5], 70));
+        summaries[0].diagnosis.member_to_force = Some(chosen);
+        summaries[0].diagnosis.log_end.as_mut().expect("an end").term = 2;
+        summaries[1].diagnosis = Diagnosis::default();
+        roll_call(summaries).report().advice().expect("advice")
+    };
+    assert!(
+        advice(1).contains("restart n1 once") && advice(1).contains("Before that, stop n2,"),
+        "{}",
+        advice(1)
+    );
+    assert!(advice(2).contains("restart n2 once") && !advice(2).contains("stop"), "{}", advice(2));
 }
 
 // Guarantee (api): A voter that is behind, or whose disk is full, does not count among those
