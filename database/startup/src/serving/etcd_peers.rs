@@ -24,6 +24,14 @@ struct Running<'m> {
     id: u64,
 }
 
+/// Another member of the cluster, which runs etcd.
+pub struct OtherEtcd {
+    /// Its peer URL.
+    pub url: String,
+    /// Whether it has a leader, or can elect one with those that run.
+    pub serves: bool,
+}
+
 /// The first of these peer URLs at which an etcd answers, whatever its cluster.
 pub async fn find<'u>(config: &ServeConfig, urls: &'u [String]) -> Option<&'u String> {
     let options = options(config);
@@ -31,10 +39,10 @@ pub async fn find<'u>(config: &ServeConfig, urls: &'u [String]) -> Option<&'u St
     urls.iter().zip(answers).find_map(|(url, answer)| answer.and(Some(url)))
 }
 
-/// The peer URL of another member that has a leader, or that can elect one with those that run.
-pub async fn serving(config: &ServeConfig, member: &MemberConfig) -> Option<String> {
+/// Another member that runs etcd. One that serves is preferred.
+pub async fn other_member(config: &ServeConfig, member: &MemberConfig) -> Option<OtherEtcd> {
     let others = member.members.iter().filter(|other| other.id != member.member_id);
-    find_serving(&options(config), member.cluster_id, others).await
+    find_running(&options(config), member.cluster_id, others).await
 }
 
 fn options(config: &ServeConfig) -> Options {
@@ -48,11 +56,11 @@ fn options(config: &ServeConfig) -> Options {
     options
 }
 
-async fn find_serving(
+async fn find_running(
     options: &Options,
     cluster_id: u64,
     others: impl Iterator<Item = &PeerMember>,
-) -> Option<String> {
+) -> Option<OtherEtcd> {
     let urls = others.flat_map(|other| other.urls.iter().map(|url| (other.id, url)));
     let answers = join_all(urls.map(|(id, url)| ask(options, cluster_id, id, url))).await;
     let running: Vec<Running<'_>> = answers.into_iter().flatten().collect();
@@ -60,7 +68,9 @@ async fn find_serving(
         let runs = |voter: &&u64| running.iter().any(|etcd| etcd.id == **voter);
         etcd.voters.iter().filter(runs).count() > etcd.voters.len() / 2
     };
-    running.iter().find(|etcd| etcd.has_leader || has_majority(etcd)).map(|etcd| etcd.url.to_owned())
+    let serving = running.iter().find(|etcd| etcd.has_leader || has_majority(etcd));
+    let etcd = serving.or(running.first())?;
+    Some(OtherEtcd { url: etcd.url.to_owned(), serves: serving.is_some() })
 }
 
 async fn ask<'m>(options: &Options, cluster_id: u64, id: u64, url: &'m str) -> Option<Running<'m>> {
@@ -134,14 +144,14 @@ mod tests {
     async fn etcd_serves_with_a_leader_or_with_most_voters() {
         let options = Options::to::<String>([]);
         for (cluster, running, serves) in [
-            (0xc1, &[(2, true)][..], true),
-            (0xc1, &[(2, false), (3, false)], true),
-            (0xc1, &[(2, false), (4, false)], false),
-            (0xc2, &[(2, true), (3, true)], false),
+            (0xc1, &[(2, true)][..], Some(true)),
+            (0xc1, &[(2, false), (3, false)], Some(true)),
+            (0xc1, &[(2, false), (4, false)], Some(false)),
+            (0xc2, &[(2, true), (3, true)], None),
         ] {
             let others = join_all(running.iter().map(|(id, has_leader)| etcd(*id, *has_leader))).await;
-            let found = find_serving(&options, cluster, others.iter()).await;
-            assert_eq!(found.is_some(), serves, "{running:?} of the cluster {cluster:x}");
+            let found = find_running(&options, cluster, others.iter()).await;
+            assert_eq!(found.map(|etcd| etcd.serves), serves, "{running:?} of the cluster {cluster:x}");
         }
     }
 }

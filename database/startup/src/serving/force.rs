@@ -6,7 +6,8 @@ use synod_server::engine::{
     force_new_cluster_with, forget_forced, mark_forced, survivors,
 };
 
-use super::{etcd_peers, member, peer_files, peer_options, refusal, runtime_to_ask, sockets};
+use super::etcd_peers::{self, OtherEtcd};
+use super::{member, peer_files, peer_options, refusal, runtime_to_ask, sockets};
 use crate::config::cluster::ClusterState;
 use crate::config::serve::ServeConfig;
 
@@ -122,12 +123,16 @@ fn unless_refused<T>(
     forced
 }
 
-/// Fails if the other members run etcd, and serve without this one.
+/// Fails if another member runs etcd, which does not tell the end of its log on its peer port.
 async fn refuse_beside_etcd(config: &ServeConfig, member: &MemberConfig) -> Result<(), String> {
-    match etcd_peers::serving(config, member).await {
-        Some(url) => Err(format!(
+    match etcd_peers::other_member(config, member).await {
+        Some(OtherEtcd { url, serves: true }) => Err(format!(
             "the etcd at {url} still has a leader or a majority, so this would create a second cluster. Remove \
              the flag, or stop all other members first if you want to keep only this member's data"
+        )),
+        Some(OtherEtcd { url, serves: false }) => Err(format!(
+            "the etcd at {url} still runs, and may have newer data. Give the flag to the member with the highest \
+             revision, and stop all others first"
         )),
         None => Ok(()),
     }
