@@ -207,10 +207,15 @@ pub enum StartError {
 }
 
 impl StartError {
-    /// Whether the store has damage that may end by itself: a file is unreadable or missing.
+    /// Whether the directory has damage that may end by itself: a file is unreadable or missing.
     #[doc(hidden)]
     pub fn may_pass(&self) -> bool {
-        matches!(self, StartError::Engine { source, .. } if source.may_pass())
+        match self {
+            StartError::Engine { source, .. } => source.may_pass(),
+            // A small file that cannot be read counts as empty.
+            StartError::IdentityDamaged { found, .. } => found.is_empty(),
+            _ => false,
+        }
     }
 
     /// Whether the system has given an error for a file of the store.
@@ -227,5 +232,18 @@ impl StartError {
                 | StartError::StoreLost { .. }
                 | StartError::Engine { source: KvError::Damaged { .. }, .. }
         )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_identity_that_gave_no_bytes_is_read_again() {
+        let damage =
+            |found: &str| StartError::IdentityDamaged { path: "identity".into(), found: found.into() };
+        assert!(damage("").may_pass());
+        assert!(!damage("clustex").may_pass());
     }
 }
