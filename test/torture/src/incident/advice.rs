@@ -15,8 +15,13 @@ pub enum Advice {
     /// Run `synod` with these arguments.
     Run(String),
     AddMemberAndRun(String),
+    /// Remove these members, and add new ones.
+    Replace(Vec<String>),
+    /// Compact the whole history.
+    Compact,
     /// Restart this member once with `--force-new-cluster`.
     Force(String),
+    StopOthersAndForce(String),
     /// Delete the data of the members that this forced one does not list, and add them again.
     AddOthersAgain(String),
     /// Choose one of the separate clusters, and add the members of the others to it.
@@ -31,6 +36,9 @@ impl fmt::Display for Advice {
             Self::Start(names) => write!(f, "start {}", names.join(", ")),
             Self::Run(command) => write!(f, "run `synod {command}`"),
             Self::AddMemberAndRun(command) => write!(f, "add a member and run `synod {command}`"),
+            Self::Replace(names) => write!(f, "replace {}", names.join(", ")),
+            Self::Compact => f.write_str("compact the history"),
+            Self::StopOthersAndForce(name) => write!(f, "stop the others, and restart {name}{FORCE}"),
             Self::Force(name) => write!(f, "restart {name}{FORCE}"),
             Self::AddOthersAgain(name) => {
                 write!(f, "delete the data of the members that {name} has left out")
@@ -59,10 +67,13 @@ fn steps(sentence: &str, speaker: Option<&str>) -> Vec<Advice> {
     let mut found = Vec::new();
     let sentence = sentence.to_lowercase();
     if let Some(rest) = sentence.trim_start().strip_prefix("start ")
-        && let Some((members, _)) = rest.split_once(" again")
+        && let Some((members, alternative)) = rest.split_once(" again")
         && !names(members).is_empty()
     {
         found.push(Advice::Start(names(members)));
+        if alternative.starts_with(", or remove ") {
+            found.push(Advice::Replace(names(members)));
+        }
     }
     if let Some((before, _)) = sentence.split_once(FORCE)
         && let Some((_, member)) = before.rsplit_once("start ")
@@ -71,6 +82,7 @@ fn steps(sentence: &str, speaker: Option<&str>) -> Vec<Advice> {
         let is_about_speaker = member.starts_with("once") || member.starts_with("this ");
         match speaker {
             Some(speaker) if is_about_speaker => found.push(Advice::Force(speaker.to_owned())),
+            _ if before.contains("stop the others") => found.extend(named.map(Advice::StopOthersAndForce)),
             _ => found.extend(named.map(Advice::Force)),
         }
     }
@@ -78,6 +90,9 @@ fn steps(sentence: &str, speaker: Option<&str>) -> Vec<Advice> {
         && sentence.contains("delete the data directories of")
     {
         found.push(Advice::AddOthersAgain(speaker.to_owned()));
+    }
+    if sentence.contains("compact the history") || sentence.contains("a compaction ends this") {
+        found.push(Advice::Compact);
     }
     if sentence.contains("the cluster to keep") {
         found.push(Advice::KeepOneCluster);
@@ -125,6 +140,8 @@ mod tests {
             "Shard 1 has too few copies. Start m2 and m3 again, or run `synod shard rebalance --without m4`.";
         let start = Advice::Start(vec!["m2".into(), "m3".into()]);
         assert_eq!(read(text, None), [start, Advice::Run("shard rebalance --without m4".into())]);
+        let text = "Start m3 again, or remove it and add a member.";
+        assert_eq!(read(text, None)[1..], [Advice::Replace(vec!["m3".into()])]);
         let text = "To get the missing copies, add a member and run `synod shard rebalance`.";
         assert_eq!(read(text, None), [Advice::AddMemberAndRun("shard rebalance".into())]);
     }
@@ -134,6 +151,8 @@ mod tests {
         let text =
             "Data was lost at m2, m3. If that is not possible, restart m1 once with --force-new-cluster. ";
         assert_eq!(read(&text.repeat(2), Some("m2")), [Advice::Force("m1".into())]);
+        let text = "To go on from that, stop the others, and restart m3 once with --force-new-cluster.";
+        assert_eq!(read(text, None), [Advice::StopOthersAndForce("m3".into())]);
         let text =
             "To go on without these writes, start once with --force-new-cluster. `synod salvage /D` saves it";
         assert_eq!(read(text, Some("m2")), [Advice::Force("m2".into()), Advice::Salvage]);

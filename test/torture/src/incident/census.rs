@@ -1,9 +1,9 @@
 //! Finds out which acknowledged writes can still be had from the disks.
 //!
 //! The members are paused while their directories are copied, so the copies are what a crash would
-//! leave. Each is salvaged, restored, started and read, until all writes are found. What a member
-//! has set aside counts too. `salvage` refuses a member with only some shards, so the members of a
-//! divided keyspace are asked instead.
+//! leave. Each is salvaged and read, and then started by force and read, until all writes are
+//! found. What a member has set aside counts too. Neither works for a member with only some shards,
+//! so the members of a divided keyspace are asked instead.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -17,12 +17,28 @@ use tokio::time::{sleep, timeout};
 
 use super::judges::last_copy::{Content, judge_disks};
 use super::requests::content;
-use super::site::{STEP_MAX, Site, run};
+use super::site::{FORCE, STEP_MAX, Site, run};
 use crate::connection::{Access, Connection};
 use crate::damage::{directories_below, files_below};
 
 /// A member of a cluster has noted the last commit by then. `salvage` replays its log only so far.
 const COMMIT_NOTED: Duration = Duration::from_millis(1_500);
+
+#[derive(Debug)]
+struct CopiedDirectory {
+    /// The name of the member that it belongs to.
+    member: String,
+    path: PathBuf,
+}
+
+/// A way to read a copy of a directory.
+#[derive(Clone, Copy, Debug)]
+enum Way {
+    /// `synod salvage` goes past damage, but omits the entries whose commit the member has not noted.
+    Salvage,
+    /// `--force-new-cluster` keeps the whole log. It changes the copy, so it comes last.
+    Force,
+}
 
 impl Site {
     /// Fails if an acknowledged write is on no disk.
@@ -47,23 +63,26 @@ impl Site {
         self.pause(&running).await?;
         let directories = self.copy_directories(&scratch);
         self.resume_all()?;
-        for directory in directories? {
-            if self.ledger.missing_from(&copies).is_empty() {
-                break;
+        let directories = directories?;
+        let mut obstacles = Vec::new();
+        for way in [Way::Salvage, Way::Force] {
+            for copy in &directories {
+                if self.ledger.missing_from(&copies).is_empty() {
+                    break;
+                }
+                let read = match way {
+                    Way::Salvage => self.read_salvaged(&copy.path).await,
+                    Way::Force => self.read_forced(copy).await,
+                };
+                match read {
+                    Ok(content) => copies.push(content),
+                    Err(error) => obstacles.push(format!("{error:#}")),
+                }
+                self.shared.count("last copy: copies of directories read");
             }
-            let snapshot = directory.with_extension("db");
-            let mut salvage = self.program(["salvage", "--output"]);
-            salvage.arg(&snapshot).arg(&directory);
-            let reply = run(salvage).await?;
-            if !snapshot.exists() {
-                self.timeline.push(format!("a copy cannot be salvaged: {}", reply.errors));
-                continue;
-            }
-            match self.read_snapshot(&snapshot).await {
-                Ok(content) => copies.push(content),
-                Err(error) => self.timeline.push(format!("{error:#}")),
-            }
-            self.shared.count("last copy: directories salvaged and read");
+        }
+        if !self.ledger.missing_from(&copies).is_empty() {
+            self.timeline.extend(obstacles);
         }
         fs::remove_dir_all(scratch)?;
         // The pause may have caused an election.
@@ -72,7 +91,7 @@ impl Site {
     }
 
     /// Copies each folder `member` of all machines into a data directory of its own.
-    fn copy_directories(&self, scratch: &Path) -> anyhow::Result<Vec<PathBuf>> {
+    fn copy_directories(&self, scratch: &Path) -> anyhow::Result<Vec<CopiedDirectory>> {
         fs::create_dir_all(scratch)?;
         let mut copies = Vec::new();
         for machine in self.cluster.members.iter().filter(|machine| machine.data.exists()) {
@@ -80,27 +99,57 @@ impl Site {
                 if folder.ends_with("member") {
                     let copy = scratch.join(format!("{}-{}", machine.name, copies.len()));
                     copy_without_reserve(&machine.data.join(folder), &copy.join("member"))?;
-                    copies.push(copy);
+                    copies.push(CopiedDirectory { member: machine.name.clone(), path: copy });
                 }
             }
         }
         Ok(copies)
     }
 
+    async fn read_salvaged(&self, directory: &Path) -> anyhow::Result<Content> {
+        let snapshot = directory.with_extension("db");
+        let mut salvage = self.program(["salvage", "--output"]);
+        salvage.arg(&snapshot).arg(directory);
+        let reply = run(salvage).await?;
+        ensure!(snapshot.exists(), "a copy cannot be salvaged: {}", reply.errors);
+        self.read_snapshot(&snapshot).await
+    }
+
+    async fn read_forced(&mut self, copy: &CopiedDirectory) -> anyhow::Result<Content> {
+        let mut reader = self.new_reader(&copy.path);
+        reader.members[0].name = copy.member.clone();
+        reader.members[0].data = copy.path.clone();
+        reader.members[0].arguments.push(FORCE.into());
+        // The flag is refused if the members answer that they serve, or have newer data.
+        self.pause(&self.cluster.running()).await?;
+        let read = self.start_and_read(reader).await;
+        self.resume_all()?;
+        read.with_context(|| format!("{} cannot be forced and read", copy.path.display()))
+    }
+
     /// The keys in a snapshot.
     pub async fn read_snapshot(&self, snapshot: &Path) -> anyhow::Result<Content> {
         let directory = tempfile::tempdir_in(&self.directory)?;
-        let program = &self.cluster.members[0].program;
-        let mut reader = Cluster::new(program, directory.path(), vec![self.reader.clone()]);
+        let reader = self.new_reader(directory.path());
         let origin = Origin { initial_cluster: reader.initial_cluster(), joined: false };
         let mut restore = self.program(["snapshot", "restore"]);
         restore.arg(snapshot).args(reader.members[0].flags(&origin));
         let reply = run(restore).await?;
         ensure!(reply.is_success(), "{} cannot be restored: {}", snapshot.display(), reply.errors);
+        let read = self.start_and_read(reader).await;
+        read.with_context(|| format!("the restore of {} cannot be read", snapshot.display()))
+    }
+
+    /// A single member at addresses that no other one has.
+    fn new_reader(&self, directory: &Path) -> Cluster {
+        Cluster::new(&self.cluster.members[0].program, directory, vec![self.reader.clone()])
+    }
+
+    async fn start_and_read(&self, mut reader: Cluster) -> anyhow::Result<Content> {
         reader.start(0)?;
         let reading = async {
             while !reader.members[0].is_ready() {
-                reader.check_alive()?;
+                ensure!(reader.members[0].exit_status().is_none(), reader.members[0].last_line());
                 sleep(POLL).await;
             }
             let access = Access { grace: STEP_MAX, tls: None };
@@ -108,8 +157,7 @@ impl Site {
                 Connection::open_with(&reader.members[0].endpoint(), self.login, &access).await?;
             anyhow::Ok(content(member.kv.range(range(&Span::everything())).await?))
         };
-        let read = timeout(STEP_MAX, reading).await.unwrap_or_else(|late| Err(late.into()));
-        read.with_context(|| format!("the restore of {} cannot be read", snapshot.display()))
+        timeout(STEP_MAX, reading).await?
     }
 }
 

@@ -121,15 +121,11 @@ impl Site {
         let order = self.shuffled();
         match mistake {
             Mistake::RestoreOne => self.restore_old_snapshot(&order[..1]).await?,
-            Mistake::RestoreTwo => {
-                self.restore_old_snapshot(&order[..2]).await?;
-                // No command is advised that would bring the newer data back, but it must stay.
-                return Ok(());
-            }
+            Mistake::RestoreTwo => self.restore_old_snapshot(&order[..2]).await?,
             Mistake::CopyBesideOriginal => self.start_copy(order[0]).await?,
             Mistake::WipeWrongMember => self.wipe_wrong_member(order[0], order[1]).await?,
             Mistake::WipeTwo => self.wipe_and_start(&order[..2]).await?,
-            Mistake::WipeTwoInOutage => return self.wipe_in_outage(&order).await,
+            Mistake::WipeTwoInOutage => self.wipe_in_outage(&order).await?,
             Mistake::ForceEmptyMembers => return self.force_empty_members(&order).await,
             Mistake::ForceAll => self.force_all(&order).await?,
             Mistake::ForceBesideLiving => self.force_beside_living(order[0]).await?,
@@ -166,8 +162,10 @@ impl Site {
             let reply = run(self.restore(&snapshot, one)).await?;
             ensure!(reply.is_success(), "the restore has failed: {}", reply.errors);
         }
-        // A restored majority is a cluster of its own.
-        self.is_split = members.len() > 1;
+        if members.len() > 1 {
+            // A restored majority is a cluster of its own.
+            self.split();
+        }
         self.start_each(members).await?;
         self.watch(SPELL).await
     }
@@ -226,7 +224,7 @@ impl Site {
         self.catch_up().await?;
         self.note(format!("kill all; wipe and start {}", self.names(&order[..2]).join(", ")));
         self.kill(order);
-        self.is_split = true;
+        self.split();
         for &one in &order[..2] {
             self.wipe(one)?;
             self.start(one).await?;
@@ -269,7 +267,7 @@ impl Site {
         self.catch_up().await?;
         self.note("start all with --force-new-cluster");
         self.stop(order).await?;
-        self.is_split = true;
+        self.split();
         for &one in order {
             self.start_forced(one).await?;
         }
@@ -286,7 +284,9 @@ impl Site {
         self.catch_up().await?;
         self.note(format!("pause {}", self.names(&order[1..]).join(", ")));
         self.pause(&order[1..]).await?;
-        self.is_split = self.try_forcing(order[0]).await?;
+        if self.try_forcing(order[0]).await? {
+            self.split();
+        }
         self.note("resume them");
         self.resume_all()?;
         self.watch(NOTICE).await
@@ -450,6 +450,6 @@ impl Site {
         self.try_allowed_loss().await?;
         self.note("the machine is back");
         self.lost.clear();
-        self.start(one).await
+        self.start_each(&self.cluster.down()).await
     }
 }

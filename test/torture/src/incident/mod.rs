@@ -251,10 +251,10 @@ async fn play(site: &mut Site, incident: Incident) -> anyhow::Result<()> {
         Incident::Disk(fault, scope) => site.suffer(fault, scope).await?,
         Incident::Mistake(mistake) => site.make(mistake).await?,
     }
-    if !site.is_split {
-        site.try_allowed_loss().await?;
-        site.wait_until_well().await?;
-    }
+    // A healthy cluster is one cluster, whose answers must have all writes again.
+    site.before_split = None;
+    site.try_allowed_loss().await?;
+    site.wait_until_well().await?;
     site.judge_last_copy().await
 }
 

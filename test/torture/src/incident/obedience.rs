@@ -66,7 +66,9 @@ impl Site {
                 judge(&words, &Outcome::Lost(self.ledger.missing_from(&copies)))?;
             }
             rest = match &advice {
-                Advice::Force(name) if let Some(next) = self.advice_after_force(self.index_of(name)?) => {
+                Advice::Force(name) | Advice::StopOthersAndForce(name)
+                    if let Some(next) = self.advice_after_force(self.index_of(name)?) =>
+                {
                     Rest::Advised(next)
                 }
                 _ => self.wait_for_rest(Some(&advice)).await?,
@@ -131,7 +133,7 @@ impl Site {
         };
         found.into_iter().find(|advice| match advice {
             Advice::Start(names) => names.iter().all(can_start),
-            Advice::AddMemberAndRun(_) => !self.cluster.members[self.spare()].is_member,
+            Advice::AddMemberAndRun(_) | Advice::Replace(_) => !self.cluster.members[self.spare()].is_member,
             // The status does not say which of several members to salvage.
             Advice::Salvage => self.layout.members == 1,
             _ => true,
@@ -151,16 +153,40 @@ impl Site {
                 None => self.run_advised(line).await,
                 refusal => Ok(refusal),
             },
-            Advice::Force(name) => {
-                let one = self.index_of(name)?;
-                self.stop(&[one]).await?;
-                self.start_forced(one).await?;
-                self.refusal(one, STEP_MAX).await
+            Advice::Replace(names) => self.replace_lost(&names[0]).await,
+            Advice::Compact => self.compact().await.map(|()| None),
+            Advice::Force(name) => self.force(self.index_of(name)?).await,
+            Advice::StopOthersAndForce(name) => {
+                self.stop(&self.cluster.running()).await?;
+                self.force(self.index_of(name)?).await
             }
             Advice::AddOthersAgain(name) => self.add_others_again(self.index_of(name)?).await,
             Advice::KeepOneCluster => self.keep_one_cluster().await,
             Advice::Salvage => self.salvage().await,
         }
+    }
+
+    async fn force(&mut self, one: usize) -> anyhow::Result<Refusal> {
+        // The advice gives up what a second cluster has accepted. All else must be at that member.
+        if let Some(ledger) = self.before_split.clone() {
+            self.ledger = ledger;
+        }
+        self.stop(&[one]).await?;
+        self.start_forced(one).await?;
+        self.refusal(one, STEP_MAX).await
+    }
+
+    /// Removes a member whose machine is lost, and adds the spare machine.
+    async fn replace_lost(&mut self, name: &str) -> anyhow::Result<Refusal> {
+        let one = self.index_of(name)?;
+        let running = self.cluster.running();
+        let id = self.id_among(&self.listed_by(running[0]).await?, one).context("it is a member")?;
+        if let Some(refusal) = self.change_members(&format!("member remove {id:x}"), &running).await? {
+            return Ok(Some(refusal));
+        }
+        self.cluster.members[one].is_member = false;
+        self.lost.remove(&one);
+        self.add(self.spare(), &running).await
     }
 
     async fn run_advised(&mut self, line: &str) -> anyhow::Result<Refusal> {
@@ -214,7 +240,7 @@ impl Site {
         for &one in members {
             self.wipe(one)?;
         }
-        self.is_split = false;
+        self.before_split = None;
         for &one in members {
             if let Some(id) = self.id_among(&self.listed_by(kept[0]).await?, one)
                 && let Some(refusal) = self.change_members(&format!("member remove {id:x}"), &kept).await?

@@ -79,7 +79,7 @@ impl Site {
 
     /// Writes the key that sorts last, which moves no other key in a table. Returns the revision.
     pub async fn write_last_key(&mut self) -> anyhow::Result<i64> {
-        self.write(0, Family::Small, &["z".to_owned()]).await
+        self.write(self.cluster.running()[0], Family::Small, &["z".to_owned()]).await
     }
 
     /// Gives all keys of the families new values.
@@ -125,7 +125,7 @@ impl Site {
                 answer => answer.map(|_| ()),
             }
         };
-        self.demand(0, compact).await
+        self.demand(self.cluster.running()[0], compact).await
     }
 
     /// Waits until each running member has applied all acknowledged writes.
@@ -169,12 +169,12 @@ impl Site {
                 Err(error) => failures.push(format!("a put at {name} fails: {error:#}")),
             }
             match read {
-                Ok(_) if self.is_split => {}
+                Ok(_) if self.is_split() => {}
                 Ok(answer) => judge_answer(&self.ledger, &name, |asked| asked == key, &answer)?,
                 Err(error) => failures.push(format!("a read at {name} fails: {error:#}")),
             }
             match list {
-                Ok(_) if self.is_split => {}
+                Ok(_) if self.is_split() => {}
                 Ok(answer) => {
                     judge_answer(&self.ledger, &name, |_| true, &answer)?;
                     self.shared.count("last copy: lists compared with the acknowledged writes");

@@ -38,6 +38,8 @@ const TAIL_KEYS: usize = 20;
 const TAIL_CHANGES: usize = 60;
 /// A member with sound peers that exits this often because of one file does so at every start.
 const EXITS_MAX: u64 = 3;
+/// The exit code of a scrub that could not repair everything.
+const DAMAGE_LEFT: i32 = 1;
 
 impl Site {
     pub async fn suffer(&mut self, fault: DiskFault, scope: Scope) -> anyhow::Result<()> {
@@ -63,10 +65,24 @@ impl Site {
         }
         if self.ledger.has_destroyed_keys() {
             self.save_snapshot().await?;
-            self.follow_advice(None).await
+            self.follow_advice(None).await?;
+        } else if matches!(fault, DiskFault::Unreadable(..)) && hit.len() == self.layout.members {
+            // A put during the errors has given up the key's previous version, which no member could
+            // read. The keys must come back by themselves, but that hole in the history needs advice.
+            self.wait_until(|sight| sight.failure.is_none()).await?;
+            self.follow_advice(None).await?;
         } else {
-            self.wait_until_well().await
+            self.wait_until_well().await?;
         }
+        self.scrub().await
+    }
+
+    /// A scrub may find damage that no request has met, but it must leave none.
+    async fn scrub(&mut self) -> anyhow::Result<()> {
+        let reply = self.ask("scrub --cluster").await?;
+        let is_left = reply.code == Some(DAMAGE_LEFT);
+        ensure!(!is_left, "the cluster is healthy, but a scrub says: {}{}", reply.output, reply.errors);
+        Ok(())
     }
 
     /// The snapshot of a damaged member may lack keys, but then the command must not succeed.
@@ -391,16 +407,20 @@ fn target_of(file: &Path) -> Option<Target> {
     }
 }
 
+fn size_of_file(file: &Path) -> u64 {
+    file.metadata().map_or(0, |metadata| metadata.len())
+}
+
 fn largest_of(data: &Path, target: Target) -> anyhow::Result<PathBuf> {
-    let size = |file: &PathBuf| file.metadata().map_or(0, |metadata| metadata.len());
-    let largest = files_of(data, target)?.into_iter().max_by_key(size);
+    let largest = files_of(data, target)?.into_iter().max_by_key(|file| size_of_file(file));
     largest.with_context(|| format!("{} has no {target}", data.display()))
 }
 
-/// The newest file of a kind that has a value of the key.
+/// The largest file of a kind that has a value of the key.
 fn file_with(data: &Path, target: Target, key: &str) -> anyhow::Result<PathBuf> {
     let mut files = files_of(data, target)?;
     files.retain(|file| fs::read(file).is_ok_and(|bytes| keys::find(&bytes, key).is_some()));
-    let newest = files.into_iter().max_by_key(|file| file.metadata().and_then(|it| it.modified()).ok());
-    newest.with_context(|| format!("no {target} in {} has {key}", data.display()))
+    // Of the segments of a log, which have one size, this is the newest.
+    let largest = files.into_iter().max_by_key(|file| size_of_file(file));
+    largest.with_context(|| format!("no {target} in {} has {key}", data.display()))
 }

@@ -26,7 +26,7 @@ pub const PLACES: usize = 7;
 pub const STEP_MAX: Duration = Duration::from_secs(60);
 /// The wait between two attempts.
 pub const RETRY: Duration = Duration::from_millis(500);
-const FORCE: &str = "--force-new-cluster";
+pub const FORCE: &str = "--force-new-cluster";
 /// How long a command may take, even if it waits for copies of shards.
 const COMMAND_MAX: Duration = Duration::from_secs(150);
 /// Passwords get the cheapest hashes, and the planner repairs soon.
@@ -81,8 +81,8 @@ pub struct Site {
     pub ledger: Ledger,
     /// How often fresh keys were written.
     pub fresh_writes: u64,
-    /// Whether the operator has made a second cluster, so that a read may lack acknowledged writes.
-    pub is_split: bool,
+    /// While the operator has made a second cluster: the writes that were acknowledged before.
+    pub before_split: Option<Ledger>,
     /// The members whose machines cannot be started at present.
     pub lost: BTreeSet<usize>,
     /// The members that a fault or a mistake has hit.
@@ -128,7 +128,7 @@ impl Site {
             login: None,
             ledger: Ledger::default(),
             fresh_writes: 0,
-            is_split: false,
+            before_split: None,
             lost: BTreeSet::new(),
             touched: BTreeSet::new(),
             last_words: BTreeMap::new(),
@@ -156,6 +156,15 @@ impl Site {
         self.timeline.push(event.into());
         self.rounds.clear();
         self.calm_since = Instant::now();
+    }
+
+    /// From now on there may be two clusters, so that a read may lack acknowledged writes.
+    pub fn split(&mut self) {
+        self.before_split = Some(self.ledger.clone());
+    }
+
+    pub fn is_split(&self) -> bool {
+        self.before_split.is_some()
     }
 
     pub fn name(&self, one: usize) -> String {

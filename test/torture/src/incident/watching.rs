@@ -59,10 +59,15 @@ impl Site {
 
     /// Waits until the cluster is healthy without any help.
     pub async fn wait_until_well(&mut self) -> anyhow::Result<()> {
+        self.wait_until(Sight::is_well).await
+    }
+
+    /// Waits until the cluster has healed so far without any help.
+    pub async fn wait_until(&mut self, has_healed: impl Fn(&Sight) -> bool) -> anyhow::Result<()> {
         let began = Instant::now();
         loop {
             let sight = self.look().await?;
-            if sight.is_well() {
+            if has_healed(&sight) {
                 return Ok(());
             }
             if began.elapsed() > STEP_MAX {
