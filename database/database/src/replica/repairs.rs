@@ -9,7 +9,8 @@
 //!    growing intervals.
 //! 4. An entry whose effect depends on the lost data is refused only where no other replica can
 //!    apply it: there is none, or each says that it is stuck at the same entry. One that was
-//!    removed since may have acknowledged the entry.
+//!    removed since may have acknowledged the entry. A member whose read error may pass never says
+//!    so: it could still apply the entry after another has refused it.
 //! 5. An entry that may have been applied before is never refused. It follows the record of its
 //!    first outcome (`outcomes.rs`), or waits. A refusal and a loss of keys are not in the log, so
 //!    the store is durable before anybody hears of them.
@@ -471,7 +472,9 @@ impl Questions {
         } else if is_stuck {
             let has_heard_all = !self.refusals.is_empty() && self.all_say(|_, _| true);
             let is_first_time = base.state.first_outcome(entry) == FirstOutcome::None;
-            let is_final = has_heard_all && is_first_time && !base.state.store.damage().has_gaps;
+            let store = &base.state.store;
+            let is_final =
+                has_heard_all && is_first_time && !store.damage().has_gaps && !store.may_regain_values();
             // A member that was removed since is not asked, and may have applied the entry.
             let was_asked = |id: &NodeId| self.refusals.iter().any(|it| it.0 == *id);
             let are_all_stuck = appliers.iter().flatten().all(was_asked)

@@ -116,6 +116,17 @@ impl<K: Kv> Store<K> {
         !self.values.entries.is_empty() || !self.overlay.gaps.is_empty() || self.blocks != Blocks::Sound
     }
 
+    /// Whether a damaged value may come back by itself, because its file is unreadable or missing.
+    /// This reads the damaged values again.
+    #[doc(hidden)]
+    pub fn may_regain_values(&self) -> bool {
+        let may_come_back = |(space, key): &(Space, Bytes)| match self.overlay.engine.get(*space, key) {
+            Ok(found) => found.is_some(),
+            Err(error) => error.may_pass(),
+        };
+        self.values.entries.iter().any(may_come_back)
+    }
+
     /// Sets what the next operations and sweeps do without data that is damaged.
     #[doc(hidden)]
     pub fn set_tolerance(&mut self, tolerance: Tolerance) {

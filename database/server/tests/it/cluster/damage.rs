@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::os::unix::fs::FileExt as _;
+use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
 use synod_server::engine::{hash_file, salvage_offline};
@@ -151,6 +152,65 @@ async fn all_members_refuse_what_none_can_decide() {
             async || client.range(get("large0")).await.is_ok_and(|it| it.get_ref().kvs[0].value == "new");
         wait_until("the new value", is_new).await;
         assert_eq!(cluster.value(member, "small").await.unwrap(), "v");
+    }
+}
+
+// Guarantee (damage): No member of a cluster refuses a change for a read error that may pass, since
+// another might still apply it.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_comparison_waits_for_files_that_all_members_miss() {
+    /// A refusal would come within the first second.
+    const OBSERVED: Duration = Duration::from_secs(2);
+    let mut cluster = cluster_with_values(3).await;
+    let mut moved = Vec::new();
+    for member in cluster.members() {
+        for file in fs::read_dir(cluster.directory(member).join("member/store/generation-1/values")).unwrap()
+        {
+            let path = file.unwrap().path();
+            moved.push((fs::read(&path).unwrap(), path.clone()));
+            fs::remove_file(path).unwrap();
+        }
+    }
+    cluster.start_all().await;
+    let op = pb::RequestOp { request: Some(pb::request_op::Request::RequestPut(put("small", "done"))) };
+    let compare = pb::Compare {
+        key: "large0".into(),
+        target: pb::compare::CompareTarget::Value.into(),
+        target_union: Some(pb::compare::TargetUnion::Value(large(0).into())),
+        ..Default::default()
+    };
+    let txn = pb::TxnRequest { compare: vec![compare], success: vec![op], failure: Vec::new() };
+    let mut client = cluster.kv(0).await;
+    // A leader that hands over may drop a request, so the client repeats it.
+    let requests = tokio::spawn(async move {
+        while client.txn(txn.clone()).await.is_err() {
+            tokio::task::yield_now().await;
+        }
+    });
+    let waiting_entry = async || {
+        let health = cluster.fetch(0, "/health").await;
+        Some(health.split_once(" waits for that")?.0.rsplit_once("index ")?.1.to_owned())
+    };
+    let mut first = None;
+    wait_until("a waiting entry", async || {
+        first = waiting_entry().await;
+        first.is_some()
+    })
+    .await;
+    requests.abort();
+    let began = Instant::now();
+    wait_until("several rounds of questions", async || began.elapsed() >= OBSERVED).await;
+    wait_until("the same waiting entry", async || waiting_entry().await == first).await;
+    for (content, path) in moved {
+        // A file that is half written would be damage that lasts.
+        fs::write(path.with_extension("new"), content).unwrap();
+        fs::rename(path.with_extension("new"), path).unwrap();
+    }
+    for member in cluster.members() {
+        let mut client = cluster.kv(member).await;
+        let is_done =
+            async || client.range(get("small")).await.is_ok_and(|it| it.get_ref().kvs[0].value == "done");
+        wait_until("the change", is_done).await;
     }
 }
 
