@@ -307,6 +307,28 @@ fn a_lost_write_of_current_loses_nothing() {
     assert_eq!(member.get(&"later".into()), Some(Some("v".into())));
 }
 
+// Guarantee (damage): Earlier versions, which would remove an original, refuse a store only while it
+// has one.
+#[test]
+fn a_store_has_a_later_format_while_it_has_an_original() {
+    let mut member = Member::with_keys(10, 8);
+    let current = member.path().join("CURRENT");
+    let has_format = |format: &str| fs::read_to_string(&current).unwrap().contains(format);
+    member.hide_all(true);
+    assert!(has_format("format 5,"));
+    member.restart();
+    assert!(has_format("format 5,") && member.store().engine().views().separates_values());
+    let before_release = fs::read(&current).unwrap();
+    member.put_back();
+    member.repair();
+    assert_eq!(member.generations(), 1);
+    assert!(has_format("format 4,"));
+    // A crash may come between the removal of the original and the change of the format.
+    fs::write(&current, before_release).unwrap();
+    member.restart();
+    assert!(has_format("format 4,"));
+}
+
 #[test]
 fn a_replacement_that_fails_is_tried_again() {
     let mut member = Member::with_keys(300, 50);

@@ -10,6 +10,7 @@ use std::{
 use super::{
     KvError,
     errors::{failed, failure, is_bad_sector},
+    original_marks::marked,
     removal::{GenerationProof, remove_generation},
 };
 
@@ -21,6 +22,11 @@ pub const GENERATION_PREFIX: &str = "generation-";
 const FORMAT_WHOLE: &str = "format 3";
 /// The format with value files. Older programs refuse it, and their error quotes this text.
 const FORMAT_SEPARATED: &str = "format 4, for Synod 0.1.3 or later";
+/// The same two while the live generation has originals, which older programs would remove.
+const FORMAT_WHOLE_WITH_ORIGINALS: &str = "format 5, for Synod 0.1.5 or later until repaired (then 3)";
+const FORMAT_SEPARATED_WITH_ORIGINALS: &str = "format 5, for Synod 0.1.5 or later until repaired (then 4)";
+const FORMATS: [&str; 4] =
+    [FORMAT_WHOLE, FORMAT_SEPARATED, FORMAT_WHOLE_WITH_ORIGINALS, FORMAT_SEPARATED_WITH_ORIGINALS];
 /// An error quotes this much of a damaged file.
 const FOUND_CHARS_MAX: usize = 80;
 
@@ -52,10 +58,15 @@ pub fn parse_current(path: &Path, text: &[u8]) -> Result<Current, KvError> {
     }
     let fields = text.strip_prefix("generation ").and_then(|rest| rest.strip_suffix('\n')?.split_once(' '));
     Ok(match fields.and_then(|(number, format)| Some((number.parse().ok()?, format))) {
-        Some((number, FORMAT_WHOLE)) => Current::Generation { number, separates_values: false },
-        Some((number, FORMAT_SEPARATED)) => Current::Generation { number, separates_values: true },
+        Some((number, FORMAT_WHOLE | FORMAT_WHOLE_WITH_ORIGINALS)) => {
+            Current::Generation { number, separates_values: false }
+        }
+        Some((number, FORMAT_SEPARATED | FORMAT_SEPARATED_WITH_ORIGINALS)) => {
+            Current::Generation { number, separates_values: true }
+        }
         Some((_, format)) if is_later(format) => {
-            let cause = format!("expected format 3 or 4, found {format:?}; use the version that wrote it");
+            let cause =
+                format!("expected a format of this version, found {format:?}; use the version that wrote it");
             return Err(failure(format!("reading {}", path.display()), cause));
         }
         _ => Current::Damaged(text.chars().take(FOUND_CHARS_MAX).collect()),
@@ -69,13 +80,32 @@ fn is_later(format: &str) -> bool {
         known.len() == format.len() && bits.sum::<u32>() == 1
     };
     let number = format.strip_prefix("format ").and_then(|rest| rest.split(',').next()?.parse::<u32>().ok());
-    number.is_some_and(|number| number > 4) && ![FORMAT_WHOLE, FORMAT_SEPARATED].iter().any(is_flipped)
+    number.is_some_and(|number| number > 4) && !FORMATS.iter().any(is_flipped)
 }
 
 /// Names the live generation and its format, atomically and durably.
 pub fn point_to(directory: &Path, number: u64, separates_values: bool) -> Result<(), KvError> {
-    let format = if separates_values { FORMAT_SEPARATED } else { FORMAT_WHOLE };
-    write_current(directory, &format!("generation {number} {format}\n"))
+    write_current(directory, &text_for(directory, number, separates_values)?)
+}
+
+/// The same, but only if the file says something else, as it does when the last original has gone.
+pub fn update_current(directory: &Path, number: u64, separates_values: bool) -> Result<(), KvError> {
+    let text = text_for(directory, number, separates_values)?;
+    if fs::read(directory.join(CURRENT)).is_ok_and(|found| found == text.as_bytes()) {
+        return Ok(());
+    }
+    write_current(directory, &text)
+}
+
+fn text_for(directory: &Path, number: u64, separates_values: bool) -> Result<String, KvError> {
+    let has_originals = !marked(&generation_path(directory, number))?.is_empty();
+    let format = match (separates_values, has_originals) {
+        (false, false) => FORMAT_WHOLE,
+        (true, false) => FORMAT_SEPARATED,
+        (false, true) => FORMAT_WHOLE_WITH_ORIGINALS,
+        (true, true) => FORMAT_SEPARATED_WITH_ORIGINALS,
+    };
+    Ok(format!("generation {number} {format}\n"))
 }
 
 /// Records that the first generation is being created.

@@ -8,7 +8,11 @@ use std::{
     },
 };
 
-use super::{KvError, Layout, current_file::point_to, limits::Limits};
+use super::{
+    KvError, Layout,
+    current_file::{point_to, update_current},
+    limits::Limits,
+};
 
 /// The format of an engine.
 pub struct Format {
@@ -65,6 +69,12 @@ impl Format {
         let mut live = self.live.lock().unwrap_or_else(PoisonError::into_inner);
         *live = number;
         point_to(&self.directory, number, self.separates_values())
+    }
+
+    /// Makes `CURRENT` say whether the live generation has originals now.
+    pub fn update(&self) -> Result<(), KvError> {
+        let live = self.live.lock().unwrap_or_else(PoisonError::into_inner);
+        update_current(&self.directory, *live, self.separates_values())
     }
 
     /// Changes to format 4. Older programs refuse the directory before it has its first pointer.

@@ -11,7 +11,6 @@ use std::{
 
 use super::{
     KvError,
-    current_file::sync_directory,
     errors::{failed, unreadable},
     removal::{Proof, remove_file},
 };
@@ -37,14 +36,18 @@ pub fn is_mark(name: &std::ffi::OsStr) -> bool {
 pub fn mark(generation: &Path, original: u64) -> Result<(), KvError> {
     let path = path_of(generation, original);
     File::create(&path).map_err(failed("creating", &path))?;
-    sync_directory(generation)
+    sync_marks(generation)
 }
 
 /// Removes a mark, durably.
 pub fn unmark(generation: &Path, original: u64) -> Result<(), KvError> {
     let path = path_of(generation, original);
     remove_file(&path, Proof::GapsClosed).map_err(failed("removing", &path))?;
-    sync_directory(generation)
+    sync_marks(generation)
+}
+
+fn sync_marks(generation: &Path) -> Result<(), KvError> {
+    File::open(generation).and_then(|opened| opened.sync_all()).map_err(failed("syncing", generation))
 }
 
 fn path_of(generation: &Path, original: u64) -> PathBuf {

@@ -10,7 +10,8 @@
 //! The generation from before the excision stays where it is, with all changes up to then. It is
 //! kept whole, because the lost entries need their value files, and the older entries that they
 //! may have hidden. The store reads it like a peer that has stopped (`mvcc/repair_originals.rs`),
-//! and releases it when its gaps are closed.
+//! and releases it when its gaps are closed. Earlier versions would remove it, so until then
+//! `CURRENT` names a format that they refuse.
 //!
 //! # Cost
 //! At first both generations share all sound files. But what the live one merges away stays in the
@@ -114,6 +115,7 @@ impl Originals {
             let oldest = self.state().kept.pop().expect("only the flusher removes them while it runs");
             oldest.remove(live.generation(), GenerationProof::GapsClosed);
         }
+        live.generation().format().update()?;
         self.state().released_at = None;
         Ok(())
     }
