@@ -7,6 +7,7 @@
 //! ```text
 //! 8 · 0 · key                 → nothing
 //! 8 · 1 · hash of the value   → span · revision before which its versions are deleted
+//! 8 · 2 · lease               → nothing
 //! ```
 
 use std::collections::BTreeSet;
@@ -15,9 +16,9 @@ use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::{
-    Revision, StoreError,
+    LeaseId, Revision, StoreError,
     encoding::{Decoder, put_signed, put_span},
-    record::damaged,
+    record::{Version, damaged, lease_key},
 };
 use crate::kv::{Entry, Space, Span, successor};
 
@@ -25,12 +26,15 @@ use crate::kv::{Entry, Space, Span, successor};
 pub(super) const DELETIONS_PREFIX: u8 = 8;
 const OF_KEY: u8 = 0;
 const OF_RANGE: u8 = 1;
+const OF_LEASE: u8 = 2;
 
 /// The deletions of some keys.
 #[derive(Debug, Default)]
 pub(super) struct Deletions {
     keys: BTreeSet<Bytes>,
     ranges: Vec<DeletedRange>,
+    /// The keys of the records of the leases that have ended without knowing all their keys.
+    leases: BTreeSet<Bytes>,
 }
 
 #[derive(Debug)]
@@ -46,14 +50,20 @@ impl Deletions {
     }
 
     /// The keys of `Meta` that the records for some `keys` have.
-    pub fn records_for(keys: &Span) -> [Span; 2] {
+    pub fn records_for(keys: &Span) -> [Span; 3] {
         let ranges = Span::prefix(Bytes::from_static(&[DELETIONS_PREFIX, OF_RANGE]));
+        let leases = Span::prefix(Bytes::from_static(&[DELETIONS_PREFIX, OF_LEASE]));
         let end = keys.end.as_ref().map_or(ranges.start.clone(), |end| Self::record_of_key(end).0);
-        [Span { start: Self::record_of_key(&keys.start).0, end: Some(end) }, ranges]
+        [Span { start: Self::record_of_key(&keys.start).0, end: Some(end) }, ranges, leases]
     }
 
     pub fn record_of_key(key: &[u8]) -> Entry {
         ([&[DELETIONS_PREFIX, OF_KEY], key].concat().into(), Bytes::new())
+    }
+
+    /// The record for all keys of a lease. A client may use its id again.
+    pub fn record_of_lease(id: LeaseId) -> Entry {
+        ([&[DELETIONS_PREFIX, OF_LEASE][..], &lease_key(id)].concat().into(), Bytes::new())
     }
 
     /// The record for the versions of a span that are older than the revision `before`.
@@ -75,6 +85,10 @@ impl Deletions {
             self.keys.insert(key.slice(2..));
             return Ok(());
         }
+        if key.starts_with(&[DELETIONS_PREFIX, OF_LEASE]) {
+            self.leases.insert(key);
+            return Ok(());
+        }
         let mut decoder = Decoder::new(value);
         let span = decoder.span(WHAT).map_err(damaged(Space::Meta))?;
         let before = decoder.signed(WHAT).map_err(damaged(Space::Meta))?;
@@ -82,9 +96,11 @@ impl Deletions {
         Ok(())
     }
 
-    /// Whether the version that a key got at `revision` was deleted.
-    pub fn contains(&self, key: &[u8], revision: Revision) -> bool {
+    /// Whether this version of a key was deleted.
+    pub fn contains(&self, key: &[u8], version: &Version) -> bool {
+        let revision = version.position.main;
         self.keys.contains(key)
+            || (version.lease != 0 && self.leases.contains(&Self::record_of_lease(version.lease).0))
             || self.ranges.iter().any(|range| revision < range.before && range.span.contains(key))
     }
 }

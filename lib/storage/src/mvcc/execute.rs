@@ -214,6 +214,7 @@ impl<'a, K: Reader> Execution<'a, K> {
         if has_lost_attachments && !self.overlay.must_change_nothing() {
             // Any lost key may have had this lease.
             self.overlay.note_passed(|| Span::ALL);
+            self.overlay.record_end_of_lease(id);
         }
         self.overlay.remove(Space::Lease, lease_key(id));
         self.overlay.sum_bytes -= LEASE_BYTES;

@@ -11,7 +11,7 @@ use std::{collections::BTreeMap, ops::Bound};
 use bytes::Bytes;
 
 use super::{
-    FirstOutcome, Revision, StoreError, Tolerance,
+    FirstOutcome, LeaseId, Revision, StoreError, Tolerance,
     census::SpanSums,
     damage_record::{Concessions, RESIDENT},
     deletions::Deletions,
@@ -278,6 +278,14 @@ impl<K> Overlay<K> {
     pub fn record_deletion(&mut self, span: &Span, before: Revision) {
         if self.has_originals && self.gaps.check(Space::Current, span).is_err() {
             let (record, content) = Deletions::record_of_range(span, before);
+            self.put(Space::Meta, record, content);
+        }
+    }
+
+    /// Keeps the originals from bringing back the keys of a lease that has lost its attachments.
+    pub fn record_end_of_lease(&mut self, id: LeaseId) {
+        if self.has_originals && self.gaps.of(Space::Current).next().is_some() {
+            let (record, content) = Deletions::record_of_lease(id);
             self.put(Space::Meta, record, content);
         }
     }

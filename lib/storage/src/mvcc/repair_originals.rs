@@ -65,7 +65,7 @@ impl<K: Kv> Store<K> {
             let is_in_gap = limit_to_one_side(&mut span, &original.snapshot.gaps);
             let Some(versions) = read_beginning::<K>(&original.snapshot.inner, &mut span) else { break };
             for (key, version) in versions {
-                let is_deleted = deletions.contains(&key, version.position.main);
+                let is_deleted = deletions.contains(&key, &version);
                 found.entry(key).or_insert((!is_deleted).then_some(version));
             }
             is_complete = !is_in_gap;
@@ -75,7 +75,7 @@ impl<K: Kv> Store<K> {
         }
         let mut versions = Vec::new();
         for (key, version) in found.into_iter().filter(|(key, _)| span.contains(key)) {
-            // The end of a lease cannot delete a key whose attachment was lost with it.
+            // A salvage may have lost the lease.
             if let Some(version) = version
                 && (version.lease == 0 || self.has_lease(version.lease)?)
             {

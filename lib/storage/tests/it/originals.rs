@@ -191,6 +191,24 @@ fn each_deletion_outlasts_the_return_of_a_table() {
     }
 }
 
+// Guarantee (damage): A key whose lease has ended stays deleted, also if the lease's id is used again.
+#[test]
+fn a_new_lease_with_an_old_id_gets_no_keys_from_an_original() {
+    let mut member = Member::with_keys(10, 8);
+    for id in [1, 2] {
+        member.apply(&Operation::LeaseGrant { id, ttl_seconds: 9 });
+        member.apply(&Operation::Put(PutRequest { lease: id, ..put(key(id as u64), "leased") }));
+    }
+    member.hide_all(true);
+    member.apply(&Operation::LeaseRevoke { id: 1 }).outcome.unwrap();
+    member.apply(&Operation::LeaseGrant { id: 1, ttl_seconds: 9 }).outcome.unwrap();
+    member.restart();
+    member.put_back();
+    member.repair();
+    assert_eq!(member.get(&key(1)), Some(None));
+    assert_eq!(member.get(&key(2)), Some(Some("leased".into())));
+}
+
 #[test]
 fn a_change_takes_its_key_from_an_original_before_it_gives_it_up() {
     let mut member = Member::with_keys(10, 8);
