@@ -145,6 +145,8 @@ impl BlockChecksums {
         // The pieces overlap, so that each header is whole in the piece in which it begins.
         let mut buffer = vec![0; file_bytes.min((PIECE_BYTES + HEADER_BYTES) as u64) as usize];
         let mut has_reached_end = false;
+        // A second read of the end might give other bytes than those that were verified.
+        let mut end_hasher = Xxh3Default::new();
         for start in (0..file_bytes).step_by(PIECE_BYTES) {
             let length = (file_bytes - start).min(buffer.len() as u64) as usize;
             let piece = &mut buffer[..length];
@@ -154,13 +156,14 @@ impl BlockChecksums {
             while !has_reached_end && list.end_offset < start + own_bytes as u64 {
                 has_reached_end = !list.push(&piece[(list.end_offset - start) as usize..]);
             }
+            if has_reached_end {
+                end_hasher.update(&piece[list.end_offset.saturating_sub(start) as usize..own_bytes]);
+            }
         }
         if hasher.digest128() != expected || list.end_offset > file_bytes {
             return Ok(None);
         }
-        let mut end = vec![0; (file_bytes - list.end_offset) as usize];
-        read(&mut end, list.end_offset)?;
-        list.end_checksum = xxh3_64(&end);
+        list.end_checksum = end_hasher.digest();
         Ok(Some(list))
     }
 
@@ -233,6 +236,19 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    #[test]
+    fn a_list_has_only_bytes_that_were_verified() {
+        let table = vec![7; PIECE_BYTES + 100];
+        let first_reads = std::cell::RefCell::new(std::collections::BTreeSet::new());
+        let read = |piece: &mut [u8], offset| {
+            let is_first = first_reads.borrow_mut().insert(offset);
+            piece.fill(if is_first { 7 } else { 0 });
+            Ok(())
+        };
+        let list = BlockChecksums::compute(table.len() as u64, xxhash_rust::xxh3::xxh3_128(&table), read);
+        assert_eq!(list.unwrap().unwrap().end_checksum, xxh3_64(&table));
+    }
 
     proptest! {
         #[test]

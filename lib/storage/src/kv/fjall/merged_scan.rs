@@ -1,11 +1,11 @@
 //! Reads the newest entries of a span from all runs, in either direction, through the cache.
 
-use std::ops::Range;
+use std::{borrow::Cow, ops::Range};
 
 use bytes::Bytes;
 use lsm_tree::{
     Result, Slice,
-    table::{block::decoder::ParsedItem as _, data_block::DataBlockParsedItem},
+    table::{IndexBlock, block::decoder::ParsedItem as _, data_block::DataBlockParsedItem},
 };
 
 use super::{
@@ -44,6 +44,8 @@ struct Cursor {
 struct Place {
     table: usize,
     key: Bytes,
+    /// The table's top index, from its second block on.
+    index: Option<IndexBlock>,
 }
 
 impl MergedScan {
@@ -152,17 +154,24 @@ impl Cursor {
 
     fn begin_table(&mut self, keys: &Range<Bytes>, direction: Direction) -> Option<Place> {
         match direction {
-            Direction::Forward => Some(Place { table: self.later.next()?, key: keys.start.clone() }),
+            Direction::Forward => {
+                Some(Place { table: self.later.next()?, key: keys.start.clone(), index: None })
+            }
             Direction::Backward => {
                 let table = self.later.next_back()?;
-                Some(Place { table, key: Bytes::copy_from_slice(self.run[table].last_key().min(&keys.end)) })
+                let key = Bytes::copy_from_slice(self.run[table].last_key().min(&keys.end));
+                Some(Place { table, key, index: None })
             }
         }
     }
 
     fn read_block(&mut self, place: Place, keys: &Range<Bytes>, direction: Direction) -> Result<()> {
         let table: &TableReader = &self.run[place.table];
-        let Some(located) = table.locate(&place.key)? else { return Ok(()) };
+        let index = match place.index {
+            Some(index) => Cow::Owned(index),
+            None => table.top_index()?,
+        };
+        let Some(located) = table.locate(&index, &place.key)? else { return Ok(()) };
         // The block may begin with older versions of the last key of the block before it.
         let mut start = keys.start.clone();
         match direction {
@@ -170,13 +179,14 @@ impl Cursor {
                 start = place.key;
                 let key = successor(&located.last_key);
                 if *key <= *table.last_key() && key < keys.end {
-                    self.next = Some(Place { table: place.table, key });
+                    self.next = Some(Place { table: place.table, key, index: Some(index.into_owned()) });
                 }
             }
             Direction::Backward => {
-                if let Some(key) = table.last_key_before(&place.key)?.filter(|key| *key >= keys.start) {
+                if let Some(key) = table.last_key_before(&index, &place.key)?.filter(|key| *key >= keys.start)
+                {
                     start = successor(&key);
-                    self.next = Some(Place { table: place.table, key });
+                    self.next = Some(Place { table: place.table, key, index: Some(index.into_owned()) });
                 }
             }
         }
@@ -194,5 +204,40 @@ impl Cursor {
         self.items = within.into_iter();
         self.block = block.inner.data;
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{fs, os::unix::fs::FileExt as _};
+
+    use lsm_tree::{Cache, InternalValue, Table, ValueType, table::Writer};
+
+    use super::{super::table_reader::OpenTables, *};
+
+    // Guarantee (store): A scan reads the index of a table once, even if the cache does not keep it.
+    #[test]
+    fn a_scan_keeps_its_index() {
+        const KEYS: u8 = 100;
+        for direction in [Direction::Forward, Direction::Backward] {
+            let directory = tempfile::tempdir().unwrap();
+            let path = directory.path().join("1");
+            let mut writer = Writer::new(path.clone(), 1, 0).unwrap();
+            for key in 0..KEYS {
+                let entry = InternalValue::from_components([key], vec![key; 1_000], 0, ValueType::Value);
+                writer.write(entry).unwrap();
+            }
+            let checksum = writer.finish().unwrap().unwrap().1;
+            let cache = Cache::with_capacity_bytes(0).into();
+            let table = Table::recover(path.clone(), checksum, 0, 0, cache, None, false, false).unwrap();
+            let runs = OpenTables::for_tests().of([std::slice::from_ref(&table)].into_iter());
+            let mut scan = MergedScan::new(&runs, vec![0].into()..vec![KEYS].into(), direction);
+            scan.advance().unwrap().unwrap();
+            let index = table.regions.tli;
+            let file = fs::File::options().write(true).open(path).unwrap();
+            file.write_all_at(&vec![0; index.size() as usize], *index.offset()).unwrap();
+            let rest = std::iter::from_fn(|| scan.advance().unwrap());
+            assert_eq!(rest.count(), usize::from(KEYS) - 1);
+        }
     }
 }

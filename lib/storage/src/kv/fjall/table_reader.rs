@@ -176,23 +176,31 @@ impl TableReader {
         self.close();
     }
 
-    /// The first block whose last key is not before `key`.
-    pub fn locate(&self, key: &[u8]) -> Result<Option<Located>> {
-        self.locate_through(key, &self.shared.cache)
+    /// The index, or the index of its partitions. A scan keeps it, because the cache may not.
+    pub fn top_index(&self) -> Result<Cow<'_, IndexBlock>> {
+        if let Some(pinned) = self.pinned.get() {
+            return Ok(Cow::Borrowed(&pinned.index));
+        }
+        let block = self.cached_block(&self.shared.cache, self.table.regions.tli, BlockType::Index)?;
+        Ok(Cow::Owned(IndexBlock::new(block)))
+    }
+
+    /// The first block whose last key is not before `key`. `top` is the table's top index.
+    pub fn locate(&self, top: &IndexBlock, key: &[u8]) -> Result<Option<Located>> {
+        self.locate_through(top, key, &self.shared.cache)
     }
 
     /// The greatest last key of a block that is before `key`.
-    pub fn last_key_before(&self, key: &[u8]) -> Result<Option<Bytes>> {
-        let top = self.top_index()?;
+    pub fn last_key_before(&self, top: &IndexBlock, key: &[u8]) -> Result<Option<Bytes>> {
         if self.table.regions.index.is_some()
-            && let Some(partition) = seek(&top, key)
+            && let Some(partition) = seek(top, key)
         {
             let partition = self.cached_block(&self.shared.cache, partition.handle, BlockType::Index)?;
             if let Some(found) = last_key_before(&IndexBlock::new(partition), key) {
                 return Ok(Some(found));
             }
         }
-        Ok(last_key_before(&top, key))
+        Ok(last_key_before(top, key))
     }
 
     /// A block with entries, through the usual cache.
@@ -241,7 +249,7 @@ impl TableReader {
         if !may_have_key {
             return Ok(None);
         }
-        let Some(located) = self.locate_through(key, cache)? else { return Ok(None) };
+        let Some(located) = self.locate_through(&*self.top_index()?, key, cache)? else { return Ok(None) };
         let block = DataBlock::new(self.cached_block(cache, located.handle, BlockType::Data)?);
         let mut found = block.point_read(key, SeqNo::MAX);
         if let Some(entry) = &mut found {
@@ -250,22 +258,14 @@ impl TableReader {
         Ok(found)
     }
 
-    fn locate_through(&self, key: &[u8], cache: &Cache) -> Result<Option<Located>> {
-        match seek(&*self.top_index()?, key) {
+    fn locate_through(&self, top: &IndexBlock, key: &[u8], cache: &Cache) -> Result<Option<Located>> {
+        match seek(top, key) {
             Some(partition) if self.table.regions.index.is_some() => {
                 let partition = self.cached_block(cache, partition.handle, BlockType::Index)?;
                 Ok(seek(&IndexBlock::new(partition), key))
             }
             located => Ok(located),
         }
-    }
-
-    fn top_index(&self) -> Result<Cow<'_, IndexBlock>> {
-        if let Some(pinned) = self.pinned.get() {
-            return Ok(Cow::Borrowed(&pinned.index));
-        }
-        let block = self.cached_block(&self.shared.cache, self.table.regions.tli, BlockType::Index)?;
-        Ok(Cow::Owned(IndexBlock::new(block)))
     }
 
     fn filter(&self, read: impl Fn(BlockHandle, BlockType) -> Result<Block>) -> Result<Filter> {

@@ -136,7 +136,7 @@ impl Tables {
             if *key < *table.first_key() {
                 return Bytes::copy_from_slice(table.first_key());
             }
-            match table.locate(&key) {
+            match table.top_index().and_then(|index| table.locate(&index, &key)) {
                 Ok(Some(block)) => successor(&block.last_key),
                 Ok(None) | Err(_) => successor(table.last_key()),
             }
