@@ -197,11 +197,16 @@ fn describe(report: &DamageReport) -> Option<String> {
         (false, false) => "It is being repaired",
         // No change is applied behind the entry that waits, so overwriting would not help.
         (true, false) if report.stalled_at.is_some() => {
-            "No other member has supplied it: start those that are down. If all of them have lost it, \
-             restore a backup"
+            "No other member has supplied it: start those that are down, or make its file readable again. \
+             If all of them have lost it for good, restore a backup"
+        }
+        (true, false) if damage.newest == 0 && report.stalled_at.is_none() => {
+            "No other member has supplied it: start those that are down, or compact the history. The newest \
+             versions are sound"
         }
         (true, false) => {
-            "No other member has supplied it: start those that are down, or overwrite or delete the keys"
+            "No other member has supplied it: start those that are down, or make its file readable again. \
+             Failing that, overwrite or delete the keys"
         }
         (true, true) => {
             "There is no other copy. The keys come back if their file can be read again. If it cannot, \
@@ -229,6 +234,17 @@ mod tests {
         let pauses = [Duration::ZERO, FAILED_READS_WITHIN, FAILED_READS_WITHIN / 2];
         assert_eq!(pauses.map(&mut complains_after), [false, false, true]);
         assert_eq!(damage.lock().complaint(now + FAILED_READS_WITHIN), None);
+    }
+
+    #[test]
+    fn the_advice_for_lost_history_is_a_compaction() {
+        let mut report = DamageReport::default();
+        report.is_unrepaired = true;
+        report.damage.history = 1;
+        let advice = describe(&report).unwrap();
+        assert!(advice.contains("compact") && !advice.contains("delete"), "{advice}");
+        report.damage.newest = 1;
+        assert!(describe(&report).unwrap().contains("readable again"));
     }
 
     // Guarantee (damage): A file that stays unreadable is a complaint, until it can be read again.
