@@ -115,6 +115,11 @@ impl Summary {
         Ok(status?.map(|status| Summary::of_status(status, list.map(Response::into_inner))))
     }
 
+    /// Whether the member's disk is too full for puts. etcd, and Synod before 0.1.5, never say so.
+    pub fn is_disk_full(&self) -> bool {
+        self.diagnosis.is_disk_full
+    }
+
     /// Asks for the list alone.
     pub async fn ask_list(channel: Channel) -> Result<Response<ListResponse>, Status> {
         Summary::ask(channel).await?.into_inner().list.map(Response::new)

@@ -43,7 +43,8 @@ Examples:
 
 The exit code is 0 if a majority of the voters and of each shard's replicas
 would be left, 1 if not, and 69 if no member responds. A member counts if it
-answers, has caught up, has no damage, and is not announced as away.
+answers, has caught up, has neither damage nor a full disk, and is not announced
+as away.
 ";
 
 /// What to do with which member.

@@ -8,6 +8,11 @@ use crate::machine::{Machine, Member, PLAIN, serve, wait_until};
 
 /// The members n1 to n4, of which the last two share a zone. Commands connect to n1.
 pub fn start_four(machine: &Machine) -> Vec<Member> {
+    start_four_with(machine, |script| script)
+}
+
+/// The same, after a change of each member's script.
+fn start_four_with(machine: &Machine, change: impl Fn(String) -> String) -> Vec<Member> {
     let urls = free_ports(8).expect("free ports").into_iter().map(|port| format!("http://127.0.0.1:{port}"));
     let mut urls: Vec<String> = urls.collect();
     urls[4] = PLAIN.to_owned();
@@ -15,7 +20,7 @@ pub fn start_four(machine: &Machine) -> Vec<Member> {
     let start = |(at, zone): (usize, &str)| {
         let (peer, cluster) = (&urls[at], cluster.join(","));
         let flags = format!("--zone {zone} --initial-advertise-peer-urls {peer} --initial-cluster {cluster}");
-        machine.start(&serve(&format!("n{}", at + 1), &urls[4 + at], peer, &flags))
+        machine.start(&change(serve(&format!("n{}", at + 1), &urls[4 + at], peer, &flags)))
     };
     let mut members: Vec<Member> = ["a", "b", "c", "c"].into_iter().enumerate().map(start).collect();
     members.iter_mut().for_each(Member::wait_until_ready);
@@ -112,6 +117,34 @@ fn a_refused_removal_changes_nothing() {
     }
     assert_eq!(replicas(&machine), ["n1,n2,n3"]);
     assert!(!machine.ok("synod shard list").contains("leaving"));
+}
+
+#[test]
+fn an_announced_absence_counts_at_once() {
+    let machine = Machine::new();
+    let _members = start_four(&machine);
+    machine.ok("synod put a 1; synod shard rebalance --keep-boundaries --without n4 --yes");
+    for _ in 0..3 {
+        let answer = machine.run("synod shard away n2 --for 1h >&2 && synod member ok-to-stop n3");
+        assert!(answer.0 == 1 && answer.1.contains("n2 is announced as away"), "{answer:?}");
+        let answer = machine.run("synod shard back n2 >&2 && synod member ok-to-stop n3");
+        assert!(answer.1.contains("n3 m") && !answer.1.contains("away"), "{answer:?}");
+    }
+}
+
+#[test]
+fn the_endpoint_counts_if_no_client_url_is_within_reach() {
+    let machine = Machine::new();
+    let closed = free_ports(1).expect("a free port")[0];
+    let _members = start_four_with(&machine, |script| {
+        let (before, rest) = script.split_once("--advertise-client-urls ").expect("the flag");
+        let (_, after) = rest.split_once(' ').expect("further flags");
+        format!("{before}--advertise-client-urls http://127.0.0.1:{closed} {after}")
+    });
+    let expected = "No, n4 must not stop now: 1 of 4 voters would be left, and the cluster needs 3. \
+                    n2 does not answer. n3 does not answer.\n";
+    wait_until(|| machine.run("synod member ok-to-stop n4").1 == expected);
+    machine.ok("synod member remove $(synod member list | grep ', n4,' | cut -d, -f1)");
 }
 
 // Guarantee (shards): With one shard lost, the others can be saved, and its range can be given up.

@@ -317,7 +317,7 @@ impl<'s> Proposal<'s> {
             }
             Refusal::NoRoom(rank) => format!(
                 "no member has room for a further copy of the {} from {} within {FILL_PERCENT_MAX} % of its quota \
-                 and its disk: add members, compact the history, or raise --quota-backend-bytes",
+                 and its disk: add members, compact the history, free disk space, or raise --quota-backend-bytes",
                 size(self.shards[rank].bytes),
                 words::key(&self.shards[rank].start)
             ),

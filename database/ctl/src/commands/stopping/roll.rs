@@ -27,6 +27,8 @@ pub enum Trouble {
     /// It does not follow the leader.
     CutOff,
     Behind,
+    /// Its log may stall it at any moment.
+    DiskFull,
 }
 
 /// The state of all members at about one time.
@@ -37,7 +39,7 @@ pub struct Roll {
     pub voters: BTreeSet<u64>,
     pub leader: Option<u64>,
     pub troubles: BTreeMap<u64, Trouble>,
-    /// The leader's view; empty while the keyspace is whole.
+    /// The leader's view, or another member's if it does not answer. A whole keyspace has none.
     pub outlook: Outlook,
 }
 
@@ -55,6 +57,7 @@ impl Roll {
         let first = ask(&Client::new(options)?, 0).await?;
         // A member that is down is an answer too.
         let options = &Options { waits_for_server: false, ..options.clone() };
+        let endpoint = first.summary.status.header.map(|header| header.member_id);
         let mut list = first.summary.list.map_err(|status| client::failure_of(&status))?;
         let mut answers = ask_each(options, &list.members, first.summary.status.raft_index).await;
         let mut committed = first.summary.status.raft_index;
@@ -74,6 +77,8 @@ impl Roll {
             Ok(late) if late.summary.status.raft_applied_index < committed => {
                 ask_member(options, member, committed).await
             }
+            // Only the endpoint may be within reach, as with a forwarded port.
+            Err(_) if endpoint == Some(member.id) => ask_at(Client::new(options), member, committed).await,
             answer => answer,
         });
         let answers = join_all(again).await;
@@ -91,22 +96,21 @@ impl Roll {
         let leader = newest.map(|status| status.leader);
         let mut voters = BTreeSet::new();
         let mut troubles = BTreeMap::new();
-        let mut outlook = Outlook::default();
+        let answering = members.iter().filter_map(|(member, it)| Some((member.id, it.as_ref().ok()?)));
+        let best =
+            answering.max_by_key(|(id, it)| (leader == Some(*id), it.summary.status.raft_applied_index));
+        let outlook = best.and_then(|(_, it)| it.summary.outlook.clone()).unwrap_or_default();
         let mut peers = Vec::new();
-        for (member, mut answers) in members {
+        for (member, answers) in members {
             if !member.is_learner && !observers.contains(&member.id) {
                 voters.insert(member.id);
             }
             let trouble = match &answers {
-                Ok(answers) => Trouble::of(member.id, &answers.summary.status, leader, committed),
+                Ok(Answers { summary, .. }) => Trouble::of(member.id, &summary.status, leader, committed)
+                    .or(summary.is_disk_full().then_some(Trouble::DiskFull)),
                 Err(_) => Some(Trouble::Silent),
             };
             troubles.extend(trouble.map(|trouble| (member.id, trouble)));
-            if let Ok(answers) = &mut answers
-                && leader == Some(member.id)
-            {
-                outlook = answers.summary.outlook.take().unwrap_or_default();
-            }
             peers.push(Peer { member, answer: answers.map(|answers| answers.map) });
         }
         let mut survey = Survey::new(map, peers);
@@ -118,9 +122,26 @@ impl Roll {
 
     /// Takes the members for sound that only this command does not reach, except for one.
     pub fn trust_the_cluster(&mut self, except: u64) {
-        let survey = &self.survey;
-        self.troubles
-            .retain(|id, trouble| *trouble != Trouble::Silent || *id == except || !survey.is_up(*id));
+        let mut trusted = self.out_of_reach();
+        trusted.retain(|id| *id != except);
+        if !trusted.is_empty() && self.survey.map.divided {
+            // The map does not say whether a member without shards is in touch. No shard moves while
+            // a member is out of reach, so the leader's own count of the votes is early enough.
+            let shards = &self.survey.map.shards;
+            let has_shards =
+                |id: &u64| shards.iter().any(|it| it.replicas.contains(id) || it.target.contains(id));
+            trusted.extend(self.silent().filter(|id| *id != except && !has_shards(id)));
+        }
+        self.troubles.retain(|id, _| !trusted.contains(id));
+    }
+
+    /// The members that do not answer this command, although the cluster is in touch with them.
+    fn out_of_reach(&self) -> BTreeSet<u64> {
+        self.silent().filter(|id| self.survey.is_up(*id)).collect()
+    }
+
+    fn silent(&self) -> impl Iterator<Item = u64> {
+        self.troubles.iter().filter(|(_, trouble)| **trouble == Trouble::Silent).map(|(id, _)| *id)
     }
 }
 
@@ -144,7 +165,7 @@ impl Trouble {
 
     /// Whether the member's keys may be incomplete or wrong, or cannot be had.
     pub fn affects_keys(&self) -> bool {
-        !matches!(self, Trouble::CutOff | Trouble::Behind)
+        !matches!(self, Trouble::CutOff | Trouble::Behind | Trouble::DiskFull)
     }
 
     /// The rest of a sentence about the member.
@@ -155,6 +176,7 @@ impl Trouble {
             Trouble::Corrupt => "has the alarm CORRUPT".to_owned(),
             Trouble::CutOff => "does not follow the leader".to_owned(),
             Trouble::Behind => "is catching up".to_owned(),
+            Trouble::DiskFull => "has a nearly full disk".to_owned(),
         }
     }
 }
@@ -168,7 +190,12 @@ async fn ask_member(options: &Options, member: &Member, committed: u64) -> Resul
     if member.client_ur_ls.is_empty() {
         return Err("not started yet".to_owned());
     }
-    let asking = async { ask(&Client::with_endpoints(options, &member.client_ur_ls)?, committed).await };
+    ask_at(Client::with_endpoints(options, &member.client_ur_ls), member, committed).await
+}
+
+/// Asks the server of a client, which has to be this member.
+async fn ask_at(client: Result<Client, Failure>, member: &Member, committed: u64) -> Result<Answers, String> {
+    let asking = async { ask(&client?, committed).await };
     let answers = asking.await.map_err(|failure| failure.message.unwrap_or_default())?;
     if answers.summary.status.header.is_some_and(|header| header.member_id != member.id) {
         return Err("another member answers at its client URL".to_owned());

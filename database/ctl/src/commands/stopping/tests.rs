@@ -50,7 +50,9 @@ fn only_working_members_count() {
     let sound = roll(3, &[], &[]);
     assert_eq!(Verdict::on_stop(&sound, &[2]).text(), "Yes, n2 may stop now: 2 of 3 voters would be left.");
     assert!(!Verdict::on_stop(&sound, &[2, 3]).is_yes());
-    for trouble in [Trouble::Silent, Trouble::Behind, Trouble::CutOff, Trouble::Corrupt, damaged()] {
+    for trouble in
+        [Trouble::Silent, Trouble::Behind, Trouble::CutOff, Trouble::Corrupt, Trouble::DiskFull, damaged()]
+    {
         let expected = format!(
             "No, n2 must not stop now: 1 of 3 voters would be left, and the cluster needs 2. n3 {}.",
             trouble.text()
@@ -133,4 +135,29 @@ fn a_member_that_only_the_command_misses_is_trusted_on_request() {
     assert!(!Verdict::on_removal(&roll, 3, None).is_yes());
     roll.trust_the_cluster(3);
     assert!(Verdict::on_removal(&roll, 3, None).is_yes());
+}
+
+#[test]
+fn members_without_shards_are_trusted_only_if_others_are_out_of_reach() {
+    let mut dead = roll(5, &[&[1, 2, 3]], &[(4, Trouble::Silent), (5, Trouble::Silent)]);
+    dead.trust_the_cluster(3);
+    assert!(Verdict::on_removal(&dead, 3, None).lacks_votes);
+
+    let mut hidden = roll(5, &[&[1, 2, 3]], &[2, 3, 4, 5].map(|id| (id, Trouble::Silent)));
+    hidden.survey.map.shards[0].in_touch = vec![1, 2];
+    hidden.trust_the_cluster(3);
+    assert!(Verdict::on_removal(&hidden, 3, None).is_yes());
+}
+
+#[test]
+fn a_member_that_has_never_started_is_named_as_such() {
+    let mut roll = roll(3, &[], &[(3, Trouble::Silent)]);
+    roll.survey.peers[2].member.client_ur_ls.clear();
+    assert!(Verdict::on_stop(&roll, &[2]).reason().ends_with(" n3 has not started yet."));
+}
+
+#[test]
+fn a_member_with_a_full_disk_can_be_replaced_while_all_are_full() {
+    let full = roll(3, &[], &[1, 2, 3].map(|id| (id, Trouble::DiskFull)));
+    assert!(Verdict::on_removal(&full, 3, None).is_yes());
 }

@@ -1,7 +1,8 @@
 //! What the cluster would lack without some members.
 //!
 //! A cluster needs two kinds of majorities: one of the voters, and one of the replicas of each
-//! shard. Only a member that answers, has caught up and has no damage counts for either.
+//! shard. Only a member that answers, has caught up, and has neither damage nor a full disk counts
+//! for either.
 
 use std::collections::BTreeSet;
 
@@ -188,7 +189,10 @@ impl<'r> Verdict<'r> {
         let mut uncounted = Vec::new();
         for id in survey.peers.iter().map(|peer| peer.member.id).filter(|id| !self.gone.contains(id)) {
             let lacked = Vec::from_iter((0..survey.map.shards.len()).filter(|rank| self.lacks(*rank, id)));
-            if let Some(trouble) = troubles.get(&id) {
+            let has_started = survey.peer(id).is_some_and(|peer| !peer.member.client_ur_ls.is_empty());
+            if troubles.contains_key(&id) && !has_started {
+                uncounted.push((id, "has not started yet".to_owned()));
+            } else if let Some(trouble) = troubles.get(&id) {
                 uncounted.push((id, trouble.text()));
             } else if survey.away_seconds(id).is_some() {
                 let name = survey.name(id);

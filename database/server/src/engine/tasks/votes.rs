@@ -20,7 +20,17 @@ pub(crate) fn report(handle: &MemberHandle, before: &MembersState, now: &Members
         Some(members.join(", ")).filter(|members| !members.is_empty())
     };
     let from = describe(&observers, before.voters(config));
+    let shards = handle.shared.shards.state();
+    let givers = &observers & &before.voters(config);
+    let are_away = givers.iter().all(|id| shards.outlook.summary.away_seconds.contains_key(&id.0));
     match (from, describe(&before.observers(), voters)) {
+        (Some(from), Some(to)) if are_away => {
+            tracing::info!("the vote of {from} moves to {to}, because the voter is announced as away")
+        }
+        (Some(from), Some(to)) if shards.map.is_divided() => tracing::warn!(
+            "the vote of {from} moves to {to}, because the leader has not heard the voter, or to spread the \
+             votes over the zones"
+        ),
         (Some(from), Some(to)) => {
             tracing::warn!("the vote of {from} moves to {to}, because the leader has not heard the voter")
         }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use synod_database::raft;
 use synod_database::replica::Replica;
-use synod_database::shard_map::{Shard, ShardMap, SpanSet};
+use synod_database::shard_map::{Intents, Shard, ShardMap, SpanSet};
 use synod_datadir::Engine;
 use synod_storage::kv::Span;
 
@@ -16,6 +16,7 @@ use crate::engine::state::Shared;
 use crate::engine::state::shards::{LACKS_ROOM, ShardsOutlook, ShardsState};
 use crate::health::CUT_OFF;
 use crate::metrics::signed;
+use crate::proto::summary::Outlook;
 use crate::text::shorten;
 
 /// How often the shards are examined while the map stays the same.
@@ -172,8 +173,10 @@ impl Reporter {
 
     fn review_outlook(&mut self, replica: &Replica<Engine>, shared: &Shared) {
         let (before, at, planned) = &self.outlook;
-        if !self.map.is_divided() || (*planned == self.map.planned && self.examined_at < *at + OUTLOOK_EVERY)
-        {
+        let is_current = *planned == self.map.planned
+            && self.examined_at < *at + OUTLOOK_EVERY
+            && shows_intents(&before.summary, replica.intents());
+        if !self.map.is_divided() || is_current {
             return;
         }
         let outlook = outlook_of(replica);
@@ -192,6 +195,13 @@ impl Reporter {
         }
         self.outlook = (Arc::new(outlook), self.examined_at, self.map.planned);
     }
+}
+
+/// Whether an outlook names the members that are leaving or away. An operator who has announced one
+/// absence may ask at once whether another member can stop.
+fn shows_intents(outlook: &Outlook, intents: &Intents) -> bool {
+    outlook.leaving.iter().eq(intents.leaving.iter().map(|id| &id.0))
+        && outlook.away_seconds.keys().eq(intents.away.keys().map(|id| &id.0))
 }
 
 fn is_moving(map: &ShardMap) -> bool {
