@@ -283,6 +283,7 @@ carried!(encode_done, decode_done: node::Done {
     30 => LastBoot(boot),
     31 => Damage { is_damaged, tick_in },
     32 => RepairMessage { to, message },
+    33 => DamageEndedAlone,
 });
 variants!(Consistency { 0 => Linearizable, 1 => Serializable });
 record!(ShardMessages { 0 });
@@ -300,7 +301,7 @@ record!(ShardStatus {
     report_every,
     limits,
     zones,
-    away as skipped
+    away as trailing
 });
 
 impl Debug for GroupId {
