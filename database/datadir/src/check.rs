@@ -8,6 +8,7 @@ use synod_database::raft::Configuration;
 use synod_machine::NodeId;
 use synod_storage::kv::{CheckedStore, Space};
 use synod_storage::mvcc::meta_key;
+use synod_storage::wal::LogError;
 
 use crate::config::{MemberConfig, StartError, directory_error};
 use crate::force_mark;
@@ -114,6 +115,10 @@ impl Checked {
         if !is_lost {
             tracing::warn!(damage, "the log is damaged, but this member no longer needs what is missing");
             return Ok(Some(new_log));
+        }
+        // The error may pass, and the logs of the other members may have it too.
+        if let Some(error) = self.log.damage.take_if(|it| !is_forced && matches!(it, LogError::Io { .. })) {
+            return Err(StartError::Log(error));
         }
         tracing::warn!(
             damage,

@@ -212,6 +212,7 @@ impl StartError {
     pub fn may_pass(&self) -> bool {
         match self {
             StartError::Engine { source, .. } => source.may_pass(),
+            StartError::Log(error @ LogError::Io { .. }) => error.is_damage(),
             // A small file that cannot be read counts as empty.
             StartError::IdentityDamaged { found, .. } => found.is_empty(),
             _ => false,
@@ -226,12 +227,13 @@ impl StartError {
     /// Whether the directory has damage that only the data of other members makes up for.
     #[doc(hidden)]
     pub fn is_damage(&self) -> bool {
-        matches!(
-            self,
+        match self {
             StartError::IdentityDamaged { .. }
-                | StartError::StoreLost { .. }
-                | StartError::Engine { source: KvError::Damaged { .. }, .. }
-        )
+            | StartError::StoreLost { .. }
+            | StartError::Engine { source: KvError::Damaged { .. }, .. } => true,
+            StartError::Log(_) => self.may_pass(),
+            _ => false,
+        }
     }
 }
 
