@@ -163,9 +163,10 @@ fn is_damaged(report: &DamageReport) -> bool {
     !report.damage.is_none() || report.stalled_at.is_some()
 }
 
-/// Whether the only copy has lost nothing but history.
+/// Whether nothing but history is lost, and no other member has it. The member works as usual then.
 fn is_only_past(report: &DamageReport) -> bool {
-    report.is_last_copy && report.is_unrepaired && report.damage.newest == 0 && report.stalled_at.is_none()
+    let is_settled = report.is_unrepaired && (report.is_last_copy || !report.damage.has_bad_blocks);
+    is_settled && report.damage.newest == 0 && report.stalled_at.is_none()
 }
 
 fn describe(report: &DamageReport) -> Option<String> {
@@ -192,7 +193,7 @@ fn describe(report: &DamageReport) -> Option<String> {
             "That entry may have been acknowledged before the last stop, and its outcome is not known. If the \
              disk cannot give the data back, stop the member and run `synod salvage`"
         }
-        _ if is_only_past(report) => "The newest versions are sound, and a compaction ends this",
+        (true, true) if is_only_past(report) => "The newest versions are sound, and a compaction ends this",
         (false, true) => "It is being examined",
         (false, false) => "It is being repaired",
         // No change is applied behind the entry that waits, so overwriting would not help.
@@ -200,7 +201,7 @@ fn describe(report: &DamageReport) -> Option<String> {
             "No other member has supplied it: start those that are down, or make its file readable again. \
              If all of them have lost it for good, restore a backup"
         }
-        (true, false) if damage.newest == 0 && report.stalled_at.is_none() => {
+        (true, false) if damage.newest == 0 => {
             "No other member has supplied it: start those that are down, or compact the history. The newest \
              versions are sound"
         }
@@ -245,6 +246,16 @@ mod tests {
         assert!(advice.contains("compact") && !advice.contains("delete"), "{advice}");
         report.damage.newest = 1;
         assert!(describe(&report).unwrap().contains("readable again"));
+    }
+
+    #[test]
+    fn history_that_no_member_has_is_no_complaint() {
+        let mut known = Known::default();
+        known.report.is_unrepaired = true;
+        known.report.damage.history = 1;
+        assert_eq!(known.complaint(Instant::now()), None);
+        known.report.damage.newest = 1;
+        assert!(known.complaint(Instant::now()).is_some());
     }
 
     // Guarantee (damage): A file that stays unreadable is a complaint, until it can be read again.
