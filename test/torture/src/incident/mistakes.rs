@@ -25,8 +25,6 @@ const SPELL: Duration = GRACE.saturating_add(Duration::from_secs(3));
 const INTERRUPT_MAX_MS: u64 = 400;
 /// How many writes distinguish two states of the cluster.
 const SOME_WRITES: usize = 10;
-/// The exit code for a command that the program does not have.
-const USAGE: i32 = 64;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mistake {
@@ -254,6 +252,7 @@ impl Site {
         self.stop(&[one]).await?;
         self.start_forced(one).await?;
         let Some(refusal) = self.refusal(one, STEP_MAX).await? else {
+            self.wait_until_ready(&[one]).await?;
             return Ok(true);
         };
         self.note(format!("it is refused: {refusal}"));
@@ -270,6 +269,16 @@ impl Site {
         self.split();
         for &one in order {
             self.start_forced(one).await?;
+        }
+        let mut forced = Vec::new();
+        for &one in order {
+            if self.refusal(one, STEP_MAX).await?.is_none() {
+                forced.push(one);
+            }
+        }
+        ensure!(forced.len() == 1, "expected one forced start to go ahead, found {:?}", self.names(&forced));
+        for &one in order.iter().filter(|one| !forced.contains(one)) {
+            self.start(one).await?;
         }
         self.watch(NOTICE).await
     }
@@ -306,7 +315,7 @@ impl Site {
         self.watch(NOTICE).await?;
         let line = format!("member remove {id:x}");
         self.note(format!("remove {}", self.name(victim)));
-        let before = self.fewest_replicas().await?;
+        let before = self.fewest_replicas(victim).await?;
         let trial = self.ask(&format!("{line} --dry-run")).await?;
         ensure!(!trial.is_success(), "--dry-run accepts a removal that would leave no majority that runs");
         let reply = self.ask(&line).await?;
@@ -315,13 +324,13 @@ impl Site {
         self.start_each(down).await?;
         self.watch(NOTICE).await?;
         self.shared.count("last copy: refused commands judged");
-        Ok(judge_refusal(&line, before, self.fewest_replicas().await?)?)
+        Ok(judge_refusal(&line, before, self.fewest_replicas(victim).await?)?)
     }
 
     /// The fewest replicas that any shard has, or is planned to have.
-    async fn fewest_replicas(&self) -> anyhow::Result<usize> {
+    async fn fewest_replicas(&self, asked: usize) -> anyhow::Result<usize> {
         if !self.layout.is_divided {
-            return Ok(self.cluster.present().len());
+            return Ok(self.listed_by(asked).await?.len());
         }
         let shards = self.shard_list().await?.shards;
         let fewest = shards.iter().map(|shard| shard.replicas.len().min(shard.target.len())).min();
@@ -344,7 +353,7 @@ impl Site {
             if reply.is_success() {
                 self.judge_survival(&format!("`synod {line}` agreed"), &order[..count]).await?;
             } else {
-                let is_answer = reply.code != Some(USAGE);
+                let is_answer = !reply.is_unknown_command();
                 ensure!(count > 1 || !is_answer, "no member of a healthy cluster may stop: {reply:?}");
             }
         }

@@ -38,8 +38,6 @@ const TAIL_KEYS: usize = 20;
 const TAIL_CHANGES: usize = 60;
 /// A member with sound peers that exits this often because of one file does so at every start.
 const EXITS_MAX: u64 = 3;
-/// The exit code of a scrub that could not repair everything.
-const DAMAGE_LEFT: i32 = 1;
 
 impl Site {
     pub async fn suffer(&mut self, fault: DiskFault, scope: Scope) -> anyhow::Result<()> {
@@ -80,8 +78,12 @@ impl Site {
     /// A scrub may find damage that no request has met, but it must leave none.
     async fn scrub(&mut self) -> anyhow::Result<()> {
         let reply = self.ask("scrub --cluster").await?;
-        let is_left = reply.code == Some(DAMAGE_LEFT);
-        ensure!(!is_left, "the cluster is healthy, but a scrub says: {}{}", reply.output, reply.errors);
+        ensure!(
+            reply.is_success() || reply.is_unknown_command(),
+            "the cluster is healthy, but a scrub says: {}{}",
+            reply.output,
+            reply.errors
+        );
         Ok(())
     }
 

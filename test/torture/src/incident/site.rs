@@ -63,6 +63,11 @@ impl Reply {
     pub fn is_success(&self) -> bool {
         self.code == Some(0)
     }
+
+    /// Whether the program, which may be an earlier release, does not have the command.
+    pub fn is_unknown_command(&self) -> bool {
+        self.code == Some(64)
+    }
 }
 
 #[derive(Debug)]
