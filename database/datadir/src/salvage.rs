@@ -6,7 +6,7 @@ use std::path::Path;
 
 use synod_database::guard::{LogEvidence, LogVerdict};
 use synod_database::node::Write;
-use synod_database::raft::Configuration;
+use synod_database::raft::{self, Configuration, EntryId};
 use synod_database::replica::{Replica, ReplicaConfig};
 use synod_machine::NodeId;
 use synod_storage::kv::{FjallKv, KvError, Remains};
@@ -69,12 +69,40 @@ pub struct SalvageReport {
 
 /// Writes a snapshot with all that can be read of a stopped member's store and log. It writes nothing
 /// in `data_dir`, and goes on past files that cannot be read. The directory of `output` needs room
-/// for twice the store.
+/// for twice the store. Of a cluster's log it applies only the entries that are known as committed.
 ///
 /// # Errors
 /// When the member runs or holds only some shards, when `output` exists or cannot be written, or
 /// when the store has lost the list of its tables.
 pub fn salvage_offline(data_dir: &Path, output: &Path) -> Result<SalvageReport, StartError> {
+    salvage(data_dir, output, LogEnd::Committed)
+}
+
+/// As [`salvage_offline`], but it also applies the end of the log, as a forced start would.
+///
+/// # Errors
+/// As [`salvage_offline`].
+#[doc(hidden)]
+pub fn salvage_whole_log(data_dir: &Path, output: &Path) -> Result<SalvageReport, StartError> {
+    salvage(data_dir, output, LogEnd::Last)
+}
+
+/// The entry up to which a salvage applies the log. Those between the two may have been
+/// acknowledged, because the note of the commit index lags. Or a later leader has replaced them.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum LogEnd {
+    Committed,
+    Last,
+}
+
+fn last_entry(writes: &[Write]) -> Option<EntryId> {
+    writes.iter().rev().find_map(|write| match write {
+        Write::Raft(raft::Write::Append(entries)) => entries.last().map(raft::Entry::id),
+        _ => None,
+    })
+}
+
+fn salvage(data_dir: &Path, output: &Path, end: LogEnd) -> Result<SalvageReport, StartError> {
     let refused = |path: &Path, text: &str| Err(directory_error(path)(io::Error::other(text.to_owned())));
     let (member, parent) = (data_dir.join("member"), output.parent().unwrap_or(output).join("."));
     if !member.join("store").is_dir() {
@@ -110,9 +138,18 @@ pub fn salvage_offline(data_dir: &Path, output: &Path) -> Result<SalvageReport, 
         );
     }
     crate::outcomes::recall(&mut replica, &member, &writes, lives.stopped_at);
-    let unapplied = replica.replay_last_copy(&writes, lives.committed)?;
+    let through = last_entry(&writes).filter(|_| end == LogEnd::Last).unwrap_or(lives.committed);
+    let unapplied = replica.replay_last_copy(&writes, through)?;
     if !has_whole_log {
         left_out.push(format!("any changes after revision {}", replica.view().revision()));
+    }
+    let has_reached_it = unapplied == 0 && replica.point().index >= through.index;
+    if has_reached_it && replica.replay(&writes, through).may_be_behind {
+        left_out.push(format!(
+            "the changes after revision {} at the end of the log, which may or may not have been \
+             acknowledged. If no other member has a newer log, add --whole-log to apply them",
+            replica.view().revision()
+        ));
     }
     if replica.move_state().phase.passes_reads_on() {
         return refused(data_dir, "its copy of etcd is incomplete or stale: take a snapshot of etcd");

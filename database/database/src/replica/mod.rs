@@ -128,9 +128,9 @@ impl<K: Kv> Replica<K> {
         is_alone || (self.is_divided() && shards.any(|shard| shard.replicas.iter().eq([&me])))
     }
 
-    /// Replays the whole log into a damaged store that no other member will repair, as a forced
-    /// start would. It ends before an entry whose first outcome it cannot find, and returns the
-    /// number of changes that are left out for this.
+    /// Replays the log into a damaged store that no other member will repair. A single voter
+    /// applies its whole log. It ends before an entry whose first outcome it cannot find, and
+    /// returns the number of changes that are left out for this.
     ///
     /// # Errors
     /// When the engine fails.

@@ -95,6 +95,7 @@ pub(super) fn replay_last_copy<K: Kv>(
     committed: EntryId,
 ) -> Result<usize, StoreError> {
     let log = entries_after(base.state.point.index, saved);
+    let is_alone = |base: &Base<K>| base.state.point.configuration.voters.len() == 1;
     let last = log.last().map(|entry| entry.id());
     if let Some(last) = last.filter(|_| base.state.point.configuration.members().count() > 1) {
         // Another member may have acknowledged what this one has never applied.
@@ -102,8 +103,7 @@ pub(super) fn replay_last_copy<K: Kv>(
     }
     base.state.store.set_tolerance(Tolerance::LastCopy);
     replay(base, sharding, saved, committed);
-    // The note of the commit index lags, so any later entry may have been acknowledged too.
-    let committed = last.unwrap_or(committed);
+    let committed = if is_alone(base) { last.unwrap_or(committed) } else { committed };
     replay(base, sharding, saved, committed);
     if base.state.first_outcome(base.state.point.index.next()) == FirstOutcome::None {
         // No client has seen the outcome of the rest. The member would refuse an entry that

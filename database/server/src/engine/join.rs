@@ -181,10 +181,16 @@ pub async fn replace_damaged(
                     StillNeeded::LastHolder => "each shard has another holder that runs".to_owned(),
                     _ => "a majority of the voters has a leader and all its data".to_owned(),
                 };
+                let remedy = match damage {
+                    StartError::Log(_) => {
+                        "put a copy of the segment's readable sectors in its place (`dd conv=noerror,sync`), or "
+                    }
+                    _ => "",
+                };
                 tracing::error!(
                     %damage,
                     "this member cannot start, and its directory may have the last copy of some data. It waits until \
-                     {until}, and then recovers in a new directory. If that cannot happen, stop it, and save what is \
+                     {until}, and then recovers in a new directory. If that cannot happen, {remedy}stop it, and save what is \
                      sound with `synod salvage {}`",
                     config.data_dir.display()
                 );

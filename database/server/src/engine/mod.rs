@@ -62,6 +62,8 @@ pub use synod_datadir::etcd_files::{
     take_over_etcd_with,
 };
 pub use synod_datadir::membership::{KnownMember, Membership};
+#[doc(hidden)]
+pub use synod_datadir::salvage::salvage_whole_log;
 pub use synod_datadir::salvage::{SalvageReport, salvage_offline};
 pub use synod_datadir::set_aside::set_diverged_aside;
 pub use synod_datadir::snapshot_file::SnapshotStatus;

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use synod_cli_support::progress::show_time;
 use synod_cli_support::{Exit, Failure};
-use synod_server::engine::salvage_offline;
+use synod_server::engine::{salvage_offline, salvage_whole_log};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -26,11 +26,15 @@ pub struct Arguments {
     /// The snapshot to write. Its disk needs room for twice the store
     #[arg(long, value_name = "FILE", default_value = "salvaged.db")]
     output: PathBuf,
+    /// Also apply the last entries of a cluster's log, which may never have been committed
+    #[arg(long)]
+    whole_log: bool,
 }
 
-pub fn run(Arguments { data_dir, output }: &Arguments) -> Result<Exit, Failure> {
+pub fn run(Arguments { data_dir, output, whole_log }: &Arguments) -> Result<Exit, Failure> {
     let (from, to) = (data_dir.display(), output.display());
-    let report = show_time(&format!("Reading {from}"), || salvage_offline(data_dir, output));
+    let salvage = if *whole_log { salvage_whole_log } else { salvage_offline };
+    let report = show_time(&format!("Reading {from}"), || salvage(data_dir, output));
     let report = report.map_err(|error| Failure::refused(format!("cannot salvage {from}: {error}")))?;
     let mut lines = vec![format!("Saved {} keys at revision {} to {to}", report.keys, report.revision)];
     lines.extend(report.left_out.iter().map(|part| format!("Left out: {part}")));

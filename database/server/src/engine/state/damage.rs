@@ -163,7 +163,8 @@ fn is_damaged(report: &DamageReport) -> bool {
     !report.damage.is_none() || report.stalled_at.is_some()
 }
 
-/// Whether nothing but history is lost, and no other member has it. The member works as usual then.
+/// Whether nothing but history is lost, and no other member has it. The member serves its clients
+/// then, and a restart after a failed probe would not help.
 fn is_only_past(report: &DamageReport) -> bool {
     let is_settled = report.is_unrepaired && (report.is_last_copy || !report.damage.has_bad_blocks);
     is_settled && report.damage.newest == 0 && report.stalled_at.is_none()
@@ -203,7 +204,7 @@ fn describe(report: &DamageReport) -> Option<String> {
         }
         (true, false) if damage.newest == 0 => {
             "No other member has supplied it: start those that are down, or compact the history. The newest \
-             versions are sound"
+             versions are sound, but this member gives no snapshot until then"
         }
         (true, false) => {
             "No other member has supplied it: start those that are down, or make its file readable again. \

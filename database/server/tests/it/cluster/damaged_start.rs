@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use futures_util::FutureExt as _;
 use synod_server::engine::{
-    MemberConfig, StartError, force_new_cluster, hash_file, restore, salvage_offline,
+    MemberConfig, StartError, force_new_cluster, hash_file, restore, salvage_offline, salvage_whole_log,
 };
 use synod_server::member_api::MemberApi as _;
 use synod_server::proto::etcdserverpb as pb;
@@ -335,4 +335,21 @@ async fn a_salvage_keeps_the_sound_blocks_of_a_table() {
     assert_eq!(restored.value(0, "a2").await.unwrap(), large);
     let lease = pb::LeaseTimeToLiveRequest { id: 2, keys: true };
     assert_eq!(ok(restored.leases(0).await.lease_time_to_live(lease)).await.keys, ["a2"]);
+}
+
+// Guarantee (damage): A salvage names the changes at the end of the log that it does not know as
+// committed, and applies them on request.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_salvage_names_the_end_of_the_log() {
+    let mut cluster = Cluster::start(2).await;
+    cluster.put(0, "acknowledged", "yes").await;
+    cluster.kill(0);
+    let (directory, folder) = (cluster.directory(0), tempfile::tempdir().unwrap());
+    // As if the note of the commit index had not been written yet.
+    let _ = fs::remove_file(directory.join("member/lives.recent"));
+    let report = salvage_offline(&directory, &folder.path().join("committed.db")).unwrap();
+    assert_eq!(report.keys, 0);
+    assert!(report.left_out.concat().contains("--whole-log"), "{report:?}");
+    let report = salvage_whole_log(&directory, &folder.path().join("whole.db")).unwrap();
+    assert_eq!((report.keys, report.left_out), (1, Vec::new()));
 }
