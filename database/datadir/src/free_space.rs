@@ -2,7 +2,7 @@
 //!
 //! Making room takes room: a start saves small files, and a deletion is flushed before anything is
 //! freed. Another program may leave none. So a member keeps a file without content, and removes it
-//! when it needs its space. It keeps [inodes](crate::spare_inodes) for the same reason.
+//! when it needs its space. It keeps inodes (`spare_inodes.rs`) for the same reason.
 
 use std::fs::{self, File};
 use std::io;
