@@ -7,7 +7,8 @@
 /// The first line of the error.
 const LACKS_KEYS: &str = "synod: this member is damaged, and its snapshot lacks keys. \
                           `synod snapshot save --allow-incomplete` keeps such a snapshot. It lacks:";
-/// The beginning of the line for missing history. Members of 0.1.4 send all lines with the status OK.
+/// The beginning of the line for missing history. Members of 0.1.4 send all lines with the status
+/// OK.
 const HISTORY: &str = "the history before revision ";
 
 /// The parts that a snapshot lacks.

@@ -1,5 +1,6 @@
 //! The commands of the program `synod` that talk to a running cluster: those of etcdctl, and
-//! `status`, `top`, `shard`, `scrub` and `bench`. This crate only serves that program, and offers no API.
+//! `status`, `top`, `shard`, `scrub` and `bench`. This crate only serves that program, and offers
+//! no API.
 //!
 //! Each command has a module with its arguments, and runs in a [`Context`]. [`cli`] has the flags
 //! and the syntax that they share, and `format` prints their answers.

@@ -1,8 +1,8 @@
 //! The files `outcomes.0` and `outcomes.1`, with the [`Outcomes`] of the entries that a start would
 //! apply again.
 //!
-//! They are overwritten in turn, so a write that a power failure tears leaves the other one. A member
-//! needs them only if its store is damaged after a crash, so it starts without them too.
+//! They are overwritten in turn, so a write that a power failure tears leaves the other one. A
+//! member needs them only if its store is damaged after a crash, so it starts without them too.
 
 use std::fs;
 use std::io;

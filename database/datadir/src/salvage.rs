@@ -67,9 +67,10 @@ pub struct SalvageReport {
     pub left_out: Vec<String>,
 }
 
-/// Writes a snapshot with all that can be read of a stopped member's store and log. It writes nothing
-/// in `data_dir`, and goes on past files that cannot be read. The directory of `output` needs room
-/// for twice the store. Of a cluster's log it applies only the entries that are known as committed.
+/// Writes a snapshot with all that can be read of a stopped member's store and log. It writes
+/// nothing in `data_dir`, and goes on past files that cannot be read. The directory of `output`
+/// needs room for twice the store. Of a cluster's log it applies only the entries that are known as
+/// committed.
 ///
 /// # Errors
 /// When the member runs or holds only some shards, when `output` exists or cannot be written, or
@@ -138,7 +139,10 @@ fn salvage(data_dir: &Path, output: &Path, end: LogEnd) -> Result<SalvageReport,
         );
     }
     crate::outcomes::recall(&mut replica, &member, &writes, lives.stopped_at);
-    let through = last_entry(&writes).filter(|_| end == LogEnd::Last).unwrap_or(lives.committed);
+    let through = match end {
+        LogEnd::Committed => lives.committed,
+        LogEnd::Last => last_entry(&writes).unwrap_or(lives.committed),
+    };
     let unapplied = replica.replay_last_copy(&writes, through)?;
     if !has_whole_log {
         left_out.push(format!("any changes after revision {}", replica.view().revision()));

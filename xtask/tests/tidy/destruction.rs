@@ -1,4 +1,5 @@
-//! Few places of the database may delete, overwrite or forget data, and the manual has each of them.
+//! Few places of the database may delete, overwrite or forget data, and the manual has each of
+//! them.
 //!
 //! A new caller of one of these functions is a new way to lose data. So it has to be listed here,
 //! and to get a row with its proof in the manual.

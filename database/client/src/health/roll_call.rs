@@ -32,7 +32,8 @@ pub(super) struct Reply {
 }
 
 impl Report {
-    /// Asks the endpoints and the members, all concurrently. The report knows nothing of shards yet.
+    /// Asks the endpoints and the members, all concurrently. The report knows nothing of shards
+    /// yet.
     ///
     /// # Errors
     /// When no endpoint gives a list of members.

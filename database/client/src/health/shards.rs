@@ -161,7 +161,8 @@ impl Health {
         }
     }
 
-    /// The remedy as far as it can be told without sizes. A leader of an earlier version names none.
+    /// The remedy as far as it can be told without sizes. A leader of an earlier version names
+    /// none.
     fn estimate(&self, outlook: &Outlook) -> Assessment {
         let waits_for = |reason| outlook.obstacles.iter().any(|it| it.need == "copy" && it.reason == reason);
         let is_excused = |id: &u64| outlook.leaving.contains(id) || outlook.away_seconds.contains_key(id);
@@ -232,8 +233,8 @@ mod tests {
         assert_eq!(health.text, " Each key has 3 copies; none may be lost.");
     }
 
-    // Guarantee (shards): The status advises only the command that the leader has tried, and only if
-    // it reaches the same members.
+    // Guarantee (shards): The status advises only the command that the leader has tried, and only
+    // if it reaches the same members.
     #[test]
     fn the_advice_is_the_leaders() {
         let of_leader = |remedy: &str, absent: &[u64]| {

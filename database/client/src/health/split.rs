@@ -100,7 +100,8 @@ impl Views {
         let (leader, strangers) = self.strangers()?;
         let newest = strangers.iter().max_by_key(|view| view.revision)?;
         if newest.revision <= leader.revision {
-            // Without a leader, a member does not apply the last entries that it had before a crash.
+            // Without a leader, a member does not apply the last entries that it had before a
+            // crash.
             if let Some(longest) = strangers.iter().max_by_key(|view| view.last_index)
                 && let (Some(theirs), Some(own)) = (longest.last_index, leader.last_index)
                 && theirs > own

@@ -1,7 +1,7 @@
 //! `synod status`: the health of the cluster in one sentence, and its members.
 //!
-//! Every endpoint and every member that one of them lists gets a status request. Members that do not
-//! respond in time stay in the table.
+//! Every endpoint and every member that one of them lists gets a status request. Members that do
+//! not respond in time stay in the table.
 
 use std::io::Write as _;
 

@@ -53,8 +53,8 @@ pub fn advice(heard: &BTreeMap<NodeId, Option<Standing>>) -> Option<Advice> {
     Some(Advice { lost, diverged, unheard, newest: advised_member(heard), are_all_empty })
 }
 
-/// The member to force if those that were not `heard` are lost for good. `None` if the start of each
-/// would be refused, or if one has not reported its log.
+/// The member to force if those that were not `heard` are lost for good. `None` if the start of
+/// each would be refused, or if one has not reported its log.
 pub fn advised_member(heard: &BTreeMap<NodeId, Option<Standing>>) -> Option<NodeId> {
     let data_of = |standing: &Standing| PeerData {
         has_leader: standing.has_leader,

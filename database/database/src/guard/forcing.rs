@@ -180,8 +180,8 @@ mod tests {
         check_force(NodeId(2), own, &peers.iter().map(|(id, peer)| (NodeId(*id), (*peer).clone())).collect())
     }
 
-    // Guarantee (recovery): `--force-new-cluster` is refused on a member without entries, and beside
-    // a member that answers and has a newer log.
+    // Guarantee (recovery): `--force-new-cluster` is refused on a member without entries, and
+    // beside a member that answers and has a newer log.
     #[test]
     fn a_forced_start_overrules_silence_but_no_answer() {
         let own = member(2, 10);
@@ -232,8 +232,9 @@ mod tests {
         PeerData { lineage: Lineage::decoded(Lineage::of(guard).encoded()), ..data }
     }
 
-    // Guarantee (recovery): A member that has gone on from an empty disk is not forced beside one that
-    // knows its former disk, even if its term is higher, and does not keep that one from being forced.
+    // Guarantee (recovery): A member that has gone on from an empty disk is not forced beside one
+    // that knows its former disk, even if its term is higher, and does not keep that one from being
+    // forced.
     #[test]
     fn a_log_from_an_empty_disk_is_not_newer() {
         let mut guard = started(8);

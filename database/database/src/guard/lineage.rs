@@ -35,8 +35,8 @@ impl Lineage {
         Lineage::from_bytes(bytes.into())
     }
 
-    /// How the member `id` with this lineage differs from the one that `witness` has seen, unless it
-    /// has recovered since.
+    /// How the member `id` with this lineage differs from the one that `witness` has seen, unless
+    /// it has recovered since.
     pub(super) fn loss_known_to(&self, id: NodeId, witness: &Lineage) -> Option<Mismatch> {
         let seen = witness.incarnations.seen.get(&id).copied().unwrap_or_default();
         if self.incarnations.own > seen {

@@ -72,7 +72,8 @@ impl<H: Host> Leader<'_, H> {
         }
     }
 
-    /// Follows a watch from the revision `first`. If that `is_unchecked`, it is compared with the copy.
+    /// Follows a watch from the revision `first`. If that `is_unchecked`, it is compared with the
+    /// copy.
     async fn follow_from(&self, first: Revision, mut is_unchecked: bool) -> Result<(), MoveError> {
         let mut watch = self.source().watch(first).await?;
         // A watch that is refused at once must not take back the note of that.

@@ -160,7 +160,8 @@ impl FirstOutcomes {
         }
     }
 
-    /// The lost keys that the record may name for a store that has these, and has `applied` so much.
+    /// The lost keys that the record may name for a store that has these, and has `applied` so
+    /// much.
     pub fn lost_keys_to_record(&self, lost_keys: Option<u64>, applied: Index) -> Option<u64> {
         let is_past_doubt = applied >= self.repeated_through || lost_keys == self.inherited_loss;
         if is_past_doubt { lost_keys } else { None }

@@ -120,7 +120,8 @@ impl<K: Kv> Replacement<K> {
         if state.is_corrupt() || state.store.is_damaged() || state.map.is_divided() {
             return None;
         }
-        // A repeated first request gets the same snapshot, since the first answer may be on its way.
+        // A repeated first request gets the same snapshot, since the first answer may be on its
+        // way.
         if request.snapshot.is_none() {
             let new = || Offer { point: state.point.clone(), view: state.store.view(), until: now };
             self.offers.entry(peer).or_insert_with(new);

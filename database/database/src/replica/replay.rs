@@ -97,7 +97,9 @@ pub(super) fn replay_last_copy<K: Kv>(
     let log = entries_after(base.state.point.index, saved);
     let is_alone = |base: &Base<K>| base.state.point.configuration.voters.len() == 1;
     let last = log.last().map(|entry| entry.id());
-    if let Some(last) = last.filter(|_| base.state.point.configuration.members().count() > 1) {
+    if let Some(last) = last
+        && base.state.point.configuration.members().count() > 1
+    {
         // Another member may have acknowledged what this one has never applied.
         base.state.outcomes.expect_repeats_through(last.index);
     }

@@ -393,9 +393,9 @@ impl Layout {
         self.shares[it.to].member.takes <= last_resort
     }
 
-    /// Whether a copy costs more than it is worth. While a zone is out, the others may lack the room
-    /// for its copies, and full members take no puts. So a shard that has its majority gets a further
-    /// copy in one of its zones only at a member that stays far from full.
+    /// Whether a copy costs more than it is worth. While a zone is out, the others may lack the
+    /// room for its copies, and full members take no puts. So a shard that has its majority gets a
+    /// further copy in one of its zones only at a member that stays far from full.
     pub(super) fn is_spare_in_vain(&self, it: Move) -> bool {
         let taker = &self.shares[it.to];
         self.can_wait(it.rank)

@@ -148,7 +148,8 @@ pub enum ShardChange {
     /// An operator changes the [`Intents`], perhaps together with the map. The leader counts the
     /// announced absences down in the same way.
     Intend(Box<IntentChange>),
-    /// A leader of an earlier version takes the seconds since this entry off all announced absences.
+    /// A leader of an earlier version takes the seconds since this entry off all announced
+    /// absences.
     Elapse(Index, u64),
 }
 

@@ -128,7 +128,8 @@ impl ShardMap {
             let is_complete =
                 |member: &NodeId| persisted.get(member) >= Some(&truncation) || (!advances && stays(member));
             let mut complete: BTreeSet<NodeId> = replicas.iter().copied().filter(is_complete).collect();
-            // So the last sound replica cannot be removed. Without one, damaged copies are the best.
+            // So the last sound replica cannot be removed. Without one, damaged copies are the
+            // best.
             if !complete.is_subset(damaged) {
                 complete.retain(|member| !damaged.contains(member));
             }
@@ -167,8 +168,8 @@ impl ShardMap {
 
 impl Shard {
     /// The members of the target become replicas when they have their copies. The other replicas go
-    /// after the last of them, if most of the target have all that has left the log, and if they are
-    /// not the last ones without damage.
+    /// after the last of them, if most of the target have all that has left the log, and if they
+    /// are not the last ones without damage.
     fn next_replicas(
         &self,
         persisted: &Persisted,
@@ -208,7 +209,8 @@ mod tests {
         map
     }
 
-    // Guarantee (damage): Neither a move nor a removal takes away the last sound replica of a shard.
+    // Guarantee (damage): Neither a move nor a removal takes away the last sound replica of a
+    // shard.
     #[test]
     fn the_last_sound_replica_stays() {
         let replicas = |damaged| settled(&[1, 2, 3], &[1, 2], damaged).shards[0].replicas.len();

@@ -53,7 +53,8 @@ impl ForceInquiry {
             synod_transport::Config::new(config.cluster_id, config.member_id, config.listen_peers.clone());
         listening.tls.clone_from(&config.peer_tls);
         listening.tls_options = tls.clone();
-        let (author, told) = (config.clone(), Arc::clone(&own));
+        let author = config.clone();
+        let told = Arc::clone(&own);
         listening.introduction =
             Introduction::new(move || Membership::text_of_forced(&author, &lock(&told)).into());
         // It has no peers, so it admits no link, and nothing is delivered.

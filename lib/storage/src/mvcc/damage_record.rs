@@ -27,8 +27,9 @@ pub enum Tolerance {
     /// It has the same effect as in a sound store, or fails. Events may lack their previous
     /// versions, and an answer that would be incomplete is an error.
     Lenient,
-    /// A put or a deletion also replaces keys that may be missing in a gap. So the effect may differ
-    /// from that in a sound store: this is only for the last copy. Comparisons still fail there.
+    /// A put or a deletion also replaces keys that may be missing in a gap. So the effect may
+    /// differ from that in a sound store: this is only for the last copy. Comparisons still fail
+    /// there.
     LastCopy,
     /// An operation that still depends on lost data is refused.
     Refusing,

@@ -190,7 +190,8 @@ impl<K: Kv> Store<K> {
         result
     }
 
-    /// A repair may add missing keys and restore values, and changes nothing that a client can read.
+    /// A repair may add missing keys and restore values, and changes nothing that a client can
+    /// read.
     fn assert_only_repaired(&self, before: &State, gaps_before: &Gaps) {
         let position = |state: &State| (state.applied_index, state.revision, state.compacted);
         assert_eq!(position(&self.state), position(before), "expected a repair to keep index and revisions");

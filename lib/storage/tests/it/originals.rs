@@ -147,8 +147,8 @@ fn delete(key: Bytes) -> Operation {
     Operation::Delete(DeleteRequest { range: KeyRange::key(key), prev_kv: false })
 }
 
-// Guarantee (damage): A table that cannot be read is kept, also across restarts. When it can be read
-// again its keys are back, and then its room.
+// Guarantee (damage): A table that cannot be read is kept, also across restarts. When it can be
+// read again its keys are back, and then its room.
 #[test]
 fn keys_come_back_with_their_table() {
     for value_bytes in [50, 600] {
@@ -191,7 +191,8 @@ fn each_deletion_outlasts_the_return_of_a_table() {
     }
 }
 
-// Guarantee (damage): A key whose lease has ended stays deleted, also if the lease's id is used again.
+// Guarantee (damage): A key whose lease has ended stays deleted, also if the lease's id is used
+// again.
 #[test]
 fn a_new_lease_with_an_old_id_gets_no_keys_from_an_original() {
     let mut member = Member::with_keys(10, 8);
@@ -325,8 +326,8 @@ fn a_lost_write_of_current_loses_nothing() {
     assert_eq!(member.get(&"later".into()), Some(Some("v".into())));
 }
 
-// Guarantee (damage): Earlier versions, which would remove an original, refuse a store only while it
-// has one.
+// Guarantee (damage): Earlier versions, which would remove an original, refuse a store only while
+// it has one.
 #[test]
 fn a_store_has_a_later_format_while_it_has_an_original() {
     let mut member = Member::with_keys(10, 8);
@@ -424,8 +425,8 @@ fn wait_for_errors<T, K: Kv>(
     assert!(compare(&store.view(), &sound.view(), &mut random), "seed {seed}: damage is left");
 }
 
-// Guarantee (damage): A member whose peers have the same passing error ends up equal to a store that
-// never had it, with its history.
+// Guarantee (damage): A member whose peers have the same passing error ends up equal to a store
+// that never had it, with its history.
 #[test]
 fn a_store_that_waits_for_its_files_is_as_if_nothing_had_happened() {
     for seed in runs(4) {
@@ -464,8 +465,8 @@ fn the_same_holds_for_any_block() {
     }
 }
 
-// Guarantee (damage): The only copy takes puts and deletions while its files come and go, and in the
-// end each key has the last value that was acknowledged.
+// Guarantee (damage): The only copy takes puts and deletions while its files come and go, and in
+// the end each key has the last value that was acknowledged.
 #[test]
 fn nothing_that_was_written_since_is_undone() {
     const KEYS: u64 = 40;

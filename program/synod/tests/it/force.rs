@@ -105,8 +105,8 @@ fn with_one_behind() -> Machine {
     machine
 }
 
-// Guarantee (recovery): A member that lacks writes is forced only after the operator has stopped the
-// member that has them.
+// Guarantee (recovery): A member that lacks writes is forced only after the operator has stopped
+// the member that has them.
 #[test]
 fn stopping_the_newer_member_is_the_way_to_insist() {
     let machine = with_one_behind();

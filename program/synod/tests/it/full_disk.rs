@@ -6,8 +6,8 @@ use crate::machine::{Machine, Member, PEER, PLAIN, serve, wait_until};
 const INSIDE: &str = "nsenter --user --mount --preserve-credentials --wd --target $(cat holder)";
 const REFUSED: &str = "database space exceeded";
 
-/// A machine with a disk of 160 MiB and 2,000 inodes, which lasts as long as the process. `None` where users may not
-/// mount one.
+/// A machine with a disk of 160 MiB and 2,000 inodes, which lasts as long as the process. `None`
+/// where users may not mount one.
 fn with_small_disk() -> Option<(Machine, Member)> {
     let (machine, apart) = (Machine::new(), "unshare --map-root-user --mount");
     let mount = "mount -t tmpfs -o size=160m,nr_inodes=2000 tmpfs disk";
@@ -99,8 +99,8 @@ fn the_reserve_lets_a_member_work_on_a_full_disk() {
     }
 }
 
-// Guarantee (store): When another program has taken all inodes, a member raises `NOSPACE`, says why,
-// starts again, and takes puts once files are removed.
+// Guarantee (store): When another program has taken all inodes, a member raises `NOSPACE`, says
+// why, starts again, and takes puts once files are removed.
 #[test]
 fn a_member_without_inodes_refuses_puts_and_starts() {
     let Some((machine, _disk)) = with_small_disk() else { return };

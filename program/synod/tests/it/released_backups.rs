@@ -14,8 +14,8 @@ use crate::machine::Machine;
 
 const ARCHIVES: [&str; 1] = ["9368bcb-backups"];
 
-// Guarantee (recovery): The continuous backups of a released version restore their last moment and an
-// earlier one, with and without encryption.
+// Guarantee (recovery): The continuous backups of a released version restore their last moment and
+// an earlier one, with and without encryption.
 #[test]
 fn the_backups_of_released_versions_are_restored() {
     for name in ARCHIVES {

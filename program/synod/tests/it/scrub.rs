@@ -44,8 +44,8 @@ fn a_scrub_on_request_finds_damage() {
     assert!(machine.run("synod scrub --user root:x -w json").1.contains(r#""findings":1,"problems":["#));
 }
 
-// Guarantee (damage): A single member with a bad bit that no read has met takes no second voter, and
-// goes on with its writes. After the advised cure it takes one.
+// Guarantee (damage): A single member with a bad bit that no read has met takes no second voter,
+// and goes on with its writes. After the advised cure it takes one.
 #[test]
 fn a_second_voter_waits_for_a_sound_store() {
     let machine = Machine::new();

@@ -34,7 +34,8 @@ struct CopiedDirectory {
 /// A way to read a copy of a directory.
 #[derive(Clone, Copy, Debug)]
 enum Way {
-    /// `synod salvage` goes past damage, but omits the entries whose commit the member has not noted.
+    /// `synod salvage` goes past damage, but omits the entries whose commit the member has not
+    /// noted.
     Salvage,
     /// `--force-new-cluster` keeps the whole log. It changes the copy, so it comes last.
     Force,

@@ -65,8 +65,9 @@ impl Site {
             self.save_snapshot().await?;
             self.follow_advice(None).await?;
         } else if matches!(fault, DiskFault::Unreadable(..)) && hit.len() == self.layout.members {
-            // A put during the errors has given up the key's previous version, which no member could
-            // read. The keys must come back by themselves, but that hole in the history needs advice.
+            // A put during the errors has given up the key's previous version, which no member
+            // could read. The keys must come back by themselves, but that hole in the history needs
+            // advice.
             self.wait_until(|sight| sight.failure.is_none()).await?;
             self.follow_advice(None).await?;
         } else {
@@ -144,7 +145,8 @@ impl Site {
             self.note("restart with the errors");
             self.kill(hit);
         } else {
-            // Only a start depends on these files. After a kill, the log has writes that the store lacks.
+            // Only a start depends on these files. After a kill, the log has writes that the store
+            // lacks.
             self.write_tail(&[]).await?;
             self.kill(hit);
             self.begin_errors(hit, error, target).await?;
@@ -343,12 +345,14 @@ impl Site {
         Ok(predecessors)
     }
 
-    /// Makes changes that only the logs have, and that depend on all earlier ones by their revisions.
+    /// Makes changes that only the logs have, and that depend on all earlier ones by their
+    /// revisions.
     async fn write_tail(&mut self, damaged: &[usize]) -> anyhow::Result<()> {
         for number in 0..TAIL_CHANGES {
             self.compare_and_put(Family::Small, &Family::Small.key(number % TAIL_KEYS)).await?;
         }
-        // The sound member then no longer has the versions that the damaged ones need for their logs.
+        // The sound member then no longer has the versions that the damaged ones need for their
+        // logs.
         if damaged.len() == 2 {
             self.compact().await?;
         }

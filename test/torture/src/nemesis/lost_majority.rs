@@ -100,7 +100,8 @@ impl Nemesis {
         let mut survivors = Vec::new();
         for one in self.cluster.present() {
             let progress = self.last_progress(one).await?;
-            // The flag is refused beside a longer log, even if its end is not known to be committed.
+            // The flag is refused beside a longer log, even if its end is not known to be
+            // committed.
             let log_end = Connection::open(&self.cluster.members[one].endpoint()).await?.log_end().await?;
             survivors.push((log_end, progress, one));
         }

@@ -8,7 +8,8 @@ use crate::read_errors::{ReadError, Unreadable};
 
 impl Nemesis {
     pub(super) async fn fail_reads(&mut self, one: usize) -> anyhow::Result<()> {
-        // A stop leaves tables and value files, and the next process has none of them in its caches.
+        // A stop leaves tables and value files, and the next process has none of them in its
+        // caches.
         self.supervisor.stop(&mut self.cluster, one).await?;
         let store = self.cluster.members[one].data.join("member/store").canonicalize()?;
         let mut files = files_below(&store)?;

@@ -414,7 +414,8 @@ impl<'s> Proposal<'s> {
         Ok(())
     }
 
-    /// Asks all that could keep the shard `moved` from joining the other one once it has moved there.
+    /// Asks all that could keep the shard `moved` from joining the other one once it has moved
+    /// there.
     fn check_merge(&self, moved: usize, other: usize) -> Result<(), Failure> {
         let survey = self.survey;
         let running = |ids: &BTreeSet<u64>| ids.iter().filter(|id| survey.is_up(**id)).count();

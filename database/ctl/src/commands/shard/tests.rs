@@ -169,8 +169,8 @@ fn a_move_that_was_taken_back_is_not_done() {
     assert_refused(Proposal::new(&before).empty(1, None), "`synod shard back n4`");
 }
 
-// Guarantee (shards): A removal is checked before any shard moves, and its plan leaves no shard with
-// fewer copies.
+// Guarantee (shards): A removal is checked before any shard moves, and its plan leaves no shard
+// with fewer copies.
 #[test]
 fn a_removal_costs_no_copy() {
     let plan = |roll: &Roll, member| {

@@ -125,8 +125,9 @@ impl Roll {
         let mut trusted = self.out_of_reach();
         trusted.retain(|id| *id != except);
         if !trusted.is_empty() && self.survey.map.divided {
-            // The map does not say whether a member without shards is in touch. No shard moves while
-            // a member is out of reach, so the leader's own count of the votes is early enough.
+            // The map does not say whether a member without shards is in touch. No shard moves
+            // while a member is out of reach, so the leader's own count of the votes is early
+            // enough.
             let shards = &self.survey.map.shards;
             let has_shards =
                 |id: &u64| shards.iter().any(|it| it.replicas.contains(id) || it.target.contains(id));

@@ -43,8 +43,8 @@ fn damaged() -> Trouble {
     Trouble::Ailing("stalled: the disk has lost a block".to_owned())
 }
 
-// Guarantee (recovery): `member ok-to-stop` counts only members that answer, have caught up and have
-// no damage.
+// Guarantee (recovery): `member ok-to-stop` counts only members that answer, have caught up and
+// have no damage.
 #[test]
 fn only_working_members_count() {
     let sound = roll(3, &[], &[]);

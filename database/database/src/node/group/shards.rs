@@ -159,8 +159,8 @@ impl Shards {
     }
 }
 
-/// Whether the leader may propose what its replica says is left of the announced absences. That must
-/// not overwrite an operator's change which the replica has yet to apply.
+/// Whether the leader may propose what its replica says is left of the announced absences. That
+/// must not overwrite an operator's change which the replica has yet to apply.
 pub(super) fn may_count_down(consensus: &Consensus, fx: &Fx<'_, '_>) -> bool {
     let is_intent = |change| matches!(change, Change::Shards(_, ShardChange::Intend(_)));
     consensus.may_write(Level::INTENTS, fx)

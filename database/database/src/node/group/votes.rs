@@ -131,9 +131,9 @@ impl Votes {
             .count()
     }
 
-    /// Of the observers that are in touch and have nearly all of the log, one that is not away, then
-    /// one in the zone with the fewest votes, and then the furthest. A voter without the log would
-    /// be needed for majorities that it cannot help to form.
+    /// Of the observers that are in touch and have nearly all of the log, one that is not away,
+    /// then one in the zone with the fewest votes, and then the furthest. A voter without the log
+    /// would be needed for majorities that it cannot help to form.
     fn best_observer(
         &self,
         cx: &Context<'_>,

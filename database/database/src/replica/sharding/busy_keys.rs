@@ -1,5 +1,5 @@
-//! A sample of the keys that have changed lately, from which a busy shard gets a cut that divides its
-//! changes. The bytes of a shard say nothing about that: a few small keys may have them all.
+//! A sample of the keys that have changed lately, from which a busy shard gets a cut that divides
+//! its changes. The bytes of a shard say nothing about that: a few small keys may have them all.
 //!
 //! The sample comes from the history, so applying a change costs nothing more.
 

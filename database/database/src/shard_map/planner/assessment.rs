@@ -107,8 +107,8 @@ fn remedy(it: Situation<'_>, assessment: &Assessment) -> Option<Remedy> {
 }
 
 impl Situation<'_> {
-    /// The rebalance that keeps the members leaving. Only the aim of the copies can refuse it, so it
-    /// leaves out the others, which take much longer.
+    /// The rebalance that keeps the members leaving. Only the aim of the copies can refuse it, so
+    /// it leaves out the others, which take much longer.
     fn rebalance(self, assessment: &Assessment) -> Rebalance {
         let candidates = self.signals.members.iter().map(|(id, seen)| {
             let candidate = Candidate {

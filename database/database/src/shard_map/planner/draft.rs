@@ -118,8 +118,8 @@ impl Situation<'_> {
         lacks_a_zone(staying.map(|(id, member)| (&member.zone, serves(*id))))
     }
 
-    /// The step that gives up copies which stand in for a lost zone, at members that are filling up.
-    /// A shard loses one only while all its replicas are in place, sound and undamaged.
+    /// The step that gives up copies which stand in for a lost zone, at members that are filling
+    /// up. A shard loses one only while all its replicas are in place, sound and undamaged.
     pub(super) fn shed(self, layout: &Layout) -> Option<Step> {
         let is_counted = |id| layout.shares.iter().any(|share| share.id == id);
         if !self.lacks_a_zone(is_counted) || !self.signals.is_measured() {

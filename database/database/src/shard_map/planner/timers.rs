@@ -71,8 +71,9 @@ impl Timers {
         self.is_suspect(limit) && (self.failures.count > 1 || self.failures.relapses >= RELAPSES_NOTABLE)
     }
 
-    /// Follows the timers. The member has been neither absent nor corrupt for `sound` since the last
-    /// call. One that is too slow for its shards catches up without them, so that is a failure too.
+    /// Follows the timers. The member has been neither absent nor corrupt for `sound` since the
+    /// last call. One that is too slow for its shards catches up without them, so that is a failure
+    /// too.
     fn note_failures(&mut self, sound: Option<Duration>, limit: Duration) {
         let is_due = (self.failed.sum >= limit && sound.is_none()) || self.behind.sum >= limit;
         let failures = &mut self.failures;

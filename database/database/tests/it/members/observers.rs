@@ -129,8 +129,8 @@ fn a_learner_that_is_promoted_beside_five_voters_is_an_observer() {
     assert_eq!(world.change(NodeId(1), Promote(NodeId(6))), refused(MembershipRefusal::NotLearner));
 }
 
-// Guarantee (observers): In a whole keyspace, a voter loses its vote only when a leader has not heard
-// from it for all of `--replace-voter-after`. If it returns, it gets the next free vote.
+// Guarantee (observers): In a whole keyspace, a voter loses its vote only when a leader has not
+// heard from it for all of `--replace-voter-after`. If it returns, it gets the next free vote.
 #[test]
 fn a_silent_voter_is_replaced_in_time_and_votes_again_later() {
     let mut world = World::with_observers(6);

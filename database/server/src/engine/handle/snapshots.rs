@@ -151,7 +151,8 @@ fn readable(handle: &MemberHandle, mut view: Arc<StoreView>) -> Result<Readable,
                 salvaged => {
                     let salvaged = salvaged?;
                     if salvaged.view().revision() > view.revision() {
-                        // A standby or a backup would skip the change that takes this revision here.
+                        // A standby or a backup would skip the change that takes this revision
+                        // here.
                         return Err(RequestError::Internal(format!(
                             "{error}. The newest revision is damaged: try again after the next change"
                         )));

@@ -10,7 +10,8 @@ use synod_database::raft::{EntryId, Index, Term};
 
 /// A shorter lag is that of ordinary load.
 const REPORT_AFTER: Duration = Duration::from_secs(5);
-/// The most observations that are kept. With more, the lag is too long for a while after it shrinks.
+/// The most observations that are kept. With more, the lag is too long for a while after it
+/// shrinks.
 const OBSERVATIONS_MAX: usize = 1_024;
 
 /// The leader's entries that this member lacks, with the time when it first saw each.

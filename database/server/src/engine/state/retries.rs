@@ -109,7 +109,8 @@ mod tests {
     // succeeds.
     #[test]
     fn only_repeated_failures_are_reported() {
-        let (retries, began) = (Retries::default(), Instant::now());
+        let retries = Retries::default();
+        let began = Instant::now();
         let after = |seconds, result: Result<(), &str>| {
             retries.note(Work::Members, &result, began + Duration::from_secs(seconds));
             retries.warnings()

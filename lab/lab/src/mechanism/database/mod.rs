@@ -69,14 +69,16 @@
 //! # Bit rot
 //! In about 8 % of the worlds, and with `--set rot=true`, the stores of running members lose values
 //! and blocks. While every item has a sound copy, all of the above must hold, and in the end no
-//! store has any damage. In some of them, all members but one lose the same keys at once. In others,
-//! no member can read the same blocks for up to four seconds, and nothing may be lost by that.
+//! store has any damage. In some of them, all members but one lose the same keys at once. In
+//! others, no member can read the same blocks for up to four seconds, and nothing may be lost by
+//! that.
 //!
 //! # The last copy, the truth and advice
 //! - After each crash, a copy of the member's disk loses a block, and applies the log without any
 //!   peer. It may stop, but it has no revision and no readable key that clients have not seen.
 //! - When most disks are lost, the operator obeys the advice or forces all members. One start goes
-//!   ahead, the advised one if there is advice, and it has the committed entries of all that answer.
+//!   ahead, the advised one if there is advice, and it has the committed entries of all that
+//!   answer.
 //! - Requests do not keep failing while every member says that it is healthy.
 //!
 //! # Quotas and comparisons

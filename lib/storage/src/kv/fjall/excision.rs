@@ -249,8 +249,8 @@ fn link_all(from: &Path, to: &Path, is_left_out: &dyn Fn(&Path) -> bool) -> io::
             // The old generation still holds its lock, and the others are empty.
             File::create_new(&target)?;
         } else if !is_left_out(&source) && link_or_copy(&source, &target).is_err() {
-            // The check of the copy misses a table and rebuilds a small file. A value file is linked
-            // later, from the original.
+            // The check of the copy misses a table and rebuilds a small file. A value file is
+            // linked later, from the original.
             remove_file(&target, Proof::NeverFinished)?;
         }
     }

@@ -6,8 +6,8 @@ pub const VALUE_FILES_MAX: usize = 4_096;
 /// What an engine may use to make reads in a large store cheap.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// The bytes of the tables' filters and indexes that stay in memory, as `table_reader.rs` counts
-    /// them.
+    /// The bytes of the tables' filters and indexes that stay in memory, as `table_reader.rs`
+    /// counts them.
     pub pinned_bytes: u64,
     /// The value files that stay open, from 1 to [`VALUE_FILES_MAX`].
     pub value_files: usize,

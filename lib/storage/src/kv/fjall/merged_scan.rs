@@ -215,7 +215,8 @@ mod tests {
 
     use super::{super::table_reader::OpenTables, *};
 
-    // Guarantee (store): A scan reads the index of a table once, even if the cache does not keep it.
+    // Guarantee (store): A scan reads the index of a table once, even if the cache does not keep
+    // it.
     #[test]
     fn a_scan_keeps_its_index() {
         const KEYS: u8 = 100;

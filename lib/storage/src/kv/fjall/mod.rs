@@ -38,8 +38,8 @@
 //! A snapshot from another replica, which replaces the whole store, is written to a new generation.
 //! [`Kv::switch`] makes it durable, then renames a new `CURRENT` into place, then releases the old
 //! generation. Opening the engine removes all generations but the live one and its originals, such
-//! as those of an interrupted transfer. The files of the old generation stay until its last snapshot
-//! is dropped.
+//! as those of an interrupted transfer. The files of the old generation stay until its last
+//! snapshot is dropped.
 //!
 //! `CURRENT` says `creating` while the first generation is created. So a lost `CURRENT` beside
 //! existing data is not taken for a first start, which would begin with an empty store: it is
@@ -65,16 +65,16 @@
 //! replaced by other data. fjall does not ensure that by itself, so its files are checked before it
 //! opens them (`recovery_check.rs`). [`CheckedStore`] rebuilds those that follow from the others.
 //! Each block is bound to its place (`block_checksums.rs`). The scrubber finds damage early
-//! (`scrub.rs`), an examination retries reads and corrects flipped bits (`examination.rs`), and lost
-//! blocks are cut out of their tables (`excision.rs`). No file is removed without a proof
+//! (`scrub.rs`), an examination retries reads and corrects flipped bits (`examination.rs`), and
+//! lost blocks are cut out of their tables (`excision.rs`). No file is removed without a proof
 //! (`removal.rs`).
 //!
 //! # Memory
 //! Two memtables, or up to [`MEMTABLES_MAX`] of the usual size if the disk is slow (then the writer
 //! waits), one cache of blocks, the cache of scans (`scan_cache.rs`), and filters and indexes
-//! (`table_reader.rs`). A value from a read is a slice of its block, and a written value may be a slice
-//! of a larger buffer: keeping the value keeps that in memory. A large store with memory to spare
-//! has larger memtables (`tables.rs`).
+//! (`table_reader.rs`). A value from a read is a slice of its block, and a written value may be a
+//! slice of a larger buffer: keeping the value keeps that in memory. A large store with memory to
+//! spare has larger memtables (`tables.rs`).
 //!
 //! # Why fjall
 //! Measured beside redb 4.6 on one machine, with a million keys of 24 bytes and values of 80,

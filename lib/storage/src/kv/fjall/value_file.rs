@@ -80,7 +80,8 @@ impl Folder {
         self.file_path(number).symlink_metadata().is_ok() || self.link_from_original(number)
     }
 
-    /// Writes the bytes that a file had at an offset again, durably. They must have this `checksum`.
+    /// Writes the bytes that a file had at an offset again, durably. They must have this
+    /// `checksum`.
     pub fn restore(&self, number: u64, offset: u64, stored: &[u8], checksum: u32) -> io::Result<()> {
         let found = xxh3_64(stored) as u32;
         assert_eq!(found, checksum, "expected the checksum of offset {offset} in value file {number}");

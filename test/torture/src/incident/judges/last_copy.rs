@@ -28,8 +28,8 @@ impl Ledger {
         &self.writes
     }
 
-    /// Records a fault, with the keys that it has harmed in each copy. A key is lost only if that is
-    /// so in all of them.
+    /// Records a fault, with the keys that it has harmed in each copy. A key is lost only if that
+    /// is so in all of them.
     pub fn destroy(&mut self, harmed_by_copy: &[BTreeSet<String>]) {
         let Some((first, others)) = harmed_by_copy.split_first() else { return };
         let is_harmed_everywhere = |key: &&String| others.iter().all(|harmed| harmed.contains(*key));
@@ -100,7 +100,8 @@ pub fn judge_answer(
     )))
 }
 
-/// Judges a command that was refused, by the fewest replicas that any shard had before and after it.
+/// Judges a command that was refused, by the fewest replicas that any shard had before and after
+/// it.
 pub fn judge_refusal(command: &str, replicas_before: usize, replicas_after: usize) -> Result<(), Violation> {
     if replicas_after >= replicas_before {
         return Ok(());

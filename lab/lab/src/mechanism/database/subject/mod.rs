@@ -525,7 +525,9 @@ impl Subject for DatabaseSubject {
         if self.maintainers.takes_reply(id, &reply, clients.now()) || self.driver.takes_reply(from, id) {
             return Ok(());
         }
-        if let Some(truth) = self.truth.as_mut().filter(|_| self.operator.members.contains(&from)) {
+        if let Some(truth) = &mut self.truth
+            && self.operator.members.contains(&from)
+        {
             truth.hear(clients.now().since_start(), from, &reply, has_met_damage)?;
         }
         if has_met_damage {
