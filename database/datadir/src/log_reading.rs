@@ -22,7 +22,7 @@ use crate::read_retries::ReadRetries;
 pub struct ReadLog {
     /// Its sound writes.
     pub found: FoundLog,
-    /// The first damage.
+    /// The first read error, or else the first other damage.
     pub damage: Option<LogError>,
     /// `None` if there are no segments.
     pub(crate) directory: Option<Arc<dyn Directory>>,
@@ -80,9 +80,14 @@ fn read_log_in<D: Directory + 'static>(
 impl ReadLog {
     /// Reads it as a damaged log, with the segments that an opening would recycle.
     pub(crate) fn read_remains(&mut self) -> Result<(), StartError> {
-        if let Some(directory) = self.directory.as_ref().filter(|_| !self.found.is_damaged) {
-            (self.found, self.checked) = (sound_writes(Remains::read(&**directory)?)?, None);
-        }
+        let Some(directory) = self.directory.as_ref().filter(|_| !self.found.is_damaged) else {
+            return Ok(());
+        };
+        let remains = Remains::read(&**directory)?;
+        // Wrong bytes stay wrong, but the member must wait for an error to pass.
+        self.damage = remains.read_error().or(self.damage.take());
+        self.found = sound_writes(remains)?;
+        self.checked = None;
         Ok(())
     }
 

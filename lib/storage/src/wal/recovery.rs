@@ -301,7 +301,15 @@ impl LogFiles {
 }
 
 /// The header of a segment that was begun, if it can be read.
-pub(super) fn header_of(directory: &dyn Directory, sequence: u64) -> Option<SegmentHeader> {
-    let start = read_start(&*directory.open_to_read(&segment_name(sequence)).ok()?, DATA_OFFSET).ok()?;
-    SegmentHeader::decode(&start).ok().filter(|header| header.sequence == sequence)
+fn header_of(directory: &dyn Directory, sequence: u64) -> Option<SegmentHeader> {
+    read_header(directory, sequence).ok()?
+}
+
+/// The header of a segment; `None` if its bytes are wrong.
+pub(super) fn read_header(
+    directory: &dyn Directory,
+    sequence: u64,
+) -> std::io::Result<Option<SegmentHeader>> {
+    let start = read_start(&*directory.open_to_read(&segment_name(sequence))?, DATA_OFFSET)?;
+    Ok(SegmentHeader::decode(&start).ok().filter(|header| header.sequence == sequence))
 }

@@ -9,7 +9,7 @@ use super::format::{
     SegmentHeader, frame_bytes,
 };
 use super::log::random_log_id;
-use super::recovery::{LogFiles, header_of};
+use super::recovery::{LogFiles, read_header};
 use super::scan::{correct_flipped_bits, sound_records};
 use super::segment_pool::{PREPARING_NAME, segment_name, sequence_of};
 use bytes::Bytes;
@@ -23,6 +23,14 @@ pub struct Remains {
     pub records: Vec<(RecordNumber, Bytes)>,
     /// The number after the last record that the log has had, unless its end is damaged.
     pub next: Option<RecordNumber>,
+    unreadable: Option<Unreadable>,
+}
+
+/// A segment for which the system has given an error.
+#[derive(Clone, Copy, Debug)]
+struct Unreadable {
+    sequence: u64,
+    code: i32,
 }
 
 impl Remains {
@@ -47,19 +55,29 @@ impl Remains {
         let (mut files, mut segments) = LogFiles::list(directory)?;
         // The extent may be of a later time than the segments, and these may still be needed.
         segments.splice(..0, files.unused.drain(..));
-        let mut headers =
-            Vec::from_iter(segments.iter().filter_map(|segment| header_of(directory, *segment)));
+        let mut remains = Remains::default();
+        let mut headers = Vec::new();
+        for &sequence in &segments {
+            match read_header(directory, sequence) {
+                Ok(header) => headers.extend(header),
+                Err(error) => remains.note_error(sequence, error),
+            }
+        }
         if headers.windows(2).any(|pair| pair[0].log_id != pair[1].log_id) {
             // The records of another log must never count, and only the extent knows which it is.
             headers.retain(|header| files.extent.is_some_and(|extent| extent.log_id == header.log_id));
         }
-        let (mut remains, mut bytes) = (Remains::default(), Vec::new());
+        let mut bytes = Vec::new();
         for (place, header) in headers.iter().enumerate() {
             let file = segment_name(header.sequence);
-            let is_read = directory
+            let bad_sector = directory
                 .open_to_read(&file)
                 .and_then(|opened| read_around_bad_sectors(&*opened, &mut bytes))
                 .map_err(LogError::io(format!("reading {file}")))?;
+            let is_read = bad_sector.is_none();
+            if let Some(error) = bad_sector {
+                remains.note_error(header.sequence, error);
+            }
             let continues_at = headers.get(place + 1).map(|next| next.first);
             if corrects {
                 correct_flipped_bits(&mut bytes, header, continues_at);
@@ -85,22 +103,34 @@ impl Remains {
         }
         Ok(remains)
     }
+
+    fn note_error(&mut self, sequence: u64, error: io::Error) {
+        let code = error.raw_os_error().filter(|_| is_bad_sector(&error));
+        self.unreadable = self.unreadable.or(code.map(|code| Unreadable { sequence, code }));
+    }
+
+    /// The first error that the system has given for a segment. If it passes, more may remain.
+    pub fn read_error(&self) -> Option<LogError> {
+        let Unreadable { sequence, code } = self.unreadable?;
+        let operation = format!("reading {}", segment_name(sequence));
+        Some(LogError::Io { operation, source: io::Error::from_raw_os_error(code) })
+    }
 }
 
-/// Reads a segment, with zeros for the blocks that the disk cannot read. Returns whether it has
-/// read all.
-fn read_around_bad_sectors(file: &dyn File, bytes: &mut Vec<u8>) -> io::Result<bool> {
-    match read_start_into(file, SEGMENT_BYTES_MAX, bytes) {
-        Err(error) if is_bad_sector(&error) => {}
-        read => return read.map(|()| true),
-    }
+/// Reads a segment, with zeros for the blocks that the disk cannot read. Returns the error of
+/// these, if there are any.
+fn read_around_bad_sectors(file: &dyn File, bytes: &mut Vec<u8>) -> io::Result<Option<io::Error>> {
+    let first_error = match read_start_into(file, SEGMENT_BYTES_MAX, bytes) {
+        Err(error) if is_bad_sector(&error) => error,
+        read => return read.map(|()| None),
+    };
     for (offset, block) in (0..).step_by(BLOCK_BYTES).zip(bytes.chunks_mut(BLOCK_BYTES)) {
         let read = file
             .read_at(block, offset)
             .or_else(|error| if is_bad_sector(&error) { Ok(0) } else { Err(error) })?;
         block[read..].fill(0);
     }
-    Ok(false)
+    Ok(Some(first_error))
 }
 
 /// Replaces a log by one that has these records, from the number `first` on. After a crash the

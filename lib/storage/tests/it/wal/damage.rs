@@ -304,6 +304,19 @@ fn what_is_sound_of_a_damaged_log_remains() {
     assert!((80..120).contains(&numbers.len()) && next.is_none(), "{numbers:?} {next:?}");
 }
 
+// Guarantee (log): A read error is told from wrong bytes, also if these come first.
+#[test]
+fn a_read_error_behind_other_damage_is_reported() {
+    let (disk, _, names) = several_segments();
+    let flipped = changed(&disk, &names[0], |bytes| bytes[DATA_OFFSET + 9] ^= 1);
+    assert!(Remains::read(&*flipped).unwrap().read_error().is_none());
+    for bad_sector in [0, 2 * DATA_OFFSET as u64] {
+        flipped.set_faults(Faults { bad_sector: Some(bad_sector), ..Faults::default() });
+        let error = Remains::read(&*flipped).unwrap().read_error();
+        assert!(matches!(error, Some(LogError::Io { .. })), "{error:?}");
+    }
+}
+
 // Guarantee (log): The errors of a sick file system are damage, and in `EXTENT` they cost nothing.
 #[test]
 fn a_file_that_cannot_be_opened_is_damaged() {
