@@ -142,6 +142,10 @@ impl Kv for TimedKv {
         self.timed(|engine| engine.excise(record))
     }
 
+    fn keep_original(&mut self, record: RecordLoss<'_>) -> Result<(), KvError> {
+        self.timed(|engine| engine.keep_original(record))
+    }
+
     fn originals(&self) -> usize {
         self.engine.originals()
     }

@@ -103,6 +103,7 @@ pub(super) fn replay_last_copy<K: Kv>(
         // Another member may have acknowledged what this one has never applied.
         base.state.outcomes.expect_repeats_through(last.index);
     }
+    base.state.store.keep_no_values();
     base.state.store.set_tolerance(Tolerance::LastCopy);
     replay(base, sharding, saved, committed);
     let committed = if is_alone(base) { last.unwrap_or(committed) } else { committed };

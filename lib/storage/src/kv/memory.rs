@@ -59,11 +59,24 @@ impl MemoryKv {
     /// the entry has a value of a user.
     #[doc(hidden)]
     pub fn damage_value(&mut self, space: Space, key: &Bytes) -> bool {
-        let Some((layout, value)) = self.layout.zip(self.live.spaces[space as usize].get(key)) else {
-            return false;
-        };
-        let split = layout(space, key, value).filter(|split| split.head_bytes < value.len());
-        split.map(|split| self.add_fault(Fault::value(space, key.clone(), split.head_bytes))).is_some()
+        let Some(fault) = self.value_fault(space, key) else { return false };
+        self.add_fault(fault);
+        true
+    }
+
+    /// As [`MemoryKv::damage_value`], but only until [`MemoryKv::end_read_errors`].
+    #[doc(hidden)]
+    pub fn make_value_unreadable(&mut self, space: Space, key: &Bytes) {
+        if let Some(mut fault) = self.value_fault(space, key) {
+            fault.may_pass = true;
+            self.add_fault(fault);
+        }
+    }
+
+    fn value_fault(&self, space: Space, key: &Bytes) -> Option<Fault> {
+        let value = self.live.spaces[space as usize].get(key)?;
+        let split = self.layout?(space, key, value).filter(|split| split.head_bytes < value.len())?;
+        Some(Fault::value(space, key.clone(), split.head_bytes))
     }
 
     /// Simulates the loss of the block that has the entries of a span, which a flush has written.
@@ -80,7 +93,7 @@ impl MemoryKv {
         self.add_fault(fault);
     }
 
-    /// Makes those blocks readable again, also in the originals.
+    /// Makes those blocks and values readable again, also in the originals.
     #[doc(hidden)]
     pub fn end_read_errors(&mut self) {
         for content in [&mut self.live, &mut self.persisted].into_iter().chain(&mut self.originals) {
@@ -190,6 +203,10 @@ impl Kv for MemoryKv {
         }
         self.live.apply(&record(&Vec::from_iter(lost.into_iter().map(|fault| (fault.space, fault.span)))));
         self.persist()
+    }
+
+    fn keep_original(&mut self, record: RecordLoss<'_>) -> Result<(), KvError> {
+        self.excise(record)
     }
 
     fn originals(&self) -> usize {

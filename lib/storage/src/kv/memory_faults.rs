@@ -7,7 +7,12 @@ use std::sync::{
 
 use bytes::Bytes;
 
-use super::{Direction, KvError, Space, Span, damage::name_value, successor, tree::Tree};
+use super::{
+    Direction, KvError, Space, Span,
+    damage::{UNREADABLE, name_value},
+    successor,
+    tree::Tree,
+};
 
 /// A damaged value, or a damaged block with the entries of a span.
 #[derive(Clone, Debug)]
@@ -49,7 +54,7 @@ impl Fault {
     /// Notes that a reader has met it, and returns the error.
     pub fn meet(&self) -> KvError {
         self.is_found.store(true, Ordering::Relaxed);
-        let cause = "a checksum does not match".to_owned();
+        let cause = if self.may_pass { UNREADABLE } else { "a checksum does not match" }.to_owned();
         let error = KvError::Damaged { what: format!("a block of space {}", self.space.name()), cause };
         if self.head_bytes.is_some() { name_value(error, self.space, &self.span.start) } else { error }
     }

@@ -374,6 +374,13 @@ pub trait Kv: Reader + Sized {
         Ok(())
     }
 
+    /// As [`Kv::excise`], but keeps an original even if no block is lost. The original keeps the
+    /// values that cannot be read now, whatever becomes of their entries.
+    #[doc(hidden)]
+    fn keep_original(&mut self, _record: RecordLoss<'_>) -> Result<(), KvError> {
+        Ok(())
+    }
+
     /// The number of *originals*: the contents from before each [`Kv::excise`], which are kept
     /// because an error may pass. If there are any, the last excision has kept one.
     #[doc(hidden)]

@@ -14,13 +14,15 @@
 use bytes::Bytes;
 
 use super::{
-    Store, StoreError, View,
-    damage_record::{RESIDENT, Tolerance, VALUES_KEY},
+    Revision, Store, StoreError, View,
+    damage_record::{KeptValues, RESIDENT, Tolerance, VALUES_KEY},
     deletions::Deletions,
     gaps::{GAPS_KEY, Gap, Gaps, revision_of, revisions},
     state::{STATE_KEY, State},
 };
-use crate::kv::{Batch, Blocks, Direction, Kv, MemorySnapshot, Reader, Space, Span, describe_value};
+use crate::kv::{
+    Batch, Blocks, Direction, Kv, KvError, MemorySnapshot, Reader, RecordLoss, Space, Span, describe_value,
+};
 
 /// The most damaged values that are recorded. The scrubber finds further ones again.
 const VALUES_MAX: usize = 1 << 16;
@@ -72,14 +74,39 @@ impl<K: Kv> Store<K> {
         }
         self.blocks = findings.blocks;
         if self.blocks.are_lost() {
-            self.excise()?;
+            self.excise(K::excise)?;
             // The engine may have put it off, or have found more.
             let findings = self.overlay.engine.take_findings();
             self.values.entries.extend(findings.values);
             self.blocks = findings.blocks;
             return Ok(has_values || was_sound || !self.blocks.are_lost());
         }
-        Ok(has_values || was_sound != (self.blocks == Blocks::Sound))
+        let has_kept = self.blocks == Blocks::Sound && self.keep_wanted_value()?;
+        Ok(has_values || has_kept || was_sound != (self.blocks == Blocks::Sound))
+    }
+
+    /// Has the engine keep an original, if an operation waits for one before it supersedes an
+    /// unreadable value. Returns whether one has waited.
+    fn keep_wanted_value(&mut self) -> Result<bool, StoreError> {
+        let Some(wanted) = self.overlay.kept_values.wanted.take() else { return Ok(false) };
+        // Without a gap, the newest original may have been released already.
+        if self.overlay.gaps.of(Space::Past).next().is_none() || self.kept_through(wanted).is_none() {
+            self.excise(K::keep_original)?;
+        }
+        // Without room for an original the operation goes on, since it may be what makes room.
+        self.overlay.kept_values.through = self.kept_through(wanted).unwrap_or(Revision::MAX);
+        Ok(true)
+    }
+
+    /// The revision of the newest original, if that has the versions of the `wanted` one.
+    fn kept_through(&self, wanted: Revision) -> Option<Revision> {
+        self.original(0).map(|original| original.state.revision).filter(|kept| *kept >= wanted)
+    }
+
+    /// Lets operations supersede unreadable values without an original, as in a scratch copy.
+    #[doc(hidden)]
+    pub fn keep_no_values(&mut self) {
+        self.overlay.kept_values.through = Revision::MAX;
     }
 
     /// The damage as of the last [`Store::review_damage`] and the repairs since.
@@ -151,6 +178,9 @@ impl<K: Kv> Store<K> {
     /// what the store itself has.
     pub(super) fn review_originals(&mut self) {
         if !self.overlay.has_originals {
+            if !self.is_damaged() {
+                self.overlay.kept_values.through = 0;
+            }
             return;
         }
         self.overlay.has_originals = self.overlay.engine.originals() > 0;
@@ -164,6 +194,7 @@ impl<K: Kv> Store<K> {
             && self.blocks == Blocks::Sound
         {
             self.overlay.engine.release_originals();
+            self.overlay.kept_values = KeptValues::default();
         }
     }
 
@@ -173,13 +204,17 @@ impl<K: Kv> Store<K> {
         records.into_iter().flatten().map(|(key, _)| key).collect()
     }
 
-    fn excise(&mut self) -> Result<(), StoreError> {
+    /// Runs [`Kv::excise`] or [`Kv::keep_original`], and takes over the gaps.
+    fn excise(
+        &mut self,
+        excise: fn(&mut K, RecordLoss<'_>) -> Result<(), KvError>,
+    ) -> Result<(), StoreError> {
         self.flush()?;
         // These stay in the original, to whose gaps they belong.
         let records = self.deletion_records();
         let (overlay, counts, state) = (&mut self.overlay, &self.counts, self.state);
         let (mut gaps, mut is_done) = (overlay.gaps.clone(), false);
-        overlay.engine.excise(&mut |lost| {
+        excise(&mut overlay.engine, &mut |lost| {
             is_done = true;
             let mut batch = Batch::default();
             for (space, span) in lost.iter().cloned() {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 
 use super::{
-    StoreError,
+    Revision, StoreError,
     encoding::{Decoder, put_bytes},
     record::Position,
 };
@@ -73,6 +73,16 @@ pub(super) struct Concessions {
     pub passed: Vec<Span>,
     /// Why its answer is incomplete.
     pub incomplete: Option<StoreError>,
+}
+
+/// Which unreadable values an original has. Only these may be superseded without being read,
+/// because their error may pass.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct KeptValues {
+    /// The versions up to this revision are kept. It is the maximum if none can be kept.
+    pub through: Revision,
+    /// The revision of a later version, for which an operation has failed.
+    pub wanted: Option<Revision>,
 }
 
 /// The damaged values of a store.

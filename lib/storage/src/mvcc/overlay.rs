@@ -13,7 +13,7 @@ use bytes::Bytes;
 use super::{
     FirstOutcome, LeaseId, Revision, StoreError, Tolerance,
     census::SpanSums,
-    damage_record::{Concessions, RESIDENT},
+    damage_record::{Concessions, KeptValues, RESIDENT},
     deletions::Deletions,
     gaps::Gaps,
     range_tombstones::{LiveReader, RangeTombstones},
@@ -55,6 +55,7 @@ pub(super) struct Overlay<K> {
     pub gaps: Gaps,
     /// Whether the engine keeps originals, for which the deletions within gaps are recorded.
     pub has_originals: bool,
+    pub kept_values: KeptValues,
     pub ignored: Ignored,
     pub tolerance: Tolerance,
     pub first_outcome: FirstOutcome,
@@ -94,6 +95,7 @@ impl<K> Overlay<K> {
             tombstones: RangeTombstones::default(),
             gaps: Gaps::default(),
             has_originals: false,
+            kept_values: KeptValues::default(),
             ignored: Ignored::None,
             tolerance: Tolerance::Strict,
             first_outcome: FirstOutcome::None,
@@ -231,21 +233,31 @@ impl<K> Overlay<K> {
     }
 
     /// As [`Overlay::newest`] with the value, for a version that is superseded. If the tolerance
-    /// allows it, a damaged value is left out, and noted as unread.
+    /// allows it, a damaged value is left out, and noted as unread. If its error may pass, an
+    /// original must have it first.
     pub fn superseded(&mut self, key: &[u8]) -> Result<Option<Bytes>, StoreError>
     where
         K: Reader,
     {
-        match self.newest(key, true).map_err(StoreError::from) {
-            Err(error) if error.is_damage() && self.tolerance > Tolerance::Strict => {
-                let Some(head) = self.newest(key, false)? else { return Err(error) };
-                let position = Version::decode_position(&head).map_err(damaged(Space::Current))?;
-                self.concessions.unread.insert(position);
-                self.concessions.unread_because = Some(error);
-                Ok(Some(head))
-            }
-            found => found,
+        let error = match self.newest(key, true) {
+            Ok(found) => return Ok(found),
+            Err(error) => error,
+        };
+        // With `Refusing`, a failure would refuse the operation.
+        let needs_original = error.may_pass() && self.tolerance < Tolerance::Refusing;
+        let error = StoreError::from(error);
+        if !error.is_damage() || self.tolerance == Tolerance::Strict {
+            return Err(error);
         }
+        let Some(head) = self.newest(key, false)? else { return Err(error) };
+        let position = Version::decode_position(&head).map_err(damaged(Space::Current))?;
+        if needs_original && position.main > self.kept_values.through {
+            self.kept_values.wanted = Some(position.main);
+            return Err(error);
+        }
+        self.concessions.unread.insert(position);
+        self.concessions.unread_because = Some(error);
+        Ok(Some(head))
     }
 
     /// The same for an entry of which a scan has read the head.
@@ -374,6 +386,7 @@ impl<K> Overlay<K> {
         self.changes = Default::default();
         self.tombstones = RangeTombstones::default();
         self.gaps = Gaps::default();
+        self.kept_values = KeptValues::default();
         self.cache.clear();
         self.forget_history();
     }

@@ -85,7 +85,7 @@ impl<K: Kv> Store<K> {
         Ok(Some(OriginalKeys { span, versions, is_complete }))
     }
 
-    fn original(&self, age: usize) -> Option<View<K::Snapshot>> {
+    pub(super) fn original(&self, age: usize) -> Option<View<K::Snapshot>> {
         let view = View::of(self.overlay.engine.original(age)?).ok()?;
         // A salvage may have left out the newest tables.
         (view.state.applied_index <= self.state.applied_index).then_some(view)

@@ -280,6 +280,31 @@ fn values_come_back_with_their_file() {
     }
 }
 
+// Guarantee (damage): A value that is overwritten or deleted while its file cannot be read comes
+// back as history.
+#[test]
+fn a_superseded_value_comes_back_with_its_file() {
+    let mut member = Member::with_keys(50, 600);
+    let before = member.store().revision();
+    member.hide_all(false);
+    member.apply(&Operation::Put(put(key(1), "new")));
+    member.apply(&delete(key(2)));
+    member.restart();
+    member.notice();
+    (3..50).for_each(|number| _ = member.apply(&Operation::Put(put(key(number), "new"))));
+    member.store().engine().views().defragment().unwrap();
+    assert_eq!(member.store().engine().originals(), 1);
+    member.put_back();
+    member.repair();
+    assert!(!member.store().is_damaged(), "{:?}", member.store().damage());
+    let past = RangeRequest { revision: before, ..reading(KeyRange::all()) };
+    let past = member.store().view().range(&past).unwrap().kvs;
+    assert!((0..50).all(|number| past[number as usize].value == value(number, 600)));
+    assert_eq!(member.get(&key(1)), Some(Some("new".into())));
+    assert_eq!(member.get(&key(2)), Some(None));
+    assert_eq!(member.generations(), 1);
+}
+
 // Guarantee (damage): The first damaged value of a file has all its values checked.
 #[test]
 fn one_failed_read_finds_all_values_of_a_lost_file() {

@@ -4,7 +4,8 @@
 //! others, one member after the other loses values and whole blocks of any space, or all members
 //! but one lose the same keys. A scrubber finds the damage after some time, unless a read, an entry
 //! or a snapshot has met it before. A quarter of the worlds have hiccups instead: the same blocks
-//! cannot be read at any member for a while, so that only the originals can bring them back.
+//! or values cannot be read at any member for a while, so that only the originals can bring them
+//! back.
 //!
 //! Two checks are relaxed for these worlds. A read may fail at a member that has had damage, and a
 //! write may lack its answer there. And a shard may be left with only a damaged holder, because
@@ -169,7 +170,8 @@ impl BitRot {
     fn begin_hiccup(&mut self, now: Duration, members: &[NodeId], driver: &mut Driver) {
         for _ in 0..self.draw.between(1, 3) {
             let seed = self.draw.bits();
-            members.iter().for_each(|node| self.orders.add(*node, Order::Hiccup, seed));
+            let order = if seed.is_multiple_of(3) { Order::ValueHiccup } else { Order::Hiccup };
+            members.iter().for_each(|node| self.orders.add(*node, order, seed));
         }
         self.damaged.extend(members);
         self.hiccup_ends = Some(now + Duration::from_millis(*self.draw.pick(&[200, 1_000, 4_000])));

@@ -13,6 +13,9 @@ use synod_storage::kv::{Direction, MemoryKv, Reader, Space, Span};
 const SPACES: [Space; 7] =
     [Space::Current, Space::Current, Space::Log, Space::Log, Space::Past, Space::Milestone, Space::LeaseKey];
 
+/// The most values that one [`Order::ValueHiccup`] hits.
+const HICCUP_VALUES: usize = 12;
+
 /// What happens to an engine before the next job of its replica.
 #[derive(Clone, Copy, Debug)]
 pub enum Order {
@@ -23,6 +26,8 @@ pub enum Order {
     Keys,
     /// A block cannot be read until [`Order::EndOfHiccup`].
     Hiccup,
+    /// The values of the newest versions cannot be read until then, as if their file were away.
+    ValueHiccup,
     EndOfHiccup,
     Scrub,
 }
@@ -50,7 +55,8 @@ impl Orders {
         for (order, seed) in orders.into_iter().flatten() {
             let (engine, mut draw) = (replica.engine_mut(), Stream::named(seed, "place"));
             let drawn = *draw.pick(&SPACES);
-            let space = if matches!(order, Order::Keys) { Space::Current } else { drawn };
+            let space =
+                if matches!(order, Order::Keys | Order::ValueHiccup) { Space::Current } else { drawn };
             // A scan of the engine itself would find the damage that is there already.
             let mut entries =
                 Vec::from_iter(engine.without_faults().scan(space, Span::ALL, Direction::Forward).flatten());
@@ -72,6 +78,11 @@ impl Orders {
                     if engine.scan(Space::Count, Span::ALL, Direction::Forward).next().is_none() => {}
                 Order::Block | Order::Keys => engine.damage_block(space, block(&mut draw)),
                 Order::Hiccup => engine.make_unreadable(space, block(&mut draw)),
+                Order::ValueHiccup => {
+                    for (key, _) in entries.iter().skip(at).take(HICCUP_VALUES) {
+                        engine.make_value_unreadable(space, key);
+                    }
+                }
                 Order::EndOfHiccup => engine.end_read_errors(),
                 Order::Scrub => _ = engine.scrub(),
             }

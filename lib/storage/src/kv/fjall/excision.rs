@@ -49,6 +49,15 @@ use super::{
     tree_format::{TABLES, TREE_POINTER, encode_pointer, with_checksum},
 };
 
+/// When the old generation becomes an original.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Keep {
+    /// If the new one lacks some of its entries or files.
+    IfNeeded,
+    /// Even if no table is broken.
+    Always,
+}
+
 /// A broken table that was written again.
 struct Rewritten {
     broken: Arc<TableReader>,
@@ -70,10 +79,10 @@ struct Prepared {
 
 impl FjallKv {
     /// See [`Kv::excise`](super::Kv::excise).
-    pub(super) fn excise_tables(&mut self, record: RecordLoss<'_>) -> Result<(), KvError> {
+    pub(super) fn excise_tables(&mut self, record: RecordLoss<'_>, keep: Keep) -> Result<(), KvError> {
         let old = Arc::clone(self.state.tables().generation());
         let broken = broken_tables(&old);
-        if broken.is_empty() {
+        if broken.is_empty() && keep == Keep::IfNeeded {
             old.found().forget_broken();
             return Ok(());
         }
@@ -81,14 +90,17 @@ impl FjallKv {
         let memtables = flushing.iter().chain([memtable]).map(Memtable::bytes);
         let bytes: u64 = broken.iter().map(|reader| reader.table.metadata.file_size).chain(memtables).sum();
         let room = old.check_room("replacing a damaged table", 2 * (bytes + self.options.layer_bytes));
-        if !old.found().allows_excision(room.is_ok()) {
+        // Only broken tables wait for room.
+        let may_begin =
+            if broken.is_empty() { room.is_ok() } else { old.found().allows_excision(room.is_ok()) };
+        if !may_begin {
             return Ok(());
         }
         drop(broken);
         self.background.stop();
         // A merge may have ended meanwhile.
         self.state.install_compacted(&old);
-        match self.prepare(&old) {
+        match self.prepare(&old, keep) {
             Ok(Some(prepared)) => self.switch_to(prepared, &old, record)?,
             Ok(None) => old.found().forget_broken(),
             Err(error) => old.found().note_failed_excision(error),
@@ -99,16 +111,16 @@ impl FjallKv {
         Ok(())
     }
 
-    /// `None` if no table is broken any more. After a failure nothing is left of the attempt.
-    fn prepare(&mut self, old: &Arc<Generation>) -> Result<Option<Prepared>, KvError> {
+    /// `None` if there is nothing to do any more. After a failure nothing is left of the attempt.
+    fn prepare(&mut self, old: &Arc<Generation>, keep: Keep) -> Result<Option<Prepared>, KvError> {
         let mut broken = broken_tables(old);
         broken.retain(|reader| verify(&reader.table).map(|checksums| reader.trust(checksums)).is_err());
-        if broken.is_empty() {
+        if broken.is_empty() && keep == Keep::IfNeeded {
             return Ok(None);
         }
         self.newest = unused_generation(&self.directory, self.newest)?;
         let path = generation_path(&self.directory, self.newest);
-        let prepared = self.prepare_in(&path, old, &broken);
+        let prepared = self.prepare_in(&path, old, &broken, keep);
         if prepared.is_err() {
             // The next opening tries again.
             let _ = remove_generation(&path, GenerationProof::Retired);
@@ -121,6 +133,7 @@ impl FjallKv {
         path: &Path,
         old: &Arc<Generation>,
         broken: &[Arc<TableReader>],
+        keep: Keep,
     ) -> Result<Prepared, KvError> {
         let rewritten = copy_without(old, broken, path)?;
         // Nothing has read the small files since the start.
@@ -140,7 +153,8 @@ impl FjallKv {
             changes.push(write.space, write.key, write.value);
         }
         // The store reads the originals as a chain, in which none may be left out.
-        let keeps_old = !lost.is_empty()
+        let keeps_old = keep == Keep::Always
+            || !lost.is_empty()
             || generation.lacks_value_files(visible.tables.files())
             || self.state.originals().count() > 0;
         if keeps_old {

@@ -145,6 +145,7 @@ use self::{
     current_file::{generation_path, sync_directory, unused_generation},
     engine_state::EngineState,
     errors::failure,
+    excision::Keep,
     format::Format,
     generation::Generation,
     jobs::BackgroundThreads,
@@ -416,7 +417,11 @@ impl Kv for FjallKv {
     }
 
     fn excise(&mut self, record: RecordLoss<'_>) -> Result<(), KvError> {
-        self.excise_tables(record).inspect_err(|error| self.state.fail(error.clone()))
+        self.excise_tables(record, Keep::IfNeeded).inspect_err(|error| self.state.fail(error.clone()))
+    }
+
+    fn keep_original(&mut self, record: RecordLoss<'_>) -> Result<(), KvError> {
+        self.excise_tables(record, Keep::Always).inspect_err(|error| self.state.fail(error.clone()))
     }
 
     fn originals(&self) -> usize {

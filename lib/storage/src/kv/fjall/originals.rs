@@ -4,7 +4,8 @@
 //! # Problem
 //! A table that cannot be read may be sound: a network disk comes back, and a file is put back. It
 //! may also be the last copy, if all members have had the same error. But the store must go on
-//! meanwhile, so the table is replaced (`excision.rs`).
+//! meanwhile, so the table is replaced (`excision.rs`). The same holds for a value that cannot be
+//! read when a change supersedes it, since the engine then frees its file.
 //!
 //! # How it works
 //! The generation from before the excision stays where it is, with all changes up to then. It is
