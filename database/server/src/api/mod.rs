@@ -44,7 +44,7 @@ pub use lock::LockService;
 pub use maintenance::MaintenanceService;
 pub(crate) use moving::MovingService;
 pub use queue::ClientGone;
-pub(crate) use scrub::ScrubService;
+pub(crate) use scrub::{ScrubService, after_scrub};
 pub use shards::ShardsService;
 
 #[allow(deprecated)]

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use synod_api::summary::SCRUBBING;
+use tokio::time::Instant;
 use tonic::Status;
 
 use super::edge::Edge;
@@ -14,5 +16,45 @@ impl<B: MemberApi> ScrubService<B> {
     pub async fn pass(&self, request: PassRequest) -> Result<PassResponse, Status> {
         let member = self.0.backend.diagnosis().ok_or(RequestError::Unsupported("a scrub"))?;
         Ok(member.scrub(request).await?)
+    }
+}
+
+/// Repeats a change of the members that waits for a scrub, until the `deadline` of its client is
+/// so near that another attempt would keep the reason from it.
+pub(crate) async fn after_scrub<T, F>(deadline: Option<Instant>, change: impl Fn() -> F) -> Result<T, Status>
+where
+    F: Future<Output = Result<T, Status>>,
+{
+    loop {
+        let began = Instant::now();
+        let result = change().await;
+        let is_scrubbing = result.as_ref().is_err_and(|status| status.message().starts_with(SCRUBBING));
+        let has_time = deadline.is_none_or(|deadline| Instant::now() + began.elapsed() * 2 < deadline);
+        if !is_scrubbing || !has_time {
+            return result;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    // Guarantee (damage): A client that waits long enough adds a second voter with one request. One
+    // that does not hears why.
+    #[tokio::test(start_paused = true)]
+    async fn a_change_waits_for_the_scrub_as_long_as_its_client() {
+        for (seconds, succeeds) in [(Some(5), false), (Some(20), false), (Some(60), true), (None, true)] {
+            let began = Instant::now();
+            let change = || async {
+                tokio::time::sleep(Duration::from_secs(3)).await;
+                if began.elapsed().as_secs() < 30 { Err(Status::unavailable(SCRUBBING)) } else { Ok(()) }
+            };
+            let deadline = seconds.map(|seconds| began + Duration::from_secs(seconds));
+            assert_eq!(after_scrub(deadline, change).await.is_ok(), succeeds, "{seconds:?}");
+            assert!(deadline.is_none_or(|deadline| Instant::now() < deadline), "{seconds:?}");
+        }
     }
 }

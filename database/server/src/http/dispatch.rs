@@ -16,13 +16,11 @@ use tokio::task::{AbortHandle, JoinHandle};
 use tonic::{Code, Status};
 
 use super::counters::MethodCounters;
-use super::methods::{self, ResponseFuture, decode, encode};
+use super::methods::{self, ResponseFuture, WaitingClient, decode, encode};
 use crate::accounting::{Entry, Refusals};
 use crate::api::encode::RangeAnswer;
 use crate::api::range_pieces::RangeMessage;
-use crate::api::{
-    ClientGone, Edge, ElectionService, KvService, LEADERS_MAX, LeaseService, errors, requires_leader,
-};
+use crate::api::{Edge, ElectionService, KvService, LEADERS_MAX, LeaseService, errors, requires_leader};
 use crate::member_api::{Credentials, KEYS_AT_ONCE_MAX, MOVE_CLIENT, MemberApi, Pieces};
 use crate::proto::etcdserverpb as pb;
 
@@ -194,17 +192,18 @@ impl<B: MemberApi> Dispatch<B> {
     pub fn in_line(
         &self,
         method: RpcMethod,
-        handler: fn(Arc<Edge<B>>, Bytes, ClientGone) -> ResponseFuture,
+        handler: fn(Arc<Edge<B>>, Bytes, WaitingClient) -> ResponseFuture,
         message: Bytes,
+        deadline: Option<tokio::time::Instant>,
         caller: Option<CallerFuture>,
     ) -> Result<Dispatched, Status> {
         let (permit, edge) = ((self.line_permit()?, self.byte_permit(&message)?), self.edge_for(caller));
-        let (client, client_gone) = oneshot::channel();
+        let (client, gone) = oneshot::channel();
         let task = tokio::spawn(async move {
             let _permit = permit;
             let edge = edge.await?;
             let entry = begin_change(&edge, method, &message)?.map(Entry::untimed);
-            recorded(entry, handler(edge, message, client_gone)).await
+            recorded(entry, handler(edge, message, WaitingClient { gone, deadline })).await
         });
         Ok(Dispatched::InLine(join(task), client))
     }

@@ -13,12 +13,13 @@ use synod_api::RpcMethod;
 use synod_api::etcdserverpb::AlarmRequest;
 use synod_api::etcdserverpb::alarm_request::AlarmAction;
 use synod_api::summary::SummaryRequest;
+use tokio::time::Instant;
 use tonic::Status;
 
 use crate::api::{
     AuthService, BackupService, ClientGone, ClusterService, Edge, ElectionService, HealthService,
     InspectService, KvService, LeaseService, LoadService, LockService, MaintenanceService, MovingService,
-    ScrubService, ShardsService,
+    ScrubService, ShardsService, after_scrub,
 };
 use crate::member_api::{Caller, Credentials, MemberApi, Need, RequestError};
 
@@ -34,7 +35,7 @@ pub enum Handler<B> {
     /// The function takes the encoded request.
     Unary(fn(Arc<Edge<B>>, Bytes) -> ResponseFuture),
     /// The call waits in a queue or for a scrub, for as long as its client stays.
-    InLine(fn(Arc<Edge<B>>, Bytes, ClientGone) -> ResponseFuture),
+    InLine(fn(Arc<Edge<B>>, Bytes, WaitingClient) -> ResponseFuture),
     Range,
     RangeStream,
     Watch,
@@ -43,6 +44,13 @@ pub enum Handler<B> {
     Observe,
     HealthWatch,
     Record,
+}
+
+/// The client of a call that may wait for long.
+pub struct WaitingClient {
+    pub gone: ClientGone,
+    /// When it stops waiting.
+    pub deadline: Option<Instant>,
 }
 
 /// The clients that may call a method.
@@ -69,7 +77,7 @@ macro_rules! unary {
 macro_rules! in_line {
     ($service:ident . $method:ident) => {
         Handler::InLine(|edge, message, client| {
-            Box::pin(async move { encode($service(edge).$method(decode(message)?, client).await) })
+            Box::pin(async move { encode($service(edge).$method(decode(message)?, client.gone).await) })
         })
     };
 }
@@ -81,11 +89,11 @@ macro_rules! while_wanted {
         Handler::InLine(|edge, message, client| {
             Box::pin(async move {
                 let service = $service(edge);
-                let request = decode(message)?;
+                let change = || async { service.$method(decode(message.clone())?).await };
                 tokio::select! {
                     biased;
-                    _ = client => Err(Status::cancelled("the client has gone away")),
-                    response = service.$method(request) => encode(response),
+                    _ = client.gone => Err(Status::cancelled("the client has gone away")),
+                    response = after_scrub(client.deadline, change) => encode(response),
                 }
             })
         })

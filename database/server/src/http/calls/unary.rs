@@ -96,7 +96,9 @@ impl<B: MemberApi> Calls<B> {
                 }
                 credentials => dispatch.unary(rpc.method, handler, message, caller(credentials)),
             },
-            Handler::InLine(handler) => dispatch.in_line(rpc.method, handler, message, caller(credentials)),
+            Handler::InLine(handler) => {
+                dispatch.in_line(rpc.method, handler, message, rpc.deadline, caller(credentials))
+            }
             Handler::Range => dispatch.range(message, caller(credentials)),
             Handler::RangeStream => {
                 let call = StreamingCall::Range(message);
