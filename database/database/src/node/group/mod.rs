@@ -439,7 +439,7 @@ impl Group {
             shards.tick(consensus, fx);
         }
         self.members.review_votes(cx, consensus, fx);
-        self.reservations.expire(cx, consensus);
+        self.reservations.expire(cx, consensus, fx.config.request_time);
         if shards.is_log_full(&consensus.raft) {
             let applied = consensus.applied();
             shards.truncate(consensus, applied);

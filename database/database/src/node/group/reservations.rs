@@ -6,6 +6,12 @@
 //! [`RESERVED_FOR`], or twice as long as the last attempt took. So a transaction over several shards
 //! keeps its place among the changes of its keys. Older reservations come first. Safety does not
 //! rest on them.
+//!
+//! Two rules keep a crowd of such transactions from blocking their keys for good:
+//! - A decision that comes after the end of its reservation does not wait again. Otherwise, if all
+//!   decisions are slow, each would wait for the next transaction, and be outdated by it.
+//! - A transaction that has waited for half its time reserves nothing. Its origin may have given it
+//!   up or crashed, and each such reservation would make further transactions time out.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -33,6 +39,8 @@ const RESERVATIONS_MAX: usize = 64;
 /// The most forwarded proposals that wait for reservations. Further ones are dropped, and their
 /// origins send them again. If they passed, they could outdate each other's decisions without end.
 const DEFERRED_MAX: usize = 1_024;
+/// The wait of a proposal is remembered for this multiple of its time, which outlasts any queue.
+const REMEMBERED_REQUEST_TIMES: u32 = 3;
 /// A decision that is older by more entries is outdated. This bounds the time of a check.
 const CHECKED_ENTRIES_MAX: u64 = 8_192;
 
@@ -48,6 +56,8 @@ pub(super) struct Reservations {
     own: BTreeMap<u64, usize>,
     /// The bytes of the other ones.
     forwarded_bytes: usize,
+    /// When the recent proposals other than puts have first had to wait.
+    waiting_since: BTreeMap<ChangeName, Mono>,
 }
 
 struct Reservation {
@@ -82,7 +92,11 @@ impl Reservations {
         for mut bytes in std::mem::take(batch) {
             let mut envelope = Envelope::decode(bytes.clone()).expect("a proposal is an envelope");
             let name = envelope.name();
+            let waited = self.waiting_since.get(&name).map_or(Duration::ZERO, |since| cx.now.since(*since));
             if self.must_wait(&envelope) {
+                if !Envelope::is_put(&bytes) {
+                    self.waiting_since.entry(name).or_insert(cx.now);
+                }
                 if envelope.origin == consensus.me {
                     self.defer_own(pending, envelope.sequence, bytes);
                 } else if self.deferred.len() - self.own.len() < DEFERRED_MAX
@@ -101,22 +115,24 @@ impl Reservations {
                     self.release(consensus, name);
                 } else {
                     fx.note("decision outdated", 1);
-                    let held = self.held.iter().map(|it| (it.name, it.since));
-                    let began =
-                        held.chain(self.expired.iter().rev().copied()).find(|(other, _)| *other == name);
-                    let took = began.map_or(Duration::ZERO, |(_, since)| cx.now.since(since));
+                    let took = self.reserved_at(name).map_or(Duration::ZERO, |since| cx.now.since(since));
                     let until = cx.now + (took * 2).min(fx.config.request_time / 2).max(RESERVED_FOR);
-                    self.reserve(Reservation {
-                        name,
-                        caller: caller.clone(),
-                        decided: decided.clone(),
-                        since: cx.now,
-                        until,
-                    });
+                    // Its origin has just been at work on it, so it counts until its time is over.
+                    if waited < fx.config.request_time {
+                        self.reserve(Reservation {
+                            name,
+                            caller: caller.clone(),
+                            decided: decided.clone(),
+                            since: cx.now,
+                            until,
+                        });
+                    }
                     decided.is_outdated = true;
                     bytes = envelope.encode();
                 }
-            } else if let Some(reservation) = reservation_for(cx, status, &envelope) {
+            } else if waited < fx.config.request_time / 2
+                && let Some(reservation) = reservation_for(cx, status, &envelope)
+            {
                 self.reserve(reservation);
             }
             taken.push(envelope);
@@ -126,7 +142,8 @@ impl Reservations {
     }
 
     /// Ends the reservations whose time is over.
-    pub fn expire(&mut self, cx: &Context<'_>, consensus: &mut Consensus) {
+    pub fn expire(&mut self, cx: &Context<'_>, consensus: &mut Consensus, request_time: Duration) {
+        self.waiting_since.retain(|_, since| cx.now.since(*since) < request_time * REMEMBERED_REQUEST_TIMES);
         self.expired.extend(self.held.iter().filter(|it| it.until <= cx.now).map(|it| (it.name, it.since)));
         self.expired.drain(..self.expired.len().saturating_sub(RESERVATIONS_MAX));
         self.end(consensus, |reservation| reservation.until <= cx.now);
@@ -137,8 +154,22 @@ impl Reservations {
         self.end(consensus, |reservation| reservation.name == name);
     }
 
+    /// The beginning of the last reservation of an operation, if it is remembered.
+    fn reserved_at(&self, name: ChangeName) -> Option<Mono> {
+        let held = self.held.iter().map(|it| (it.name, it.since));
+        let mut all = held.chain(self.expired.iter().rev().copied());
+        all.find(|(other, _)| *other == name).map(|(_, since)| since)
+    }
+
     fn must_wait(&self, envelope: &Envelope) -> bool {
-        let mut older = self.held.iter().take_while(|reservation| reservation.name != envelope.name());
+        let name = envelope.name();
+        let is_late_decision = matches!(envelope.change, Change::Decided(..))
+            && self.held.iter().all(|reservation| reservation.name != name)
+            && self.expired.iter().any(|(other, _)| *other == name);
+        if is_late_decision {
+            return false;
+        }
+        let mut older = self.held.iter().take_while(|reservation| reservation.name != name);
         envelope.change.operation().is_some()
             && envelope.origin != INTERNAL
             && older

@@ -116,6 +116,51 @@ fn a_slow_decision_gets_more_time() {
     assert!(matches!(world.wait(txn), Reply::Applied { outcome: Ok(_), .. }), "{:?}", world.wait(txn));
 }
 
+// Guarantee (shards): The transactions of a member that has crashed do not block their keys for long.
+#[test]
+fn a_queue_of_abandoned_transactions_ends_soon() {
+    let mut world = World::divided(2, &[("", &[2, 3]), ("c", &[1, 4])], |_| ());
+    world.change(1, put("a", 0));
+    world.elect(1);
+    world
+        .cluster
+        .delays
+        .insert((NodeId(1), NodeId(5)), synod_sim::Delay::Constant(Duration::from_millis(100)));
+    for _ in 0..100 {
+        world.send(5, Command::Propose(Change::Store(put_if("a", CompareResult::Greater, "g"))));
+        world.send(5, Command::Propose(Change::Store(put_if("g", CompareResult::Greater, "a"))));
+    }
+    world.run(30);
+    world.crash(5);
+    let put = world.send(4, Command::Propose(Change::Store(put("a", 0))));
+    assert!(matches!(world.wait(put), Reply::Applied { outcome: Ok(_), .. }), "{:?}", world.wait(put));
+}
+
+// Guarantee (shards): A slow transaction keeps its place before later ones that want its keys.
+#[test]
+fn a_late_decision_does_not_wait_for_later_transactions() {
+    let mut world = World::divided(2, &[("", &[2, 3]), ("c", &[1, 4])], |_| ());
+    world.change(1, put("a", 0));
+    world.change(1, put("g", 0));
+    world.elect(1);
+    for replica in [2, 3] {
+        let delay = synod_sim::Delay::Constant(Duration::from_millis(450));
+        world.cluster.delays.insert((NodeId(replica), NodeId(5)), delay);
+    }
+    let swap = || {
+        let Operation::Txn(mut txn) = put_if("a", CompareResult::Greater, "g") else { unreachable!() };
+        txn.success.push(RequestOp::Put(PutRequest { key: "a".into(), ..PutRequest::default() }));
+        Command::Propose(Change::Store(Operation::Txn(txn)))
+    };
+    let first = world.send(5, swap());
+    world.run(10);
+    for _ in 0..30 {
+        world.send(5, swap());
+    }
+    world.run(700);
+    assert!(matches!(world.cluster.reply(first), Some(Reply::Applied { outcome: Ok(_), .. })));
+}
+
 /// A cluster with the users `root` and `u`. The second may use the keys from `a` up to `e`.
 fn with_users(seed: u64, shards: Shards) -> World {
     let mut world = World::divided(seed, shards, |_| ());
