@@ -112,7 +112,12 @@ impl Tracer {
             ensure!(began.elapsed() < WAIT_MAX, "strace did not detach within {WAIT_MAX:?}");
             tokio::time::sleep(POLL).await;
         }
+        Ok(self.failed_calls())
+    }
+
+    /// How many calls have failed so far.
+    pub fn failed_calls(&self) -> u64 {
         let trace = fs::read(&self.trace).unwrap_or_default();
-        Ok(String::from_utf8_lossy(&trace).matches(INJECTED).count() as u64)
+        String::from_utf8_lossy(&trace).matches(INJECTED).count() as u64
     }
 }

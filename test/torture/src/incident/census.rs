@@ -3,7 +3,7 @@
 //! The members are paused while their directories are copied, so the copies are what a crash would
 //! leave. Each is salvaged and read, and then started by force and read, until all writes are
 //! found. What a member has set aside counts too. Neither works for a member with only some shards,
-//! so the members of a divided keyspace are asked instead.
+//! so the copies of a divided keyspace are started together (`twin.rs`).
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -48,16 +48,26 @@ impl Site {
         Ok(judge_disks(&self.ledger, &copies)?)
     }
 
+    /// The same for a healthy cluster, whose disks must be readable.
+    pub async fn judge_last_copy_at_end(&mut self) -> anyhow::Result<()> {
+        self.collect_writes().await;
+        let copies = if self.layout.is_divided && self.can_isolate {
+            self.read_twin().await?.map(|content| vec![content])
+        } else {
+            self.census().await?
+        };
+        let copies = copies.context("the disks of a healthy cluster cannot be read")?;
+        Ok(judge_disks(&self.ledger, &copies)?)
+    }
+
     /// Reads copies until they have all acknowledged writes, or none is left. Returns `None` for a
-    /// divided keyspace that no member can list at present.
+    /// divided keyspace that cannot be listed at present, and says so in the timeline.
     pub async fn census(&mut self) -> anyhow::Result<Option<Vec<Content>>> {
-        let mut copies = Vec::new();
+        self.collect_writes().await;
         if self.layout.is_divided {
-            for one in self.cluster.running() {
-                copies.extend(self.read(one, &Span::everything()).await.ok());
-            }
-            return Ok((!copies.is_empty()).then_some(copies));
+            return self.census_of_shards().await;
         }
+        let mut copies = Vec::new();
         sleep(COMMIT_NOTED).await;
         let scratch = self.directory.join("census");
         let running = self.cluster.running();
@@ -89,6 +99,24 @@ impl Site {
         // The pause may have caused an election.
         self.rounds.clear();
         Ok(Some(copies))
+    }
+
+    async fn census_of_shards(&mut self) -> anyhow::Result<Option<Vec<Content>>> {
+        if self.can_isolate
+            && let Some(content) = self.read_twin().await?
+        {
+            return Ok(Some(vec![content]));
+        }
+        for one in self.cluster.running() {
+            if let Ok(content) = self.read(one, &Span::everything()).await {
+                self.timeline.push("DISKS NOT JUDGED here: a member is asked instead".to_owned());
+                self.shared.count("last copy: disks NOT JUDGED, and a member asked instead");
+                return Ok(Some(vec![content]));
+            }
+        }
+        self.timeline.push("LAST COPY NOT JUDGED here: the shards cannot be listed".to_owned());
+        self.shared.count("last copy: NOT JUDGED, since the shards could not be listed");
+        Ok(None)
     }
 
     /// Copies each folder `member` of all machines into a data directory of its own.

@@ -1,30 +1,30 @@
 //! The mistakes of an operator, who afterwards follows the advice that the cluster gives.
 
 use std::fmt;
+use std::fs;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
-use synod_api::etcdserverpb::AuthUserChangePasswordRequest;
 use synod_test_cluster::Place;
 
 use tokio::time::sleep;
 
 use super::census::copy_without_reserve;
-use super::judges::last_copy::judge_refusal;
+use super::judges::last_copy::{Moment, judge_refusal};
 use super::judges::truth::GRACE;
 use super::site::{Layout, RETRY, STEP_MAX, Site, run};
-use crate::connection::Login;
-use crate::shards::ShardList;
+use crate::shards::{COPIES, ShardList};
 
 /// Long enough for the members to notice that one is down.
 const NOTICE: Duration = Duration::from_secs(6);
 /// Long enough for the status to be judged.
-const SPELL: Duration = GRACE.saturating_add(Duration::from_secs(3));
+pub const SPELL: Duration = GRACE.saturating_add(Duration::from_secs(3));
 /// A command is interrupted within this time.
 const INTERRUPT_MAX_MS: u64 = 400;
 /// How many writes distinguish two states of the cluster.
 const SOME_WRITES: usize = 10;
+const OLD_SNAPSHOT: &str = "old.db";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mistake {
@@ -40,6 +40,10 @@ pub enum Mistake {
     WipeTwo,
     /// Wipes two members while all are down, and starts those first.
     WipeTwoInOutage,
+    /// Wipes all members, starts them empty, and then restores a snapshot at all.
+    WipeAllAndRestore,
+    /// Starts all members on empty directories, and then puts their own back.
+    WipeAllAndPutBack,
     /// After wiping two members, gives the advised flag to all in turn, the empty ones first.
     ForceEmptyMembers,
     /// Stops all members, and starts all with the flag.
@@ -54,6 +58,8 @@ pub enum Mistake {
     InterruptAndRepeat,
     /// Changes a password while a member is down.
     ChangePassword,
+    /// Replaces the key of the signed tokens, and restarts at first only one member.
+    ChangeKey,
     /// Takes all shards from one member, and then loses another.
     EvacuateAndLose,
     /// Leaves a lost member in a cluster with zones.
@@ -61,13 +67,15 @@ pub enum Mistake {
 }
 
 impl Mistake {
-    pub const WITHOUT_SHARDS: [Self; 14] = [
+    pub const WITHOUT_SHARDS: [Self; 17] = [
         Self::RestoreOne,
         Self::RestoreTwo,
         Self::CopyBesideOriginal,
         Self::WipeWrongMember,
         Self::WipeTwo,
         Self::WipeTwoInOutage,
+        Self::WipeAllAndRestore,
+        Self::WipeAllAndPutBack,
         Self::ForceEmptyMembers,
         Self::ForceAll,
         Self::ForceBesideLiving,
@@ -76,19 +84,23 @@ impl Mistake {
         Self::StopWhileDown,
         Self::InterruptAndRepeat,
         Self::ChangePassword,
+        Self::ChangeKey,
     ];
 
     /// After the others only `salvage` could tell what is left, and that refuses shards.
-    pub const WITH_SHARDS: [Self; 11] = [
+    pub const WITH_SHARDS: [Self; 14] = [
         Self::RestoreOne,
         Self::CopyBesideOriginal,
         Self::WipeWrongMember,
         Self::WipeTwo,
+        Self::WipeAllAndRestore,
+        Self::WipeAllAndPutBack,
         Self::ForceBesideLiving,
         Self::RemoveWhileDown,
         Self::StopWhileDown,
         Self::InterruptAndRepeat,
         Self::ChangePassword,
+        Self::ChangeKey,
         Self::EvacuateAndLose,
         Self::KeepLostVoter,
     ];
@@ -124,6 +136,8 @@ impl Site {
             Mistake::WipeWrongMember => self.wipe_wrong_member(order[0], order[1]).await?,
             Mistake::WipeTwo => self.wipe_and_start(&order[..2]).await?,
             Mistake::WipeTwoInOutage => self.wipe_in_outage(&order).await?,
+            Mistake::WipeAllAndRestore => self.wipe_all_and_restore(&order).await?,
+            Mistake::WipeAllAndPutBack => self.wipe_all_and_put_back(&order).await?,
             Mistake::ForceEmptyMembers => return self.force_empty_members(&order).await,
             Mistake::ForceAll => self.force_all(&order).await?,
             Mistake::ForceBesideLiving => self.force_beside_living(order[0]).await?,
@@ -132,6 +146,7 @@ impl Site {
             Mistake::StopWhileDown => self.stop_while_down(&order).await?,
             Mistake::InterruptAndRepeat => self.interrupt_and_repeat(order[0]).await?,
             Mistake::ChangePassword => self.change_password(order[0]).await?,
+            Mistake::ChangeKey => self.change_key(&order).await?,
             Mistake::EvacuateAndLose => self.evacuate_and_lose(order[0], order[1]).await?,
             Mistake::KeepLostVoter => self.keep_lost_voter().await?,
         }
@@ -146,26 +161,96 @@ impl Site {
         self.catch_up().await
     }
 
-    async fn restore_old_snapshot(&mut self, members: &[usize]) -> anyhow::Result<()> {
-        let snapshot = self.directory.join("old.db");
-        let reply = run(self.client("snapshot save old.db", &members[..1])).await?;
+    /// Saves a snapshot, and writes more. Returns a moment up to which the snapshot has all writes.
+    async fn save_old_snapshot(&mut self, one: usize) -> anyhow::Result<Moment> {
+        self.catch_up().await?;
+        let saved = self.ledger.now();
+        let reply = run(self.client(&format!("snapshot save {OLD_SNAPSHOT}"), &[one])).await?;
         ensure!(reply.is_success(), "a healthy member gives no snapshot: {}", reply.errors);
         self.write_some().await?;
+        Ok(saved)
+    }
+
+    async fn restore_old_snapshot(&mut self, members: &[usize]) -> anyhow::Result<()> {
+        let saved = self.save_old_snapshot(members[0]).await?;
+        self.restore_at(members, saved).await?;
+        // A restored majority is a cluster of its own.
+        self.is_split = members.len() > 1;
+        self.start_each(members).await?;
+        self.watch(SPELL).await
+    }
+
+    /// Stops members, and replaces their directories by the old snapshot.
+    async fn restore_at(&mut self, members: &[usize], saved: Moment) -> anyhow::Result<()> {
+        let snapshot = self.directory.join(OLD_SNAPSHOT);
         self.note(format!("restore an old snapshot at {}", self.names(members).join(", ")));
         self.stop(members).await?;
         for &one in members {
             let reply = run(self.restore(&snapshot, one)).await?;
             ensure!(!reply.is_success(), "the restore has overwritten the directory of a member");
-            self.wipe(one)?;
-            let reply = run(self.restore(&snapshot, one)).await?;
+            self.wipe(one).await?;
+            let mut restore = self.restore(&snapshot, one);
+            if self.layout.is_divided && members.len() == self.layout.members {
+                restore.arg(format!("--copies={COPIES}"));
+            }
+            let reply = run(restore).await?;
             ensure!(reply.is_success(), "the restore has failed: {}", reply.errors);
+            self.ledger.confirm(one, saved);
         }
-        if members.len() > 1 {
-            // A restored majority is a cluster of its own.
-            self.split();
+        self.excuse_wiping(members);
+        Ok(())
+    }
+
+    /// The last writes may have reached only the wiped members, if those are a majority.
+    fn excuse_wiping(&mut self, members: &[usize]) {
+        if members.len() > self.layout.members / 2 {
+            self.ledger.forget_wiped();
         }
-        self.start_each(members).await?;
-        self.watch(SPELL).await
+    }
+
+    async fn wipe_all_and_restore(&mut self, all: &[usize]) -> anyhow::Result<()> {
+        let saved = self.save_old_snapshot(all[0]).await?;
+        self.note("wipe and start all");
+        self.kill(all);
+        for &one in all {
+            self.wipe(one).await?;
+        }
+        self.serve_empty(all).await?;
+        self.restore_at(all, saved).await?;
+        self.is_split = false;
+        self.start_each(all).await
+    }
+
+    /// As when no disk is mounted after a power failure.
+    async fn wipe_all_and_put_back(&mut self, all: &[usize]) -> anyhow::Result<()> {
+        self.write_some().await?;
+        self.note("kill all, move their directories away, and start them");
+        self.kill(all);
+        self.collect_writes().await;
+        let ledger = self.ledger.clone();
+        for member in all.iter().map(|&one| &self.cluster.members[one]) {
+            fs::rename(&member.data, member.data.with_extension("away"))?;
+        }
+        self.serve_empty(all).await?;
+        self.note("stop all, and put their directories back");
+        self.stop(all).await?;
+        for &one in all {
+            self.wipe(one).await?;
+            let data = &self.cluster.members[one].data;
+            fs::rename(data.with_extension("away"), data)?;
+        }
+        // The operator has deleted what the empty cluster had accepted.
+        self.ledger = ledger;
+        self.is_split = false;
+        self.start_each(all).await
+    }
+
+    /// Lets all members found an empty cluster, which has the id of the old one.
+    async fn serve_empty(&mut self, all: &[usize]) -> anyhow::Result<()> {
+        self.is_split = true;
+        self.start_each(all).await?;
+        self.wait_until_ready(all).await?;
+        self.watch(NOTICE).await
     }
 
     /// The copy has the name and the advertised addresses of the original, as a cloned machine has.
@@ -209,10 +294,11 @@ impl Site {
         self.note(format!("wipe and start {}", self.names(members).join(", ")));
         self.kill(members);
         for &one in members {
-            self.wipe(one)?;
+            self.wipe(one).await?;
             // Two empty founders could otherwise found a cluster before they hear of this one.
             self.cluster.members[one].origin.as_mut().context("it has run")?.joined = members.len() > 1;
         }
+        self.excuse_wiping(members);
         self.start_each(members).await?;
         self.watch(NOTICE).await
     }
@@ -222,11 +308,12 @@ impl Site {
         self.catch_up().await?;
         self.note(format!("kill all; wipe and start {}", self.names(&order[..2]).join(", ")));
         self.kill(order);
-        self.split();
+        self.is_split = true;
         for &one in &order[..2] {
-            self.wipe(one)?;
-            self.start(one).await?;
+            self.wipe(one).await?;
         }
+        self.excuse_wiping(&order[..2]);
+        self.start_each(&order[..2]).await?;
         self.refusal(order[0], NOTICE).await?;
         self.note(format!("start {}", self.name(order[2])));
         self.start(order[2]).await?;
@@ -253,6 +340,7 @@ impl Site {
         self.start_forced(one).await?;
         let Some(refusal) = self.refusal(one, STEP_MAX).await? else {
             self.wait_until_ready(&[one]).await?;
+            self.judge_forced_start(one).await?;
             return Ok(true);
         };
         self.note(format!("it is refused: {refusal}"));
@@ -266,7 +354,7 @@ impl Site {
         self.catch_up().await?;
         self.note("start all with --force-new-cluster");
         self.stop(order).await?;
-        self.split();
+        self.is_split = true;
         for &one in order {
             self.start_forced(one).await?;
         }
@@ -277,6 +365,7 @@ impl Site {
             }
         }
         ensure!(forced.len() == 1, "expected one forced start to go ahead, found {:?}", self.names(&forced));
+        self.judge_forced_start(forced[0]).await?;
         for &one in order.iter().filter(|one| !forced.contains(one)) {
             self.start(one).await?;
         }
@@ -294,7 +383,7 @@ impl Site {
         self.note(format!("pause {}", self.names(&order[1..]).join(", ")));
         self.pause(&order[1..]).await?;
         if self.try_forcing(order[0]).await? {
-            self.split();
+            self.is_split = true;
         }
         self.note("resume them");
         self.resume_all()?;
@@ -357,13 +446,7 @@ impl Site {
                 ensure!(count > 1 || !is_answer, "no member of a healthy cluster may stop: {reply:?}");
             }
         }
-        self.watch(SPELL).await?;
-        if !self.layout.is_divided {
-            // Only the status of a divided keyspace advises this.
-            self.note("start them");
-            self.start_each(&order[..2]).await?;
-        }
-        Ok(())
+        self.watch(SPELL).await
     }
 
     async fn interrupt_and_repeat(&mut self, leaving: usize) -> anyhow::Result<()> {
@@ -393,7 +476,7 @@ impl Site {
             ensure!(began.elapsed() < STEP_MAX, "`synod {line}` keeps failing: {}", reply.errors);
             sleep(RETRY).await;
         }
-        self.wipe(leaving)
+        self.wipe(leaving).await
     }
 
     /// Interrupts a command, and gives it twice more. Any of these may fail.
@@ -406,35 +489,6 @@ impl Site {
         self.shared.count("commands interrupted");
         self.ask(line).await?;
         self.ask(line).await?;
-        Ok(())
-    }
-
-    async fn change_password(&mut self, down: usize) -> anyhow::Result<()> {
-        let old = Login { name: "root", password: "old" };
-        let new = Login { name: "root", password: "new" };
-        self.insist("user add root:old").await?;
-        self.insist("auth enable").await?;
-        self.login = Some(old);
-        self.catch_up().await?;
-        self.note(format!("kill {}, and change the password", self.name(down)));
-        self.touched.insert(down);
-        self.kill(&[down]);
-        self.catch_up().await?;
-        let request = AuthUserChangePasswordRequest {
-            name: new.name.to_owned(),
-            password: new.password.to_owned(),
-            ..Default::default()
-        };
-        let through = self.cluster.running()[0];
-        self.demand(through, async |mut member| member.auth.user_change_password(request.clone()).await)
-            .await?;
-        self.start(down).await?;
-        self.wait_until_ready(&[down]).await?;
-        for one in self.cluster.running() {
-            let attempt = self.request(one, async |_| Ok(())).await;
-            ensure!(attempt.is_err(), "{} still accepts the old password", self.name(one));
-        }
-        self.login = Some(new);
         Ok(())
     }
 

@@ -6,15 +6,18 @@
 //! acknowledged write and every byte that a fault has harmed.
 //!
 //! 1. The cluster is filled (`keys.rs`).
-//! 2. A disk gets a fault (`sick_disks.rs`), or the operator makes a mistake (`mistakes.rs`).
+//! 2. A disk gets a fault (`sick_disks.rs`), or the operator makes a mistake (`mistakes.rs`)
+//!    while clients keep writing (`writers.rs`). A fault that takes no effect fails the incident.
 //! 3. The operator follows the advice of the status and the logs (`advice.rs`, `obedience.rs`).
 //! 4. As many members are killed as the status then allows.
 //!
 //! # The judges
 //! - *Last copy.* Every acknowledged write is still on some disk (`census.rs`), unless a fault has
-//!   destroyed all its copies or a command has named its loss. No read omits one silently.
+//!   destroyed all its copies or a command has named its loss (`losses.rs`). No read omits one
+//!   silently.
 //! - *Truth.* All the time, the status is compared with a put, a linearizable read and a list at
-//!   each member (`watching.rs`). The losses that it allows are survived.
+//!   each member (`watching.rs`). The losses that it allows are survived, and it allows those that
+//!   the votes and the copies promise.
 //! - *Advice.* It is not refused, loses nothing that it did not name, and leads to health or to
 //!   other advice.
 //!
@@ -24,16 +27,20 @@
 
 mod advice;
 mod census;
+mod credentials;
 mod disk_fault;
 mod judges;
 mod keys;
+mod losses;
 mod mistakes;
 mod obedience;
 mod requests;
 mod sick_disks;
 mod site;
 mod status;
+mod twin;
 mod watching;
+mod writers;
 
 use std::fmt;
 use std::fs;
@@ -131,6 +138,7 @@ pub struct Incidents {
     /// Whether this process may mount disks.
     can_mount: bool,
     can_trace: bool,
+    can_isolate: bool,
     /// The incidents that this machine does not allow, with the reasons.
     pub left_out: Vec<String>,
 }
@@ -148,6 +156,10 @@ impl Incidents {
         if let Err(error) = &tracing {
             left_out.push(format!("{error:#}"));
         }
+        let isolation = twin::check_possible();
+        if is_divided && let Err(error) = &isolation {
+            left_out.push(format!("{error:#}"));
+        }
         if !can_mount {
             left_out.push("incidents with read-only and full disks need root".to_owned());
         }
@@ -159,6 +171,7 @@ impl Incidents {
             is_divided,
             can_mount,
             can_trace: tracing.is_ok(),
+            can_isolate: isolation.is_ok(),
             left_out,
         })
     }
@@ -211,6 +224,7 @@ impl Incidents {
         let stream = incident.to_string().bytes().map(u64::from).sum();
         let rng = Rng::new(seed, stream);
         let mut site = Site::new(&self.program, &directory, &self.places, layout, self.shared.clone(), rng);
+        site.can_isolate = self.can_isolate;
         let outcome = play(&mut site, incident).await;
         let timeline = site.timeline.join("; ");
         let closed = site.close().await;
@@ -237,6 +251,9 @@ async fn play(site: &mut Site, incident: Incident) -> anyhow::Result<()> {
         }
         site.disks = Some(disks);
     }
+    if incident == Incident::Mistake(Mistake::ChangeKey) {
+        site.use_signed_tokens()?;
+    }
     site.start_each(&members).await?;
     site.wait_until_ready(&members).await?;
     site.fill().await?;
@@ -249,13 +266,19 @@ async fn play(site: &mut Site, incident: Incident) -> anyhow::Result<()> {
     site.wait_until_well().await?;
     match incident {
         Incident::Disk(fault, scope) => site.suffer(fault, scope).await?,
-        Incident::Mistake(mistake) => site.make(mistake).await?,
+        Incident::Mistake(mistake) => {
+            site.start_writers();
+            site.make(mistake).await?;
+            ensure!(site.steady_writes > 0, "no put of the steady writers was acknowledged");
+        }
     }
     // A healthy cluster is one cluster, whose answers must have all writes again.
-    site.before_split = None;
+    site.is_split = false;
     site.try_allowed_loss().await?;
     site.wait_until_well().await?;
-    site.judge_last_copy().await
+    site.judge_last_copy_at_end().await?;
+    site.shared.journal().add("writes acknowledged during mistakes", site.steady_writes);
+    Ok(())
 }
 
 #[cfg(test)]

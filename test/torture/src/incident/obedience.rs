@@ -1,5 +1,6 @@
 //! The operator follows the advice of the status and of the logs to the letter.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::time::{Duration, Instant};
 
@@ -11,7 +12,9 @@ use tokio::time::sleep;
 
 use super::advice::{self, Advice};
 use super::judges::advice::{Outcome, judge};
-use super::judges::last_copy::Content;
+use super::judges::last_copy::{Content, judge_forced};
+use super::keys::fresh_keys;
+use super::losses;
 use super::site::{RETRY, STEP_MAX, Site, run};
 use super::watching::Sight;
 
@@ -31,16 +34,23 @@ type Refusal = Option<String>;
 /// The state in which a cluster stays if nobody acts.
 enum Rest {
     Well,
-    Advised(Advice),
+    Advised(Offer),
     /// With the status.
     Ill(String),
 }
 
+/// A piece of advice, with the text in which it stands and which names its losses.
+#[derive(Clone, Debug)]
+pub struct Offer {
+    advice: Advice,
+    text: String,
+}
+
 impl Site {
     /// Follows advice until the cluster is as healthy as the machines that are not lost allow.
-    pub async fn follow_advice(&mut self, first: Option<Advice>) -> anyhow::Result<()> {
+    pub async fn follow_advice(&mut self, first: Option<Offer>) -> anyhow::Result<()> {
         let mut rest = match first {
-            Some(advice) => Rest::Advised(advice),
+            Some(offer) => Rest::Advised(offer),
             None => self.wait_for_rest(None).await?,
         };
         for _ in 0..STEPS_MAX {
@@ -49,8 +59,8 @@ impl Site {
             }
             // What is gone already is not the fault of the advice.
             self.judge_last_copy().await?;
-            let advice = match rest {
-                Rest::Advised(advice) => advice,
+            let Offer { advice, text } = match rest {
+                Rest::Advised(offer) => offer,
                 Rest::Ill(status) => {
                     bail!("the cluster stays ill, and there is no advice to follow: {status}")
                 }
@@ -59,7 +69,7 @@ impl Site {
             let words = advice.to_string();
             self.note(format!("as advised, {words}"));
             self.shared.count("advice: pieces followed");
-            if let Some(refusal) = self.obey(&advice).await? {
+            if let Some(refusal) = self.obey(&advice, &text).await? {
                 judge(&words, &Outcome::Refused(refusal))?;
             }
             if let Some(copies) = self.census().await? {
@@ -75,7 +85,7 @@ impl Site {
             };
             let outcome = match &rest {
                 Rest::Well => Outcome::Health,
-                Rest::Advised(next) if *next == advice => Outcome::SameAdvice,
+                Rest::Advised(next) if next.advice == advice => Outcome::SameAdvice,
                 Rest::Advised(_) => Outcome::OtherAdvice,
                 Rest::Ill(status) => Outcome::NoAdvice(status.clone()),
             };
@@ -86,24 +96,25 @@ impl Site {
     }
 
     /// What the log of a member says to do after its forced start.
-    pub fn advice_after_force(&self, one: usize) -> Option<Advice> {
+    pub fn advice_after_force(&self, one: usize) -> Option<Offer> {
         let member = &self.cluster.members[one];
-        let mut found = advice::read(&member.output(), Some(&member.name)).into_iter();
-        found.find(|advice| matches!(advice, Advice::AddOthersAgain(_)))
+        let mut found = offers(&member.output(), Some(&member.name)).into_iter();
+        found.find(|offer| matches!(offer.advice, Advice::AddOthersAgain(_)))
     }
 
     /// Watches until the cluster is well or advice stands. The advice that was `followed` gets all
-    /// the time to go away.
+    /// the time to go away. Any of several pieces may be chosen, since each must work.
     async fn wait_for_rest(&mut self, followed: Option<&Advice>) -> anyhow::Result<Rest> {
         let began = Instant::now();
-        let mut standing = None;
+        let mut standing = Vec::new();
         let mut since = began;
         loop {
             let sight = self.look().await?;
             if sight.is_well() {
                 return Ok(Rest::Well);
             }
-            let advice = self.first_possible_advice(&sight);
+            let mut possible = self.possible_advice(&sight);
+            let advice: Vec<Advice> = possible.iter().map(|offer| offer.advice.clone()).collect();
             if advice != standing {
                 standing = advice;
                 since = Instant::now();
@@ -111,36 +122,42 @@ impl Site {
             let has_stood = since.elapsed() > ADVICE_MIN;
             let is_late = began.elapsed() > STEP_MAX;
             let lacks_only_machines = !self.lost.is_empty() && sight.failure.is_none();
-            match standing.clone() {
-                Some(advice) if is_late || (has_stood && Some(&advice) != followed) => {
-                    return Ok(Rest::Advised(advice));
+            if let Some(again) = possible.iter().position(|offer| Some(&offer.advice) == followed) {
+                if is_late {
+                    return Ok(Rest::Advised(possible.swap_remove(again)));
                 }
-                None if has_stood && lacks_only_machines => return Ok(Rest::Well),
-                None if is_late => return Ok(Rest::Ill(sight.status.sentence)),
-                _ => {}
+            } else if !possible.is_empty() {
+                if has_stood || is_late {
+                    return Ok(Rest::Advised(possible.swap_remove(self.rng.index(possible.len()))));
+                }
+            } else if has_stood && lacks_only_machines {
+                return Ok(Rest::Well);
+            } else if is_late {
+                return Ok(Rest::Ill(sight.status.sentence));
             }
         }
     }
 
-    fn first_possible_advice(&self, sight: &Sight) -> Option<Advice> {
-        let mut found = advice::read(&sight.status.sentence, None);
+    fn possible_advice(&self, sight: &Sight) -> Vec<Offer> {
+        let mut found = offers(&sight.status.sentence, None);
         for (&one, words) in &self.last_words {
-            found.extend(advice::read(words, Some(&self.name(one))));
+            found.extend(offers(words, Some(&self.name(one))));
         }
         let can_start = |name: &String| {
             self.index_of(name)
                 .is_ok_and(|one| self.cluster.down().contains(&one) && !self.lost.contains(&one))
         };
-        found.into_iter().find(|advice| match advice {
+        found.retain(|offer| match &offer.advice {
             Advice::Start(names) => names.iter().all(can_start),
             Advice::AddMemberAndRun(_) | Advice::Replace(_) => !self.cluster.members[self.spare()].is_member,
             // The status does not say which of several members to salvage.
             Advice::Salvage => self.layout.members == 1,
             _ => true,
-        })
+        });
+        found
     }
 
-    async fn obey(&mut self, advice: &Advice) -> anyhow::Result<Refusal> {
+    async fn obey(&mut self, advice: &Advice, text: &str) -> anyhow::Result<Refusal> {
         match advice {
             Advice::Start(names) => {
                 for name in names {
@@ -155,25 +172,56 @@ impl Site {
             },
             Advice::Replace(names) => self.replace_lost(&names[0]).await,
             Advice::Compact => self.compact().await.map(|()| None),
-            Advice::Force(name) => self.force(self.index_of(name)?).await,
+            Advice::Force(name) => self.force(self.index_of(name)?, advice, text).await,
             Advice::StopOthersAndForce(name) => {
                 self.stop(&self.cluster.running()).await?;
-                self.force(self.index_of(name)?).await
+                self.force(self.index_of(name)?, advice, text).await
             }
             Advice::AddOthersAgain(name) => self.add_others_again(self.index_of(name)?).await,
-            Advice::KeepOneCluster => self.keep_one_cluster().await,
+            Advice::KeepOneCluster => self.keep_one_cluster(text).await,
             Advice::Salvage => self.salvage().await,
         }
     }
 
-    async fn force(&mut self, one: usize) -> anyhow::Result<Refusal> {
-        // The advice gives up what a second cluster has accepted. All else must be at that member.
-        if let Some(ledger) = self.before_split.clone() {
-            self.ledger = ledger;
-        }
+    async fn force(&mut self, one: usize, advice: &Advice, text: &str) -> anyhow::Result<Refusal> {
         self.stop(&[one]).await?;
         self.start_forced(one).await?;
-        self.refusal(one, STEP_MAX).await
+        if let Some(refusal) = self.refusal(one, STEP_MAX).await? {
+            return Ok(Some(refusal));
+        }
+        let content = self.judge_forced_start(one).await?;
+        self.accept_losses(advice, text, &[one], &content)?;
+        Ok(None)
+    }
+
+    /// Fails if a forced member lacks writes that its start has not named. Returns its keys.
+    pub async fn judge_forced_start(&mut self, one: usize) -> anyhow::Result<Content> {
+        self.collect_writes().await;
+        let content = self.demand_list(one).await?;
+        let machines = Vec::from_iter(self.cluster.members.iter().map(|machine| machine.name.clone()));
+        let named = losses::of_forced_start(&self.cluster.members[one].output(), one, &machines);
+        judge_forced(&self.ledger, &self.name(one), &content, &named)?;
+        self.shared.count("last copy: forced starts compared with what they said");
+        Ok(content)
+    }
+
+    /// Gives up the writes that the `kept` members lack. The `text` of the advice must have named
+    /// all of them.
+    fn accept_losses(
+        &mut self,
+        advice: &Advice,
+        text: &str,
+        kept: &[usize],
+        content: &Content,
+    ) -> anyhow::Result<()> {
+        let named = losses::of_advice(text, kept);
+        let lost = Outcome::Lost(self.ledger.lost_unnamed(content, &named));
+        judge(&advice.to_string(), &lost).with_context(|| format!("the advice was {text:?}"))?;
+        let given_up = self.ledger.lost_unnamed(content, &[]).len();
+        self.timeline.push(format!("that gives up {given_up} writes"));
+        self.ledger.give_up(content, &named);
+        self.shared.count("advice: losses compared with the named ones");
+        Ok(())
     }
 
     /// Removes a member whose machine is lost, and adds the spare machine.
@@ -215,32 +263,39 @@ impl Site {
     }
 
     /// Keeps the cluster that has most of the acknowledged writes, among those that serve.
-    async fn keep_one_cluster(&mut self) -> anyhow::Result<Refusal> {
-        let mut sides = Vec::new();
+    async fn keep_one_cluster(&mut self, text: &str) -> anyhow::Result<Refusal> {
+        let mut lacking = BTreeMap::new();
         for one in self.cluster.running() {
             if let Ok(content) = self.read(one, &Span::everything()).await {
-                sides.push((one, content));
+                lacking.insert(one, self.ledger.missing_from(&[content]).len());
             }
         }
-        let lacking = |content: &Content| self.ledger.missing_from(std::slice::from_ref(content)).len();
-        let best = sides.iter().min_by_key(|(_, content)| lacking(content));
-        let (_, chosen) = best.context("none of the separate clusters serves")?;
-        // Each round has written other keys to each cluster, so equal keys mean the same cluster.
-        let kept: Vec<usize> =
-            sides.iter().filter(|(_, content)| content == chosen).map(|(one, _)| *one).collect();
-        // The advice names this loss: it says to save what is needed from the other clusters.
-        self.ledger.keep_only(chosen);
+        let best = lacking.keys().copied().min_by_key(|one| lacking[one]);
+        let chosen = best.context("none of the separate clusters serves")?;
+        // Only the members of the same cluster show a new write.
+        self.write_fresh(chosen).await?;
+        let newest = fresh_keys(self.fresh_writes).swap_remove(0);
+        let mut kept = Vec::new();
+        for one in lacking.into_keys() {
+            if self.demand_list(one).await?.contains_key(&newest) {
+                kept.push(one);
+            }
+        }
         let mut others = self.cluster.present();
         others.retain(|one| !kept.contains(one));
+        self.stop(&others).await?;
+        self.collect_writes().await;
+        let content = self.demand_list(chosen).await?;
+        self.accept_losses(&Advice::KeepOneCluster, text, &kept, &content)?;
         self.replace(&others, kept).await
     }
 
     /// Deletes the data of some members, and adds them to the cluster of the `kept` ones.
     async fn replace(&mut self, members: &[usize], mut kept: Vec<usize>) -> anyhow::Result<Refusal> {
         for &one in members {
-            self.wipe(one)?;
+            self.wipe(one).await?;
         }
-        self.before_split = None;
+        self.is_split = false;
         for &one in members {
             if let Some(id) = self.id_among(&self.listed_by(kept[0]).await?, one)
                 && let Some(refusal) = self.change_members(&format!("member remove {id:x}"), &kept).await?
@@ -330,11 +385,11 @@ impl Site {
         if !snapshot.exists() {
             return Ok(Some(reply.errors));
         }
-        // A report that claims to be complete names no loss.
-        if !reply.output.contains("Nothing was left out") {
-            self.ledger.give_up_destroyed();
-        }
-        self.wipe(0)?;
+        let saved = self.read_snapshot(&snapshot).await?;
+        self.ledger.give_up_destroyed(&saved, &losses::of_salvage(&reply.output));
+        let lost = Outcome::Lost(self.ledger.missing_from(&[saved]));
+        judge(&Advice::Salvage.to_string(), &lost).with_context(|| format!("it says {}", reply.output))?;
+        self.wipe(0).await?;
         let reply = run(self.restore(&snapshot, 0)).await?;
         if !reply.is_success() {
             return Ok(Some(reply.errors));
@@ -343,4 +398,9 @@ impl Site {
         self.start(0).await?;
         self.refusal(0, STEP_MAX).await
     }
+}
+
+/// All advice in a text. `speaker` is the member whose log has the text, if any.
+fn offers(text: &str, speaker: Option<&str>) -> Vec<Offer> {
+    advice::read(text, speaker).into_iter().map(|advice| Offer { advice, text: text.to_owned() }).collect()
 }

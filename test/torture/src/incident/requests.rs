@@ -10,9 +10,10 @@ use synod_check::specification::key_value::Span;
 use synod_load::convert::range;
 use tokio::time::{sleep, timeout};
 
-use super::judges::last_copy::{Content, judge_answer};
+use super::judges::last_copy::{Content, Write, judge_answer};
 use super::keys::{Family, fresh_keys};
 use super::site::{RETRY, STEP_MAX, Site};
+use super::writers::Writers;
 use crate::connection::{Access, Connection};
 
 /// How long a request may take. It is longer than a member waits for a repair.
@@ -67,8 +68,7 @@ impl Site {
         let pairs = self.with_new_values(family, keys);
         let request = puts(&pairs);
         let answer = self.demand(one, async |mut member| member.kv.txn(request.clone()).await).await?;
-        self.acknowledge(pairs);
-        Ok(answer.into_inner().header.context("an answer has a header")?.revision)
+        self.acknowledge(one, pairs, answer.get_ref())
     }
 
     /// Writes a new key in each shard through a member. Returns the revision.
@@ -111,7 +111,7 @@ impl Site {
         };
         let answer = self.demand(0, update).await?.into_inner();
         ensure!(answer.succeeded, "the comparison of {key} has failed, although no other client writes it");
-        self.acknowledge(pairs);
+        self.acknowledge(0, pairs, &answer)?;
         Ok(())
     }
 
@@ -129,11 +129,41 @@ impl Site {
     }
 
     /// Waits until each running member has applied all acknowledged writes.
-    pub async fn catch_up(&self) -> anyhow::Result<()> {
+    pub async fn catch_up(&mut self) -> anyhow::Result<()> {
+        self.collect_writes().await;
         for one in self.cluster.running() {
             self.demand(one, async |mut member| member.count(&Span::key("a")).await).await?;
+            if !self.is_split {
+                self.ledger.confirm(one, self.ledger.now());
+            }
         }
         Ok(())
+    }
+
+    pub fn start_writers(&mut self) {
+        self.writers = Some(Writers::start(self.cluster.endpoints(), &mut self.rng));
+    }
+
+    /// Enters the writes of the steady writers into the ledger, among them all that were
+    /// acknowledged by members that are down. The ledger never grows by itself, so a read that
+    /// begins after this must have all of it.
+    pub async fn collect_writes(&mut self) {
+        let Some(writers) = &mut self.writers else { return };
+        for (one, machine) in self.cluster.members.iter().enumerate() {
+            if machine.process.is_none() {
+                writers.wait_for(one).await;
+            }
+        }
+        while let Some(write) = writers.take() {
+            self.ledger.acknowledge(write);
+            self.steady_writes += 1;
+        }
+    }
+
+    /// All keys of a member that must serve.
+    pub async fn demand_list(&self, one: usize) -> anyhow::Result<Content> {
+        let list = async |mut member: Connection| member.kv.range(range(&Span::everything())).await;
+        self.demand(one, list).await.map(content)
     }
 
     /// The keys of a member by a linearizable read.
@@ -144,6 +174,7 @@ impl Site {
     /// Tries a put, a linearizable read and a list at each running member, and judges the answers.
     /// Returns the first failure.
     pub async fn try_requests(&mut self) -> anyhow::Result<Option<String>> {
+        self.collect_writes().await;
         let members = self.cluster.running();
         let family = self.rng.pick(&Family::ALL);
         let key = family.key(self.rng.index(family.count()));
@@ -161,29 +192,32 @@ impl Site {
         };
         let answers = join_all(members.iter().zip(&batches).map(attempt)).await;
         let mut failures = Vec::new();
-        let mut acknowledged = Content::new();
+        let mut acknowledged = Vec::new();
         for ((&one, batch), (put, read, list)) in members.iter().zip(batches).zip(answers) {
             let name = self.name(one);
             match put {
-                Ok(_) => acknowledged.extend(batch),
+                Ok(answer) => acknowledged.push((one, batch, answer)),
                 Err(error) => failures.push(format!("a put at {name} fails: {error:#}")),
             }
             match read {
-                Ok(_) if self.is_split() => {}
+                Ok(_) if self.is_split => {}
                 Ok(answer) => judge_answer(&self.ledger, &name, |asked| asked == key, &answer)?,
                 Err(error) => failures.push(format!("a read at {name} fails: {error:#}")),
             }
             match list {
-                Ok(_) if self.is_split() => {}
+                Ok(_) if self.is_split => {}
                 Ok(answer) => {
                     judge_answer(&self.ledger, &name, |_| true, &answer)?;
+                    self.ledger.confirm(one, self.ledger.now());
                     self.shared.count("last copy: lists compared with the acknowledged writes");
                 }
                 Err(error) => failures.push(format!("a list at {name} fails: {error:#}")),
             }
         }
         // The reads of this round were concurrent with these writes, and need not show them.
-        self.acknowledge(acknowledged);
+        for (one, batch, answer) in acknowledged {
+            self.acknowledge(one, batch, answer.get_ref())?;
+        }
         if members.is_empty() {
             failures.push("no member runs".to_owned());
         }
@@ -192,7 +226,7 @@ impl Site {
 
     /// Tries to put a key's value again, which needs its old version. The outcome does not matter.
     pub async fn try_rewrite(&self, one: usize, key: &str) {
-        let Some(value) = self.ledger.writes().get(key).cloned() else { return };
+        let Some(value) = self.ledger.value(key) else { return };
         let request =
             wire::PutRequest { key: key.to_owned().into(), value, prev_kv: true, ..Default::default() };
         let _ = self.request(one, async |mut member| member.kv.put(request).await).await;
@@ -202,10 +236,18 @@ impl Site {
         keys.iter().map(|key| (key.clone(), family.new_value(key, &mut self.rng))).collect()
     }
 
-    fn acknowledge(&mut self, pairs: Content) {
+    /// Enters the writes of a transaction into the ledger. Returns their revision.
+    fn acknowledge(
+        &mut self,
+        through: usize,
+        pairs: Content,
+        answer: &wire::TxnResponse,
+    ) -> anyhow::Result<i64> {
+        let revision = answer.header.as_ref().context("an answer has a header")?.revision;
         for (key, value) in pairs {
-            self.ledger.acknowledge(key, value);
+            self.ledger.acknowledge(Write { key, value, revision, through });
         }
+        Ok(revision)
     }
 }
 

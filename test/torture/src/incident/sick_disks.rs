@@ -28,6 +28,8 @@ const BLOCK_BYTES: usize = 4 << 10;
 const WRITE_BYTES: usize = 4 * BLOCK_BYTES;
 /// A damaged range also costs the rest of the store's blocks that it touches.
 const MARGIN_BYTES: usize = 2 * BLOCK_BYTES;
+/// A full disk has less room than this.
+const TRIAL_BYTES: usize = 4 << 20;
 /// The end of a table, with the list of its sections.
 const TRAILER_BYTES: u64 = 166;
 /// After this many writes all revisions of an incident take two bytes, so that the blocks of a
@@ -38,6 +40,8 @@ const TAIL_KEYS: usize = 20;
 const TAIL_CHANGES: usize = 60;
 /// A member with sound peers that exits this often because of one file does so at every start.
 const EXITS_MAX: u64 = 3;
+/// An incident with such a fault has tested nothing, so it does not pass.
+const NO_EFFECT: &str = "the fault has not taken effect";
 
 impl Site {
     pub async fn suffer(&mut self, fault: DiskFault, scope: Scope) -> anyhow::Result<()> {
@@ -107,7 +111,7 @@ impl Site {
     }
 
     /// Restarts members one by one, which empties their caches.
-    async fn restart(&mut self, members: &[usize]) -> anyhow::Result<()> {
+    pub async fn restart(&mut self, members: &[usize]) -> anyhow::Result<()> {
         for &one in members {
             self.stop(&[one]).await?;
             self.start(one).await?;
@@ -173,6 +177,8 @@ impl Site {
     }
 
     async fn end_errors(&mut self) -> anyhow::Result<()> {
+        let spared = self.names(&self.spared());
+        ensure!(spared.is_empty(), "{NO_EFFECT}: no call of {} has failed", spared.join(", "));
         let failed = self.make_readable().await?;
         self.shared.journal().add("reads of files failed", failed);
         self.note(format!("the errors pass, after {failed} failed calls"));
@@ -223,6 +229,7 @@ impl Site {
         self.note(format!("the disks of {} turn read-only", self.names(hit).join(", ")));
         for &one in hit {
             self.own_disks()?.fail(one)?;
+            self.expect_no_writes(one)?;
         }
         self.watch(SPELL).await?;
         self.kill(hit);
@@ -265,6 +272,7 @@ impl Site {
                     DiskFault::NoInodes => self.own_disks()?.take_inodes(one)?,
                     _ => self.own_disks()?.fill(one, 0)?,
                 }
+                self.expect_no_writes(one)?;
             }
             if is_restarted {
                 self.start_each(hit).await?;
@@ -275,6 +283,16 @@ impl Site {
             self.own_disks()?.unfill(one)?;
         }
         self.note("the room is given back");
+        Ok(())
+    }
+
+    /// Fails if the disk of a member still takes a new file of some size.
+    fn expect_no_writes(&self, one: usize) -> anyhow::Result<()> {
+        let trial = self.cluster.members[one].data.with_extension("trial");
+        let written = fs::write(&trial, vec![1; TRIAL_BYTES]);
+        // It may not have been created.
+        let _ = fs::remove_file(&trial);
+        ensure!(written.is_err(), "{NO_EFFECT}: the disk of {} takes a new file", self.name(one));
         Ok(())
     }
 
@@ -311,8 +329,9 @@ impl Site {
             let sound = fs::read(&file)?;
             let at = keys::find(&sound, key).context("the file has the key")? / BLOCK_BYTES * BLOCK_BYTES;
             let range = overwrite(&file, &sound, at, fault, predecessors.get(&one))?;
+            ensure!(fs::read(&file)? != sound, "{NO_EFFECT}: {} has the same bytes", file.display());
             let near = range.start.saturating_sub(MARGIN_BYTES)..sound.len().min(range.end + MARGIN_BYTES);
-            harmed[one] = keys::marked_in(&sound[near], self.ledger.writes().keys());
+            harmed[one] = keys::marked_in(&sound[near], self.ledger.keys());
             let shown = file.strip_prefix(&self.directory).unwrap_or(&file).display();
             self.note(format!("{fault}: bytes {range:?} of {shown}"));
         }

@@ -15,6 +15,7 @@ use tokio::time::{sleep, timeout};
 
 use super::judges::last_copy::Ledger;
 use super::judges::truth::Round;
+use super::writers::Writers;
 use crate::connection::Login;
 use crate::disks::Disks;
 use crate::journal::Shared;
@@ -86,8 +87,13 @@ pub struct Site {
     pub ledger: Ledger,
     /// How often fresh keys were written.
     pub fresh_writes: u64,
-    /// While the operator has made a second cluster: the writes that were acknowledged before.
-    pub before_split: Option<Ledger>,
+    pub writers: Option<Writers>,
+    /// How many of their writes were acknowledged.
+    pub steady_writes: u64,
+    /// Whether there may be two clusters, so that a read may lack acknowledged writes.
+    pub is_split: bool,
+    /// Whether copies of the members can get a network of their own.
+    pub can_isolate: bool,
     /// The members whose machines cannot be started at present.
     pub lost: BTreeSet<usize>,
     /// The members that a fault or a mistake has hit.
@@ -103,7 +109,8 @@ pub struct Site {
     pub timeline: Vec<String>,
     /// The files that a member cannot read, also after a restart.
     unreadable: BTreeMap<usize, Unreadable>,
-    tracers: Vec<Tracer>,
+    /// The tracers of all processes that each member has had.
+    tracers: BTreeMap<usize, Vec<Tracer>>,
 }
 
 impl Site {
@@ -133,7 +140,10 @@ impl Site {
             login: None,
             ledger: Ledger::default(),
             fresh_writes: 0,
-            before_split: None,
+            writers: None,
+            steady_writes: 0,
+            is_split: false,
+            can_isolate: false,
             lost: BTreeSet::new(),
             touched: BTreeSet::new(),
             last_words: BTreeMap::new(),
@@ -142,12 +152,13 @@ impl Site {
             calm_since: Instant::now(),
             timeline: Vec::new(),
             unreadable: BTreeMap::new(),
-            tracers: Vec::new(),
+            tracers: BTreeMap::new(),
         }
     }
 
     /// Ends all processes, and unmounts the disks.
     pub async fn close(mut self) -> anyhow::Result<()> {
+        self.writers = None;
         self.kill(&Vec::from_iter(0..self.cluster.members.len()));
         self.make_readable().await?;
         match self.disks {
@@ -163,13 +174,12 @@ impl Site {
         self.calm_since = Instant::now();
     }
 
-    /// From now on there may be two clusters, so that a read may lack acknowledged writes.
-    pub fn split(&mut self) {
-        self.before_split = Some(self.ledger.clone());
-    }
-
-    pub fn is_split(&self) -> bool {
-        self.before_split.is_some()
+    /// All clients use this login from now on.
+    pub fn log_in_as(&mut self, login: Login) {
+        self.login = Some(login);
+        if let Some(writers) = &self.writers {
+            writers.log_in_as(login);
+        }
     }
 
     pub fn name(&self, one: usize) -> String {
@@ -336,8 +346,10 @@ impl Site {
     }
 
     /// Kills a member, and deletes its data directory.
-    pub fn wipe(&mut self, one: usize) -> anyhow::Result<()> {
+    pub async fn wipe(&mut self, one: usize) -> anyhow::Result<()> {
         self.kill(&[one]);
+        self.collect_writes().await;
+        self.ledger.wipe(one);
         self.touched.insert(one);
         let data = &self.cluster.members[one].data;
         if data.exists() {
@@ -362,18 +374,26 @@ impl Site {
     /// Lets a member fail to read some files, in its present process and in later ones.
     pub async fn make_unreadable(&mut self, one: usize, unreadable: Unreadable) -> anyhow::Result<()> {
         if let Some(process) = &mut self.cluster.members[one].process {
-            let trace = self.directory.join(format!("failed-calls-{}", self.tracers.len()));
-            self.tracers.push(unreadable.attach(process, &trace).await?);
+            let tracers = self.tracers.entry(one).or_default();
+            let trace = self.directory.join(format!("failed-calls-{one}-{}", tracers.len()));
+            tracers.push(unreadable.attach(process, &trace).await?);
         }
         self.unreadable.insert(one, unreadable);
         Ok(())
+    }
+
+    /// The members with unreadable files of which no call has failed yet.
+    pub fn spared(&self) -> Vec<usize> {
+        let is_hit =
+            |one: &usize| self.tracers.get(one).into_iter().flatten().any(|it| it.failed_calls() > 0);
+        self.unreadable.keys().copied().filter(|one| !is_hit(one)).collect()
     }
 
     /// Ends all read errors. Returns how many calls have failed.
     pub async fn make_readable(&mut self) -> anyhow::Result<u64> {
         self.unreadable.clear();
         let mut failed = 0;
-        for tracer in self.tracers.drain(..) {
+        for tracer in std::mem::take(&mut self.tracers).into_values().flatten() {
             failed += tracer.end().await?;
         }
         Ok(failed)

@@ -2,6 +2,8 @@
 
 use serde_json::Value;
 
+use super::judges::truth::Tolerance;
+
 /// What the status says. The default is that of a cluster of which no member answers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Status {
@@ -34,8 +36,21 @@ impl Status {
         })
     }
 
+    pub fn tolerance(&self) -> Tolerance {
+        Tolerance { members: self.losses_allowed, zone: self.allows_loss_of_zone() }
+    }
+
+    /// How many more members may fail according to the sentence, if that says so.
+    pub fn losses_in_words(&self) -> Option<usize> {
+        let (before, _) = self.sentence.split_once(" may fail")?;
+        match before.rsplit([';', ',', '.']).next()?.split_whitespace().next()? {
+            "no" | "none" => Some(0),
+            number => number.parse().ok(),
+        }
+    }
+
     /// Whether it says that any one zone may be lost.
-    pub fn allows_loss_of_zone(&self) -> bool {
+    fn allows_loss_of_zone(&self) -> bool {
         self.sentence.contains("survives the loss of a zone") && !self.sentence.contains("stop the cluster")
     }
 }
@@ -58,5 +73,14 @@ mod tests {
         assert_eq!(status(r#""shards":{"losses_allowed":null},"#).losses_allowed, 0);
         assert_eq!(status("").silent, [0x2b]);
         assert!(!status("").is_healthy);
+    }
+
+    #[test]
+    fn the_sentence_tells_the_losses_too() {
+        let losses = |text: &str| Status { sentence: text.to_owned(), ..Status::default() }.losses_in_words();
+        assert_eq!(losses("Healthy: 3 of 3 members answer, m1 leads; 1 member may fail."), Some(1));
+        assert_eq!(losses("Degraded: 2 of 3 members answer, m1 leads; no more member may fail."), Some(0));
+        assert_eq!(losses("Healthy: 6 of 6 members answer, m1 leads. 5 vote, 2 of them may fail."), Some(2));
+        assert_eq!(losses("Unhealthy: 1 of 3 members answers."), None);
     }
 }

@@ -2,10 +2,10 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, bail, ensure};
 use tokio::time::sleep;
 
-use super::judges::truth::{Round, judge_loss, judge_rounds};
+use super::judges::truth::{GRACE, Round, Tolerance, judge_loss, judge_rounds, judge_tolerance};
 use super::site::{RETRY, STEP_MAX, Site, run};
 use super::status::Status;
 
@@ -79,16 +79,17 @@ impl Site {
         }
     }
 
-    /// Kills as many members as the status allows, or a zone, and starts them again.
+    /// Kills as many members as the status allows, or a zone, and starts them again. The members
+    /// that run must be sound.
     pub async fn try_allowed_loss(&mut self) -> anyhow::Result<()> {
-        let first = self.look().await?.status;
+        let first = self.wait_for_promised_tolerance().await?;
         self.watch(CLAIM_MIN).await?;
         let second = self.look().await?.status;
         let mut victims = self.shuffled();
         victims.retain(|one| self.cluster.running().contains(one));
         // The members that have had trouble shall show that they can serve.
         victims.sort_by_key(|one| self.touched.contains(one));
-        if first.allows_loss_of_zone() && second.allows_loss_of_zone() {
+        if first.tolerance().zone && second.tolerance().zone {
             let zone_of = |one: usize| self.layout.zones.get(one);
             let size_of_zone =
                 |one: usize| victims.iter().filter(|&&other| zone_of(other) == zone_of(one)).count();
@@ -106,6 +107,34 @@ impl Site {
         self.start_each(&victims).await
     }
 
+    /// Returns a status that allows all the losses that the votes and the copies promise.
+    async fn wait_for_promised_tolerance(&mut self) -> anyhow::Result<Status> {
+        let began = Instant::now();
+        loop {
+            let is_late = began.elapsed() > GRACE * 2;
+            let promised = self.promised_tolerance().await?;
+            let status = self.look().await?.status;
+            let verdict = judge_tolerance(status.tolerance(), promised);
+            if verdict.is_ok() || is_late {
+                verdict.with_context(|| format!("the status says {:?}", status.sentence))?;
+                self.shared.count("truth: allowed losses compared with the promised ones");
+                return Ok(status);
+            }
+        }
+    }
+
+    /// It follows from the lists of members and shards. An incident has too few members for
+    /// observers, so all of them vote.
+    async fn promised_tolerance(&self) -> anyhow::Result<Tolerance> {
+        let mut groups = vec![self.cluster.present()];
+        if self.layout.is_divided {
+            for shard in self.shard_list().await?.shards {
+                groups.push(shard.replicas.iter().map(|name| self.index_of(name)).collect::<Result<_, _>>()?);
+            }
+        }
+        Ok(Tolerance::promised(&groups, &self.cluster.running(), self.layout.zones))
+    }
+
     /// Fails unless requests work without some members that are down, as was claimed.
     pub async fn judge_survival(&mut self, claim: &str, down: &[usize]) -> anyhow::Result<()> {
         let began = Instant::now();
@@ -121,7 +150,11 @@ impl Site {
     async fn status(&self) -> anyhow::Result<Status> {
         let reply = run(self.client("status --json", &self.cluster.present())).await?;
         match Status::parse(&reply.output) {
-            Some(status) => Ok(status),
+            Some(status) => {
+                let agrees = status.losses_in_words().is_none_or(|losses| losses == status.losses_allowed);
+                ensure!(agrees, "the status has other losses in its words than in its numbers: {status:?}");
+                Ok(status)
+            }
             None if reply.code == Some(UNAVAILABLE) || reply.output.is_empty() => {
                 Ok(Status { sentence: reply.errors, ..Status::default() })
             }

@@ -24,6 +24,50 @@ pub struct Round {
     pub overlooked: Option<String>,
 }
 
+/// The losses after which a cluster still serves all keys.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Tolerance {
+    /// How many members may fail, whichever they are.
+    pub members: usize,
+    /// Whether any one zone may fail.
+    pub zone: bool,
+}
+
+impl Tolerance {
+    /// What majorities promise. Each of the `groups` needs one: the voters, and the replicas of
+    /// each shard. `zones` has the zone of each member, as far as they have one.
+    pub fn promised(groups: &[Vec<usize>], running: &[usize], zones: &[&str]) -> Self {
+        let has_zones = running.iter().all(|&one| one < zones.len());
+        let mut promised = Self { members: running.len(), zone: has_zones };
+        for group in groups {
+            let majority = group.len() / 2 + 1;
+            let up: Vec<usize> = group.iter().copied().filter(|one| running.contains(one)).collect();
+            promised.members = promised.members.min(up.len().saturating_sub(majority));
+            let outside = |zone: &&str| up.iter().filter(|&&one| zones.get(one) != Some(zone)).count();
+            promised.zone &= zones.iter().all(|zone| outside(zone) >= majority);
+        }
+        promised
+    }
+}
+
+/// Judges whether the status of a cluster whose running members are sound allows all the losses
+/// that are promised. Whether it allows too many is found by trying them.
+pub fn judge_tolerance(allowed: Tolerance, promised: Tolerance) -> Result<(), Violation> {
+    if allowed.members < promised.members {
+        return Err(Violation::Truth(format!(
+            "the status lets {} members fail, but the votes and the copies let {}",
+            allowed.members, promised.members
+        )));
+    }
+    if promised.zone && !allowed.zone {
+        return Err(Violation::Truth(
+            "the votes and the copies survive the loss of any zone, but the status does not say so"
+                .to_owned(),
+        ));
+    }
+    Ok(())
+}
+
 /// Judges the newest of the rounds since the last fault or command.
 pub fn judge_rounds(rounds: &[Round]) -> Result<(), Violation> {
     let Some(newest) = rounds.last() else { return Ok(()) };
@@ -114,6 +158,27 @@ mod tests {
     fn a_member_that_answers_is_not_overlooked_for_long() {
         assert!(is_accepted("d? d? d? d? d d? d?"));
         assert!(!is_accepted("d? d? d? d? d?"));
+    }
+
+    #[test]
+    fn the_weakest_majority_limits_what_is_promised() {
+        let zones = ["a", "a", "b", "b", "c"];
+        let all = vec![0, 1, 2, 3, 4];
+        let with_shard = |replicas, running| Tolerance::promised(&[all.clone(), replicas], running, &zones);
+        assert_eq!(with_shard(vec![0, 2, 4], &all), Tolerance { members: 1, zone: true });
+        assert_eq!(with_shard(vec![0, 1, 4], &all), Tolerance { members: 1, zone: false });
+        assert_eq!(with_shard(vec![1, 2, 4], &all[1..]), Tolerance { members: 1, zone: false });
+        assert_eq!(with_shard(vec![0, 2, 4], &all[1..]), Tolerance { members: 0, zone: false });
+        let whole = Tolerance::promised(std::slice::from_ref(&all), &all, &[]);
+        assert_eq!(whole, Tolerance { members: 2, zone: false });
+    }
+
+    #[test]
+    fn the_status_allows_no_less_than_is_promised() {
+        let promised = Tolerance { members: 1, zone: true };
+        assert_eq!(judge_tolerance(promised, promised), Ok(()));
+        assert!(judge_tolerance(Tolerance { members: 0, ..promised }, promised).is_err());
+        assert!(judge_tolerance(Tolerance { zone: false, ..promised }, promised).is_err());
     }
 
     #[test]
