@@ -33,6 +33,14 @@ pub(crate) struct Checked {
     pub store: CheckedStore,
 }
 
+/// Checks a directory as a start does, and opens nothing.
+///
+/// # Errors
+/// The one with which a start would fail.
+pub fn check_directory(config: &MemberConfig) -> Result<(), StartError> {
+    Checked::of(config, false).map(drop)
+}
+
 impl Checked {
     /// Checks the directory. A member that `is_forced` goes on without what it has lost.
     pub fn of(config: &MemberConfig, is_forced: bool) -> Result<Checked, StartError> {

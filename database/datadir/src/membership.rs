@@ -122,10 +122,10 @@ impl Membership {
         with_data(to_json(self), data)
     }
 
-    /// The text of a member that is about to be forced. It lists no members, because its list may
-    /// be outdated, and no node must join by it.
+    /// The text of a member that does not run yet. It lists no members, because its list may be
+    /// outdated, and no node must join by it.
     #[doc(hidden)]
-    pub fn text_of_forced(config: &MemberConfig, data: &PeerData) -> String {
+    pub fn text_before_start(config: &MemberConfig, data: &PeerData) -> String {
         with_data(json!({ "cluster_id": hex(config.cluster_id), "member_id": hex(config.member_id) }), data)
     }
 
@@ -153,6 +153,7 @@ impl Membership {
         data.survivor = Membership::survivor(text);
         data.is_diverged = document["is_diverged"] == true;
         data.is_forcing = document["is_forcing"] == true;
+        data.is_waiting = document["is_waiting"] == true;
         data.lineage =
             document["lineage"].as_str().and_then(|text| Lineage::decoded(BASE64.decode(text).ok()?));
         if let (Some(term), Some(index)) = (id(&document["last_term"]), id(&document["last_index"])) {
@@ -257,6 +258,7 @@ fn with_data(mut document: Value, data: &PeerData) -> String {
     document["is_recovering"] = data.is_recovering.into();
     document["is_diverged"] = data.is_diverged.into();
     document["is_forcing"] = data.is_forcing.into();
+    document["is_waiting"] = data.is_waiting.into();
     document["has_damage"] = data.has_damage.into();
     document["voters"] = data.voters.iter().map(|voter| hex(voter.0)).collect();
     document["survivor"] = data.survivor.as_ref().map(|survivor| BASE64.encode(survivor.encoded())).into();

@@ -137,7 +137,13 @@ pub async fn start_or_replace(
 ) -> Result<Option<Running>, Failure> {
     match try_start(config, threads, listener).await? {
         Err(ServeError::Start(damage)) if damage.is_damage() && config.initial_cluster.len() > 1 => {
-            let replaced = replace_damaged(&member(config)?, &peer_options(config)?, &damage).await;
+            let replaced = replace_damaged(
+                &member(config)?,
+                &peer_options(config)?,
+                &sockets::for_peers(config),
+                &damage,
+            )
+            .await;
             replaced.map(|()| None).map_err(|error| refusal(config, &error.into()))
         }
         started => started.map(Some).map_err(|error| refusal(config, &error)),

@@ -91,7 +91,10 @@ const ACTS: &[Act] = &[
     Act { calls: &["replace_damaged(&**"], callers: &["database/datadir/src/open.rs"], is_in_manual: true },
     Act {
         calls: &["set_aside::prepare("],
-        callers: &["database/server/src/engine/state/recovery.rs", "database/server/src/engine/join.rs"],
+        callers: &[
+            "database/server/src/engine/state/recovery.rs",
+            "database/server/src/engine/damaged_start.rs",
+        ],
         is_in_manual: true,
     },
     Act {

@@ -208,8 +208,9 @@ impl Report {
             return Some(format!("Of the members that answer, {chosen} has the newest data."));
         }
         Some(format!(
-            "Start {} again. If that is not possible, restart {chosen} once with --force-new-cluster. It has the \
-             newest data of the members that answer, and the writes that it lacks are lost.{}",
+            "Start {0} again. If that is not possible, leave {0} stopped, and restart {chosen} once with \
+             --force-new-cluster. It has the newest data of the members that answer, and the writes that it lacks \
+             are lost.{1}",
             listed(&down),
             self.advice_on_older_versions(newest)
         ))

@@ -396,7 +396,7 @@ fn a_forced_start_is_advised_only_while_no_member_knows_a_leader() {
     };
     let given = advice(0).expect("advice");
     assert!(
-        given.starts_with("Start n3, n4 and n5 again. If that is not possible, restart n2 once"),
+        given.starts_with("Start n3, n4 and n5 again. If that is not possible, leave n3, n4 and n5 stopped, and restart n2 once"),
         "{given}"
     );
     assert_eq!(advice(3), None);
@@ -416,7 +416,7 @@ fn the_advice_to_force_names_the_older_versions_that_would_prevent_it() {
         "{}",
         advice(1)
     );
-    assert!(advice(2).contains("restart n2 once") && !advice(2).contains("stop"), "{}", advice(2));
+    assert!(advice(2).contains("restart n2 once") && !advice(2).contains("Before that"), "{}", advice(2));
 }
 
 // Guarantee (api): A voter that is behind, or whose disk is full, does not count among those

@@ -11,7 +11,8 @@
 //!    The entries of a diverged member are of another history, and count as older than any others.
 //! 4. No member that answers knows of a loss of this member's data that this one has yet to learn
 //!    of. Its log may then be of another history, however new it looks.
-//! 5. Of several members with equal logs that are all being forced, one fixed member goes ahead.
+//! 5. No member that answers waits for a file that it cannot read. Its error may pass.
+//! 6. Of several members with equal logs that are all being forced, one fixed member goes ahead.
 //!
 //! The same function decides about a start and chooses the member for the [advice](super::advice).
 
@@ -43,6 +44,8 @@ pub enum Objection {
     Preferred(NodeId),
     /// This peer does not say how far its log reaches.
     Untold(NodeId),
+    /// This peer cannot open its data directory, which may have a newer log.
+    Waiting(NodeId),
 }
 
 /// The order of logs, from the oldest to the newest.
@@ -93,6 +96,9 @@ pub fn check_force(me: NodeId, own: &PeerData, peers: &BTreeMap<NodeId, PeerData
         if peer.is_forcing && precedence(*id, peer) > precedence(me, own) {
             return Err(Objection::Preferred(*id));
         }
+    }
+    if let Some((id, _)) = peers.iter().find(|(_, peer)| peer.is_waiting) {
+        return Err(Objection::Waiting(*id));
     }
     match peers.iter().find(|(_, peer)| may_hide_newer_log(peer)) {
         Some((id, _)) => Err(Objection::Untold(*id)),
@@ -146,7 +152,7 @@ fn precedence(id: NodeId, member: &PeerData) -> impl Ord + use<> {
 /// Whether the peers that vote are a majority, as the newest of them knows the voters.
 fn can_elect(peers: &BTreeMap<NodeId, PeerData>) -> bool {
     let mut voting = peers.clone();
-    voting.retain(|_, peer| !peer.is_recovering && !peer.is_forcing);
+    voting.retain(|_, peer| !peer.is_recovering && !peer.is_forcing && !peer.is_waiting);
     let Some(newest) = newest_of(&voting) else { return false };
     let voters = &voting[&newest].voters;
     voters.iter().filter(|voter| voting.contains_key(voter)).count() > voters.len() / 2
@@ -212,6 +218,16 @@ mod tests {
         assert_eq!(check(&member(1, 1), &[(1, &silent)]), Err(Objection::Untold(NodeId(1))));
         assert_eq!(check(&member(1, 1), &[(1, &recovering)]), Ok(()));
         assert_eq!(check(&member(1, 1), &[(1, &reading)]), Err(Objection::Untold(NodeId(1))));
+    }
+
+    #[test]
+    fn peers_that_cannot_open_their_data_object_but_are_no_majority() {
+        let waiting = PeerData { is_waiting: true, last: None, ..member(0, 0) };
+        let own = member(1, 1);
+        assert_eq!(
+            check(&own, &[(1, &own), (3, &waiting), (4, &waiting)]),
+            Err(Objection::Waiting(NodeId(3)))
+        );
     }
 
     /// The guard of a directory in which a member has started once.

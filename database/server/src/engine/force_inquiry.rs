@@ -14,10 +14,11 @@ use synod_database::guard::{Objection, PeerData, as_known_to, check_force};
 use synod_datadir::membership::Membership;
 use synod_datadir::{MemberConfig, StartError};
 use synod_machine::NodeId;
-use synod_transport::{Introduction, ListenOptions, TlsOptions, Transport};
+use synod_transport::{ListenOptions, TlsOptions, Transport};
 use tokio::runtime::Handle;
 use tokio::time::Instant;
 
+use super::early_port;
 use super::join::ask_briefly;
 
 /// How long a silent member is asked before it counts as lost. It may be starting too.
@@ -49,16 +50,8 @@ impl ForceInquiry {
         let mut own = PeerData::default();
         own.is_forcing = true;
         let own = Arc::new(Mutex::new(own));
-        let mut listening =
-            synod_transport::Config::new(config.cluster_id, config.member_id, config.listen_peers.clone());
-        listening.tls.clone_from(&config.peer_tls);
-        listening.tls_options = tls.clone();
-        let author = config.clone();
         let told = Arc::clone(&own);
-        listening.introduction =
-            Introduction::new(move || Membership::text_of_forced(&author, &lock(&told)).into());
-        // It has no peers, so it admits no link, and nothing is delivered.
-        let transport = Transport::start_listening(listening, sockets, None, |_| {}, runtime)?;
+        let transport = early_port::listen(&config, &tls, sockets, runtime, move || lock(&told).clone())?;
         Ok(ForceInquiry { config, tls, own, transport })
     }
 
@@ -164,6 +157,11 @@ impl ForceInquiry {
                 "{0} runs, but does not say how far its log reaches, and may have newer data. Start this member \
                  without the flag, and compare the indexes in `synod endpoint status`. If this member's is the \
                  highest, stop {0}, and try again",
+                self.name_of(peer)
+            ),
+            Objection::Waiting(peer) => format!(
+                "{0} runs, but cannot open its data directory, which may have newer data. Its log says why. If the \
+                 error passes, no flag is needed. To give up the writes that only {0} has, stop it first",
                 self.name_of(peer)
             ),
             other => format!("{other:?}"),

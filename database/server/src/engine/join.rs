@@ -12,7 +12,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
-use synod_database::guard::{StillNeeded, check_spare};
 use synod_datadir::membership::{self, KnownMember, Membership};
 use synod_datadir::{MemberConfig, StartError, Survivors, peer_url, set_aside};
 use synod_machine::NodeId;
@@ -28,9 +27,7 @@ const PATIENCE: Duration = Duration::from_secs(10);
 const LAG_MAX: Duration = Duration::from_secs(3);
 /// How long a member may take to answer a founder, which is seldom late.
 const FOUNDING_PATIENCE: Duration = Duration::from_secs(1);
-/// How long a member that cannot read a file waits for the others, before it starts again.
-const READ_AGAIN_AFTER: Duration = Duration::from_secs(5);
-const ASK_AGAIN_AFTER: Duration = Duration::from_millis(250);
+pub(super) const ASK_AGAIN_AFTER: Duration = Duration::from_millis(250);
 
 /// Why a process cannot become a member.
 #[derive(Debug, thiserror::Error)]
@@ -138,67 +135,6 @@ pub async fn rejoin(
     }
     membership::found_recovering(&config.data_dir.join("member"), &membership)?;
     Ok(true)
-}
-
-/// Waits until the other members can do without the data of this one, which cannot start because
-/// of `damage`. Then prepares a new directory, in which its next start recovers. That start keeps
-/// the old one as `diverged-N`. If the damage may pass, it returns after some time without that, so
-/// that the next start reads the old one again.
-///
-/// # Errors
-/// When the new directory cannot be written.
-pub async fn replace_damaged(
-    config: &MemberConfig,
-    tls: &TlsOptions,
-    damage: &StartError,
-) -> Result<(), StartError> {
-    let mut logged = None;
-    let began = Instant::now();
-    loop {
-        if damage.may_pass() && began.elapsed() >= READ_AGAIN_AFTER {
-            return Ok(());
-        }
-        let ask = async |url: &String| {
-            let text = ask_briefly(url, config, tls).await?;
-            let answer = Membership::parse(&text).filter(|answer| answer.cluster_id == config.cluster_id)?;
-            Some((answer, Membership::peer_data(&text)?))
-        };
-        let answers = Vec::from_iter(join_all(config.other_urls().map(ask)).await.into_iter().flatten());
-        let peers = answers.iter().map(|(answer, data)| (NodeId(answer.member_id), data.clone()));
-        let checked = check_spare(&peers.filter(|(id, _)| id.0 != config.member_id).collect());
-        let newest = answers.into_iter().map(|(answer, _)| answer).max_by_key(|answer| answer.index);
-        match (checked, newest) {
-            (Ok(()), Some(mut membership)) => {
-                tracing::warn!(%damage, "the other members have all data, so this one recovers in a new directory");
-                membership.member_id = config.member_id;
-                return set_aside::prepare(&config.data_dir, &membership);
-            }
-            (Err(needed), _) if logged.replace(needed) != Some(needed) => {
-                let until = match needed {
-                    StillNeeded::Damaged(peer) => {
-                        format!("{} has repaired its own damage", config.name_of(peer.0))
-                    }
-                    StillNeeded::LastHolder => "each shard has another holder that runs".to_owned(),
-                    _ => "a majority of the voters has a leader and all its data".to_owned(),
-                };
-                let remedy = match damage {
-                    StartError::Log(_) => {
-                        "put a copy of the segment's readable sectors in its place (`dd conv=noerror,sync`), or "
-                    }
-                    _ => "",
-                };
-                tracing::error!(
-                    %damage,
-                    "this member cannot start, and its directory may have the last copy of some data. It waits until \
-                     {until}, and then recovers in a new directory. If that cannot happen, {remedy}stop it, and save what is \
-                     sound with `synod salvage {}`",
-                    config.data_dir.display()
-                );
-            }
-            _ => {}
-        }
-        tokio::time::sleep(ASK_AGAIN_AFTER).await;
-    }
 }
 
 /// Restarts a founder that turns out to be the empty disk of a member of a restored cluster, whose

@@ -41,6 +41,8 @@
 
 mod auth;
 mod background;
+mod damaged_start;
+mod early_port;
 mod force_inquiry;
 mod handle;
 mod inspect;
@@ -79,10 +81,10 @@ pub use synod_datadir::{data_to_force, etcd_files::data_of_etcd};
 
 pub use auth::{AuthOptions, Jwt, JwtError, JwtFiles, Kerberos, KerberosError};
 #[doc(hidden)]
+pub use damaged_start::replace_damaged;
+#[doc(hidden)]
 pub use force_inquiry::ForceInquiry;
 pub use handle::{MemberHandle, hash_file};
-#[doc(hidden)]
-pub use join::replace_damaged;
 pub use join::{JoinError, check_founder, join, rejoin, serving_member, survivors};
 pub use member::Member;
 pub use options::{MemberOptions, RevisionTimes, StoreFormat};

@@ -13,6 +13,10 @@ fn url(port: &str) -> String {
 
 /// Starts a member with flags that name only those up to itself, as kubeadm leaves them.
 fn start(machine: &Machine, rank: usize) -> Member {
+    machine.start(&command(rank))
+}
+
+fn command(rank: usize) -> String {
     let (name, client, peer) = MEMBERS[rank];
     let cluster: Vec<String> =
         MEMBERS[..=rank].iter().map(|(name, _, peer)| format!("{name}={}", url(peer))).collect();
@@ -22,7 +26,7 @@ fn start(machine: &Machine, rank: usize) -> Member {
         url(peer),
         cluster.join(",")
     );
-    machine.start(&serve(name, &url(client), &url(peer), &flags))
+    serve(name, &url(client), &url(peer), &flags)
 }
 
 // Guarantee (recovery): A first member on an empty disk stops serving as a cluster of its own, and
@@ -54,7 +58,7 @@ fn the_first_and_the_last_member_of_a_grown_cluster_recover_from_empty_disks() {
 }
 
 // Guarantee (recovery): A member whose store cannot be opened waits until the others can do without
-// it, keeps its directory, and recovers without an operator.
+// it, keeps its directory and a forced start away, and recovers without an operator.
 #[test]
 fn a_member_with_a_missing_table_recovers_when_the_others_have_a_leader() {
     let machine = Machine::new();
@@ -71,7 +75,10 @@ fn a_member_with_a_missing_table_recovers_when_the_others_have_a_leader() {
     let mut damaged = start(&machine, 2);
     damaged.wait_for_words("It waits until a majority of the voters has a leader");
     assert!(!machine.path("c.etcd/member.next").exists());
-    members.push(start(&machine, 1));
+    members.remove(0).stop();
+    let forced = format!("{} --force-new-cluster", command(1));
+    machine.fails(&forced, 64, "c runs, but cannot open its data directory");
+    members.extend([start(&machine, 0), start(&machine, 1)]);
     damaged.wait_for_words(CAUGHT_UP);
     assert_eq!(ask(2, "get c --print-value-only"), "old\n");
     assert!(machine.path("c.etcd/diverged-1/member/wal").exists());
