@@ -94,6 +94,7 @@ const ACTS: &[Act] = &[
         callers: &[
             "database/server/src/engine/state/recovery.rs",
             "database/server/src/engine/damaged_start.rs",
+            "database/server/src/engine/join.rs",
         ],
         is_in_manual: true,
     },

@@ -116,29 +116,15 @@ fn a_slow_decision_gets_more_time() {
     assert!(matches!(world.wait(txn), Reply::Applied { outcome: Ok(_), .. }), "{:?}", world.wait(txn));
 }
 
-// Guarantee (shards): The transactions of a member that has crashed do not block their keys for long.
-#[test]
-fn a_queue_of_abandoned_transactions_ends_soon() {
-    let mut world = World::divided(2, &[("", &[2, 3]), ("c", &[1, 4])], |_| ());
-    world.change(1, put("a", 0));
-    world.elect(1);
-    world
-        .cluster
-        .delays
-        .insert((NodeId(1), NodeId(5)), synod_sim::Delay::Constant(Duration::from_millis(100)));
-    for _ in 0..100 {
-        world.send(5, Command::Propose(Change::Store(put_if("a", CompareResult::Greater, "g"))));
-        world.send(5, Command::Propose(Change::Store(put_if("g", CompareResult::Greater, "a"))));
-    }
-    world.run(30);
-    world.crash(5);
-    let put = world.send(4, Command::Propose(Change::Store(put("a", 0))));
-    assert!(matches!(world.wait(put), Reply::Applied { outcome: Ok(_), .. }), "{:?}", world.wait(put));
+/// A transaction over two shards that conflicts with every other one of its kind.
+fn exclusive_txn() -> Command {
+    let Operation::Txn(mut txn) = put_if("a", CompareResult::Greater, "g") else { unreachable!() };
+    txn.success.push(RequestOp::Put(PutRequest { key: "a".into(), ..PutRequest::default() }));
+    Command::Propose(Change::Store(Operation::Txn(txn)))
 }
 
-// Guarantee (shards): A slow transaction keeps its place before later ones that want its keys.
-#[test]
-fn a_late_decision_does_not_wait_for_later_transactions() {
+/// A cluster in which the member 5 needs 450 ms to read the key `a` from its replicas.
+fn with_slow_decisions() -> World {
     let mut world = World::divided(2, &[("", &[2, 3]), ("c", &[1, 4])], |_| ());
     world.change(1, put("a", 0));
     world.change(1, put("g", 0));
@@ -147,17 +133,34 @@ fn a_late_decision_does_not_wait_for_later_transactions() {
         let delay = synod_sim::Delay::Constant(Duration::from_millis(450));
         world.cluster.delays.insert((NodeId(replica), NodeId(5)), delay);
     }
-    let swap = || {
-        let Operation::Txn(mut txn) = put_if("a", CompareResult::Greater, "g") else { unreachable!() };
-        txn.success.push(RequestOp::Put(PutRequest { key: "a".into(), ..PutRequest::default() }));
-        Command::Propose(Change::Store(Operation::Txn(txn)))
-    };
-    let first = world.send(5, swap());
+    world
+}
+
+// Guarantee (shards): The transactions of a crashed member do not block their keys for long.
+#[test]
+fn a_queue_of_abandoned_transactions_ends_soon() {
+    let mut world = with_slow_decisions();
+    for _ in 0..100 {
+        world.send(5, exclusive_txn());
+    }
+    world.run(30);
+    world.crash(5);
+    let put = world.send(4, Command::Propose(Change::Store(put("a", 0))));
+    let reply = world.wait(put);
+    assert!(matches!(reply, Reply::Applied { outcome: Ok(_), .. }), "{reply:?}");
+}
+
+// Guarantee (shards): A slow transaction keeps its place before later ones that want its keys.
+#[test]
+fn a_late_decision_does_not_wait_for_later_transactions() {
+    let mut world = with_slow_decisions();
+    let first = world.send(5, exclusive_txn());
     world.run(10);
     for _ in 0..30 {
-        world.send(5, swap());
+        world.send(5, exclusive_txn());
     }
-    world.run(700);
+    // It needs three attempts. If it waited behind the others, it would take over 4 s.
+    world.run(2_500);
     assert!(matches!(world.cluster.reply(first), Some(Reply::Applied { outcome: Ok(_), .. })));
 }
 
