@@ -6,7 +6,7 @@
 //! | `identity.txt` | the key of the second, which protects nothing |
 //! | `expected.json`, `expected-200.json` | `synod get --prefix / -w json`, also at revision 200 |
 //! | `expected-hash.json` | `synod endpoint hashkv -w json` |
-//! | `leases.txt`, `users.txt`, `role-reader.txt` | `synod lease list`, `user list`, `role get reader` |
+//! | `leases.txt`, `users.txt`, `role-reader.txt` | the leases, the users and a role |
 
 use serde_json::Value;
 

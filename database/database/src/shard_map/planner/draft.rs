@@ -73,7 +73,8 @@ impl Planner {
             // Members that have announced their absence must not take a majority with them.
             let away = Vec::from_iter(target.iter().copied().filter(|id| self.away_for(*id).is_some()));
             away.iter().skip((copies.max(3) - 1) / 2).for_each(|id| _ = target.remove(id));
-            let (lacks_source, is_pinned) = (!seen.has_sound_replica, intents.pinned.contains(&shard.start));
+            let lacks_source = !seen.has_sound_replica;
+            let is_pinned = intents.pinned.contains(&shard.start);
             let has_one_copy = replicas.len() == 1;
             Piece {
                 bytes,
@@ -170,7 +171,8 @@ impl Situation<'_> {
         let targets = self.map.shards.iter().zip(&step.plan.shards).filter(|(old, new)| old.target != new.1);
         let gone: BTreeSet<NodeId> = targets.clone().flat_map(|(old, new)| &old.target - &new.1).collect();
         let announced = self.intents.leaving.iter().chain(self.intents.away.keys()).copied().collect();
-        let (count, leaving) = (targets.clone().count(), &gone & &announced);
+        let count = targets.clone().count();
+        let leaving = &gone & &announced;
         let unsound = &gone - &self.signals.those(&gone, Sound).collect();
         let without = |ids| targets.clone().filter(|it| !(&it.0.target - &it.1.1).is_disjoint(ids)).count();
         let reason = match layout.moves.iter().find_map(|it| it.from) {

@@ -41,13 +41,16 @@ pub enum Obstacle {
 impl Planner {
     /// The obstacles of all shards. There is none to a repair that only waits for its time.
     pub(super) fn obstacles(&self, it: Situation<'_>, has_step: bool) -> Obstacles {
-        let (layout, mut obstacles) = (self.layout(it, None), Obstacles::new());
+        let layout = self.layout(it, None);
+        let mut obstacles = Obstacles::new();
         let best = layout.clone().improved(Aim::Zones, usize::MAX);
-        let (is_measured, is_away) = (it.signals.is_measured(), |id: &_| self.away_for(*id).is_some());
+        let is_measured = it.signals.is_measured();
+        let is_away = |id: &_| self.away_for(*id).is_some();
         let is_moving = it.map.shards.iter().any(|shard| shard.replicas != shard.target);
         let needs = layout.ranks().filter_map(|rank| Some((rank, layout.need(rank)?.0)));
         for (rank, aim) in needs.filter(|_| it.map.is_divided()) {
-            let (piece, Span { start, end }) = (&layout.pieces[rank], it.map.span(rank));
+            let piece = &layout.pieces[rank];
+            let Span { start, end } = it.map.span(rank);
             let lost = &it.map.shards[rank].target - &piece.target;
             let is_awaited = !lost.is_empty() && !piece.target.iter().any(is_away) && !piece.lacks_majority;
             let is_filled = |at: &usize| piece.bytes > layout.shares[*at].member.quota_bytes / 4;
