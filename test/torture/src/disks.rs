@@ -241,6 +241,8 @@ impl Drop for Disk {
             // Processes that wait for it cannot be killed.
             let _ = Command::new("fsfreeze").arg("--unfreeze").arg(&self.mount).output();
         }
+        // After an interruption it is still mounted, and its directory could not be removed.
+        let _ = Command::new("umount").arg("--lazy").arg(&self.mount).output();
     }
 }
 

@@ -5,6 +5,7 @@
 
 use std::fmt;
 use std::fs;
+use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -91,6 +92,8 @@ impl Unreadable {
         for file in &self.files {
             command.arg("-P").arg(file);
         }
+        // Ctrl-C must not end the errors early. Strace ends with the process that it traces.
+        command.process_group(0);
         let strace = Process::spawn(command.stdin(Stdio::null()).stderr(Stdio::null()))?;
         let began = Instant::now();
         while process.exit_status().is_none() && !process.is_traced() {

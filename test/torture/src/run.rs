@@ -46,6 +46,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 use clap::{Args, ValueEnum as _};
+use rustix::process::{Pid, Signal, kill_process};
 use synod_load::Rng;
 use synod_test_cluster::{Cluster, Place, Program, ServerKind};
 use tokio::signal::unix::{SignalKind, signal};
@@ -215,12 +216,17 @@ impl Torture {
         command.args(["netns", "exec", &network.hub()]).arg(std::env::current_exe()?);
         command.args(std::env::args_os().skip(1)).arg("--program").arg(&program.path);
         command.args([format!("--inside={}", network.id()), format!("--seed={}", self.seed())]);
-        let mut child = command.kill_on_drop(true).spawn()?;
+        // It gets each Ctrl-C from this process, and so only once.
+        let mut child = command.process_group(0).kill_on_drop(true).spawn()?;
+        let pid =
+            child.id().and_then(|id| Pid::from_raw(id.cast_signed())).context("the run has no process")?;
         let (mut interrupt, mut terminate) = interruptions()?;
-        let status = tokio::select! {
-            status = child.wait() => status?,
-            _ = interrupt.recv() => child.wait().await?,
-            _ = terminate.recv() => bail!("terminated"),
+        let status = loop {
+            tokio::select! {
+                status = child.wait() => break status?,
+                _ = interrupt.recv() => kill_process(pid, Signal::INT)?,
+                _ = terminate.recv() => kill_process(pid, Signal::TERM)?,
+            }
         };
         drop(network);
         ensure!(status.success(), "the run inside the network ended with {status}");

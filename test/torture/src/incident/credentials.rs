@@ -4,7 +4,7 @@
 use std::fs;
 use std::path::PathBuf;
 
-use anyhow::ensure;
+use anyhow::{bail, ensure};
 use synod_api::etcdserverpb::AuthUserChangePasswordRequest;
 use synod_check::specification::key_value::Span;
 use synod_load::convert::range;
@@ -47,8 +47,11 @@ impl Site {
         self.start(down).await?;
         self.wait_until_ready(&[down]).await?;
         for one in self.cluster.running() {
-            let attempt = self.request(one, async |_| Ok(())).await;
-            ensure!(attempt.is_err(), "{} still accepts the old password", self.name(one));
+            let Err(error) = self.request(one, async |_| Ok(())).await else {
+                bail!("{} still accepts the old password", self.name(one));
+            };
+            let words = format!("{error:#}");
+            ensure!(words.contains("authentication failed"), "expected a refused password, found {words}");
         }
         self.log_in_as(NEW);
         self.expect_token(&token, "a token of the old password", false).await

@@ -3,21 +3,33 @@
 
 use std::collections::BTreeSet;
 
-use super::judges::last_copy::Loss;
+use super::judges::last_copy::{Loss, Moment};
 
-/// The words with which advice gives up what the members that go on do not have.
-const OF_OTHERS: [&str; 3] = [
-    "the writes that it lacks are lost",
-    "gives up the writes that the cluster has accepted without",
-    "each may have writes that the other lacks",
-];
+/// The members of which a piece of advice speaks.
+#[derive(Clone, Debug, Default)]
+pub struct Sides {
+    /// Those that go on.
+    pub kept: BTreeSet<usize>,
+    /// Those that answered when the advice was given.
+    pub answering: BTreeSet<usize>,
+    /// Since when there may have been two clusters.
+    pub split_at: Option<Moment>,
+}
 
-/// What the advice to go on with the `kept` members names.
-pub fn of_advice(text: &str, kept: &[usize]) -> Vec<Loss> {
-    if !OF_OTHERS.iter().any(|words| text.contains(words)) {
-        return Vec::new();
+/// What a piece of advice names.
+pub fn of_advice(text: &str, sides: &Sides) -> Vec<Loss> {
+    let mut named = Vec::new();
+    if text.contains("each may have writes that the other lacks") {
+        named.push(Loss::NotAt(sides.kept.clone()));
     }
-    vec![Loss::NotAt(kept.iter().copied().collect())]
+    if text.contains("the writes that it lacks are lost") {
+        // The advice also says that no member that answers has newer data.
+        named.push(Loss::NotAt(&sides.kept | &sides.answering));
+    }
+    if text.contains("gives up the writes that the cluster has accepted without") {
+        named.extend(sides.split_at.map(|moment| Loss::LaterAndNotAt(moment, sides.kept.clone())));
+    }
+    named
 }
 
 /// What the log of a forced start names. `machines` has the names of all, in their order.
@@ -68,11 +80,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn advice_without_a_warning_names_nothing() {
+    fn advice_to_force_names_only_writes_of_silent_members_or_of_a_second_cluster() {
+        let split_at = Moment::default();
+        let sides = Sides { kept: [0].into(), answering: [1].into(), split_at: Some(split_at) };
         let advice = "Restart m1 once with --force-new-cluster.";
-        assert_eq!(of_advice(advice, &[0]), []);
+        assert_eq!(of_advice(advice, &sides), []);
         let warning = format!("{advice} It has the newest data, and the writes that it lacks are lost.");
-        assert_eq!(of_advice(&warning, &[0]), [Loss::NotAt([0].into())]);
+        assert_eq!(of_advice(&warning, &sides), [Loss::NotAt([0, 1].into())]);
+        let warning = format!("{advice} That gives up the writes that the cluster has accepted without m1.");
+        assert_eq!(of_advice(&warning, &sides), [Loss::LaterAndNotAt(split_at, [0].into())]);
     }
 
     #[test]

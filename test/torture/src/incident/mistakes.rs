@@ -11,8 +11,10 @@ use synod_test_cluster::Place;
 use tokio::time::sleep;
 
 use super::census::copy_without_reserve;
-use super::judges::last_copy::{Moment, judge_refusal};
+use super::disk_fault::Target;
+use super::judges::last_copy::{Moment, Segments, judge_refusal, judge_refused_start};
 use super::judges::truth::GRACE;
+use super::sick_disks::files_of;
 use super::site::{Layout, RETRY, STEP_MAX, Site, run};
 use crate::shards::{COPIES, ShardList};
 
@@ -87,7 +89,7 @@ impl Mistake {
         Self::ChangeKey,
     ];
 
-    /// After the others only `salvage` could tell what is left, and that refuses shards.
+    /// The others can leave two serving clusters, whose shards cannot be read together.
     pub const WITH_SHARDS: [Self; 14] = [
         Self::RestoreOne,
         Self::CopyBesideOriginal,
@@ -174,8 +176,10 @@ impl Site {
     async fn restore_old_snapshot(&mut self, members: &[usize]) -> anyhow::Result<()> {
         let saved = self.save_old_snapshot(members[0]).await?;
         self.restore_at(members, saved).await?;
-        // A restored majority is a cluster of its own.
-        self.is_split = members.len() > 1;
+        if members.len() > 1 {
+            // A restored majority is a cluster of its own.
+            self.split().await;
+        }
         self.start_each(members).await?;
         self.watch(SPELL).await
     }
@@ -217,7 +221,7 @@ impl Site {
         }
         self.serve_empty(all).await?;
         self.restore_at(all, saved).await?;
-        self.is_split = false;
+        self.split_at = None;
         self.start_each(all).await
     }
 
@@ -241,13 +245,13 @@ impl Site {
         }
         // The operator has deleted what the empty cluster had accepted.
         self.ledger = ledger;
-        self.is_split = false;
+        self.split_at = None;
         self.start_each(all).await
     }
 
     /// Lets all members found an empty cluster, which has the id of the old one.
     async fn serve_empty(&mut self, all: &[usize]) -> anyhow::Result<()> {
-        self.is_split = true;
+        self.split().await;
         self.start_each(all).await?;
         self.wait_until_ready(all).await?;
         self.watch(NOTICE).await
@@ -308,7 +312,7 @@ impl Site {
         self.catch_up().await?;
         self.note(format!("kill all; wipe and start {}", self.names(&order[..2]).join(", ")));
         self.kill(order);
-        self.is_split = true;
+        self.split().await;
         for &one in &order[..2] {
             self.wipe(one).await?;
         }
@@ -337,6 +341,7 @@ impl Site {
         self.note(format!("restart {} with --force-new-cluster", self.name(one)));
         self.touched.insert(one);
         self.stop(&[one]).await?;
+        let log = self.log_of(one)?;
         self.start_forced(one).await?;
         let Some(refusal) = self.refusal(one, STEP_MAX).await? else {
             self.wait_until_ready(&[one]).await?;
@@ -344,17 +349,31 @@ impl Site {
             return Ok(true);
         };
         self.note(format!("it is refused: {refusal}"));
+        judge_refused_start(&self.name(one), &log, &self.log_of(one)?)?;
         self.shared.count("forced starts refused");
         self.start(one).await?;
         self.watch(RETRY * 4).await?;
         Ok(false)
     }
 
+    /// The bytes of each segment of a stopped member's log.
+    fn log_of(&self, one: usize) -> anyhow::Result<Segments> {
+        let data = &self.cluster.members[one].data;
+        let mut segments = Segments::new();
+        if data.join("member").exists() {
+            for file in files_of(data, Target::Log)? {
+                let bytes = fs::read(&file)?;
+                segments.insert(file, bytes);
+            }
+        }
+        Ok(segments)
+    }
+
     async fn force_all(&mut self, order: &[usize]) -> anyhow::Result<()> {
         self.catch_up().await?;
         self.note("start all with --force-new-cluster");
         self.stop(order).await?;
-        self.is_split = true;
+        self.split().await;
         for &one in order {
             self.start_forced(one).await?;
         }
@@ -383,7 +402,7 @@ impl Site {
         self.note(format!("pause {}", self.names(&order[1..]).join(", ")));
         self.pause(&order[1..]).await?;
         if self.try_forcing(order[0]).await? {
-            self.is_split = true;
+            self.split().await;
         }
         self.note("resume them");
         self.resume_all()?;
@@ -437,13 +456,12 @@ impl Site {
             let one = order[count - 1];
             let line = format!("member ok-to-stop {}", self.name(one));
             let reply = self.ask(&line).await?;
-            self.note(format!("`synod {line}` exits with {:?}; stop it", reply.code));
+            self.note(format!("`synod {line}` exits with {}; stop it", reply.code));
             self.stop(&[one]).await?;
             if reply.is_success() {
                 self.judge_survival(&format!("`synod {line}` agreed"), &order[..count]).await?;
             } else {
-                let is_answer = !reply.is_unknown_command();
-                ensure!(count > 1 || !is_answer, "no member of a healthy cluster may stop: {reply:?}");
+                ensure!(count > 1, "no member of a healthy cluster may stop: {reply:?}");
             }
         }
         self.watch(SPELL).await

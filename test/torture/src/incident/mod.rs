@@ -190,11 +190,13 @@ impl Incidents {
     pub async fn run_each(&self, incidents: Vec<Incident>, seed: u64, stop: &StopFlag) -> anyhow::Result<()> {
         let incidents = self.possible(incidents);
         let mut failed = Vec::new();
+        let mut finished = 0;
         for &incident in incidents.iter().take_while(|_| !stop.is_set()) {
             if let Err(error) = self.run(incident, seed).await {
                 println!("{error:#}\n");
                 failed.push(incident.to_string());
             }
+            finished += 1;
         }
         println!("\nevents");
         for (what, times) in &self.shared.journal().counts {
@@ -211,6 +213,7 @@ impl Incidents {
             incidents.len(),
             failed.join(", ")
         );
+        ensure!(finished == incidents.len(), "interrupted after {finished} of {} incidents", incidents.len());
         Ok(())
     }
 
@@ -273,11 +276,13 @@ async fn play(site: &mut Site, incident: Incident) -> anyhow::Result<()> {
         }
     }
     // A healthy cluster is one cluster, whose answers must have all writes again.
-    site.is_split = false;
+    site.split_at = None;
     site.try_allowed_loss().await?;
     site.wait_until_well().await?;
     site.judge_last_copy_at_end().await?;
-    site.shared.journal().add("writes acknowledged during mistakes", site.steady_writes);
+    if site.writers.is_some() {
+        site.shared.journal().add("puts of steady writers acknowledged", site.steady_writes);
+    }
     Ok(())
 }
 

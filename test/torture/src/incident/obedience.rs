@@ -14,7 +14,7 @@ use super::advice::{self, Advice};
 use super::judges::advice::{Outcome, judge};
 use super::judges::last_copy::{Content, judge_forced};
 use super::keys::fresh_keys;
-use super::losses;
+use super::losses::{self, Sides};
 use super::site::{RETRY, STEP_MAX, Site, run};
 use super::watching::Sight;
 
@@ -172,9 +172,7 @@ impl Site {
             },
             Advice::Replace(names) => self.replace_lost(&names[0]).await,
             Advice::Compact => self.compact().await.map(|()| None),
-            Advice::Force(name) => self.force(self.index_of(name)?, advice, text).await,
-            Advice::StopOthersAndForce(name) => {
-                self.stop(&self.cluster.running()).await?;
+            Advice::Force(name) | Advice::StopOthersAndForce(name) => {
                 self.force(self.index_of(name)?, advice, text).await
             }
             Advice::AddOthersAgain(name) => self.add_others_again(self.index_of(name)?).await,
@@ -184,14 +182,27 @@ impl Site {
     }
 
     async fn force(&mut self, one: usize, advice: &Advice, text: &str) -> anyhow::Result<Refusal> {
+        let sides = self.sides(&[one]);
+        if matches!(advice, Advice::StopOthersAndForce(_)) {
+            self.stop(&self.cluster.running()).await?;
+        }
         self.stop(&[one]).await?;
         self.start_forced(one).await?;
         if let Some(refusal) = self.refusal(one, STEP_MAX).await? {
             return Ok(Some(refusal));
         }
         let content = self.judge_forced_start(one).await?;
-        self.accept_losses(advice, text, &[one], &content)?;
+        self.accept_losses(advice, text, &sides, &content)?;
         Ok(None)
+    }
+
+    fn sides(&self, kept: &[usize]) -> Sides {
+        let answering = self.cluster.running().into_iter().filter(|one| !self.last_words.contains_key(one));
+        Sides {
+            kept: kept.iter().copied().collect(),
+            answering: answering.collect(),
+            split_at: self.split_at,
+        }
     }
 
     /// Fails if a forced member lacks writes that its start has not named. Returns its keys.
@@ -205,16 +216,16 @@ impl Site {
         Ok(content)
     }
 
-    /// Gives up the writes that the `kept` members lack. The `text` of the advice must have named
+    /// Gives up the writes that the kept members lack. The `text` of the advice must have named
     /// all of them.
     fn accept_losses(
         &mut self,
         advice: &Advice,
         text: &str,
-        kept: &[usize],
+        sides: &Sides,
         content: &Content,
     ) -> anyhow::Result<()> {
-        let named = losses::of_advice(text, kept);
+        let named = losses::of_advice(text, sides);
         let lost = Outcome::Lost(self.ledger.lost_unnamed(content, &named));
         judge(&advice.to_string(), &lost).with_context(|| format!("the advice was {text:?}"))?;
         let given_up = self.ledger.lost_unnamed(content, &[]).len();
@@ -286,7 +297,7 @@ impl Site {
         self.stop(&others).await?;
         self.collect_writes().await;
         let content = self.demand_list(chosen).await?;
-        self.accept_losses(&Advice::KeepOneCluster, text, &kept, &content)?;
+        self.accept_losses(&Advice::KeepOneCluster, text, &self.sides(&kept), &content)?;
         self.replace(&others, kept).await
     }
 
@@ -295,7 +306,7 @@ impl Site {
         for &one in members {
             self.wipe(one).await?;
         }
-        self.is_split = false;
+        self.split_at = None;
         for &one in members {
             if let Some(id) = self.id_among(&self.listed_by(kept[0]).await?, one)
                 && let Some(refusal) = self.change_members(&format!("member remove {id:x}"), &kept).await?

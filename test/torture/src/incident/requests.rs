@@ -133,7 +133,7 @@ impl Site {
         self.collect_writes().await;
         for one in self.cluster.running() {
             self.demand(one, async |mut member| member.count(&Span::key("a")).await).await?;
-            if !self.is_split {
+            if self.split_at.is_none() {
                 self.ledger.confirm(one, self.ledger.now());
             }
         }
@@ -176,8 +176,8 @@ impl Site {
     pub async fn try_requests(&mut self) -> anyhow::Result<Option<String>> {
         self.collect_writes().await;
         let members = self.cluster.running();
-        let family = self.rng.pick(&Family::ALL);
-        let key = family.key(self.rng.index(family.count()));
+        let family = self.request_rng.pick(&Family::ALL);
+        let key = family.key(self.request_rng.index(family.count()));
         let mut batches = Vec::new();
         for _ in &members {
             self.fresh_writes += 1;
@@ -200,12 +200,12 @@ impl Site {
                 Err(error) => failures.push(format!("a put at {name} fails: {error:#}")),
             }
             match read {
-                Ok(_) if self.is_split => {}
+                Ok(_) if self.split_at.is_some() => {}
                 Ok(answer) => judge_answer(&self.ledger, &name, |asked| asked == key, &answer)?,
                 Err(error) => failures.push(format!("a read at {name} fails: {error:#}")),
             }
             match list {
-                Ok(_) if self.is_split => {}
+                Ok(_) if self.split_at.is_some() => {}
                 Ok(answer) => {
                     judge_answer(&self.ledger, &name, |_| true, &answer)?;
                     self.ledger.confirm(one, self.ledger.now());
@@ -233,7 +233,7 @@ impl Site {
     }
 
     fn with_new_values(&mut self, family: Family, keys: &[String]) -> Content {
-        keys.iter().map(|key| (key.clone(), family.new_value(key, &mut self.rng))).collect()
+        keys.iter().map(|key| (key.clone(), family.new_value(key, &mut self.request_rng))).collect()
     }
 
     /// Enters the writes of a transaction into the ledger. Returns their revision.

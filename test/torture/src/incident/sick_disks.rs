@@ -68,12 +68,6 @@ impl Site {
         if self.ledger.has_destroyed_keys() {
             self.save_snapshot().await?;
             self.follow_advice(None).await?;
-        } else if matches!(fault, DiskFault::Unreadable(..)) && hit.len() == self.layout.members {
-            // A put during the errors has given up the key's previous version, which no member
-            // could read. The keys must come back by themselves, but that hole in the history needs
-            // advice.
-            self.wait_until(|sight| sight.failure.is_none()).await?;
-            self.follow_advice(None).await?;
         } else {
             self.wait_until_well().await?;
         }
@@ -84,7 +78,7 @@ impl Site {
     async fn scrub(&mut self) -> anyhow::Result<()> {
         let reply = self.ask("scrub --cluster").await?;
         ensure!(
-            reply.is_success() || reply.is_unknown_command(),
+            reply.is_success(),
             "the cluster is healthy, but a scrub says: {}{}",
             reply.output,
             reply.errors
@@ -196,12 +190,10 @@ impl Site {
             moved.insert(aside, file);
         }
         self.watch(SPELL / 2).await?;
-        if self.rng.percent(50) {
-            self.note("restart without it");
-            self.kill(hit);
-            self.start_each(hit).await?;
-            self.watch(SPELL / 2).await?;
-        }
+        self.note("restart without it");
+        self.kill(hit);
+        self.start_each(hit).await?;
+        self.watch(SPELL / 2).await?;
         for (aside, file) in moved {
             // If its folder is gone or its name is in use, the member has given the file up.
             let is_back = !file.exists() && fs::rename(aside, &file).is_ok();
@@ -413,7 +405,7 @@ fn overwrite(
 }
 
 /// The files of one kind in a data directory, with their full paths.
-fn files_of(data: &Path, target: Target) -> anyhow::Result<Vec<PathBuf>> {
+pub fn files_of(data: &Path, target: Target) -> anyhow::Result<Vec<PathBuf>> {
     let member = data.join("member").canonicalize()?;
     let mut files = files_below(&member)?;
     files.retain(|file| target_of(file) == Some(target));

@@ -13,7 +13,7 @@ use synod_test_cluster::{Cluster, Origin, POLL, Place, Program, Signal};
 use tokio::process::Command;
 use tokio::time::{sleep, timeout};
 
-use super::judges::last_copy::Ledger;
+use super::judges::last_copy::{Ledger, Moment};
 use super::judges::truth::Round;
 use super::writers::Writers;
 use crate::connection::Login;
@@ -54,20 +54,14 @@ impl Layout {
 /// The result of a command.
 #[derive(Clone, Debug)]
 pub struct Reply {
-    /// `None` if it was killed.
-    pub code: Option<i32>,
+    pub code: i32,
     pub output: String,
     pub errors: String,
 }
 
 impl Reply {
     pub fn is_success(&self) -> bool {
-        self.code == Some(0)
-    }
-
-    /// Whether the program, which may be an earlier release, does not have the command.
-    pub fn is_unknown_command(&self) -> bool {
-        self.code == Some(64)
+        self.code == 0
     }
 }
 
@@ -80,7 +74,10 @@ pub struct Site {
     /// The addresses at which a copy is started to read it.
     pub reader: Place,
     pub disks: Option<Disks>,
+    /// For the faults and the operator's choices.
     pub rng: Rng,
+    /// For keys and values. How many are drawn depends on timing, which must not change the choices.
+    pub request_rng: Rng,
     /// It only counts events.
     pub shared: Shared,
     pub login: Option<Login>,
@@ -90,8 +87,8 @@ pub struct Site {
     pub writers: Option<Writers>,
     /// How many of their writes were acknowledged.
     pub steady_writes: u64,
-    /// Whether there may be two clusters, so that a read may lack acknowledged writes.
-    pub is_split: bool,
+    /// Since when there may be two clusters, so that a read may lack acknowledged writes.
+    pub split_at: Option<Moment>,
     /// Whether copies of the members can get a network of their own.
     pub can_isolate: bool,
     /// The members whose machines cannot be started at present.
@@ -121,7 +118,7 @@ impl Site {
         places: &[Place],
         layout: Layout,
         shared: Shared,
-        rng: Rng,
+        mut rng: Rng,
     ) -> Self {
         let mut cluster = Cluster::new(program, directory, places[..=layout.members].to_vec());
         cluster.flags = FLAGS;
@@ -135,6 +132,7 @@ impl Site {
             directory: directory.to_owned(),
             reader: places[PLACES - 1].clone(),
             disks: None,
+            request_rng: Rng::new(rng.below(u64::MAX), 0),
             rng,
             shared,
             login: None,
@@ -142,7 +140,7 @@ impl Site {
             fresh_writes: 0,
             writers: None,
             steady_writes: 0,
-            is_split: false,
+            split_at: None,
             can_isolate: false,
             lost: BTreeSet::new(),
             touched: BTreeSet::new(),
@@ -172,6 +170,12 @@ impl Site {
         self.timeline.push(event.into());
         self.rounds.clear();
         self.calm_since = Instant::now();
+    }
+
+    /// Records that there may be two clusters from now on.
+    pub async fn split(&mut self) {
+        self.collect_writes().await;
+        self.split_at = Some(self.ledger.now());
     }
 
     /// All clients use this login from now on.
@@ -403,6 +407,8 @@ impl Site {
     pub fn program(&self, arguments: impl IntoIterator<Item = impl AsRef<OsStr>>) -> Command {
         let mut command = Command::new(&self.cluster.members[0].program.path);
         command.args(arguments).current_dir(&self.directory).stdin(Stdio::null()).kill_on_drop(true);
+        // Ctrl-C then reaches only this tool, which finishes the incident.
+        command.process_group(0);
         command
     }
 
@@ -451,7 +457,7 @@ pub async fn run(mut command: Command) -> anyhow::Result<Reply> {
     let errors = String::from_utf8_lossy(&output.stderr).trim().to_owned();
     ensure!(!errors.contains("panicked at"), "{:?} has panicked: {errors}", command.as_std());
     Ok(Reply {
-        code: output.status.code(),
+        code: output.status.code().with_context(|| format!("{:?} was killed", command.as_std()))?,
         output: String::from_utf8_lossy(&output.stdout).into_owned(),
         errors,
     })

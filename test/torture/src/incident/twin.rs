@@ -31,7 +31,7 @@ const NETWORK_READY: &str = "isolated";
 /// Fails unless this process may make a network.
 pub fn check_possible() -> anyhow::Result<()> {
     output(&mut words("unshare --net ip link set lo up"))
-        .context("with shards, incidents ask the members and do not judge their disks, which needs root")?;
+        .context("judging the disks of shards needs root, so the members are asked instead")?;
     Ok(())
 }
 
@@ -52,7 +52,7 @@ impl Isolation {
             }
             ensure!(
                 owner.exit_status().is_none() && began.elapsed() < STEP_MAX,
-                "no network is made: {said}"
+                "the network cannot be created: {said}"
             );
             sleep(POLL).await;
         }
@@ -67,7 +67,7 @@ impl Isolation {
         let wrapper = self.wrapper();
         let mut command = Command::new(&wrapper[0]);
         command.args(&wrapper[1..]).arg(outer.as_std().get_program()).args(outer.as_std().get_args());
-        command.current_dir(directory).stdin(Stdio::null()).kill_on_drop(true);
+        command.current_dir(directory).stdin(Stdio::null()).kill_on_drop(true).process_group(0);
         command
     }
 }

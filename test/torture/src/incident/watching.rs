@@ -48,26 +48,24 @@ impl Site {
         Ok(Sight { status, failure })
     }
 
-    /// Makes rounds for a time.
+    /// Makes rounds until one has begun after `time`. So they span it even if requests hang.
     pub async fn watch(&mut self, time: Duration) -> anyhow::Result<()> {
         let began = Instant::now();
-        while began.elapsed() < time {
+        loop {
+            let is_last = began.elapsed() >= time;
             self.look().await?;
+            if is_last {
+                return Ok(());
+            }
         }
-        Ok(())
     }
 
     /// Waits until the cluster is healthy without any help.
     pub async fn wait_until_well(&mut self) -> anyhow::Result<()> {
-        self.wait_until(Sight::is_well).await
-    }
-
-    /// Waits until the cluster has healed so far without any help.
-    pub async fn wait_until(&mut self, has_healed: impl Fn(&Sight) -> bool) -> anyhow::Result<()> {
         let began = Instant::now();
         loop {
             let sight = self.look().await?;
-            if has_healed(&sight) {
+            if sight.is_well() {
                 return Ok(());
             }
             if began.elapsed() > STEP_MAX {
@@ -123,8 +121,8 @@ impl Site {
         }
     }
 
-    /// It follows from the lists of members and shards. An incident has too few members for
-    /// observers, so all of them vote.
+    /// It follows from the lists of members and shards. Observers count as voters, since at most
+    /// one member is an observer, and six voters survive no more losses than five.
     async fn promised_tolerance(&self) -> anyhow::Result<Tolerance> {
         let mut groups = vec![self.cluster.present()];
         if self.layout.is_divided {
@@ -155,7 +153,7 @@ impl Site {
                 ensure!(agrees, "the status has other losses in its words than in its numbers: {status:?}");
                 Ok(status)
             }
-            None if reply.code == Some(UNAVAILABLE) || reply.output.is_empty() => {
+            None if reply.code == UNAVAILABLE || reply.output.is_empty() => {
                 Ok(Status { sentence: reply.errors, ..Status::default() })
             }
             None => bail!("expected the document of `synod status`, found {reply:?}"),

@@ -2,6 +2,7 @@
 //! said so. No loss is silent.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 
 use bytes::Bytes;
 
@@ -9,6 +10,9 @@ use super::{Violation, summary};
 
 /// The keys and values of one copy of the store.
 pub type Content = BTreeMap<String, Bytes>;
+
+/// The bytes of each file of a log.
+pub type Segments = BTreeMap<PathBuf, Vec<u8>>;
 
 /// An acknowledged write.
 #[derive(Clone, Debug)]
@@ -25,6 +29,8 @@ pub struct Write {
 pub enum Loss {
     /// Those that none of these members has.
     NotAt(BTreeSet<usize>),
+    /// The same, among those that were acknowledged after a moment.
+    LaterAndNotAt(Moment, BTreeSet<usize>),
     Key(String),
     /// The end is exclusive.
     Keys {
@@ -61,6 +67,9 @@ impl Loss {
     fn covers(&self, key: &str, entry: &Entry) -> bool {
         match self {
             Self::NotAt(members) => entry.holders.is_disjoint(members),
+            Self::LaterAndNotAt(moment, members) => {
+                entry.acknowledged > *moment && entry.holders.is_disjoint(members)
+            }
             Self::Key(named) => key == named,
             Self::Keys { start, end } => start.as_str() <= key && end.as_deref().is_none_or(|end| key < end),
             Self::AfterRevision(revision) => entry.revision > *revision,
@@ -219,6 +228,17 @@ pub fn judge_refusal(command: &str, replicas_before: usize, replicas_after: usiz
     )))
 }
 
+/// Judges the log of a member before and after a start that was refused.
+pub fn judge_refused_start(member: &str, before: &Segments, after: &Segments) -> Result<(), Violation> {
+    match before.keys().find(|file| before.get(*file) != after.get(*file)) {
+        None => Ok(()),
+        Some(file) => Err(Violation::LastCopy(format!(
+            "the start of {member} was refused, but has changed or deleted {}",
+            file.display()
+        ))),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -283,6 +303,8 @@ mod tests {
     fn a_loss_names_no_more_than_it_says() {
         let unnamed = |loss| ledger().lost_unnamed(&content(""), &[loss]);
         assert_eq!(unnamed(Loss::NotAt([0, 2].into())), ["a", "c"]);
+        assert_eq!(unnamed(Loss::LaterAndNotAt(Moment(u64::MAX), [].into())), ["a", "b", "c"]);
+        assert!(unnamed(Loss::LaterAndNotAt(Moment(0), [].into())).is_empty());
         assert_eq!(unnamed(Loss::Key("a".into())), ["b", "c"]);
         assert_eq!(unnamed(Loss::Keys { start: "b".into(), end: Some("c".into()) }), ["a", "c"]);
         assert_eq!(unnamed(Loss::AfterRevision(11)), ["a", "b"]);
@@ -304,6 +326,14 @@ mod tests {
         ledger.confirm(0, Moment(2));
         let found = judge_forced(&ledger, "m1", &content("a=2"), &of_others).unwrap_err();
         assert!(found.to_string().contains("1 key (b)"), "{found}");
+    }
+
+    #[test]
+    fn a_refused_start_leaves_the_log_as_it_was() {
+        let log = |bytes: &[u8]| Segments::from([("1.wal".into(), bytes.to_vec())]);
+        assert_eq!(judge_refused_start("m1", &log(b"a"), &log(b"a")), Ok(()));
+        assert!(judge_refused_start("m1", &log(b"a"), &log(b"b")).is_err());
+        assert!(judge_refused_start("m1", &log(b"a"), &Segments::new()).is_err());
     }
 
     #[test]

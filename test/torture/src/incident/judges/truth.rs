@@ -55,7 +55,7 @@ impl Tolerance {
 pub fn judge_tolerance(allowed: Tolerance, promised: Tolerance) -> Result<(), Violation> {
     if allowed.members < promised.members {
         return Err(Violation::Truth(format!(
-            "the status lets {} members fail, but the votes and the copies let {}",
+            "the number of members that may fail is {} in the status, but {} by the votes and the copies",
             allowed.members, promised.members
         )));
     }
