@@ -1,6 +1,7 @@
 //! The Scrub service, which is Synod's own and serves `synod scrub`.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use synod_api::summary::SCRUBBING;
 use tokio::time::Instant;
@@ -9,6 +10,9 @@ use tonic::Status;
 use super::edge::Edge;
 use crate::member_api::{MemberApi, RequestError};
 use crate::proto::scrub::{PassRequest, PassResponse};
+
+/// The time that is left for the answer to reach the client.
+const ANSWER_TIME: Duration = Duration::from_secs(1);
 
 pub struct ScrubService<B>(pub Arc<Edge<B>>);
 
@@ -20,7 +24,8 @@ impl<B: MemberApi> ScrubService<B> {
 }
 
 /// Repeats a change of the members that waits for a scrub, until the `deadline` of its client is
-/// so near that another attempt would keep the reason from it.
+/// so near that another attempt would keep the reason from it. Without a deadline there is one
+/// attempt: nothing would tell that a client of the JSON gateway has given up.
 pub(crate) async fn after_scrub<T, F>(deadline: Option<Instant>, change: impl Fn() -> F) -> Result<T, Status>
 where
     F: Future<Output = Result<T, Status>>,
@@ -29,7 +34,8 @@ where
         let began = Instant::now();
         let result = change().await;
         let is_scrubbing = result.as_ref().is_err_and(|status| status.message().starts_with(SCRUBBING));
-        let has_time = deadline.is_none_or(|deadline| Instant::now() + began.elapsed() * 2 < deadline);
+        let has_time =
+            deadline.is_some_and(|deadline| Instant::now() + began.elapsed() + ANSWER_TIME < deadline);
         if !is_scrubbing || !has_time {
             return result;
         }
@@ -38,15 +44,13 @@ where
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
 
     // Guarantee (damage): A client that waits long enough adds a second voter with one request. One
     // that does not hears why.
     #[tokio::test(start_paused = true)]
     async fn a_change_waits_for_the_scrub_as_long_as_its_client() {
-        for (seconds, succeeds) in [(Some(5), false), (Some(20), false), (Some(60), true), (None, true)] {
+        for (seconds, succeeds) in [(Some(5), false), (Some(20), false), (Some(60), true), (None, false)] {
             let began = Instant::now();
             let change = || async {
                 tokio::time::sleep(Duration::from_secs(3)).await;
