@@ -38,11 +38,11 @@ impl TimedKv {
 
     /// Runs a commit that waits. It also completes those that were begun before it, and its caller
     /// will not ask for them again.
-    fn timed(&mut self, commit: impl FnOnce(&mut FjallKv) -> Result<(), KvError>) -> Result<(), KvError> {
+    fn timed<T>(&mut self, commit: impl FnOnce(&mut FjallKv) -> Result<T, KvError>) -> Result<T, KvError> {
         let began = Instant::now();
-        commit(&mut self.engine)?;
+        let outcome = commit(&mut self.engine)?;
         (self.on_commit)(began.elapsed());
-        self.persisted().map(drop)
+        self.persisted().map(|_| outcome)
     }
 }
 
@@ -142,7 +142,7 @@ impl Kv for TimedKv {
         self.timed(|engine| engine.excise(record))
     }
 
-    fn keep_original(&mut self, record: RecordLoss<'_>) -> Result<(), KvError> {
+    fn keep_original(&mut self, record: RecordLoss<'_>) -> Result<bool, KvError> {
         self.timed(|engine| engine.keep_original(record))
     }
 

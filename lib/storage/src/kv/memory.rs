@@ -205,8 +205,8 @@ impl Kv for MemoryKv {
         self.persist()
     }
 
-    fn keep_original(&mut self, record: RecordLoss<'_>) -> Result<(), KvError> {
-        self.excise(record)
+    fn keep_original(&mut self, record: RecordLoss<'_>) -> Result<bool, KvError> {
+        self.excise(record).map(|()| true)
     }
 
     fn originals(&self) -> usize {

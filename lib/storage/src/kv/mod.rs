@@ -375,10 +375,11 @@ pub trait Kv: Reader + Sized {
     }
 
     /// As [`Kv::excise`], but keeps an original even if no block is lost. The original keeps the
-    /// values that cannot be read now, whatever becomes of their entries.
+    /// values that cannot be read now, whatever becomes of their entries. Returns whether there is
+    /// room for one. If so, an attempt may still have failed, and can be repeated.
     #[doc(hidden)]
-    fn keep_original(&mut self, _record: RecordLoss<'_>) -> Result<(), KvError> {
-        Ok(())
+    fn keep_original(&mut self, _record: RecordLoss<'_>) -> Result<bool, KvError> {
+        Ok(false)
     }
 
     /// The number of *originals*: the contents from before each [`Kv::excise`], which are kept

@@ -63,6 +63,7 @@ impl<K: Kv> Store<K> {
     #[doc(hidden)]
     pub fn review_damage(&mut self) -> Result<bool, StoreError> {
         self.review_originals();
+        self.overlay.kept_values.waived_at.take_if(|revision| *revision != self.state.revision);
         let mut findings = self.overlay.engine.take_findings();
         let (known, was_sound) = (self.values.entries.len(), self.blocks == Blocks::Sound);
         self.values.entries.extend(findings.values.drain(..).take(VALUES_MAX.saturating_sub(known)));
@@ -81,20 +82,26 @@ impl<K: Kv> Store<K> {
             self.blocks = findings.blocks;
             return Ok(has_values || was_sound || !self.blocks.are_lost());
         }
-        let has_kept = self.blocks == Blocks::Sound && self.keep_wanted_value()?;
+        let has_kept = self.keep_wanted_value()?;
         Ok(has_values || has_kept || was_sound != (self.blocks == Blocks::Sound))
     }
 
     /// Has the engine keep an original, if an operation waits for one before it supersedes an
-    /// unreadable value. Returns whether one has waited.
+    /// unreadable value. Returns whether one has waited. After a failure it waits again.
     fn keep_wanted_value(&mut self) -> Result<bool, StoreError> {
         let Some(wanted) = self.overlay.kept_values.wanted.take() else { return Ok(false) };
-        // Without a gap, the newest original may have been released already.
-        if self.overlay.gaps.of(Space::Past).next().is_none() || self.kept_through(wanted).is_none() {
-            self.excise(K::keep_original)?;
+        if self.blocks != Blocks::Sound {
+            return Ok(true);
         }
-        // Without room for an original the operation goes on, since it may be what makes room.
-        self.overlay.kept_values.through = self.kept_through(wanted).unwrap_or(Revision::MAX);
+        // Without a gap, the newest original may have been released already.
+        let has_gap = self.overlay.gaps.of(Space::Past).next().is_some();
+        let is_kept = has_gap && self.kept_through(wanted).is_some();
+        if !is_kept && !self.excise(K::keep_original)? {
+            // The operation may be what makes room.
+            self.overlay.kept_values.waived_at = Some(self.state.revision);
+        } else if let Some(through) = self.kept_through(wanted) {
+            self.overlay.kept_values.through = through;
+        }
         Ok(true)
     }
 
@@ -205,16 +212,16 @@ impl<K: Kv> Store<K> {
     }
 
     /// Runs [`Kv::excise`] or [`Kv::keep_original`], and takes over the gaps.
-    fn excise(
+    fn excise<T>(
         &mut self,
-        excise: fn(&mut K, RecordLoss<'_>) -> Result<(), KvError>,
-    ) -> Result<(), StoreError> {
+        excise: fn(&mut K, RecordLoss<'_>) -> Result<T, KvError>,
+    ) -> Result<T, StoreError> {
         self.flush()?;
         // These stay in the original, to whose gaps they belong.
         let records = self.deletion_records();
         let (overlay, counts, state) = (&mut self.overlay, &self.counts, self.state);
         let (mut gaps, mut is_done) = (overlay.gaps.clone(), false);
-        excise(&mut overlay.engine, &mut |lost| {
+        let outcome = excise(&mut overlay.engine, &mut |lost| {
             is_done = true;
             let mut batch = Batch::default();
             for (space, span) in lost.iter().cloned() {
@@ -251,7 +258,7 @@ impl<K: Kv> Store<K> {
             batch
         })?;
         if !is_done {
-            return Ok(());
+            return Ok(outcome);
         }
         overlay.set_gaps(gaps);
         overlay.has_originals = overlay.engine.originals() > 0;
@@ -260,7 +267,8 @@ impl<K: Kv> Store<K> {
         // A count that is under way reads the lost blocks.
         self.restart_count()?;
         // The originals are released by the flushed gaps.
-        self.flush()
+        self.flush()?;
+        Ok(outcome)
     }
 }
 

@@ -79,8 +79,10 @@ pub(super) struct Concessions {
 /// because their error may pass.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct KeptValues {
-    /// The versions up to this revision are kept. It is the maximum if none can be kept.
+    /// The versions up to this revision are kept. It is the maximum if none needs to be kept.
     pub through: Revision,
+    /// The store's revision, while its next operation goes on without an original for lack of room.
+    pub waived_at: Option<Revision>,
     /// The revision of a later version, for which an operation has failed.
     pub wanted: Option<Revision>,
 }

@@ -158,7 +158,10 @@ impl Gap {
             },
             Space::Log | Space::Past => {
                 let Some(end) = end else { return "the history".to_owned() };
-                format!("the history of revisions {} to {}", revision_of(start), revision_of(end) - 1)
+                match revision_of(end) - 1 {
+                    last if last == revision_of(start) => format!("the history of revision {last}"),
+                    last => format!("the history of revisions {} to {last}", revision_of(start)),
+                }
             }
             Space::LeaseKey => "the keys of some leases".to_owned(),
             _ => "the history of some keys".to_owned(),

@@ -251,7 +251,8 @@ impl<K> Overlay<K> {
         }
         let Some(head) = self.newest(key, false)? else { return Err(error) };
         let position = Version::decode_position(&head).map_err(damaged(Space::Current))?;
-        if needs_original && position.main > self.kept_values.through {
+        if needs_original && position.main > self.kept_values.through && self.kept_values.waived_at.is_none()
+        {
             self.kept_values.wanted = Some(position.main);
             return Err(error);
         }

@@ -305,6 +305,41 @@ fn a_superseded_value_comes_back_with_its_file() {
     assert_eq!(member.generations(), 1);
 }
 
+// Guarantee (damage): An unreadable value is not superseded while its original cannot be made.
+#[test]
+fn a_failed_original_gives_up_no_value() {
+    let mut member = Member::with_keys(50, 600);
+    // That empties the cache of values.
+    member.restart();
+    member.hide_all(false);
+    let values = std::mem::take(&mut member.hidden);
+    let table = files(member.path(), true).remove(0);
+    for entry in fs::read_dir(table.ancestors().nth(2).unwrap()).unwrap() {
+        let manifest = entry.unwrap().path();
+        if manifest.is_file() {
+            member.hidden.push((manifest.clone(), fs::read(&manifest).unwrap()));
+            fs::write(manifest, "").unwrap();
+        }
+    }
+    let change = Operation::Put(put(key(1), "new"));
+    for _ in 0..3 {
+        let store = member.store();
+        store.set_tolerance(Tolerance::LastCopy);
+        assert!(unless_damaged(store.apply(store.applied_index() + 1, &change, Events::Collect)).is_none());
+        // The replica refuses the entry unless this is news.
+        assert!(store.review_damage().unwrap());
+    }
+    assert_eq!(member.store().engine().originals(), 0);
+    member.put_back();
+    member.notice();
+    member.apply(&change);
+    assert_eq!(member.store().engine().originals(), 1);
+    member.hidden = values;
+    member.put_back();
+    member.repair();
+    assert!(!member.store().is_damaged(), "{:?}", member.store().damage());
+}
+
 // Guarantee (damage): The first damaged value of a file has all its values checked.
 #[test]
 fn one_failed_read_finds_all_values_of_a_lost_file() {

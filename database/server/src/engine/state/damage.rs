@@ -194,7 +194,10 @@ fn describe(report: &DamageReport) -> Option<String> {
             "That entry may have been acknowledged before the last stop, and its outcome is not known. If the \
              disk cannot give the data back, stop the member and run `synod salvage`"
         }
-        (true, true) if is_only_past(report) => "The newest versions are sound, and a compaction ends this",
+        (true, true) if is_only_past(report) => {
+            "The newest versions are sound, and the history comes back if its file can be read again. If it \
+             cannot, a compaction ends this"
+        }
         (false, true) => "It is being examined",
         (false, false) => "It is being repaired",
         // No change is applied behind the entry that waits, so overwriting would not help.
@@ -203,8 +206,9 @@ fn describe(report: &DamageReport) -> Option<String> {
              If all of them have lost it for good, restore a backup"
         }
         (true, false) if damage.newest == 0 => {
-            "No other member has supplied it: start those that are down, or compact the history. The newest \
-             versions are sound, but this member gives no snapshot until then"
+            "No other member has supplied it: start those that are down, or make its file readable again. \
+             Failing that, compact the history. The newest versions are sound, but this member gives no \
+             snapshot until then"
         }
         (true, false) => {
             "No other member has supplied it: start those that are down, or make its file readable again. \

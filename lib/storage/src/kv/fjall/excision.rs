@@ -78,13 +78,13 @@ struct Prepared {
 }
 
 impl FjallKv {
-    /// See [`Kv::excise`](super::Kv::excise).
-    pub(super) fn excise_tables(&mut self, record: RecordLoss<'_>, keep: Keep) -> Result<(), KvError> {
+    /// See [`Kv::excise`](super::Kv::excise). Returns false if it has to wait for room.
+    pub(super) fn excise_tables(&mut self, record: RecordLoss<'_>, keep: Keep) -> Result<bool, KvError> {
         let old = Arc::clone(self.state.tables().generation());
         let broken = broken_tables(&old);
         if broken.is_empty() && keep == Keep::IfNeeded {
             old.found().forget_broken();
-            return Ok(());
+            return Ok(true);
         }
         let FjallSnapshot { flushing, memtable, .. } = &self.state.snapshot();
         let memtables = flushing.iter().chain([memtable]).map(Memtable::bytes);
@@ -94,7 +94,7 @@ impl FjallKv {
         let may_begin =
             if broken.is_empty() { room.is_ok() } else { old.found().allows_excision(room.is_ok()) };
         if !may_begin {
-            return Ok(());
+            return Ok(false);
         }
         drop(broken);
         self.background.stop();
@@ -108,7 +108,7 @@ impl FjallKv {
         let live = Arc::clone(self.state.tables().generation());
         self.background =
             BackgroundThreads::start(&self.state, &live, self.options.layer_bytes, self.manual)?;
-        Ok(())
+        Ok(true)
     }
 
     /// `None` if there is nothing to do any more. After a failure nothing is left of the attempt.

@@ -417,10 +417,12 @@ impl Kv for FjallKv {
     }
 
     fn excise(&mut self, record: RecordLoss<'_>) -> Result<(), KvError> {
-        self.excise_tables(record, Keep::IfNeeded).inspect_err(|error| self.state.fail(error.clone()))
+        self.excise_tables(record, Keep::IfNeeded)
+            .map(drop)
+            .inspect_err(|error| self.state.fail(error.clone()))
     }
 
-    fn keep_original(&mut self, record: RecordLoss<'_>) -> Result<(), KvError> {
+    fn keep_original(&mut self, record: RecordLoss<'_>) -> Result<bool, KvError> {
         self.excise_tables(record, Keep::Always).inspect_err(|error| self.state.fail(error.clone()))
     }
 
