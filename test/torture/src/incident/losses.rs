@@ -5,6 +5,12 @@ use std::collections::BTreeSet;
 
 use super::judges::last_copy::{Loss, Moment};
 
+/// The words with which advice gives up the writes since a split.
+const OF_SECOND_CLUSTER: [&str; 2] = [
+    "gives up the writes that the cluster has accepted without",
+    "includes the writes that were accepted after the loss",
+];
+
 /// The members of which a piece of advice speaks.
 #[derive(Clone, Debug, Default)]
 pub struct Sides {
@@ -26,7 +32,7 @@ pub fn of_advice(text: &str, sides: &Sides) -> Vec<Loss> {
         // The advice also says that no member that answers has newer data.
         named.push(Loss::NotAt(&sides.kept | &sides.answering));
     }
-    if text.contains("gives up the writes that the cluster has accepted without") {
+    if OF_SECOND_CLUSTER.iter().any(|words| text.contains(words)) {
         named.extend(sides.split_at.map(|moment| Loss::LaterAndNotAt(moment, sides.kept.clone())));
     }
     named
