@@ -33,7 +33,7 @@ pub(crate) struct Checked {
     pub store: CheckedStore,
 }
 
-/// Checks a directory as a start does, and opens nothing.
+/// Checks a directory as a start does, but neither repairs it nor opens its store.
 ///
 /// # Errors
 /// The one with which a start would fail.

@@ -16,6 +16,7 @@ use synod_database::{ForceRefusal, Survivor};
 use synod_machine::NodeId;
 use synod_storage::kv::Space;
 use synod_storage::mvcc::meta_key;
+use synod_storage::wal::LogError;
 
 use crate::check::Checked;
 use crate::config::{MemberConfig, StartError};
@@ -41,6 +42,7 @@ pub fn data_to_force(config: &MemberConfig) -> Result<PeerData, StartError> {
     let mut data = PeerData::default();
     data.last = Some(last_entry(writes).max(applied));
     data.is_recovering = checked.lives.guard.condition != Condition::Sound;
+    data.is_waiting = data.is_recovering && matches!(checked.log.damage, Some(LogError::Io { .. }));
     data.is_diverged = checked.lives.guard.condition == Condition::Diverged;
     data.lineage = Some(Lineage::of(&checked.lives.guard));
     Ok(data)

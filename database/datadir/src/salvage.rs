@@ -110,7 +110,8 @@ fn salvage(data_dir: &Path, output: &Path, end: LogEnd) -> Result<SalvageReport,
         return refused(data_dir, "expected the data directory of a member, found no member/store in it");
     }
     if output.exists() {
-        return refused(output, "it exists: move it away, or name another file with --output");
+        let text = format!("{} exists: move it away, or name another file with --output", output.display());
+        return Err(StartError::Config(text));
     }
     let scratch = TempDir::with_prefix_in(PREFIX, &parent).map_err(directory_error(&parent))?;
     let store = member.join("store");

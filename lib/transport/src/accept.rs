@@ -248,13 +248,14 @@ async fn shake_hands(shared: &Shared, incoming: Incoming) -> Result<Accepted, Ha
         check_host(shared, &certificate, origin).await?;
     }
     let (hello, purpose) = match opening {
+        Opening::Hello(..) if !shared.config.introduction.takes_links => return Ok(Accepted::Answered),
         Opening::Hello(hello, purpose) => (hello, purpose),
         Opening::Question => {
             introduction::answer(&mut stream, &shared.config.introduction).await?;
             return Ok(Accepted::Answered);
         }
         Opening::Get(start) => {
-            let documents = shared.config.introduction.1.as_ref().ok_or(HelloError::Magic)?;
+            let documents = shared.config.introduction.documents.as_ref().ok_or(HelloError::Magic)?;
             let is_found = introduction::answer_http(&mut stream, &start, documents).await?;
             return is_found.then_some(Accepted::Answered).ok_or(HandshakeError::NoDocument);
         }

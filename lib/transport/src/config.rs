@@ -151,14 +151,18 @@ impl fmt::Debug for Homes {
 
 /// A member's answer to a joining node.
 #[derive(Clone)]
-pub struct Introduction(pub(crate) Arc<dyn Fn() -> Bytes + Send + Sync>, pub(crate) Option<Documents>);
+pub struct Introduction {
+    pub(crate) text: Arc<dyn Fn() -> Bytes + Send + Sync>,
+    pub(crate) documents: Option<Documents>,
+    pub(crate) takes_links: bool,
+}
 
 pub(crate) type Documents = Arc<dyn Fn(&str) -> Option<String> + Send + Sync>;
 
 impl Introduction {
     /// `text` is called for each question.
     pub fn new(text: impl Fn() -> Bytes + Send + Sync + 'static) -> Introduction {
-        Introduction(Arc::new(text), None)
+        Introduction { text: Arc::new(text), documents: None, takes_links: true }
     }
 
     /// Also answers HTTP GET requests, under the same TLS rules. `json` returns the document at a
@@ -168,7 +172,15 @@ impl Introduction {
         self,
         json: impl Fn(&str) -> Option<String> + Send + Sync + 'static,
     ) -> Introduction {
-        Introduction(self.0, Some(Arc::new(json)))
+        Introduction { documents: Some(Arc::new(json)), ..self }
+    }
+
+    /// For a member that does not run yet. It closes the connections of peers without a refusal,
+    /// so that they take it for down.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without_links(self) -> Introduction {
+        Introduction { takes_links: false, ..self }
     }
 }
 

@@ -32,7 +32,7 @@ const HEAD_BYTES_MAX: usize = 8 << 10;
 pub struct NotIntroduced(String);
 
 pub(crate) async fn answer(stream: &mut Stream, introduction: &Introduction) -> io::Result<()> {
-    write_message(stream, &(introduction.0)()).await?;
+    write_message(stream, &(introduction.text)()).await?;
     stream.shutdown().await
 }
 

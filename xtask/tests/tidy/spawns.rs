@@ -41,6 +41,7 @@ const KNOWN: &[(&str, usize, &str)] = &[
     ("database/server/src/engine/auth/passwords.rs", 1, "the request fails"),
     ("database/server/src/engine/background.rs", 2, "the request fails"),
     ("database/server/src/engine/damaged_start.rs", 1, "the member tries to start again"),
+    ("database/server/src/engine/early_port.rs", 1, "the start fails"),
     ("database/server/src/engine/handle/moving.rs", 1, "the watch stream ends, and its client resumes it"),
     ("database/server/src/engine/source/snapshot.rs", 1, "the copy fails, and is repeated"),
     ("database/server/src/engine/handle/auth.rs", 1, "the login fails"),

@@ -83,10 +83,7 @@ impl Advice {
             names(&self.lost)
         );
         if !self.unheard.is_empty() {
-            text += &format!(
-                "There is no answer from {}: start what is down first, and stop what cannot open its data. ",
-                names(&self.unheard)
-            );
+            text += &format!("There is no answer from {}: start what is down first. ", names(&self.unheard));
         }
         text += &match self.newest {
             Some(newest) => format!(

@@ -32,7 +32,7 @@ pub struct PeerData {
     pub is_diverged: bool,
     /// Whether it does not run yet, because it was started with `--force-new-cluster`.
     pub is_forcing: bool,
-    /// Whether it does not run yet, because it cannot open its data directory.
+    /// Whether it does not run yet, because it cannot read its data directory, or still reads it.
     pub is_waiting: bool,
     /// Its lives and its sightings of the others. Versions before 0.1.5 do not tell them.
     pub lineage: Option<Lineage>,

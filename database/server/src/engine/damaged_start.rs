@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use synod_database::guard::{PeerData, StillNeeded, check_spare};
+use synod_database::guard::{StillNeeded, check_spare};
 use synod_datadir::membership::Membership;
 use synod_datadir::{MemberConfig, StartError, check_directory, set_aside};
 use synod_machine::NodeId;
@@ -32,9 +32,7 @@ pub async fn replace_damaged(
     sockets: &ListenOptions,
     damage: &StartError,
 ) -> Result<(), StartError> {
-    let mut own = PeerData::default();
-    own.is_waiting = true;
-    let port = early_port::listen(config, tls, sockets, &Handle::current(), move || own.clone())?;
+    let port = early_port::listen(config, tls, sockets, &Handle::current(), early_port::waiting)?;
     let waited = wait(config, tls, damage).await;
     port.shutdown().await;
     waited
@@ -51,6 +49,10 @@ async fn wait(config: &MemberConfig, tls: &TlsOptions, damage: &StartError) -> R
             read_at = Instant::now();
         }
         match ask_whether_spare(config, tls).await {
+            Ok(membership) if membership.is_removed() => {
+                tracing::warn!(%damage, "the cluster has gone on without this member, whose data is set aside");
+                return set_aside::prepare(&config.data_dir, &membership);
+            }
             Ok(membership) => {
                 tracing::warn!(%damage, "the other members have all data, so this one recovers in a new directory");
                 return set_aside::prepare(&config.data_dir, &membership);
@@ -95,15 +97,16 @@ fn log_wait(config: &MemberConfig, damage: &StartError, needed: StillNeeded) {
     };
     let remedy = match damage {
         StartError::Log(_) => {
-            "put a copy of the segment's readable sectors in its place (`dd conv=noerror,sync`), or "
+            ". Or move the segment out of its folder and keep it, put a copy of its readable sectors in its place \
+             (`dd conv=noerror,sync`), and start the member again"
         }
         _ => "",
     };
     tracing::error!(
         %damage,
         "this member cannot start, and its directory may have the last copy of some data. It waits until \
-         {until}, and then recovers in a new directory. If that cannot happen, {remedy}stop it, and save what is \
-         sound with `synod salvage {}`",
+         {until}, and then recovers in a new directory. If that cannot happen, stop it, and save what is \
+         sound with `synod salvage {}`{remedy}",
         config.data_dir.display()
     );
 }

@@ -25,6 +25,8 @@ use super::join::ask_briefly;
 const SILENCE_MAX: Duration = Duration::from_secs(5);
 /// How long another member that is being forced may take to read its log and to decide.
 const RIVAL_TIME_MAX: Duration = Duration::from_secs(60);
+/// Longer than a round of questions in which a member is silent.
+const WARNING_TIME: Duration = Duration::from_secs(2);
 const ASK_AGAIN_AFTER: Duration = Duration::from_millis(200);
 
 /// The inquiry of a member that is about to be forced. It answers on the peer port until it is
@@ -89,6 +91,13 @@ impl ForceInquiry {
         }
     }
 
+    /// Tells the members that are being forced too that this one cannot read all its data. They
+    /// would otherwise take it for lost when it has exited.
+    pub async fn warn_rivals(&self) {
+        *lock(&self.own) = early_port::waiting();
+        tokio::time::sleep(WARNING_TIME).await;
+    }
+
     /// Frees the peer port.
     pub async fn close(self) {
         self.transport.shutdown().await;
@@ -98,7 +107,12 @@ impl ForceInquiry {
     async fn ask_all(&self) -> BTreeMap<NodeId, PeerData> {
         let ask = async |url: &String| {
             let text = ask_briefly(url, &self.config, &self.tls).await?;
-            Some((Membership::author(&text, self.config.cluster_id)?, Membership::peer_data(&text)?))
+            let data = Membership::peer_data(&text)?;
+            // A member that can read none of its files does not know its own id.
+            let listed =
+                self.config.members.iter().find(|member| data.is_waiting && member.urls.contains(url));
+            let id = listed.map(|member| NodeId(member.id));
+            Some((id.or_else(|| Membership::author(&text, self.config.cluster_id))?, data))
         };
         let answers = join_all(self.config.other_urls().map(ask)).await;
         answers.into_iter().flatten().filter(|(id, _)| id.0 != self.config.member_id).collect()
@@ -160,8 +174,8 @@ impl ForceInquiry {
                 self.name_of(peer)
             ),
             Objection::Waiting(peer) => format!(
-                "{0} runs, but cannot open its data directory, which may have newer data. Its log says why. If the \
-                 error passes, no flag is needed. To give up the writes that only {0} has, stop it first",
+                "{0} runs, but has not opened its data directory, which may have newer data. Its log says why. \
+                 Once it serves, perhaps no flag is needed. To give up the writes that only {0} has, stop it first",
                 self.name_of(peer)
             ),
             other => format!("{other:?}"),

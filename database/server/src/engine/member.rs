@@ -172,7 +172,8 @@ impl Member {
         let MemberOptions { peer_tls: tls, peer_sockets, votes, retained_entries_max, zone, .. } = options;
         let config = Arc::new(config);
         let commit_seconds = metrics.backend_commit_seconds.clone();
-        let opened = synod_datadir::open(&config, move |took| commit_seconds.observe(took.as_secs_f64()))?;
+        let open = || synod_datadir::open(&config, move |took| commit_seconds.observe(took.as_secs_f64()));
+        let opened = super::early_port::answer_during(&config, &tls, &peer_sockets, open)?;
         let DataDir { id: directory_id, log, saved, mut replica, views, commit_progress, .. } = opened;
         replica.set_zone(zone.clone());
         options.version_cache_bytes.inspect(|bytes| replica.set_version_cache_bytes(*bytes));

@@ -106,7 +106,9 @@ fn unless_refused<T>(
         runtime.handle(),
     )
     .map_err(|error| refusal(config, &error.into()))?;
-    let decided = read().and_then(|own| {
+    let own = read();
+    let has_read_all = own.as_ref().is_ok_and(|own| !own.is_waiting);
+    let decided = own.and_then(|own| {
         let verdict = runtime.block_on(async {
             refuse_beside_etcd(config, member).await?;
             inquiry.decide(own).await
@@ -117,6 +119,9 @@ fn unless_refused<T>(
         tracing::warn!("--force-new-cluster: {stakes}");
         force()
     });
+    if forced.is_err() && !has_read_all {
+        runtime.block_on(inquiry.warn_rivals());
+    }
     runtime.block_on(inquiry.close());
     // A look-up of a lost member's name may still hang.
     runtime.shutdown_background();

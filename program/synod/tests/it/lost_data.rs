@@ -77,9 +77,26 @@ fn a_member_with_a_missing_table_recovers_when_the_others_have_a_leader() {
     assert!(!machine.path("c.etcd/member.next").exists());
     members.remove(0).stop();
     let forced = format!("{} --force-new-cluster", command(1));
-    machine.fails(&forced, 64, "c runs, but cannot open its data directory");
+    machine.fails(&forced, 64, "c runs, but has not opened its data directory");
     members.extend([start(&machine, 0), start(&machine, 1)]);
     damaged.wait_for_words(CAUGHT_UP);
     assert_eq!(ask(2, "get c --print-value-only"), "old\n");
     assert!(machine.path("c.etcd/diverged-1/member/wal").exists());
+}
+
+// Guarantee (recovery): No member is forced beside one that has not finished opening its directory.
+#[test]
+fn a_member_whose_opening_hangs_keeps_a_forced_start_away() {
+    let machine = Machine::new();
+    let first = start(&machine, 0);
+    machine.ask(&url(MEMBERS[0].1), &format!("member add b --peer-urls {}", url(MEMBERS[1].2)));
+    let second = start(&machine, 1);
+    machine.ask(&url(MEMBERS[1].1), "put key value");
+    first.stop();
+    second.stop();
+    // A read of a pipe without a writer hangs, as on a disk that does not answer.
+    machine.ok("rm a.etcd/member/store/CURRENT");
+    machine.ok("mkfifo a.etcd/member/store/CURRENT");
+    let _hanging = start(&machine, 0);
+    machine.fails(&format!("{} --force-new-cluster", command(1)), 64, "a runs, but has not opened its data");
 }

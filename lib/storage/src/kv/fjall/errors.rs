@@ -88,6 +88,18 @@ fn evidence_of(error: lsm_tree::Error) -> String {
     }
 }
 
+/// Describes an error in opening the generation in `path`. It does not name the file.
+pub fn opening_error(path: &Path) -> impl Fn(fjall::Error) -> KvError {
+    move |error| match error {
+        fjall::Error::Io(error) | fjall::Error::Storage(lsm_tree::Error::Io(error))
+            if is_bad_sector(&error) =>
+        {
+            unreadable(path)(error)
+        }
+        error => database_error(format!("opening {}", path.display()), error),
+    }
+}
+
 pub fn database_error(doing: String, error: fjall::Error) -> KvError {
     match error {
         fjall::Error::Storage(error) => tree_error(doing, error),

@@ -43,7 +43,7 @@ use super::{
     checksum_files::{ChecksumFiles, verify},
     compaction_filter::{FilterFactory, WriteControl},
     current_file::{generation_path, replace_file, sync_directory},
-    errors::{database_error, entry_error, failed, failure, may_be_damage, tree_error},
+    errors::{entry_error, failed, failure, may_be_damage, opening_error, tree_error},
     findings::Found,
     format::Format,
     levels::Levels,
@@ -130,7 +130,7 @@ impl Generation {
             Ok((database, content))
         };
         let opened = catch_panic(&path, open)?;
-        let open = opened.map_err(|error| database_error(format!("opening {}", path.display()), error))?;
+        let open = opened.map_err(opening_error(&path))?;
         // fjall does not sync the names of new keyspaces, and a missing one is refused as damage.
         sync_directory(&path.join(KEYSPACES))?;
         control.begin(open.1.path());
