@@ -11,7 +11,8 @@
 //!    The entries of a diverged member are of another history, and count as older than any others.
 //! 4. No member that answers knows of a loss of this member's data that this one has yet to learn
 //!    of. Its log may then be of another history, however new it looks.
-//! 5. No member that answers waits for a file that it cannot read. Its error may pass.
+//! 5. The member can read its log, and no member that answers waits for a file that it cannot read.
+//!    The error may pass, and until then nobody knows where that log ends.
 //! 6. Of several members with equal logs that are all being forced, one fixed member goes ahead.
 //!
 //! The same function decides about a start and chooses the member for the [advice](super::advice).
@@ -46,6 +47,8 @@ pub enum Objection {
     Untold(NodeId),
     /// This peer cannot open its data directory, which may have a newer log.
     Waiting(NodeId),
+    /// The member cannot read a part of its own log.
+    UnreadableLog,
 }
 
 /// The order of logs, from the oldest to the newest.
@@ -75,9 +78,15 @@ pub fn check_force(me: NodeId, own: &PeerData, peers: &BTreeMap<NodeId, PeerData
     if can_elect(peers) {
         return Err(Objection::MajorityRuns);
     }
+    if own.is_waiting {
+        return Err(Objection::UnreadableLog);
+    }
     let rank = LogRank::of(own).ok_or(Objection::Untold(me))?;
     if !rank.has_entries {
         return Err(Objection::Empty);
+    }
+    if let Some((id, _)) = peers.iter().find(|(_, peer)| peer.is_waiting) {
+        return Err(Objection::Waiting(*id));
     }
     if let Some((id, _)) = peers.iter().find(|(_, peer)| unnoticed_loss(me, own, peer).is_some()) {
         return Err(Objection::UnnoticedLoss(*id));
@@ -96,9 +105,6 @@ pub fn check_force(me: NodeId, own: &PeerData, peers: &BTreeMap<NodeId, PeerData
         if peer.is_forcing && precedence(*id, peer) > precedence(me, own) {
             return Err(Objection::Preferred(*id));
         }
-    }
-    if let Some((id, _)) = peers.iter().find(|(_, peer)| peer.is_waiting) {
-        return Err(Objection::Waiting(*id));
     }
     match peers.iter().find(|(_, peer)| may_hide_newer_log(peer)) {
         Some((id, _)) => Err(Objection::Untold(*id)),
@@ -228,6 +234,17 @@ mod tests {
             check(&own, &[(1, &own), (3, &waiting), (4, &waiting)]),
             Err(Objection::Waiting(NodeId(3)))
         );
+    }
+
+    #[test]
+    fn a_log_that_cannot_be_read_is_compared_with_no_other() {
+        let sound = member(2, 10);
+        for readable in [member(0, 0), member(2, 9), member(2, 11)] {
+            let partly_read = PeerData { is_waiting: true, is_forcing: true, ..readable };
+            assert_eq!(check(&partly_read, &[]), Err(Objection::UnreadableLog));
+            assert_eq!(check(&partly_read, &[(1, &sound)]), Err(Objection::UnreadableLog));
+            assert_eq!(check(&sound, &[(1, &partly_read)]), Err(Objection::Waiting(NodeId(1))));
+        }
     }
 
     /// The guard of a directory in which a member has started once.

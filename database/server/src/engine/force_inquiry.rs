@@ -25,8 +25,8 @@ use super::join::ask_briefly;
 const SILENCE_MAX: Duration = Duration::from_secs(5);
 /// How long another member that is being forced may take to read its log and to decide.
 const RIVAL_TIME_MAX: Duration = Duration::from_secs(60);
-/// Longer than a round of questions in which a member is silent.
-const WARNING_TIME: Duration = Duration::from_secs(2);
+/// A member that cannot go ahead answers for as long as one that waits for silent members.
+const WARNING_TIME: Duration = SILENCE_MAX;
 const ASK_AGAIN_AFTER: Duration = Duration::from_millis(200);
 
 /// The inquiry of a member that is about to be forced. It answers on the peer port until it is
@@ -177,6 +177,12 @@ impl ForceInquiry {
                 "{0} runs, but has not opened its data directory, which may have newer data. Its log says why. \
                  Once it serves, perhaps no flag is needed. To give up the writes that only {0} has, stop it first",
                 self.name_of(peer)
+            ),
+            Objection::UnreadableLog => format!(
+                "a segment in {} cannot be read, and may have acknowledged writes. Nothing was changed. Try again \
+                 when the disk works. To give up what cannot be read, move the segment out of its folder and keep \
+                 it, and put a copy of its readable sectors in its place (`dd conv=noerror,sync`)",
+                self.config.data_dir.join("member/wal").display()
             ),
             other => format!("{other:?}"),
         }
