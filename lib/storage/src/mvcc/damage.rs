@@ -41,6 +41,8 @@ pub struct Damage {
     pub has_bad_blocks: bool,
     /// Whether these blocks stay, because the disk has no room to cut them out.
     pub lacks_room: bool,
+    /// Whether a change of a damaged value waits, because no original of the store can be made.
+    pub lacks_original: bool,
     /// Whether entries may be missing.
     pub has_gaps: bool,
     /// Whether only compacted changes are missing. Nobody is asked before the sweep has passed.
@@ -96,11 +98,14 @@ impl<K: Kv> Store<K> {
         // Without a gap, the newest original may have been released already.
         let has_gap = self.overlay.gaps.of(Space::Past).next().is_some();
         let is_kept = has_gap && self.kept_through(wanted).is_some();
+        self.overlay.kept_values.failed_at = None;
         if !is_kept && !self.excise(K::keep_original)? {
             // The operation may be what makes room.
             self.overlay.kept_values.waived_at = Some(self.state.revision);
         } else if let Some(through) = self.kept_through(wanted) {
             self.overlay.kept_values.through = through;
+        } else {
+            self.overlay.kept_values.failed_at = Some(self.state.revision);
         }
         Ok(true)
     }
@@ -133,6 +138,8 @@ impl<K: Kv> Store<K> {
             first: first.unwrap_or_default(),
             has_bad_blocks: self.blocks != Blocks::Sound,
             lacks_room: self.blocks == Blocks::LostWithoutRoom,
+            lacks_original: self.overlay.kept_values.failed_at == Some(self.state.revision)
+                && !values.is_empty(),
             has_gaps: !gaps.is_empty(),
             awaits_sweep: values.is_empty() && !gaps.is_empty() && gaps.iter().all(is_compacted),
         }

@@ -85,6 +85,8 @@ pub(super) struct KeptValues {
     pub waived_at: Option<Revision>,
     /// The revision of a later version, for which an operation has failed.
     pub wanted: Option<Revision>,
+    /// The store's revision when the last attempt to make an original failed for another reason.
+    pub failed_at: Option<Revision>,
 }
 
 /// The damaged values of a store.

@@ -330,9 +330,11 @@ fn a_failed_original_gives_up_no_value() {
         assert!(store.review_damage().unwrap());
     }
     assert_eq!(member.store().engine().originals(), 0);
+    assert!(member.store().damage().lacks_original);
     member.put_back();
     member.notice();
     member.apply(&change);
+    assert!(!member.store().damage().lacks_original);
     assert_eq!(member.store().engine().originals(), 1);
     member.hidden = values;
     member.put_back();

@@ -59,15 +59,15 @@ impl PublishedDamage {
         let before = std::mem::replace(&mut known.report, report.clone());
         metrics.damaged_items.set(signed(known.items()));
         drop(known);
-        let lacks_room = report.damage.lacks_room;
         if report.refused > before.refused {
             tracing::error!("refused a committed change, because it depends on a value that is lost");
         }
         if report.replaced > before.replaced {
             tracing::warn!("replaced the damaged store by the snapshot of a sound member");
         }
-        let is_worse =
-            (report.is_unrepaired && !before.is_unrepaired) || (lacks_room && !before.damage.lacks_room);
+        let is_worse = (report.is_unrepaired && !before.is_unrepaired)
+            || (report.damage.lacks_room && !before.damage.lacks_room)
+            || (report.damage.lacks_original && !before.damage.lacks_original);
         metrics.repaired_entries.inc_by(report.restored - before.restored);
         metrics.repair_bytes.inc_by(report.fetched_bytes - before.fetched_bytes);
         match (was_damaged, describe(&report)) {
@@ -181,6 +181,10 @@ fn describe(report: &DamageReport) -> Option<String> {
     let next = match (report.is_unrepaired, report.is_last_copy) {
         _ if damage.lacks_room => "The repair needs room for a copy of its table: free some disk space",
         _ if report.is_being_replaced => "The store is being replaced by that of a sound member",
+        _ if damage.lacks_original => {
+            "The value may come back, so the member copies its store before it replaces the value, and that \
+             fails too. Make the files of the store readable again, and check the disk"
+        }
         (true, true) if report.is_follower && !is_only_past(report) => {
             "The cluster that this one follows has a copy: if that one is sound, start this member on an \
              empty directory"
