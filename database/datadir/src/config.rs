@@ -150,7 +150,7 @@ pub enum StartError {
         path: PathBuf,
     },
     /// The directory's identity file is damaged.
-    #[error("{} is damaged, it says {found:?}, and no other file names the directory's owner. Check the disk", path.display())]
+    #[error("{} {}, and no other file names the directory's owner. Check the disk", path.display(), describe_identity(found))]
     IdentityDamaged {
         /// The file.
         path: PathBuf,
@@ -185,7 +185,7 @@ pub enum StartError {
         record: u64,
     },
     /// The store's engine cannot be opened.
-    #[error("the store in {} cannot be opened: {source}. Check the disk", path.display())]
+    #[error("the store in {} cannot be opened: {}", path.display(), with_advice(source))]
     Engine {
         /// Its directory.
         path: PathBuf,
@@ -204,6 +204,19 @@ pub enum StartError {
     /// A thread cannot be started.
     #[error("cannot start a thread: {0}")]
     Thread(#[source] io::Error),
+}
+
+fn describe_identity(found: &str) -> String {
+    match found {
+        "" => "is empty or cannot be read".to_owned(),
+        _ => format!("is damaged, it says {found:?}"),
+    }
+}
+
+/// Some errors of the engine give this advice themselves.
+fn with_advice(error: &KvError) -> String {
+    let text = error.to_string();
+    if text.ends_with("check the disk") { text } else { text + ". Check the disk" }
 }
 
 impl StartError {

@@ -213,11 +213,12 @@ fn open_store(
     (store, path): (CheckedStore, PathBuf),
     on_commit: impl Fn(Duration) + Send + Sync + 'static,
 ) -> Result<(Replica<Engine>, FjallViews, Arc<Progress>), StartError> {
-    for damage in store.damage() {
-        tracing::warn!(%damage, "rebuilding a file of the store from the others, so no action is needed");
-    }
+    let rebuilt = Vec::from_iter(store.damage().cloned());
     let options = FjallOptions { cache_bytes: config.cache_bytes, layer_bytes: layer_bytes(config) };
     let engine = store.open(options).map_err(|source| StartError::Engine { path: path.clone(), source })?;
+    for damage in rebuilt {
+        tracing::warn!(%damage, "rebuilt a file of the store from the others, so no action is needed");
+    }
     let views = engine.views();
     let engine = TimedKv::new(engine, on_commit);
     let commit_progress = Arc::clone(engine.progress());

@@ -236,7 +236,7 @@ pub(super) async fn ask_briefly(url: &str, config: &MemberConfig, tls: &TlsOptio
 async fn ask(url: &str, tls: Option<(&TlsFiles, &TlsOptions)>) -> Result<Membership, String> {
     let text = ask_text(url, tls).await?;
     if Membership::peer_data(&text).is_some_and(|data| data.is_waiting || data.is_forcing) {
-        return Err("it has not opened its data directory yet".to_owned());
+        return Err("it will answer once it has opened its data directory".to_owned());
     }
     Membership::parse(&text).ok_or_else(|| "its answer is of another version of the program".to_owned())
 }
